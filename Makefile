@@ -1,9 +1,12 @@
-# Cairn: verbs over Meson and Ninja.  `make help` lists them.
+# Convenience targets around Meson and Ninja. `make help` lists them.
 #
-# BUILD   build folder (build)          PREFIX, DESTDIR   for install
-# ARGS    passed on by run, bench       T, SECS           fuzz target and its time
-# ETCD_NAMES  no: install leaves etcd's names out
-# SEED, STEPS, SCENARIO  of sim         HOURS             of sim-marathon
+# BUILD                  build directory (default: build)
+# PREFIX, DESTDIR        where `make install` installs
+# ETCD_NAMES             no: do not install under etcd's names
+# ARGS                   extra arguments for run, bench and others
+# T, SECS                fuzz target and duration
+# SEED, STEPS, SCENARIO  for `make sim`
+# HOURS                  for `make sim-marathon`
 
 BUILD ?= build
 PREFIX ?= /usr/local
@@ -117,7 +120,7 @@ bench: all whole
 	@tools/deps.sh build bench
 	@python3 test/bench/bench.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
 
-# The server as packages have it, optimised as a whole.
+# The server with link-time optimization, as the packages build it.
 whole: $(BUILD)-whole/build.ninja
 	@ninja -C $(BUILD)-whole -j $(JOBS) bin/cairn
 

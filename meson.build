@@ -1,3 +1,4 @@
+# Top-level build definition: compiler flags, external libraries, and the order of layers and modules.
 project('cairn', 'c', version: '0.3.0', license: 'Apache-2.0', meson_version: '>=1.0.0',
   default_options: ['c_std=gnu17', 'warning_level=2', 'werror=true', 'buildtype=debugoptimized',
     'b_ndebug=false', 'b_pie=true'])
@@ -13,31 +14,31 @@ add_project_arguments(cc.get_supported_arguments(
   '-Wno-missing-field-initializers', '-fno-strict-aliasing', '-fno-plt', '-fstack-protector-strong',
   '-fstack-clash-protection', '-fcf-protection', '-D_GNU_SOURCE', '-D_FORTIFY_SOURCE=2',
   ), language: 'c')
-# The other programs are linked as ever, so objects have both forms.
+# Only the server uses link-time optimization. The other programs link normally, so the objects are fat.
 server_link_args = []
 if get_option('whole_server')
   add_project_arguments('-flto', '-ffat-lto-objects', language: 'c')
   add_project_link_arguments('-fno-lto', language: 'c')
   server_link_args = ['-flto', '-flto=auto', '-O2'] # the first one alone takes back -fno-lto
 endif
-# All symbols are found at the start, and then the tables that name them cannot be written any more.
+# Full RELRO: resolve all symbols at startup, then make the relocation tables read-only.
 add_project_link_arguments('-Wl,-z,relro,-z,now', language: 'c')
 
 if get_option('b_sanitize') != 'none'
-  # gcc's sanitizers make its flow analysis warn of what cannot be.
+  # With sanitizers, gcc's flow analysis gives false warnings.
   add_project_arguments(cc.get_supported_arguments('-Wno-format-truncation', '-Wno-format-overflow',
     '-Wno-maybe-uninitialized', '-Wno-stringop-overflow'), language: 'c')
 endif
 
 if get_option('fuzz')
-  # The libraries must report their branches, or libFuzzer mutates blindly.
-  # no-prune also reports the comparisons of loop conditions, which test/fuzz/cost.c counts as work.
+  # Instrument the libraries too; libFuzzer needs their coverage to guide its mutations.
+  # no-prune also reports the comparisons in loop conditions, which test/fuzz/cost.c counts as work.
   add_project_arguments('-fsanitize=fuzzer-no-link', '-fsanitize-coverage=no-prune', language: 'c')
   add_project_link_arguments('-fsanitize=fuzzer-no-link', language: 'c')
 endif
 
-# What stands below comes first: a floor sees itself and those before it, a folder what stands before it
-# (docs/architecture.md); tools/layers.py refuses an include that goes up.
+# Layers and their modules, lowest first. A module may include only modules that are listed before it
+# (docs/architecture.md); tools/layers.py enforces this.
 floors = {
   'common': ['base', 'env', 'wire', 'metrics', 'os'],
   'network': ['tls', 'http', 'grpc', 'net', 'objstore'],
@@ -50,7 +51,7 @@ floors = {
 inc_paths = ['.', 'include']
 foreach floor, folders : floors
   inc_paths += 'src' / floor
-  # __FILE__ in log lines: folder/file.c, not the path of the build machine.
+  # Makes __FILE__ in log lines module/file.c, independent of the build directory.
   add_project_arguments('-fmacro-prefix-map=../src/' + floor + '/=', language: 'c')
 endforeach
 inc = include_directories(inc_paths)
@@ -64,7 +65,7 @@ endif
 threads_dep = dependency('threads')
 crypto_dep = dependency('libcrypto', version: '>=3.0')
 ssl_dep = dependency('libssl', version: '>=3.0')
-# Debian has no static library of ISA-L; base/crc32c is for that.
+# Debian has no static ISA-L library, so static builds use the implementation in base/crc32c.
 isal_dep = is_static ? declare_dependency() : dependency('libisal')
 zlib_dep = dependency('zlib')
 zstd_dep = dependency('libzstd')
@@ -77,10 +78,10 @@ if not crypt_dep.found()
   crypt_dep = cc.find_library('crypt')
 endif
 if get_option('b_sanitize') != 'none'
-  # The sanitizers' own crypt_r would do for the linker, and have nothing behind it.
+  # The sanitizers' crypt_r interceptor satisfies the linker, which would then drop the real libcrypt.
   crypt_dep = declare_dependency(link_args: '-Wl,--push-state,--no-as-needed,-lcrypt,--pop-state')
 endif
-# HTTP/1: llhttp where the distribution has it (Debian 13), http_parser before.
+# HTTP/1 parser: llhttp if available (Debian 13), otherwise http_parser.
 llhttp_dep = dependency('libllhttp', required: false)
 if llhttp_dep.found()
   http1_dep = declare_dependency(dependencies: llhttp_dep, compile_args: '-DCAIRN_LLHTTP=1')

@@ -1,4 +1,4 @@
-# The programs: build/bin/.  Beside each stands a link of etcd's name.
+# Builds the programs in build/bin/, each with a symbolic link under etcd's name.
 cairn_exe = executable('cairn', '../src/programs/main/server_main.c', '../src/programs/main/server_error_hints.c',
   '../src/programs/main/backup_verify_main.c',
   dependencies: [proxy_cmd_dep, server_dep], link_args: server_link_args, install: true)
@@ -13,7 +13,7 @@ foreach pair : [['cairn', 'etcd'], ['cairnctl', 'etcdctl'], ['cairnutl', 'etcdut
     build_by_default: true)}
 endforeach
 
-# Who has an etcd beside Cairn leaves etcd's names out.
+# Turn etcd_names off to install Cairn alongside etcd.
 is_etcd_too = get_option('etcd_names')
 if is_etcd_too
   foreach pair : [['cairn', 'etcd'], ['cairnctl', 'etcdctl'], ['cairnutl', 'etcdutl']]
@@ -30,8 +30,8 @@ installed += custom_target('cairn_man_page', output: 'cairn.1', command: [server
 
 subdir('completion')
 
-# The unit names the program where it is installed.  That it is also etcd.service, and reads what an etcd was told,
-# is for machines where it has taken an etcd's place.
+# The systemd unit contains the installed path of the server. When Cairn replaces etcd (etcd_names), the unit also has
+# the alias etcd.service and reads /etc/default/etcd.
 configure_file(input: '../contrib/systemd/cairn.service.in', output: 'cairn.service',
   configuration: {'bindir': get_option('prefix') / get_option('bindir'),
     'etcd_settings': is_etcd_too ? 'EnvironmentFile=-/etc/default/etcd\n' : '',

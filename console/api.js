@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the page asks a member: the JSON gateway with the rights of who uses the page, and /metrics.
-// The token is a variable of this file and nothing else: closed with the page, never sent to another member.
+//
+// The console's API client: the JSON gateway, called with the permissions of the logged-in user, and /metrics.
+// The auth token exists only in a variable of this module. It is lost when the page closes, and is never sent to
+// another member.
 
 let token = '';
 let userName = '';
@@ -9,7 +11,7 @@ const ASK_MS = 5000;
 export class ApiError extends Error {
   constructor(message, code) {
     super(message);
-    this.code = code; // gRPC's; 0: no answer
+    this.code = code; // gRPC status code; 0 if there was no response
   }
 
   get wantsLogin() {
@@ -39,7 +41,7 @@ async function errorOf(response) {
   }
 }
 
-// origin: '' for the member that the page is from; another one is asked without the token.
+// Calls a gateway method. `origin` is '' for the member that served the page; other members do not get the token.
 export async function call(path, body = {}, { origin = '', ms = ASK_MS } = {}) {
   let response;
   try {
@@ -69,7 +71,7 @@ export async function about() {
   return response.ok ? response.json() : { writes: false };
 }
 
-// onMessage gets each result of the stream; returns when it ends, throws when it fails.
+// Opens a watch and passes each response to onMessage. Resolves when the stream ends, and throws if it fails.
 export async function watch(create, onMessage, signal) {
   const response = await fetch('/v3/watch', {
     method: 'POST', headers: headers(true), body: JSON.stringify({ create_request: create }), signal,
@@ -94,7 +96,7 @@ export async function watch(create, onMessage, signal) {
 
 const SAMPLE = /^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? (\S+)$/;
 
-// Map of name to [{labels, value}].
+// Fetches /metrics. Returns a Map from metric name to [{labels, value}].
 export async function metrics(origin = '') {
   let response;
   try {
@@ -115,7 +117,7 @@ export async function metrics(origin = '') {
   return families;
 }
 
-// ---- keys and values: bytes, in base64 ----
+// ---- keys and values (bytes, base64-encoded in JSON) ----
 
 export function bytesOf(base64 = '') {
   return Uint8Array.from(atob(base64), (c) => c.charCodeAt(0));
@@ -127,7 +129,7 @@ export function base64Of(bytes) {
   return btoa(s);
 }
 
-// A text as it is typed; \xff is a byte, as keys are shown.
+// Converts typed text to key bytes. \xff denotes one byte and \\ a backslash, as in the output of keyText.
 export function keyOf(text) {
   const out = [];
   for (const part of text.split(/(\\x[0-9a-fA-F]{2}|\\\\)/)) {
@@ -150,11 +152,11 @@ export function utf8(bytes) {
 
 const hex = (b) => b.toString(16).padStart(2, '0');
 
-// One line that keyOf reads back.
+// Formats a key as a single line that keyOf parses back.
 export function keyText(bytes) {
   const text = utf8(bytes);
   if (text !== null) {
-    // What would be invisible, or turn the text around.
+    // Escape invisible characters and bidirectional controls.
     return text.replace(/\\(?=x[0-9a-fA-F]{2}|\\)/g, '\\\\')
       .replace(/[\u0000-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g,
         (c) => [...new TextEncoder().encode(c)].map((b) => `\\x${hex(b)}`).join(''));
@@ -163,7 +165,8 @@ export function keyText(bytes) {
     .join('');
 }
 
-// The first key behind all that begin with these bytes; a zero byte: to the end.
+// Returns the range end for a prefix: the first key after all keys that have it. A single zero byte means no upper
+// bound.
 export function prefixEnd(bytes) {
   for (let i = bytes.length - 1; i >= 0; i--) {
     if (bytes[i] < 255) return Uint8Array.from([...bytes.subarray(0, i), bytes[i] + 1]);

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// One kind of chart: a line over the time that the page has been open, read by mouse, finger and screen reader.
+//
+// A line chart over the time since the page was opened. It supports mouse, touch and screen readers.
 import { clock, el, svg } from './dom.js';
 
 const W = 320;
 const H = 72;
 const POINTS = 160;
 
-// Means of neighbours, so that an hour fits the width; null where there was no answer.
+// Averages adjacent points, so that at most POINTS remain. A value is null if all of its samples failed.
 function thin(points) {
   const step = Math.max(1, Math.ceil(points.length / POINTS));
   const out = [];
@@ -44,7 +45,7 @@ function paths(points, x, y) {
 }
 
 export class Chart {
-  // title, note: texts; format: number to text.
+  // `title` and `note` are strings; `format` converts a value to text.
   constructor(title, note, format) {
     this.format = format;
     this.points = [];

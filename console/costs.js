@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who costs this member what: busiest prefixes and clients, largest prefixes, slowest requests. It only counts up;
-// two looks make rates. With authentication on it tells that to the role root alone.
+//
+// Resource usage tables of this member: busiest prefixes and clients, largest prefixes, and slowest requests.
+// The server returns cumulative counters, so rates need two samples. With authentication enabled, only the root role
+// may read them.
 import { bytesOf, call, keyText } from './api.js';
 import { count, el, rate, size, span } from './dom.js';
 
@@ -11,7 +13,7 @@ const STAGES = [['queue', 'in the queue'], ['log', 'on the disk'], ['peers', 'at
 const clientText = (c = {}) => [c.address, c.user, c.certificate && c.certificate !== c.user ? `(${c.certificate})` : '']
   .filter(Boolean).join(' ');
 
-// Rows with what they did a second between two looks, the busiest first.
+// Returns the per-second rates of the rows between two samples, busiest first.
 function ratesOf(before, now, name, text) {
   const s = (Number(now.now_ns) - Number(before.now_ns)) / 1e9;
   const old = new Map((before[name] || []).map((r) => [r.id, r]));
@@ -43,7 +45,7 @@ export class Costs {
     try {
       now = await call('cairn/top', { sizes: ROWS });
     } catch {
-      this.node.hidden = true; // this user may not know
+      this.node.hidden = true; // usually, this user lacks the root role
       return;
     }
     this.node.hidden = false;
@@ -66,7 +68,7 @@ export class Costs {
 
   drawSlow(all) {
     const slowest = [...all].sort((a, b) => Number(b.took_ns) - Number(a.took_ns)).slice(0, ROWS);
-    // Its age alone is no reason to draw it anew.
+    // The age of a request is not part of the compared data, so it causes no redraw.
     this.put(this.slow, slowest.map((s) => [s.took_ns, s.key]), () => table('Slowest requests',
       'Of the last ten minutes, at this member.', ['Request', 'Took', 'Most of it', 'Client'], slowest.map((s) => {
         const [part, text] = STAGES.reduce((a, b) => (Number(s[`${b[0]}_ns`] || 0) > Number(s[`${a[0]}_ns`] || 0) ? b : a));

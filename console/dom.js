@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Elements and texts. Whatever comes from the cluster enters the page as a text node, never as markup.
+//
+// Element construction and number formatting. Data from the cluster enters the page as text nodes, never as markup.
 
 const SVG = 'http://www.w3.org/2000/svg';
 

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// The keys, folder by folder: what has a '/' further on is told as one row, and the next request starts behind it,
-// so that a page costs the same with a hundred keys and with a hundred million.
+//
+// The key browser. Keys that share a prefix up to the next '/' are shown as one directory row, and the next request
+// starts after that directory. The number of requests per page is therefore bounded, however many keys there are.
 import { base64Of, bytesOf, call, idText, keyOf, keyText, prefixEnd } from './api.js';
 import { count, el, span } from './dom.js';
 import { valueBox } from './value.js';
 
 const PAGE = 100;
-const ASKS_MAX = 40;  // of a page
-const COUNTS_MAX = 64; // ranges of one transaction; --max-txn-ops is 128
+const ASKS_MAX = 40;  // per page
+const COUNTS_MAX = 64; // ranges per transaction; --max-txn-ops defaults to 128
 const OLDER = 10;
 const SLASH = 47;
 
@@ -18,13 +19,13 @@ function rangeOf(prefix) {
   return { key: base64Of(prefix.length ? prefix : Uint8Array.of(0)), range_end: base64Of(prefixEnd(prefix)) };
 }
 
-// The folder below prefix that a key is in, or null.
+// Returns the directory directly below `prefix` that contains `key`, or null.
 function folderOf(key, prefix) {
   const at = key.indexOf(SLASH, prefix.length + 1);
   return at < 0 || at === key.length - 1 ? null : key.slice(0, at + 1);
 }
 
-// {rows, next}: next is where the following page starts, null at the end.
+// Fetches one page. Returns {rows, next, total}; `next` is the start key of the following page, or null at the end.
 async function pageOf(prefix, start, isFlat) {
   const rows = [];
   let next = start || (prefix.length ? prefix : Uint8Array.of(0));
@@ -85,7 +86,7 @@ export class Keys {
     });
   }
 
-  // #keys/PREFIX/KEY
+  // Handles the route #keys/PREFIX/KEY.
   async show([prefixText = '', keyText_ = null]) {
     const prefix = keyOf(prefixText);
     if (!this.prefix || keyText(prefix) !== keyText(this.prefix) || keyText_ === null) {
@@ -128,14 +129,14 @@ export class Keys {
     this.more.disabled = true;
     try {
       const page = await pageOf(this.prefix, this.next, this.flat.checked);
-      if (turn !== this.turn) return; // another folder was opened meanwhile
+      if (turn !== this.turn) return; // superseded by a newer request
       if (!this.next) this.total.textContent = page.total === 1 ? '1 key' : `${count(page.total)} keys`;
       const first = this.rows.children.length;
       this.rows.append(...page.rows.map((r) => this.row(r)));
       if (first > 0) this.rows.children[first]?.firstChild.focus();
       this.next = page.next;
       this.more.hidden = !page.next;
-      countFolders(page.rows.filter((r) => r.folder)).catch(() => {}); // the folders are there without
+      countFolders(page.rows.filter((r) => r.folder)).catch(() => {}); // the key counts are optional
     } catch (e) {
       this.total.textContent = e.isDenied ? 'You may not read these keys: type a prefix that is yours.'
         : e.wantsLogin ? 'Log in to see keys.' : e.message;
@@ -163,7 +164,7 @@ export class Keys {
     event.preventDefault();
   }
 
-  // ---- one key ----
+  // ---- key details ----
 
   empty() {
     this.key = null;
@@ -220,7 +221,7 @@ export class Keys {
     try {
       const answer = await call('lease/timetolive', { ID: id });
       node.textContent = `${idText(id)}, ends in ${span(Number(answer.TTL || 0))}`;
-    } catch { /* the id is there */ }
+    } catch { /* keep showing only the lease ID */ }
   }
 
   choose(kv) {
@@ -260,7 +261,7 @@ export class Keys {
     this.older.disabled = false;
   }
 
-  // ---- writing: only while nobody else has changed the key ----
+  // ---- writes (compare-and-swap) ----
 
   async change(kv, key, success) {
     const compare = kv ? { target: 'MOD', mod_revision: kv.mod_revision } : { target: 'CREATE', create_revision: '0' };

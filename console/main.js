@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which page is shown, who is logged in, light or dark, and what is said when something fails.
+//
+// The console's entry point: routing, login, theme and error display.
 import { about, logIn, logOut, user } from './api.js';
 import { el } from './dom.js';
 import { Keys } from './keys.js';
@@ -10,7 +11,7 @@ const at = (id) => document.getElementById(id);
 const PAGES = ['overview', 'keys', 'watch'];
 const TOAST_MS = 8000;
 
-// ---- light and dark: what the system says, until somebody says otherwise ----
+// ---- theme: follows the system until the user chooses one ----
 
 const system = matchMedia('(prefers-color-scheme: dark)');
 let isChosen = false;
@@ -26,7 +27,7 @@ at('theme').addEventListener('click', () => {
   setTheme(document.documentElement.dataset.theme === 'dark' ? 'light' : 'dark');
 });
 
-// ---- who uses it ----
+// ---- login ----
 
 const dialog = at('login');
 let wasAsked = false;
@@ -66,7 +67,7 @@ dialog.querySelector('form').addEventListener('submit', async (event) => {
   }
 });
 
-// ---- what fails ----
+// ---- errors ----
 
 function onError(e) {
   if (e.code === 0) {
@@ -92,7 +93,7 @@ function onAnswer() {
   at('live').className = 'live good';
 }
 
-// ---- pages ----
+// ---- routing ----
 
 let pages = {};
 
@@ -100,7 +101,7 @@ function decoded(part) {
   try {
     return decodeURIComponent(part);
   } catch {
-    return part; // typed by hand
+    return part; // not valid percent-encoding, probably typed by hand
   }
 }
 
@@ -117,7 +118,7 @@ function route() {
 }
 
 document.querySelector('.skip').addEventListener('click', (event) => {
-  event.preventDefault(); // the part behind '#' is the page
+  event.preventDefault(); // the URL fragment holds the route, so it must not change
   at('page').focus();
 });
 

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// The cluster at one look. The member that served the page gives /metrics and its state; the others are asked for
-// their state at their client URLs, and where this browser cannot go, the member's own connections speak for them.
+//
+// The cluster overview page. It polls /metrics and the status of the member that served the page, and queries the
+// other members at their client URLs. If the browser cannot reach one, its state is derived from the serving member's
+// peer connections.
 import { call, idText, metrics } from './api.js';
 import { Chart } from './charts.js';
 import { Costs } from './costs.js';
 import { clock, count, el, rate, size, span } from './dom.js';
 
 const EVERY_MS = 2000;
-const SAMPLES_MAX = 1800; // an hour
+const SAMPLES_MAX = 1800; // one hour
 const OTHER_MS = 2000;
 const NEAR_FULL = 0.8;
 
@@ -15,7 +17,7 @@ const NEAR_FULL = 0.8;
 const BACKUP_LEVEL = { critical: 'bad', warning: 'warn' };
 const backupLevel = (status) => BACKUP_LEVEL[status?.findings?.[0]?.severity];
 
-// ---- out of /metrics ----
+// ---- metrics ----
 
 function sum(families, name, matches = () => true) {
   const rows = (families.get(name) || []).filter((r) => matches(r.labels));
@@ -27,7 +29,8 @@ function meanOf(a, b, name, matches) {
   return n > 0 ? (sum(b, `${name}_sum`, matches) - sum(a, `${name}_sum`, matches)) / n : null;
 }
 
-// The bucket that has so large a share of what came between a and b; null: nothing came.
+// Returns the upper bound of the histogram bucket that holds the given quantile of the observations between samples a
+// and b, or null if there were none.
 function boundOf(a, b, name, share) {
   const rows = (b.get(`${name}_bucket`) || []).map((r) => {
     const old = (a.get(`${name}_bucket`) || []).find((o) => o.labels.le === r.labels.le);
@@ -41,7 +44,7 @@ function sampleOf(before, now) {
   const s = (now.at - before.at) / 1000;
   const perSecond = (...names) => {
     const diff = names.reduce((d, n) => d + sum(now.families, n) - sum(before.families, n), 0);
-    return diff >= 0 ? diff / s : null; // below: the member has been started anew
+    return diff >= 0 ? diff / s : null; // negative after a restart of the member
   };
   return {
     at: now.at,
@@ -51,7 +54,7 @@ function sampleOf(before, now) {
   };
 }
 
-// ---- the members ----
+// ---- members ----
 
 const ALARM = /memberID:(\d+) alarm:(\w+)/;
 const ALARM_TEXT = {
@@ -84,10 +87,10 @@ function roleOf(m, leader, status) {
 export class Overview {
   constructor(root, context) {
     this.root = root;
-    this.context = context; // {writes, onError, onAnswer}
+    this.context = context; // {writes, onError, onResponse}
     this.samples = [];
     this.leaders = [];
-    this.where = new Map(); // id: the URL that has answered
+    this.where = new Map(); // member ID -> the client URL that last responded
     this.shown = new Map();
     this.build();
     this.turn();
@@ -112,7 +115,7 @@ export class Overview {
       this.members, this.costs.node, el('div', { class: 'grid three' }, this.history, this.facts, this.backup));
   }
 
-  // Made anew only when what it says is another, so that a button in it keeps the focus.
+  // Rebuilds the content of `node` only if `data` has changed, so that a button in it keeps the focus.
   put(node, data, make) {
     const key = JSON.stringify(data);
     if (this.shown.get(node) === key) return;
@@ -159,7 +162,7 @@ export class Overview {
     this.leaders.splice(8);
   }
 
-  // {member, status or null, conditions}
+  // Queries one member. Returns {member, status, conditions}; `status` is null if the member is unreachable.
   async look(member, own, families) {
     if (member.ID === own.header.member_id) return { member, status: own, isOwn: true, conditions: conditionsOf(families) };
     const urls = (member.clientURLs || []).filter((u) => /^https?:/.test(u));
@@ -170,7 +173,7 @@ export class Overview {
         this.where.set(member.ID, origin);
         return { member, status, conditions: await metrics(origin).then(conditionsOf, () => []) };
       } catch (e) {
-        if (e.code !== 0) return { member, status: {} }; // it speaks, but not to this user
+        if (e.code !== 0) return { member, status: {} }; // reachable, but it rejected the request
         this.where.delete(member.ID);
       }
     }

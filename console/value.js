@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// A value as text, JSON or bytes; always a text node.
+//
+// The value viewer: shows a value as JSON, text or hex, always in a text node.
 import { utf8 } from './api.js';
 import { count, el, size } from './dom.js';
 
-const SHOWN_MAX = 100000; // characters before somebody asks for all
+const SHOWN_MAX = 100000; // characters shown until the user expands the value
 const HEX_MAX = 16384;    // bytes
 
-// Indents JSON without reading its numbers: a double would change the long ones.
+// Indents JSON without parsing its numbers, because large integers would lose precision as doubles.
 export function indent(json) {
   let out = '';
   let depth = 0;
@@ -46,7 +47,7 @@ function hexRows(bytes) {
   return rows.join('\n') + (bytes.length > HEX_MAX ? `\n… ${count(bytes.length - HEX_MAX)} more bytes` : '');
 }
 
-// What can be read of a value that is no text: Kubernetes stores protobuf.
+// Extracts the printable characters of a binary value, such as the protobuf that Kubernetes stores.
 function readable(bytes) {
   return Array.from(new TextDecoder().decode(bytes), (c) => (/[\p{L}\p{N}\p{P}\p{S} \n\t]/u.test(c) && c !== '\ufffd' ? c : '·'))
     .join('').replace(/·{3,}/g, '··');

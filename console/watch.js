@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What changes, as it changes. Drawn once a frame and cut at a bound, however fast it comes.
+//
+// The watch page: a live list of events. It redraws at most once per animation frame and keeps ROWS_MAX events.
 import { base64Of, bytesOf, idText, keyOf, keyText, prefixEnd, watch } from './api.js';
 import { clock, count, el } from './dom.js';
 import { valueBox } from './value.js';
@@ -30,7 +31,7 @@ export class Watch {
     el('div', { class: 'card list' }, this.said, this.rows));
   }
 
-  // #watch/KEY/one
+  // Handles the route #watch/KEY, or #watch/KEY/one for a single key.
   show([key, one]) {
     if (key === undefined) return;
     this.field.value = key;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/admin_request: requests of the harness by the core's own face (membership, leadership, hashes, writes):
- * what a service would ask.
+ * Requests that the harness submits directly to a member's driver, bypassing gRPC: membership
+ * changes, leadership transfers, defragmentation and writes.
  */
 #include "auth/auth.h"
 #include "sim/run.h"

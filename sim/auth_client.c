@@ -29,14 +29,15 @@ raft_index auth_client_applied_index(const struct run_auth_client *a)
     return a->start_count == a->slot->start_count ? a->applied : 0;
 }
 
-/* Tokens are in the memory of whoever has applied their login. */
+/* Tokens are held only in memory, by members that applied the login since their last start or
+ * snapshot install. */
 static bool may_be_unknown(const struct run_auth_client *a)
 {
     raft_index login = a->token.info.login;
     return auth_client_applied_index(a) < login || a->slot->base_index >= login;
 }
 
-/* The state holds from lo to hi: is one of these indexes possible? */
+/* Returns true if the request may have been authorized at some index in [lo, hi]. */
 static bool is_possible(const struct run *r, const struct auth_client_query *q, raft_index lo,
                         raft_index hi)
 {
@@ -56,7 +57,7 @@ bool auth_client_result_is_valid(const struct run *r, const struct run_auth_clie
     if (err == ERR_RPC_INVALID_AUTH_TOKEN && may_be_unknown(a)) {
         return true;
     }
-    if (err == ERR_RPC_AUTH_OLD_REVISION) { /* something has changed meanwhile */
+    if (err == ERR_RPC_AUTH_OLD_REVISION) { /* valid if the auth state has changed since */
         return auth_model_current(m)->index > q->min_index;
     }
     for (size_t i = auth_model_count(m); i > 0 && hi >= q->min_index; i--) {

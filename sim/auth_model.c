@@ -20,7 +20,7 @@ struct auth_model {
     size_t outcome_count, outcome_cap;
 };
 
-/* A copy of the newest one, to be changed. */
+/* Appends a copy of the latest state and returns it. */
 static struct auth_state *state_push(struct auth_model *a)
 {
     struct auth_state *s = mem_zalloc(sizeof(*s));
@@ -86,13 +86,13 @@ const struct auth_state *auth_model_state(const struct auth_model *a, size_t i)
 const struct auth_state *auth_model_at(const struct auth_model *a, raft_index index)
 {
     size_t i = a->state_count - 1;
-    while (a->states[i]->index > index) { /* the first is at 0 */
+    while (a->states[i]->index > index) { /* the initial state has index 0 */
         i--;
     }
     return a->states[i];
 }
 
-/* ---- names, fields ---- */
+/* ---- names and protobuf fields ---- */
 
 static int number_of(struct slice name, const char *const *names, int count)
 {
@@ -119,7 +119,7 @@ static struct slice copy_slice(struct auth_model *a, struct slice s)
     return s.len == 0 ? SLICE_NULL : slice_make(arena_strndup(&a->arena, s.data, s.len), s.len);
 }
 
-/* Texts and messages by number. */
+/* Stores each length-delimited field of `body` in out[field number]. */
 static void parse_fields(struct slice body, struct slice out[FIELDS])
 {
     struct wire_scan s;
@@ -199,7 +199,7 @@ static int grant_role(struct auth_state *s, int user, int role)
     if (role != 0 && !s->roles[role].exists) {
         return ERR_RPC_ROLE_NOT_FOUND;
     }
-    s->revision -= (u->roles >> role & 1) != 0; /* nothing has changed */
+    s->revision -= (u->roles >> role & 1) != 0; /* already granted: the revision stays */
     u->roles |= 1u << role;
     return 0;
 }
@@ -246,8 +246,8 @@ static int role_delete(struct auth_state *s, int role)
     return 0;
 }
 
-/* Another right, where the first one with this key has this end too; else one more, behind those
- * with its key.  So the same keys may stand there twice: etcd's way. */
+/* If the first permission with this key also has the same end, updates its type. Otherwise inserts
+ * a new one after those with this key. As in etcd, the same range can therefore occur twice. */
 static int grant_permission(struct auth_model *a, struct auth_state *s, int role, struct slice perm)
 {
     struct auth_model_role *r = &s->roles[role];
@@ -302,7 +302,7 @@ static int enable(struct auth_state *s)
         return ERR_RPC_ROOT_ROLE_NOT_EXIST;
     }
     s->is_enabled = true;
-    s->revision--; /* the only change that has no revision */
+    s->revision--; /* the only change that does not increment the revision */
     return 0;
 }
 
@@ -334,7 +334,7 @@ static int change(struct auth_model *a, struct auth_state *s, uint32_t which, co
     }
 }
 
-/* What has no effect on users and roles. */
+/* Returns the result of a request that does not change users or roles. */
 static int apply_read_only(const struct auth_state *s, uint32_t which, struct slice name)
 {
     int user = auth_model_user(name), role = auth_model_role(name);
@@ -382,7 +382,7 @@ int auth_model_change(struct auth_model *a, raft_index index, uint32_t which, st
     return err;
 }
 
-/* ---- may he? ---- */
+/* ---- authorization checks ---- */
 
 int auth_state_identify(const struct auth_state *s, struct auth_token token,
                         struct auth_model_identity *out)
@@ -423,7 +423,7 @@ static bool is_unbounded(struct slice end)
     return end.len == 1 && end.data[0] == 0;
 }
 
-/* The permission reaches the farthest of all that contain `at`; NULL: none does. */
+/* Returns the permission that contains key `at` and extends farthest, or NULL. */
 static const struct auth_model_perm *farthest(const struct auth_state *s, unsigned roles,
                                               enum auth_model_access access, struct slice at)
 {
@@ -447,7 +447,7 @@ static const struct auth_model_perm *farthest(const struct auth_state *s, unsign
     return best;
 }
 
-/* From permission to permission, until the end is reached. */
+/* Returns true if a chain of adjacent or overlapping permissions covers the range. */
 static bool covers(const struct auth_state *s, unsigned roles, enum auth_model_access access,
                    struct slice key, struct slice end)
 {
@@ -456,8 +456,8 @@ static bool covers(const struct auth_state *s, unsigned roles, enum auth_model_a
         return p != NULL;
     }
     while (p != NULL && !is_unbounded(p->end)) {
-        /* Alone it ends at the next key that there can be: its own and a zero byte, which is there
-         * (arena_strndup). */
+        /* A single-key permission ends at the key plus a zero byte, which arena_strndup has
+         * appended. */
         struct slice next = p->end.len > 0 ? p->end : slice_make(p->key.data, p->key.len + 1);
         if (!is_unbounded(end) && slice_compare(end, next) <= 0) {
             return true;
@@ -497,7 +497,7 @@ int auth_state_check_admin(const struct auth_state *s, struct auth_model_identit
     return which == WIRE_INTERNAL_AUTHENTICATE || is_own ? 0 : err;
 }
 
-/* ---- what became of requests ---- */
+/* ---- recorded outcomes ---- */
 
 uint64_t auth_model_digest(uint32_t which, struct slice body)
 {

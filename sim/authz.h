@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/authz: what whole requests need of users and roles (client-api 2.6.4), by the model's store
- * and one of its auth states.
+ * Reference model of request authorization (client-api 2.6.4).
  *
- * Ownership   None.  Thread one.
- * Failure     0, or why not: ERR_RPC_*.
- * See         sim/auth_model.h, sim/model.h.
+ * Each function evaluates a whole request against one auth state. It returns 0 if the request is
+ * permitted, otherwise ERR_RPC_*. All arguments are borrowed.
+ *
+ * Thread: single-threaded. See sim/auth_model.h and sim/model.h.
  */
 #ifndef SIM_AUTHZ_H
 #define SIM_AUTHZ_H
@@ -14,22 +14,25 @@
 #include "sim/model.h"
 
 struct authz {
-    const struct model *model; /* which keys a lease has: as of now */
+    const struct model *model; /* provides the current keys of each lease; may be NULL */
     const struct auth_state *auth;
     struct auth_model_identity identity;
     int lease_verdict; /* with model NULL: the result of every lease check for a user other than root */
 };
 
+/* Checks the compares and both branches of a transaction. */
 MUST_USE int authz_txn(const struct authz *p, const struct wire_txn_req *txn);
-/* Whoever puts a key under it, ends it or keeps it alive must be able to write what it has. */
+/* Attaching a key to a lease, revoking it or renewing it requires write access to all of its
+ * keys. */
 MUST_USE int authz_lease(const struct authz *p, int64_t id);
 
-/* A request as it would appear in an entry. */
+/* Checks a request in its log entry form. May reset `scratch`. Returns ERR_INVALID if the body is
+ * malformed. */
 MUST_USE int authz_request(const struct authz *p, struct arena *scratch,
                            const struct wire_internal *req);
 
-/* An entry in the name that stands in it: refused, or done as far as it is about users and roles;
- * what became of it is written down.  ERR_INVALID: it is none that a client asks for. */
+/* Authorizes an entry as the user that it names, applies it to `auth` if it is an auth request, and
+ * records the outcome. Returns ERR_INVALID if no client could have sent it. */
 MUST_USE int authz_apply(const struct model *m, struct auth_model *auth, struct arena *scratch,
                          raft_index index, const struct wire_internal *req);
 

@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/backup_checker: members bring everything into a store that lies (sim/bucket.h), while everything else
- * goes wrong too; and when all is healed, points of it are built and compared with the model.
+ * Verifies continuous backup.
  *
- *   B1 what a plan offers is what the committed entries made, at that revision
- *   B3 a store that is down holds up nothing: all bounds of progress are those of other runs
- *   B7 the newest point comes back, whatever clocks did
- *   B8 whoever shipped in between, also two at once: one history, whole images, and what a majority
- *      of the members had
+ * Members upload to an unreliable repository (sim/bucket.h) during all other faults. After healing,
+ * recovery points are restored and compared with the model.
  *
- * B2 and the rest of B3, B7 are in backup_faults.c.
+ * - B1: every recovery point that a plan offers equals the committed state at its revision.
+ * - B3: a repository outage blocks nothing. The liveness deadlines are the same as in other runs.
+ * - B7: the latest point can be restored, regardless of clock faults.
+ * - B8: whichever members uploaded, even two at once, the repository has one history, complete base
+ *   backups, and the data of a majority of the members.
+ *
+ * B2 and the rest of B3 and B7 are in backup_faults.c.
  */
 #include <inttypes.h>
 
@@ -44,7 +46,7 @@ void backup_checker_open(struct run *r)
     if (run_chance(r, 70)) {
         sim_bucket_faults_set(r->bucket, &bad);
     }
-    sim_bucket_down_set(r->bucket, run_chance(r, 10)); /* until all is healed */
+    sim_bucket_down_set(r->bucket, run_chance(r, 10)); /* stays down until healing */
 }
 
 void backup_checker_close(struct run *r)
@@ -54,9 +56,9 @@ void backup_checker_close(struct run *r)
     }
 }
 
-/* ---- reading it ---- */
+/* ---- reading the repository ---- */
 
-/* Members are looked at meanwhile as ever. */
+/* Advances the simulation, with its usual checks, while a read blocks. */
 static void fetch_run(void *arg)
 {
     struct run *r = arg;
@@ -92,9 +94,9 @@ void backup_checker_fetch_close(struct backup_fetch *f)
 struct checker {
     struct run *r;
     struct backup_fetch f;
-    /* What a file has: the last record of each key. */
+    /* The last record of each key in the restored file. */
     struct buf keys[KEYS_MAX];
-    struct buf newest[KEYS_MAX]; /* empty: dead */
+    struct buf newest[KEYS_MAX]; /* empty if the key is deleted */
     size_t key_count;
 };
 
@@ -165,8 +167,8 @@ static void check_recovery_point(struct checker *e, struct backup_timeline timel
     struct buf error = BUF_INIT;
     int err = backup_fetch_point(&e->f, timeline, t, FILE_NAME, &p, &error);
     trace(r, "point %" PRId64 ": %s", t.at, err == 0 ? "built" : err_name(err));
-    /* An image of a file that was damaged and not read yet has the damage, and points behind it are lost;
-     * another one follows as soon as the damage is mended. */
+    /* A base backup taken before corruption was detected contains it, and the points that build on
+     * it are lost. A new base backup follows as soon as the corruption is repaired. */
     bool may_be_corrupt = r->had_db_corruption && t.kind != BACKUP_LATEST && err == ERR_CORRUPT;
     if (err == 0 && !file_matches_model(e, p.revision)) {
         run_fail(r, "B1: revision %" PRId64 " comes back from the backup as it was", p.revision);
@@ -177,7 +179,7 @@ static void check_recovery_point(struct checker *e, struct backup_timeline timel
     buf_deinit(&error);
 }
 
-/* Each by itself: a restore would pass over a damaged one. */
+/* Checks each base backup individually, because a normal restore would skip a corrupt one. */
 static void check_base_backups(struct checker *e, struct backup_timeline timeline)
 {
     struct backup_list l;
@@ -211,7 +213,7 @@ static void check_quorum_hash(struct checker *e, struct backup_timeline timeline
     buf_deinit(&error);
 }
 
-/* Of this cluster, in a store where others may have been before. */
+/* Returns the end of this cluster's timeline. The repository may also hold earlier clusters. */
 static struct backup_timeline_info own_timeline_end(struct checker *e)
 {
     struct run *r = e->r;
@@ -225,7 +227,8 @@ static struct backup_timeline_info own_timeline_end(struct checker *e)
             ends[own_count++] = ends[i];
         }
     }
-    /* A child begins where a compaction has removed the proof that the head is this cluster's. */
+    /* A child timeline starts where a compaction has removed the proof that the head belongs to
+     * this cluster. */
     err = err != 0 ? err : backup_timeline_choose(ends, own_count, 0, &chosen, &error);
     own = err == 0 ? ends[chosen] : own;
     if (own.revision != model_rev(r->model)) {

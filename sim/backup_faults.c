@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/backup_faults: what goes wrong with a backup while its cluster is well: each of these alone, with
- * a store that is honest but for that, and bounds of its own.
+ * Backup faults in a healthy cluster.
  *
- *   B2 the store answers, and some member reaches it: what is written is there within seconds,
- *      whoever shipped before
- *   B3 the store is down: compactions come to their end
- *   B7 clocks jump by days: nothing that is young is removed, and points have the store's time
- *   B8 two members ship at once: that is judged by what is in the store then (backup_checker.c)
+ * Each fault is injected alone, with an otherwise reliable repository, and has its own deadline.
+ *
+ * - B2: if any member can reach the repository, writes are backed up within seconds, even when the
+ *   uploader changes.
+ * - B3: compactions complete during a repository outage.
+ * - B7: when clocks jump by days, no recent object is pruned, and recovery points use the
+ *   repository's time.
+ * - B8: two members upload at once. backup_checker.c verifies the result.
  */
 #include <inttypes.h>
 
@@ -16,15 +18,16 @@
 #include "sim/run.h"
 
 enum {
-    LAG_MAX_MS = 15000, /* an idle cluster says every 12 s that it lives */
+    LAG_MAX_MS = 15000, /* an idle cluster uploads a heartbeat every 12 s */
     CATCH_UP_MS = 200000,
-    UPLOAD_MS = 10000,   /* an interval, the commit of the file, the call */
-    FAILOVER_MS = 40000, /* a call that hangs, two looks at each other, an image under way */
+    UPLOAD_MS = 10000, /* one backup interval, a database commit and the upload */
+    /* a hung request, two status exchanges and a base backup in progress */
+    FAILOVER_MS = 40000,
     BACKOFF_MS = 90000,
-    COMPACTED_MS = 60000, /* twice what a pin lives */
+    COMPACTED_MS = 60000, /* twice the lifetime of a pin */
     OVERLAP_MS = 150000,
     OVERLAP_ANSWER_MS = 1000,
-    CLOCK_MS = 150000, /* some images */
+    CLOCK_MS = 150000, /* long enough for several base backups */
     CLOCK_SKEW_MAX_MS = 20000,
 };
 #define TEN_DAYS_MS INT64_C(864000000)
@@ -76,7 +79,7 @@ static void write_and_expect(struct run *r, uint64_t ms, const char *when)
     backup_expect_up_to_date(r, ms, when);
 }
 
-/* Whoever could not write a while ago is not the first to be asked again. */
+/* A member whose uploads failed recently is ranked lower for a while. */
 static bool has_no_backoff(struct run *r)
 {
     for (unsigned i = 0; i < r->slot_count; i++) {
@@ -112,7 +115,7 @@ static void fail_set(struct run_slot *s, enum failure how, bool is_failing)
     }
 }
 
-/* Who ships fails, and another one goes on. */
+/* Makes the uploader fail. Another member must take over. */
 static void uploader_failure(struct run *r)
 {
     static const char *const descriptions[] = {"does not reach the store", "stands still", "dies"};
@@ -122,7 +125,7 @@ static void uploader_failure(struct run *r)
         return;
     }
     struct run_slot *s = uploader(r);
-    /* Two members cannot do without one of them. */
+    /* A cluster of two has no quorum without one of them. */
     if (s == NULL || candidates(r) < (how == CUT_OFF ? 2 : 3)) {
         return;
     }
@@ -131,7 +134,8 @@ static void uploader_failure(struct run *r)
     fail_set(s, how, true);
     uint64_t end_ms = run_now_ms(r) + FAILOVER_MS;
     write_and_expect(r, FAILOVER_MS, "when the member that ships fails");
-    /* One that had just begun beside him may give way once more before it is his turn. */
+    /* A member that had just started uploading concurrently may yield once more before it takes
+     * over. */
     uint64_t left_ms = end_ms > run_now_ms(r) + UPLOAD_MS ? end_ms - run_now_ms(r) : UPLOAD_MS;
     write_and_expect(r, left_ms, "when another one ships");
     fail_set(s, how, false);
@@ -152,7 +156,7 @@ static bool is_compacted(struct run *r)
     return true;
 }
 
-/* A write, and a compaction of all before it: neither can be brought into the store. */
+/* Writes and compacts while nothing can be uploaded. */
 static void repository_outage(struct run *r)
 {
     struct buf body = BUF_INIT;
@@ -199,9 +203,9 @@ static void check_point_time(struct run *r)
     }
 }
 
-/* The members' clocks go wrong by days: nobody may notice.  Then the store's does, and comes back:
- * what is old by that may go, but never the newest, and an idle cluster still says that it lives.
- */
+/* First the members' clocks jump by days, which must have no effect. Then the repository's clock
+ * jumps and returns. Objects that look expired may be pruned, but never the latest, and an idle
+ * cluster must keep uploading heartbeats. */
 static void clocks_jump(struct run *r)
 {
     uint64_t before = pruned_objects(r);
@@ -227,8 +231,8 @@ static void clocks_jump(struct run *r)
 
 /* ---- B8 ---- */
 
-/* Who ships is not heard by the other followers: the first of them goes on as well.  Both send
- * images of the same revision at the same time, slowly. */
+/* Partitions the uploader from the other followers, so that one of them uploads too. Both slowly
+ * upload base backups of the same revision at the same time. */
 static void concurrent_uploaders(struct run *r)
 {
     const struct sim_bucket_faults slow = {.latency_min_ms = 1,
@@ -252,7 +256,7 @@ static void concurrent_uploaders(struct run *r)
     backup_expect_up_to_date(r, CATCH_UP_MS, "when two have shipped");
 }
 
-/* ---- all of it ---- */
+/* ---- entry point ---- */
 
 void backup_faults_run(struct run *r)
 {

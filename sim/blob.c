@@ -33,7 +33,8 @@ void blob_deinit(struct blob *b)
     blob_init(b);
 }
 
-/* Places that are allocated for so many chunks: files grow a chunk at a time. */
+/* Returns the allocated length of the chunk array. It doubles, because files grow one chunk at a
+ * time. */
 static size_t chunk_capacity(size_t chunk_count)
 {
     size_t n = 4;
@@ -71,7 +72,7 @@ static void grow_to(struct blob *b, size_t chunk_count)
     b->chunk_count = chunk_count;
 }
 
-/* The chunk as one of our own, to be written into. */
+/* Returns the chunk's data, after copying it if it is shared. */
 static uint8_t *chunk_make_writable(struct blob *b, size_t idx)
 {
     struct blob_chunk *c = b->chunks[idx];
@@ -143,7 +144,7 @@ void blob_resize(struct blob *b, uint64_t size)
         while (b->chunk_count > keep) {
             chunk_unref(b->chunks[--b->chunk_count]);
         }
-        /* What a later extension shows again must be zeros. */
+        /* A later extension must expose zeros. */
         size_t tail = (size_t)(size % SIM_CHUNK_BYTES);
         if (tail > 0 && b->chunk_count == keep && b->chunks[keep - 1] != NULL) {
             memset(chunk_make_writable(b, keep - 1) + tail, 0, SIM_CHUNK_BYTES - tail);

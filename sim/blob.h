@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/blob: the contents of a simulated file: chunks of 4 KiB, shared between copies, zeros free.
+ * Sparse copy-on-write contents of a simulated file.
  *
- * Thread      one.  Ownership: blob_init/_copy .. blob_deinit.
+ * Data is stored in reference-counted 4 KiB chunks that copies share. Regions never written take no
+ * chunks.
+ *
+ * Thread: single-threaded.
  */
 #ifndef SIM_BLOB_H
 #define SIM_BLOB_H
@@ -14,19 +17,21 @@ struct blob_chunk;
 
 struct blob {
     uint64_t size;
-    struct blob_chunk **chunks; /* NULL = zeros; nothing behind chunk_count but zeros */
+    struct blob_chunk **chunks; /* NULL entries and chunks past chunk_count read as zeros */
     size_t chunk_count;
 };
 
+/* Initializes an empty blob. */
 void blob_init(struct blob *b);
+/* Releases the chunks and leaves the blob empty. */
 void blob_deinit(struct blob *b);
-/* out is a new blob with the same contents. */
+/* Initializes `out` as a copy of `b`. Release it with blob_deinit. */
 void blob_copy(struct blob *out, const struct blob *b);
-/* Extends the file if needed. */
+/* Writes `len` bytes at offset `off`, extending the blob if needed. */
 void blob_write(struct blob *b, const void *data, size_t len, uint64_t off);
-/* Bytes read: less than len at the end. */
+/* Returns the number of bytes read, which is less than `len` at the end of the blob. */
 size_t blob_read(const struct blob *b, void *dst, size_t len, uint64_t off);
-/* Cuts, or extends by zeros. */
+/* Truncates the blob or extends it with zeros. */
 void blob_resize(struct blob *b, uint64_t size);
 
 #endif

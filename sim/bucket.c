@@ -7,7 +7,7 @@
 #include "base/prng.h"
 #include "objstore/internal.h"
 
-/* The clock of the bucket begins as the hosts' do, with 2026. */
+/* 2026-01-01, as on the hosts. */
 static const int64_t wall_begin_ns = INT64_C(1767225600) * 1000000000;
 
 struct stored_object {
@@ -16,7 +16,7 @@ struct stored_object {
     uint64_t created_ns;
 };
 
-/* A put (bytes) or a removal on its way. */
+/* A delayed put, or a delayed removal if `bytes` is NULL. */
 struct event {
     uint64_t due_ns;
     char *name;
@@ -29,9 +29,9 @@ struct sim_bucket {
     struct sim_bucket_faults faults;
     bool is_down;
     int64_t clock_ms;
-    struct stored_object *objects; /* by name */
+    struct stored_object *objects; /* sorted by name */
     size_t count, cap;
-    struct event *events; /* by time */
+    struct event *events; /* sorted by due time */
     size_t event_count, event_cap;
 };
 
@@ -50,7 +50,7 @@ enum verb { VERB_PUT, VERB_GET, VERB_LIST, VERB_REMOVE };
 enum outcome {
     OUTCOME_SUCCESS,
     OUTCOME_REJECTED,
-    OUTCOME_TIMEOUT, /* no answer; what it does is an event, or nothing */
+    OUTCOME_TIMEOUT, /* no response; any effect is a delayed event */
 };
 
 struct bucket_call {
@@ -64,9 +64,9 @@ struct bucket_call {
     struct rcbuf *body;
 };
 
-/* ---- what lies in it ---- */
+/* ---- stored objects ---- */
 
-/* Where name is or would be. */
+/* Returns the position at which `name` is, or would be inserted. */
 static size_t stored_find(const struct sim_bucket *b, const char *name, bool *out_exists)
 {
     size_t lo = 0, hi = b->count;
@@ -138,7 +138,7 @@ static void stored_remove(struct sim_bucket *b, const char *name)
     }
 }
 
-/* ---- what is on its way ---- */
+/* ---- delayed events ---- */
 
 static void event_add(struct sim_bucket *b, uint64_t due_ns, const char *name, struct rcbuf *bytes)
 {
@@ -165,13 +165,14 @@ static void events_apply(struct sim_bucket *b)
         if (e->bytes == NULL) {
             stored_remove(b, e->name);
         } else {
-            (void)stored_put(b, e->name, e->bytes, false); /* who comes second is refused */
+            /* fails if the object exists by now */
+            (void)stored_put(b, e->name, e->bytes, false);
         }
         event_drop_first(b);
     }
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void respond_list(struct sim_bucket *b, const struct bucket_call *k, struct objstore_call *c)
 {
@@ -241,14 +242,14 @@ static void on_time(struct objstore_pending *p)
     c->on_done(c);
 }
 
-/* ---- a call ---- */
+/* ---- calls ---- */
 
 static bool chance_permille(struct sim_bucket *b, uint32_t chance)
 {
     return chance > 0 && prng_chance(&b->prng, chance, 1000);
 }
 
-/* What comes of it, and when the caller hears of it. */
+/* Chooses the outcome of a call and returns the delay until its completion. */
 static uint64_t outcome_draw(struct bucket_call *k, uint64_t timeout_ms)
 {
     struct sim_bucket *b = k->store->bucket;
@@ -327,7 +328,7 @@ static void bucket_remove(struct objstore *o, const char *name, struct objstore_
     call_begin(call_create(o, VERB_REMOVE, name), c);
 }
 
-/* The request may be on its way already. */
+/* A canceled request may already have been sent, so it may still take effect. */
 static void bucket_cancel(struct objstore *o, struct objstore_call *c)
 {
     struct sim_bucket *b = container_of(o, struct bucket_store, base)->bucket;
@@ -350,7 +351,7 @@ static void bucket_close(struct objstore *o)
 static const struct objstore_ops bucket_ops = {bucket_put,    bucket_get,    bucket_list,
                                                bucket_remove, bucket_cancel, bucket_close};
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct sim_bucket *sim_bucket_create(struct sim *s, uint64_t seed)
 {

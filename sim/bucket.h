@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/bucket: a store of backups that lies, under a seed (objstore/objstore.h).
+ * A simulated object store (objstore/objstore.h) with deterministic fault injection.
  *
- * Problem     Real stores lose the answers of what they did, do it a minute after the caller has
- *             given up, list yesterday's names, and are emptied by strangers.  Whoever backs up
- *             must stand all of it.
- * Design      One bucket a world, and one store a host that uses it.  What a call does is drawn
- *             when it is made.  What happens behind the caller's back (late puts and removals) is
- *             an event of the bucket with a time, applied in order before anybody looks; so it
- *             comes even when the caller's machine has died.
- * Ownership   Stores are closed by objstore_close, before the bucket is destroyed.
- * Thread      one.
- * See         test/unit/objstore/sim_bucket_test.c
+ * Real object stores lose responses, apply a request long after the caller timed out, return stale
+ * listings and have objects deleted by third parties. The backup must tolerate all of that.
+ *
+ * The hosts of a world share one bucket, and each opens its own objstore on it. The outcome of a
+ * call is chosen when it starts. Late puts and removals are timed events of the bucket, applied in
+ * order before each access. They therefore take effect even if the caller's machine has died.
+ *
+ * Close every store with objstore_close before destroying the bucket.
+ * Thread: single-threaded. Tests: test/unit/objstore/sim_bucket_test.c.
  */
 #ifndef SIM_BUCKET_H
 #define SIM_BUCKET_H
@@ -19,39 +18,45 @@
 #include "objstore/objstore.h"
 #include "sim/sim.h"
 
-/* Chances are out of a thousand calls; all 0: an honest and fast one. */
+/* Probabilities are per 1000 calls. All zeros means no faults and no latency. */
 struct sim_bucket_faults {
-    uint32_t rejected;  /* an error, and nothing happened */
-    uint32_t lost;      /* done, but the caller hears nothing until its time is up */
-    uint32_t late;      /* the same, and it is done within late_ms after that */
-    uint32_t corrupted; /* of puts: a bit turns, for ever */
-    uint32_t deleted;   /* somebody has just deleted one object */
+    uint32_t rejected;  /* fails without effect */
+    uint32_t lost;      /* takes effect, but the caller times out */
+    uint32_t late;      /* the caller times out, and it takes effect within late_ms after that */
+    uint32_t corrupted; /* a put stores the object with one bit flipped */
+    uint32_t deleted;   /* a third party deletes a random object before the call */
     uint64_t late_ms;
     uint64_t latency_min_ms;
     uint64_t latency_max_ms;
-    uint64_t list_lag_ms;    /* lists may miss what is younger than this */
-    uint64_t capacity_bytes; /* for all that lies in it; 0: no end */
+    uint64_t list_lag_ms;    /* listings may omit objects younger than this */
+    uint64_t capacity_bytes; /* total size limit; 0: unlimited */
 };
 
 struct sim_bucket;
 
+/* Creates an empty bucket without faults. */
 struct sim_bucket *sim_bucket_create(struct sim *s, uint64_t seed);
+/* Frees the bucket and its objects. */
 void sim_bucket_destroy(struct sim_bucket *b);
-/* In another world, a minute later, with everything that lies in from, which is empty then. */
+/* Creates a bucket in world `s` and moves all objects of `from` into it. Its clock is one minute
+ * ahead of the clock of `from`. */
 struct sim_bucket *sim_bucket_inherit(struct sim *s, uint64_t seed, struct sim_bucket *from);
-/* An object without content that has always been there. */
+/* Adds an empty object, bypassing faults. The name must not exist. */
 void sim_bucket_add_empty(struct sim_bucket *b, const char *name);
+/* Replaces the fault settings. */
 void sim_bucket_faults_set(struct sim_bucket *b, const struct sim_bucket_faults *faults);
-/* Nothing reaches it: calls end by their time-outs. */
+/* Starts or ends an outage, during which all calls time out. */
 void sim_bucket_down_set(struct sim_bucket *b, bool is_down);
-/* Its clock against the world's. */
+/* Sets the offset of the bucket's clock from the world's. */
 void sim_bucket_clock_set(struct sim_bucket *b, int64_t ms);
+/* Returns the bucket's time in milliseconds since the Unix epoch. */
 int64_t sim_bucket_now_ms(const struct sim_bucket *b);
+/* Returns the total size of all objects. */
 uint64_t sim_bucket_bytes(const struct sim_bucket *b);
 
-/* The way of one host to it; an honest one sees through all faults (for who judges a run). */
+/* Opens a store for one host. A reliable store bypasses all faults and is meant for checkers. */
 struct objstore *sim_bucket_open(struct sim_bucket *b, struct env *env, bool is_reliable);
-/* The route of this host alone is broken. */
+/* Makes the calls of this store alone time out, or heals it. */
 void sim_bucket_cut(struct objstore *o, bool is_cut);
 
 #endif

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/client: a client on a host of its own: one request at a time to one member, over gRPC; what
- * times out is given up, and the next request may go to another member.
+ * A gRPC client on its own host, with one request in flight at a time.
  *
- *     think -> ask (connect if need be) -> answer, failure or time-out -> think
+ * Requests that time out are not retried. The next request may go to another member.
+ *
+ *     think time -> connect if needed -> request -> response, error or timeout -> think time
  */
 #include <inttypes.h>
 
@@ -18,15 +19,15 @@ struct run_client {
     unsigned number;
     struct env *env;
     struct env_timer think;
-    struct net_channel *channel; /* NULL: none */
-    const struct run_slot *slot; /* at its other end */
+    struct net_channel *channel; /* NULL if not connected */
+    const struct run_slot *slot; /* the member that `channel` connects to */
     char addr[16];
     unsigned next; /* number of the next request */
     bool is_in_flight;
     bool is_connected; /* the member has accepted the connection */
     bool has_response;
-    struct buf parts; /* of a streamed answer */
-    bool must_drop;   /* the channel, when the call has ended */
+    struct buf parts; /* messages of a streamed response */
+    bool must_drop;   /* close the channel before the next request */
     struct grpc_client_call *call;
     struct run_op op;
 };
@@ -168,7 +169,7 @@ static void on_think(struct env_timer *t)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct run_client *run_client_start(struct run *r, unsigned number)
 {

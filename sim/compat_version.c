@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/compat_version: the cluster becomes another version of etcd, up (cairnctl upgrade finish) and down
- * (etcdctl downgrade enable), while everything else goes on.
+ * Upgrades (cairnctl upgrade finish) and downgrades (etcdctl downgrade enable) of the compatibility
+ * version, concurrent with all other faults.
  */
 #include "schema/compat_version.h"
 #include "service/service.h"
@@ -23,7 +23,8 @@ static void upgrade_all(struct run *r)
     }
 }
 
-/* As the service does it: DowngradeInfoSetRequest{1: enabled, 2: version}. */
+/* Proposes DowngradeInfoSetRequest{1: enabled, 2: version}, as the service does. An empty target
+ * cancels the downgrade. */
 static void propose_downgrade(struct run_slot *s, const char *target,
                               void (*on_done)(struct run_request *q))
 {
@@ -56,8 +57,8 @@ void compat_version_change(struct run *r)
     }
 }
 
-/* Whoever is above his cluster is started again, one at a time: of an etcd the program would be
- * replaced. */
+/* Restarts one member whose version is above the cluster's. With etcd, the operator would replace
+ * the binary here. */
 static void restart_one(struct run *r)
 {
     for (unsigned i = 0; i < r->slot_count; i++) {
@@ -75,8 +76,8 @@ static void on_cancel_done(struct run_request *q)
     q->run->requests_in_flight--;
 }
 
-/* It was enabled while the cluster was rising: two below it now, nobody can go there.  An etcd
- * waits in the same way, until somebody cancels it. */
+/* A downgrade enabled during an upgrade can end up two minor versions below the cluster, which is
+ * unreachable. etcd also waits until the operator cancels it. */
 static bool cancel_impossible_downgrade(struct run *r)
 {
     struct run_slot *s = slot_leader(r);

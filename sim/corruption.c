@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/corruption: a bit of a member's files has turned while it was down, and what its administrator does.
+ * Injects disk corruption and simulates the operator's response.
  *
- *     down -> one bit turned -> starts: its state must be right, and goes on being looked at
- *                            -> refuses, or gives up later, and names the file: the disk as it was
- *                               (if nothing has run on it since), another member's database (sim/db_resync),
- *                               or another member in its place
+ * There are three kinds:
+ * - A bit flips while the member is down. If the member starts, its state must be correct.
+ *   Otherwise it must fail, at startup or later, with an error that names the file. The operator
+ *   then restores the clean disk (if the member has not run since), resyncs the database from a
+ *   peer (sim/db_resync.c) or replaces the member.
+ * - Both meta pages are zeroed, so the database cannot be opened.
+ * - Leaf pages of a serving member are corrupted, as by lost, torn or misdirected writes. The
+ *   member repairs them from its cache or from its peers. If a compaction has changed the peers'
+ *   records, the operator restarts it for a full resync.
  *
- * Or its database does not open any more.
- *
- * Or the disk of a member that serves loses leaves of its database: writes that never came, came by half, or
- * to the place of another. The member repairs them from its cache or from its peers. If a compaction
- * has changed the peers' records, the administrator restarts it, and it gets a whole database.
- *
- * Turned are only bits that can be found: what a record of the WAL checksums, a `.snap` file, and the
- * database, whose pages vouch for each other (bolt.h I6).  Lengths of records have no checksum.
+ * Only detectable bits are flipped: the checksummed data of WAL records, `.snap` files, and
+ * database pages, whose checksums are stored in their parents (bolt.h I6). WAL record lengths have
+ * no checksum.
  */
 #include <inttypes.h>
 
@@ -33,7 +33,7 @@ enum {
     TRIES = 200,
     DOWN_MAX_MS = 3000,
     LEAVES_MAX = 12,
-    REPAIR_MAX_MS = 25000, /* with healthy members to ask */
+    REPAIR_MAX_MS = 25000, /* repair deadline while the peers are healthy */
     RESTART_MS = 12000,    /* two rounds of requests to the peers */
     META_PAGES = 2,
 };
@@ -41,7 +41,7 @@ enum {
 #define SNAP_DIR "d/member/snap"
 #define WAL_DIR "d/member/wal"
 
-/* ---- which bit ---- */
+/* ---- bit flips ---- */
 
 struct names {
     char of[FILES_MAX][RUN_FILE_NAME_BYTES];
@@ -63,7 +63,8 @@ static bool ends_with(const char *text, const char *end)
     return n >= m && strcmp(text + n - m, end) == 0;
 }
 
-/* One of the files of this kind, whole; false: there is none. */
+/* Reads a random file whose name ends with `end` into `out` and sets s->corrupt_file. Returns false
+ * if there is none. */
 static bool file_draw(struct run *r, struct run_slot *s, const char *dir, const char *end,
                       char path[64], struct buf *out)
 {
@@ -93,8 +94,8 @@ static uint64_t bit_within(struct run *r, size_t from, size_t len)
     return (from + prng_below(&r->prng, len)) * 8 + prng_below(&r->prng, 8);
 }
 
-/* The data of a record by chance, and 0 where there is none.  What ends in a sector of zeros is
- * taken for half a write, whatever it says. */
+/* Returns a random bit in the data of a record, or 0 if there is none. Skips records with a sector
+ * of zeros, which recovery would treat as a torn write. */
 static uint64_t wal_bit(struct run *r, struct slice file)
 {
     uint64_t bit = 0, seen = 0;
@@ -174,7 +175,7 @@ static void zero_meta_pages(struct run *r, struct run_slot *s)
     trace(r, "%s: its disk loses the head of the database", s->name);
 }
 
-/* ---- leaves that are lost ---- */
+/* ---- corrupt leaf pages ---- */
 
 static bool can_spare_member(struct run *r);
 
@@ -184,8 +185,9 @@ static bool is_leaf_of_records(const uint8_t *p, size_t at)
            page_leaf_flags(p, 0) == 0 && page_leaf_key(p, 0).len >= BACKEND_REV_BYTES;
 }
 
-/* Garbage whose CRC32C equals that of a single flipped bit, as 1 in 500 bad sectors of a 1 MB value does.
- * Adding the CRC's generator polynomial at any position leaves the checksum unchanged. */
+/* Writes garbage whose CRC32C equals that of a single flipped bit, as happens for 1 in 500 bad
+ * sectors of a 1 MB value. Adding the CRC's generator polynomial at any position leaves the
+ * checksum unchanged. */
 static void mimic_bit_flip(struct run *r, uint8_t *page)
 {
     static const uint8_t polynomial[] = {0xf1, 0x76, 0xec, 0x05, 0x01};
@@ -259,8 +261,8 @@ static void restart_for_resync(struct run *r, struct run_slot *s)
     s->is_unstartable = true;
 }
 
-/* Twice all of the file was read since: once from the beginning at least. A throttled scrub may never
- * catch up with the clients, so after the faults have ended the administrator checks the file. */
+/* After two scrub periods, at least one full scrub has covered the file. A throttled scrub may
+ * never catch up with the clients, so after the faults have ended the operator checks the file. */
 static void check_leaf_repair(struct run *r, struct run_slot *s)
 {
     struct driver *d = s->member->parts->driver;
@@ -282,13 +284,13 @@ static void check_leaf_repair(struct run *r, struct run_slot *s)
         restart_for_resync(r, s);
     } else if (now_ms >
                s->repair_deadline_ms + (found.missing + found.repairable > 0 ? 0 : REPAIR_MAX_MS)) {
-        /* A disk that hangs now and then is read more slowly. */
+        /* The extra time is for a scrub that disk stalls have slowed down. */
         run_fail(r, "lost leaves come back: %s still has %u of them, %u to be written anew",
                  s->name, (unsigned)found.missing, (unsigned)found.repairable);
     }
 }
 
-/* ---- when ---- */
+/* ---- injection ---- */
 
 static struct run_slot *corrupt_slot(struct run *r)
 {
@@ -311,7 +313,7 @@ bool corruption_is_repaired(struct run *r)
     return s == NULL || strcmp(s->corrupt_file, "db") != 0;
 }
 
-/* The others must be able to go on, and to take another member in its place. */
+/* The other members must be able to continue and to replace this one. */
 static bool can_spare_member(struct run *r)
 {
     unsigned voters = 0;
@@ -325,7 +327,7 @@ static bool can_spare_member(struct run *r)
     return voters >= 3 && r->requests_in_flight == 0;
 }
 
-/* The member with the corrupt leaves, some of its peers, or both. */
+/* Pauses the member with the corrupt leaves, some of its peers, or both. */
 static void pause_some(struct run *r)
 {
     for (unsigned i = 0; i < r->slot_count; i++) {
@@ -352,7 +354,7 @@ void corruption_inject(struct run *r, struct run_slot *s)
     }
 }
 
-/* ---- what comes of it ---- */
+/* ---- operator response ---- */
 
 bool corruption_on_fatal(struct run_slot *s, const char *text)
 {
@@ -370,7 +372,7 @@ bool corruption_on_fatal(struct run_slot *s, const char *text)
 
 void corruption_drop_clean_disk(struct run_slot *s)
 {
-    if (s->clean_disk != NULL) { /* what it was is the past now */
+    if (s->clean_disk != NULL) {
         sim_disk_destroy(s->clean_disk);
         s->clean_disk = NULL;
     }
@@ -387,7 +389,7 @@ static void restore_clean_disk(struct run_slot *s)
     s->start_ns = 1;
 }
 
-/* Nobody has noticed yet, but whoever looks after the disks does. */
+/* The member has not noticed the corruption, but the operator's monitoring may. */
 static void maybe_detect(struct run *r, struct run_slot *s)
 {
     if (can_spare_member(r) && run_chance(r, 3)) {
@@ -396,7 +398,7 @@ static void maybe_detect(struct run *r, struct run_slot *s)
     }
 }
 
-/* As the leader has it: its replacement may have begun. */
+/* Uses the leader's member list, because the replacement may already have begun. */
 static bool is_member(struct run *r, const struct run_slot *s)
 {
     const struct run_slot *leader = slot_leader(r);
@@ -430,7 +432,7 @@ void corruption_tick(struct run *r)
         restore_clean_disk(s);
     } else if (strcmp(s->corrupt_file, "db") == 0 && is_member(r, s) && run_chance(r, 70)) {
         resync_begin(r, s);
-    } else if (run_chance(r, 10)) { /* "unhealthy cluster": again, later */
+    } else if (run_chance(r, 10)) { /* retried later if it fails with "unhealthy cluster" */
         member_replace(r, s);
     }
 }

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/db_checker: what must hold of a member's database file while it runs.
+ * Checks the database file of a running member.
  *
- *   a state that is read stays    a view is held over several looks; its hash may not change
- *   every page is in one place    of the newest state: reached by a tree, or free, or waiting to be
- *                                 so; those that a start has not looked for are found later
- *   no record is lost             a start finds what the last commit has counted
- *   the file follows its contents in the end, whoever had grown it; what is compacted leaves it
- *   the file holds both states    that its meta pages name: the older one is the spare (at starts); and each
- *                                 has its index file, if it was written here
+ * - Snapshot isolation: a view stays pinned over several checks, and its hash must not change.
+ * - Page accounting: every page of the latest state is in a tree, free or pending. Free pages that
+ *   startup did not scan for are found later.
+ * - Record count: startup finds as many records as the last commit counted.
+ * - File size: the file eventually shrinks to its contents, and compacted data is removed.
+ * - Meta pages: at startup the file contains the pages of both meta pages (the older is the
+ *   fallback), and the index file of each exists if this member wrote it.
  *
- * The view is held only while the member serves: a stop waits for readers, and would for this one.
+ * The view is pinned only while the member is serving, because shutdown waits for readers.
  */
 #include "bolt/meta.h"
 #include "core/internal.h"
@@ -20,7 +20,7 @@
 #include "sim/run.h"
 
 enum {
-    VIEW_CHECKS = 3, /* a view is held so long */
+    VIEW_CHECKS = 3, /* number of checks for which a view stays pinned */
     FILE_BYTES_MAX = 1 << 28,
 };
 
@@ -48,7 +48,7 @@ static void check_view(struct run_slot *s)
     }
 }
 
-/* Whoever reads an old state keeps its pages: nobody does in the end. */
+/* A pinned view keeps old pages allocated, so the checker releases its own first. */
 bool db_checker_files_are_small(struct run *r)
 {
     enum { SLACK_BYTES = 128 << 10 };
@@ -93,7 +93,7 @@ static void check_index_file(struct run *r, const struct run_slot *s, const uint
     }
 }
 
-/* Also of a database that was slow all the time (base/rate_limiter.h). */
+/* Must become true even if background I/O was throttled for the whole run (base/rate_limiter.h). */
 bool db_checker_compactions_are_done(struct run *r)
 {
     bool are_done = true;
@@ -115,7 +115,7 @@ void db_checker_check_metas(struct run *r, const struct run_slot *s, const char 
         struct meta m;
         size_t at = i * BOLT_PAGE_SIZE_DEFAULT;
         if (file.len < at + META_PAGE_BYTES || meta_decode(file.data + at, &m) != 0) {
-            continue; /* torn: the other one holds */
+            continue; /* torn meta page; the other one is valid */
         }
         if (m.hwm > file.len / m.page_size) {
             run_fail(r,
@@ -127,7 +127,8 @@ void db_checker_check_metas(struct run *r, const struct run_slot *s, const char 
     buf_deinit(&file);
 }
 
-/* All is in the file: what counts for the quota is what is there. */
+/* Once everything is committed, the bytes counted for the quota must not exceed the bytes in
+ * use. */
 static void check_used_bytes(const struct run_slot *s, const struct backend *b)
 {
     uint64_t used = backend_used_bytes(b), in_use = backend_size_in_use_bytes(b);
@@ -137,7 +138,7 @@ static void check_used_bytes(const struct run_slot *s, const struct backend *b)
     }
 }
 
-/* An error of the disk says nothing: reading is tried again at the next look. */
+/* Injected read errors are ignored. The next check reads again. */
 void db_checker_check(struct run_slot *s)
 {
     struct backend *b = core_backend(slot_core(s));

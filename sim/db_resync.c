@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/db_resync: a member whose database is damaged gets another's, as the server does at a start; the power may
- * go meanwhile.
+ * Database resync: a member with a corrupt database fetches a peer's, as the server does at
+ * startup. The power may fail meanwhile.
  *
- * Its next start is judged as any other: it has the others' state, its term and vote, and all that it has
- * acknowledged.  Without faults the repair succeeds.
+ * Its next start is checked like any other: it must have the cluster's state, its term and vote,
+ * and every entry that it acknowledged. Without faults the resync must succeed.
  */
 #include "node/db_resync.h"
 
@@ -67,7 +67,7 @@ void resync_poll(struct run *r, struct run_slot *s)
         s->corrupted_ms = 0;
         s->applied_at_stop = 0;
     }
-    s->is_unstartable = false; /* its start will say */
+    s->is_unstartable = false; /* the next start shows whether the database is usable */
     s->resync = NULL;
     mem_free(p);
     slot_crash(s, true, run_draw(r, 1, DOWN_MAX_MS));

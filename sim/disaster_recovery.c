@@ -1,25 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/disaster_recovery: disaster recovery with ETCD_RESTORE=latest on every machine.  Members of a healthy
- * cluster lose their disks and boot empty, in any order.  Each runs the shipped automatic restore
- * (sim/restore_process.h) and is restarted when it exits.  This file only injects faults and checks
- * the results.
+ * Disaster recovery with ETCD_RESTORE=latest on every machine.
  *
- *     FIRE       all disks are lost at once
- *     SCATTERED  one after the other, and some members only reboot first
- *     MISLED     one disk is lost; the other members run but are unreachable, and the operator has
- *                declared them lost
+ * Members of a healthy cluster lose their disks and boot empty, in any order. Each runs the
+ * production automatic restore (sim/restore_process.h) and is restarted when it exits. This file
+ * only injects faults and checks the results. There are three kinds of disaster:
+ *
+ *     SIMULTANEOUS   all disks are lost at once
+ *     STAGGERED      one after the other, and some members reboot first
+ *     MISCONFIGURED  one disk is lost; the other members run but are unreachable,
+ *                    and the operator has wrongly declared them lost
  *
  * Machines also lose power while they restore, and boot without their repository mounted.
- * Afterwards one disk or all disks are lost again, before the restored cluster has uploaded anything.
+ * Afterwards one disk or all disks may be lost again, before the restored cluster has uploaded
+ * anything.
  *
- *   B4 a second restore starts above the revisions of the first
- *   B5 a cluster ID belongs to one recovery point, and each of its members is restored once; no
- *      machine starts an empty cluster
- *   B6 no machine starts while a member of the old cluster has its disk
- *      FIRE: what was written 10 s before the loss is restored
+ * Checks:
+ * - B4: a second restore starts above the revisions of the first.
+ * - B5: a cluster ID belongs to one recovery point, and each of its members is restored once. No
+ *   machine starts an empty cluster.
+ * - B6: no machine starts while a member of the old cluster has its disk.
+ * - SIMULTANEOUS: writes from at least 10 s before the loss are restored.
  *
- * The restored cluster is then checked against the model in a run of its own: restore.c.
+ * restore.c then checks the restored cluster against the model in a separate run.
  */
 #include <inttypes.h>
 
@@ -53,17 +56,17 @@ enum disk_state { DISK_OLD, DISK_EMPTY, DISK_RESTORED };
 struct state_machine {
     struct run_slot *slot;
     enum disk_state disk;
-    struct restore_process *process;   /* NULL: not running */
-    struct sim_member *member;         /* of the restored cluster; NULL: not running */
-    struct auto_restore_result result; /* DISK_RESTORED */
+    struct restore_process *process;   /* NULL if not running */
+    struct sim_member *member;         /* of the restored cluster; NULL if not running */
+    struct auto_restore_result result; /* valid in DISK_RESTORED */
     struct sim_disk *restored;         /* a copy of the disk before the member's first start */
-    uint64_t reboots_ms;               /* DISK_OLD; 0: never */
+    uint64_t reboots_ms;               /* in DISK_OLD: time of a reboot; 0: never */
     uint64_t disk_loss_ms;
-    uint64_t starts_ms;            /* the next process or member starts then */
-    uint64_t partitioned_until_ms; /* until then it is partitioned from all others; 0: it is not */
+    uint64_t starts_ms;            /* start time of the next process or member */
+    uint64_t partitioned_until_ms; /* 0 if not partitioned */
     bool is_unmounted;             /* its next start sees an empty repository */
     bool has_staged;               /* has begun a staged directory on this disk */
-    bool was_rejected;             /* while the restored cluster was running */
+    bool was_rejected; /* its restore was rejected because the restored cluster was running */
 };
 
 struct restored {
@@ -76,16 +79,17 @@ struct disaster {
     enum kind kind;
     struct state_machine machines[RUN_SLOTS_MAX];
     unsigned count;
-    char others[RUN_SLOTS_MAX * 8]; /* MISLED: the names of all but the first machine */
-    struct sim_bucket *empty_mount; /* stays empty */
+    /* MISCONFIGURED: the names of all but the first machine */
+    char others[RUN_SLOTS_MAX * 8];
+    struct sim_bucket *empty_mount; /* what a machine sees without its repository mounted */
     int64_t safe_rev;
-    uint64_t last_ms; /* the last disk of the old cluster is lost then */
+    uint64_t last_ms; /* time at which the old cluster loses its last disk */
     uint64_t fault_ms;
     unsigned power_cuts;
     bool is_late;
     struct restored *history; /* every successful restore */
     size_t history_count, history_cap;
-    struct restore_process **killed; /* that have not exited yet */
+    struct restore_process **killed; /* killed processes that have not exited yet */
     size_t killed_count, killed_cap;
 };
 
@@ -319,9 +323,9 @@ static void plan_disaster(struct disaster *d)
     }
 }
 
-/* ---- the phases ---- */
+/* ---- phases ---- */
 
-/* A machine that has no plan when the others start is told to join by hand. */
+/* A machine that has no plan when the others start is rejected and must join manually. */
 static bool is_over(const struct disaster *d)
 {
     unsigned rejected = 0;

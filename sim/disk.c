@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/disk: life of the disk and its inodes, the calls on paths, crash and clone.
+ * The simulated disk: inodes, path operations, crash, clone, import and export.
  */
 #include "sim/disk.h"
 
@@ -83,7 +83,7 @@ void sim_inode_unref(struct sim_disk *d, inode_id id)
     sim_inode_maybe_free(d, id);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static struct sim_disk *disk_new(void)
 {
@@ -101,7 +101,7 @@ struct sim_disk *sim_disk_create(void)
 {
     struct sim_disk *d = disk_new();
     d->inodes = mem_zalloc(sizeof(struct inode *));
-    d->inode_count = 1; /* number 0 is nobody */
+    d->inode_count = 1; /* 0 is not a valid inode */
     ensure(sim_inode_new(d, true, 0755) == INODE_ROOT);
     sim_inode(d, INODE_ROOT)->parent = INODE_ROOT;
     return d;
@@ -197,7 +197,7 @@ struct sim_disk *sim_disk_clone(const struct sim_disk *d)
     for (size_t i = 0; i < d->dir_change_count; i++) {
         sim_dir_change_copy(&c->dir_changes[i], &d->dir_changes[i]);
     }
-    /* Unlinked files that only an open file kept alive stay behind. */
+    /* Drop unlinked files that only an open file kept alive. */
     for (size_t i = INODE_ROOT; i < c->inode_count; i++) {
         if (c->inodes[i] != NULL) {
             sim_inode_maybe_free(c, (inode_id)i);
@@ -215,7 +215,7 @@ static void reset_entries_to_durable(struct sim_disk *d)
         if (n == NULL || !n->is_dir) {
             continue;
         }
-        /* The durable names first, so that nothing they share is freed in between. */
+        /* Reference the durable entries first, so that inodes in both lists are not freed. */
         struct entries old = n->cur_names;
         sim_entries_copy(&n->cur_names, &n->dur_names);
         for (size_t j = 0; j < n->cur_names.len; j++) {
@@ -325,7 +325,7 @@ int sim_disk_flip_bit(struct sim_disk *d, const char *path, uint64_t bit)
     return 0;
 }
 
-/* ---- calls on paths ---- */
+/* ---- path operations ---- */
 
 int sim_fail(struct sim_disk *d, int err, const char *text)
 {
@@ -345,7 +345,7 @@ static int fail(struct sim_disk *d, int err)
                                            : err_text(err));
 }
 
-/* name in dir points to id from now on; the change is pending. */
+/* Links `name` to `id` in the current entries. The caller records the pending change. */
 static void link_now(struct sim_disk *d, inode_id dir, const char *name, inode_id id)
 {
     struct inode *n = sim_inode(d, id);
@@ -448,7 +448,7 @@ static int disk_mkdir(struct env_disk *ed, const char *path, uint32_t mode)
     return err;
 }
 
-/* What the kernel would say to putting id over the existing target. */
+/* Returns the error that the kernel would give for renaming `id` over `target`, or 0. */
 static int rename_over(struct sim_disk *d, inode_id id, inode_id target)
 {
     const struct inode *from = sim_inode(d, id), *to = sim_inode(d, target);
@@ -483,7 +483,7 @@ static void rename_record(struct sim_disk *d, struct dir_change c, bool had_targ
     sim_dir_change_add(d, part);
 }
 
-/* id stays alive by the entry it gets before the old one goes. */
+/* Creates the new entry before removing the old one, which keeps the inode alive. */
 static int rename_in(struct sim_disk *d, inode_id dir, char *name, inode_id dir2, char *name2)
 {
     const struct entry *e = sim_entries_find(&sim_inode(d, dir)->cur_names, name);
@@ -598,7 +598,7 @@ static int disk_list(struct env_disk *ed, const char *path,
     if (id == 0 || !sim_inode(d, id)->is_dir) {
         return fail(d, id == 0 ? ERR_NOT_FOUND : ERR_NOT_DIR);
     }
-    /* A copy: on_name may change the directory. */
+    /* Iterate over a copy, because on_name may change the directory. */
     struct entries names;
     sim_entries_copy(&names, &sim_inode(d, id)->cur_names);
     for (size_t i = 0; err == 0 && i < names.len; i++) {
@@ -619,7 +619,7 @@ static int disk_sync_dir(struct env_disk *ed, const char *path)
     if (id == 0) {
         return fail(d, ERR_NOT_FOUND);
     }
-    /* Opening a file and syncing it is what the kernel would do; only directories are asked for. */
+    /* The kernel would also sync a regular file, but callers must pass a directory. */
     if (!sim_inode(d, id)->is_dir) {
         return fail(d, ERR_NOT_DIR);
     }
@@ -726,7 +726,7 @@ int sim_disk_import(struct sim_disk *d, const char *to, struct env_disk *src, co
 {
     struct tree_copy c = {&d->base, src, to, from, 0};
     int err = tree_copy(&c);
-    sim_disk_sync_all(d); /* as if it had always been there */
+    sim_disk_sync_all(d);
     return err;
 }
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/disk_dir: directory entries, paths, and the pending changes of names.
+ * Directory entries, path lookup and pending directory changes of the simulated disk.
  *
- * Invariants  I1  A change that is made durable, or kept at a crash, never goes without an earlier
- *                 pending change of one of its names (a directory block has one history).
- *             I2  Making some changes durable before others leaves the order among changes of the
- *                 same name as it was.
+ * Invariants:
+ * - I1: A change never becomes durable, by a sync or in a crash, without the earlier pending
+ *   changes to the same names. A directory block has a single history.
+ * - I2: Changes to the same name become durable in their original order.
  */
 #include "base/array.h"
 #include "sim/disk_internal.h"
@@ -90,7 +90,8 @@ void sim_entries_free(struct entries *e)
 
 /* ---- paths ---- */
 
-/* The next part of *path as a new string; NULL at the end.  "." and empty parts are left out. */
+/* Returns the next component of `*path`, which the caller frees, or NULL at the end. Skips "." and
+ * empty components. */
 static char *next_part(const char **path)
 {
     const char *p = *path;
@@ -224,7 +225,7 @@ void sim_dir_changes_free(struct sim_disk *d)
     d->dir_change_count = d->dir_change_cap = 0;
 }
 
-/* Into the durable names. */
+/* Applies a change to the durable entries. */
 static void dir_change_apply(struct sim_disk *d, const struct dir_change *c)
 {
     struct entries *names = &sim_inode(d, c->dir)->dur_names;
@@ -249,7 +250,7 @@ static bool shares_name(const struct dir_change *a, const struct dir_change *b)
     return touches(a, b->dir, b->name) || (b->name2 != NULL && touches(a, b->dir2, b->name2));
 }
 
-/* Makes the chosen changes durable in their order and forgets them. */
+/* Makes the chosen changes durable, in order, and removes them from the pending list. */
 static void apply_chosen(struct sim_disk *d, const bool *is_chosen)
 {
     size_t kept = 0, count = d->dir_change_count;
@@ -280,7 +281,7 @@ void sim_dir_changes_sync(struct sim_disk *d, inode_id dir)
     mem_free(is_chosen);
 }
 
-/* Each change for itself, but none without an earlier one of its names (I1). */
+/* Chooses each change independently, but never without the earlier changes to its names (I1). */
 static void choose_independent(const struct sim_disk *d, struct prng *prng, bool *is_chosen)
 {
     for (size_t i = 0; i < d->dir_change_count; i++) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/disk_fault: the number of each operation, the log, the power switch and the faults asked for.
+ * Operation numbering, operation log, power cuts and fault injection of the simulated disk.
  */
 #include "base/array.h"
 #include "sim/disk_internal.h"
@@ -22,7 +22,7 @@ static const char *const op_names[SIM_OP_KINDS_COUNT] = {
     [SIM_OP_LIST] = "list",         [SIM_OP_LOCK] = "lock",
 };
 
-/* "./a//b" and "/a/b" are spelled "a/b" in patterns and logs. */
+/* Appends the path as patterns and logs see it, without a leading "/" or "./". */
 static void path_text(const struct sim_disk *d, inode_id inode, const char *path, struct buf *out)
 {
     if (path == NULL) {
@@ -204,7 +204,7 @@ void sim_faults_free(struct sim_disk *d)
     mem_free(d->log);
 }
 
-/* ---- begin ---- */
+/* ---- start of an operation ---- */
 
 static int check_power(struct sim_disk *d, bool is_numbered)
 {

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/disk_file: contents of a file: what reads see, what is durable, and what a crash makes of the
+ * File contents on the simulated disk: current and durable data, and what a crash keeps of the
  * difference.
  *
- * Invariants  I1 After a sync the sectors touched since the last one are in the durable content as
- *             they are in the current one, and the sizes are equal. I2 A sector after a crash shows
- *             a state that it had at some time since the last sync: a later write never without the
- *             bytes an earlier one had put into the same sector. I3 Sizes survive as a prefix of
- *             the size changes.
+ * Invariants:
+ * - I1: After a sync, every sector written since the previous sync is equal in the durable and
+ *   current contents, and so are the sizes.
+ * - I2: After a crash, each sector has contents that it had at some time since the last sync. A
+ *   later write never survives without the bytes of earlier writes to that sector.
+ * - I3: A prefix of the size changes survives.
  */
 #include "base/array.h"
 #include "sim/disk_internal.h"
@@ -47,7 +48,7 @@ static void changes_clear(struct inode *n)
     n->change_count = 0;
 }
 
-/* Copies [lo, hi) of src over dst, within both. */
+/* Copies [lo, hi) from `src` to `dst`, clipped to both sizes. */
 static void copy_range(struct blob *dst, const struct blob *src, uint64_t lo, uint64_t hi)
 {
     uint8_t piece[SIM_CHUNK_BYTES];
@@ -93,7 +94,7 @@ void sim_file_make_durable(struct inode *n)
     changes_clear(n);
 }
 
-/* ---- fates ---- */
+/* ---- crash outcomes ---- */
 
 enum tear_shape {
     TEAR_SUBSET,
@@ -104,16 +105,18 @@ enum tear_shape {
 
 struct crash_params {
     struct prng *prng;
-    bool is_tearing;    /* SIM_CRASH_TEAR */
-    uint64_t keep_of_8; /* mood of this crash: how likely a write is kept whole */
+    bool is_tearing; /* SIM_CRASH_TEAR */
+    /* chance in 8 that an untorn write is kept; chosen per file and crash */
+    uint64_t keep_of_8;
 };
 
-/* Of count sectors from first on: copies those that survived from seen to result. */
+/* Tears a write of `count` sectors at offset `first`: copies the surviving ones from `seen` to
+ * `result`. */
 static void keep_torn(struct crash_params *f, struct blob *result, const struct blob *seen,
                       uint64_t first, uint64_t count)
 {
     enum tear_shape shape = (enum tear_shape)prng_below(f->prng, TEAR_SHAPES_COUNT);
-    /* One sector at least on each side, or it is not torn. */
+    /* At least one sector is kept and one is lost. */
     uint64_t edge = 1 + prng_below(f->prng, count - 1);
     for (uint64_t i = 0; i < count; i++) {
         bool is_kept = shape == TEAR_PREFIX   ? i < edge
@@ -141,7 +144,7 @@ static void resolve_write(struct crash_params *f, struct blob *result, const str
     }
 }
 
-/* How many size changes survive (I3). */
+/* Returns how many size changes survive (I3). */
 static size_t size_prefix(const struct inode *n, struct prng *prng)
 {
     size_t count = 0;
@@ -161,7 +164,7 @@ static size_t size_prefix(const struct inode *n, struct prng *prng)
     }
 }
 
-/* The last surviving growth of a file may have come to any sector on its way. */
+/* The last surviving append may have extended the file only up to a sector boundary. */
 static uint64_t torn_size(struct crash_params *f, uint64_t old_size, uint64_t new_size)
 {
     uint64_t sectors = (sector_ceil(new_size) - sector_floor(old_size)) / SIM_SECTOR_BYTES;
@@ -173,10 +176,10 @@ static uint64_t torn_size(struct crash_params *f, uint64_t old_size, uint64_t ne
     return size;
 }
 
-/* result: the durable content with the surviving changes. */
+/* Applies the surviving changes to `result`, a copy of the durable contents. */
 static void changes_replay(const struct inode *n, struct crash_params *f, struct blob *result)
 {
-    struct blob seen; /* as reads saw it at this point of the list */
+    struct blob seen; /* what reads saw after the changes so far */
     blob_copy(&seen, &n->dur);
     size_t sizes_left = size_prefix(n, f->prng);
     for (size_t i = 0; i < n->change_count; i++) {
@@ -239,7 +242,7 @@ void sim_file_crash(struct sim_disk *d, struct inode *n, enum sim_crash_policy p
     blob_copy(&n->cur, &n->dur);
 }
 
-/* ---- calls ---- */
+/* ---- file operations ---- */
 
 static int begin(struct sim_file *f, enum sim_op_kind kind, uint64_t off, uint64_t len)
 {

@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/disk_rollback: disks from the past: an older copy of a disk is put back (a machine is restored from
- * its image, a volume from its snapshot), and what its member had acknowledged since is gone.
+ * Disk rollback: a member restarts from an older copy of its disk (a machine image or volume
+ * snapshot) and has lost writes that it acknowledged.
  *
- *     copies -> more is written -> one comes back with its copy: it says so, or the leader has made
- *                                  it whole; the others go on, and nothing is lost
- *                               -> most come back with theirs: they are a quorum, and write another
- *                                  history.  Whoever has the first one must say so at once, and
- *                                  never answers beside it
+ * The run copies all disks, writes more, and then tests two cases:
+ * - One member is rolled back. It either reports that and exits, or the leader catches it up. The
+ *   others continue and lose nothing.
+ * - A majority is rolled back and writes a second history. The witness, the member that still has
+ *   the first history, must report the conflict and exit without serving a linearizable read.
  *
- * Invariants  No log has two entries of one term and index: the second history begins to write in
- *             terms that the first one never had.  Otherwise no follower could tell them apart.
- * See         docs/operations.md, "A disk from the past".
+ * Invariant: the second history writes only in terms that the first never used. Otherwise two
+ * different entries could have the same term and index, and no follower could tell them apart.
+ *
+ * See docs/operations.md, "A disk from the past".
  */
 #include <inttypes.h>
 
@@ -28,7 +29,7 @@ static void expect(struct run *r, bool (*pred)(struct run *r), const char *what)
     }
 }
 
-/* Those who are to run do. */
+/* Returns true if there is a leader and all members that should run are serving. */
 static bool are_ready(struct run *r)
 {
     for (unsigned i = 0; i < r->slot_count; i++) {
@@ -80,7 +81,7 @@ bool disk_rollback_on_fatal(struct run_slot *s, const char *text)
     if (!s->is_rolled_back) {
         return false;
     }
-    s->is_unstartable = true; /* nobody starts it again */
+    s->is_unstartable = true; /* it is not restarted */
     trace(s->run, "%s: %s", s->name, text);
     if (strstr(text, "A disk from the past") == NULL) {
         run_fail(s->run, "disks from the past: %s does not say what happened: %s", s->name, text);
@@ -88,7 +89,7 @@ bool disk_rollback_on_fatal(struct run_slot *s, const char *text)
     return true;
 }
 
-/* ---- one ---- */
+/* ---- one member ---- */
 
 static bool is_settled(struct run *r)
 {
@@ -113,7 +114,7 @@ void disk_rollback_one(struct run *r)
     }
 }
 
-/* ---- most ---- */
+/* ---- a majority ---- */
 
 static void put(struct run *r)
 {
@@ -126,7 +127,7 @@ static raft_term term_of(const struct run_slot *s)
     return core_term(slot_core(s));
 }
 
-/* In terms that are not in the first history. */
+/* Restarts the rolled-back members until their term exceeds `before`, then writes to them. */
 static void write_second_history(struct run *r, raft_term before)
 {
     for (unsigned round = 0; !r->is_failed; round++) {
@@ -153,7 +154,7 @@ static void write_second_history(struct run *r, raft_term before)
     }
 }
 
-/* Asked for as long as it runs: whoever stands on the first history has nothing to say. */
+/* The witness gets linearizable reads for as long as it runs. All of them must fail. */
 static void on_read_done(struct run_request *q)
 {
     struct run *r = q->run;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/exec: env_exec of a host: lanes as queues, timers on the simulated clock, deferred calls.
+ * The env_exec of a simulated host: worker queues, timers and deferred calls.
  *
- * A turn of the loop is at most ITERATION_EVENTS events; the deferred calls run when it is through or
- * nothing else is ready.  In SEED order the turn may end early, lanes and loop are drawn, and jobs
- * of the WORK lane overtake each other, as threads do.
+ * In FIFO order, deferred calls run after ITERATION_EVENTS events, or earlier when no other event
+ * of the main loop is ready. In SEED order the next event is chosen at random, and jobs of the
+ * worker pool overtake each other as they would on real threads.
  */
 #include <string.h>
 
@@ -20,13 +20,13 @@ enum ready {
     READY_NET,
     READY_DONE,
     READY_DEFERRED,
-    READY_WORKERS, /* + lane */
+    READY_WORKERS, /* plus the worker's number */
     READY_COUNT = READY_WORKERS + ENV_THREAD_COUNT,
 };
 
-/* ---- table ---- */
+/* ---- env_exec operations ---- */
 
-/* A lane does one job at a time: the next one is through at due_ns. */
+/* A worker runs one job at a time. Chooses when the next one finishes. */
 static void schedule_next_job(struct sim_host *h, enum env_thread worker)
 {
     struct sim_exec *x = &h->exec;
@@ -49,7 +49,8 @@ static void exec_timer_start(struct env_exec *e, struct env_timer *t, uint64_t d
 {
     struct sim_host *h = sim_host_of_exec(e);
     uint64_t delay_ns = delay_ms > UINT64_MAX / 2000000 ? UINT64_MAX / 2 : delay_ms * 1000000;
-    if (h->drift_ppm != 0 && delay_ms < UINT32_MAX) { /* never early on its own clock */
+    /* must not fire early by the host's drifting clock */
+    if (h->drift_ppm != 0 && delay_ms < UINT32_MAX) {
         delay_ns = delay_ns / (uint64_t)(1000000 + h->drift_ppm) * 1000000 + 2000000;
     }
     timer_heap_start(&h->exec.timers, t, h->sim->now_ns + delay_ns);
@@ -70,7 +71,7 @@ static void exec_defer(struct env_exec *e, void (*fn)(void *arg), void *arg)
 static const struct env_exec_ops exec_ops = {exec_submit, exec_timer_start, exec_timer_stop,
                                              exec_defer};
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void queues_init(struct sim_exec *x)
 {
@@ -115,7 +116,7 @@ static void run_deferred(struct sim_exec *x)
     x->deferred.len = 0;
     x->running = now;
     x->events_left = ITERATION_EVENTS;
-    /* running.len, not now.len: a crash of this host in a call ends the list. */
+    /* Use running.len, not now.len: a callback that crashes this host must end the loop. */
     for (size_t i = 0; i < x->running.len; i++) {
         now.at[i].fn(now.at[i].arg);
     }
@@ -149,7 +150,7 @@ static void run_job(struct sim_host *h, enum env_thread worker)
         schedule_next_job(h, worker);
     }
     job->run(job);
-    if (x->reset_count == reset_count) { /* else the host crashed under it */
+    if (x->reset_count == reset_count) { /* otherwise the host crashed during the job */
         list_push_back(&x->done, node);
     }
 }
@@ -207,7 +208,7 @@ static void run_ready(struct sim_host *h, enum ready r)
     (void)thread_role_set(before);
 }
 
-/* FIFO: the turn's events, its deferred calls, then the lanes. */
+/* Runs the iteration's events, then its deferred calls, then worker jobs. */
 static bool step_fifo(struct sim_host *h)
 {
     if (h->exec.events_left == 0 && h->exec.deferred.len > 0) {
@@ -274,7 +275,7 @@ void sim_worker_latency_set(struct env *env, enum env_thread worker, uint64_t mi
     x->job_max_ns[worker] = max_ns;
 }
 
-/* ---- looking ---- */
+/* ---- test controls ---- */
 
 void sim_worker_hold(struct env *env, enum env_thread worker, bool is_held)
 {

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/failover: leaders that end, or seem to have ended, and what nobody may notice of it.
+ * Faults and checks for leader failover.
  *
- * Signs       Members that see a leader's connections end elect another one at once (peer/failure_detector.c,
- *             raft/fast_election.c).  Who is killed gives the sign truly; here it is given while the leader
- *             lives, also late, and to some members only.  All that must hold always must hold then;
- *             and what one follower alone has seen deposes nobody.
- * Gentle      In gentle runs one thing at a time is done to a whole cluster.  Then an orderly stop
- *             and leadership that is handed over fail no write, and a killed leader has a successor
- *             before anybody could have missed its heartbeats for an election time-out.
+ * False notifications: members that see the leader's connections close start an election at once
+ * (peer/failure_detector.c, raft/fast_election.c). Killing the leader triggers that legitimately.
+ * This file triggers it while the leader is alive, sometimes late and only on some members. All
+ * safety checks must still pass, and a notification to a single follower must not depose the
+ * leader.
+ *
+ * Single-fault runs inject one fault at a time into a healthy cluster. There, graceful shutdowns
+ * and leadership transfers must not fail any write, and a killed leader must be replaced within
+ * half an election timeout.
  */
 #include <inttypes.h>
 
@@ -18,11 +20,11 @@
 
 enum {
     PEER_DOWN_DELAY_MAX_MS = 3000,
-    HEALTHY_MS = 1000, /* connections are there, and idle ones have been used */
-    WRITE_MS = 1000,   /* a write that takes so long was noticed */
+    HEALTHY_MS = 1000, /* time for connections to be established and used */
+    WRITE_MS = 1000,   /* a write that takes this long counts as disrupted */
 };
 
-/* ---- signs ---- */
+/* ---- false peer-down notifications ---- */
 
 static void peer_down_deliver(struct run *r, const struct run_peer_down *g)
 {
@@ -77,7 +79,7 @@ static void peer_down_deliver_due(struct run *r)
     }
 }
 
-/* ---- gentle runs ---- */
+/* ---- single-fault runs ---- */
 
 static bool is_healthy(struct run *r)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/faults: the nemesis: every now and then something goes wrong, and most of it ends again.
+ * The nemesis, which injects faults at random intervals, and the supervisor, which ends them and
+ * restarts members.
  */
 #include <inttypes.h>
 
@@ -11,7 +12,7 @@
 
 enum {
     DOWN_MAX_MS = 6000,
-    DOWN_SHORT_MS = 60, /* back within the same term */
+    DOWN_SHORT_MS = 60, /* restarts within the same term */
     DOWN_SINGLE_FAULT_MS = 1000,
     FAULT_DURATION_MAX_MS = 5000,
     POWER_OPS_MAX = 40,
@@ -33,7 +34,7 @@ const char *fault_name(enum run_fault f)
     return names[f];
 }
 
-/* ---- what ends by itself ---- */
+/* ---- temporary faults ---- */
 
 static void undo_later(struct run *r, enum run_fault f, unsigned a, unsigned b)
 {
@@ -107,7 +108,7 @@ static void undo_due(struct run *r, uint64_t now)
     }
 }
 
-/* ---- members ---- */
+/* ---- membership changes ---- */
 
 static void change_done(struct run_request *q)
 {
@@ -117,7 +118,7 @@ static void change_done(struct run_request *q)
     q->run->change = NULL;
 }
 
-/* A change has no time-out of its own, as in etcd: its client goes. */
+/* As in etcd, a membership change has no server-side timeout. The client cancels it. */
 static void change_start(struct run_request *q)
 {
     struct run *r = q->run;
@@ -136,7 +137,7 @@ static void cancel_expired_change(struct run *r)
     }
 }
 
-/* What the new member is told of the others, as by GET /members. */
+/* Gives a joiner the member list that it would get from GET /members. */
 static void existing_fill(struct run_slot *s, const struct core *from)
 {
     const struct membership *ms = core_members(from);
@@ -146,7 +147,7 @@ static void existing_fill(struct run_slot *s, const struct core *from)
         struct member copy;
         member_copy(&copy, &ms->members[k]);
         size_t n = strlen(s->initial);
-        /* Who has not started yet has no name there. */
+        /* A member that has not started yet has no name in the list. */
         const struct run_slot *known = slot_of_id(s->run, copy.id);
         (void)snprintf(s->initial + n, sizeof(s->initial) - n, "%s%s=%s", k > 0 ? "," : "",
                        known != NULL ? known->name : copy.name, copy.peer_urls.items[0]);
@@ -163,7 +164,7 @@ static void joiner_begin(struct run_slot *s, uint64_t id, const struct core *fro
     s->start_ns = sim_now_ns(r->sim) + run_draw(r, 1, 2000) * 1000000;
 }
 
-/* Otherwise nobody knows: it may be done, or still be done. */
+/* After any other error, the change may have been applied or may still be. */
 static bool is_definite_failure(int err)
 {
     return err == ERR_RPC_MEMBER_EXISTS || err == ERR_RPC_PEER_URL_EXISTS ||
@@ -184,8 +185,8 @@ static void on_add_done(struct run_request *q)
     }
 }
 
-/* Who asked for a member and got no answer looks at the list: without that member there may be no
- * quorum. */
+/* Looks up the member list after a MemberAdd with an unknown outcome. If the member was added, it
+ * must be started, because the quorum may depend on it. */
 static void resolve_unconfirmed_add(struct run_slot *s)
 {
     struct run *r = s->run;
@@ -234,8 +235,8 @@ static void member_change(struct run *r, struct run_slot *by, enum core_member_o
             ids[n++] = ms->members[i].id;
         }
     }
-    /* Who is left of two, and crashes before it has stored that it is alone, never has a quorum
-     * again, as in etcd. */
+    /* As in etcd, the last of two members loses its quorum permanently if it crashes before it has
+     * persisted the removal. */
     unsigned voters_min = (r->o.faults & FAULTS_CRASHING) != 0 ? 2 : 1;
     if (n == 0 || (op == CORE_MEMBER_REMOVE && membership_voter_count(ms) <= voters_min)) {
         return;
@@ -267,10 +268,10 @@ static void on_replace_removed(struct run_request *q)
     struct run *r = q->run;
     struct run_slot *s = &r->slots[q->number];
     change_done(q);
-    /* Not found: it was done, and the answer was lost. */
+    /* "Not found" means that an earlier attempt succeeded and its response was lost. */
     if (q->req.err == 0 || q->req.err == ERR_RPC_MEMBER_NOT_FOUND) {
         slot_clear(s);
-        if (slot_leader(r) != NULL) { /* else there is one less */
+        if (slot_leader(r) != NULL) { /* otherwise the cluster stays smaller */
             member_add(r, slot_leader(r));
         }
     }
@@ -308,7 +309,7 @@ static void transfer(struct run *r)
     }
 }
 
-/* ---- the faults ---- */
+/* ---- fault injection ---- */
 
 static void network_fault(struct run *r, enum run_fault f)
 {
@@ -384,7 +385,7 @@ static void process_fault(struct run *r, struct run_slot *s, enum run_fault f)
     down_ms += r->o.is_single_fault ? DOWN_SINGLE_FAULT_MS : 0;
     if (f == FAULT_POWER && run_chance(r, 30)) {
         slot_crash(s, true, down_ms);
-    } else if (f == FAULT_POWER) { /* in the middle of what it does next */
+    } else if (f == FAULT_POWER) { /* during upcoming disk I/O */
         sim_disk_power_cut_after(d, sim_disk_op_count(d) + run_draw(r, 1, POWER_OPS_MAX));
     } else if (f == FAULT_KILL) {
         failover_on_kill(s);
@@ -443,7 +444,7 @@ void fault_inject(struct run *r, enum run_fault f)
     }
 }
 
-/* ---- raft messages ---- */
+/* ---- Raft messages ---- */
 
 size_t faults_messages(struct run *r, struct run_slot *s, const struct raft_message *in,
                        size_t count, struct raft_message *out, size_t max)
@@ -455,7 +456,7 @@ size_t faults_messages(struct run *r, struct run_slot *s, const struct raft_mess
             continue;
         }
         out[n++] = in[i];
-        /* A proposal that comes twice is proposed twice: no transport may do that. */
+        /* A duplicated proposal would be appended twice, so no transport may duplicate one. */
         if (r->duplicate_permille > 0 && in[i].type != RAFT_MSG_PROP && n + (count - i) < max &&
             prng_chance(&r->prng, r->duplicate_permille, 1000)) {
             out[n++] = in[i];
@@ -495,8 +496,8 @@ static void on_fault(struct env_timer *t)
     }
 }
 
-/* Removed before anybody spoke to it: nobody will, and it was not to be started (its administrator
- * knows). */
+/* Returns true for a joiner that was removed before any member contacted it. It will never learn of
+ * its removal, so the operator has to stop it. */
 static bool is_orphan(struct run *r, struct run_slot *s)
 {
     const struct run_slot *leader = slot_leader(r);
@@ -518,7 +519,7 @@ static void orphan_remove(struct run_slot *s)
     }
 }
 
-/* Who is down is started again; who must not stay paused goes on. */
+/* Ends expired faults, runs the simulated operators and restarts members that are due. */
 static void on_supervisor_tick(struct env_timer *t)
 {
     struct run *r = container_of(t, struct run, supervisor_timer);
@@ -530,7 +531,8 @@ static void on_supervisor_tick(struct env_timer *t)
     failover_tick(r);
     for (unsigned i = 0; i < r->slot_count && !r->is_failed; i++) {
         struct run_slot *s = &r->slots[i];
-        if (s->is_used && s->is_removed && s->member == NULL) { /* killed on its way out */
+        /* killed while shutting down */
+        if (s->is_used && s->is_removed && s->member == NULL) {
             slot_clear(s);
         }
         if (s->is_used && s->is_add_unconfirmed) {
@@ -547,9 +549,10 @@ static void on_supervisor_tick(struct env_timer *t)
     timer_restart(r, t, SUPERVISOR_MS);
 }
 
-/* Raft's figure 8: whoever has entries of the new term is not heard by the others any more, and
- * what it has sent is lost.  So leaders leave entries that only they have, and old entries reach a
- * quorum without a new one. */
+/* Reproduces Figure 8 of the Raft paper (section 5.4.2). Members that have entries of the new term
+ * can no longer send to the others, and after an election their messages in flight are lost.
+ * Leaders thus leave entries that only they have, and entries of old terms reach a quorum without
+ * an entry of the current term. */
 void faults_isolate_leader(struct run *r, const struct run_slot *leader, raft_term term,
                            bool is_elected)
 {

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/greedy_client: a client that takes much and ends nothing, frame by frame: our own client library
- * could not do it.  Whatever it does, everything that must hold (state_checker.c, client.c, watch_client.c) holds,
- * and in the end the others make progress.
+ * An abusive client that holds connections, streams and watches and never finishes them.
+ *
+ * It writes raw HTTP/2 frames, because the client library cannot misbehave this way. All other
+ * checks (state_checker.c, client.c, watch_client.c) must still pass, and the other clients must
+ * make progress in the end.
  */
 #include "base/bytes.h"
 #include "sim/run.h"
@@ -20,17 +22,17 @@ enum {
 enum frame_type { FRAME_DATA, FRAME_HEADERS, FRAME_SETTINGS = 4 };
 
 enum kind {
-    GREEDY_SILENT,        /* connections without a byte */
-    GREEDY_STREAMS,       /* requests that are headers only */
-    GREEDY_PARTIAL_PUTS,  /* puts of which a part comes */
-    GREEDY_UNREAD_RANGES, /* lists, and no window to send them into */
-    GREEDY_WATCHES,       /* of everything, from the beginning, and nobody reads */
+    GREEDY_SILENT,        /* connections that send nothing */
+    GREEDY_STREAMS,       /* requests that send only headers */
+    GREEDY_PARTIAL_PUTS,  /* puts with an incomplete message */
+    GREEDY_UNREAD_RANGES, /* range requests with a zero receive window */
+    GREEDY_WATCHES,       /* watches of all keys from revision 1, never read */
     GREEDY_KINDS,
 };
 
 struct greedy_conn {
     struct run_greedy *client;
-    struct env_conn *conn; /* NULL: none */
+    struct env_conn *conn; /* NULL if closed */
     bool is_up;
 };
 
@@ -48,7 +50,8 @@ static void frame(struct buf *out, enum frame_type type, uint8_t flags, uint32_t
                   struct slice payload)
 {
     uint8_t head[10];
-    store_be32(head, (uint32_t)payload.len); /* of three bytes */
+    /* the length has 24 bits, so head[0] is not sent */
+    store_be32(head, (uint32_t)payload.len);
     head[4] = (uint8_t)type;
     head[5] = flags;
     store_be32(head + 6, stream);
@@ -58,7 +61,7 @@ static void frame(struct buf *out, enum frame_type type, uint8_t flags, uint32_t
 
 static void header(struct buf *block, const char *name, const char *value)
 {
-    buf_append_byte(block, 0); /* a literal; both are shorter than 127 bytes */
+    buf_append_byte(block, 0); /* HPACK literal; name and value are shorter than 127 bytes */
     buf_append_byte(block, (uint8_t)strlen(name));
     buf_append_cstr(block, name);
     buf_append_byte(block, (uint8_t)strlen(value));
@@ -78,7 +81,7 @@ static void request(struct buf *out, uint32_t stream, const char *path)
     buf_deinit(&block);
 }
 
-/* said: the length that is announced. */
+/* Appends a DATA frame with a gRPC message whose prefix announces `declared_len` bytes. */
 static void message(struct buf *out, uint32_t stream, uint8_t flags, struct slice bytes,
                     size_t declared_len)
 {
@@ -91,7 +94,7 @@ static void message(struct buf *out, uint32_t stream, uint8_t flags, struct slic
     buf_deinit(&b);
 }
 
-/* ---- what it does with a connection ---- */
+/* ---- abuse patterns ---- */
 
 static const uint8_t range_all[] = {0x0a, 1, 0, 0x12, 1, 0}; /* key, range_end */
 static const uint8_t watch_all[] = {0x0a, 8, 0x0a, 1, 0, 0x12, 1, 0, 0x18, 1};
@@ -103,7 +106,7 @@ static void misbehave(struct greedy_conn *c, enum kind kind)
     uint32_t count = (uint32_t)run_draw(r, 1, STREAMS_MAX);
     buf_clear(out);
     buf_append_cstr(out, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-    frame(out, FRAME_SETTINGS, 0, 0, SLICE_LIT("\0\4\0\0\0\0")); /* no window at all */
+    frame(out, FRAME_SETTINGS, 0, 0, SLICE_LIT("\0\4\0\0\0\0")); /* initial window size 0 */
     for (uint32_t id = 1; id < 2 * count && kind != GREEDY_WATCHES; id += 2) {
         request(out, id,
                 kind == GREEDY_PARTIAL_PUTS ? "/etcdserverpb.KV/Put" : "/etcdserverpb.KV/Range");
@@ -190,7 +193,7 @@ static void on_think(struct env_timer *t)
     g->env->exec->ops->timer_start(g->env->exec, &g->think, run_draw(r, 1, PAUSE_MAX_MS));
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct run_greedy *greedy_start(struct run *r, unsigned number)
 {

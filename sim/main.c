@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/main: the simulator's program: one seed, many seeds, scenarios.
+ * The simulator's command line: runs one seed, many seeds or named scenarios.
  *
  *     simulator --seed 7 [--scenario name] [--steps n] [--trace file] [--log]
  *     simulator --from 1 --count 200 [--twice]
@@ -33,7 +33,7 @@ struct totals {
         fast_failovers;
 };
 
-/* For the signal handler alone: what was running when an invariant broke. */
+/* The current run, for the SIGABRT handler and the log sink. */
 static struct run *running;
 static const char *running_scenario;
 
@@ -57,7 +57,8 @@ static void replay_print(FILE *f, const struct run *r)
 }
 /* NOLINTEND(bugprone-signal-handler) */
 
-/* Not what a handler may do; but the process is over, and the seed is what is wanted of it. */
+/* Not async-signal-safe. That is acceptable: the process is ending, and the seed must be
+ * printed. */
 static void on_abort(int sig)
 {
     (void)sig;
@@ -93,7 +94,7 @@ static void totals_add(struct totals *t, const struct run *r, bool is_ok)
     }
 }
 
-/* trace_hash: of the whole run. */
+/* Executes one run and sets `*trace_hash` to a hash of its whole trace. */
 static bool run_cluster(const struct args *a, struct run *r, struct totals *t, uint64_t *trace_hash)
 {
     running = r;
@@ -116,7 +117,7 @@ static bool run_cluster(const struct args *a, struct run *r, struct totals *t, u
     return is_ok;
 }
 
-/* A cluster, and the one that is restored from it, if any. */
+/* Runs a cluster, and then the cluster restored from it, if any. */
 static bool run_one(const struct args *a, const struct run_options *o, const char *trace_path,
                     struct totals *t, uint64_t *trace_hash)
 {
@@ -125,7 +126,7 @@ static bool run_one(const struct args *a, const struct run_options *o, const cha
     bool is_ok = true;
     while (r != NULL && is_ok) {
         is_ok = run_cluster(a, r, t, trace_hash);
-        if (is_ok) { /* what is broken may not be able to end */
+        if (is_ok) { /* a failed run may be impossible to shut down */
             struct run *next = restore_begin(r, file);
             run_destroy(r);
             r = next;

@@ -19,7 +19,7 @@ enum {
     DIVERGENCE_CHECK_MS = 5000,
     BASE_BACKUP_AGE_S = 60,
     BACKUP_RETENTION_S = 86400,
-    SEND_MAX = 512, /* messages of one call that faults may touch */
+    SEND_MAX = 512, /* capacity for one batch of filtered messages */
 };
 
 static void on_serving(void *arg)
@@ -30,7 +30,7 @@ static void on_serving(void *arg)
     }
 }
 
-/* Whoever looks at the member after a step sees it. */
+/* slots_reap polls for this after each step. */
 static void on_ended(void *arg)
 {
     (void)arg;
@@ -55,7 +55,8 @@ static void on_removed(void *arg)
 static void on_messages(void *arg, const struct raft_message *messages, size_t count)
 {
     struct sim_member *m = arg;
-    static struct raft_message out[SEND_MAX]; /* too large for the stack; one thread */
+    /* too large for the stack; safe with one thread */
+    static struct raft_message out[SEND_MAX];
     if (!m->is_retired && count <= SEND_MAX / 2) {
         count = m->events->on_send(m->arg, messages, count, out, SEND_MAX);
         messages = out;
@@ -71,11 +72,11 @@ static const struct node_events events = {
     .on_messages = on_messages,
 };
 
-/* ---- S3: the index that a start has made, from its file or not, is that of the records ---- */
+/* ---- S3: the index at startup, loaded or rebuilt, matches the records ---- */
 
 struct record_reader {
     struct mvcc_source records;
-    int err; /* of the disk, which may be a bad one */
+    int err; /* last read result; may be an injected disk error */
 };
 
 static int next_record(void *arg, struct slice *key, struct slice *value)
@@ -146,7 +147,7 @@ int sim_member_create(const struct sim_member_config *config, struct sim_member 
     }
     check_index_at_start(m);
     err = node_listen(m->node, text);
-    ensure(err == 0); /* nobody else is on that host */
+    ensure(err == 0); /* nothing else listens on this host */
     node_start(m->node);
     *out = m;
     return 0;

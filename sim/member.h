@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/member: one whole member on a simulated host, as node/node puts it together.
+ * A complete member (node/node.h) on a simulated host.
  *
- * Problem     After a power cut a member cannot just be freed: it ends on a retired host
- *             (sim_host_replace), and nobody may hear of it any more.
- * Ownership   create .. (node_stop, until it has ended) .. destroy.
- * Thread      one.
- * Failure     create: ERR_* with text.  A member that fails ends by itself, as the server does.
+ * A member cannot be freed in the middle of its work. After a simulated crash it shuts down on a
+ * retired host (sim_host_replace) without reporting events. A member that has a fatal error stops
+ * by itself, as the server does.
+ *
+ * Lifecycle: sim_member_create, node_stop or sim_member_retire, run until it has ended,
+ * sim_member_destroy.
+ * Thread: single-threaded.
  */
 #ifndef SIM_MEMBER_H
 #define SIM_MEMBER_H
@@ -18,32 +20,32 @@ struct sim_host;
 
 enum { SIM_PEER_PORT = 2380, SIM_CLIENT_PORT = 2379 };
 
-/* arg is config.arg.  None comes once the member was given up (sim_member_retire). */
+/* Callbacks, which receive config.arg. None is called after sim_member_retire. */
 struct sim_member_events {
     void (*on_ready)(void *arg);
     void (*on_fatal)(void *arg, int err, const char *text);
     void (*on_removed)(void *arg);
-    /* Before they go to the transport: copies what is to go instead into out (room for max), which
-     * may lose, double or reorder them; returns how many. */
+    /* Filters outgoing Raft messages. Writes the messages to send to `out` (capacity `max`) and
+     * returns their count. It may drop, duplicate or reorder them. */
     size_t (*on_send)(void *arg, const struct raft_message *messages, size_t count,
                       struct raft_message *out, size_t max);
 };
 
 struct sim_member_config {
     struct sim_host *host;
-    struct driver_config driver; /* as node_config has it */
-    uint64_t corrupt_check_ms;   /* as service_options has them */
+    struct driver_config driver; /* as in node_config */
+    uint64_t corrupt_check_ms;   /* as in service_options */
     uint64_t compact_hash_check_ms;
-    struct sim_bucket *bucket; /* where it backs up to; NULL: nowhere */
+    struct sim_bucket *bucket; /* backup repository, or NULL */
     uint32_t backup_piece_bytes;
-    bool is_hidden;           /* listens on a client port that the run's clients do not know */
-    uint64_t connections_max; /* of clients; 0: the default */
-    size_t watch_scans_max;   /* of watchers, in a turn; 0: the default */
+    bool is_hidden;           /* listens on a client port that the run's clients do not use */
+    uint64_t connections_max; /* client connections; 0: default */
+    size_t watch_scans_max;   /* watchers examined per loop iteration; 0: default */
     const struct sim_member_events *events;
     void *arg;
 };
 
-/* To be read. */
+/* The fields are read-only for callers. */
 struct sim_member {
     struct node *node;
     const struct node_parts *parts;
@@ -53,16 +55,20 @@ struct sim_member {
     bool is_retired;
 };
 
+/* Opens the data directory and starts the member. Returns 0, or ERR_* with a message in `text`. */
 MUST_USE int sim_member_create(const struct sim_member_config *config, struct sim_member **out,
                                char text[DRIVER_TEXT_BYTES]);
+/* Frees a member that has ended. */
 void sim_member_destroy(struct sim_member *m);
-/* Its power is cut: it is of no interest any more, and stops. */
+/* After a crash: suppresses further events, disconnects the backup repository and stops the
+ * member. */
 void sim_member_retire(struct sim_member *m);
+/* Returns true if the member is serving clients. */
 static inline bool sim_member_is_ready(const struct sim_member *m)
 {
     return node_stage(m->node) == NODE_SERVING;
 }
-/* Walks the invariants of every part; aborts on a broken one. */
+/* Checks the invariants of every component and aborts on a violation. */
 void sim_member_check(const struct sim_member *m);
 
 #endif

@@ -1,4 +1,4 @@
-# The simulated world: linked by unit fixtures and the simulator, never by the product.
+# The simulated environment. Linked by test fixtures and the simulator, never by the product.
 sim_lib = static_library('cairn_sim',
   files('blob.c', 'disk.c', 'disk_fault.c', 'disk_file.c', 'disk_dir.c', 'exec.c', 'net.c',
     'world.c'),
@@ -8,7 +8,7 @@ bucket_lib = static_library('cairn_bucket', files('bucket.c'), include_directori
   dependencies: [sim_dep, objstore_dep])
 bucket_dep = declare_dependency(link_with: bucket_lib, dependencies: [sim_dep, objstore_dep])
 
-# The simulator: whole members on it.
+# The simulator, which runs complete members in that environment.
 if get_option('tests')
   simulator_sources = files('admin_request.c', 'auth_client.c', 'auth_model.c', 'snapshot_client.c', 'client.c', 'failover.c', 'faults.c', 'greedy_client.c', 'compat_version.c', 'main.c',
     'member.c', 'model.c', 'op.c', 'op_auth.c', 'options.c', 'range_sort.c', 'db_checker.c', 'disk_rollback.c', 'authz.c', 'quota_admin.c', 'quorum_loss.c', 'db_resync.c', 'restore.c', 'disaster_recovery.c', 'restore_process.c', 'corruption.c', 'run.c', 'scenario.c', 'backup_checker.c', 'task.c', 'backup_faults.c', 'slots.c', 'shutdown_checker.c',
@@ -16,7 +16,7 @@ if get_option('tests')
   simulator = executable('simulator', simulator_sources, include_directories: inc,
     dependencies: [sim_dep, bucket_dep, auto_restore_dep, restore_dep, threads_dep])
 
-  # 200 seeds (the first 50 in `make test`), every scenario, and runs that must be equal.
+  # 200 seeds (the first 50 in `make test`), every scenario, and a determinism check.
   foreach first : ['1', '51', '101', '151']
     test('sim-seeds-' + first, simulator, args: ['--from', first, '--count', '50'],
       suite: first == '1' ? 'seeds' : 'sim', timeout: 1200)

@@ -14,7 +14,7 @@ enum { MIN_CAP = 64, ARENA_BYTES = 1 << 16, ALARM_NOSPACE = 1, ALARM_CORRUPT = 2
 
 struct key_entry {
     struct slice key;
-    size_t last; /* its newest record */
+    size_t last; /* position of its latest record */
 };
 
 struct index_state {
@@ -28,27 +28,27 @@ struct alarm {
 };
 
 struct model {
-    struct arena arena; /* keys and values */
+    struct arena arena; /* holds keys and values */
     struct arena scratch;
     struct model_record *records;
-    uint64_t *digests; /* behind each record */
+    uint64_t *digests; /* running hash after each record */
     size_t record_count, record_cap;
-    struct key_entry *keys; /* ascending */
+    struct key_entry *keys; /* sorted */
     size_t key_count, key_cap;
-    struct index_state *points; /* by index - 1 */
+    struct index_state *points; /* state after each entry, at index - 1 */
     size_t point_count, point_cap;
     struct model_lease *leases;
     size_t lease_count, lease_cap;
     struct alarm alarms[ALARMS_MAX];
     size_t alarm_count;
     raft_index nospace_until;
-    uint64_t *removed; /* members */
+    uint64_t *removed; /* IDs of removed members */
     size_t removed_count, removed_cap;
     struct auth_model *auth;
     int64_t rev;
     int64_t compact_rev;
-    raft_index index; /* of the entry being applied */
-    uint32_t sub;     /* next one of this entry */
+    raft_index index; /* entry being applied */
+    uint32_t sub;     /* next sub-revision in this entry */
 };
 
 struct model *model_create(void)
@@ -188,7 +188,7 @@ static void record_add(struct model *m, struct key_entry *e, const struct model_
     e->last = m->record_count++;
 }
 
-/* Changes of one entry are one revision. */
+/* All changes of one entry share one revision. */
 static struct model_record record_begin(struct model *m, const struct key_entry *e, bool is_delete)
 {
     return (struct model_record){.rev = m->rev + 1,
@@ -248,7 +248,7 @@ static bool compare_one(const struct model *m, const struct wire_compare *c, int
     case WIRE_COMPARE_LEASE: s = model_sign(kv->lease, c->number); break;
     default:
         if (r == NULL) {
-            return false; /* no value to compare with */
+            return false; /* a value compare on a missing key fails */
         }
         s = key_compare(kv->value, c->value);
         break;
@@ -271,7 +271,8 @@ bool model_compare(const struct model *m, const struct wire_txn_req *txn, int64_
     return true;
 }
 
-/* Compares are about the state before the whole transaction, nested ones too. */
+/* Returns the chosen branch. Compares, including nested ones, see the state before the whole
+ * transaction. */
 static const struct wire_op *branch(const struct model *m, const struct wire_txn_req *txn,
                                     size_t *count)
 {
@@ -280,7 +281,7 @@ static const struct wire_op *branch(const struct model *m, const struct wire_txn
     return holds ? txn->success : txn->failure;
 }
 
-/* A range at a revision that is not there fails the whole transaction. */
+/* A range at a compacted or future revision fails the whole transaction. */
 static bool range_revisions_exist(const struct model *m, const struct wire_txn_req *txn)
 {
     size_t count;
@@ -433,8 +434,8 @@ static bool is_removed(const struct model *m, uint64_t member_id)
     return i < m->removed_count;
 }
 
-/* What a member does because of its quota it does for itself, or for who is gone: an entry's id begins
- * with the end of its proposer's. */
+/* A member may change quota alarms automatically only for itself or for a removed member. The top
+ * 16 bits of a request ID are the low 16 bits of the proposer's member ID. */
 static bool is_foreign_quota_alarm(const struct model *m, const struct wire_internal *req,
                                    uint64_t member_id)
 {
@@ -604,7 +605,7 @@ bool model_apply(struct model *m, const struct raft_entry *e)
 
 void model_restart(struct model *m, raft_index index, int64_t bump)
 {
-    int64_t latest = m->record_count > 0 ? m->rev : 0; /* no record says 1 */
+    int64_t latest = m->record_count > 0 ? m->rev : 0; /* revision 1 has no record */
     m->rev = bump > 0 ? latest + bump : m->rev;
     m->compact_rev = bump > 0 ? m->rev : m->compact_rev;
     for (size_t i = 0; i < m->record_count; i++) {
@@ -615,7 +616,7 @@ void model_restart(struct model *m, raft_index index, int64_t bump)
         ARRAY_RESERVE(m->points, m->point_count, m->point_cap, MIN_CAP);
         m->points[m->point_count++] = (struct index_state){m->rev, m->compact_rev};
     }
-    m->alarm_count = 0; /* not restored */
+    m->alarm_count = 0; /* alarms are not restored */
     m->nospace_until = 0;
     auth_model_restart(m->auth, index);
 }

@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/net: byte streams between the hosts of a world.
+ * Simulated TCP: byte streams between the hosts of a world.
  *
- * Design      Each conn is one *end*; two ends of a stream know each other until one is gone. Bytes
- *             written go into the *inbox* of the other end as segments with a due time (latency
- *             drawn per segment, never before the one in front), up to a window; the rest waits in
- *             the writer's out buffer and moves as the reader takes. FIN and reset are marks in the
- *             inbox and on the end. Nothing calls back from within a call: all that happens to an
- *             end is found by sim_net_step, one thing a step, when it is due.
+ * Each connection has two ends, which point to each other until one closes. Written bytes enter the
+ * peer's inbox as segments with a due time. Latency is chosen per segment, but segments are never
+ * reordered. Bytes beyond the window wait in the writer's output buffer until the reader consumes
+ * data. FIN is a segment, and a reset closes the peer's end.
  *
- *                 CONNECTING --> OPEN --close--> CLOSING (out not empty) --> GONE --> on_close
+ * No call invokes a callback directly. sim_net_step delivers one due event per step.
  *
- * Invariants  I1  on_close once and last.  I2  in_flight is the sum of the peer's inbox.
+ *     CONNECTING --> OPEN --close--> CLOSING (output not empty) --> CLOSED --> on_close
+ *
+ * Invariants:
+ * - I1: on_close is called once, as the last callback.
+ * - I2: in_flight is the number of unread bytes in the peer's inbox.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -30,47 +32,46 @@ enum {
     SEND_MIN_BYTES = 4096,
 };
 
-/* As `os` asks the kernel to: who hears nothing for so long asks whether the other side is there.
- */
+/* The TCP keepalive interval that `os` configures. */
 #define KEEPALIVE_NS (UINT64_C(30) * 1000000000)
 
 enum end_state {
     END_CONNECTING,
     END_OPEN,
     END_CLOSING,
-    END_CLOSED, /* on_close is due */
+    END_CLOSED, /* on_close is pending */
 };
 
 struct segment {
     struct list_node node;
     uint64_t due_ns;
     bool is_fin;
-    size_t off; /* bytes already taken */
+    size_t off; /* bytes already delivered */
     struct rcbuf *bytes;
 };
 
 struct sim_end {
     struct env_conn base;
-    struct list_node node; /* in sim_net.ends */
+    struct list_node node; /* in sim_net.conns */
     struct sim_host *host;
     struct sim_host *peer_host;
-    struct sim_end *peer; /* NULL: none yet, or gone */
+    struct sim_end *peer; /* NULL before connecting and after the peer has closed */
     enum end_state state;
     bool is_paused;
     bool is_eof;
-    bool must_drain;  /* on_drain is due */
-    bool must_accept; /* on_accept of listener is due before anything else */
-    bool is_finished; /* nothing more is written */
+    bool must_drain;  /* on_drain is pending */
+    bool must_accept; /* the listener's on_accept is pending and comes first */
+    bool is_finished; /* half-closed: no more writes */
     bool has_sent_fin;
-    bool is_remote_close; /* GONE: the other side says so, when its word gets through */
-    uint64_t begin_ns;    /* CONNECTING: when the other side hears of it */
-    uint64_t deadline_ns; /* CONNECTING, CLOSING */
-    uint64_t due_ns;      /* GONE, must_drain, must_accept */
-    uint64_t probe_ns;    /* OPEN, and the other side has died without a word: when that is asked */
-    uint64_t last_due_ns; /* of what this end sent: streams keep their order */
+    bool is_remote_close; /* CLOSED by a reset from the peer, which must cross the link first */
+    uint64_t begin_ns;    /* CONNECTING: arrival time of the SYN */
+    uint64_t deadline_ns; /* CONNECTING and CLOSING */
+    uint64_t due_ns;      /* time of the pending on_close, on_drain or on_accept */
+    uint64_t probe_ns;    /* next keepalive probe after the peer died silently, or 0 */
+    uint64_t last_due_ns; /* latest arrival time of anything sent; preserves stream order */
     int err;
     struct list inbox;
-    size_t in_flight; /* bytes of ours in the peer's inbox */
+    size_t in_flight; /* bytes in the peer's inbox */
     struct buf out;
     char *target; /* CONNECTING: port or path */
     struct sim_listener *listener;
@@ -118,7 +119,7 @@ static uint64_t latency_ns(const struct sim_end *e)
     return max > min ? min + prng_below(&s->prng, max - min + 1) : min;
 }
 
-/* When something sent now by e is there. */
+/* Returns the arrival time of data that `e` sends now. */
 static uint64_t arrival_ns(struct sim_end *e)
 {
     uint64_t at = now_of(e) + (is_local(e) || e->peer_host == NULL ? 0 : latency_ns(e));
@@ -154,7 +155,7 @@ static void inbox_clear(struct sim_end *e)
     }
 }
 
-/* on_close(err) is due at due_ns; the peer loses its other end. */
+/* Schedules on_close(err) for `due_ns` and detaches the peer. */
 static void end_set_closed(struct sim_end *e, int err, uint64_t due_ns)
 {
     if (e->state == END_CLOSED) {
@@ -170,7 +171,7 @@ static void end_set_closed(struct sim_end *e, int err, uint64_t due_ns)
         peer->peer = NULL;
         e->peer = NULL;
         if (peer->state == END_CLOSING) {
-            end_set_closed(peer, 0, arrival_ns(e)); /* nobody takes the rest any more */
+            end_set_closed(peer, 0, arrival_ns(e)); /* its remaining output has no reader */
         }
     }
 }
@@ -183,7 +184,7 @@ static void fin_send(struct sim_end *e)
     }
 }
 
-/* Moves what the window lets through; an empty queue is news for the owner. */
+/* Sends as much output as the window allows. Schedules on_drain once the queue is empty. */
 static void flush_output(struct sim_end *e)
 {
     size_t window = e->host->sim->net.window_bytes;
@@ -193,7 +194,7 @@ static void flush_output(struct sim_end *e)
     }
     size_t window_left = window - e->in_flight;
     if (window_left < e->out.len && window_left < SEND_MIN_BYTES && e->in_flight > 0) {
-        return; /* as TCP: no crumbs while more is under way */
+        return; /* like TCP, avoid tiny segments while data is in flight */
     }
     size_t n = window_left < e->out.len ? window_left : e->out.len;
     segment_send(e, e->out.data, n, false);
@@ -220,7 +221,7 @@ static void end_write(struct env_conn *c, const struct slice *parts, size_t coun
         return;
     }
     if (e->state == END_OPEN && e->peer == NULL) {
-        end_set_closed(e, ERR_NET, arrival_ns(e)); /* the other side answers with a reset */
+        end_set_closed(e, ERR_NET, arrival_ns(e)); /* the peer responds with a reset */
         e->is_remote_close = true;
         return;
     }
@@ -230,7 +231,7 @@ static void end_write(struct env_conn *c, const struct slice *parts, size_t coun
     }
     if (e->state == END_OPEN) {
         flush_output(e);
-        /* Taken at once: nothing was queued, so nothing is reported as drained. */
+        /* A write that never had to queue does not trigger on_drain. */
         e->must_drain = had_queue || had_drain ? e->must_drain : false;
     }
 }
@@ -238,7 +239,7 @@ static void end_write(struct env_conn *c, const struct slice *parts, size_t coun
 static void end_close(struct env_conn *c, uint64_t flush_ms)
 {
     struct sim_end *e = end_of(c);
-    if (e->state == END_CLOSED && e->is_remote_close) { /* no need to wait for the news any more */
+    if (e->state == END_CLOSED && e->is_remote_close) { /* no need to wait for the reset any more */
         e->is_remote_close = false;
         e->due_ns = now_of(e);
     }
@@ -250,7 +251,7 @@ static void end_close(struct env_conn *c, uint64_t flush_ms)
         e->deadline_ns = now_of(e) + flush_ms * 1000000;
         inbox_clear(e);
         if (e->peer != NULL) {
-            flush_output(e->peer); /* it may send again, into nothing */
+            flush_output(e->peer); /* the peer's window is open again */
         }
         return;
     }
@@ -319,7 +320,7 @@ static void end_free(struct sim_end *e)
     mem_free(e);
 }
 
-/* The other end sees a reset. */
+/* Sends a reset to the peer. */
 static void peer_reset(struct sim_end *e)
 {
     struct sim_end *peer = e->peer;
@@ -334,7 +335,7 @@ static void peer_reset(struct sim_end *e)
     }
 }
 
-/* The other end does not hear of it. */
+/* Detaches the peer without notifying it. */
 static void peer_orphan(struct sim_end *e)
 {
     struct sim_end *peer = e->peer;
@@ -348,7 +349,8 @@ static void peer_orphan(struct sim_end *e)
     }
 }
 
-/* A machine that is back knows nothing of the connection; one that is off says nothing. */
+/* A rebooted machine resets the unknown connection. One that is off or unreachable does not
+ * respond. */
 static void keepalive_probe(struct sim_end *e)
 {
     const struct sim *s = e->host->sim;
@@ -372,8 +374,8 @@ void sim_conn_reset(struct env_conn *c)
 /* ---- addresses ---- */
 
 struct address {
-    struct sim_host *host; /* NULL: nobody has this name */
-    char *key;             /* freed by the caller */
+    struct sim_host *host; /* NULL if no host has this name */
+    char *key;             /* port or socket path; the caller frees it */
 };
 
 static bool is_own_name(const char *name, size_t len)
@@ -451,7 +453,7 @@ static void listener_hold(struct env_listener *base, bool is_held)
 static const struct env_listener_ops listener_ops = {listener_close, listener_local_name,
                                                      listener_hold};
 
-/* Port 0 becomes a free one. */
+/* Replaces port 0 with a free port. */
 static void port_choose(struct sim_host *h, struct address *p)
 {
     char port[16];
@@ -530,7 +532,7 @@ static int net_connect(struct env_net *n, const char *addr, uint64_t timeout_ms,
     return 0;
 }
 
-/* The SYN is there. */
+/* Handles the arrival of the SYN. */
 static void connect_arrives(struct sim_end *e)
 {
     struct sim_listener *l = listener_find(e->peer_host, e->target);
@@ -549,7 +551,7 @@ static void connect_arrives(struct sim_end *e)
              PORT_FIRST + e->host->net.next_port++);
     e->peer = peer;
     e->state = END_OPEN;
-    e->must_drain = true; /* connected */
+    e->must_drain = true; /* the first on_drain signals that the connection is established */
     e->due_ns = arrival_ns(e);
 }
 
@@ -562,7 +564,7 @@ static const struct segment *inbox_head(const struct sim_end *e)
                          : container_of((struct list_node *)(uintptr_t)first, struct segment, node);
 }
 
-/* When the next thing happens to e; UINT64_MAX: nothing is coming. */
+/* Returns the time of the next event of `e`, or UINT64_MAX. */
 static uint64_t end_next_ns(struct sim_end *e)
 {
     const struct sim *s = e->host->sim;
@@ -663,7 +665,7 @@ static void end_step(struct sim_end *e)
     } else if (e->state == END_CONNECTING) {
         finish_connect(e);
     } else if (e->state == END_CLOSING) {
-        buf_clear(&e->out); /* the peer does not read: the flush ends here */
+        buf_clear(&e->out); /* the flush timed out */
         fin_send(e);
         end_set_closed(e, 0, now_of(e));
     } else if (e->probe_ns != 0 && e->probe_ns <= now_of(e)) {
@@ -673,7 +675,7 @@ static void end_step(struct sim_end *e)
         if (e->base.events->on_drain != NULL) {
             e->base.events->on_drain(e->base.arg);
         }
-        flush_output(e); /* what was written while connecting */
+        flush_output(e); /* data written while connecting */
         if (e->is_finished && e->state == END_OPEN && e->out.len == 0) {
             fin_send(e);
         }
@@ -682,7 +684,7 @@ static void end_step(struct sim_end *e)
     }
 }
 
-/* FIFO: the end whose event is the oldest; SEED: any that is due. */
+/* Returns the end with the oldest due event in FIFO order, or a random due one in SEED order. */
 static struct sim_end *end_choose(struct sim_host *h)
 {
     struct sim_end *chosen = NULL;
@@ -729,7 +731,7 @@ uint64_t sim_net_next_ns(struct sim_host *h)
     return next;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static const struct env_net_ops net_ops = {net_listen, net_connect};
 

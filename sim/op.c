@@ -18,14 +18,14 @@ const char *op_name(enum run_op_kind kind)
     return names[kind];
 }
 
-/* ---- draw ---- */
+/* ---- request generation ---- */
 
 static void key_draw(struct run *r, char out[16])
 {
     (void)snprintf(out, 16, "k%03u", (unsigned)prng_below(&r->prng, r->o.keys));
 }
 
-/* The key alone, a range, or everything. */
+/* Chooses a single key, a range or all keys. */
 static void range_draw(struct run *r, struct run_op *op)
 {
     key_draw(r, op->key);
@@ -33,7 +33,7 @@ static void range_draw(struct run *r, struct run_op *op)
     if (run_chance(r, 30)) {
         (void)snprintf(op->end, sizeof(op->end), "k%03u", (unsigned)run_draw(r, 0, r->o.keys));
         if (r->o.weights[OP_AUTH] > 0 && strcmp(op->end, op->key) <= 0) {
-            op->end[0] = 0; /* who may read nothing, backwards: etcd's answer is by chance */
+            op->end[0] = 0; /* etcd's authorization of an inverted range is arbitrary */
         }
     }
     if (run_chance(r, 10)) {
@@ -42,7 +42,7 @@ static void range_draw(struct run *r, struct run_op *op)
     }
 }
 
-/* The tag names the request, the rest fills. */
+/* Returns a tag that identifies the request, followed by padding. */
 static struct slice value_draw(struct run *r, struct run_op *op)
 {
     int n = snprintf(op->value_tag, sizeof(op->value_tag), "c%u.%u ", op->client, op->number);
@@ -77,7 +77,7 @@ static void put_draw(struct run *r, struct run_op *op)
     wire_put_req_encode(&op->message, &req);
 }
 
-/* A revision of the past, perhaps compacted; often the oldest ones that are left. */
+/* Chooses an old, possibly compacted revision, often one just above the compaction. */
 static int64_t old_revision_draw(struct run *r)
 {
     if (r->acked_rev <= 1) {
@@ -105,7 +105,7 @@ static void get_draw(struct run *r, struct run_op *op)
                                         .count_only = run_chance(r, 10)};
     op->is_streamed = run_chance(r, 20);
     op->method = op->is_streamed ? "/etcdserverpb.KV/RangeStream" : "/etcdserverpb.KV/Range";
-    if (!op->is_streamed) { /* the other has neither */
+    if (!op->is_streamed) { /* RangeStream supports neither sorting nor revision filters */
         range_sort_draw(r, &op->range);
     }
     wire_range_req_encode(&op->message, &op->range);
@@ -143,7 +143,7 @@ static struct wire_compare compare_draw(struct run *r, struct run_op *op)
     return c;
 }
 
-/* Its keys are others than those of the transaction around it, which may not be given twice. */
+/* Uses other keys than the outer transaction, because a transaction must not write a key twice. */
 static struct wire_txn_req *nested_draw(struct run *r, struct run_op *op, unsigned at)
 {
     struct wire_txn_req *txn = arena_zalloc(&op->arena, sizeof(*txn));
@@ -180,7 +180,8 @@ static size_t branch_draw(struct run *r, struct run_op *op, struct wire_op *ops,
         ops[n++].put =
             (struct wire_put_req){.key = slice_cstr(op->key), .value = value_draw(r, op)};
     }
-    if (run_chance(r, 40)) { /* another key: "etcd: duplicate key given in txn request" */
+    /* another key, to avoid "etcd: duplicate key given in txn request" */
+    if (run_chance(r, 40)) {
         ops[n].kind = WIRE_OP_DELETE;
         ops[n++].del = (struct wire_delete_req){.key = slice_cstr(op->end)};
     }
@@ -213,7 +214,7 @@ static void txn_draw(struct run *r, struct run_op *op)
     op->txn.compares[0] = compare_draw(r, op);
     op->txn.success_count = branch_draw(r, op, op->txn.success, at);
     op->txn.failure_count = branch_draw(r, op, op->txn.failure, at);
-    /* As etcd: what has no range that is not serializable waits for nobody. */
+    /* As in etcd, a read-only transaction without a linearizable range is served locally. */
     op->is_serializable = op->txn.success_count + op->txn.failure_count == 0;
     op->which = branch_writes(op->txn.success, op->txn.success_count) ||
                         branch_writes(op->txn.failure, op->txn.failure_count)
@@ -255,7 +256,7 @@ static void lease_use_draw(struct run *r, struct run_op *op)
     op->is_keepalive_stream = op->kind == OP_KEEPALIVE;
     if (op->kind == OP_REVOKE) {
         op->which = WIRE_INTERNAL_LEASE_REVOKE;
-        l->is_revoked = true; /* from now on it may go at any time */
+        l->is_revoked = true; /* from now on it may end at any time */
     }
     op->method = op->kind == OP_REVOKE ? "/etcdserverpb.Lease/LeaseRevoke"
                                        : "/etcdserverpb.Lease/LeaseKeepAlive";
@@ -312,7 +313,7 @@ void op_deinit(struct run_op *op)
     arena_deinit(&op->arena);
 }
 
-/* ---- judge ---- */
+/* ---- response checks ---- */
 
 static void fail_check(struct run *r, const struct run_op *op, const char *what, int64_t rev)
 {
@@ -323,8 +324,8 @@ static void fail_check(struct run *r, const struct run_op *op, const char *what,
              model_rev(r->model));
 }
 
-/* What a member shows that asks nobody: not what it had before it was started again.  Its answer
- * may come when it is already in its next life. */
+/* A serializable read must include what was committed when its member started. The response may
+ * come from the process after the next restart. */
 static bool is_older_than_restart(const struct run *r, const struct run_op *op, int64_t rev)
 {
     const struct run_slot *s = op->auth.slot;
@@ -383,7 +384,7 @@ static void check_range(struct run *r, const struct run_op *op, const struct wir
     }
     for (size_t i = 0; i < got->kv_count; i++) {
         struct wire_kv kv = want[i]->kv;
-        if (op->range.keys_only) { /* 3.7 leaves out the lease too */
+        if (op->range.keys_only) { /* 3.7 also omits the lease */
             kv.value = SLICE_NULL;
             kv.lease = got->kvs[i].lease == 0 ? 0 : kv.lease;
         }
@@ -405,7 +406,7 @@ static void check_get(struct run *r, struct run_op *op, struct slice response)
     }
 }
 
-/* The records of one revision. */
+/* Returns the number of records at `rev` and sets `*first` to their position. */
 static size_t records_of(const struct run *r, int64_t rev, size_t *first)
 {
     *first = model_find(r->model, rev);
@@ -458,7 +459,7 @@ static void check_delete(struct run *r, struct run_op *op, struct slice response
     }
 }
 
-/* Did the branch change anything? */
+/* Returns true if the executed branch changed any key. */
 static bool txn_has_written(const struct wire_txn_resp *resp)
 {
     for (size_t i = 0; i < resp->response_count; i++) {
@@ -496,7 +497,7 @@ static void check_txn(struct run *r, struct run_op *op, struct slice response)
         return;
     }
     for (size_t i = 0; i < op_count; i++) {
-        if (ops[i].kind == WIRE_OP_RANGE) { /* comes before the writes */
+        if (ops[i].kind == WIRE_OP_RANGE) { /* the range precedes the branch's writes */
             check_range(r, op, &resp.responses[i].range, "k", "l",
                         ops[i].range.revision > 0 ? ops[i].range.revision : before);
         } else if (ops[i].kind == WIRE_OP_TXN && model_compare(r->model, ops[i].txn, before) !=
@@ -549,7 +550,7 @@ static void check_keepalive(struct run *r, struct run_op *op, struct slice respo
     state_checker_on_renew(r, op->lease_id, op->sent_ns);
 }
 
-/* Of a read: ResponseHeader{3: revision} is field 1 of every answer. */
+/* Returns ResponseHeader.revision (field 3). The header is field 1 of every response. */
 static int64_t header_rev(struct slice response)
 {
     struct wire_scan s, h;
@@ -582,8 +583,8 @@ void op_check_response(struct run *r, struct run_op *op, struct slice response)
     auth_op_check_success(r, op, op->which == 0 ? header_rev(response) : 0);
 }
 
-/* Refused for space: it is not done, not later either, and the alarm that says why has been there,
- * as far as the member knew.  Or it would have made a database larger that is nearly full. */
+/* A write rejected for lack of space must never be applied. The rejection needs a NOSPACE alarm
+ * that the member could have seen, or a write that would grow a nearly full database. */
 static void check_no_space(struct run *r, const struct run_op *op)
 {
     raft_index from = auth_client_applied_index(&op->auth);
@@ -591,7 +592,7 @@ static void check_no_space(struct run *r, const struct run_op *op)
     if (model_nospace_until(r->model) >= from) {
         return;
     }
-    /* Changes may take a part of what is left only, which here is nearly nothing (core/quota.c). */
+    /* A write may use only part of the remaining space, which is tiny here (core/quota.c). */
     if (r->o.is_compact_only && op->kind != OP_PUT && op->kind != OP_TXN) {
         run_fail(r,
                  "who deletes or compacts goes on: %s %u of client %u is refused for "

@@ -10,7 +10,7 @@
 
 enum { PASSWORDS = 3, PERMS_MANY = 12, ENABLE_AT_REVISION = 20 };
 
-/* ---- draw ---- */
+/* ---- request generation ---- */
 
 struct change {
     const char *method;
@@ -56,7 +56,8 @@ static enum change_kind change_draw(struct run *r)
 {
     const struct auth_state *s = auth_model_current(model_auth(r->model));
     unsigned sum = 0, at = 0;
-    if (!s->is_enabled && run_chance(r, 30)) { /* what is still missing */
+    /* the next step toward enabling authentication */
+    if (!s->is_enabled && run_chance(r, 30)) {
         return !s->users[0].exists                 ? USER_ADD
                : (s->users[0].roles & 1) == 0      ? ROLE_GRANT
                : s->revision >= ENABLE_AT_REVISION ? ENABLE
@@ -72,7 +73,7 @@ static enum change_kind change_draw(struct run *r)
     return (enum change_kind)at;
 }
 
-/* As it will most likely be: what was asked for last. */
+/* Appends the last password requested for this user, which is probably the current one. */
 static void password_append(struct run *r, struct run_op *op, uint32_t field, int user)
 {
     (void)snprintf(op->password, sizeof(op->password), "pass%u", r->passwords[user]);
@@ -90,7 +91,7 @@ static void range_append(struct run *r, struct buf *out, uint32_t field)
                                    from + 1 + (unsigned)prng_below(&r->prng, r->o.keys));
         end_len = run_chance(r, 40) ? 0 : end_len;
     } else if (run_chance(r, 30)) {
-        end[0] = 0; /* and all that follow */
+        end[0] = 0; /* unbounded range */
     }
     wire_append_bytes(out, field, slice_cstr(key));
     wire_append_bytes(out, field + 1, slice_make(end, end_len));
@@ -105,7 +106,7 @@ static void perm_grant_draw(struct run *r, struct run_op *op)
     buf_deinit(&perm);
 }
 
-/* One that the role has, if it has any. */
+/* Chooses one of the role's permissions, if it has any. */
 static void perm_revoke_draw(struct run *r, struct run_op *op, const struct auth_model_role *role)
 {
     if (role->perm_count == 0) {
@@ -158,7 +159,7 @@ void auth_op_draw(struct run *r, struct run_op *op)
     }
 }
 
-/* Root half of the time: somebody must go on. */
+/* Favors root, so that the workload can keep changing users and roles. */
 void login_draw(struct run *r, struct run_op *op)
 {
     op->auth.token = (struct run_token){.info = {.user = AUTH_MODEL_NONE}};
@@ -169,7 +170,7 @@ void login_draw(struct run *r, struct run_op *op)
     password_append(r, op, 2, op->user);
 }
 
-/* ---- judge ---- */
+/* ---- response checks ---- */
 
 static void fail_check(struct run *r, const struct run_op *op, const char *what, int err)
 {
@@ -184,7 +185,7 @@ static void fail_check(struct run *r, const struct run_op *op, const char *what,
              s->is_enabled ? "on" : "off");
 }
 
-/* The entry of the request, in the asker's name, that came to err. */
+/* Finds the entry of this request and user that had the result `err`. */
 static const struct auth_outcome *find_outcome(const struct run *r, const struct run_op *op,
                                                int err)
 {
@@ -194,14 +195,14 @@ static const struct auth_outcome *find_outcome(const struct run *r, const struct
                                    .digest = auth_model_digest(op->which, buf_slice(&op->message)),
                                    .err = err};
     const struct auth_outcome *o = auth_model_find(m, op->auth.commit_index, &pattern);
-    if (o == NULL) { /* whoever proposed it had not seen it switched on, or had seen it off */
+    if (o == NULL) { /* the proposer may have seen authentication as disabled */
         pattern.user = AUTH_MODEL_NONE;
         o = auth_model_find(m, op->auth.commit_index, &pattern);
     }
     return o;
 }
 
-/* What a member judges by itself, at a state of its own. */
+/* The authorization that a member performs against its local state. */
 static int authorize_locally(void *arg, const struct auth_state *s,
                              struct auth_model_identity identity)
 {
@@ -237,7 +238,7 @@ static bool is_valid_local_result(const struct run *r, struct run_op *op, int64_
     return auth_client_result_is_valid(r, &op->auth, &q, err);
 }
 
-/* Of reads, and of what is refused before it is proposed. */
+/* True for reads, and for requests that are also authorized before they are proposed. */
 static bool is_authorized_locally(const struct run_op *op)
 {
     return op->which == 0 || op->kind == OP_COMPACT || op->kind == OP_GRANT ||
@@ -260,9 +261,9 @@ static bool is_auth_err(int err)
            err == ERR_RPC_NO_PASSWORD_USER;
 }
 
-/* ---- logins: the password is looked at, then the login goes through the log ---- */
+/* ---- logins: the password is verified first, then the login is proposed ---- */
 
-/* bcrypt takes its time, and most states that an answer can be about have the same hash. */
+/* Caches the result: bcrypt is slow, and most candidate states have the same hash. */
 static bool password_matches(struct run_op *op, struct slice hash)
 {
     if (op->hash.data != hash.data) {
@@ -313,9 +314,9 @@ void login_check_response(struct run *r, struct run_op *op, struct slice respons
     tokens_add(r, &t);
 }
 
-/* ---- refusals ---- */
+/* ---- rejections ---- */
 
-/* Which keys the lease had then nobody knows any more: whoever is not root may be refused. */
+/* The lease's keys at that time are unknown, so any user except root may be denied. */
 static int deny_unless_root(void *arg, const struct auth_state *s,
                             struct auth_model_identity identity)
 {
@@ -341,9 +342,9 @@ static int authorize_proposal(void *arg, const struct auth_state *s,
     return err != 0 ? err : auth_state_check_authenticated(s, identity);
 }
 
-/* A proposal may be rejected without an entry only in a state that is not older than the request: a
- * lagging member must not reject what was granted before. The keys of a lease at that time are not
- * known, so both results of the lease check are tried. */
+/* A proposal may be rejected without an entry only in a state that is at least as new as the
+ * request: a lagging member must not reject what was granted earlier. The keys of a lease at that
+ * time are unknown, so both results of the lease check are tried. */
 static bool is_rejected_linearizably(const struct run *r, const struct run_op *op, int err)
 {
     struct proposal_query query = {.op = op};
@@ -370,7 +371,7 @@ static bool is_valid_rejection(const struct run *r, struct run_op *op, int err)
         q.authorize = deny_unless_root;
         q.min_index = auth_client_applied_index(&op->auth);
     } else if (op->kind != OP_LOGIN) {
-        bool is_early = err == ERR_RPC_INVALID_AUTH_TOKEN; /* before anything is proposed */
+        bool is_early = err == ERR_RPC_INVALID_AUTH_TOKEN; /* checked before any proposal */
         return (is_early || is_authorized_locally(op)) && is_valid_local_result(r, op, 0, err);
     }
     return auth_client_result_is_valid(r, &op->auth, &q, err);
@@ -381,7 +382,7 @@ bool auth_op_check_error(struct run *r, struct run_op *op, int err)
     if (!is_auth_err(err)) {
         return false;
     }
-    /* Others must not take it either. */
+    /* Usually keep the token, to check that other members reject it too. */
     if (err == ERR_RPC_INVALID_AUTH_TOKEN && run_chance(r, 5)) {
         tokens_drop(r, &op->auth.token);
     }

@@ -1,24 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/op_auth: requests about users and roles, and what users and roles have to say about any.
+ * Generates auth requests, and checks the authorization result of every request.
  *
- * Thread      One.
- * See         sim/op.h, sim/auth_client.h.
+ * A wrong result fails the run. Thread: single-threaded. See sim/op.h and sim/auth_client.h.
  */
 #ifndef SIM_OP_AUTH_H
 #define SIM_OP_AUTH_H
 
 #include "sim/op.h"
 
+/* Generates an Authenticate request. */
 void login_draw(struct run *r, struct run_op *op);
-/* Towards a cluster with users, with authentication on; then anything. */
+/* Generates a user, role or permission request. While authentication is disabled, it favors the
+ * steps needed to enable it. */
 void auth_op_draw(struct run *r, struct run_op *op);
 
-/* The token. */
+/* Checks the token in a login response and adds it to the run's pool. */
 void login_check_response(struct run *r, struct run_op *op, struct slice response);
-/* rev: that the answer is about, or 0. */
+/* Checks that a successful request was permitted. `rev` is the revision of the response, or 0. */
 void auth_op_check_success(struct run *r, struct run_op *op, int64_t rev);
-/* True: it was refused for reasons of users and roles, and that was looked at. */
+/* If `err` is an authentication or authorization error, checks it and returns true. */
 bool auth_op_check_error(struct run *r, struct run_op *op, int err);
 
 #endif

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/options: what a run is like: each seed picks its own mix (swarm testing), so that rare faults
- * do not hide behind frequent ones.
+ * Derives the options of a run from its seed.
+ *
+ * Each seed enables its own subset of faults and operations (swarm testing), so that frequent
+ * faults do not mask rare ones.
  */
 #include "base/limits.h"
 #include "sim/run.h"
@@ -67,7 +69,7 @@ static void draw_clients(struct run_options *o, struct prng *p)
     o->no_fast_keep_alive = prng_chance(p, 1, 2) != 0;
 }
 
-/* Numbers of their own: what else a seed gives stays as it was. */
+/* Uses a separate generator, so that these options do not change the others of a seed. */
 static void draw_maintenance(struct run_options *o)
 {
     struct prng p;
@@ -75,7 +77,7 @@ static void draw_maintenance(struct run_options *o)
     o->range_refill_items = (uint32_t)PICK(&p, 1, 3, 16, 0);
     o->corrupt_check_ms = PICK(&p, 0, 0, 700, 5000);
     o->compact_hash_check_ms = PICK(&p, 0, 0, 500, 3000);
-    if (prng_chance(&p, 1, 10)) { /* the index has inner nodes */
+    if (prng_chance(&p, 1, 10)) { /* enough keys for the index to have inner nodes */
         o->keys = KEYS_MANY;
         o->value_bytes_max = o->value_bytes_max > 1000 ? 1000 : o->value_bytes_max;
     }

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/quorum_loss: the quorum is lost for good, in the middle of everything: all lose their power, some
- * disks burn, and `cairnutl recover` goes on with the one of the others whose last entry has the
- * highest term and index.
+ * Checks recovery from permanent quorum loss.
  *
- * Design      With copies of the disks, in a world of their own: the run does not notice.
- * Invariants  What that disk gives has every entry that was ever committed, and the revision that
- *             is called certain is the one that the model has there.
- * See         driver/wal_replay.h, restore/offline_member.h
+ * In the middle of the fault phase all members lose power and a minority of the disks is lost.
+ * `cairnutl recover` then uses the surviving disk whose last entry has the highest term and index.
+ * That disk must yield every committed entry, and the revision that it reports as certain must
+ * match the model.
+ *
+ * The check works on copies of the disks in a separate simulated world, so it does not affect the
+ * run.
+ *
+ * See driver/wal_replay.h and restore/offline_member.h.
  */
 #include <inttypes.h>
 
@@ -18,14 +21,14 @@
 
 enum { REPLAY_MS = 600000 };
 
-/* The best disk that was looked at. */
+/* The most up-to-date disk found so far. */
 struct best {
     struct sim_disk *disk;
     const char *name;
     struct raft_entry_id last;
 };
 
-/* Members came and went: which disks are most of a quorum is another question. */
+/* After membership changes it is unclear which disks form a majority, so none is dropped. */
 static bool has_initial_membership(const struct run *r)
 {
     bool is_same = r->slot_count == r->o.members && r->requests_in_flight == 0 && r->change == NULL;
@@ -40,7 +43,7 @@ static bool has_no_corruption(const struct run *r)
 {
     for (unsigned i = 0; i < r->slot_count; i++) {
         if (r->slots[i].is_unstartable || r->slots[i].corrupt_file[0] != '\0') {
-            return false; /* corruption.c sees to that */
+            return false; /* covered by corruption.c */
         }
     }
     return true;
@@ -51,7 +54,7 @@ static bool is_better(struct raft_entry_id a, struct raft_entry_id b)
     return a.term > b.term || (a.term == b.term && a.index > b.index);
 }
 
-/* Takes the disk. */
+/* Takes ownership of `disk`. */
 static void consider_disk(struct run *r, struct best *best, struct sim_disk *disk, const char *name)
 {
     const struct offline_member_dirs place = {sim_disk_env(disk), "d", ""};
@@ -60,7 +63,8 @@ static void consider_disk(struct run *r, struct best *best, struct sim_disk *dis
     int err = offline_member_open(&place, &s, &error);
     struct raft_entry_id last = s.last;
     offline_member_close(&s);
-    if (err != 0 && err != ERR_NOT_FOUND && err != ERR_INVALID) { /* those were never begun */
+    /* those two mean that it was never initialized */
+    if (err != 0 && err != ERR_NOT_FOUND && err != ERR_INVALID) {
         run_fail(r, "the disk of %s can be looked into: %s", name, buf_cstr(&error));
     }
     buf_deinit(&error);
@@ -74,7 +78,7 @@ static void consider_disk(struct run *r, struct best *best, struct sim_disk *dis
     }
 }
 
-/* ---- salvaging ---- */
+/* ---- WAL replay ---- */
 
 struct loop {
     struct env *sim;
@@ -90,7 +94,7 @@ static void loop_run(void *arg)
 {
     struct loop *l = arg;
     bool is_done = sim_run_until(sim_of(l->sim), is_over, l, REPLAY_MS);
-    ensure(is_done); /* driver/wal_replay gives up before */
+    ensure(is_done); /* driver/wal_replay times out earlier */
 }
 
 static void loop_stop(void *arg)
@@ -138,7 +142,7 @@ static void salvage(struct run *r, const struct best *best)
 
 void quorum_loss_check(struct run *r)
 {
-    struct prng prng; /* of its own: the run goes on as without it */
+    struct prng prng; /* separate, so that the rest of the run is unaffected */
     struct best best = {.disk = NULL};
     if (!has_no_corruption(r)) {
         return;
@@ -150,7 +154,7 @@ void quorum_loss_check(struct run *r)
         const struct run_slot *s = &r->slots[(first + i) % r->slot_count];
         if (s->is_used && s->has_started) {
             struct sim_disk *copy = sim_disk_clone(sim_host_disk(s->host));
-            /* Whoever recovers out of a full disk makes room first. */
+            /* An operator would free space on a full disk first. */
             sim_disk_capacity_set(copy, UINT64_MAX);
             sim_disk_crash(copy, (enum sim_crash_policy)prng_below(&prng, SIM_CRASH_POLICIES_COUNT),
                            prng_next(&prng));

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/quota_admin: the administrator of a database that has come to its quota.
+ * A simulated operator that responds when the database reaches its quota.
  *
- *     NOSPACE, or a file near the quota -> compaction -> defragmentation of every member -> disarm
+ *     NOSPACE, or a file near the quota -> compact -> defragment every member -> disarm
  *
- * What goes wrong on the way is done again from the beginning: the alarm comes back.
+ * If a step fails, the alarm returns and the sequence starts again.
  *
- * Or, in runs that are unaided, nobody but whoever compacts from time to time, as Kubernetes does:
- * alarms go by themselves.  There an administrator also sets the alarm by hand once, to stop all
- * writes, and that one must stay until he takes it back.
+ * In compact-only runs the operator just compacts, as Kubernetes does, and alarms must clear
+ * automatically. It also sets NOSPACE manually once, to stop all writes. That alarm must stay
+ * active until the operator disarms it.
  */
 #include "sim/run.h"
 
@@ -17,10 +17,10 @@ enum {
     HEADROOM_BYTES = 65536,
     LIVE_TIMES = 3,
     QUOTA_MIN_BYTES = 256 * 1024,
-    MANUAL_ALARM_MS = 14000, /* longer than a member waits before it takes its own back */
+    MANUAL_ALARM_MS = 14000, /* longer than a member waits before clearing its own alarm */
 };
 
-/* All keys fit into it, so that there is always something to be won. */
+/* All live keys fit, so compaction can always free space. */
 int64_t quota_for(const struct run_options *o)
 {
     uint64_t live = (uint64_t)o->keys * o->value_bytes_max;
@@ -31,7 +31,7 @@ int64_t quota_for(const struct run_options *o)
     return (int64_t)quota;
 }
 
-/* In the end there must be room for what each member is asked to write. */
+/* At the end of the run there must be space for each member's final write. */
 static uint64_t headroom_bytes(const struct run *r)
 {
     uint64_t busy = r->o.is_compact_only ? (uint64_t)r->o.quota_bytes / 16 : HEADROOM_BYTES;
@@ -85,12 +85,11 @@ static void compact(struct run *r, struct run_slot *leader)
     buf_deinit(&body);
 }
 
-/* ---- an alarm that a person wants ---- */
+/* ---- manual alarm ---- */
 
 static void on_alarm_set(struct run_request *q)
 {
-    q->run->is_manual_alarm_on =
-        q->req.err == 0; /* else nobody knows whether it is there, or will be */
+    q->run->is_manual_alarm_on = q->req.err == 0; /* after an error the outcome is unknown */
     q->run->is_manual_alarm_uncertain = q->req.err != 0;
     on_request_done(q);
 }
@@ -116,7 +115,7 @@ static void propose_manual_alarm(struct run *r, struct run_slot *leader, bool is
     admin_request_submit(q);
 }
 
-/* In the name of any member: that of one that has its own alarm, too. */
+/* Uses a random member's ID, even if that member already has an automatic alarm. */
 static void set_manual_alarm(struct run *r, struct run_slot *leader)
 {
     const struct run_slot *s = &r->slots[run_draw(r, 0, r->slot_count - 1)];
@@ -145,7 +144,7 @@ static void defragment(struct run *r)
     }
 }
 
-/* One alarm a time: there may be one of every member. */
+/* Disarms one alarm per call; each member may have one. Returns false if none is active. */
 static bool disarm(struct run *r, struct run_slot *leader)
 {
     struct buf body = BUF_INIT;

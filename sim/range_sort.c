@@ -44,7 +44,7 @@ size_t range_sort_apply(const struct wire_range_req *req, const struct model_rec
                        req->max_create_revision)) {
             continue;
         }
-        /* Equal ones stay in the order of their keys. */
+        /* Stable insertion sort: ties stay in key order. */
         size_t at = kept++;
         for (; at > 0 && sign * compare(req, &records[at - 1]->kv, &rec->kv) > 0; at--) {
             records[at] = records[at - 1];

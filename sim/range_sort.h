@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/range_sort: reads whose answer is not the whole range in the order of its keys.
+ * Sorting and revision filters of Range requests, for the workload and the reference model.
  *
- * Thread      One.
- * See         client-api 2.1.1, 2.1.2.
+ * Thread: single-threaded. See client-api 2.1.1 and 2.1.2.
  */
 #ifndef SIM_RANGE_SORT_H
 #define SIM_RANGE_SORT_H
@@ -12,10 +11,11 @@
 #include "sim/run.h"
 #include "wire/kv.h"
 
-/* An order, and bounds of revisions; or neither. */
+/* Randomly adds a sort order, a revision filter, both or neither to `req`. */
 void range_sort_draw(struct run *r, struct wire_range_req *req);
 
-/* What passes the bounds of req, in its order; the new number of records. */
+/* Filters and sorts `n` records in place as `req` specifies. They must be in key order. Returns the
+ * remaining count. */
 size_t range_sort_apply(const struct wire_range_req *req, const struct model_record **records,
                         size_t n);
 

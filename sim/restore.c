@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/restore: the worst day: all members have lost their data, and a new cluster is made out of a
- * snapshot, as `snapshot restore` does on each machine, or has come out of the store of the backup
- * (disaster_recovery.c).  Then it lives a life of its own: users must find what the entries up to there made,
- * and everything else holds as before.
+ * Creates the run of a restored cluster after all members have lost their data.
  *
- *   B4 its revisions are above all that any client saw, and all that is named in the store
+ * The cluster is restored from a snapshot, as `snapshot restore` does on each machine, or from the
+ * backup repository (disaster_recovery.c). It then goes through a full run of its own. Clients must
+ * see the state at the restore point, and all other checks apply as before.
+ *
+ * B4: after a restore from the repository, revisions are above all that any client saw and all that
+ * the repository records.
  */
 #include <inttypes.h>
 
@@ -33,7 +35,7 @@ static int write_snapshot_file(struct env_disk *disk, struct slice bytes)
     return err;
 }
 
-/* False: it cannot be read. */
+/* Returns false if the file cannot be read. */
 static bool read_boot_state(struct env_disk *disk, const char *path, struct schema_boot *out)
 {
     struct bolt_tx *tx;
@@ -46,7 +48,7 @@ static bool read_boot_state(struct env_disk *disk, const char *path, struct sche
     return err == 0;
 }
 
-/* The newest entry that the snapshot has applied; 0: it cannot be read. */
+/* Returns the snapshot's applied index, or 0 if it cannot be read. */
 static raft_index snapshot_index(struct env_disk *disk)
 {
     struct schema_boot boot;
@@ -55,7 +57,7 @@ static raft_index snapshot_index(struct env_disk *disk)
     return index;
 }
 
-/* Entries that changed nothing need not be in it. */
+/* The snapshot may omit trailing entries that changed nothing. */
 static bool is_complete(const struct run *from, raft_index index)
 {
     const struct model *m = from->model;
@@ -67,7 +69,7 @@ static bool is_complete(const struct run *from, raft_index index)
              auth_model_at(model_auth(m), index) == auth_model_at(model_auth(m), applied)));
 }
 
-/* What the old cluster had committed up to there is what the new one begins with. */
+/* Initializes the new model with the old cluster's entries up to `index`. */
 static void replay_history(struct run *r, const struct run *from, raft_index index)
 {
     for (raft_index i = 1; i <= index; i++) {
@@ -95,9 +97,10 @@ static struct run *next_generation(const struct run *from, FILE *out)
     return r;
 }
 
-/* ---- out of the store ---- */
+/* ---- restore from the backup repository ---- */
 
-/* A backup does not know that a lease has ended, only that its keys have. */
+/* A backup records the deletion of a lease's keys but not the end of the lease, so the leases are
+ * read from the restored database. */
 static void load_restored_leases(struct run *r)
 {
     struct schema_boot boot;
@@ -136,7 +139,7 @@ static struct run *begin_from_backup(struct run *from, FILE *out)
     return r;
 }
 
-/* ---- out of a snapshot ---- */
+/* ---- restore from a snapshot ---- */
 
 struct run *restore_begin(struct run *from, FILE *out)
 {
@@ -187,7 +190,7 @@ static void restore_snapshot_of(struct run_slot *s)
         run_fail(r, "a snapshot can be restored: %s", buf_cstr(&reason));
     }
     buf_deinit(&reason);
-    /* The tool has said that it is done. */
+    /* The restore reported success, so its result must survive a power cut. */
     sim_disk_crash(disk, (enum sim_crash_policy)prng_below(&r->prng, SIM_CRASH_POLICIES_COUNT),
                    prng_next(&r->prng));
     s->has_started = true;

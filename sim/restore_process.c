@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/restore_process: see the header.
+ * Runs the automatic restore and the restored member on a simulated host.
  */
 #include "sim/restore_process.h"
 

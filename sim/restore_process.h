@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/restore_process: the processes of a machine that has lost its disk: the shipped automatic
- * restore (auto_restore/auto_restore.h), and then a member of the restored cluster.
+ * The processes on a machine that lost its disk: the production automatic restore
+ * (auto_restore/auto_restore.h), then a member of the restored cluster.
  *
- * Design      The restore blocks, so it runs as a task (sim/task.h).  It cannot be stopped in the
- *             middle: after a power cut it runs to its end on the retired host, which reaches
- *             neither disk, network nor repository.  The restored member is outside the run's model
- *             and has no repository, like a cluster that cannot upload.
+ * The restore blocks, so it runs as a task (sim/task.h). It cannot be interrupted. After a power
+ * cut it runs to completion on the retired host, which has no access to disk, network or
+ * repository. The restored member is not checked against the run's model and has no repository,
+ * like a cluster that cannot upload.
  */
 #ifndef SIM_RESTORE_PROCESS_H
 #define SIM_RESTORE_PROCESS_H
@@ -21,7 +21,7 @@ struct restore_process {
     struct strv peer_urls;
     struct auto_restore_options options;
     bool is_killed;
-    /* Set when restore_process_poll has returned true. */
+    /* Valid once restore_process_poll has returned true. */
     int err;
     struct auto_restore_result result;
     struct buf error;

@@ -44,7 +44,7 @@ uint64_t run_now_ms(const struct run *r)
     return sim_now_ns(r->sim) / 1000000;
 }
 
-/* ---- the loop ---- */
+/* ---- main loop ---- */
 
 static bool step(struct run *r, uint64_t end_ns)
 {
@@ -70,7 +70,7 @@ bool run_until(struct run *r, bool (*pred)(struct run *r), uint64_t ms)
     uint64_t next_check_ns = 0;
     while (!r->is_failed) {
         uint64_t now = sim_now_ns(r->sim);
-        if (now >= next_check_ns) { /* not at every step: it looks at everything */
+        if (now >= next_check_ns) { /* predicates are too expensive to evaluate at every step */
             if (pred(r)) {
                 return true;
             }
@@ -99,7 +99,7 @@ static bool is_step_limit_reached(struct run *r)
     return r->o.steps_max != 0 && r->steps >= r->o.steps_max;
 }
 
-/* ---- what is waited for ---- */
+/* ---- conditions ---- */
 
 static bool is_up(struct run *r)
 {
@@ -124,7 +124,7 @@ static bool is_idle(struct run *r)
     return r->requests_in_flight == 0;
 }
 
-/* All have applied the same, all of it, and nothing is under way. */
+/* Returns true if every member has applied its whole log and is at the model's index. */
 static bool is_settled(struct run *r)
 {
     for (unsigned i = 0; i < r->slot_count; i++) {
@@ -199,10 +199,10 @@ static void start_clients(struct run *r)
 
 static void final_put(struct run_slot *s);
 
-/* A write that was on its way to a leader that is none any more, or over a connection that the
- * other side had given up, is lost, as in etcd: once more.  So is one in nobody's name, by a member
- * that had not heard yet of authentication.  Without pre-votes and with clocks of different speed,
- * two members may need more than one request's time until one leads. */
+/* As in etcd, a write is lost if it was forwarded to a deposed leader or over a dead connection. It
+ * is also rejected if the member proposed it before learning that authentication was enabled.
+ * Without pre-vote and with clock drift, two members may need longer than one request timeout to
+ * elect a leader. */
 static bool is_retryable(const struct run_request *q)
 {
     int err = q->req.err;
@@ -212,14 +212,14 @@ static bool is_retryable(const struct run_request *q)
     return is_lost && q->slot->member == q->member && q->slot->final_puts < RUN_FINAL_PUTS;
 }
 
-/* It has heard of its removal, or will. */
+/* Returns true if the member has been removed from the cluster. */
 static bool is_leaving(const struct run_slot *s)
 {
     return s->is_removed ||
            (s->member != NULL && membership_is_removed(core_members(slot_core(s)), s->id));
 }
 
-/* One after the other: each member must take a write and tell it. */
+/* After healing, every member must accept and acknowledge a write. */
 static void on_final_put_done(struct run_request *q)
 {
     q->run->requests_in_flight--;
@@ -233,7 +233,7 @@ static void on_final_put_done(struct run_request *q)
     }
 }
 
-/* So that every watch may go on. */
+/* Disables authentication, so that every watch can resume. Returns true when that is done. */
 static bool is_auth_off(struct run *r)
 {
     if (!auth_model_current(model_auth(r->model))->is_enabled) {
@@ -317,7 +317,8 @@ static void stop_cluster(struct run *r)
     }
     struct env_exec *x = sim_host_env(r->control)->exec;
     x->ops->timer_stop(x, &r->supervisor_timer);
-    if (slot_leader(r) != NULL) { /* alone: the others can take it */
+    /* stop the leader first, so that it can transfer leadership */
+    if (slot_leader(r) != NULL) {
         slot_stop(slot_leader(r));
         expect(r, no_member_is_stopping, RUN_STOP_MS, "a leader stops in order");
     }
@@ -339,7 +340,7 @@ bool run_execute(struct run *r)
     if (r->o.has_backup) {
         backup_checker_open(r);
     }
-    if (!r->is_failed) { /* restored from something else than a snapshot */
+    if (!r->is_failed) { /* restore_begin may already have failed the run */
         start_cluster(r);
     }
     if (!r->is_failed) {
@@ -391,7 +392,7 @@ void run_destroy(struct run *r)
             disk_rollback_free(&r->slots[i]);
         }
     }
-    sim_advance_ms(r->sim, 1000); /* channels end */
+    sim_advance_ms(r->sim, 1000); /* lets channels close */
     backup_checker_close(r);
     state_checker_deinit(r);
     mem_free(r->retired);

@@ -5,7 +5,8 @@
 #define CRASHES (BIT(FAULT_POWER) | BIT(FAULT_KILL))
 #define CUTS (BIT(FAULT_ISOLATE) | BIT(FAULT_SPLIT) | BIT(FAULT_ONE_WAY))
 
-enum { BUSY_VALUE_BYTES = 1000 }; /* every log and the model keep them: else it can be gigabytes */
+/* every log and the model keep all values, which could otherwise reach gigabytes */
+enum { BUSY_VALUE_BYTES = 1000 };
 
 static void weights(struct run_options *o, const unsigned w[OP_COUNT])
 {
@@ -23,7 +24,7 @@ static void busy(struct run_options *o)
     o->fault_max_ms = 1500;
 }
 
-/* ---- etcd's table ---- */
+/* ---- bugs found in etcd ---- */
 
 static void high_load(struct run_options *o)
 {
@@ -52,7 +53,7 @@ static void watching_txns(struct run_options *o)
     weights(o, (const unsigned[OP_COUNT]){[OP_TXN] = 10, [OP_PUT] = 1});
 }
 
-/* About one change between the end of a stream and the next one. */
+/* About one change between the end of a stream and its reopening. */
 static void watching_low_rate(struct run_options *o)
 {
     watching(o);
@@ -63,7 +64,7 @@ static void watching_low_rate(struct run_options *o)
 static void starving(struct run_options *o)
 {
     watching(o);
-    o->value_bytes_max = 100000; /* two fill a stream's window */
+    o->value_bytes_max = 100000; /* two values fill a stream's window */
     o->think_max_ms = 100;
 }
 
@@ -97,7 +98,7 @@ static void databases_lost(struct run_options *o)
     o->destroys_db = true;
 }
 
-/* The log of who asks is often ahead of what he gets. */
+/* The resyncing member's log is often ahead of the database that it receives. */
 static void databases_lost_early(struct run_options *o)
 {
     busy(o);
@@ -105,7 +106,7 @@ static void databases_lost_early(struct run_options *o)
     o->destroys_db = true;
 }
 
-/* Hashes of compactions, and snapshots for others, read what is replaced. */
+/* Compaction hashes and outgoing snapshots read a database while it is being replaced. */
 static void snapshots_read(struct run_options *o)
 {
     snapshots(o);
@@ -128,7 +129,7 @@ static void reads(struct run_options *o)
     weights(o, (const unsigned[OP_COUNT]){[OP_GET] = 10, [OP_PUT] = 4});
 }
 
-/* At a start much of the log is not in the file yet, and clients are there at once. */
+/* At startup much of the log is not in the database yet, and clients connect immediately. */
 static void reads_at_starts(struct run_options *o)
 {
     reads(o);
@@ -155,7 +156,7 @@ static void small_segments(struct run_options *o)
 
 /* ---- architecture.md, Storage ---- */
 
-/* Saved at once behind a start, with the log purged to the last file. */
+/* Snapshots are saved right after startup, and the WAL is purged down to one segment. */
 static void snapshots_minimal_wal(struct run_options *o)
 {
     snapshots(o);
@@ -166,16 +167,17 @@ static void snapshots_minimal_wal(struct run_options *o)
     o->files_max = 1;
 }
 
-/* Each spare is made of an old segment, beside purges and reads for slow followers. */
+/* Every preallocated segment is a recycled one, concurrent with purges and reads for slow
+ * followers. */
 static void segments_reused(struct run_options *o)
 {
     snapshots(o);
     o->wal_segment_bytes = 65536;
-    o->value_bytes_max = 9000; /* a torn write shows what was there before */
+    o->value_bytes_max = 9000; /* a torn write exposes the old contents */
     o->files_max = 2;
 }
 
-/* Heartbeats come while they are written. */
+/* Heartbeats arrive while snapshots are being written. */
 static void snapshots_that_fail(struct run_options *o)
 {
     snapshots(o);
@@ -187,8 +189,7 @@ static void snapshots_that_fail(struct run_options *o)
     o->disk_max_ns = 50000000;
 }
 
-/* Who is cut off goes on with what its clients ask, one after the other; the others leave it
- * behind. */
+/* An isolated leader keeps appending its clients' requests while the others move ahead. */
 static void snapshots_over_uncommitted(struct run_options *o)
 {
     snapshots(o);
@@ -256,7 +257,8 @@ static void checkpoints(struct run_options *o)
     o->lease_checkpoint_ms = 300;
 }
 
-/* Renewed while its checkpoint is written, and then left alone until there is another leader. */
+/* A lease is renewed while its checkpoint is written, and then not again until the leader
+ * changes. */
 static void checkpoints_late(struct run_options *o)
 {
     checkpoints(o);
@@ -269,8 +271,8 @@ static void checkpoints_late(struct run_options *o)
     weights(o, (const unsigned[OP_COUNT]){[OP_GRANT] = 6, [OP_KEEPALIVE] = 8});
 }
 
-/* Each lease is renewed about once in its time, and a revocation takes long: some renewals come
- * while it is under way. */
+/* Each lease is renewed about once per TTL and revocation is slow, so some renewals race with
+ * it. */
 static void late_renewals(struct run_options *o)
 {
     busy(o);
@@ -317,13 +319,14 @@ static void auth_changes(struct run_options *o)
     weights(o, (const unsigned[OP_COUNT]){[OP_GET] = 8, [OP_PUT] = 4, [OP_AUTH] = 8});
 }
 
-/* Old entries come one by one, so that some members have them and not yet the leader's first. */
+/* Old entries are replicated one at a time, so some members have them but not the leader's first
+ * entry. */
 static void figure_8(struct run_options *o)
 {
     votes(o);
     o->isolates_leaders = true;
     o->message_bytes_max = 1;
-    o->log_bytes_max = 0; /* one by one out of the WAL it would take for ever */
+    o->log_bytes_max = 0; /* reading them one by one from the WAL would be too slow */
     o->heartbeat_ms = 20;
     o->election_ms = 200;
     o->fault_min_ms = 1000;
@@ -331,7 +334,7 @@ static void figure_8(struct run_options *o)
     o->timeout_max_ms = 300;
 }
 
-/* Some elections are won before the winner's own disk has done anything. */
+/* Some elections are won before the winner's own disk has synced anything. */
 static void votes_with_killed_leaders(struct run_options *o)
 {
     votes(o);
@@ -359,7 +362,8 @@ static void small_quota_compact_only(struct run_options *o)
     o->duration_ms = 60000;
 }
 
-/* Answers that do not fit into a window, over slow links: compactions come while they are sent. */
+/* Responses exceed the flow-control window on slow links, so compactions run while they are
+ * sent. */
 static void large_ranges(struct run_options *o)
 {
     compacting(o);
@@ -375,7 +379,7 @@ static void large_ranges(struct run_options *o)
     weights(o, (const unsigned[OP_COUNT]){[OP_PUT] = 8, [OP_COMPACT] = 3, [OP_GET] = 8});
 }
 
-/* Deletions take several steps, between which others read, watch, and die. */
+/* Deletions take several steps, interleaved with reads, watches and kills. */
 static void large_deletes(struct run_options *o)
 {
     busy(o);
@@ -392,10 +396,10 @@ static void snapshot_restore(struct run_options *o)
 {
     busy(o);
     o->saves_snapshots = true;
-    o->duration_ms /= 2; /* there is another half */
+    o->duration_ms /= 2; /* the restored cluster runs the other half */
 }
 
-/* A restored file has few commits behind it for long. */
+/* The restored database gets few commits for a long time. */
 static void snapshot_restore_low_rate(struct run_options *o)
 {
     snapshot_restore(o);
@@ -418,7 +422,7 @@ static void backed_up(struct run_options *o)
                    [OP_PUT] = 10, [OP_DELETE] = 4, [OP_TXN] = 2, [OP_COMPACT] = 1, [OP_GRANT] = 1});
 }
 
-/* Followers get snapshots of the leader, members come and go, levels change. */
+/* Followers install snapshots while membership and the compatibility version change. */
 static void backed_up_changes(struct run_options *o)
 {
     backed_up(o);
@@ -456,7 +460,7 @@ static void hash_checks(struct run_options *o)
     o->compact_hash_check_ms = 200;
 }
 
-/* Much is written behind the copies. */
+/* Many writes follow the disk copies. */
 static void rolled_back(struct run_options *o)
 {
     writes(o);
@@ -665,7 +669,7 @@ void scenario_options(const struct scenario *s, uint64_t seed, struct run_option
     o->faults = s->faults;
     o->members = s->members != 0 ? s->members : o->members;
     s->tune(o);
-    if (o->quota_bytes != 0) { /* drawn for other keys */
+    if (o->quota_bytes != 0) { /* it was computed for the seed's key count */
         o->quota_bytes = quota_for(o);
     }
 }

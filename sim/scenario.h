@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/scenario: runs with a name: each leans on the things that once made a bug, etcd's or ours.
+ * Named scenarios, each aimed at the conditions of a past bug in etcd or Cairn, or at one
+ * documented guarantee.
  *
- * A scenario is a mix of options (which members, which faults, which requests) that a few seeds
- * vary.
- * See         docs/simulator.md has the table.
+ * A scenario fixes some run options, such as cluster size, faults and workload. The seed chooses
+ * the rest. docs/simulator.md lists them.
  */
 #ifndef SIM_SCENARIO_H
 #define SIM_SCENARIO_H
@@ -15,16 +15,19 @@ enum { SCENARIO_SEEDS = 3 };
 
 struct scenario {
     const char *name;
-    const char *description; /* where it comes from */
+    const char *description; /* the bug or document that it covers */
     uint32_t faults;
-    unsigned members; /* 0: drawn */
+    unsigned members; /* 0: chosen by the seed */
     void (*tune)(struct run_options *o);
 };
 
+/* Returns the number of scenarios. */
 size_t scenario_count(void);
+/* Returns scenario `i`. */
 const struct scenario *scenario_at(size_t i);
-/* NULL: there is none of this name. */
+/* Returns the scenario with this name, or NULL. */
 const struct scenario *scenario_find(const char *name);
+/* Derives options from `seed` and applies the scenario's overrides. */
 void scenario_options(const struct scenario *s, uint64_t seed, struct run_options *o);
 
 #endif

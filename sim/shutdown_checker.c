@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/shutdown_checker: what an orderly stop promises: leadership goes to somebody who can take it before the
- * connections end, and what was applied is in the file: the next start has nothing to repeat.
+ * Checks the guarantees of a graceful shutdown.
+ *
+ * A leader transfers leadership to a suitable member before it closes its connections. Everything
+ * applied is committed to the database, so the next start has nothing to replay.
  */
 #include <inttypes.h>
 
@@ -10,7 +12,7 @@
 #include "sim/disk.h"
 #include "sim/run.h"
 
-/* Only then is it known who could take it. */
+/* The transferee is predictable only when no other fault is active or recent. */
 static bool is_fault_free(const struct run *r)
 {
     bool has_only_stops = (r->o.faults & ~(1u << FAULT_STOP)) == 0 && !r->o.isolates_leaders;
@@ -19,7 +21,7 @@ static bool is_fault_free(const struct run *r)
     return r->undo_count == 0 && is_reconnected && (!r->has_faults || has_only_stops);
 }
 
-/* Serves, and is not behind. */
+/* Returns true if the member is serving and has all committed entries. */
 static bool is_caught_up(const struct run_slot *transferee, raft_index committed)
 {
     return transferee != NULL && slot_is_ready(transferee) &&
@@ -47,7 +49,7 @@ void shutdown_check_transfer(struct run_slot *s)
     struct core_status st;
     core_status(slot_core(s), &st);
     s->transferee = 0;
-    if (transferee == NULL || !slot_is_ready(transferee)) { /* it stops too */
+    if (transferee == NULL || !slot_is_ready(transferee)) { /* it is stopping too */
         return;
     }
     s->run->stats.leader_transfers++;

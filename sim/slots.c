@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/slots: places of members: who runs there, who has died and still winds down.
+ * Member slots: starts, stops and crashes members, and tracks crashed ones until they have shut
+ * down on their retired hosts.
  */
 #include <inttypes.h>
 
@@ -11,11 +12,11 @@
 #include "sim/disk.h"
 #include "sim/run.h"
 
-/* So that an image has several pieces, and not hundreds. */
+/* Sized so that a base backup has several pieces, but not hundreds. */
 enum { PIECE_SMALL_BYTES = 32768, PIECE_BYTES = 1 << 20 };
-/* Beside greedy clients: bounds are met all the time. */
+/* Limits for runs with greedy clients, low enough to be hit constantly. */
 enum { CONNECTIONS_FEW = 24, WATCH_SCANS_FEW = 20 };
-/* Small: pages move within a run. */
+/* Small enough that online defragmentation moves pages within a run. */
 enum { SPACE_MEMORY_MS = 2400, SPACE_SPARE_BYTES = 16 << 10 };
 
 static void on_ready(void *arg)
@@ -24,7 +25,8 @@ static void on_ready(void *arg)
     const struct run *r = s->run;
     bool is_alone = !slot_core(s)->versions.is_published;
     trace(s->run, "%s ready%s", s->name, is_alone ? ", alone" : "");
-    /* It cannot know more, when it has looked for the others. */
+    /* A member that searched for its peers in vain can only serve what its own log had
+     * committed. */
     if (is_alone && sim_now_ns(r->sim) - s->started_ns >= r->o.election_ms * UINT64_C(1000000)) {
         s->min_read_index = s->commit_at_start;
     }
@@ -59,7 +61,7 @@ static size_t on_send(void *arg, const struct raft_message *messages, size_t cou
 
 static const struct sim_member_events events = {on_ready, on_fatal, on_removed, on_send};
 
-/* ---- places ---- */
+/* ---- slots ---- */
 
 struct run_slot *slot_add(struct run *r)
 {
@@ -183,12 +185,12 @@ struct driver_config slot_driver_config(const struct run_slot *s)
         .batch_ops = o->batch_ops,
         .space_memory_ms = SPACE_MEMORY_MS,
         .scrub_ms = SLOT_SCRUB_MS,
-        .freelist_scan_bytes = 32768, /* pages are freed between two steps */
+        .freelist_scan_bytes = 32768, /* small, so that pages are freed between two steps */
         .space_spare_bytes = SPACE_SPARE_BYTES,
-        .index_bytes_min = 4096, /* small as they are, they have index files */
+        .index_bytes_min = 4096, /* so that even small databases have index files */
         .compaction_batch = o->compaction_batch,
         .compaction_sleep_ms = 10,
-        .background_io_bytes = 1, /* the least: it must be enough */
+        .background_io_bytes = 1, /* the minimum budget must be sufficient */
         .compact_hash_check = o->compact_hash_check_ms > 0,
         .page_cache_bytes = o->page_cache_bytes,
         .range_refill_items = o->range_refill_items,
@@ -222,8 +224,8 @@ void slot_start(struct run_slot *s)
     s->start_ns = 0;
     s->has_failed = false;
     sim_host_power(s->host, true);
-    unsigned before =
-        thread_role_set(THREAD_ALL); /* a program before its loop: one thread does it all */
+    /* before the event loop starts, one thread has all roles */
+    unsigned before = thread_role_set(THREAD_ALL);
     if (s->has_started) {
         state_checker_check_files(r, s);
     }
@@ -268,7 +270,7 @@ void slot_start(struct run_slot *s)
     }
 }
 
-/* ---- end ---- */
+/* ---- stop and crash ---- */
 
 void slot_stop(struct run_slot *s)
 {
@@ -325,14 +327,15 @@ static void on_member_exit(struct run_slot *s)
         slot_clear(s);
         return;
     }
-    if (sim_disk_is_cut(sim_host_disk(s->host))) { /* while its files were closed */
+    /* power failed while it was closing its files */
+    if (sim_disk_is_cut(sim_host_disk(s->host))) {
         slot_crash(s, true, run_draw(r, 1, 3000));
         return;
     }
     sim_disk_faults_clear(sim_host_disk(s->host));
     sim_disk_power_cut_after(sim_host_disk(s->host), UINT64_MAX);
     sim_disk_capacity_set(sim_host_disk(s->host), UINT64_MAX);
-    if (s->has_failed) { /* whoever sees such a disk restarts the machine */
+    if (s->has_failed) { /* an operator would reboot after a disk failure */
         slot_crash(s, true, run_draw(r, 1, 3000));
     } else if (s->start_ns == 0 && !r->is_quiet) {
         s->start_ns = sim_now_ns(r->sim) + run_draw(r, 1, 3000) * 1000000;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/snapshot_client: `snapshot save` every few seconds, by whichever member answers, while everything goes
- * wrong; the last one that came whole is what the cluster is restored from (restore.c).
+ * A client that runs `snapshot save` against a random member every few seconds, during faults.
+ *
+ * The last complete snapshot is used to restore a new cluster (restore.c).
  */
 #include <inttypes.h>
 
@@ -18,7 +19,7 @@ struct run_snapshot_client {
     struct net_channel *channel;
     struct grpc_client_call *call;
     char addr[16];
-    raft_index applied; /* by the member, when it was asked */
+    raft_index applied; /* the member's applied index when the request was sent */
     struct buf received;
 };
 

@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/state_checker: what must hold of all members together, looked at after every step of one of them.
+ * Cluster-wide safety checks, run after every step of a member.
  *
- *   one leader a term             check_leader
- *   one vote a term               state_checker_on_send (also over restarts)
- *   log matching                  check_log: (term, index) has one content and one predecessor
- *   committed entries stay        check_committed: equal on every member, for ever
- *   what was promised is kept     state_checker_on_start: a log is not behind what its member acknowledged
- *   state = model at applied      check_applied: revision, compact revision; state_checker_compare: contents
- *   users and roles the same      state_checker_check_auth
- *   file behind the own log       check_applied
- *   leases never early            lease_look
+ * The first four are from Figure 3 and section 5.2 of the Raft paper.
+ *
+ *     one leader per term                   check_leader
+ *     one vote per term, across restarts    check_vote, check_hard_state
+ *     log matching                          check_log
+ *     committed entries never change        check_committed
+ *     acknowledged entries are durable      state_checker_on_start
+ *     state equals the model                check_applied, state_checker_compare
+ *     users and roles equal the model       state_checker_check_auth
+ *     database is never ahead of the WAL    check_applied
+ *     leases never expire early             check_lease
  */
 #include "integrity/divergence_check.h"
 #include "base/array.h"
@@ -34,10 +36,10 @@ static uint64_t entry_digest(const struct raft_entry *e, raft_term before)
     return fnv1a64_update(h, e->data.data, e->data.len) | 1;
 }
 
-/* An entry as some log has it; entries of a term and index are all the same one. */
+/* An entry seen in some log. All entries with the same term and index must be identical. */
 struct seen_entry {
     uint64_t digest;
-    struct raft_entry entry; /* data is a copy */
+    struct raft_entry entry; /* owns a copy of the data */
 };
 
 static struct seen_entry *seen_add(struct run *r, const struct raft_entry *e, uint64_t digest)
@@ -86,7 +88,8 @@ static void check_leader(struct run *r, struct run_slot *s, const struct raft_st
     if (st->role != RAFT_LEADER) {
         return;
     }
-    if (st->hard.term > s->acked_term) { /* forgotten, it could lead this term twice */
+    /* if it forgot this term, it could lead it twice */
+    if (st->hard.term > s->acked_term) {
         s->acked_term = st->hard.term;
     }
     void *me = (void *)(uintptr_t)st->id;
@@ -140,7 +143,7 @@ void state_checker_on_send(struct run *r, struct run_slot *s, const struct raft_
         raft_term term;
         int err = raft_log_term(replica_raft(slot_core(s)->replica), m->index, &term);
         if (err == 0 && term > m->term) {
-            return; /* it waited for its sync, and another entry took the place of what it tells */
+            return; /* the entry was overwritten while this response waited for its sync */
         }
         if (err == 0 && (term > s->acked_entry.term ||
                          (term == s->acked_entry.term && m->index > s->acked_entry.index))) {
@@ -217,8 +220,8 @@ static struct run_lease *lease_of(struct run *r, int64_t id)
     return NULL;
 }
 
-/* A member's clock may go 5% too fast; a leader that was cut off may renew for two elections more
- * what the next one does not know of. */
+/* The slack covers a clock that runs 5 % fast, and a partitioned leader that keeps renewing for two
+ * more election timeouts without its successor knowing. */
 static void check_lease(struct run *r, const struct run_lease *l)
 {
     uint64_t ttl_ns = (uint64_t)l->ttl_s * 1000000000;
@@ -244,7 +247,7 @@ static void on_lease_revoked(struct run *r, int64_t id)
     }
 }
 
-/* The answer may come when it has ended already. */
+/* The response may arrive after the lease has ended. */
 void state_checker_on_renew(struct run *r, int64_t id, uint64_t sent_ns)
 {
     struct run_lease *l = lease_of(r, id);
@@ -280,7 +283,7 @@ static void committed_add(struct run *r, const struct raft_entry *e, uint64_t di
     mem_free(alive);
 }
 
-/* "c<client>.<number> " begins every value; 0: it is none of a client. */
+/* Encodes the "c<client>.<number> " prefix of a client's value. Returns 0 for other values. */
 static uint64_t tag_of(struct slice value)
 {
     uint64_t tag = 0;
@@ -312,7 +315,7 @@ void state_checker_on_no_space(struct run *r, struct slice value)
     }
 }
 
-/* No request may be in the log twice. */
+/* No request may be applied twice. */
 static void check_puts(struct run *r, raft_index index)
 {
     size_t i = model_record_count(r->model);
@@ -337,7 +340,7 @@ static void check_committed(struct run *r, struct run_slot *s, const struct raft
 {
     raft_term term;
     if (index < raft_log_first_index(raft) || raft_log_term(raft, index, &term) != 0) {
-        return; /* came with a snapshot */
+        return; /* received in a snapshot */
     }
     const struct seen_entry *seen = map_get(&r->log, term << TERM_BITS | index);
     if (seen == NULL) {
@@ -428,7 +431,7 @@ void state_checker_check(struct run *r, struct run_slot *s)
     }
 }
 
-/* Terms and votes that it has spoken of are on its disk. */
+/* Terms and votes that the member has sent must survive a restart. */
 static void check_hard_state(struct run *r, const struct run_slot *s, const struct raft_status *st)
 {
     if (st->hard.term < s->acked_term) {
@@ -546,7 +549,7 @@ void state_checker_check_files(struct run *r, struct run_slot *s)
     bolt_db_close(db);
 }
 
-/* ---- all of it ---- */
+/* ---- final comparison ---- */
 
 static bool content_equal(const struct run *r, struct core *c, const struct model_record *rec)
 {
@@ -579,10 +582,11 @@ bool state_checker_compare(struct run *r)
     size_t n =
         model_range(r->model, slice_make(open, 1), slice_make(open, 1), rev, live, ARRAY_LEN(live));
     ensure(n <= ARRAY_LEN(live));
-    uint64_t keys = n + (r->bump > 0); /* the record that bumps has no key, and counts as one */
+    uint64_t keys = n + (r->bump > 0); /* the revision bump record counts as one key */
     for (unsigned i = 0; i < r->slot_count; i++) {
         struct run_slot *s = &r->slots[i];
-        if (!s->is_used || s->member == NULL || s->is_unstartable) { /* or about to end */
+        /* an unstartable member is about to exit */
+        if (!s->is_used || s->member == NULL || s->is_unstartable) {
             continue;
         }
         struct core *c = slot_core(s);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/state_checker_auth: every member has the users, roles and the auth revision that the entries up to
- * its applied index make: whether it applied them, took them with a snapshot, or started with them.
+ * Checks that a member's users, roles and auth revision match the model at its applied index,
+ * whether it applied the entries, installed a snapshot or loaded them at startup.
  */
 #include <inttypes.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/task: see the header.
+ * Coroutines built from one thread and two semaphores each.
  */
 #include "sim/task.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/trace: what happened, a line each, and a hash that two equal runs share.
+ * The event trace of a run, and a hash of it that is equal for equal seeds.
  */
 #include <inttypes.h>
 #include <stdarg.h>

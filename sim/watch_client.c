@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/watch_client: a stream of watches whose events must be exactly the model's: each change of its keys
- * from its start on, in order, once, all of a revision together, none invented; what a progress
- * notification says is there must have been delivered.
+ * A watch client that compares every event with the model.
  *
- * When a stream breaks, each watch goes on at another member (or the same) behind what it has.
+ * Each watch must receive every change to its keys from its start revision on, in order, exactly
+ * once, and with all events of a revision in one response. A progress notification must not
+ * overtake events. When the stream breaks, each watch resumes on a random member after its last
+ * event.
  */
 #include <inttypes.h>
 
@@ -27,10 +28,10 @@ enum {
 struct subscription {
     char key[16], end[16];
     bool wants_prev;
-    bool is_open;      /* created by the server */
-    bool has_cursor;   /* false: from wherever it is created */
-    int64_t start_rev; /* nothing before it may come */
-    size_t cursor;     /* in the model's records: everything before was looked at */
+    bool is_open;      /* the server has confirmed its creation */
+    bool has_cursor;   /* false: starts at the revision at which it is created */
+    int64_t start_rev; /* no earlier event may arrive */
+    size_t cursor;     /* position in the model's records; all earlier ones are handled */
 };
 
 struct run_watch {
@@ -43,12 +44,12 @@ struct run_watch {
     struct grpc_client_call *call;
     char addr[16];
     struct run_auth_client auth;
-    unsigned create_responses; /* creations, in order */
+    unsigned create_responses; /* responses to create requests, which arrive in order */
     struct subscription subs[RUN_WATCHES_MAX];
     unsigned count;
     struct arena arena;
     bool is_stopped;
-    uint64_t end_ns; /* when the stream is given up, to open another one */
+    uint64_t end_ns; /* time at which the stream is canceled and reopened */
 };
 
 static void fail_check(struct run_watch *w, const struct subscription *s, const char *what,
@@ -60,9 +61,9 @@ static void fail_check(struct run_watch *w, const struct subscription *s, const 
              w->number, (size_t)(s - w->subs), w->addr, s->key, s->end, s->start_rev, what, rev);
 }
 
-/* ---- the model's side ---- */
+/* ---- comparison with the model ---- */
 
-/* The next record that the watch must see, from its cursor on; NULL: none yet. */
+/* Returns the next record that the watch must receive and its position, or NULL. */
 static const struct model_record *next_record(const struct run_watch *w,
                                               const struct subscription *s, size_t *at)
 {
@@ -88,12 +89,12 @@ static bool event_equal(const struct wire_event *e, const struct model_record *r
              e->kv.create_revision == rec->kv.create_revision && e->kv.lease == rec->kv.lease));
 }
 
-/* The previous value, where it was asked for and is not compacted. */
+/* If prev_kv is present, it must have been requested and must match the model. */
 static bool prev_equal(const struct run_watch *w, const struct subscription *s,
                        const struct wire_event *e, const struct model_record *rec)
 {
     if (!e->has_prev_kv) {
-        return true; /* it may be compacted */
+        return true; /* it may have been compacted */
     }
     const struct model_record *prev = model_get(w->run->model, rec->kv.key, rec->rev - 1);
     return s->wants_prev && prev != NULL && prev->kv.mod_revision == e->prev_kv.mod_revision &&
@@ -120,7 +121,7 @@ static void check_event(struct run_watch *w, struct subscription *s, const struc
     }
 }
 
-/* Everything up to rev has been delivered. */
+/* Returns true if all events up to `rev` were delivered. */
 static bool sub_is_complete(const struct run_watch *w, const struct subscription *s, int64_t rev)
 {
     size_t at;
@@ -148,7 +149,7 @@ static int authorize_watch(void *arg, const struct auth_state *state,
                                   slice_cstr(s->end));
 }
 
-/* By this member, as it saw users and roles. */
+/* Watches are authorized against the member's local auth state. */
 static void check_authorization(struct run_watch *w, struct subscription *s, int err)
 {
     const struct auth_client_query q = {
@@ -189,7 +190,7 @@ static void on_created(struct run_watch *w, struct subscription *s,
     }
 }
 
-/* What is compacted cannot be told any more: it goes on behind it. */
+/* Compacted events cannot be delivered, so the watch resumes at the compacted revision. */
 static void on_canceled(struct run_watch *w, struct subscription *s,
                         const struct wire_watch_resp *resp)
 {
@@ -253,7 +254,7 @@ static void on_message(void *arg, struct grpc_client_call *call, struct slice ms
         on_create_rejected(w, resp.cancel_reason);
         return;
     }
-    if (resp.watch_id == -1) { /* all watches of the stream */
+    if (resp.watch_id == -1) { /* progress notification for all watches of the stream */
         for (unsigned i = 0; i < w->count; i++) {
             check_progress(w, &w->subs[i], resp.header.revision);
         }
@@ -329,7 +330,7 @@ static void create_send(struct run_watch *w, unsigned i)
     size_t at;
     int64_t start = 0;
     s->is_open = false;
-    if (s->has_cursor) { /* behind the last event, or where the next one may be */
+    if (s->has_cursor) { /* resume after the last delivered event */
         const struct model_record *rec = next_record(w, s, &at);
         start = s->cursor > 0 ? model_record(w->run->model, s->cursor - 1)->rev + 1 : 1;
         start = start > s->start_rev ? start : s->start_rev;
@@ -407,7 +408,7 @@ static bool has_closed_sub(const struct run_watch *w)
     return false;
 }
 
-/* WatchProgressRequest; or the end of a stream that has lived, or has lost a watch. */
+/* Sends a WatchProgressRequest, or cancels a stream that has expired or lost a watch. */
 static void on_progress(struct env_timer *t)
 {
     struct run_watch *w = container_of(t, struct run_watch, progress);
@@ -421,7 +422,7 @@ static void on_progress(struct env_timer *t)
     x->ops->timer_start(x, &w->progress, 500 + prng_below(&w->run->prng, PROGRESS_MAX_MS));
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void sub_draw(struct run *r, struct subscription *s)
 {
@@ -431,7 +432,7 @@ static void sub_draw(struct run *r, struct subscription *s)
         (void)snprintf(s->end, sizeof(s->end), "l");
     }
     s->wants_prev = run_chance(r, 40);
-    if (run_chance(r, 40)) { /* from a revision, of the past or to come */
+    if (run_chance(r, 40)) { /* start at a past or future revision */
         s->has_cursor = true;
         s->start_rev = (int64_t)run_draw(r, 1, 60);
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/world: the clock, the hosts, and whose step is next.
+ * The simulated world: clock, hosts and scheduler.
  */
 #include <assert.h>
 #include <string.h>
@@ -8,7 +8,8 @@
 #include "base/assert.h"
 #include "sim/internal.h"
 
-/* Not 0, so that nobody takes a time for "unset"; wall time begins with 2026. */
+/* Monotonic time does not start at 0, which callers use for "unset". Wall time starts at
+ * 2026-01-01. */
 static const uint64_t mono_begin_ns = UINT64_C(1000000000);
 static const int64_t wall_begin_ns = INT64_C(1767225600) * 1000000000;
 
@@ -165,7 +166,7 @@ static uint64_t next_event_ns(struct sim *s)
 bool sim_advance_next(struct sim *s, uint64_t end_ns)
 {
     uint64_t next = next_event_ns(s);
-    ensure(next > s->now_ns); /* what is due would have been a step */
+    ensure(next > s->now_ns); /* a due event would have been run as a step */
     s->now_ns = next < end_ns ? next : end_ns;
     return next <= end_ns;
 }
@@ -278,7 +279,7 @@ void sim_wall_offset_set(struct env *env, int64_t ns)
     sim_host_of(env)->wall_offset_ns = ns;
 }
 
-/* ---- a host that dies ---- */
+/* ---- host failures ---- */
 
 struct sim_host *sim_host_replace(struct sim_host *h, bool is_power_loss)
 {
@@ -293,7 +294,7 @@ struct sim_host *sim_host_replace(struct sim_host *h, bool is_power_loss)
     }
     sim_host_disk_set(next, sim_disk_clone(h->disk));
     next->wall_offset_ns = h->wall_offset_ns;
-    next->is_off = is_power_loss; /* else its kernel says that nobody listens */
+    next->is_off = is_power_loss; /* after a kill, the kernel refuses connections */
     sim_disk_power_cut_after(h->disk, sim_disk_op_count(h->disk));
     h->name[0] = '~';
     h->is_paused = false;
@@ -378,11 +379,11 @@ void sim_net_options_set(struct sim *s, const struct sim_net_options *opts)
     s->net = *opts;
 }
 
-/* ---- short form ---- */
+/* ---- shorthand for one host ---- */
 
 struct env *sim_env_create(uint64_t seed)
 {
-    /* The name makes peers look as they do on one real machine. */
+    /* With this name, peer addresses look as they do on a single real machine. */
     return sim_host_env(sim_host_add(sim_create(seed), "127.0.0.1"));
 }
 

@@ -1,4 +1,4 @@
-# One test program a source folder (test/unit/<folder>), and the fuzz targets.
+# Builds the unit tests of each module (test/unit/<module>), the other test programs, and the fuzz targets.
 if get_option('tests')
   foreach floor, folders : floors + {'': ['sim']}
     foreach folder : folders

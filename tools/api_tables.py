@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The messages and enums of api/*.proto that the JSON gateway serves, as a table for the preprocessor.
+"""Generates the X-macro table of the messages and enums in api/*.proto that the JSON gateway serves.
 
-usage: tools/api_tables.py ROUTES.def FILE.proto...        (the build runs it; the table goes to stdout)
+usage: tools/api_tables.py ROUTES.def FILE.proto...        (run by the build; writes to stdout)
 
-Taken is what the requests and answers of the routes lead to.  Of the language of .proto files this reads what api/ uses,
-and refuses the rest.  httpapi/desc.h says what the rows mean; test/unit/httpapi/desc_test.c compares them with protoc's.
+The table holds every type that is reachable from the request and response types of the routes. The parser accepts
+only the subset of the .proto language that api/ uses, and rejects the rest. httpapi/desc.h describes the rows;
+test/unit/httpapi/desc_test.c compares them with protoc's descriptors.
 """
 import re
 import sys
@@ -33,13 +34,13 @@ class Message:
     def __init__(self, name):
         self.name = name
         self.oneof = ''
-        self.fields = []  # (number, name, type, card)
+        self.fields = []  # (number, name, type, cardinality)
 
 
 class Api:
     def __init__(self):
-        self.messages = {}  # full name: Message, in the order of the files
-        self.enums = {}     # full name: [(number, name)]
+        self.messages = {}  # full name -> Message, in file order
+        self.enums = {}     # full name -> [(number, name)]
 
     def read(self, path):
         with open(path, encoding='utf-8') as f:
@@ -111,7 +112,7 @@ class Api:
         m.fields.append((int(words[2]), words[0], kind, card))
 
     def resolve(self, kind, scope):
-        """The full name of a message or enum that `scope` calls `kind`."""
+        """Returns the full name of the message or enum that `kind` refers to in `scope`."""
         while True:
             name = f'{scope}.{kind}' if scope else kind
             if name in self.messages or name in self.enums:
@@ -122,12 +123,12 @@ class Api:
 
 
 def ident(name):
-    """etcdserverpb.Compare.CompareResult: COMPARE_COMPARE_RESULT"""
+    """Returns the C identifier of a type: etcdserverpb.Compare.CompareResult gives COMPARE_COMPARE_RESULT."""
     return re.sub(r'([a-z])([A-Z])', r'\1_\2', name.partition('.')[2]).replace('.', '_').upper()
 
 
 def reachable(api, ids):
-    """Full names of what the messages with these ids lead to."""
+    """Returns the full names of all types that are reachable from the messages with these identifiers."""
     waiting = [n for n in api.messages if ident(n) in ids]
     found = set(waiting)
     if len(found) != len(ids):

@@ -1,9 +1,11 @@
 #!/bin/sh
-# Certificates for a cluster on this machine: tools/certs.sh DIR [MORE-NAMES], as IP:10.0.0.1,DNS:host.
-# DIR gets two CAs, so that a client's certificate cannot be used on the peer port:
-#   ca.crt       signs server.crt (members, toward clients) and client.crt
-#   peer-ca.crt  signs peer.crt (members, toward each other)
-# For trying things out and for tests: the CAs' keys stay beside them.
+# Generates TLS certificates for a local test cluster.
+# usage: tools/certs.sh DIR [EXTRA-NAMES]      (EXTRA-NAMES: for example IP:10.0.0.1,DNS:host)
+#
+# DIR gets two CAs, so that a client certificate is not valid on the peer port:
+#   ca.crt       signs server.crt (a member's client port) and client.crt
+#   peer-ca.crt  signs peer.crt (connections between members)
+# For experiments and tests only: the private keys of the CAs stay in DIR.
 set -eu
 dir=$1
 mkdir -p "$dir"

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""make check: formatting, layers, lengths, READMEs, dead references and functions, clang-tidy.
+"""make check: checks formatting, layering, function and file lengths, READMEs, broken references and unused
+functions, and runs clang-tidy.
 
-usage: tools/check.py --build build [--fast]     (--fast leaves clang-tidy out)
+usage: tools/check.py --build build [--fast]     (--fast skips clang-tidy)
 """
 import argparse
 import pathlib
@@ -14,7 +15,7 @@ import sim_mutants
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 FUNCTION_LINES_MAX = 70
-# Flat dispatch tables, named with a reason in their own comment: file -> function.
+# (file, function) pairs that may exceed the limit: flat dispatch tables whose own comment gives the reason.
 LONG_ALLOWED = set()
 FILE_LINES_MAX = 1000
 
@@ -37,7 +38,7 @@ def check_format(files):
 
 
 def functions(path):
-    """(name, first line, number of lines) of every function: signature to closing brace at column 0."""
+    """Yields (name, first line, line count) of each function, from its signature to the closing brace in column 0."""
     lines = (ROOT / path).read_text().splitlines()
     start = None
     for n, line in enumerate(lines):
@@ -80,13 +81,13 @@ def check_readmes():
 
 
 def check_tests():
-    """A folder of unit tests without its folder in src/ would not be built."""
+    """Reports unit test directories that have no module in src/, because they would not be built."""
     return [f'test/unit/{d.name}: there is no such folder in src/' for d in sorted((ROOT / 'test/unit').iterdir())
             if d.name != 'sim' and not any(ROOT.glob(f'src/*/{d.name}'))]
 
 
 def check_mutants():
-    """A mutant whose text is gone breaks nothing, and that is noticed only hours into `make sim-mutants`."""
+    """Reports mutants whose source snippet no longer matches; `make sim-mutants` would notice only after hours."""
     return [f'tools/sim_mutants.py: {name}: not once in {path}: {old}' for name, _, _, edits in sim_mutants.MUTANTS
             for path, old, _ in edits if not (ROOT / path).exists() or (ROOT / path).read_text().count(old) != 1]
 

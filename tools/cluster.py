@@ -1,10 +1,14 @@
 #!/usr/bin/env python3
-"""make cluster: three members over TLS on this machine, until Ctrl-C; prints how to use them.
+"""make cluster: runs three local members over TLS until Ctrl-C, and prints how to connect to them.
 
 usage: tools/cluster.py [--build build] [--dir cluster.etcd] [--bin DIR]
-Certificates, data and logs are in --dir and stay there: the next start goes on with them.  Ports: clients
-2379, 22379, 32379; peers 2380, 22380, 32380.  Settings of etcd in the environment (ETCD_*, ETCDCTL_*) do not count,
-but for those of the backup: ETCD_BACKUP_TO=file:///tmp/backup make cluster."""
+
+Certificates, data and logs are kept in --dir and reused by the next start. The client ports are 2379, 22379 and
+32379; the peer ports are 2380, 22380 and 32380. ETCD_* and ETCDCTL_* environment variables are ignored, except those
+for backup and restore:
+
+    ETCD_BACKUP_TO=file:///tmp/backup make cluster
+"""
 import argparse
 import os
 import pathlib
@@ -17,13 +21,16 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 MEMBERS = [('m1', 2379, 2380), ('m2', 22379, 22380), ('m3', 32379, 32380)]
 WAIT_S = 60
-# What this prints is exported by many; beside the same setting as a flag the tools refuse it.
+# Users often export the variables that this script prints, and the programs reject a setting that is given both as a
+# variable and as a flag.
 ENV = {k: v for k, v in os.environ.items()
        if not k.startswith(('ETCD_', 'ETCDCTL_')) or k.startswith(('ETCD_BACKUP_', 'ETCD_RESTORE'))}
 
 
 def port_in_use():
-    """The first of our ports that somebody serves, or None; his members would answer for ours."""
+    """Returns the first of the cluster's ports that is in use, or None. Another cluster there would pass the health
+    check.
+    """
     for _, *ports in MEMBERS:
         for port in ports:
             with socket.socket() as s:
@@ -54,7 +61,7 @@ def flags(base):
 
 
 def wait_healthy(ctl, base, processes, ended):
-    """None, or what is wrong."""
+    """Waits until all members are healthy. Returns None on success, or an error message."""
     end = time.monotonic() + WAIT_S
     while time.monotonic() < end:
         if ended:
@@ -93,7 +100,10 @@ def stop(processes):
 
 
 def create_backup_directory():
-    """Members never create it, because a missing one usually means a missing mount.  A restore needs the real one."""
+    """Creates the directory of a file:// backup repository, unless a restore needs an existing one.
+
+    Members never create it, because a missing directory usually means a missing mount.
+    """
     url = ENV.get('CAIRN_BACKUP_TO') or ENV.get('ETCD_BACKUP_TO', '')
     if url.startswith('file:///') and (ENV.get('CAIRN_RESTORE') or ENV.get('ETCD_RESTORE', 'none')) == 'none':
         try:

@@ -1,6 +1,8 @@
 #!/bin/sh
-# The commit that the sources around this file are of, for --version; nothing when git does not know (an unpacked
-# tar file, also one inside another repository).  usage: tools/commit.sh [COMMIT]   (said by whoever knows it)
+# Prints the commit of this source tree, for --version.
+# usage: tools/commit.sh [COMMIT]      (COMMIT is printed as is, without running git)
+#
+# Prints nothing if the tree is not a git checkout, for example an unpacked tar file, even inside another repository.
 cd "$(dirname "$0")/.." || exit 1
 if [ -n "${1:-}" ]; then
     echo "$1"

@@ -1,7 +1,9 @@
 #!/bin/sh
-# make dist ARCH=arm64 on another machine.  usage: tools/cross.sh FOLDER arm64      (root)
-# Some packages of the other processor cannot stand beside this machine's own, so they go into a layer in memory over its
-# files, which ends with this script; what is built stays.
+# Cross-builds `make dist ARCH=arm64` on another architecture. Needs root.
+# usage: tools/cross.sh DIR arm64
+#
+# Some arm64 packages conflict with the native ones, so they are installed into a tmpfs overlay of the root file
+# system. The overlay is discarded on exit; the build output is kept.
 set -eu
 cd "$(dirname "$0")/.."
 command -v unshare >/dev/null && [ "$(id -u)" = 0 ] || { echo "cross.sh: needs root and util-linux" >&2; exit 2; }

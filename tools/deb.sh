@@ -1,13 +1,15 @@
 #!/bin/sh
-# make deb: packages of this tree for the Debian release that this runs on.  usage: tools/deb.sh FOLDER
-# Debian's tools want debian/ at the top of the sources and write beside them, so they get a copy of both.
+# make deb: builds Debian packages of this tree for the Debian release that the script runs on.
+# usage: tools/deb.sh DIR
+#
+# Debian's tools expect debian/ at the top of the sources and write into the parent directory, so they work on a copy.
 set -eu
 cd "$(dirname "$0")/.."
 mkdir -p "$1"
 out=$(cd "$1" && pwd)
 sources=$out/sources
 version=$(sed -n "s/^project('cairn'.* version: '\([^']*\)'.*/\1/p" meson.build)
-# So that an upgrade of the system brings the package that was built for it.
+# The package version includes the Debian release, so that a system upgrade installs the package built for it.
 release=$(. /etc/os-release && echo "${VERSION_ID:-0}")
 CAIRN_COMMIT=$(tools/commit.sh)
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || stat -c %Y meson.build)}

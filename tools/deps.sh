@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs the Debian packages that a verb needs and that are missing; quiet when all are there.
+# Installs the missing Debian packages that a make target needs. Prints nothing if all are installed.
 # usage: tools/deps.sh GROUP...   (build cluster test check bench fuzz deb cov arm64)
 set -eu
 
@@ -13,7 +13,8 @@ packages() {
         echo "gcc meson ninja-build pkg-config libc6-dev libnghttp2-dev libuv1-dev libssl-dev" \
             "libprotobuf-c-dev protobuf-c-compiler protobuf-compiler libyaml-dev" \
             "libisal-dev libcrypt-dev libcmocka-dev zlib1g-dev libzstd-dev"
-        # HTTP/1 parser: Debian 13 has llhttp, Debian 12 http_parser.  Where neither is there apt knows, which takes a second.
+        # The HTTP/1 parser is llhttp on Debian 13 and http_parser on Debian 12. Querying apt takes a second, so it is
+        # done only if neither is installed.
         if is_installed libhttp-parser-dev; then
             echo libhttp-parser-dev
         elif is_installed libllhttp-dev || ! apt-cache show libhttp-parser-dev >/dev/null 2>&1; then
@@ -26,7 +27,7 @@ packages() {
     test) echo "python3 curl openssl etcd-server etcd-client iproute2" ;;
     check) echo "python3 clang clang-format clang-tidy" ;;
     bench) echo "nghttp2-client etcd-server etcd-client valgrind" ;;
-    # The runtime is of one clang alone: that which the package clang brings, not the newest there is.
+    # The libFuzzer runtime must match the version that the clang package installs, which may not be the newest.
     fuzz) echo "clang llvm $(apt-cache depends clang | sed -n 's/^ *Depends: clang-\([0-9]*\)$/libclang-rt-\1-dev/p')" ;;
     arm64)
         echo "gcc-aarch64-linux-gnu qemu-user-static libc6-dev:arm64 libnghttp2-dev:arm64 libuv1-dev:arm64" \
@@ -44,7 +45,7 @@ command -v dpkg-query >/dev/null 2>&1 || {
     exit 0
 }
 
-# A new machine has no package lists: then even the look-up above finds nothing.
+# A fresh machine has no package lists, and the apt-cache queries above need them.
 as_root=""
 [ "$(id -u)" = 0 ] || as_root="sudo"
 if ! ls /var/lib/apt/lists/*_Packages* >/dev/null 2>&1; then

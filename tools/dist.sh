@@ -1,7 +1,8 @@
 #!/bin/sh
-# make dist: static programs of this tree in a tar file, with checksums and a list of what is inside them.
-# usage: tools/dist.sh FOLDER [ARCH]      ARCH: amd64 or arm64, of this machine if it is not given
-# Two runs in two folders give the same bytes: no debug information (it names folders), and one date for all.
+# make dist: builds statically linked programs and packs them into a tar file, with checksums and an SBOM.
+# usage: tools/dist.sh DIR [ARCH]      (ARCH: amd64 or arm64; the default is this machine's)
+#
+# The build is reproducible: it has no debug information, which would contain paths, and all files get one timestamp.
 set -eu
 cd "$(dirname "$0")/.."
 mkdir -p "$1"

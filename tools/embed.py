@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Files as rows for the preprocessor: ASSET(name, media type, bytes...).
+"""Generates an X-macro table that embeds files in the server: ASSET(name, media type, bytes...).
 
-usage: tools/embed.py FILE...        (the build runs it; the table goes to stdout)
+usage: tools/embed.py FILE...        (run by the build; writes to stdout)
 """
 import pathlib
 import sys

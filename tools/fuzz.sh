@@ -1,11 +1,14 @@
 #!/usr/bin/env bash
-# Runs libFuzzer targets: tools/fuzz.sh [TARGET or ''] SECONDS.  Corpus in test/fuzz/corpus/TARGET,
-# new finds in build-fuzz/corpus/TARGET; a crash leaves its input beside them and fails.
+# Runs one libFuzzer target, or all of them if TARGET is ''.
+# usage: tools/fuzz.sh TARGET SECONDS
+#
+# The seed corpus is in test/fuzz/corpus/TARGET; new inputs go to build-fuzz/corpus/TARGET. A crash saves its input in
+# build-fuzz/corpus and fails the run.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 target=$1
 secs=${2:-60}
-# clang may be there for clang-tidy alone, without the runtime that targets are linked with.
+# clang may be installed only for clang-tidy, without the libFuzzer runtime.
 probe=$(mktemp)
 if ! echo 'int LLVMFuzzerTestOneInput(const char *p, long n) { return p[n] & 0; }' |
     clang -x c - -fsanitize=fuzzer,address,undefined -o "$probe" 2>/dev/null; then
@@ -22,7 +25,7 @@ if [ ! -f build-fuzz/build.ninja ]; then
 fi
 ninja -C build-fuzz >/dev/null || { ninja -C build-fuzz | tail -20; exit 1; }
 
-# One target: its log beside the build; says on its standard output only what failed, and nothing else.
+# Runs one target and logs to build-fuzz/NAME.log. Prints only if the target fails.
 run_one() {
     name=$1
     mkdir -p "build-fuzz/corpus/$name"
@@ -47,7 +50,7 @@ for bin in build-fuzz/test/fuzz/*_fuzz; do
     [ -z "$target" ] || [ "$name" = "$target" ] || [ "$name" = "${target}_fuzz" ] || continue
     names+=("$name")
 done
-# As many at a time as there are cores; a failure's lines stay together, being written at once.
+# Run one target per core. The output of a failure is printed in one write, so that it is not interleaved.
 said=$(printf '%s\n' "${names[@]}" | xargs -r -P "$(nproc)" -I{} bash -c 'said=$(run_one {}); [ -z "$said" ] || echo "$said"')
 failed=$(grep -c '^FAILED ' <<<"$said")
 [ -z "$said" ] || echo "$said"

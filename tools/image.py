@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""make image: an OCI image with the static programs of `make dist`, made without a daemon; also what `docker load` and
-`podman load` take.  Two runs with the same programs give the same bytes.
+"""make image: builds an OCI image from the static programs of `make dist`, without a container daemon.
 
-usage: tools/image.py FOLDER       (that of make dist; writes FOLDER/cairn-VERSION-linux-ARCH.oci.tar)
+usage: tools/image.py DIR       (the output directory of make dist; writes DIR/cairn-VERSION-linux-ARCH.oci.tar)
+
+`docker load` and `podman load` accept the result. The same programs always give the same bytes.
 """
 import datetime
 import gzip
@@ -14,10 +15,10 @@ import pathlib
 import sys
 import tarfile
 
-USER = 65532  # nobody's on any machine; data volumes must belong to it
+USER = 65532  # unprivileged user ID; data volumes must belong to it
 HOME = 'var/lib/cairn'
 PROGRAMS = {'cairn': 'etcd', 'cairnctl': 'etcdctl', 'cairnutl': 'etcdutl'}
-# Replaced as a whole by the words behind the image's name.
+# Default arguments. Any argument after the image name replaces all of them.
 ARGS = ['--data-dir=/var/lib/cairn', '--listen-client-urls=http://0.0.0.0:2379', '--advertise-client-urls=http://localhost:2379']
 EPOCH = int(os.environ.get('SOURCE_DATE_EPOCH', '0'))
 
@@ -88,7 +89,7 @@ def main():
         {**manifest, 'platform': {'architecture': arch, 'os': 'linux'},
          'annotations': {'org.opencontainers.image.ref.name': version,
                          'io.containerd.image.name': f'docker.io/library/cairn:{version}'}}]}).encode())
-    # What docker looked for before it knew the format above.
+    # The legacy manifest, for Docker versions that do not read the OCI layout.
     image.add('manifest.json', json.dumps([{
         'Config': 'blobs/' + config['digest'].replace(':', '/'), 'RepoTags': [f'cairn:{version}'],
         'Layers': ['blobs/' + packed['digest'].replace(':', '/')]}]).encode())

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Refuses an include that goes up: architecture.md, Floors and folders.
+"""make check: rejects includes that violate the layering described in docs/architecture.md.
 
-A floor includes only floors before it in FLOORS or itself; a folder only smaller numbers or itself.  Stricter arrows
-are in ONLY.  Prints what is off; exit 1 if anything is.
+A module may include its own headers and those of modules that have a lower rank and are in its own or an earlier
+layer of LAYERS. ONLY and NEVER add stricter rules. Prints each violation, and exits with 1 if there is one.
 """
 import pathlib
 import re
@@ -20,23 +20,25 @@ FLOORS = {
 }
 LAYER = {folder: number for folders in FLOORS.values() for folder, number in folders.items()}
 FLOOR = {folder: i for i, folders in enumerate(FLOORS.values()) for folder in folders}
-# Folders that may see exactly these.
+# Modules that may include only the listed modules.
 ONLY = {'raft': {'base'}, 'replica': {'base', 'raft'}, 'base': set(), 'metrics': {'base'}, 'wire': {'base'}}
-# Who may see os: the programs, and nobody else (the server gets it from cmd or server/).
-# The state machine knows an index, a term and bytes, and not where they come from.
+# Modules that must not include the listed modules. The state machine receives an index, a term and bytes, and does not
+# depend on their source.
 NEVER = {'state_machine': {'replica', 'wal', 'snap', 'raft'}}
-VALUES = {'raft/types.h'}  # plain values: for everybody
+VALUES = {'raft/types.h'}  # headers with plain value types, exempt from NEVER
+# Only these modules may include os. All others receive an env from their caller.
 OS_SEEN_BY = {'config', 'server', 'utl', 'ctl', 'main', 'os'}
-# Files with a reason of their own.
+# Exceptions for single files: (file, included module).
 ALLOW = {('src/programs/client/api.c', 'os')}
 PART = re.compile(r'^    struct \w+ (\w+); +/\* (\w+\.c) \*/$', re.M)
 INCLUDE = re.compile(r'^\s*#\s*include\s+"([a-z0-9_]+)/')
 
 
 def check_part_ownership(root):
-    """A part of a folder's main struct belongs to the file that is named beside it in internal.h.
+    """Reports files that access a part of their module's main struct that another file owns.
 
-    The main struct is called like the folder, and pointers to it by its first letter.
+    In internal.h, a comment after each part names the owning file. The main struct is named after the module, and
+    pointers to it are named with the module's first letter.
     """
     bad = []
     for header in sorted((root / 'src').rglob('internal.h')):

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Unpacks Debian's prometheus and promtool for the tests into a folder: installed as a package, it would start a server.
-# usage: tools/prometheus.sh FOLDER   (the programs are then in FOLDER/usr/bin)
+# Unpacks Debian's prometheus and promtool for the tests. Installing the package would start a server.
+# usage: tools/prometheus.sh DIR      (the programs are placed in DIR/usr/bin)
 set -eu
 [ ! -x "$1/usr/bin/promtool" ] || exit 0
 command -v promtool prometheus >/dev/null && exit 0

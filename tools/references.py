@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""make check: every place that the sources and documents refer to is there.
+"""make check: verifies that every reference in the sources and documents resolves.
 
-    storage-formats 2.6, 2.7      a chapter of docs/etcd/storage-formats.md (also client-api, peer-protocol, cli)
-    architecture.md, Life of a put  a heading of docs/architecture.md
-    test/unit/raft, src/consensus/wal/wal.h   a file or folder of the repository
-    `test/unit/wal/wal_test.c: words`         and in documents, between backticks, words that are in it
+    storage-formats 2.6, 2.7            sections of docs/etcd/storage-formats.md (also client-api, peer-protocol,
+    cli)
+    architecture.md, Threads            a heading of docs/architecture.md
+    test/unit/raft                      a file or directory of the repository
+    `test/unit/wal/wal_test.c: words`   in documents only: text that must occur in that file
 
 usage: tools/references.py
 """
@@ -20,7 +21,7 @@ CHAPTERS = re.compile(r'\b(client-api|storage-formats|peer-protocol|cli)(?:\.md)
 WORDS = re.compile(r'`((?:src|test|sim|tools)/[\w./-]+\.\w+): ([^`]+)`')
 HEADING = re.compile(r'architecture\.md`?, ([A-Z][^.;:)|,]+)')
 PATH = re.compile(r'(?<![\w./<-])((?:src|test|sim|docs|tools|api|contrib)/[\w./-]*\w)(?![\w*{<])')
-# Examples, other projects' trees, and what the build makes.
+# Examples, paths in other projects, and build outputs.
 NOT_PATHS = re.compile(r'^(src/[ab]$|src/main\.rs$|src/main/java|sim/simulator$|test/fuzz/corpus/TARGET$)')
 TEXT = ('.c', '.h', '.md', '.py', '.sh', '.def', '.proto', '.build', '.txt')
 
@@ -35,12 +36,12 @@ def chapters(name):
 
 
 def unwrapped(text):
-    """A reference may go on in the next line of its comment."""
+    """Joins lines, because a reference may continue on the next line of a comment."""
     return re.sub(r'\n[ \t]*(?:\*|#|//)?[ \t]*(?=\S)', ' ', text)
 
 
 def path_exists(path, made):
-    """A file, a folder, a file named without its ending, or one that the build makes."""
+    """True for a file, a directory, a file named without its suffix, or a generated file."""
     full = ROOT / path
     return full.exists() or any(full.parent.glob(full.name + '.*')) or \
         any(full.parent.glob(full.name + '_*')) or full.name in made

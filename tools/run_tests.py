@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Runs the tests part by part and ends with `N passed, N failed, N skipped`.
+"""Runs the test suites one after the other. The last line of output is `N passed, N failed, N skipped`.
 
-    test   unit tests, 50 seeds of the simulator, the scripts of FIRST end to end      (make test)
-    rest   crash tests, the simulator whole, all other scripts, asan, a smoke of every fuzz target,
-           the interop smoke that Debian's packages allow, our packages       (make test-all adds it)
+    test   unit tests, 50 simulator seeds, the end-to-end scripts in FIRST (make test)
+    rest   crash tests, all simulator tests, the other end-to-end scripts, ASan, a smoke test of each fuzz target,
+           interop smoke tests against Debian's etcd, the Debian packages (make test-all adds these)
 
-A part that cannot run here is counted as skipped and says why.
+A suite that cannot run on this machine is counted as skipped, and the reason is printed.
+
 usage: tools/run_tests.py --build build [--set test|rest] [--only unit,crash,...]
 """
 import argparse
@@ -23,16 +24,16 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 SETS = {'test': ['unit', 'seeds', 'first'],
         'rest': ['crash', 'sim', 'e2e', 'asan', 'fuzz', 'interop', 'deb']}
 PARTS = [part for parts in SETS.values() for part in parts]
-# What a change breaks first, from a client's side; the other scripts are `e2e`.
+# The end-to-end scripts most likely to catch a regression that clients would see. The others form the suite `e2e`.
 FIRST = ['kubernetes_runbook_test.py', 'single_member_test.py', 'watch_test.py', 'lease_test.py', 'flags_test.py',
          'console_test.py']
-# Hang limits, generous: nothing here measures speed.
+# Timeouts that detect hangs. They are generous, because no test here measures speed.
 HANG_S = {'unit': 900, 'sim': 1800, 'e2e': 900, 'asan': 1200, 'fuzz': 900, 'interop': 900, 'deb': 1500, 'dist': 1500}
 E2E_PARALLELISM = 4
-TSAN_SLOWDOWN = 10  # than a plain build, as limits go
-# Of each part on one machine.  Others need half of that or twice: who gives an end (TESTS_END, seconds since 1970: .ci/run) has
-# parts skipped that would not be through by then.
-# dist, static programs and the image, each built twice, is for whoever publishes them: by name alone.
+TSAN_SLOWDOWN = 10  # timeout multiplier for thread sanitizer builds
+# Typical duration of each suite; other machines take between half and twice as long. If TESTS_END is set (Unix time;
+# .ci/run sets it), suites that would not finish by then are skipped. `dist` builds the static programs and the image
+# twice each. It is meant for releases and runs only with --only.
 TYPICAL_S = {'unit': 60, 'seeds': 51, 'first': 80, 'crash': 212, 'sim': 354, 'e2e': 552, 'asan': 756, 'fuzz': 339, 'interop': 95,
            'deb': 175, 'dist': 600}
 
@@ -66,7 +67,7 @@ def run(cmd, timeout, **kw):
 
 
 def count_one(count, name, ok, text):
-    """Test functions of a cmocka program, or one for a program that does not say."""
+    """Adds one program's results: the counts that cmocka or a summary line reports, otherwise a single test."""
     passed = sum(int(n) for n in re.findall(r'\[  PASSED  \] (\d+) test', text))
     failed = sum(int(n) for n in re.findall(r'\[  FAILED  \] [^\n]*?(\d+) test', text))
     skipped = sum(int(n) for n in re.findall(r'\[  SKIPPED \] [^\n]*?(\d+) test', text))
@@ -78,9 +79,9 @@ def count_one(count, name, ok, text):
     if not ok and failed == 0:
         failed = 1
     count.add(passed, failed, skipped)
-    # Why: in the words of a script, or the name of the test in a program of cmocka's.
+    # Record the skips: a script prints a reason, and cmocka prints the test's name.
     why = [line.strip() for line in text.splitlines() if re.match(r'\s*(skipped |\[  SKIPPED \] [a-z])', line)]
-    count.notes += [f'{name}: {line}' for line in dict.fromkeys(why)]  # cmocka names them twice
+    count.notes += [f'{name}: {line}' for line in dict.fromkeys(why)]  # cmocka lists them twice
     if not ok:
         tail = '\n'.join(text.splitlines()[-60:])
         count.notes.append(f'FAILED {name}\n{tail}')
@@ -109,7 +110,7 @@ def meson_part(count, build, suites):
 
 
 def e2e_part(count, build, is_first):
-    """Several scripts at a time: most of what they do is to wait.  Told in order of name."""
+    """Runs several scripts in parallel, because they mostly wait. Reports them in name order."""
     scripts = [s for s in sorted((ROOT / 'test' / 'e2e').glob('*_test.py')) if (s.name in FIRST) == is_first]
 
     def one(script):
@@ -150,7 +151,7 @@ def fuzz_part(count):
 
 
 def interop_part(count, build):
-    """What Debian's own packages of etcd allow; `make interop` does the rest."""
+    """Runs the interop tests that work with Debian's etcd packages. `make interop` runs the rest."""
     folder = ROOT / 'test' / 'interop'
     for script, args in [('smoke.py', []), ('side_by_side_test.py', ['--quick', '--quiet'])]:
         code, text = run([sys.executable, str(folder / script), '--build', build, *args],
@@ -162,7 +163,7 @@ def interop_part(count, build):
 
 
 def package_part(count, build, kind):
-    """Compiles all programs anew."""
+    """Runs a packaging test, which recompiles all programs."""
     script = ROOT / 'test' / 'package' / f'{kind}_test.py'
     code, text = run([sys.executable, str(script), '--build', build], HANG_S[kind])
     count_one(count, script.name, code == 0, text)
@@ -178,7 +179,7 @@ class TimeBudget:
         self.usual += TYPICAL_S[part]
 
     def allows(self, part):
-        """By how fast this machine was until now."""
+        """True if the suite should finish before the deadline, judging by this machine's speed so far."""
         slower = self.took / self.usual if self.usual else 1
         return time.time() + TYPICAL_S[part] * slower <= self.end
 

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-"""What is inside the static programs, as CycloneDX: each library of the machine that was linked in, and the Debian package
-and version that it came from.  Prints the same for the same inputs.
+"""Prints a CycloneDX software bill of materials (SBOM) for the static programs.
 
-usage: tools/sbom.py VERSION BUILD      (BUILD: a build folder with -Dstatic=true)
+It lists the Debian source package and version of each system library that was linked in. The output is
+deterministic.
+
+usage: tools/sbom.py VERSION BUILD      (BUILD: a build directory configured with -Dstatic=true)
 """
 import datetime
 import json
@@ -13,7 +15,7 @@ import subprocess
 import sys
 import urllib.parse
 
-# Linked by the compiler without being named.
+# Libraries that the compiler links implicitly.
 ALWAYS = ['libc.a', 'libgcc.a']
 
 
@@ -22,7 +24,7 @@ def output(*cmd):
 
 
 def libraries(build):
-    """Paths of the archives that ninja links the programs with."""
+    """Returns the paths of the system archives that the programs are linked with."""
     text = output('ninja', '-C', build, '-t', 'commands', 'bin/cairn', 'bin/cairnctl', 'bin/cairnutl')
     links = [line for line in text.splitlines() if '-static-pie' in line]
     names = set(ALWAYS)
@@ -38,7 +40,7 @@ def libraries(build):
 
 
 def package(path):
-    """(source package, version) of a file; under merged /usr dpkg may know it by its old place."""
+    """Returns (source package, version) of a file. With a merged /usr, dpkg may list it without the /usr prefix."""
     for candidate in (path, path.removeprefix('/usr')):
         r = subprocess.run(['dpkg-query', '-S', candidate], capture_output=True, text=True)
         if r.returncode == 0:

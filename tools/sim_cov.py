@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""What the simulator reaches of the folders it is there for: lines, branches, functions that it never calls.
+"""Reports the simulator's coverage of the modules in MODULES: lines, branches, and functions that are never called.
 
-Runs seeds and every scenario out of a build made with -Db_coverage=true, and writes BUILD/sim-coverage.txt.
-Branches of assertions do not count: nobody wants them taken.
-usage: tools/sim_cov.py --build build-cov [--seeds 40 | --keep]     --keep: runs nothing, counts what is there
+Runs random seeds and every scenario in a build configured with -Db_coverage=true, and writes BUILD/sim-coverage.txt.
+Branches of assertions are excluded, because they should never be taken.
+
+usage: tools/sim_cov.py --build build-cov [--seeds 40 | --keep]     (--keep reports existing data without running)
 """
 import argparse
 import collections
@@ -28,7 +29,7 @@ def simulate(build, seeds):
 
 
 def gcov_reports(build, folder):
-    """gcov's words for each source file of the folder."""
+    """Yields (path, gcov JSON report) for each source file of the module."""
     notes = sorted(build.glob(f'src/*/{folder}/*.p/*.gcda'))
     for note in notes:
         out = subprocess.run(['gcov', '--json-format', '--branch-probabilities', '--stdout', str(note)], cwd=build,

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Runs the simulator seed after seed on all cores: what breaks is told at once, where it stands every five minutes.
+"""Runs consecutive simulator seeds on all cores. Prints failures immediately, and progress every five minutes.
 
-With --scenario backed-up,revived the batches take turns with these instead of being mixed.
+With --scenario backed-up,revived the batches alternate between these scenarios instead of running the random mix.
+
 usage: tools/sim_marathon.py --build build --hours 1 [--from 1000] [--scenario name,...] [--jobs n]
 """
 import argparse
@@ -15,9 +16,9 @@ import threading
 import time
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-SEED_STRIDE = 10_000_000  # of two processes
+SEED_STRIDE = 10_000_000  # distance between the first seeds of two workers
 SEEDS_PER_BATCH = 20
-SEED_MAX_S = 900  # then it hangs
+SEED_MAX_S = 900  # a seed that takes longer counts as hung
 PROGRESS_INTERVAL_S = 300
 
 
@@ -47,7 +48,7 @@ class Totals:
 
 
 def run_batch(exe, first, count, total, scenario=''):
-    """A run that ends in its middle is taken apart, seed by seed."""
+    """Runs `count` seeds. A batch that crashes or hangs is repeated seed by seed to find the failing one."""
     try:
         r = subprocess.run([exe, '--from', str(first), '--count', str(count),
                             *(['--scenario', scenario] if scenario else [])], stdout=subprocess.PIPE,

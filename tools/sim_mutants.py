@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Breaks the sources on purpose, one rule at a time, and demands that the simulator finds each.
+"""Mutation testing: injects one bug at a time into the sources and requires the simulator to detect it.
 
-A copy of the tree is built once; then, for each mutant, its edits are made, the simulator is built and
-run seed after seed (a scenario that leans on the place first, then mixed runs) until it fails.  The simulator
-without the mutation must pass that run.
+A copy of the tree is built once. For each mutant, the script applies its edits, rebuilds the simulator and runs
+seeds until one fails: first a scenario that stresses the mutated code, then the random mix. The simulator without
+the mutation must pass the same run.
+
 usage: tools/sim_mutants.py [--dir build-mutants] [--seeds 400] [--jobs n] [--only name,...] [--list]
 """
 import argparse
@@ -20,12 +21,12 @@ import time
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 
-# Of one run of a mutant.
+# Resource limits for one run of a mutant.
 CPU_MAX_S = 300
 MEMORY_MAX = 4 << 30
 OUTPUT_MAX = 16 << 20
 
-# What version 0.2.0 did. `effect` is the change of the CRC32C that flipping `bit` would cause.
+# The single-bit correction of version 0.2.0. `effect` is the change of the CRC32C that flipping `bit` would cause.
 SINGLE_BIT_CORRECTION = '''
 static struct bolt_frame *correct_bit(struct bolt_tx *tx, struct page_ref ref)
 {
@@ -47,8 +48,8 @@ static struct bolt_frame *correct_bit(struct bolt_tx *tx, struct page_ref ref)
 }
 '''
 
-# name, what it breaks, scenario, [(file, old text, new text)].  Each old text is in its file once.
-# Marked *: written without looking at the checkers.
+# (name, description, scenario, [(file, old text, new text)]). Each old text must occur exactly once in its file.
+# A * marks mutants that were written without reading the simulator's checkers.
 MUTANTS = [
     ('ack-before-sync', 'the WAL is not synced before it is spoken about', 'crash-in-cut',
      [('src/consensus/wal/wal.c', 'err = f->ops->sync_data(f);', 'err = f == NULL ? ERR_IO : 0;')]),
@@ -368,12 +369,12 @@ def copy_tree(to):
         if not there.exists():
             there.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy2(here, there)
-        elif here.read_bytes() != there.read_bytes():  # newer than what was built of it
+        elif here.read_bytes() != there.read_bytes():  # gets a new mtime, so ninja rebuilds it
             shutil.copyfile(here, there)
 
 
 def edit(tree, edits):
-    """The files as they were, to be put back."""
+    """Applies a mutant's edits. Returns the original file contents, for revert()."""
     before = {}
     for name, old, new in edits:
         path = tree / name
@@ -391,7 +392,7 @@ def build(tree, jobs, target='sim/simulator'):
 
 
 def violation_of(exe, plan):
-    """What the simulator says was broken in this run, or None.  A mutant may run, eat or print without end."""
+    """Returns the violation that this run reports, or None. A mutant may loop, allocate or print without bound."""
     limits = [f'--cpu={CPU_MAX_S}', f'--as={MEMORY_MAX}', f'--fsize={OUTPUT_MAX}']
     with tempfile.TemporaryFile() as out:
         code = subprocess.run(['prlimit', *limits, exe, *plan], stdout=out, stderr=out).returncode
@@ -406,7 +407,7 @@ def violation_of(exe, plan):
 
 
 def find_failing_run(tree, scenario, seeds, jobs):
-    """(number, arguments, rule) of the first run that fails, or None."""
+    """Returns (run number, arguments, violation) of the first run that fails, or None."""
     exe = str(tree / 'build' / 'sim' / 'simulator')
     plans = [['--scenario', scenario, '--seed', str(s)] for s in range(1, 1 + seeds // 2)]
     plans += [['--seed', str(s)] for s in range(1, 1 + seeds - seeds // 2)]
@@ -426,7 +427,7 @@ def revert(before):
 
 
 def check_by_unit_test(tree, name, edits, jobs):
-    """For mutants of the backup, whose model is a unit test: it must pass without the mutation and fail with it."""
+    """Checks a backup mutant with a unit test, which must pass without the mutation and fail with it."""
     target = f'test/unit/backup/{name}_test'
     command = [str(tree / 'build' / target)]
     error = build(tree, jobs, target)
@@ -441,7 +442,7 @@ def check_by_unit_test(tree, name, edits, jobs):
 
 
 def check_mutant(tree, mutant, args):
-    """(was it found, what to say)."""
+    """Returns (whether the mutant was detected, report text)."""
     _, _, scenario, edits = mutant
     if scenario.startswith('backup_'):
         return check_by_unit_test(tree, scenario, edits, args.jobs)
@@ -481,7 +482,7 @@ def main():
     error = build(tree, args.jobs)
     if error is not None:
         raise SystemExit(error)
-    shutil.copy2(tree / 'build' / 'sim' / 'simulator', tree / 'simulator')  # must pass where a mutant fails
+    shutil.copy2(tree / 'build' / 'sim' / 'simulator', tree / 'simulator')  # baseline without a mutation
     found = missed = 0
     for mutant in MUTANTS:
         if only and mutant[0] not in only:

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
-"""The same seeds under the sanitizers: nothing to report, and the same traces.
+"""Checks that the simulator is deterministic: the same seeds must give the same traces under the sanitizers.
 
-A difference is memory or an order that a run should not depend on.  usage: tools/sim_same.py --build build --asan build-asan
+A sanitizer report also fails the check. Different traces mean that a run depends on memory contents or on an
+unspecified order.
+
+usage: tools/sim_same.py --build build --asan build-asan
 """
 import argparse
 import os
@@ -15,7 +18,7 @@ RUNS = [['--seed', str(seed)] for seed in (1, 2, 3, 5, 8)] + [
 
 
 def trace(build, args):
-    env = {**os.environ, 'ASAN_OPTIONS': 'detect_leaks=0'}  # the unit tests look for leaks
+    env = {**os.environ, 'ASAN_OPTIONS': 'detect_leaks=0'}  # the unit tests check for leaks
     r = subprocess.run([ROOT / build / 'sim/simulator', *args], capture_output=True, text=True, check=False, env=env)
     m = re.search(r'trace \w+ of \d+ lines', r.stdout)
     return m.group(0) if m and r.returncode == 0 else f'rc {r.returncode}\n{r.stdout}{r.stderr}'

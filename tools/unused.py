@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-"""make check: functions that nobody calls, and libraries that nobody includes.
+"""make check: reports functions that are never called, and libraries that are linked but never included.
 
-A function of a header in src/ must be named somewhere besides its declaration and its definition; a test is a caller
-too.  A library of meson.build must have its header included in src/.  usage: tools/unused.py
+A function that is declared in a header under src/ must be referenced outside its declaration and definition; a test
+counts as a caller. Each library in a meson.build must have one of its headers included.
+
+usage: tools/unused.py
 """
 import collections
 import pathlib
@@ -11,7 +13,7 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-# What is included for a library, by its name in meson.build.
+# The header prefix of each library, by its name in meson.build.
 HEADERS = {
     'libnghttp2': 'nghttp2/', 'libuv': 'uv.h', 'libcrypto': 'openssl/', 'libssl': 'openssl/ssl.h',
     'yaml-0.1': 'yaml.h', 'libisal': 'isa-l', 'zlib': 'zlib.h', 'libzstd': 'zstd.h', 'libcrypt': 'crypt.h',

@@ -1,15 +1,15 @@
 #!/usr/bin/env python3
-"""Rates, latencies, CPU and memory of Cairn beside a real etcd, in alternating pairs on one machine.
+"""Compares the throughput, latency, CPU and memory of Cairn and etcd on one machine.
 
-Every row runs its load against etcd, then against Cairn, and so on (--pairs); figures are the medians.
-Rows are chosen by their names or pieces of them (--only 'put,list'; --list prints the names).  The full run takes
-about an hour, --quick three minutes.  The reference is etcd 3.7 where Go or CAIRN_REFERENCE gives it, otherwise
-Debian's etcd; its version is printed.  Loads come from cairn_load (load.c) and, as a second opinion, from
-h2load (package nghttp2-client).
+Each benchmark (a "row") runs against etcd and Cairn alternately, --pairs times, and reports medians. --only selects
+rows by name or substring (--only 'put,list'), and --list prints the names. A full run takes about an hour, and
+--quick takes three minutes.
 
-Rows with one client measure waits, and another busy process makes each wake-up wait for a tick of the
-scheduler.  So servers and generator run at real-time priority in those rows, where that is allowed
-(--rt never|single|always).
+The reference is etcd 3.7 if Go or CAIRN_REFERENCE provides it, and Debian's etcd otherwise. Its version is printed.
+The load comes from cairn_load (load.c), with h2load (package nghttp2-client) as a cross-check.
+
+Single-client rows measure latency, and any other busy process would delay each wake-up by a scheduler tick. In those
+rows the servers and the generator therefore run at real-time priority, if permitted (--rt never|single|always).
 """
 import argparse
 import contextlib
@@ -44,16 +44,18 @@ from h2client import field  # noqa: E402
 HANG_S = 600
 SMALL_KEYS = 10_000
 LARGE_KEYS = 1_000_000
-TRIM_PUTS = 25_000  # push the bulk load out of the raft log that both keep in memory
+TRIM_PUTS = 25_000  # evicts the bulk load from the Raft log that both servers keep in memory
 QUOTA = 64 << 30
-REGRESSION_THRESHOLD = 0.03  # than an older Cairn: from here on it is told
+REGRESSION_THRESHOLD = 0.03  # throughput loss against an older Cairn that counts as a regression
 
 
 # ---- rows ----
 
 @dataclasses.dataclass(frozen=True)
 class Row:
-    """One line of the table.  Targets, as ratios to etcd: `rate` is the minimum throughput, `cpu` the maximum CPU per operation."""
+    """One benchmark. Its targets are ratios to etcd: `rate` is the minimum throughput, `cpu` the maximum CPU per
+    operation.
+    """
     load: str
     connections: int
     streams: int
@@ -95,7 +97,9 @@ def rows_of(store):
 
 
 def rows_of_groups():
-    """Three members on this machine, one member over TLS, both; CPU over all members."""
+    """Yields the rows for three local members, for one member with TLS, and for both. CPU is summed over the
+    members.
+    """
     for store, put, get in (('three members', {'rate': 6, 'cpu': 0.086}, {}), ('TLS', {'rate': 12}, {'rate': 12}),
                             ('three members, TLS', {}, {})):
         for load, want in (('put', put), ('get', get)):
@@ -107,10 +111,10 @@ GROUPS = {'three members': (3, False), 'TLS': (1, True), 'three members, TLS': (
 ROWS = [*rows_of('small'), *rows_of('1M'), *rows_of_groups()]
 
 
-# ---- one process, or those of a cluster, from outside ----
+# ---- process measurements ----
 
 def members_of(server):
-    """Of a cluster; a single server is its own."""
+    """Returns the members of a cluster, or a list of just the server."""
     return getattr(server, 'members', [server])
 
 
@@ -123,7 +127,9 @@ def cpu_of(server):
 
 
 def cpu_s(pid):
-    """By the process's own clock (clock_getcpuclockid): /proc counts in steps of 10 ms."""
+    """Returns the CPU seconds of a process from its CPU clock (clock_getcpuclockid); /proc has only 10 ms
+    resolution.
+    """
     return time.clock_gettime(~pid << 3 | 2)
 
 
@@ -137,12 +143,15 @@ def peak_reset(pid):
         pathlib.Path(f'/proc/{pid}/clear_refs').write_text('5')
 
 
-LOW_LATENCY_THREADS = ('cairn', 'cairn-log')  # work for microseconds at a time
+LOW_LATENCY_THREADS = ('cairn', 'cairn-log')  # these run for microseconds at a time
 
 
 def set_priority(pid, is_rt):
-    """True when every thread has the policy that was asked for.  The ordinary scheduler lets who sleeps most of the time have its
-    turn at once; this one would let it wait for the whole slice of a thread that works long."""
+    """Sets the scheduling policy of all threads of a process. Returns False if that is not permitted.
+
+    The default scheduler runs a mostly sleeping thread at once, but SCHED_RR would make it wait for the whole time
+    slice of a busy thread. LOW_LATENCY_THREADS therefore get a higher priority.
+    """
     policy, prio = (os.SCHED_RR, 1) if is_rt else (os.SCHED_OTHER, 0)
     try:
         for task in os.listdir(f'/proc/{pid}/task'):
@@ -156,7 +165,7 @@ def set_priority(pid, is_rt):
     return True
 
 
-# ---- generators ----
+# ---- load generators ----
 
 def revision(server):
     return server.json('get', 'bench', '--limit=1')['header']['revision']
@@ -178,11 +187,11 @@ class Bench:
         self.is_rt = False
         self.servers = {}
         self.results = []
-        self.beside = 'older' if args.beside else 'etcd'  # what people read for servers['etcd']
-        self.lines = []  # of the table of watches and leases
+        self.beside = 'older' if args.beside else 'etcd'  # display name of servers['etcd']
+        self.lines = []  # table rows from the bench_* modules
 
     def label(self, text):
-        """With the name of what stands in etcd's place."""
+        """Replaces "etcd" with the display name of the baseline."""
         return text.replace('etcd', self.beside)
 
     def prefix(self, row):
@@ -192,7 +201,7 @@ class Bench:
         return LARGE_KEYS if row.store == '1M' and row.value == 256 else SMALL_KEYS
 
     def generate(self, server, op, *extra, ok=True):
-        """ok=False: answers may be errors, which are counted."""
+        """Runs cairn_load and returns its JSON result. With ok=False, error responses are only counted."""
         cmd = [str(self.program), '--endpoints', endpoints_of(server), *tls_flags(server), '--op', op,
                '--seed', str(self.run_number), *map(str, extra)]
         before = self.before_exec if self.is_rt else None
@@ -204,7 +213,7 @@ class Bench:
 
     @staticmethod
     def before_exec():
-        """As a short thread (set_priority): what the server's long ones do is not the client's time."""
+        """Gives the generator the priority of LOW_LATENCY_THREADS, so that busy server threads do not delay it."""
         with contextlib.suppress(PermissionError):
             os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(2))
 
@@ -221,7 +230,7 @@ class Bench:
         return lambda: self.generate(server, row.load, *shape, *how)
 
     def run_h2load(self, row, server):
-        """One key and a fixed number of requests: h2load knows no more."""
+        """Returns a function that runs h2load, which supports only one key and a fixed number of requests."""
         method, message = ('Put', field(1, b'bench') + field(2, b'v' * row.value)) \
             if row.load == 'put' else ('Range', field(1, b'bench'))
         body, log = self.t.dir / 'body.bin', self.t.dir / 'h2load.log'
@@ -244,7 +253,7 @@ class Bench:
                     'p99_us': times[n * 99 // 100], 'p999_us': times[n * 999 // 1000], 'load_cpu_us': 0}
         return run
 
-    # ---- rows ----
+    # ---- measuring a row ----
 
     def measure(self, row, server):
         self.run_number += 1
@@ -261,19 +270,21 @@ class Bench:
         if row.load in WRITES:
             if row.load != 'mixed' and revision(server) - before != r['ops']:
                 raise SystemExit(f'{row.name}: {r["ops"]} writes, the revision moved otherwise')
-            self.compact(server, ok=not row.under)  # the disturber may just have compacted the last revision
+            self.compact(server, ok=not row.under)  # the background job may have compacted this revision already
         return r
 
     def compact(self, server, ok=True):
-        """To its end, on every member: else it is counted with the next run, and slows that of the other server."""
+        """Compacts and waits for every member to finish. Otherwise the work would distort the next run of either
+        server.
+        """
         last = revision(server)
-        for i, member in enumerate(members_of(server)):  # the others say that it is compacted when that is so
+        for i, member in enumerate(members_of(server)):  # the others report "compacted" once they have finished
             self.t.run([str(self.t.bin('cairnctl')), '--endpoints', member.endpoint, *tls_flags(server), '--command-timeout',
                         f'{HANG_S}s', 'compact', str(last), '--physical'], ok=ok and i == 0, timeout=HANG_S)
 
     @contextlib.contextmanager
     def disturbed(self, row, server):
-        """Compacts and saves snapshots without pause while the row runs."""
+        """Compacts and saves snapshots continuously during the block, if the row specifies it."""
         if not row.under:
             yield
             return
@@ -315,7 +326,7 @@ class Bench:
                   f'peak {m["hwm_mib"]:5.0f} MiB{generator}')
         sys.stdout.flush()
 
-    # ---- stores ----
+    # ---- servers and their data ----
 
     def fill(self, server, keys, prefix, value):
         self.run_number += 1
@@ -331,7 +342,7 @@ class Bench:
             server.start()
 
     def start_fresh(self, binaries):
-        """New ones; what was there before has ended."""
+        """Stops the current servers, deletes their data, and starts new ones."""
         for server in self.servers.values():
             for m in members_of(server):
                 m.stop()
@@ -339,7 +350,7 @@ class Bench:
         self.start(binaries)
 
     def start_group(self, binaries, size, is_tls):
-        """Clusters one beside the other; what was there before has ended."""
+        """Stops the current servers and starts one cluster per binary."""
         for server in self.servers.values():
             for m in members_of(server):
                 m.stop()
@@ -371,7 +382,7 @@ class Bench:
             server.ctl('put', 'bench', 'v')
 
     def large_store(self):
-        """Fills to a million keys and says what they cost in memory, and at a start."""
+        """Loads a million keys, and reports the memory per key and the startup time."""
         memory = {}
         for who, server in self.servers.items():
             self.restart(server)
@@ -407,7 +418,7 @@ class Bench:
         return status_mib(server.process.pid, 'VmRSS')
 
     def restart(self, server):
-        """Seconds from the start of the program until /health is good."""
+        """Restarts a server. Returns the seconds from process start until /health succeeds."""
         server.stop()
         begin = time.monotonic()
         server.start(wait=False)
@@ -436,7 +447,7 @@ def verdict(row, e, c, beside):
 
 
 def table(results, beside):
-    """The rows as Markdown."""
+    """Formats the results as a Markdown table."""
     out = [f'| load ({beside} / Cairn) | rate /s | ratio | mean us | p50 us | p99 us | p99.9 us | CPU us/op | peak MiB | target |',
            '|---|---|---|---|---|---|---|---|---|---|']
     for row, med in results:
@@ -501,7 +512,7 @@ def all_names():
 
 
 def patterns_of(args):
-    """A name that has a comma is one piece, when it is all that was asked for."""
+    """Splits --only at commas, unless the whole argument matches a row name."""
     is_name = any(args.only.strip() in name for name in all_names())
     return [p.strip() for p in ([args.only] if is_name else args.only.split(',')) if p.strip()]
 
@@ -529,7 +540,7 @@ def main():
         return
     if any(r.generator == 'h2load' for r in rows) and shutil.which('h2load') is None:
         raise SystemExit('h2load is not installed: apt-get install nghttp2-client')
-    os.environ.setdefault('GLIBC_TUNABLES', 'glibc.malloc.hugetlb=1')  # as contrib/systemd has it
+    os.environ.setdefault('GLIBC_TUNABLES', 'glibc.malloc.hugetlb=1')  # as in contrib/systemd
     t = Test((HERE.parent.parent / args.build).resolve(), 'bench')
     bench = Bench(t, args)
     try:

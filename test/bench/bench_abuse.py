@@ -1,5 +1,6 @@
-"""Rows of bench.py about greedy clients: what an innocent one has to wait beside each kind of them, and what it costs the
-member (test/lib/abuse.py, well_behaved_client.py).  Figures are those of a client in Python, the same for both."""
+"""Rows of bench.py for abusive clients: the latency of a well-behaved client, and the member's memory, under each
+kind of abuse (test/lib/abuse.py, test/lib/well_behaved_client.py). The same Python client measures both servers.
+"""
 import time
 
 from abuse import KINDS, Abuse, fill
@@ -12,7 +13,7 @@ PREFIX = 'abuse: '
 
 
 def measure_client(server, kind, secs):
-    """An innocent client, after so long beside some of one kind (None: alone)."""
+    """Runs a well-behaved client for `secs` alongside abusive clients of one kind (None: alone), and returns it."""
     way = Endpoint(server.client_port)
     with Abuse([(kind, way, f'{kind}/{i}') for i in range(CLIENTS if kind else 0)]), WellBehavedClient(way) as i:
         time.sleep(secs)

@@ -1,4 +1,4 @@
-"""Rows of bench.py about --backup-to: Cairn without and with it, in alternation."""
+"""Rows of bench.py for the overhead of --backup-to: Cairn without and with it, alternately."""
 import os
 import pathlib
 import shutil
@@ -9,17 +9,17 @@ from backup_test import Writer
 from bench_watch import Figure, metric
 from cluster import Cluster
 
-KEYS, KEYS_QUICK, VALUE = 800_000, 400_000, 1024  # an image that takes as long as a run
+KEYS, KEYS_QUICK, VALUE = 800_000, 400_000, 1024  # the base backup takes as long as a run
 P999_MOST, CPU_MOST = 1.1, 3
 PACE_S, PACED_SECS, PACED_SECS_QUICK = 0.002, 60, 20
 BOTH = ('without', 'with')
 OBJECTS = 'cairn_backup_objects_total'
-MEMORY = '/dev/shm'  # a store is another machine's: what it writes does not pass through the disk of the log
+MEMORY = '/dev/shm'  # a real repository is remote, so its writes must not compete with the WAL for the disk
 IMAGE, PACED = 'backup: puts while an image is taken', 'backup: some hundred writes a second'
 
 
 class Backup:
-    """bench: how to start, fill and load a server; tools: how to measure a process (bench.py)."""
+    """The backup benchmarks. `bench` starts, fills and loads servers; `tools` is the bench.py module."""
 
     def __init__(self, bench, tools, binary, away):
         self.bench, self.tools, self.away = bench, tools, away
@@ -31,7 +31,7 @@ class Backup:
         return pathlib.Path(self.away, f'store-{self.stores}')
 
     def restart(self, who):
-        """With a folder that is empty: a backup begins with an image."""
+        """Restarts the server with an empty repository, so that the backup starts with a base backup."""
         before, self.stores = self.store(), self.stores + 1
         store = self.store()
         store.mkdir()
@@ -63,7 +63,7 @@ class Backup:
             Figure('objects a day', 0, 0, both=BOTH)
         for _ in range(self.bench.args.pairs):
             for who in BOTH:
-                self.restart(who)  # ends the writer of before
+                self.restart(who)  # also ends the previous writer
                 while who == 'with' and metric(self.server, 'cairn_backup_image_timestamp_seconds') == 0:
                     time.sleep(0.1)
                 writer = Writer(self.server, PACE_S)

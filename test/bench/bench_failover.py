@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What clients notice when a leader fails, for Cairn and for etcd: `make failover ARGS="--runs 50"`.
+"""Compares how a leader failure affects the clients of Cairn and of etcd: `make failover ARGS="--runs 50"`.
 
-Each program runs as three members on this machine. The leader is killed (kill -9), cut off from its peers for 3 s, stopped
-in order, and moved. The figures are for people; test/e2e/failover_test.py asserts the results, and
-test/interop/failover_compare.py has more kinds of faults. The partition needs root. etcd is built with Go, or taken from
-CAIRN_REFERENCE.
+Each program runs as three local members. The leader is killed (kill -9), partitioned from its peers for 3 s, stopped
+gracefully, and moved. The results are only printed; test/e2e/failover_test.py has the assertions, and
+test/interop/failover_compare.py covers more kinds of faults. The partition needs root. etcd is built with Go, or
+taken from CAIRN_REFERENCE.
 """
 import argparse
 import contextlib

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rows of bench.py about the two ends: a member without any key, and one with ten million."""
+"""Rows of bench.py for the extremes of store size: an empty member, and one with ten million keys."""
 import shutil
 import time
 
@@ -11,7 +11,7 @@ LARGE, LARGE_MOST = 'size: puts on ten million keys', 1.2
 KEYS, KEYS_QUICK, VALUE = 10_000_000, 2_000_000, 256
 BOTH = ('empty', 'full')
 ARGS = ['--quota-backend-bytes', str(64 << 30)]
-REST_S = 1  # what a run has left to do is over then: the last commit, the next segment of the log
+REST_S = 1  # lets a run's remaining work finish: the last commit and the next WAL segment
 
 
 def names():
@@ -27,7 +27,7 @@ def run(bench, tools, binaries, chosen):
 
 
 def run_start(bench, tools, binaries):
-    """On a new directory, until it says that it is healthy; all threads."""
+    """Measures the CPU time of all threads from a start on a new directory until the member is healthy."""
     cpu = Figure('CPU, ms', 0, 1, START_MS_MOST)
     for _ in range(3 * bench.args.pairs):
         for who, binary in binaries.items():
@@ -41,7 +41,7 @@ def run_start(bench, tools, binaries):
 
 
 def puts(bench, tools, server, keys):
-    """Microseconds a put: of the clock, of the server's CPU."""
+    """Returns (wall time, server CPU time) per put, in microseconds."""
     bench.run_number += 1
     used = tools.cpu_of(server)
     r = bench.generate(server, 'put', '--secs', bench.args.secs, '--keys', keys, '--value', VALUE)
@@ -51,7 +51,7 @@ def puts(bench, tools, server, keys):
 
 
 def compare(bench, tools, binary, full, keys):
-    """The same load on both; the empty one is a new one each time."""
+    """Runs the same load on an empty and a full member. The empty one is created again for each run."""
     figures = [Figure(f'{what} a put, us', 0, 1, both=BOTH) for what in ('time', 'CPU')]
     for _ in range(3 * bench.args.pairs):
         empty = bench.t.server(binary=binary, name='size-empty', args=ARGS).start()
@@ -70,7 +70,7 @@ def run_large(bench, tools, binary):
     keys = KEYS_QUICK if bench.args.quick else KEYS
     full = bench.t.server(binary=binary, name='size-full', args=ARGS).start()
     bench.fill(full, keys, 'key/', VALUE)
-    time.sleep(REST_S)  # it has begun by then, if one is due
+    time.sleep(REST_S)  # an index file that is due has been started by then
     until('its index file is written', lambda: not (full.data_dir / 'member/cairn/index-tmp').exists(), tools.HANG_S)
     lines = [line for spread in (tools.SMALL_KEYS, keys) for line in compare(bench, tools, binary, full, spread)]
     bench.tell(LARGE, f'empty / with {keys} keys; 20 x 20, {VALUE} B', lines)

@@ -1,11 +1,11 @@
-"""Rows of bench.py about the size of the database.
+"""Rows of bench.py for database size and background I/O.
 
-Churn: keys are written anew all the time, near the quota.  Both are compacted after each round, beside the load; etcd is
-defragmented then, too, as its operators let a cron job do it.
+Churn: keys are overwritten continuously, near the quota. Both servers are compacted after each round, concurrently
+with the load. etcd is also defragmented then, as its operators do with a cron job.
 
-Upkeep: what clients notice who put at a steady rate, whatever the answers do, while a compaction removes half of a larger store, the
-file is made smaller, a snapshot is saved; and while Cairn reads all of the file, as it does after a start, and does so beside the
-first image of a backup."""
+Background I/O: the latency of open-loop puts at a fixed rate during a large compaction, a defragmentation and a
+snapshot save. Cairn is also measured during the scrub that follows a start, with and without a first base backup.
+"""
 import collections
 import os
 import pathlib
@@ -21,20 +21,20 @@ from cairn_test import until
 
 QUOTA = 256 << 20
 VALUE = 1000
-RECORD = VALUE + 48  # bytes of one in the file: its revision, name, when it was made and changed, the value
-KEYS = QUOTA * 3 // 10 // VALUE  # living; with what a round writes anew etcd's file is at nine tenths of the quota
+RECORD = VALUE + 48  # bytes per record in the file: revision, key, create and mod revisions, value
+KEYS = QUOTA * 3 // 10 // VALUE  # live keys; with one round of overwrites, etcd's file reaches 90 % of the quota
 SECS, SECS_QUICK = 90, 40
 FILE_MOST, STALL_MS_MOST = 1.3, 100
 CHURN = 'space: churn at 90 % of the quota'
 UPKEEP = 'space: puts beside upkeep'
 UPKEEP_RATE, UPKEEP_SECS, UPKEEP_MOST, TURN_MS_MOST = 1000, 5, 1.5, 5
-QUIET_SECS = 12  # before each job
-STOLEN_MOST = 2  # hundredths of a second
+QUIET_SECS = 12  # baseline measurement before each job
+STOLEN_MOST = 2  # CPU steal time per second, in 10 ms ticks
 JOB_SECS_MOST = 1800
 SAVED = 'snapshot.db'
 TURNS, BUSY_TURNS = 'cairn_loop_stalls_total', 'cairn_loop_busy_stalls_total'
 JOBS = ('compaction', 'defragmentation', 'snapshot')
-# Cairn's own begin with a start, and end with a line of the log.
+# Jobs that only Cairn has. Each begins at startup and ends with this log message.
 OWN_JOBS = {'scrub': 'found the free pages of the database', 'backup': 'an image of the database is in the backup'}
 Second = collections.namedtuple('Second', 'puts stolen turns busy_turns')
 
@@ -45,7 +45,10 @@ class Churn:
         self.sizes, self.records, self.loads, self.is_over = [], [], [], False
 
     def sample(self, filled):
-        """The file, and how many records it must hold: living keys and what is not compacted.  filled: revision of the first ones."""
+        """Samples the file size and the number of records needed: live keys plus uncompacted revisions.
+
+        `filled` is the revision after the initial load.
+        """
         while not self.is_over:
             self.sizes.append(metric(self.server, 'etcd_mvcc_db_total_size_in_bytes'))
             now, compacted = (metric(self.server, f'etcd_debugging_mvcc_{which}_revision') for which in ('current', 'compact'))
@@ -53,7 +56,7 @@ class Churn:
             time.sleep(0.3)
 
     def over_needed(self):
-        """Of the most that it had to hold: a cycle of compactions needs that room again and again."""
+        """Returns the peak file size divided by the peak size needed. Every compaction cycle needs that peak again."""
         return max(self.sizes) / (max(self.records) * RECORD)
 
     def upkeep(self, revision):
@@ -82,7 +85,7 @@ class Churn:
 
 
 class BackgroundJobs:
-    """One server with a store whose keys have two versions each, half of them."""
+    """Runs background jobs on one server. About half of the keys in its store have a second version."""
 
     def __init__(self, bench, tools, server, away, is_cairn):
         self.bench, self.tools, self.server, self.away = bench, tools, server, pathlib.Path(away)
@@ -98,7 +101,7 @@ class BackgroundJobs:
                                    ok=ok)
 
     def ctl(self, *args):
-        """Under etcd's name: under ours a snapshot is read once more, which is no work of the server."""
+        """Runs etcdctl. cairnctl would read a saved snapshot again, which is not work of the server."""
         self.server.ctl('--command-timeout', f'{JOB_SECS_MOST}s', *args, ctl='etcdctl', ok=False, timeout=2 * JOB_SECS_MOST)
 
     def do(self, job):
@@ -123,7 +126,10 @@ class BackgroundJobs:
             self.tools.set_priority(self.server.process.pid, True)
 
     def beside(self, job):
-        """The seconds that the job takes; the same and those behind it, up to UPKEEP_SECS; how long it took."""
+        """Runs puts during a job ('' for none).
+
+        Returns (the samples during the job, all samples including padding up to UPKEEP_SECS, the job's duration).
+        """
         took = []
 
         def work():
@@ -136,7 +142,7 @@ class BackgroundJobs:
         while len(seconds) < (UPKEEP_SECS if job else QUIET_SECS) or thread.is_alive():
             seconds.append(self.second(ok=not job))
         thread.join()
-        (self.away / SAVED).unlink(missing_ok=True)  # only now: that is work, too
+        (self.away / SAVED).unlink(missing_ok=True)  # only now, because deleting it also causes I/O
         return (seconds[:max(1, round(took[0]))] if job else seconds), seconds, took[0]
 
     def second(self, ok):
@@ -144,7 +150,7 @@ class BackgroundJobs:
         puts = self.load('--rate', UPKEEP_RATE, '--secs', 1, '--streams', 5, ok=ok)
         stolen = stolen_ticks() - stolen
         self.turns_seen = self.turns()
-        self.log_seen = self.server.log()[self.log_from:]  # not beside the puts: it takes a core for milliseconds
+        self.log_seen = self.server.log()[self.log_from:]  # between loads, because it takes milliseconds of CPU
         return Second(puts, stolen, *(now - before for now, before in zip(self.turns_seen, turns)))
 
     def turns(self):
@@ -157,7 +163,7 @@ def without_steal(seconds):
 
 
 def p99_of(seconds):
-    """Of the median second.  Those of which the machine's host took cores away say nothing of the server, if there are others."""
+    """Returns the median of the per-second p99 latencies. Ignores seconds with CPU steal, unless all have it."""
     return statistics.median(s.puts['p99_us'] for s in without_steal(seconds) or seconds)
 
 
@@ -166,7 +172,7 @@ def stolen_ticks():
 
 
 def remote_directory(bench):
-    """Where clients save: not on the server's disk, if there is room in memory."""
+    """Returns a temporary directory for snapshots and backups: in memory if it fits, otherwise on the server's disk."""
     has_room = os.path.isdir(MEMORY) and shutil.disk_usage(MEMORY).free >= 2 * bench.args.mib << 20
     return tempfile.TemporaryDirectory(dir=MEMORY if has_room else bench.t.dir)
 
@@ -189,7 +195,7 @@ class BackgroundFigures:
     def measure(self, who, upkeep):
         quiet, beside, everything = [], {}, []
         for job in (*JOBS, *OWN_JOBS) if who == 'cairn' else JOBS:
-            quiet += upkeep.beside('')[0]  # the disk is slower at one time than at another
+            quiet += upkeep.beside('')[0]  # measured again for each job, because disk speed varies
             if job in OWN_JOBS:
                 upkeep.restart(job)
             beside[job], seconds, took = upkeep.beside(job)
@@ -221,14 +227,14 @@ class BackgroundFigures:
 def measure_background(bench, tools, binaries, away):
     figures = BackgroundFigures()
     quota = max(8 << 30, 4 * bench.args.mib << 20)
-    if bench.args.slow_disk:  # Go asks the kernel itself
+    if bench.args.slow_disk:  # Go makes system calls directly, so LD_PRELOAD does not affect etcd
         binaries = {'cairn': binaries['cairn']}
     for who, binary in binaries.items():
         server = bench.t.server(binary=binary, name=f'upkeep-{who}', args=['--quota-backend-bytes', str(quota)])
         if bench.args.slow_disk:
             server.env = {'LD_PRELOAD': str(bench.t.build / 'test' / 'bench' / 'libcairn_slow_disk.so')}
         server.start()
-        bench.is_rt = True  # the clients' processes: they are on other machines
+        bench.is_rt = True  # real clients run on other machines
         figures.measure(who, BackgroundJobs(bench, tools, server, away, who == 'cairn'))
         server.stop()
     bench.tell(UPKEEP, f'{bench.args.mib} MiB, {UPKEEP_RATE} puts /s', figures.lines())

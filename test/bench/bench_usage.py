@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Row of bench.py about `cairnctl top`: what counting who costs what adds to a put."""
+"""Row of bench.py for the overhead that the usage accounting of `cairnctl top` adds to a put."""
 import instructions
 
 PUT = 'top: counting a put'
-SHARE_MOST = 1  # %
+SHARE_MOST = 1  # percent
 COUNT = 10_000
 
 
@@ -12,7 +12,7 @@ def names():
 
 
 def run(bench, binary):
-    """In instructions of the server (callgrind): a rate would not show it."""
+    """Counts server instructions with callgrind, because the overhead is too small to show in throughput."""
     got = instructions.request(bench.t, binary, 'put', COUNT)
     whole = sum(got.values())
     ours = sum(n for (room, _), n in got.items() if room == 'member/usage')

@@ -1,5 +1,8 @@
-"""Rows of bench.py about watches and leases: each runs against etcd, then Cairn, and says whether Cairn is better.
-The load is cairn_load_watch (load_watch.c), which counts what comes and drops it."""
+"""Rows of bench.py for watches and leases. Each runs against etcd and then Cairn, and reports whether Cairn is
+better.
+
+The load comes from cairn_load_watch (load_watch.c).
+"""
 import contextlib
 import json
 import os
@@ -24,7 +27,11 @@ EXPIRED = 'etcd_debugging_server_lease_expired_total'
 
 
 class Figure:
-    """One number of both.  better: 1 more is better, -1 less, 0 only told; most: of the second alone; unit in the name."""
+    """One metric, measured for both servers. `name` includes the unit.
+
+    `better` is 1 if higher is better, -1 if lower is better, and 0 for no comparison. `limit` is an upper bound for
+    the second server.
+    """
 
     def __init__(self, name, better=0, digits=1, most=None, both=('etcd', 'cairn')):
         self.name, self.better, self.digits, self.most, self.both = name, better, digits, most, both
@@ -50,7 +57,7 @@ class Figure:
 
 
 class Watches:
-    """bench: servers by name, how to measure a process, how to start them (bench.py)."""
+    """The watch and lease benchmarks. `bench` holds the servers by name; `tools` is the bench.py module."""
 
     def __init__(self, bench, tools):
         self.bench, self.tools = bench, tools
@@ -79,7 +86,7 @@ class Watches:
         self.bench.is_rt = all([self.tools.set_priority(pid, self.bench.is_rt) for pid in pids]) and self.bench.is_rt
 
     def pairs(self, fn):
-        """fn(who, server), in alternation."""
+        """Calls fn(label, server) for the servers alternately, --pairs times."""
         self.priority()
         for _ in range(self.bench.args.pairs):
             for who, server in self.bench.servers.items():
@@ -186,12 +193,12 @@ class Watches:
         self.report(f'{name}: {count}', [grants, bytes_each, *(f for _, rate, cpu in renewals for f in (rate, cpu))])
 
     def expiry(self, name, binaries):
-        """Three members, each behind a proxy that notes heartbeats."""
+        """Measures mass lease expiry on three members, each with a proxy that records heartbeats."""
         count = LEASES_QUICK if self.bench.args.quick else LEASES
         secs, gap, rate = Figure('s until all were gone', -1), Figure('longest heartbeat gap, ms', 0, 0, most=GAP_TICKS_MAX * TICK_S * 1000), \
             Figure('keepalives /s meanwhile', 1, 0)
         for who, binary in binaries.items():
-            # The proxies must run when the members do.
+            # The proxies run in this process and need the same priority as the members.
             self.tools.set_priority(os.getpid(), self.bench.args.rt != 'never')
             c = ProxiedCluster(self.bench.t.part(f'{who}-expiry'), binary=str(binary), args=['--log-level', 'warn']).start()
             self.bench.servers = {who: c}
@@ -225,7 +232,7 @@ class Watches:
 
 
 def metric(server, name):
-    """The sum of its series."""
+    """Returns the sum of all series of a metric, or 0 if the server is unreachable."""
     with contextlib.suppress(OSError):
         return sum(float(line.rsplit(' ', 1)[1]) for line in server.get('/metrics', timeout=60)[1].splitlines()
                    if line.startswith((name + ' ', name + '{')))
@@ -233,7 +240,7 @@ def metric(server, name):
 
 
 class ProxiedCluster(Cluster):
-    """What is advertised as a member's peer URL is its proxy."""
+    """A cluster in which each member's advertised peer URL is served by a heartbeat-recording proxy."""
 
     def __init__(self, *a, **kw):
         super().__init__(*a, **kw)
@@ -245,7 +252,7 @@ class ProxiedCluster(Cluster):
 
 
 def without_listen(command, m):
-    """The first --listen-peer-urls is what would be advertised."""
+    """Removes the first --listen-peer-urls, which has the advertised port that the proxy now uses."""
     at = command.index('--listen-peer-urls')
     return command[:at] + command[at + 2:]
 
@@ -265,7 +272,7 @@ def names():
 
 
 def run(bench, tools, binaries, chosen):
-    """The rows whose names were chosen; servers of bench are started where they are needed."""
+    """Runs the chosen rows. The expiry row stops the servers of `bench` and starts its own clusters."""
     w = Watches(bench, tools)
     for name, fn in ROWS:
         if name in chosen:

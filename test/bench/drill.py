@@ -1,12 +1,15 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The worst day, again and again, with its figures: `make drill ARGS="--runs 50 --jobs 10"`.
+"""Disaster recovery drill that measures data loss (RPO) and recovery time (RTO).
 
-Three members over TLS ship to a folder while somebody writes.  All are killed and all their data is removed; each comes
-back with ETCD_RESTORE=latest and nothing else, in any order, the last one --late seconds behind the others.  A run ends
-with an error unless all members hold the same history, every write but the newest is there, whoever watches is told to
-begin anew, and a member with its old disk finds nobody.  What was lost and how long it took is printed: figures are for
-people, tests judge results (test/e2e/auto_restore_test.py).
+    make drill ARGS="--runs 50 --jobs 10"
+
+Three members over TLS back up to a directory while a client writes. All members are killed and their data is
+deleted. They restart in random order with only ETCD_RESTORE=latest, the last one --late seconds after the others.
+
+A run fails unless all members hold the same history, all but the newest writes are present, a resumed watch is
+canceled as compacted, and a member with its old disk is rejected. The timings are only printed;
+test/e2e/auto_restore_test.py has the regression tests.
 """
 import argparse
 import concurrent.futures
@@ -25,12 +28,12 @@ from cairn_test import HANG_S, Test  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from auto_restore_test import wait_for  # noqa: E402
 
-VALUE_BYTES, BATCH = 1024, 12  # a frame of HTTP/2
-SHIP_HANG_S = 1800  # a first image of gigabytes takes its time
+VALUE_BYTES, BATCH = 1024, 12  # one batch fits in an HTTP/2 frame
+SHIP_HANG_S = 1800  # a first base backup of several GiB is slow
 
 
 def fill(c, mib):
-    """Keys of 1 KiB under /registry/."""
+    """Writes `mib` MiB of 1 KiB values under /registry/."""
     count = mib * 1024
     load = c.t.build / 'test' / 'bench' / 'cairn_load'
     s = str(c.certs)
@@ -51,7 +54,10 @@ def wait_for_upload(t, url, rev):
 
 
 def destroy_cluster(c, old):
-    """The moment of the loss.  The first member's disk is kept aside: somebody will plug it in again."""
+    """Kills all members and removes their data. Returns the time of the loss.
+
+    The first member's data directory is moved to `old`, so that it can be brought back later.
+    """
     for m in c.members:
         m.process.kill()
     at = time.time()
@@ -64,7 +70,7 @@ def destroy_cluster(c, old):
 
 
 def restore_cluster(c, late_s):
-    """Seconds from the start of the last machine to the first answers of all."""
+    """Restarts the members. Returns the seconds from the start of the last one until a read succeeds."""
     order = random.sample(c.members, len(c.members))
     for m in order:
         m.env = {'ETCD_RESTORE': 'latest'}
@@ -83,7 +89,7 @@ def restore_cluster(c, late_s):
 
 
 def check_guarantees(c, w, rev, old):
-    """The promises that have no number."""
+    """Checks the restored data, the cancellation of old watches, and the rejection of an old disk."""
     kept = [a for a in w.acked if a[1] <= rev]
     assert c.ctl('get', 'n/', '--prefix', '--count-only', '--write-out=fields')[0].find(f'"Count" : {len(kept)}\n') >= 0, len(kept)
     c.assert_equal()
@@ -98,14 +104,14 @@ def check_guarantees(c, w, rev, old):
 
 
 def drill(t, args):
-    """(seconds of acknowledged writes lost, seconds until it served)"""
+    """Runs one drill. Returns (seconds of acknowledged writes lost, seconds until the cluster served)."""
     url = f'file://{t.dir}/store'
     (t.dir / 'store').mkdir()
     c = Cluster(t, is_tls=True, args=['--quota-backend-bytes', str(8 << 30)])
     c.start()
     if args.mib > 0:
         fill(c, args.mib)
-    for m in c.members:  # the setting made once, on a cluster that has lived
+    for m in c.members:  # enable the backup on a cluster that already has data
         m.stop()
     c.args += ['--backup-to', url]
     c.start()
@@ -116,7 +122,7 @@ def drill(t, args):
     begin = time.monotonic()
     wait_for_upload(t, url, w.acked[-1][1])
     print(f'{t.dir.name}: the first image was there after {time.monotonic() - begin:.0f} s', flush=True)
-    time.sleep(random.uniform(0, 8))  # any moment between two objects
+    time.sleep(random.uniform(0, 8))  # a random point between two uploads
     at = destroy_cluster(c, t.dir / 'old')
     w.join(HANG_S)
     rev = newest(t, url)[0][0]

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bench/fill_db: many keys into the database of a member that is stopped, as fast as the disk takes them.
+ * cairn_fill_db: bulk-loads keys into the database of a stopped member.
  *
  * usage: cairn_fill_db --db FILE --keys N --value BYTES [--prefix key/] [--sparse]
  *
- * A hundred million keys through a log would take an hour and twice the disk.  So they are written as the backend
- * writes them, one revision each, behind those that are there; the member that starts then finds them as it would find
- * its own.  --sparse: values are zeros, and blocks of zeros behind all that was written are left out, so a file of
- * 100 GB takes one.
+ * Writing 100 million keys through the WAL would take an hour and twice the disk space. This tool
+ * appends the records directly, one revision each, in the backend's format, so that the member
+ * loads them like its own. With --sparse, values are zeros, and all-zero blocks past the end of the
+ * file are not written. A 100 GB file then occupies about 1 GB.
  */
 #include <getopt.h>
 #include <stdio.h>
@@ -30,7 +30,7 @@ struct fill {
     uint64_t keys;
     size_t value_bytes;
     bool is_sparse;
-    uint8_t *values; /* twice the most */
+    uint8_t *values; /* twice value_bytes; each value is a slice of it */
     struct prng prng;
 };
 
@@ -40,13 +40,13 @@ static void die(const char *what, int err)
     exit(1);
 }
 
-/* ---- a file that leaves out blocks of zeros ---- */
+/* ---- sparse file wrapper ---- */
 
 static struct env_disk_ops disk_ops;
 static struct env_file_ops file_ops;
 static const struct env_disk_ops *real_disk;
 static const struct env_file_ops *real_file;
-static uint64_t written_end; /* behind it the file is a hole */
+static uint64_t written_end; /* the file is a hole from this offset on */
 
 static bool is_zero(const uint8_t *p, size_t len)
 {
@@ -85,7 +85,7 @@ static int open_sparse(struct env_disk *d, const char *path, unsigned flags, uin
                        struct env_file **out)
 {
     int err = real_disk->open(d, path, flags, mode, out);
-    if (err == 0 && real_file == NULL) { /* the first one is the database */
+    if (err == 0 && real_file == NULL) { /* the first file opened is the database */
         real_file = (*out)->ops;
         file_ops = *real_file;
         file_ops.write_at = write_sparse;
@@ -125,7 +125,7 @@ static int put(struct fill *f, struct bolt_bucket *b, struct arena *a, uint64_t 
     return bolt_bucket_put_ref(b, slice_make(rev_key, rev_key_len), slice_make(record, size));
 }
 
-/* As many as one commit takes. */
+/* Writes one batch of keys in a single transaction, and advances *n and *rev. */
 static int commit(struct fill *f, struct bolt_db *db, uint64_t *n, int64_t *rev)
 {
     struct bolt_tx *tx;
@@ -160,7 +160,7 @@ static int last_revision(struct bolt_db *db, int64_t *out)
     int err = bolt_tx_begin(db, false, &tx);
     if (err == 0) {
         err = schema_last_revision(tx, out);
-        *out = *out == 0 ? 1 : *out; /* an empty store is at 1 */
+        *out = *out == 0 ? 1 : *out; /* an empty store is at revision 1 */
         bolt_tx_rollback(tx);
     }
     return err;
@@ -177,7 +177,7 @@ static void fill(struct fill *f, struct env *env)
     const struct bolt_options opts = {
         .disk = env->disk,
         .path = f->path,
-        .no_sync = true, /* who starts a member on it syncs it */
+        .no_sync = true, /* the member syncs the file when it starts */
         .record_bucket = "key",
         .force_freelist_scan = true,
         .error_text = text,

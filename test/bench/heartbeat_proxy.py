@@ -1,7 +1,8 @@
-"""A proxy before a member's peer port that notes when heartbeats pass: the gap between two, as a follower sees it.
+"""A TCP proxy for a member's peer port that records the gaps between Raft heartbeats, as followers see them.
 
-Members dial the leader and read its messages from GET /raft/stream/message: a chunked body of messages, each behind
-eight bytes of length.  Standard library only."""
+Followers connect to the leader and read its messages from GET /raft/stream/message. The body is chunked, and each
+message has an eight-byte length prefix. Uses only the standard library.
+"""
 import socket
 import threading
 import time
@@ -12,7 +13,7 @@ PATH = b'GET /raft/stream/message'
 
 
 class HeartbeatParser:
-    """What one direction of one connection tells."""
+    """Parses the response stream of one connection and calls `on_heartbeat` for each heartbeat."""
 
     def __init__(self, note):
         self.note, self.bytes, self.body, self.is_head, self.chunk = note, b'', b'', True, 0
@@ -38,7 +39,7 @@ class HeartbeatParser:
             self.body = self.body[8 + size:]
 
     def take_chunk(self):
-        """True: there may be another."""
+        """Moves chunk data into the body. Returns True if another chunk may follow."""
         if self.chunk == 0:
             line, end, rest = self.bytes.lstrip(b'\r\n').partition(b'\r\n')
             if not end:

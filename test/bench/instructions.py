@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Instructions that one request costs the server, by room of the source: `make instructions`.
+"""make instructions: counts the server's instructions per request, by module and by function.
 
-Counted by callgrind over a fixed number of requests (20 connections, 20 streams each), so that neighbours of the machine
-do not show: two runs differ by less than half a percent.  What the kernel does is not in it.  With --against a second
-program (that of the commit before) the table has both.
+callgrind counts over a fixed number of requests (20 connections with 20 streams each), so other load on the machine
+has no effect: two runs differ by less than 0.5 %. Kernel time is not included. --against adds a column for a second
+server, such as that of the previous commit.
 """
 import argparse
 import collections
@@ -30,7 +30,10 @@ def load(t, server, op, count):
 
 
 def module_of(path, program):
-    """src/network/http/h2_check.c -> network/http; else the library.  Counting what clients cost is a room of its own."""
+    """Returns the module of a source file (src/network/http/h2_check.c gives network/http), or else the library.
+
+    Usage accounting in the service module counts as member/usage.
+    """
     if path.endswith('member/service/usage.c'):
         return 'member/usage'
     m = re.search(r'src/(\w+/\w+)/', path)
@@ -41,7 +44,7 @@ def module_of(path, program):
 
 
 def profile_run(t, program, op, count):
-    """{(room, function): instructions} of a server from its start to its end."""
+    """Returns {(module, function): instructions} for one server process, from start to exit."""
     t = t.part(f'{op}-{count}-{len(list(t.dir.iterdir()))}')
     out = t.dir / 'callgrind'
     server = t.server(binary=program, args=['--log-level', 'error'])
@@ -49,7 +52,7 @@ def profile_run(t, program, op, count):
     server.command = lambda: ['valgrind', '--tool=callgrind', f'--callgrind-out-file={out}', *plain()]
     server.start()
     if op == 'get':
-        load(t, server, 'put', KEYS * 10)  # nearly every key
+        load(t, server, 'put', KEYS * 10)  # creates nearly every key
     load(t, server, op, count)
     server.stop()
     text = subprocess.run(['callgrind_annotate', '--threshold=100', '--show-percs=no', str(out)], check=True, text=True,
@@ -62,13 +65,15 @@ def profile_run(t, program, op, count):
 
 
 def request(t, program, op, count):
-    """What a request more costs: a server's start and end are in both lives."""
+    """Returns the marginal cost of one request. The difference of two runs cancels out startup and shutdown."""
     few, many = profile_run(t, program, op, count // 5), profile_run(t, program, op, count)
     return collections.Counter({k: (many[k] - few[k]) / (count - count // 5) for k in many})
 
 
 def table(op, counts, most):
-    """A column for each program: the whole, its rooms, its largest functions; of two, those that differ most."""
+    """Prints the total, the top modules and the top functions. With two programs, the rows are the largest
+    differences.
+    """
     print(f'{op}: ' + ' -> '.join(f'{sum(c.values()):,.0f}' for c in counts) + ' instructions')
     rooms = [collections.Counter() for _ in counts]
     for r, c in zip(rooms, counts):

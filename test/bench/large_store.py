@@ -1,15 +1,15 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What it costs to have so many keys: `make size`, `make size ARGS="--sizes 1M,10M --etcd ''"`.
+"""Measures startup time and memory with large stores: `make size`, `make size ARGS="--sizes 1M,10M --etcd ''"`.
 
-A directory is filled for each size (cairn_fill_db), a member serves it for a while, and then programs start on it, cold
-(the kernel has forgotten the files) and warm, after kill -9 and after an etcd ran there: until the first linearizable
-read is answered, seconds, bytes that the disk gave and the program asked for, CPU time, memory a key.  Seconds depend on the
-disk and on who else uses it; bytes and CPU time say what they would be elsewhere.  Before that, what its work costs
-(size_operations.py).
+For each size, cairn_fill_db fills a data directory, and a member runs the operations of size_operations.py on it.
+Then the programs start on that directory: cold (with the files evicted from the page cache), warm, after kill -9,
+and after etcd has run on it. Each row shows the time until the first linearizable read, the bytes read from the
+disk, the bytes requested, the CPU time and the memory per key. The time depends on the disk and its other users; the
+bytes and CPU time carry over to other machines.
 
-What disk or memory do not allow is skipped, and said.  The size `100G` is a sparse file: 100 GB for whoever looks for free
-pages, moves or checks them, and little on the disk.
+Sizes that do not fit on the disk or in memory are reported as skipped. The size `100G` is a sparse file: it has 100
+GB of pages to scan, move or check, but uses little disk space.
 """
 import argparse
 import dataclasses
@@ -33,13 +33,13 @@ GIB = 1 << 30
 ARGS = ['--quota-backend-bytes', str(200 << 30), '--log-level', 'warn']
 READ = h2client.field(1, b'none')
 PREFIX = '/registry/pods/some-namespace/some-'
-FILL_S = INDEX_S = 7200  # hang limits: until the database of the largest size is written, and its index file
+FILL_S = INDEX_S = 7200  # timeouts for writing the largest database and its index file
 PUTS = 20000
-SECS_MOST, BYTES_A_KEY_MOST = 2, 50  # of ten million keys
+SECS_MOST, BYTES_A_KEY_MOST = 2, 50  # targets for ten million keys
 
-# As state_machine/index.c has them: when a new index file is due.
+# These decide when a new index file is due. They must match state_machine/index.c.
 INDEX_KEY_BYTES, INDEX_BYTES_LEAST, INDEX_RECORD_BYTES = 32, 128 * MIB, 256
-VALUE_MOST, RECORD_BYTES = 700, 70  # of a put; of its record besides the value
+VALUE_MOST, RECORD_BYTES = 700, 70  # largest value of a put; record overhead in bytes
 
 
 @dataclasses.dataclass(frozen=True)
@@ -50,7 +50,7 @@ class Size:
     is_sparse: bool = False
 
     def disk_bytes(self):
-        """With what the log, the index file and a compaction need beside it."""
+        """Returns the disk space needed, including the WAL, the index file and headroom for a compaction."""
         return self.keys * (12000 if self.is_sparse else (self.value + 140) * 5 // 4) + 2 * GIB
 
     def memory_bytes(self, a_key):
@@ -61,7 +61,7 @@ SIZES = [Size('1M', 1_000_000, 700), Size('10M', 10_000_000, 700), Size('100M', 
 MEMORY_PER_KEY = {'cairn': 60, 'etcd': 700}
 
 
-# ---- what the machine has ----
+# ---- machine resources ----
 
 def memory_free():
     text = pathlib.Path('/proc/meminfo').read_text()
@@ -89,22 +89,22 @@ def drop_cache(server):
 
 
 def warm(server):
-    """What a start has just read is there already."""
+    """Loads the files into the page cache. The parts of the database that the previous start read are still cached."""
     for path in files_of(server):
         if path.parent.name != 'snap':
             path.read_bytes()
 
 
-# ---- one start ----
+# ---- startup ----
 
 def resource_usage(pid):
-    """Bytes from the disk, bytes asked for, seconds of CPU time."""
+    """Returns (bytes read from the disk, bytes requested, CPU seconds)."""
     io = size_operations.io_of(pid)
     return io['read_bytes'], io['rchar'], cpu_s(pid)
 
 
 def read_once(port):
-    """A linearizable read of a key that is not there; False: not yet."""
+    """Tries a linearizable read of a missing key. Returns False if the server is not serving yet."""
     try:
         c = h2client.Client(port, timeout=600)
         got = c.drain(c.call('/etcdserverpb.KV/Range', READ))
@@ -128,7 +128,7 @@ class Run:
     def __init__(self, t, size, empty_mib, cairn):
         self.t, self.size, self.empty_mib, self.cairn = t, size, empty_mib, cairn
         self.data = t.dir / f'size-{size.name}'
-        self.peer_port = free_port()  # the database says where a new member finds this one
+        self.peer_port = free_port()  # fixed, because the database stores the peer URL for new members
 
     def server(self, binary=None):
         server = self.t.server(data_dir=self.data, binary=binary or self.cairn, args=ARGS)
@@ -141,7 +141,7 @@ class Run:
                    timeout=FILL_S)
 
     def fill(self):
-        """With an index file that is a little behind, as always."""
+        """Creates a member's data directory and bulk-loads its database."""
         server = self.server().start()
         server.stop()
         begin = time.monotonic()
@@ -156,7 +156,11 @@ class Run:
         return {p.name for p in (self.data / 'member/cairn').glob('index-*')} - {'index-tmp'}
 
     def serve(self):
-        """Until there is an index file, and its work is done."""
+        """Starts the member, waits for its index file, and measures the operations. Returns the figures of that
+        start.
+
+        The final puts leave the index file slightly out of date, as it normally is.
+        """
         server = self.server()
         first = start(server)
         end = time.monotonic() + INDEX_S
@@ -170,7 +174,9 @@ class Run:
         return first
 
     def fall_behind(self):
-        """A compaction makes a new index file; then puts from all over, until the next one is nearly due."""
+        """Makes the index file as stale as it can get: compacts to write a new one, then puts until the next is
+        nearly due.
+        """
         server = self.server()
         start(server)
         size_operations.Work(self, server, drop_cache).compact()
@@ -225,7 +231,7 @@ def verdict(got, most):
 
 
 def empty(t, binaries):
-    """MiB of programs without keys."""
+    """Returns the memory use of each program with an empty store, in MiB."""
     out = {}
     for name, binary in binaries.items():
         server = t.server(binary=binary, name=f'empty-{name}', args=ARGS).start()

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bench/load: the load generator of `make bench`: closed loops over HTTP/2 connections, one thread.
+ * cairn_load: the single-threaded gRPC load generator of `make bench`.
  *
- * Each stream has one request under way.  The time of a request runs from the turn of the loop that
- * sends it to the turn that has read the whole answer.  With --rate requests are due at even distances,
- * whatever the answers do, and their time runs from then: what a server that stands still does to clients
- * who do not wait for each other.  Prints one line of JSON.  Ends with 1 when
- * an answer was an error or not what it must be.
+ * By default the load is closed-loop: each stream has one request in flight. Latency is measured
+ * from the loop iteration that sends a request to the one that reads the end of its response. With
+ * --rate the load is open-loop: requests are due at fixed intervals, and latency is measured from
+ * the due time. That avoids coordinated omission and shows how a server stall affects independent
+ * clients.
+ *
+ * Prints one line of JSON. Exits with 1 if any response was an error or failed validation.
  */
 #include <errno.h>
 #include <getopt.h>
@@ -21,7 +23,7 @@
 #include "load_op.h"
 #include "load_util.h"
 
-/* Requests of one load differ by no more than this in size. */
+/* Upper bound for the size difference between requests of one workload, in bytes. */
 enum { REQUEST_SIZE_MARGIN = 64 };
 
 enum { ENDPOINTS_MAX = 16, CONNECTIONS_MAX = 1024, EVENTS_MAX = 64, POLL_TIMEOUT_NS = 1000000000 };
@@ -35,20 +37,20 @@ struct load {
     unsigned connections;
     unsigned streams;
     double secs;
-    uint64_t count; /* 0: until the time is over */
-    double rate;    /* a second; 0: as answers come */
+    uint64_t count; /* requests to send; 0 to run for `secs` */
+    double rate;    /* requests per second; 0 for a closed loop */
     uint64_t seed;
     uint64_t started;
     uint64_t done;
     uint64_t errors;
     uint64_t in_flight;
-    size_t request_bytes; /* of the largest request so far */
+    size_t request_bytes; /* size of the largest request so far */
     uint64_t begin_ns;
     uint64_t now_ns;
     uint64_t stop_ns;
     char last_error[sizeof(((struct load_conn *)0)->grpc_message)];
     int epoll_fd;
-    const char *ca, *cert, *key; /* ca NULL: plain text */
+    const char *ca, *cert, *key; /* `ca` is NULL without TLS */
     struct load_hist hist;
 };
 
@@ -59,7 +61,7 @@ static bool is_finished(const struct load *l)
     return l->count != 0 ? l->started >= l->count : l->now_ns >= l->stop_ns;
 }
 
-/* When the next request is to be sent. */
+/* Returns the time at which the next request is due. */
 static uint64_t due_ns(const struct load *l)
 {
     return l->rate > 0 ? l->begin_ns + (uint64_t)((double)l->started * 1e9 / l->rate) : l->now_ns;
@@ -85,7 +87,7 @@ static void start_one(struct load *l, struct load_conn *c, struct load_slot *s)
     l->in_flight++;
 }
 
-/* The window that the server gives for the connection may be full; then the stream stays idle. */
+/* Returns false if the connection's send window is exhausted. The stream then stays idle. */
 static bool may_start(const struct load *l, const struct load_conn *c)
 {
     return load_conn_may_send(c, l->request_bytes + REQUEST_SIZE_MARGIN);
@@ -122,7 +124,7 @@ static void on_reply(struct load_conn *c, struct load_slot *s)
     }
 }
 
-/* ---- the loop ---- */
+/* ---- event loop ---- */
 
 static void open_all(struct load *l)
 {
@@ -136,7 +138,7 @@ static void open_all(struct load *l)
         load_conn_open(c, l->endpoints[i % l->endpoint_count], tls, l->streams, i * l->streams);
         load_conn_watch(c, l->epoll_fd, EPOLL_CTL_ADD, false);
     }
-    SSL_CTX_free(tls); /* the connections hold it */
+    SSL_CTX_free(tls); /* the connections keep their own references */
 }
 
 static void begin_all(struct load *l)
@@ -162,7 +164,7 @@ static int wait_for_events(const struct load *l, struct epoll_event *events)
     return n;
 }
 
-/* What has become due meanwhile, each on another connection if it can be. */
+/* Sends the requests that have become due, starting at a rotating connection. */
 static void start_due(struct load *l)
 {
     unsigned first = (unsigned)(l->started % l->connections);
@@ -309,7 +311,7 @@ static void options_parse(struct load *l, int argc, char **argv)
 
 int main(int argc, char **argv)
 {
-    static struct load l; /* a histogram is too large for the stack */
+    static struct load l; /* the histogram is too large for the stack */
     l.connections = l.streams = 20;
     l.secs = 2;
     l.seed = 1;

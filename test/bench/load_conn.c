@@ -30,7 +30,7 @@ enum {
     FLAG_PADDED = 8,
     FLAG_PRIORITY = 32,
     SETTING_WINDOW = 4,
-    WINDOW_BYTES = 1 << 30, /* ours, for streams and the connection, as h2load's */
+    WINDOW_BYTES = 1 << 30, /* receive window of streams and the connection, as in h2load */
     WINDOW_DEFAULT = 65535,
     READ_BYTES = 256 << 10,
     HPACK_FIRST_DYNAMIC = 62,
@@ -71,7 +71,8 @@ static void put_text(struct buf *b, const char *s)
     buf_append(b, s, len);
 }
 
-/* A field that goes into the server's table; name_index 0: the name is spelt out. */
+/* Writes a literal field that the server adds to its dynamic table. With `name_index` 0, the name
+ * is literal too. */
 static void put_new_field(struct load_conn *c, unsigned name_index, const char *name,
                           const char *value)
 {
@@ -100,9 +101,9 @@ static void put_path(struct load_conn *c, unsigned path)
     }
 }
 
-/* The first request of a connection puts the entries :authority 0, its :path 1, content-type 2, te
- * 3 into the table (pseudo fields must stand first); other paths follow when they are first used.
- */
+/* Writes the header block. The first request of a connection adds four dynamic table entries, with
+ * the pseudo-headers first as HTTP/2 requires: 0 :authority, 1 :path, 2 content-type and 3 te.
+ * Other paths are added on first use. */
 static void put_fields(struct load_conn *c, unsigned path)
 {
     buf_append_byte(&c->out, HPACK_POST);
@@ -171,7 +172,8 @@ void load_conn_send_more(struct load_conn *c, struct load_slot *s, struct slice 
     put_message(c, s, 0, message);
 }
 
-/* -1 with EAGAIN as the socket's own calls; 0 of a read: the end. */
+/* Maps an OpenSSL result to socket conventions: -1 with EAGAIN if the call would block, 0 on end of
+ * stream or error. */
 static ssize_t tls_result(struct load_conn *c, int n)
 {
     if (n > 0) {
@@ -242,7 +244,7 @@ static void put_window(struct load_conn *c, uint32_t stream, uint32_t bytes)
 
 /* ---- reading ---- */
 
-/* NULL: it has its answer, or was never there. */
+/* Returns the slot of a stream, or NULL if the stream is complete or unknown. */
 static struct load_slot *slot_of(struct load_conn *c, uint32_t stream)
 {
     for (unsigned i = 0; i < c->slot_count; i++) {
@@ -308,8 +310,9 @@ static void handle_ping(struct load_conn *c, uint8_t flags, struct slice body)
     }
 }
 
-/* NO_ERROR follows a whole answer of a server that has not read the end of the request yet (RFC 9113, 8.1): etcd's,
- * where one port has gRPC and HTTP. */
+/* Accepts only RST_STREAM with NO_ERROR on a completed stream. A server sends that if it responds
+ * before it has read the end of the request (RFC 9113, 8.1). etcd does so when one port serves both
+ * gRPC and HTTP. */
 static void handle_reset(struct load_conn *c, uint32_t stream, struct slice body)
 {
     if (body.len != 4 || load_be32(body.data) != 0 || slot_of(c, stream) != NULL) {
@@ -407,7 +410,7 @@ static bool read_once(struct load_conn *c)
 
 void load_conn_read(struct load_conn *c)
 {
-    /* What TLS holds no epoll tells: all of it, now. */
+    /* epoll does not report data that OpenSSL has buffered, so read until TLS would block. */
     while (read_once(c) && c->ssl != NULL) {
     }
     if (c->unacked > WINDOW_BYTES / 2) {
@@ -416,7 +419,7 @@ void load_conn_read(struct load_conn *c)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 SSL_CTX *load_tls_create(const char *ca, const char *cert, const char *key)
 {

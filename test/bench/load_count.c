@@ -24,7 +24,7 @@ static void feed_prefix_byte(struct load_count *n, uint8_t byte)
     }
 }
 
-/* A tag, a number or a length is whole. */
+/* Handles a complete varint: a tag, a value or a length. */
 static void finish_varint(struct load_count *n)
 {
     if (n->field == 0) {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bench/load_count: counts what a stream of responses holds, without keeping any of it.
+ * Counts the messages and top-level protobuf fields in a stream of gRPC responses, without storing
+ * them.
  *
- * Design      A state machine over the bytes: the frames of gRPC, and in each message the fields of
- *             the top level.  Bodies are stepped over, so an event costs a few instructions,
- *             whatever its size and however it is cut into frames.
+ * It is a byte-wise state machine that skips length-delimited bodies. A watch event therefore costs
+ * a few instructions, regardless of its size and of frame boundaries.
  */
 #ifndef BENCH_LOAD_COUNT_H
 #define BENCH_LOAD_COUNT_H
@@ -16,19 +16,20 @@
 enum { LOAD_COUNT_FIELDS = 16 };
 
 struct load_count {
-    uint8_t head[5]; /* of the gRPC frame */
+    uint8_t head[5]; /* the gRPC message prefix */
     unsigned head_len;
-    uint32_t message_left; /* of the message */
-    uint64_t varint;       /* being read */
+    uint32_t message_left; /* bytes remaining in the current message */
+    uint64_t varint;       /* the varint being decoded */
     unsigned shift;
-    unsigned field;                     /* whose value is read; 0: a tag is */
-    uint64_t skip;                      /* of the body of a field */
-    uint64_t messages;                  /* whole ones */
-    uint64_t fields[LOAD_COUNT_FIELDS]; /* seen, by number */
-    uint64_t values[LOAD_COUNT_FIELDS]; /* the last, of those that are numbers */
+    unsigned field;                     /* field whose value is being read; 0 while reading a tag */
+    uint64_t skip;                      /* bytes remaining in a length-delimited field */
+    uint64_t messages;                  /* complete messages so far */
+    uint64_t fields[LOAD_COUNT_FIELDS]; /* occurrences, by field number */
+    uint64_t values[LOAD_COUNT_FIELDS]; /* last value of each varint field */
     bool is_body;
 };
 
+/* Consumes the next bytes of the stream. `n` must start zeroed. Exits on an unsupported tag. */
 void load_count_feed(struct load_count *n, struct slice data);
 
 #endif

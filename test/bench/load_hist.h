@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bench/load_hist: a log-linear histogram of latencies: 128 steps to each power of two (under 1%
- * wide), fixed memory, no allocation.
+ * A log-linear latency histogram of fixed size, with 128 buckets per power of two (each less than 1
+ * % wide).
  */
 #ifndef BENCH_LOAD_HIST_H
 #define BENCH_LOAD_HIST_H
@@ -17,8 +17,10 @@ struct load_hist {
     uint64_t slots[HIST_SLOTS];
 };
 
+/* Records one latency. */
 void load_hist_add(struct load_hist *h, uint64_t ns);
-/* The upper edge of the slot that holds this share (0..1) of all; 0 when empty. */
+/* Returns the upper bound, in nanoseconds, of the bucket that holds `quantile` (0 to 1); 0 if the
+ * histogram is empty. */
 uint64_t load_hist_quantile(const struct load_hist *h, double quantile);
 
 #endif

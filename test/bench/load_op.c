@@ -18,7 +18,7 @@ const char *const load_op_paths[] = {
     [PATH_DELETE] = "/etcdserverpb.KV/DeleteRange",
 };
 
-/* ---- bytes ---- */
+/* ---- keys, values and response parsing ---- */
 
 struct key {
     char text[KEY_BYTES_MAX];
@@ -45,7 +45,7 @@ static struct slice random_value(struct load_ops *o)
                       o->value_bytes);
 }
 
-/* header.revision of a reply: every response begins with its header. */
+/* Returns header.revision of a response, or 0. Every response starts with its header. */
 static uint64_t reply_revision(const struct load_slot *s)
 {
     const uint8_t *p = s->head + 5, *end = s->head + sizeof(s->head);
@@ -66,14 +66,14 @@ static uint64_t reply_revision(const struct load_slot *s)
     return revision;
 }
 
-/* What follows the header in a reply, as far as it was kept. */
+/* Returns the first byte after the response header, or 0 if there is none or it was not kept. */
 static uint8_t byte_after_header(const struct load_slot *s)
 {
     size_t at = 5 + 2 + (size_t)s->head[6];
     return at < sizeof(s->head) && at < s->reply_bytes ? s->head[at] : 0;
 }
 
-/* ---- loads ---- */
+/* ---- workloads ---- */
 
 static void build_put_of(struct load_ops *o, struct buf *b, struct slice key)
 {
@@ -104,7 +104,7 @@ static unsigned build_get_serializable(struct load_ops *o, struct load_slot *s)
     return path;
 }
 
-/* The keys are all there: a get finds one value. */
+/* All keys exist, so the response must be large enough to hold a value. */
 static bool check_get(struct load_ops *o, struct load_slot *s)
 {
     return s->reply_bytes > o->value_bytes;
@@ -126,8 +126,8 @@ static bool check_list(struct load_ops *o, struct load_slot *s)
     return s->reply_bytes > o->limit * o->value_bytes;
 }
 
-/* Compare of mod_revision with what this stream wrote last, then the put; keys are the stream's
- * own. */
+/* Builds a compare-and-swap: a put that is conditional on the mod_revision of this stream's last
+ * write. Each stream has its own key. */
 static unsigned build_txn(struct load_ops *o, struct load_slot *s)
 {
     struct key k;
@@ -149,7 +149,7 @@ static bool check_txn(struct load_ops *o, struct load_slot *s)
 {
     (void)o;
     s->user_data = reply_revision(s);
-    return byte_after_header(s) == 2 << 3; /* succeeded */
+    return byte_after_header(s) == 2 << 3; /* tag of the field `succeeded` */
 }
 
 static unsigned build_delete(struct load_ops *o, struct load_slot *s)
@@ -163,10 +163,10 @@ static unsigned build_delete(struct load_ops *o, struct load_slot *s)
 static bool check_delete(struct load_ops *o, struct load_slot *s)
 {
     (void)o;
-    return byte_after_header(s) == 2 << 3; /* deleted */
+    return byte_after_header(s) == 2 << 3; /* tag of the field `deleted` */
 }
 
-/* Puts in order, many to a transaction: to fill a store. */
+/* Builds a transaction of sequential puts, to populate a store. */
 static unsigned build_fill(struct load_ops *o, struct load_slot *s)
 {
     (void)s;
@@ -181,7 +181,7 @@ static unsigned build_fill(struct load_ops *o, struct load_slot *s)
     return PATH_TXN;
 }
 
-/* 60% get, 10% get serializable, 25% put, 5% lists of ten. */
+/* 60 % linearizable gets, 10 % serializable gets, 25 % puts and 5 % lists of ten keys. */
 static unsigned build_mixed(struct load_ops *o, struct load_slot *s)
 {
     uint64_t roll = prng_below(&o->prng, 100), limit = o->limit;
@@ -223,7 +223,7 @@ const struct load_op *load_op_find(const char *name)
     return NULL;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void load_ops_init(struct load_ops *o, uint64_t seed)
 {

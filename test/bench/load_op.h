@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bench/load_op: what is asked: one row of a table a load, which builds requests and judges
- * answers.
+ * The workloads of cairn_load. Each one builds requests and validates responses.
  *
- * A load that is new here is a row in load_op.c with its two functions; connections, timing and the
- * report know nothing about it.
+ * To add a workload, add its two functions and a table row to load_op.c. Connections, timing and
+ * reporting are independent of the workload.
  */
 #ifndef BENCH_LOAD_OP_H
 #define BENCH_LOAD_OP_H
@@ -12,34 +11,38 @@
 #include "base/prng.h"
 #include "load_conn.h"
 
-/* What all requests of a run share. */
+/* State shared by all requests of a run. */
 struct load_ops {
     struct prng prng;
-    const char *prefix; /* of every key */
-    uint64_t keys;      /* random keys are <prefix><0 .. keys-1, ten digits> */
-    uint64_t next;      /* of the loads that walk the keys in order */
-    uint64_t limit;     /* of list */
-    uint64_t batch;     /* puts in one transaction of fill */
+    const char *prefix; /* prefix of every key */
+    uint64_t keys;      /* keys are the prefix and a ten-digit number below this */
+    uint64_t next;      /* next key number of the sequential workloads */
+    uint64_t limit;     /* keys per list request */
+    uint64_t batch;     /* puts per fill transaction */
     size_t value_bytes;
-    uint8_t *values;    /* random bytes; a value is a piece of them */
+    uint8_t *values;    /* random bytes; each value is a slice of them */
     struct buf message; /* the request being built */
-    struct buf inner;   /* its parts */
+    struct buf inner;   /* scratch buffer for nested messages, like `op` */
     struct buf op;
 };
 
 struct load_op {
     const char *name;
-    /* Builds the message; the path it goes to is returned. */
+    /* Builds a request in o->message. Returns its index into load_op_paths. */
     unsigned (*build)(struct load_ops *o, struct load_slot *s);
-    /* False: the answer is not what it must be. May be NULL. */
+    /* Returns false if the response is wrong. May be NULL. */
     bool (*check)(struct load_ops *o, struct load_slot *s);
 };
 
+/* Seeds the generator and allocates the values. The option fields must already be set. */
 void load_ops_init(struct load_ops *o, uint64_t seed);
+/* Frees the values and buffers. */
 void load_ops_deinit(struct load_ops *o);
-/* NULL when there is none of this name. */
+/* Returns the workload with this name, or NULL. */
 const struct load_op *load_op_find(const char *name);
-const struct load_op *load_op_at(size_t i); /* NULL behind the last */
+/* Returns the i-th workload, or NULL after the last one. */
+const struct load_op *load_op_at(size_t i);
+/* The gRPC method paths that the workloads use. */
 extern const char *const load_op_paths[];
 
 #endif

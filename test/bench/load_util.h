@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bench/load_util: fields of a protobuf message, zero and empty ones too; the clocks.
+ * Helpers of the load generators: protobuf field encoders, which also write zero and empty values,
+ * and a clock.
  */
 #ifndef BENCH_LOAD_UTIL_H
 #define BENCH_LOAD_UTIL_H

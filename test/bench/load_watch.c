@@ -1,28 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bench/load_watch: watches, leases and what they cost, for `make bench`.  Counts what comes and
- * drops it.  One thread.
+ * cairn_load_watch: the single-threaded watch and lease load generator of `make bench`. It counts
+ * responses and discards them.
  *
- * usage: load_watch --endpoint 127.0.0.1:2379 --op OP [--watches N] [--streams S]
- *                   [--connections C] [--puts P] [--secs T] [--keys K] [--value B]
- *                   [--prefix key/] [--rev R] [--own] [--first ID] [--count N] [--ttl S]
+ * usage: cairn_load_watch --endpoint 127.0.0.1:2379 --op OP [--watches N] [--streams S]
+ *            [--connections C] [--puts P] [--secs T] [--keys K] [--value B]
+ *            [--prefix key/] [--rev R] [--own] [--first ID] [--count N] [--ttl S]
  *
- * watch: N watches over S streams over C connections, of the prefix or (--own) of a key each;
- * beside them P puts under way for T seconds, of keys below K; then until every event is there.
+ * watch      Creates N watches over S streams and C connections, on the prefix or (--own) on one
+ *            key each. Keeps P puts in flight on K keys for T seconds, then waits for all events.
+ * idle       Creates the watches, prints a line, and waits for input on stdin.
+ * puts       Keeps P puts in flight for T seconds.
+ * behind     For T seconds, watches the prefix from revision R, and starts over after every --count
+ *            events.
+ * keepalive  Renews random leases among the N that start at ID, over S streams and C connections.
+ * grant      Grants N leases starting at ID, with P requests in flight. All of them expire --ttl
+ *            seconds after the start.
  *
- * idle: makes the watches, says so on standard output and waits for a line.
- *
- * puts: P puts under way for T seconds.
- *
- * behind: for T seconds one watch of the prefix from revision R on, made anew when it has read
- * --count events.
- *
- * keepalive: S streams over C connections renew the leases from FIRST on, N of them, by chance.
- *
- * grant: P grants under way until the leases from FIRST on, N of them, are there; each lives until
- * S seconds from the start.
- *
- * Prints one line of JSON.  Ends with 1 and a sentence when an answer was an error.
+ * Prints one line of JSON. Exits with 1 and a message if a response is an error.
  */
 #include <errno.h>
 #include <getopt.h>
@@ -43,10 +38,10 @@ enum {
     CONNECTIONS_MAX = 256,
     EVENTS_MAX = 64,
     POLL_TIMEOUT_MS = 100,
-    CREATES_IN_FLIGHT_MAX = 100, /* of a stream: far below its window */
+    CREATES_IN_FLIGHT_MAX = 100, /* per stream; far below its flow control window */
     KEY_BYTES_MAX = 64,
     VALUE_BYTES_MAX = 4096,
-    STALL_S = 120, /* nothing comes: an error, not a figure */
+    STALL_S = 120, /* the run fails after this long without progress */
     FIELD_WATCH_ID = 2,
     FIELD_CREATED = 3,
     FIELD_CANCELED = 4,
@@ -65,9 +60,9 @@ static const char *const paths[] = {
 
 struct stream {
     struct load_count count;
-    uint64_t wanted;  /* watches */
-    uint64_t created; /* asked for */
-    uint64_t first;   /* of the keys of its own */
+    uint64_t wanted;  /* watches to create */
+    uint64_t created; /* create requests sent */
+    uint64_t first;   /* first key number, with --own */
 };
 
 struct watch_load {
@@ -88,7 +83,7 @@ struct watch_load {
     bool has_own_keys;
 
     int epoll_fd;
-    struct load_conn *conns; /* [0, connections): streams; then the one of puts */
+    struct load_conn *conns; /* `connections` for the streams, then one for puts */
     struct stream *stream_states;
     struct load_conn *put_conn;
     struct prng prng;
@@ -98,10 +93,10 @@ struct watch_load {
     uint64_t now_ns;
     uint64_t begin_ns;
     uint64_t in_flight;
-    uint64_t sent; /* puts or grants */
+    uint64_t sent; /* puts or grants sent */
     uint64_t done;
     uint64_t events;
-    uint64_t rounds; /* of behind */
+    uint64_t rounds; /* completed passes of `behind` */
     bool is_putting;
 };
 
@@ -245,7 +240,7 @@ static void on_data(struct load_conn *c, struct load_slot *s, struct slice data)
     send_creates(l, c, s);
 }
 
-/* ---- the loop ---- */
+/* ---- event loop ---- */
 
 static void poll_once(struct watch_load *l)
 {
@@ -262,7 +257,7 @@ static void poll_once(struct watch_load *l)
     }
 }
 
-/* Turns until it is true; a load that stands still ends the program. */
+/* Runs the event loop until `is_done` returns true. Exits if there is no progress for STALL_S. */
 static void run_until(struct watch_load *l, bool (*is_done)(const struct watch_load *l))
 {
     uint64_t progress_ns = load_clock_ns(CLOCK_MONOTONIC), seen = 0;
@@ -303,7 +298,7 @@ static bool has_granted(const struct watch_load *l)
     return l->done >= l->watches;
 }
 
-/* ---- set-up ---- */
+/* ---- setup ---- */
 
 static void open_conn(struct watch_load *l, struct load_conn *c, unsigned slots, unsigned first)
 {
@@ -361,7 +356,8 @@ static void run_secs(struct watch_load *l)
 
 /* ---- operations ---- */
 
-/* How long events took, and answers. */
+/* Prints the result. The arguments are the durations over which the event and response rates are
+ * computed. */
 static void report(const struct watch_load *l, uint64_t events_ns, uint64_t responses_ns)
 {
     double secs = (double)events_ns / 1e9, put_secs = (double)responses_ns / 1e9;

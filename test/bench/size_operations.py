@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Of large_store.py: what a member of that size costs at its work.  A row for each thing that once grew with the size: finding
-free runs, a reader that holds a state, a compaction, a hash, a cold get, a new member."""
+"""Part of large_store.py: measures the cost of operations on a large member.
+
+There is one row for each operation whose cost once grew with the database size: finding free extents, a long-lived
+reader, compaction, HashKV, an uncached get, and adding a member.
+"""
 import pathlib
 import shutil
 import time
@@ -19,12 +22,12 @@ COMMITS = 'etcd_disk_backend_commit_duration_seconds'
 
 
 def io_of(pid):
-    """Bytes: read_bytes from the disk, rchar asked for, and so on."""
+    """Returns /proc/PID/io. read_bytes counts bytes read from the disk, and rchar counts bytes requested."""
     return {name: int(n) for name, n in (line.split(': ') for line in pathlib.Path(f'/proc/{pid}/io').read_text().splitlines())}
 
 
 class ResourceUsage:
-    """By a server, from now on."""
+    """Measures a server's resource usage from the time of construction."""
 
     def __init__(self, server):
         self.server, self.pid = server, server.process.pid
@@ -40,7 +43,7 @@ class ResourceUsage:
 
 
 class Work:
-    """run: of large_store.py; forget: lets the kernel forget a server's files."""
+    """The operations. `run` is the Run of large_store.py; `drop_cache` evicts a server's files from the page cache."""
 
     def __init__(self, run, server, forget):
         self.run, self.server, self.forget, self.keys = run, server, forget, run.size.keys
@@ -64,10 +67,12 @@ class Work:
     def put_beside_reader(self):
         reader = h2client.Client(self.server.client_port)
         stream = reader.call('/etcdserverpb.Maintenance/Snapshot', b'')
-        reader.read_until(lambda *_: reader.data_bytes.get(stream, 0) > 0)  # and no more than its window
+        # then stop reading, so that flow control stalls it
+        reader.read_until(lambda *_: reader.data_bytes.get(stream, 0) > 0)
         self.put_large()
         reader.close()
-        self.run.load(self.server, '--op', 'put', '--prefix', 'large/', '--secs', 1, '--streams', 1)  # its pages come back
+        # lets the reader's pages be freed
+        self.run.load(self.server, '--op', 'put', '--prefix', 'large/', '--secs', 1, '--streams', 1)
 
     def get_cold(self):
         self.run.load(self.server, '--op', 'get', '--seed', 2, '--keys', self.keys, '--value', 1, '--streams', 1, '--count', GETS)

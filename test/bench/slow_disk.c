@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bench/slow_disk: a disk that does one thing after the other, put under a program: LD_PRELOAD=libcairn_slow_disk.so
+ * A simulated disk with a single FIFO queue. Load it with LD_PRELOAD=libcairn_slow_disk.so.
  *
- * On a machine that others use, a real disk says more about them than about the program.  Here files lie in memory
- * (TMPDIR=/dev/shm), and each sync takes as long as what stands in the queue of one disk: WRITE_NS for each place that was
- * written, BYTE_NS for each byte, and then the flush, which takes along what others have written.  So a put waits for what
- * the program itself does, and for nothing else.  Reads cost nothing.
+ * On a shared machine, the latency of a real disk mostly reflects other tenants. With this library
+ * the files stay in memory (TMPDIR=/dev/shm), and each sync waits in a modeled queue: WRITE_NS per
+ * write and BYTE_NS per byte of the file, followed by a cache flush that also covers the writes to
+ * other files. A put therefore waits only for the program's own I/O. Reads are free.
  *
- * SLOW_DISK_SYNC_MS=200: a bad disk that others use, too; each sync takes up to so much longer, now and then.
+ * SLOW_DISK_SYNC_MS=200 models a contended disk: each sync gets a random extra delay of up to 200
+ * ms.
  */
 #include <dlfcn.h>
 #include <errno.h>
@@ -21,9 +22,10 @@
 enum { WRITE_NS = 60000, BYTE_NS = 2, FLUSH_NS = 150000, FLUSH_BYTE_NS = 1, FILES_MAX = 65536 };
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
-static uint64_t idle_at_ns;            /* when the queue is empty */
-static uint64_t pending_ns[FILES_MAX]; /* ns that a file's bytes will take */
-static uint64_t unflushed_bytes;       /* of all files */
+static uint64_t idle_at_ns; /* time at which the queue becomes empty */
+/* by descriptor: cost of the writes since the last sync */
+static uint64_t pending_ns[FILES_MAX];
+static uint64_t unflushed_bytes; /* across all files */
 
 static uint64_t now_ns(void)
 {
@@ -32,7 +34,7 @@ static uint64_t now_ns(void)
     return (uint64_t)t.tv_sec * 1000000000 + (uint64_t)t.tv_nsec;
 }
 
-/* Behind all that is in the queue. */
+/* Appends `ns` of work to the queue and sleeps until it is done. */
 static void wait_in_queue(uint64_t ns)
 {
     (void)pthread_mutex_lock(&mutex);
@@ -61,7 +63,8 @@ ssize_t pwritev(int fd, const struct iovec *parts, int count, off_t off)
     return n;
 }
 
-/* Most are short: a square of even chances. */
+/* Applies SLOW_DISK_SYNC_MS. The delay is the square of a uniform variable, so most delays are
+ * short. */
 static void add_random_delay(void)
 {
     static _Thread_local unsigned rng_state = 1;

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Greedy clients of all kinds beside an innocent one: `make swarm ARGS="--minutes 10 --seed 7"`.
+"""Soak test of one well-behaved client among many abusive ones: `make swarm ARGS="--minutes 10 --seed 7"`.
 
-Each seed gives other kinds, members and moments.  It ends with an error if anything went wrong for the innocent client, or
-the leader changed; how long that client had to wait, and how large members were, is printed.
+The seed selects the kinds of abuse, the members and the timing. The run fails if the well-behaved client sees an
+error or the leader changes. It prints that client's latency and the memory use of the members.
 """
 import argparse
 import pathlib
@@ -20,7 +20,7 @@ PROGRESS_INTERVAL_S = 30
 
 
 def print_progress(c, innocent, began, at):
-    """The requests since the last line."""
+    """Prints statistics for the requests from index `at` on. Returns the index for the next call."""
     times = innocent.times[at:]
     sizes = ' '.join(f'{m.memory_mib():.0f}' for m in c.members)
     print(f'{time.monotonic() - began:5.0f} s: {len(times)} requests, p50 {percentile_ms(times, 0.5):.1f}, p99 {percentile_ms(times, 0.99):.1f}, '

@@ -16,7 +16,7 @@ static const char *const policy_names[SIM_CRASH_POLICIES_COUNT] = {
     [SIM_CRASH_TEAR] = "tear",
 };
 
-/* What CRASH_OP, CRASH_POLICY and CRASH_SEED ask for. */
+/* The selection made by CRASH_OP, CRASH_POLICY and CRASH_SEED. */
 struct crash_filter {
     bool has_op, has_policy, has_seed;
     uint64_t op;
@@ -28,16 +28,17 @@ struct run {
     const struct crash_case *c;
     struct crash_report *report;
     struct crash_filter filter;
-    struct sim_disk *disk; /* the workload's */
+    struct sim_disk *disk; /* the workload's disk */
     void *ctx;
 };
 
-/* One crash: where, how. */
+/* One crash point and its outcome. */
 struct point {
-    uint64_t op; /* operations done */
+    uint64_t op; /* operations completed */
     enum sim_crash_policy policy;
     uint64_t seed;
-    uint64_t second_op; /* double: operations of the recovery done, UINT64_MAX: no second crash */
+    /* recovery operations completed before a second crash; UINT64_MAX: none */
+    uint64_t second_op;
 };
 
 static struct crash_filter filter_from_env(void)
@@ -86,7 +87,7 @@ static void record_failure(struct run *r, const struct point *p, struct buf *rea
     buf_deinit(&at);
 }
 
-/* Opens and judges a disk that has just crashed. */
+/* Runs check() on a disk that has just crashed. */
 static void check_disk(struct run *r, struct sim_disk *disk, const struct point *p)
 {
     struct buf reason = BUF_INIT;
@@ -97,7 +98,8 @@ static void check_disk(struct run *r, struct sim_disk *disk, const struct point 
     buf_deinit(&reason);
 }
 
-/* The recovery that check does on this crashed disk, itself cut after each of its operations. */
+/* Interrupts check()'s recovery after each of its operations, crashes again and checks the
+ * result. */
 static void check_double_crash(struct run *r, const struct sim_disk *crashed, struct point p)
 {
     uint64_t base = sim_disk_op_count(crashed);
@@ -121,7 +123,7 @@ static void crash_and_check(struct run *r, const struct sim_disk *disk, struct p
         (r->filter.has_seed && r->filter.seed != p.seed)) {
         return;
     }
-    /* The workload stands still in a disk call of some lane; this is a world of its own. */
+    /* The workload is inside a disk call on some thread role, but check() needs all roles. */
     unsigned before = thread_role_set(THREAD_ALL);
     struct sim_disk *d = sim_disk_clone(disk);
     sim_disk_crash(d, p.policy, p.seed);
@@ -142,10 +144,10 @@ static void check_all_policies(struct run *r, const struct sim_disk *disk, uint6
     crash_and_check(r, disk, (struct point){op, SIM_CRASH_KEEP_ALL, 0, UINT64_MAX});
     crash_and_check(r, disk, (struct point){op, SIM_CRASH_LOSE_ALL, 0, UINT64_MAX});
     if (sim_disk_pending_count(disk) == 0) {
-        return; /* nothing to draw */
+        return; /* random policies would give the same result */
     }
     for (unsigned i = 0; i < seeds; i++) {
-        /* The same number at another operation draws other fates. */
+        /* Use different seeds at each operation. */
         uint64_t seed = op * 1000 + i;
         crash_and_check(r, disk, (struct point){op, SIM_CRASH_RANDOM, seed, UINT64_MAX});
         crash_and_check(r, disk, (struct point){op, SIM_CRASH_TEAR, seed, UINT64_MAX});
@@ -162,7 +164,7 @@ static void on_op(void *arg, uint64_t op_no)
     }
 }
 
-/* A disk with what prepare leaves, all of it durable. */
+/* Returns a new disk with the durable result of prepare(). */
 static struct sim_disk *disk_prepare(const struct crash_case *c, void *ctx)
 {
     struct sim_disk *d = sim_disk_create();
@@ -185,7 +187,7 @@ static void ctx_destroy(const struct crash_case *c, void *ctx)
     }
 }
 
-/* The workload runs through; its disk is looked at before each operation and at the end. */
+/* Runs the whole workload and checks crashes before each operation and at the end. */
 static void run_through(struct run *r)
 {
     const struct crash_case *c = r->c;
@@ -194,7 +196,7 @@ static void run_through(struct run *r)
     uint64_t first = sim_disk_op_count(r->disk);
     sim_disk_hook_set(r->disk, on_op, r);
     int err = c->workload(r->ctx, sim_disk_env(r->disk));
-    ensure(err == 0); /* no fault was asked for */
+    ensure(err == 0); /* no fault was injected */
     sim_disk_hook_set(r->disk, NULL, NULL);
     check_all_policies(r, r->disk, sim_disk_op_count(r->disk));
     r->report->ops = sim_disk_op_count(r->disk) - first;
@@ -202,7 +204,8 @@ static void run_through(struct run *r)
     ctx_destroy(c, r->ctx);
 }
 
-/* The workload runs into the cut after `op` of its operations; true when there was one. */
+/* Runs the workload with the power cut after `op` operations. Returns false if it finished before
+ * the cut. */
 static bool run_cut(struct run *r, uint64_t op)
 {
     const struct crash_case *c = r->c;
@@ -213,7 +216,7 @@ static bool run_cut(struct run *r, uint64_t op)
     int err = c->workload(r->ctx, sim_disk_env(r->disk));
     bool was_cut = sim_disk_is_cut(r->disk);
     if (was_cut && err == 0) {
-        /* Syncs that fail must not be taken for success. */
+        /* A failed sync must not be reported as success. */
         struct buf reason = BUF_INIT;
         buf_append_cstr(&reason, "the workload says 0 although the power went");
         record_failure(r, &(struct point){at, SIM_CRASH_KEEP_ALL, 0, UINT64_MAX}, &reason);

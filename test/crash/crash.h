@@ -1,30 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * crash/crash: runs a workload once and looks at the disk after a power cut at every operation.
+ * Exhaustive crash testing: checks the disk after a power cut at every operation of a workload.
  *
- * Problem     A crash bug sits between two particular operations and one particular fate of their
- *             writes; trying some is trying none.
- * Design      The workload runs on a simulated disk.  Before each numbered operation (so: after
- *             every prefix of operations) the disk is cloned, the clone crashes by each policy
- *             (RANDOM and TEAR with several seeds), and check() opens what is left.  The workload's
- *             own ctx says what had been acknowledged at that moment: check() demands at least that
- *             and at most what had been begun.  The end of the workload is a crash point too.
- *             is_cut_mode runs the workload again for each operation with the power really cut
- *             there, so that its error paths run.  is_double cuts the power once more at each
- *             operation of the recovery that check() does.
+ * A crash bug needs a particular crash point and a particular outcome of the unsynced writes, so
+ * sampling is not enough. The workload runs once on a simulated disk. Before each numbered
+ * operation, and at the end, the disk is cloned and the clone is crashed with every policy (RANDOM
+ * and TEAR with several seeds). check() then opens the clone. The workload records its progress in
+ * ctx. check() must require everything that was acknowledged and allow nothing that was not begun.
  *
- *             A failure prints: name, operation number and text, policy, seed, what check said, and
- *             what repeats it: CRASH_OP=37 CRASH_POLICY=random CRASH_SEED=5 <program>.  (With
- *             CRASH_OP set, only that crash point is looked at, with every other case skipping its
- *             points of other numbers as well.)
+ *     const struct crash_case c = {.name = "wal", .ctx_create = ..., .workload = ..., ...};
+ *     struct crash_report report;
+ *     assert_int_equal(crash_run(&c, &report), 0);
  *
- *             const struct crash_case c = {.name = "wal", .ctx_create = ..., .workload = ..., ...};
- *             struct crash_report report;
- *             assert_int_equal(crash_run(&c, &report), 0);
+ * The first CRASH_PRINT_MAX failures are printed with the operation, policy, seed, check()'s
+ * message and the variables that reproduce them:
  *
- * Thread      one.
- * Limits      CRASH_PRINT_MAX failures are printed; the count goes on.
- * See         sim/disk.h; test/crash/selftest.c: a correct workload and broken ones.
+ *     CRASH_OP=37 CRASH_POLICY=random CRASH_SEED=5 <program>
+ *
+ * These variables apply to every case in the program.
+ *
+ * Thread: single-threaded. See sim/disk.h, and test/crash/selftest.c for an example.
  */
 #ifndef CRASH_CRASH_H
 #define CRASH_CRASH_H
@@ -37,10 +32,10 @@
 enum { CRASH_SEEDS_DEFAULT = 4, CRASH_PRINT_MAX = 5 };
 
 struct crash_report {
-    uint64_t ops;      /* operations of the workload */
-    uint64_t crashes;  /* crashed disks looked at */
-    uint64_t failures; /* of them, those that check refused */
-    uint64_t first_op; /* the first failure: operations done before the power went */
+    uint64_t ops;      /* disk operations of the workload */
+    uint64_t crashes;  /* crashed disks that were checked */
+    uint64_t failures; /* crashed disks that check() rejected */
+    uint64_t first_op; /* first failure: operations completed before the power cut */
     enum sim_crash_policy first_policy;
     uint64_t first_seed;
     char first_text[512];
@@ -48,29 +43,32 @@ struct crash_report {
 
 struct crash_case {
     const char *name;
-    /* A new context (what was begun and acknowledged) for one run. */
+    /* Creates the context of one run, which records what was begun and acknowledged. */
     void *(*ctx_create)(void);
     void (*ctx_destroy)(void *ctx);
-    /* Before the workload, its operations are not crash points; may be NULL. */
+    /* Optional setup. Its operations are durable and are not crash points. */
     int (*prepare)(void *ctx, struct env_disk *disk);
-    /* 0, or the error of the disk (only a power cut may be the cause).  Must not abort. */
+    /* Returns 0, or a disk error caused by the power cut. Must not abort. */
     int (*workload)(void *ctx, struct env_disk *disk);
-    /* Opens the disk after the crash and compares with ctx; 0, or non-zero with a reason in out.
-     * Must not change ctx, and must close what it opens.  In a double crash its first run ends with
-     * errors of the disk and what it says then does not count. */
+    /* Opens the crashed disk and compares it with ctx. Returns 0, or nonzero with a reason in
+     * `out`. Must not change ctx, and must close what it opens. With is_double, the result of a
+     * call that is itself interrupted is ignored. */
     int (*check)(void *ctx, struct env_disk *disk, struct buf *out);
-    /* Mutants: called once on the new disk (sim_disk_ignore_sync ...); may be NULL. */
+    /* Optional, for mutation tests: called once on the new disk, for example to call
+     * sim_disk_ignore_sync. */
     void (*on_disk)(struct sim_disk *disk);
-    unsigned seeds;   /* crashes a point by RANDOM and TEAR each; 0: CRASH_SEEDS_DEFAULT */
-    unsigned stride;  /* every n-th operation only; 0: each */
-    bool is_cut_mode; /* also run with the power really cut after each operation */
-    bool is_double;   /* crash again during the writes of check's recovery */
-    bool is_quiet;    /* failures are expected (mutants): do not print them */
+    unsigned seeds;  /* RANDOM and TEAR crashes per point; 0: CRASH_SEEDS_DEFAULT */
+    unsigned stride; /* tests only every n-th operation; 0: all */
+    /* also reruns the workload with a real power cut at each operation, to test its error paths */
+    bool is_cut_mode;
+    bool is_double; /* also crashes at each operation of the recovery in check() */
+    bool is_quiet;  /* does not print failures; for mutants */
 };
 
-/* All crash points of the case; 0 when check accepted every one, else -1 (see out). */
+/* Tests all crash points and fills `out`. Returns 0 if check() accepted all of them, otherwise
+ * -1. */
 int crash_run(const struct crash_case *c, struct crash_report *out);
-/* For mutants: true when at least one crash point was refused; prints nothing. */
+/* For mutation tests: returns true if check() rejected at least one crash point. Prints nothing. */
 bool crash_finds_bug(const struct crash_case *c, struct crash_report *out);
 
 #endif

@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * crash/install_crash: a power cut after every disk operation of a follower that receives a
- * snapshot and puts it in place (storage-formats 8, F1-F7).
+ * Crash test of a follower that receives and installs a snapshot (storage-formats 8, F1-F7).
  *
- * Three members; the one on the crashing disk was cut off until the log that it needs was
- * compacted. At each crash point all three lose their power: what is left must start, hold what the
- * member had acknowledged to the leader, become one cluster again with equal hashes, and have every
- * write that a client was told of.
+ * One of three members is partitioned until the entries that it needs are compacted. At each of its
+ * disk operations, all three lose power. They must restart and form a cluster with equal hashes.
+ * The follower must have what it acknowledged to the leader, and every write acknowledged to a
+ * client must exist.
  *
- * usage: install_crash [once | again | cut]
+ * Usage: install_crash [once | again | cut]
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,12 +22,12 @@ enum { KEYS = 40 };
 struct ctx {
     struct cluster_fixture f;
     bool is_open;
-    struct sim_disk *final_disks[3]; /* of the others, when it is over */
-    unsigned acked;                  /* keys k0 .. */
+    struct sim_disk *final_disks[3]; /* the other members' disks after the workload */
+    unsigned acked;                  /* number of keys, from k0 on */
     raft_index acked_index;
 };
 
-static unsigned rounds; /* snapshots received in one run */
+static unsigned rounds; /* snapshots to receive in one run */
 
 static void *ctx_create(void)
 {
@@ -84,7 +83,7 @@ static int put_some(struct ctx *c, unsigned count)
     return 0;
 }
 
-/* A leader that is not the member on the disk. */
+/* Moves leadership away from the member under test. */
 static int ensure_other_leader(struct ctx *c)
 {
     if (cf_wait_leader(&c->f) == 0) {
@@ -144,7 +143,7 @@ static int workload(void *arg, struct env_disk *disk)
     int err = receive(c);
     for (unsigned i = 1; err == 0 && i < rounds; i++) {
         err = make_follower_lag(c);
-        cf_run(&c->f, 31000); /* no compaction before */
+        cf_run(&c->f, 31000); /* the log is not compacted before then */
         err = err == 0 ? make_follower_lag(c) : err;
         err = err == 0 ? receive(c) : err;
     }
@@ -185,7 +184,8 @@ static int has_all_keys(struct cluster_fixture *f, unsigned count, struct buf *o
     return 0;
 }
 
-/* Whoever only looks into the directory sees what a start finds. */
+/* Starts the member and checks that offline inspection of its directory gave the same log
+ * positions. */
 static int start_and_compare_offline_view(struct cluster_fixture *f, struct buf *out)
 {
     const struct offline_member_dirs place = {f->members[0].test_disk, "d", ""};

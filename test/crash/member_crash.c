@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * crash/member_crash: whole members under power cuts after every disk operation of many workloads.
+ * Crash tests of a complete member: a power cut after every disk operation of many workloads.
  *
- * Each workload is a function over a running member (and may stop and start it).  What is left of
- * the disk must start, hold every acknowledged request, nothing that was not asked for, check
- * clean, go on, stop and start again.  Rows of storage-formats 8 that a workload covers stand
- * beside it.
+ * A workload is a function that uses a running member and may restart it. After each crash the
+ * member must start, have every acknowledged request and none that was not sent, pass the
+ * consistency check, accept a write and restart. The table lists the rules of storage-formats 8
+ * that each workload covers.
  *
- * usage: member_crash [GROUP | NAME ...]    groups: basic, files, compact, odd, mutants, and cut:
- * some workloads again with the power really going away under the running member (its error paths).
+ * Usage: member_crash [GROUP | NAME ...]
+ *
+ * The groups are basic, files, compact, misc, double, mutants and cut. The last repeats some
+ * workloads with a real power cut under the running member, to test its error paths.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -30,7 +32,7 @@ struct workload {
     unsigned seeds;
     unsigned stride;
     const char *covered_rules;
-    bool is_double; /* a second power cut in the recovery from the first */
+    bool is_double; /* cuts the power again during recovery */
 };
 
 #define TRY(expr)                                                                                  \
@@ -57,7 +59,7 @@ static int puts_of(struct model *md, struct member_fixture *m, unsigned count, u
     return 0;
 }
 
-/* Time for the interval of a batch. */
+/* Waits longer than the backend's batch interval. */
 static void wait_for_commit(struct member_fixture *m)
 {
     mf_wait_ms(m, 250);
@@ -199,7 +201,7 @@ static void segments_reused(struct driver_config *c)
     c->max_wals = 2;
 }
 
-/* Of more than a page each: a torn one shows what was there before. */
+/* Records longer than a page, so that a torn write exposes a recycled segment's old contents. */
 static int long_records(struct model *md, struct member_fixture *m)
 {
     for (int i = 0; i < 8; i++) {
@@ -240,7 +242,7 @@ static int many_commits(struct model *md, struct member_fixture *m)
     return model_burst(md, m, "x", 30);
 }
 
-/* The file is written while the WAL stands still: it must not hold what the WAL has not. */
+/* The database commits while the WAL is stalled. It must not get ahead of the WAL. */
 static int slow_wal(struct model *md, struct member_fixture *m)
 {
     m->is_wal_slow = true;
@@ -314,7 +316,7 @@ static void with_index(struct driver_config *c)
     c->index_bytes_min = 1;
 }
 
-/* Each start has an index file of its own; what is deleted behind it stays deleted. */
+/* Each start has its own index file. Keys compacted after it was written must stay deleted. */
 static int index_files(struct model *md, struct member_fixture *m)
 {
     TRY(compaction_restart(md, m));
@@ -338,7 +340,7 @@ static void fast_shrinking(struct driver_config *c)
     c->space_spare_bytes = 4096;
 }
 
-/* By itself, when what went is not needed again; writes go on meanwhile. */
+/* The file shrinks automatically once the freed space stays unused, while writes continue. */
 static int shrinks(struct model *md, struct member_fixture *m)
 {
     char key[MODEL_KEY_BYTES];
@@ -353,7 +355,7 @@ static int shrinks(struct model *md, struct member_fixture *m)
     return puts_of(md, m, 3, 3, 600);
 }
 
-/* ---- odd ---- */
+/* ---- misc ---- */
 
 static int leases(struct model *md, struct member_fixture *m)
 {
@@ -379,7 +381,7 @@ static void tiny_quota(struct driver_config *c)
     c->quota_bytes = 60000;
 }
 
-/* At the quota a put is refused, or done with an error: as an unacknowledged one. */
+/* At the quota a put is rejected, or applied with an error. Both count as unacknowledged. */
 static int quota(struct model *md, struct member_fixture *m)
 {
     int err = 0;
@@ -473,7 +475,7 @@ static const struct workload workloads[] = {
     {"double", "segments_torn", segment_cut, small_segments, 1, 7, "W4 W7", true},
 };
 
-/* ---- the case ---- */
+/* ---- the crash case ---- */
 
 static const struct workload *current;
 
@@ -510,8 +512,8 @@ static int run(void *ctx, struct env_disk *disk)
         err = mf_stop(&m);
     }
     member_fixture_deinit(&m);
-    /* Not every lost write ends a member (a spare segment can be made later): is the power there?
-     */
+    /* Not every failed write is fatal (a segment can be preallocated later), so probe whether the
+     * power was cut. */
     return err == 0 ? disk->ops->mkdir(disk, "end", 0700) : err;
 }
 
@@ -526,7 +528,7 @@ static int start_and_verify(const struct ctx *c, struct member_fixture *m, struc
     return err == 0 ? mf_verify(m, out) : err;
 }
 
-/* What is left starts and is right; it goes on; and it starts again with what was added. */
+/* The member must start with the right state, accept a write and still have it after a restart. */
 static int check(void *ctx, struct env_disk *disk, struct buf *out)
 {
     const struct ctx *c = ctx;
@@ -535,8 +537,8 @@ static int check(void *ctx, struct env_disk *disk, struct buf *out)
     m.config.quota_bytes = -1;
     int err = start_and_verify(c, &m, out);
     if (c->w->is_double) {
-        member_fixture_deinit(
-            &m); /* the second cut comes in here: nothing of its own may be left */
+        /* the second crash interrupts this call, so it must not add writes */
+        member_fixture_deinit(&m);
         return err;
     }
     (void)(err == 0 &&
@@ -583,7 +585,7 @@ static struct crash_case case_of(const struct workload *w, bool is_cut)
     };
 }
 
-/* ---- mutants: builds that break a rule must be caught ---- */
+/* ---- mutants: deliberately broken builds must be detected ---- */
 
 #if !defined(CAIRN_MUTANT_SEAL_PAST_DURABLE) && !defined(CAIRN_MUTANT_META_FIRST)
 static void wal_without_sync(struct sim_disk *d)
@@ -634,7 +636,7 @@ static int run_mutants(unsigned *passed)
 #endif
 }
 
-/* The member must end in order when its disk is gone: no hang, no abort, no leak. */
+/* After a disk failure the member must shut down without a hang, abort or leak. */
 static const char *const cut_names[] = {"put_bursts", "segment_cut_bursts", "defrag_snapshot",
                                         "compaction_slices", "everything"};
 

@@ -62,7 +62,7 @@ int model_burst(struct model *md, struct member_fixture *m, const char *prefix, 
         char key[MODEL_KEY_BYTES];
         (void)snprintf(key, sizeof(key), "%.8s%zu", prefix, i);
         struct model_step *s = step_begin(md, MODEL_PUT, key, 0);
-        s->value_seed = (uint32_t)before; /* the same value in all */
+        s->value_seed = (uint32_t)before; /* all puts of a burst have the same value */
     }
     struct buf value = BUF_INIT;
     model_value(&md->steps[before], &value);
@@ -77,7 +77,8 @@ int model_burst(struct model *md, struct member_fixture *m, const char *prefix, 
 /* ---- states ---- */
 
 struct state {
-    const struct model_step *keys[MODEL_KEYS_MAX]; /* last put of each live key, by key */
+    /* last put of each live key, sorted by key */
+    const struct model_step *keys[MODEL_KEYS_MAX];
     size_t count;
     int64_t rev;
     int64_t compact_rev;

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * crash/member_model: what a workload has asked a member for, and which states may be found later.
+ * Records the requests that a crash workload sends to a member, and checks the state after a crash.
  *
- * Requests take effect in the order in which they were begun (one log), so what a crash leaves must
- * be the state after the first k of them, with acknowledged <= k <= begun.
+ * Requests take effect in the order in which they were begun, because there is one log. The
+ * recovered state must therefore be the state after the first k requests, with acknowledged <= k <=
+ * begun.
  */
 #ifndef CRASH_MEMBER_MODEL_H
 #define CRASH_MEMBER_MODEL_H
@@ -17,9 +18,9 @@ enum model_kind { MODEL_PUT, MODEL_DELETE, MODEL_COMPACT };
 struct model_step {
     enum model_kind kind;
     char key[MODEL_KEY_BYTES];
-    uint32_t value_seed; /* value = text of it, value_len bytes */
+    uint32_t value_seed; /* determines the value, which is padded to value_len bytes */
     uint32_t value_len;
-    int64_t rev; /* COMPACT */
+    int64_t rev; /* for MODEL_COMPACT */
 };
 
 struct model {
@@ -28,17 +29,18 @@ struct model {
     size_t acked;
 };
 
-/* The value of a step, NUL-terminated. */
+/* Writes the value of a step to the empty buffer `out`. */
 void model_value(const struct model_step *s, struct buf *out);
 
-/* One step: begun, asked, acknowledged. 0 or the error (only a dead disk is the cause). */
+/* Each of these records a step, sends it and waits for the response. Returns 0 or the request's
+ * error. */
 int model_put(struct model *md, struct member_fixture *m, const char *key, uint32_t len);
 int model_delete(struct model *md, struct member_fixture *m, const char *key);
 int model_compact(struct model *md, struct member_fixture *m, int64_t rev, bool is_physical);
-/* count puts under way at once, keys <prefix>0 ... */
+/* Sends `count` concurrent puts to the keys <prefix>0, <prefix>1, ... */
 int model_burst(struct model *md, struct member_fixture *m, const char *prefix, size_t count);
 
-/* Compares a running member with the model; reason in why. */
+/* Compares a running member with the model. Returns 0, or an error with a message in `reason`. */
 int model_check(const struct model *md, struct member_fixture *m, struct buf *reason);
 
 #endif

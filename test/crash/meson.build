@@ -31,7 +31,7 @@ foreach group : ['inside', 'outside', 'cut']
   test('crash-beside-' + group, beside_crash, args: group, suite: 'crash', timeout: 300)
 endforeach
 
-# Builds that break a rule on purpose: the folders concerned, compiled again with the mutation.
+# Mutation tests: the affected sources, compiled again with a deliberate bug.
 foreach mutant : ['SEAL_PAST_DURABLE', 'META_FIRST']
   mutant_exe = executable('member_crash_' + mutant.to_lower(), member_crash_sources,
     '../../src/store/backend/backend.c', '../../src/store/backend/batch.c', '../../src/store/backend/deferred.c', '../../src/store/backend/rev.c',

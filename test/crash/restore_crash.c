@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * crash/restore_crash: `snapshot restore` killed, and its machine without power, after every disk
- * operation.  What is left is nothing at all, a directory that a server refuses and that a second
- * restore refuses, both with what to do, or the whole database: never an empty cluster.  And each
- * operation failing once: all that was made is gone.  And the alarms of the lost cluster.
+ * Crash test of `snapshot restore`.
  *
- * usage: restore_crash [new | volumes | cut | errors | alarms]
+ * After a kill or power cut at any disk operation, the result must be nothing, the complete
+ * database, or a directory that both the server and a second restore reject with instructions. It
+ * must never be an empty cluster.
+ *
+ * The `errors` mode fails each operation once and expects a complete cleanup. The `alarms` mode
+ * checks that alarms of the lost cluster are dropped.
+ *
+ * Usage: restore_crash [new | volumes | cut | errors | alarms]
  */
 #include <stdio.h>
 #include <string.h>
@@ -21,7 +25,7 @@
 enum { FILE_BYTES_MAX = 1 << 24 };
 
 static struct buf snapshot;
-static bool has_volumes; /* the directories are there already, with what a file system has */
+static bool has_volumes; /* the directories exist as mount points, with lost+found */
 
 static void snapshot_make(void)
 {
@@ -30,7 +34,8 @@ static void snapshot_make(void)
     member_fixture_init(&m, sim_disk_env(disk));
     int err = mf_start(&m);
     err = err == 0 ? mf_put(&m, "key", "value") : err;
-    err = err == 0 ? mf_alarm(&m, 1, 77, 1) : err; /* NOSPACE of a member that is lost */
+    /* NOSPACE alarm of a member of the lost cluster */
+    err = err == 0 ? mf_alarm(&m, 1, 77, 1) : err;
     err = err == 0 ? mf_stop(&m) : err;
     ensure(err == 0);
     member_fixture_deinit(&m);
@@ -90,7 +95,7 @@ static int workload(void *arg, struct env_disk *disk)
     return err;
 }
 
-/* The value is there, and can be changed: no alarm of a lost member stands in the way. */
+/* The value must exist and be writable: no alarm of a lost member may block writes. */
 static int check_content(struct member_fixture *m, struct buf *out)
 {
     struct buf value = BUF_INIT;
@@ -129,7 +134,8 @@ static int check(void *arg, struct env_disk *disk, struct buf *out)
         if (c->is_done) {
             buf_append_cstr(out, "the restore is done, and nothing is there");
         }
-        return c->is_done ? ERR_CORRUPT : restore(disk, out); /* the same command again */
+        /* repeating the command must work */
+        return c->is_done ? ERR_CORRUPT : restore(disk, out);
     }
     struct member_fixture m;
     member_fixture_init(&m, disk);
@@ -182,9 +188,9 @@ static int errors(void)
     }
 }
 
-/* ---- what etcdutl leaves ---- */
+/* ---- directories restored by etcdutl ---- */
 
-/* The row that our restore has removed, as in a directory that etcdutl restored. */
+/* Adds back the alarm record that Cairn's restore removes and etcdutl's keeps. */
 static int put_alarm(struct env_disk *disk)
 {
     const struct bolt_options o = {.disk = disk, .path = "d/member/snap/db"};
@@ -215,7 +221,7 @@ static int alarms(void)
     member_fixture_init(&m, sim_disk_env(disk));
     err = err == 0 ? mf_start(&m) : err;
     err = err == 0 ? check_content(&m, &text) : err;
-    /* One that is raised in this life stays, also over a start. */
+    /* An alarm raised in the restored cluster must survive a restart. */
     err = err == 0 ? mf_alarm(&m, 1, 78, SCHEMA_ALARM_NOSPACE) : err;
     err = err == 0 ? mf_stop(&m) : err;
     err = err == 0 ? mf_start(&m) : err;

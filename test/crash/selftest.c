@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The crash loop on a small log file: the correct one passes at every point, each broken one fails.
+ * Tests the crash framework with a small log: the correct version must pass and each broken one
+ * must fail.
  *
- * The log: records of RECORD_BYTES, a length-free header with a checksum, appended and synced one
- * by one; every few records the file is rewritten to a new name and renamed over.
+ * The log has checksummed records of RECORD_BYTES, each appended and synced separately. Every few
+ * records it is rewritten to a new file that is renamed over the old one.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,18 +22,18 @@ enum { RECORD_BYTES = 1300, RECORDS = 9, REWRITE_EVERY = 4 };
 
 enum mutant {
     MUTANT_NONE,
-    MUTANT_NO_SYNC,        /* the record is acknowledged unsynced */
-    MUTANT_NO_DIR_SYNC,    /* the first name is never made durable */
-    MUTANT_NO_CHECKSUM,    /* a torn record is taken */
+    MUTANT_NO_SYNC,        /* a record is acknowledged without a sync */
+    MUTANT_NO_DIR_SYNC,    /* the file's name is never made durable */
+    MUTANT_NO_CHECKSUM,    /* a torn record is accepted */
     MUTANT_RENAME_FIRST,   /* the rewritten file is renamed before it is synced */
-    MUTANT_IGNORES_ERRORS, /* a failed sync is taken for success */
+    MUTANT_IGNORES_ERRORS, /* a failed sync is reported as success */
 };
 
 static enum mutant mutant;
 
 struct log_ctx {
     uint32_t begun; /* records written or being written */
-    uint32_t acked; /* of them, those promised */
+    uint32_t acked; /* records acknowledged */
 };
 
 static void *log_ctx_create(void)
@@ -80,7 +81,7 @@ static int rewrite_rename(struct env_disk *d)
     return err != 0 ? err : d->ops->sync_dir(d, ".");
 }
 
-/* The first count records in a new file, put over the old one. */
+/* Replaces the log with a new file that has the first `count` records. */
 static int rewrite(struct env_disk *d, uint32_t count, struct env_file **f)
 {
     struct env_file *tmp;
@@ -95,7 +96,7 @@ static int rewrite(struct env_disk *d, uint32_t count, struct env_file **f)
         err = rewrite_rename(d);
     }
     if (err != 0) {
-        return err; /* tmp is the crashed disk's to free */
+        return err; /* the crashed disk frees tmp */
     }
     (*f)->ops->close(*f);
     *f = tmp;
@@ -130,7 +131,7 @@ static int log_workload(void *arg, struct env_disk *d)
     return mutant == MUTANT_IGNORES_ERRORS ? 0 : err;
 }
 
-/* Records from 0 on that are whole; then recovers: cuts the rest off. */
+/* Counts the valid records at the start of the log and truncates the rest. */
 static int log_recover(struct env_disk *d, uint32_t *out_count)
 {
     struct env_file *f;
@@ -163,7 +164,7 @@ static int log_recover(struct env_disk *d, uint32_t *out_count)
     return err;
 }
 
-/* What is taken for record n must be its bytes. */
+/* Returns true if the first `count` records have exactly the bytes written. */
 static bool records_are_intact(struct env_disk *d, uint32_t count)
 {
     struct buf all = BUF_INIT;

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * crash/staging_crash: a member that comes back by itself, killed and without power after every disk
- * operation of its making and of its going.  The next start goes on or begins anew: what was told
- * to the others still waits, and what has gone is a whole member, its log where it belongs.
+ * Crash test of the automatic restore's staging directory.
  *
- * usage: beside_crash [inside | outside | cut]
+ * The power is cut after every disk operation while a member is staged and then moved into place.
+ * The next start must resume or begin again. A plan that peers have seen must survive, and the
+ * result must be a complete member with its WAL in the configured directory.
+ *
+ * Usage: staging_crash [inside | outside | cut]
  */
 #include <stdio.h>
 #include <string.h>
@@ -35,7 +37,7 @@ static void database_make(void)
 }
 
 struct ctx {
-    bool is_plan_published; /* the others have seen the plan */
+    bool is_plan_published; /* peers may have seen the plan */
     bool is_member;
 };
 
@@ -90,7 +92,7 @@ static int workload(void *arg, struct env_disk *disk)
     return err;
 }
 
-/* The next start, as the server does it. */
+/* Does what the server does at its next start. */
 static int restart(const struct ctx *c, struct env_disk *disk, struct buf *out)
 {
     const struct restore_staging b = staging_of(disk);

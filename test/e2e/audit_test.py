@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""--audit-log: one line for each change and refusal, with who, from where, which key, result and revision; nothing that is
-secret; a file that only its owner reads."""
+"""Tests --audit-log. Each write and each rejected request produces one line with the user, source address, key,
+result and revision. The log contains no secrets, and only its owner can read it.
+"""
 import base64
 import gzip
 import json
@@ -31,7 +32,9 @@ def audited(t, *args, name='default'):
 
 
 def lines(s, **want):
-    """Those that have these fields; all there is once the member has ended."""
+    """Returns the audit records that have the given field values. The log is only complete after the member has
+    exited.
+    """
     got = [json.loads(x) for x in s.audit.read_text().split('\n')[:-1]]
     return [x for x in got if all(x.get(k) == v for k, v in want.items())]
 
@@ -110,7 +113,7 @@ def test_only_the_serving_member_logs_a_request(t):
 
 
 def test_symlink_is_rejected_and_full_file_is_rotated(t):
-    """Links and other people's things end the start; a file that is full makes room for the next."""
+    """A symbolic link as the log path fails startup. A full file is rotated."""
     target = t.dir / 'target'
     target.write_text('')
     link = t.dir / 'link'
@@ -118,7 +121,7 @@ def test_symlink_is_rejected_and_full_file_is_rotated(t):
     s = t.server(name='linked', args=['--audit-log', str(link)]).start(wait=False)
     assert s.process.wait(HANG_S) == 1 and 'it is a link; name the file itself' in s.log(), s.log()
     assert target.read_text() == ''
-    s = audited(t, '--audit-log-size=1', '--audit-log-files=2', name='small')  # the least is a MiB
+    s = audited(t, '--audit-log-size=1', '--audit-log-files=2', name='small')  # the minimum size is 1 MiB
     t.run([str(t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', s.endpoint, '--op', 'put', '--count', '20000'])
     until('three files', lambda: len(list(s.audit.parent.glob('small-audit*'))) == 3)
     s.stop()
@@ -254,7 +257,7 @@ def test_unwritable_file_drops_counts_and_reports(t):
 
 
 def test_standard_output(t):
-    """A reader that stalls costs lines, not requests."""
+    """A stalled reader causes dropped lines but does not block requests."""
     s = t.server(args=['--audit-log=-'])
     with open(s.log_path, 'wb') as log:
         s.process = subprocess.Popen(s.command(), stdout=subprocess.PIPE, stderr=log, cwd=t.dir)
@@ -264,7 +267,7 @@ def test_standard_output(t):
     assert json.loads(s.process.stdout.readline())['key'] == '/a'
     peer = h2raw.Peer(('127.0.0.1', s.client_port))
     large = txn_request([field(2, put_request(b'\xff' * 255 + bytes([i]))) for i in range(128)])
-    for _ in range(120):  # 160 KiB a line
+    for _ in range(120):  # 160 KiB per line
         peer.request('/etcdserverpb.KV/Txn', large)
     until('dropped lines are counted', lambda: metric(s, 'cairn_audit_lost_lines_total') > 0)
     assert s.stop() in (0, -signal.SIGTERM)
@@ -278,7 +281,7 @@ def test_long_lines_do_not_displace_other_lines(t):
     t.processes.append(s.process)
     c = Caller(s.wait_ready().client_port)
     padded = txn_of(success=[op_put(b'pad', b'v')], failure=tree(op_range(b'\x01' * 256), 50, 70))
-    for _ in range(6):  # 4.3 MiB a line
+    for _ in range(6):  # 4.3 MiB per line
         assert c.outcome(KV + 'Txn', padded)[0] == 0
     c.put(b'target', b'v')
     got = []

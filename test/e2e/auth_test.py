@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Authentication as users meet it, with cairnctl and Debian's etcdctl: switching on, logins, permissions on
-keys, transactions, leases and watches, certificates, tokens on three members, over restarts, JWT, snapshots.
+"""Tests authentication and RBAC with cairnctl and Debian's etcdctl: enabling, logins, permissions on keys,
+transactions, leases and watches, client certificates, tokens across members and restarts, JWT, and snapshots.
 
-AUTH_TEST_BINARY  another server to run the same tests against, as the real etcd 3.7: what they say is its
+AUTH_TEST_BINARY  runs the same tests against another server, such as etcd 3.7, whose behavior they describe
 """
 import concurrent.futures
 import functools
@@ -40,7 +40,9 @@ def server(t, *args, **kw):
 
 
 def populate(run):
-    """root, and alice, who reads and writes [a, c), reads p* and everything from x on."""
+    """Creates root and alice and enables authentication. alice may read and write [a, c), and read p* and all keys
+    from x on.
+    """
     run('user', 'add', 'root:rpw')
     run('user', 'grant-role', 'root', 'root')
     run('user', 'add', 'alice:apw')
@@ -84,9 +86,9 @@ def test_enable_and_disable(t):
     token = login(s.client_port, 'alice', 'apw')
     s.ctl(*ROOT, 'auth', 'disable')
     assert s.ctl('get', 'c')[0] == 'c\nv\n'
-    assert s.ctl(*with_token(token), 'get', 'c')[0] == 'c\nv\n'  # nobody looks at it
+    assert s.ctl(*with_token(token), 'get', 'c')[0] == 'c\nv\n'  # the token is ignored
     s.ctl('auth', 'enable')
-    expect_error(s.ctl, BAD_TOKEN, *with_token(token), 'get', 'a')  # it did not come back
+    expect_error(s.ctl, BAD_TOKEN, *with_token(token), 'get', 'a')  # enabling authentication does not make it valid again
 
 
 def test_key_permissions(t):
@@ -102,14 +104,14 @@ def test_key_permissions(t):
             s.ctl(*ALICE, *args)
         else:
             expect_error(s.ctl, DENIED, *ALICE, *args)
-    # What is written but may not be read: no previous value.
+    # Write permission alone does not allow reading the previous value.
     s.ctl(*ROOT, 'role', 'grant-permission', 'r', 'write', 'w')
     s.ctl(*ALICE, 'put', 'w', '1')
     expect_error(s.ctl, DENIED, *ALICE, 'put', 'w', '2', '--prev-kv')
     expect_error(s.ctl, DENIED, *ALICE, 'del', 'w', '--prev-kv')
     expect_error(s.ctl, DENIED, *ALICE, 'get', 'w')
     s.ctl(*ALICE, 'del', 'w')
-    # A role that is taken away counts at once.
+    # A revocation takes effect immediately.
     s.ctl(*ROOT, 'role', 'revoke-permission', 'r', 'a', 'b')
     expect_error(s.ctl, DENIED, *ALICE, 'get', 'a')
     assert s.ctl(*ALICE, 'get', 'b')[0] == 'b\nv\n'
@@ -169,7 +171,7 @@ def test_watch_permissions(t):
             else:
                 assert not first.canceled, first
         w.client.close()
-    # A watch that was allowed goes on after the right is gone; a new one is refused.
+    # An established watch continues after its permission is revoked. A new one is rejected.
     w = WatchStream(s.client_port, headers=(('token', token),))
     w.create(b'a')
     assert w.read().created
@@ -209,7 +211,7 @@ def test_token_invalidation_and_expiry(t):
     expect_error(s.ctl, BAD_TOKEN, *with_token(alice), 'get', 'a')
     expect_error(s.ctl, BAD_LOGIN, *ALICE, 'get', 'a')
     assert s.ctl('--user', 'alice:new', 'get', 'a')[0] == 'a\nv\n'
-    assert s.ctl(*with_token(bob), 'get', 'a')[0] == 'a\nv\n'  # a new revision does not end a simple token
+    assert s.ctl(*with_token(bob), 'get', 'a')[0] == 'a\nv\n'  # a new auth revision does not invalidate a simple token
     s.ctl(*ROOT, 'user', 'delete', 'bob')
     expect_error(s.ctl, BAD_TOKEN, *with_token(bob), 'get', 'a')
     alice = login(s.client_port, 'alice', 'new')
@@ -259,21 +261,22 @@ def test_common_name_identifies_the_user(t):
     assert 'alice' in run('root', 'user', 'list')[0]
     expect_error(lambda *a, **kw: run('stranger', *a, **kw), DENIED, 'get', 'a')
     expect_error(lambda *a, **kw: run('stranger', *a, **kw), 'etcdserver: user name not found', 'user', 'list')
-    # One without a name: somebody without rights, not nobody.
+    # A certificate without a common name is a user without permissions, not an anonymous caller.
     nameless = functools.partial(run, 'nameless')
     expect_error(nameless, DENIED, 'get', 'a')
     expect_error(nameless, DENIED, 'put', 'a', 'x')
     expect_error(nameless, EMPTY, 'user', 'list')
     nameless('lease', 'grant', '10')
     nameless('endpoint', 'status')
-    # A token goes before the certificate, also one that is not good.
+    # A token takes precedence over the certificate, even if the token is invalid.
     expect_error(lambda *a, **kw: run('root', *a, **kw), DENIED, '--user', 'alice:other', 'get', 'c')
     expect_error(lambda *a, **kw: run('root', *a, **kw), BAD_TOKEN, *with_token('no.1'), 'get', 'a')
 
 
 def test_certificate_while_users_change(t):
-    """Who writes is looked up at one auth revision, and judged where the write is applied, maybe at the next: the
-    tool asks again."""
+    """The user is resolved at one auth revision and authorized at apply time, possibly at a later one. cairnctl then
+    retries.
+    """
     c = Cluster(t, 3, is_tls=True, args=[*ARGS, '--client-cert-auth'], binary=BINARY).start()
     for cn in 'alice', 'root':
         sign(c.certs, cn)
@@ -306,7 +309,9 @@ def cluster(t, *args):
 
 
 def wait_member(c, m):
-    """It answers; health with authentication on is a refusal."""
+    """Waits until the member responds. The health check cannot be used, because it is rejected when authentication
+    is on.
+    """
     def answers():
         err = c.ctl('get', 'a', members=[m], ok=False)[1]
         return EMPTY in err
@@ -321,7 +326,7 @@ def test_auth_state_is_replicated(t):
         for other in c.members:
             assert c.ctl(*with_token(token), 'get', 'a', members=[other])[0] == 'a\nv\n'
             expect_error(c.ctl, DENIED, *with_token(token), 'put', 'c', 'x', members=[other])
-    # Who was away knows it from the log; a token of before its end of memory does not survive there.
+    # A member that was down learns the change from the Raft log. Simple tokens are kept only in memory.
     m = c.members[1]
     m.kill()
     c.ctl(*ROOT, 'role', 'revoke-permission', 'r', 'a', 'b', members=[c.members[0]])
@@ -350,7 +355,7 @@ def test_auth_state_survives_restart(t):
         s.wait_listening()
         wait_for('it answers', lambda: s.ctl('get', 'a', ok=False)[1].find(EMPTY) >= 0)
         assert s.ctl(*ALICE, 'get', 'a')[0] == 'a\nv\n'
-        if how == s.stop:  # an entry that a kill makes it apply again makes the token again
+        if how == s.stop:  # after a kill, replaying the log entry recreates the token
             expect_error(s.ctl, BAD_TOKEN, *with_token(token), 'get', 'a')
         assert 'AuthRevision: 10' in s.ctl(*ROOT, 'auth', 'status')[0], s.ctl(*ROOT, 'auth', 'status')[0]
 
@@ -371,12 +376,12 @@ def test_jwt(t):
     m.kill()
     m.start()
     wait_member(c, m)
-    assert c.ctl(*with_token(token), 'get', 'a', members=[m])[0] == 'a\nv\n'  # nobody has to remember it
+    assert c.ctl(*with_token(token), 'get', 'a', members=[m])[0] == 'a\nv\n'  # a JWT needs no server state
     c.ctl(*ROOT, 'role', 'add', 'another')
     for m in c.members:
         wait_for('the change is applied', lambda: 'revision of auth store is old' in c.ctl(
             *with_token(token), 'get', 'a', members=[m], ok=False)[1])
-    # With the public key alone: tokens are taken, none are made.
+    # With only the public key, a member verifies tokens but cannot issue them.
     m = c.members[0]
     m.args = ['--auth-token', f'jwt,pub-key={pub},sign-method=RS256']
     token = login(c.members[1].client_port, 'alice', 'apw')

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""--auto-compaction-*: the leader compacts by itself; its log lines are etcd's."""
+"""Tests --auto-compaction-*: the leader compacts automatically and logs the same lines as etcd."""
 import json
 import pathlib
 import sys
@@ -34,13 +34,13 @@ def test_periodic(t):
     start = lines(s.log(), 'starting an etcd server')[0]
     assert start['auto-compaction-retention'] == start['auto-compaction-interval'] == '2s', start
     assert start['auto-compaction-mode'] == 'periodic'
-    # First to revision 1 or so, a period after the start; then to what is newer.
+    # The first compaction runs one period after startup, at about revision 1. Later ones use newer revisions.
     wait_for(lambda: lines(s.log(), 'completed auto periodic compaction'))
     first = lines(s.log(), 'auto periodic compaction')[:2]
     assert [x['msg'].split()[0] for x in first] == ['starting', 'completed'], first
     assert all(x['compact-period'] == '2s' and x['revision'] >= 1 for x in first) and 'took' in first[1], first
     count = len(lines(s.log(), 'completed auto periodic compaction'))
-    time.sleep(3)  # nothing is written: nothing is compacted again
+    time.sleep(3)  # without writes, no further compaction runs
     assert len(lines(s.log(), 'completed auto periodic compaction')) <= count + 1
 
 
@@ -61,8 +61,8 @@ def test_only_the_leader_compacts(t):
     wait_for(lambda: is_compacted(lambda *a, **kw: c.ctl(*a, members=others, **kw), rev - 1))
     leader.start()
     c.wait()
-    # Of a revision that was compacted those who were there keep the hash of before, who was started since has the one
-    # of after (as in etcd): asked of a revision that is new.
+    # For a compacted revision, running members return the hash from before the compaction and restarted members the
+    # one from after it, as in etcd. So compare at a new revision.
     for i in range(50):
         c.ctl('put', 'k', f'new {i}')
         h = c.hashes()
@@ -72,7 +72,7 @@ def test_only_the_leader_compacts(t):
 
 
 def test_revision_mode(t):
-    """Five minutes are too long for a test: it starts, and says so."""
+    """The five-minute period is too long for a test, so this checks only startup and the logged settings."""
     s = t.server(args=['--auto-compaction-mode=revision', '--auto-compaction-retention=1000']).start()
     start = lines(s.log(), 'starting an etcd server')[0]
     assert start['auto-compaction-mode'] == 'revision' and start['auto-compaction-retention'] == '1µs', start

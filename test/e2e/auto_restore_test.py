@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""ETCD_RESTORE: machines that lost everything come back by themselves; all that only looks like that day is refused, with
-what to do."""
+"""Tests ETCD_RESTORE. Machines that have lost all data restore themselves from the backup. In situations that only
+resemble a total loss, startup fails with instructions.
+"""
 import base64
 import http.client
 import pathlib
@@ -39,7 +40,7 @@ def lose(members):
 
 
 def failed_start_log(m):
-    """What it says, and ends."""
+    """Starts the member, which must exit with status 1. Returns its log."""
     m.log_path.write_text('')
     m.start()
     assert m.process.wait(HANG_S) == 1, m.log()[-3000:]
@@ -47,7 +48,7 @@ def failed_start_log(m):
 
 
 def page(m, path):
-    """Over TLS, with the certificate of a client."""
+    """Sends a GET request over TLS with a client certificate. Returns (status, body)."""
     certs = m.cluster.certs
     tls = ssl.create_default_context(cafile=certs / 'ca.crt')
     tls.load_cert_chain(certs / 'client.crt', certs / 'client.key')
@@ -82,9 +83,9 @@ def test_restore_after_losing_all_disks(t):
     assert page(m1, '/livez')[0] == 200
     status, text = page(m1, '/readyz')
     assert status == 503 and 'm3' in text, text
-    err = c.ctl('member', 'list', members=[m1], ok=False)[1]  # HTTP/2 finds a server there, too
+    err = c.ctl('member', 'list', members=[m1], ok=False)[1]  # the waiting member also responds to gRPC
     assert 'comes back from the backup' in err, err
-    m1.kill()  # what waits beside its place goes on waiting
+    m1.kill()  # the staged restore survives a restart
     m1.start()
     m3.start()
     c.wait()
@@ -93,11 +94,11 @@ def test_restore_after_losing_all_disks(t):
     assert got == list(range(1, len(got) + 1)) and len(got) >= sure, (len(got), sure)
     assert len(got) == len([a for a in w.acked if a[1] <= rev]), (len(got), rev)
     c.assert_equal()
-    # Whoever watches from a revision of before is told to begin anew.
+    # A watch from a revision before the restore fails as compacted.
     assert c.json('get', 'x')['header']['revision'] >= 2000000000
     assert 'compacted' in c.ctl('watch', 'n/', '--prefix', f'--rev={rev}', ok=False)[1]
     assert not (m1.data_dir / 'member.new').exists()
-    # A member of the old cluster finds nobody who talks to him.
+    # The new cluster rejects a member of the old one.
     m3.stop()
     shutil.move(m3.data_dir, t.dir / 'new')
     shutil.move(t.dir / 'old', m3.data_dir)
@@ -108,7 +109,7 @@ def test_restore_after_losing_all_disks(t):
     m3.kill()
     shutil.rmtree(m3.data_dir)
     shutil.move(t.dir / 'new', m3.data_dir)
-    m3.start()  # the line is still in the file
+    m3.start()  # ETCD_RESTORE is still set
     c.wait()
 
 
@@ -141,7 +142,7 @@ def test_unreachable_repository_fails_the_first_start(t):
     c.start()
     m.stop()
     m.env = {}
-    c.start()  # later starts do not wait for the store
+    c.start()  # later starts do not need the repository
     m.stop()
 
 
@@ -167,7 +168,7 @@ def test_encrypted(t):
     assert '"parent":"0001-' in origin.read_text()
     m.stop()
     key.unlink()
-    c.start()  # the line is still there; nobody reads the key
+    c.start()  # the setting remains, but the key is no longer read
     m.stop()
 
 
@@ -179,7 +180,7 @@ def test_users_are_restored(t):
     c.ctl('user', 'grant-role', 'root', 'root')
     wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
     c.ctl('auth', 'enable')
-    m.stop()  # ships once more
+    m.stop()  # uploads once more at shutdown
     lose([m])
     m.env = {'ETCD_RESTORE': 'latest'}
     m.start()

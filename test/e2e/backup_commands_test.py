@@ -50,7 +50,7 @@ def test_both_tools_have_the_same_flags(t):
 def test_relative_times(t):
     s, _ = start_with_backup(t)
     s.ctl('put', 'a', 'old')
-    time.sleep(3)  # time marks have a precision of a second
+    time.sleep(3)  # time marks have a resolution of 1 s
     then = time.time()
     time.sleep(5)
     s.ctl('put', 'a', 'new')

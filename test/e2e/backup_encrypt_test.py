@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""--backup-encrypt-to: nothing in the store can be read but with a key that belongs to one of the certificates; with it
-by cairnutl and, as the guide says, by openssl and zstd alone.  What is changed there is refused."""
+"""Tests --backup-encrypt-to. The repository is readable only with the private key of one of the certificates, either
+by cairnutl or, as documented, by openssl and zstd alone. Modified objects are rejected.
+"""
 import json
 import pathlib
 import shutil
@@ -16,14 +17,14 @@ SECRET = 'the-password-of-everything-' * 8
 
 
 def key_pair(t, name, kind):
-    """Made as docs/operations.md says it."""
+    """Creates a certificate and its key as described in docs/operations.md."""
     t.run(['openssl', 'req', '-x509', '-newkey', *kind, '-nodes', '-days', '3650', '-subj', f'/CN={name}',
            '-keyout', f'{name}.key', '-out', f'{name}.crt'])
     return t.dir / f'{name}.crt', t.dir / f'{name}.key'
 
 
 def decrypt_with_openssl(t, key, files):
-    """The bytes behind docs/backup-format.md's line."""
+    """Decrypts and decompresses the files with the command from docs/backup-format.md. Returns the output path."""
     out = t.dir / 'by-hand'
     line = f'for f in {" ".join(map(str, files))}; do openssl cms -decrypt -inform DER -inkey {key} -in $f; done'
     t.run(['sh', '-ec', f'({line}) | zstd -d > {out}'])
@@ -41,11 +42,13 @@ def test_only_the_key_reads_it(t):
     url = f'file://{store}'
     s = t.server(args=['--backup-to', url, '--backup-interval', '1s', '--backup-encrypt-to', f'{rsa},{ec}']).start()
     assert 'is not encrypted' not in s.log()
-    wait_for_revision(t, url, s.json('put', 'first', SECRET)['header']['revision'])  # an image; then the log
+    # first a base backup, then the change log
+    wait_for_revision(t, url, s.json('put', 'first', SECRET)['header']['revision'])
     wait_for_revision(t, url, s.json('put', 'secret', SECRET)['header']['revision'])  # ls needs no key
     s.stop()
     assert SECRET.encode() not in (store / 'about').read_bytes()
-    objects = [f for f in store.rglob('*') if f.is_file() and f.name not in ('about', 'origin', 'probe')]  # members read those
+    # unencrypted, because members read them
+    objects = [f for f in store.rglob('*') if f.is_file() and f.name not in ('about', 'origin', 'probe')]
     for f in objects:
         b = f.read_bytes()
         assert b[:1] == b'\x30' and SECRET.encode() not in b, f
@@ -63,7 +66,7 @@ def test_only_the_key_reads_it(t):
     assert SECRET.encode() in b''.join(decrypt_with_openssl(t, ec_key, [f]).read_bytes() for f in store.glob('*/log/*'))
     last = max(store.glob('*/log/*'))
     b = bytearray(last.read_bytes())
-    b[-40] ^= 4  # content: the front has the other reader's copy of the key
+    b[-40] ^= 4  # corrupt the content; the start of the object holds the key copy of the other recipient
     last.write_bytes(b)
     _, err, rc = utl(t, 'get', t.dir / 'none.db', url, '--key', rsa_key, ok=False)
     assert rc != 0 and 'corrupt' in err and last.name in err, err

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A restore returns exactly what was asked for, or fails (docs/backup-format.md, Guarantees).
+"""Tests that a restore returns exactly the requested state or fails (docs/backup-format.md, Guarantees).
 
-Real processes and a file repository. Every test checks the restored data, or that the restore left nothing behind.
+Uses real processes and a file repository. Every test checks the restored data, or that the restore left no files.
 """
 import itertools
 import pathlib
@@ -41,7 +41,7 @@ def put(s, *keys):
 
 
 def restored(t, url, *args):
-    """A server on the restored data. Its attribute `output` is what the restore printed."""
+    """Starts a server on the restored data. Its attribute `output` holds the output of the restore."""
     n = next(numbers)
     file, s = t.dir / f'point{n}.db', t.server(name=f'restored{n}')
     out, err, _ = utl(t, 'get', file, url, *args)
@@ -61,7 +61,7 @@ def keys(s, *args):
 
 
 def restore_error(t, url, *args):
-    """The error of a restore that must fail."""
+    """Runs a restore that must fail without creating files. Returns its stderr."""
     before = set(t.dir.iterdir())
     _, err, rc = utl(t, 'restore', url, '--name', 'default', '--data-dir', t.dir / 'refused', *args, ok=False)
     assert rc != 0 and set(t.dir.iterdir()) == before, (rc, err)
@@ -69,7 +69,7 @@ def restore_error(t, url, *args):
 
 
 def logs(path, timeline=1, with_records=True):
-    """(file, from, to) of the log objects."""
+    """Returns (file, from revision, to revision) for each change log segment."""
     found = [(f, int(f.name.split('-')[1]), int(f.name.split('-')[0])) for f in sorted(path.glob(f'{timeline:04}-*/log/*.zst'))]
     return [entry for entry in found if (entry[1] < entry[2]) == with_records]
 
@@ -90,7 +90,7 @@ def rfc3339(seconds):
 
 
 def quiet_second():
-    """A time with at least 2 s before and after it in which the caller writes nothing."""
+    """Returns a timestamp with at least 2 s without writes before and after it."""
     time.sleep(3.5)
     at = rfc3339(time.time() - 0.5)
     time.sleep(2)
@@ -171,7 +171,7 @@ def test_a_drill_makes_latest_ambiguous(t):
     utl(t, 'restore', url, '--name', 'drill', '--data-dir', drill.data_dir, '--initial-cluster', f'drill=http://127.0.0.1:{drill.peer_port}')
     put(drill.start(), 'drill')
     drill.stop()
-    time.sleep(1)  # names have whole seconds
+    time.sleep(1)  # object names have a resolution of 1 s
     s.ctl('put', 'b', 'value')
     s.stop()
     assert 'restore drill' in restore_error(t, url) and 'restore drill' in restore_error(t, url, '--to', first)
@@ -254,7 +254,7 @@ def test_times_inside_an_outage_and_a_pause(t):
     c.ctl('user', 'add', 'before', '--no-password')
     in_outage = quiet_second()
     c.ctl('put', 'f', 'value')
-    uploader(c).kill()  # its marks are lost with it
+    uploader(c).kill()  # its time marks are lost with it
     alive = [m for m in c.members if m.is_running()]
     c.wait(alive)
     away.rename(path)

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""--backup-to on a share whose server is gone: whoever touches it waits for ever, and the member goes on, serves and ends.
+"""Tests --backup-to on a network file system whose server is down. Every access blocks forever, but the member must
+still serve requests and shut down.
 
-The share is a FUSE mount that nobody answers for, in a name space of our own; needs root.
+The file system is a FUSE mount without a daemon, in a private mount namespace. Requires root.
 """
 import ctypes
 import os
@@ -16,7 +17,7 @@ CLONE_NEWNS, MS_REC, MS_PRIVATE, MNT_DETACH = 0x20000, 0x4000, 0x40000, 2
 
 
 def mount_hung_file_system(folder):
-    """Returns the descriptor that keeps it hanging; closed, every access fails."""
+    """Returns the FUSE descriptor. Accesses block while it is open and fail after it is closed."""
     libc = ctypes.CDLL(None, use_errno=True)
     folder.mkdir()
     try:
@@ -36,11 +37,11 @@ def test_a_hung_repository_does_not_block_the_member(t):
     fd = mount_hung_file_system(share)
     try:
         s = t.server(args=['--backup-to', f'file://{share}', '--backup-interval', '1s'])
-        s.env = {'ETCD_RESTORE': 'none'}  # the first start; later ones do not look
+        s.env = {'ETCD_RESTORE': 'none'}  # only the first start checks the repository
         s.start()
         for i in range(10):
             s.ctl('put', f'k{i % 3}', 'v' * 1000)
-        # Cold pages, hashes and snapshots are the business of lanes that must not wait for it.
+        # Uncached reads, hashes and snapshots run on worker threads, which the repository must not block.
         s.ctl('compact', '5')
         s.ctl('defrag')
         s.ctl('snapshot', 'save', str(t.dir / 's.db'))

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""`cairnutl backup mount`: an old state is served, every client can read it and nobody change it, and nothing is left."""
+"""Tests `cairnutl backup mount`: it serves a recovery point read-only to any client and leaves no files behind."""
 import http.client
 import pathlib
 import re
@@ -17,7 +17,7 @@ READ_ONLY_ERROR = 'nothing in it can be changed'
 
 
 def start_with_backup(t):
-    """A member that backs up into a folder, where the first image is."""
+    """Starts a member with a file repository and waits for the first base backup. Returns (server, repository URL)."""
     (t.dir / 'store').mkdir()
     url = f'file://{t.dir}/store'
     s = t.server(args=['--backup-to', url, '--backup-interval', '1s']).start()
@@ -27,7 +27,7 @@ def start_with_backup(t):
 
 
 class Mount:
-    """The command while it serves."""
+    """A running `backup mount` process."""
 
     def __init__(self, t, url, *args, wait=True):
         self.t, self.port, self.path = t, free_port(), t.dir / f'mount-{free_port()}.log'
@@ -97,7 +97,7 @@ def test_cleanup_removes_only_its_own_files(t):
     assert err[2] != 0 and 'address already in use' in err[1] and not (t.dir / 'other').exists(), err
     m.end(signal.SIGKILL)
     assert (t.dir / 'backup-mount.tmp/copy').exists()
-    (t.dir / 'backup-mount.tmp/mine').write_text('x')  # somebody's, at a bad place
+    (t.dir / 'backup-mount.tmp/mine').write_text('x')  # an unrelated file in the scratch directory
     m = Mount(t, url)
     assert m.value('a') == '1'
     assert m.end(signal.SIGTERM) == 0

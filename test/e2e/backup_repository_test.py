@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Repositories in real environments: shared between users, with links inside, on a file system that cannot sync a
-directory, and on S3 with the settings that the AWS SDKs take."""
+"""Tests repositories in realistic environments: shared between users, containing symbolic links, on a file system
+that cannot sync directories, and on S3 with the settings of the AWS SDKs.
+"""
 import base64
 import json
 import os
@@ -133,7 +134,7 @@ def test_directories_that_cannot_be_synced(t):
 # ---- S3 ----
 
 class Tunnel(socketserver.StreamRequestHandler):
-    """A proxy that knows only CONNECT, and connects every host name to loopback."""
+    """An HTTP proxy that supports only CONNECT and connects every host name to loopback."""
 
     def handle(self):
         head = list(iter(lambda: self.rfile.readline().decode().strip(), ''))
@@ -198,7 +199,7 @@ def test_profile_endpoint_and_encryption(t):
     assert 'newest' in s.ctl('backup', 'ls', env=KEYS)[0]  # the endpoint comes from the cluster
     s.stop()
     s.env['AWS_ENDPOINT_URL_S3'] = 'no url'
-    s.start()  # it serves anyway
+    s.start()  # the member serves clients anyway
     assert 'AWS_ENDPOINT_URL' in s.ctl('backup', 'status', ok=False)[0]
 
 
@@ -210,7 +211,8 @@ def test_imds_v1(t):
     assert ls(t, s3.url, **env) == (0, '') and 'MACHINE/' in s3.requests[0][2]['Authorization']
     assert ls(t, s3.url, **env, AWS_EC2_METADATA_V1_DISABLED='true')[0] != 0
     answer, never = imds.reject, threading.Event()
-    imds.reject = lambda h, body: h.command == 'PUT' and never.wait(HANG_S) or answer(h, body)  # the hop limit
+    # simulates the hop limit: the token response never arrives
+    imds.reject = lambda h, body: h.command == 'PUT' and never.wait(HANG_S) or answer(h, body)
     assert ls(t, s3.url, **env) == (0, '')
 
 

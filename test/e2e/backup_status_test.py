@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The backup status is honest: `backup status`, `doctor`, metrics and the console's endpoint report the same problems,
-on every member, and the members keep serving."""
+"""Tests that `backup status`, `doctor`, the metrics and the console endpoint report the same backup problems on
+every member, and that the members keep serving.
+"""
 import base64
 import json
 import os
@@ -134,7 +135,8 @@ def test_one_member_can_read_but_not_write(t):
     c.ctl('backup', 'wait')
     idle = next(m for m in c.members if m.name != status(m)[1]['shipper'])
     s3.reject = lambda h, body: h.command == 'PUT' and f'={idle.name}/' in h.headers['Authorization'] and (403, b'')
-    until('it is reported', lambda: problems(c.members[0]) == {('no-access', idle.name)}, secs=30)  # not by the timer
+    # sooner than the periodic check
+    until('it is reported', lambda: problems(c.members[0]) == {('no-access', idle.name)}, secs=30)
 
 
 def test_verified_under_steady_writes(t):
@@ -195,7 +197,7 @@ def test_wait_does_not_wait_for_the_interval(t):
 
 
 def check_mixed(t, other):
-    """m1 runs another program.  It comes first among the endpoints, and is also asked alone."""
+    """m1 runs the binary `other`. It is the first endpoint in the list, and is also queried alone."""
     if not other.exists():
         raise Skip(f'{other} is not there')
     store = t.dir / 'store'

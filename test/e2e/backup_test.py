@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""--backup-to on a folder: the whole cluster is lost and comes back, any point comes back, and whoever leads goes on.
+"""Tests --backup-to with a file repository: disaster recovery, point-in-time recovery, and backup after a leader
+failure.
 
-Nothing is timed: what may be missing is judged by the writer's own record of when each write was acknowledged, with
-its longest pause allowed for.
+The tests do not depend on machine speed. The allowed data loss (RPO) is computed from the writer's own
+acknowledgment times, with an allowance for its longest pause.
 """
 import base64
 import http.client
@@ -29,7 +30,7 @@ def b64(text):
 
 
 class Writer(threading.Thread):
-    """Puts n = 1, 2, ... on one connection until it breaks; acked: (n, revision, time of the answer)."""
+    """Puts n = 1, 2, ... on one connection until it fails. `acked` lists (n, revision, time of the response)."""
 
     def __init__(self, member, pause_s=0):
         super().__init__(daemon=True)
@@ -73,7 +74,7 @@ def utl(t, *args, ok=True):
 
 
 def newest(t, url):
-    """(revision, seconds) of each life, oldest first."""
+    """Returns (revision, Unix time) of the newest recovery point of each timeline, oldest timeline first."""
     return [(int(rev), time.mktime(time.strptime(at, '%Y-%m-%dT%H:%M:%SZ')) - time.timezone)
             for at, rev in NEWEST.findall(utl(t, 'ls', url)[0])]
 
@@ -94,7 +95,7 @@ def numbers(c):
 
 
 def restore_all(c, url, *args):
-    """The same command for each member; returns what they say of the new cluster."""
+    """Runs the same restore command for each member. Returns the new cluster ID, on which all must agree."""
     said = set()
     for m in c.members:
         out = utl(c.t, 'restore', url, '--name', m.name, '--data-dir', m.data_dir, *args)[0]
@@ -110,7 +111,7 @@ def test_restore_after_losing_all_members(t):
     w.start()
     while len(w.acked) < 100:
         time.sleep(0.05)
-    wait_for_revision(t, url, w.acked[-1][1])  # it is under way; now the day comes at any moment
+    wait_for_revision(t, url, w.acked[-1][1])  # uploads are running; the failure may now happen at any time
     sure = len(w.acked)
     wait_for_revision(t, url, w.acked[-1][1])
     for m in c.members:
@@ -130,10 +131,10 @@ def test_restore_after_losing_all_members(t):
     assert got == list(range(1, len(got) + 1)) and len(got) >= sure, (len(got), sure)
     assert len(got) == len(w.acked) - len(lost), (len(got), len(w.acked), len(lost))
     c.assert_equal()
-    # Revisions are above all that any client knows, and who comes with an old one is told.
+    # The new revisions are above all that a client has seen, and a request for an old one fails as compacted.
     assert c.json('get', 'x')['header']['revision'] >= 2000000000
     assert 'compacted' in c.ctl('get', 'n/', '--prefix', f'--rev={rev}', ok=False)[1]
-    # The new cluster has a history of its own; the old one stays as it was.
+    # The restored cluster starts a new timeline. The old one is unchanged.
     put = c.json('put', 'after', 'it')['header']['revision']
     wait_for_revision(t, url, put, life=1)
     assert newest(t, url)[0][0] == rev
@@ -145,11 +146,11 @@ def test_point_in_time_recovery(t):
     c.ctl('put', 'gone', 'before')
     rev = c.json('put', 'stays', 'old')['header']['revision']
     _, at = wait_for_revision(t, url, rev)
-    while newest(t, url)[0][1] <= at + 1:  # an idle cluster says that it lives
+    while newest(t, url)[0][1] <= at + 1:  # an idle cluster still advances its newest recovery point
         time.sleep(0.2)
     c.ctl('del', 'gone')
     last = c.json('put', 'stays', 'new')['header']['revision']
-    c.ctl('compact', str(last), '--physical')  # waits for the backup, and no longer
+    c.ctl('compact', str(last), '--physical')  # waits only until the backup has caught up
     wait_for_revision(t, url, last)
     m = c.members[0]
     m.stop()
@@ -194,7 +195,7 @@ def test_shutdown_uploads_the_last_writes(t):
 
 def test_missing_repository(t):
     s = t.server(args=['--backup-to', f'file://{t.dir}/missing', '--backup-interval', '1s'])
-    s.start(wait=False)  # a first start cannot know whether there is something to bring back
+    s.start(wait=False)  # on the first start, the member cannot tell whether a backup exists
     assert s.process.wait(HANG_S) == 1 and 'ETCD_RESTORE=none' in s.log(), s.log()
     s.env = {'ETCD_RESTORE': 'none'}
     s.start()
@@ -214,7 +215,7 @@ def test_missing_repository(t):
 
 
 def test_etcdutl_has_no_backup_command(t):
-    """Who puts etcdutl in the place of etcdutl finds its commands and no others."""
+    """Under the name etcdutl, the program offers only etcdutl's commands."""
     helped = {name: t.run([t.bin(name), '--help'])[0] for name in ('cairnutl', 'etcdutl')}
     assert '  backup ' in helped['cairnutl'] and '  backup ' not in helped['etcdutl'], helped
     _, err, rc = t.run([t.bin('etcdutl'), 'backup', 'ls'], ok=False)

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""`cairnctl backup undelete` and `rollback`: keys of a living cluster go back to a point of its backup, and what others
-write meanwhile is never lost."""
+"""Tests `cairnctl backup undelete` and `rollback`. They reset keys of a running cluster to a recovery point and
+never overwrite concurrent writes.
+"""
 import base64
 import json
 import pathlib
@@ -24,7 +25,7 @@ def put(s, key, value):
 
 
 def put_many(s, pairs):
-    """In transactions of a hundred."""
+    """Writes the pairs in transactions of 100 puts."""
     pairs = list(pairs)
     for i in range(0, len(pairs), 100):
         lines = ''.join(f'put {k} {v}\n' for k, v in pairs[i:i + 100])
@@ -41,7 +42,7 @@ def summary_counts(out):
 
 
 def kube_object(name, ending=False):
-    """An object as kube-apiserver stores custom ones."""
+    """Returns a custom resource as kube-apiserver stores it."""
     meta = {'name': name, **({'deletionTimestamp': '2026-12-19T22:44:03Z'} if ending else {})}
     return json.dumps({'kind': 'Thing', 'metadata': meta}, separators=(',', ':'))
 
@@ -61,20 +62,21 @@ def test_undelete_a_namespace(t):
     s.ctl('del', '/registry/services/specs/prod/web')
     put(s, ns, kube_object('prod is empty', True))
     s.ctl('del', ns)
-    s.ctl('del', '/registry/pods/production/x')  # somebody else's matter
+    s.ctl('del', '/registry/pods/production/x')  # an unrelated deletion
     wait_for_revision(t, url, put(s, 'later', '1'))
     args = ['backup', 'undelete', url, '--before-delete', ns, '--match', '/registry/*/prod/*']
     after = state(s)
     out = s.ctl(*args)[0]
     assert summary_counts(out) == [7, 0, 0, 0] and 'nothing was changed' in out, out
     assert state(s) == after
-    assert out.index(ns) < out.index('/registry/pods/prod/p1'), out  # or it is all collected again
+    # the namespace comes first, or Kubernetes would garbage-collect its objects again
+    assert out.index(ns) < out.index('/registry/pods/prod/p1'), out
     assert '7 done' in s.ctl(*args, '--apply')[0]
     assert len(before - state(s)) == 1  # x of production
     assert summary_counts(s.ctl(*args)[0]) == [0, 0, 0, 7]
     log = utl(t, 'log', ns, url)[0]
     assert log.count('being deleted') == 2 and 'gone' in log, log
-    # The key alone; and one whose values nobody can read.
+    # Undelete a single key, then a key whose value is encrypted.
     s.ctl('del', ns)
     sealed = put(s, 'sealed', 'k8s:enc:aescbc:v1:key1:xyz')
     s.ctl('del', 'sealed')
@@ -128,7 +130,9 @@ def test_interrupted_rollback_can_be_repeated(t):
 
 
 def test_concurrent_writes_are_preserved(t):
-    """Between the look and the change somebody else writes: the command waits there, because nobody reads its list."""
+    """Another client writes between the comparison and the update. The command blocks there because its output is
+    not read.
+    """
     s, url = start_with_backup(t)
     keys = [f'k{i:04}' for i in range(9000)]
     put_many(s, ((k, 'then') for k in keys))
@@ -166,7 +170,7 @@ def test_bad_input(t):
                        (rollback + [f'file://{t.dir}/missing', '--to', '2'], 'missing')):
         out, err, rc = s.ctl(*args, '--apply', ok=False)
         assert rc != 0 and text in out + err, (args, out, err, rc)
-    s.client_port, port = free_port(), s.client_port  # nobody is there
+    s.client_port, port = free_port(), s.client_port  # no server listens on this port
     assert s.ctl('--command-timeout=1s', *rollback, url, '--to', '2', ok=False)[2] != 0
     s.client_port = port
     assert state(s) == before and not (t.dir / 'backup-undo.tmp').exists()

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Nobody looks after a backup: the member that ships is killed, another one loses its way to the store, a folder is no
-share, and a cluster was restored while it still lives.  `cairnctl backup` tells how it is."""
+"""Tests that the backup continues unattended and that `cairnctl backup` reports its state. Cases: the uploader is
+killed, the uploader loses access to the repository, the directory is not shared, and a cluster is restored while the
+original still runs.
+"""
 import json
 import pathlib
 import re
@@ -16,7 +18,9 @@ from cluster import Cluster  # noqa: E402
 
 
 def links(t, size):
-    """One share as each member sees it, at a path of its own that can be taken away; returns the URL of the share."""
+    """Creates a repository and one symbolic link to it per member, so that access can be removed individually.
+    Returns its URL.
+    """
     store = t.dir / 'store'
     store.mkdir()
     for i in range(size):
@@ -37,7 +41,7 @@ def status(c, members=None):
 
 
 def uploader(c, members=None):
-    """The member that ships, as all of them say."""
+    """Waits until all members name the same uploader, and returns it."""
     members = members or c.members
 
     def agreed():
@@ -60,14 +64,14 @@ def check_uploader_failover(t, is_tls):
     rev = c.json('put', 'a', '0')['header']['revision']
     wait_for_revision(t, url, rev)
     first = uploader(c)
-    # The shipper dies.
+    # The uploader is killed.
     first.kill()
     rest = [m for m in c.members if m is not first]
     c.wait(rest)
     rev = c.json('put', 'a', '1', members=rest)['header']['revision']
     wait_for_revision(t, url, rev)
     second = wait_for_other_uploader(c, first, rest)
-    # The next one's route to the store breaks; it lives on.
+    # The next uploader loses access to the repository but keeps running.
     first.start()
     c.wait()
     (t.dir / f'mount{c.members.index(second) + 1}').unlink()
@@ -83,7 +87,7 @@ def check_uploader_failover(t, is_tls):
                      r'by m\d\nbase backup +ok: 20\S+\nverification +', out), out
     seen = json.loads(c.ctl('backup', 'status', '-w', 'json', ok=False)[0])
     assert seen['life'] == 1 and seen['revision'] > 0 and seen['shipper'] == third.name, seen
-    # All that was written before the call is there when it returns.
+    # `backup wait` returns only after all earlier writes are in the repository.
     rev = c.json('put', 'a', '3')['header']['revision']
     c.ctl('--command-timeout', '10s', 'backup', 'wait')
     assert newest(t, url)[0][0] >= rev
@@ -104,7 +108,7 @@ def test_repository_that_is_not_shared(t):
         (t.dir / f'mount{i + 1}').mkdir()
     c.start()
     rev = c.json('put', 'a', '1')['header']['revision']
-    for i, m in enumerate(c.members):  # until somebody has read the log, each of them is safe
+    for i, m in enumerate(c.members):  # each member uploads to its own directory until an operator fixes the setup
         wait_for_revision(t, f'file://{t.dir}/mount{i + 1}', rev)
         until('it is told', lambda m=m: 'goes to another place than ours' in m.log())
 
@@ -136,7 +140,7 @@ def test_status_without_a_backup(t):
     assert rc == 1 and 'without --backup-to' in err, (err, rc)
     s.stop()
     s = t.server(name='missing', args=['--backup-to', f'file://{t.dir}/missing', '--backup-interval', '1s'])
-    s.env = {'ETCD_RESTORE': 'none'}  # a first start cannot know whether there is something to bring back
+    s.env = {'ETCD_RESTORE': 'none'}  # on the first start, the member cannot tell whether a backup exists
     s.start()
     out, err, rc = s.ctl('backup', 'status', ok=False)
     assert rc == 1 and 'nothing is uploaded yet' in out, (out, err, rc)

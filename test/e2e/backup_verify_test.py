@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A backup is restored on trial by itself and found equal to what the members had; a damaged object is found; an image
-that somebody removed is replaced."""
+"""Tests backup verification. An automatic trial restore must match the members' data, a corrupt object is detected,
+and a deleted base backup is replaced.
+"""
 import pathlib
 import re
 import shutil
@@ -29,7 +30,7 @@ def logs(c):
 
 
 def metric(c, name):
-    """The highest that any member shows."""
+    """Returns the highest value of the metric on any member."""
     found = [re.search(rf'^{name}\{{store="\S+"\}} (\S+)$', m.get('/metrics')[1], re.M) for m in c.members]
     return max((float(m[1]) for m in found if m), default=0)
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""One client that takes much and ends nothing: the others on the same address go on, the member has
-descriptors for its log, and the log of the program says who it was."""
+"""Tests a client that acquires many resources and never releases them. Other clients at the same address are still
+served, the member keeps descriptors for its WAL, and the log identifies the client.
+"""
 import pathlib
 import re
 import resource
@@ -18,7 +19,7 @@ QUOTA_WARNING = 'refused or ended what a client has'
 
 
 def greedy(server):
-    """A connection whose answers are thrown away."""
+    """Opens a connection whose responses are discarded."""
     return h2.Peer(('127.0.0.1', server.client_port)).drain()
 
 
@@ -27,12 +28,12 @@ def open_fds(server):
 
 
 def assert_serving(server):
-    """A call, a watch and a page of others."""
+    """Checks that other clients can make a call, start a watch and get /health."""
     server.ctl('put', 'a', 'b', '--command-timeout', '20s')
     assert server.json('get', 'a')['count'] == 1
     w = h2.Peer(('127.0.0.1', server.client_port))
     sid = w.open(path='/etcdserverpb.Watch/Watch')
-    w.alive()  # the stream is open and says nothing for a while
+    w.alive()  # the stream stays open and idle for a while
     w.send(h2.frame(h2.DATA, 0, sid, h2.message(b'\x0a\x03\x0a\x01a')))  # create_request{key: a}
     f = w.until(lambda kind, flags, st, payload: st == sid and kind in (h2.DATA, h2.RST))
     assert f[0] == h2.DATA, f
@@ -41,7 +42,7 @@ def assert_serving(server):
 
 
 def test_streams_without_a_message(t):
-    """285,000 on three connections."""
+    """Opens 285,000 streams on three connections."""
     s = t.server().start()
     peers = [greedy(s) for _ in range(3)]
     assert all(open_streams(p, 95_000) for p in peers)
@@ -53,12 +54,12 @@ def test_streams_without_a_message(t):
 
 
 def test_half_sent_puts(t):
-    """1,060 on each of five connections, 64 KB of 1.5 MB each."""
+    """Each of five connections starts 1,060 puts of 1.5 MB and sends only 64 KB of each."""
     s = t.server().start()
     peers = [greedy(s) for _ in range(5)]
     for _ in range(1060):
         for p in peers:
-            half_put(p)  # on a slow machine the member has hung up on some before all is sent: that is right, too
+            half_put(p)  # on a slow machine, the member may close some connections early, which is also correct
     assert_serving(s)
     s.ctl('put', 'large', 'x' * 100_000)
     for p in peers:
@@ -67,14 +68,14 @@ def test_half_sent_puts(t):
 
 
 def test_hundreds_of_connections(t):
-    """Of one address, none of which has much: together all that the address may have."""
+    """Each connection uses little, but together they reach the quota of their address."""
     s = t.server().start()
     peers = [greedy(s) for _ in range(200)]
     for p in peers:
         open_streams(p, 1000)
     assert_serving(s)
     assert QUOTA_WARNING in s.log()
-    assert sum(p.is_open() for p in peers) > 100  # who has most gives way, and no more than is needed
+    assert sum(p.is_open() for p in peers) > 100  # only the largest consumers are evicted, and no more than necessary
     for p in peers:
         p.close()
 
@@ -87,7 +88,7 @@ def limited(t, fds, *args):
 
 
 def test_silent_connections(t):
-    """More than there are descriptors, to every port, in silence."""
+    """Opens more silent connections to each port than the member has descriptors."""
     fds, kept = 400, 60
     s = limited(t, fds, '--snapshot-count', '10')
     conns = []
@@ -99,11 +100,11 @@ def test_silent_connections(t):
             conns.append(c)
     assert_serving(s)
     assert open_fds(s) <= fds - kept, open_fds(s)
-    for i in range(30):  # the log and the database open files meanwhile
+    for i in range(30):  # the WAL and the database must still be able to open files
         s.ctl('put', f'k{i}', 'v')
     assert 'saved snapshot to disk' in s.log()
     assert QUOTA_WARNING in s.log() and 'ulimit -n' in s.log()
-    assert 'few files may be open' in s.log()  # at the start
+    assert 'few files may be open' in s.log()  # logged at startup
     for c in conns:
         c.close()
     assert_serving(s)
@@ -111,7 +112,7 @@ def test_silent_connections(t):
 
 
 def test_silent_connections_to_tls_members(t):
-    """To the client, the metrics and the peer port of three members, without a certificate."""
+    """Floods the client, metrics and peer ports of three members, without a certificate."""
     fds = 400
     c = Cluster(t, 3, is_tls=True)
     conns = []
@@ -127,7 +128,7 @@ def test_silent_connections_to_tls_members(t):
         c.ctl('put', f'k{i}', 'v')
     c.wait()
     assert all(open_fds(m) < fds - 60 for m in c.members)
-    # A member that comes back finds the others' peer ports.
+    # A restarted member can still connect to its peers.
     c.members[0].kill()
     c.members[0].start()
     c.wait()
@@ -137,7 +138,7 @@ def test_silent_connections_to_tls_members(t):
 
 
 def test_busy_connections_stay(t):
-    """Whoever does something keeps its connection while silent ones are closed for new ones."""
+    """Active connections stay open while silent ones are evicted for new ones."""
     fds = 400
     s = limited(t, fds)
     busy = []

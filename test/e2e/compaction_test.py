@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A compaction that needs several commits asks for them, however long the file may be left alone."""
+"""Tests that a compaction that needs several backend commits triggers them itself, however long the batch interval
+is.
+"""
 import pathlib
 import sys
 import threading

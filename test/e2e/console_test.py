@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The page at /console: who gets it, and, in a real Chromium, what it shows and never does.
+"""Tests the web console at /console: access control, and its behavior in a real Chromium.
 
-usage: test/e2e/console_test.py --build build [--pictures]     (makes docs/console*.png anew)
+usage: test/e2e/console_test.py --build build [--pictures]     (regenerates docs/console*.png)
 """
 import base64
 import json
@@ -45,7 +45,7 @@ def open_console(t, s, where=''):
     return b
 
 
-# ---- who gets it: no browser needed ----
+# ---- access control (no browser needed) ----
 
 def test_headers(t):
     s = t.server().start()
@@ -63,7 +63,7 @@ def test_headers(t):
 
 
 def test_foreign_host_and_origin_are_rejected(t):
-    """A name that somebody else could have pointed here, and pages of others."""
+    """Rejects unknown host names (DNS rebinding) and cross-origin requests."""
     s = t.server().start()
     for host, status in ((f'localhost:{s.client_port}', 200), (f'[::1]:{s.client_port}', 200),
                          ('evil.example', 421), (f'127.0.0.1.evil.example:{s.client_port}', 421), ('', 421)):
@@ -92,7 +92,7 @@ def test_flags_that_enable_the_console(t):
     assert page(s, '/console/about').json['writes'] is True
 
 
-# ---- what it shows ----
+# ---- content ----
 
 def test_conditions_of_another_member(t):
     c = Cluster(t)
@@ -124,7 +124,7 @@ def test_overview(t):
 
 
 def test_top_panels(t):
-    """Busiest and largest prefixes, and the slowest requests, markup among them."""
+    """Shows the busiest and largest prefixes and the slowest requests, including keys that contain markup."""
     s = t.server().start()
     slow = f'/registry/{MARKUP}'
     put(s, slow, 'v')
@@ -144,12 +144,12 @@ def test_top_panels(t):
 
 
 def test_text_is_only_text(t):
-    """Markup in keys and values is shown as it was written, in each place that shows any."""
+    """Markup in keys and values is displayed as text in every view."""
     s = t.server(args=['--console', 'write']).start()
     put(s, 'x' + MARKUP, MARKUP)
     put(s, 'x' + MARKUP, MARKUP + MARKUP)
     b = open_console(t, s, '#keys')
-    b.click('.keys a')  # the folder that its '/' makes
+    b.click('.keys a')  # the '/' in the key creates a directory entry
     b.click('.keys a.key')
     b.wait_text(MARKUP + MARKUP, '.value')
     b.wait_text('x' + MARKUP, '.detail h2')
@@ -187,7 +187,7 @@ def test_keys(t):
     b.click('.keys li:last-child a')
     b.wait_text('9007199254740993', '.value')
     assert b.text('.detail h2') == '\\xff\\x00'
-    b.press('/')  # by keyboard from here on
+    b.press('/')  # keyboard navigation from here on
     b.run("document.activeElement.select()")
     b.type('/registry/pods/')
     b.press('Enter')
@@ -218,7 +218,7 @@ def test_compacted_history(t):
 
 
 def test_login(t):
-    """The rights are the user's, and the token is nowhere but in the page's memory."""
+    """The user's permissions apply, and the token is stored only in the page's memory."""
     s = t.server(args=['--bcrypt-cost', '4']).start()
     put(s, 'mine/a', 'seen')
     put(s, 'other', 'hidden')
@@ -252,7 +252,7 @@ def test_write(t):
     b.wait_text('one', '.value')
     b.click_text('Edit')
     b.wait("document.querySelector('textarea')")
-    put(s, 'k', 'two')  # somebody else is faster
+    put(s, 'k', 'two')  # a concurrent write
     b.run("document.querySelector('textarea').value = 'three'")
     b.click_text('Save')
     b.wait_text('Somebody has changed this key meanwhile')
@@ -270,7 +270,7 @@ def test_write(t):
 
 
 def test_phone_layout_and_dark_theme(t):
-    """Nothing is wider than a phone; the system's colours are taken."""
+    """No view is wider than a phone screen, and the system color scheme is used."""
     s = t.server().start()
     put(s, 'a/' + 'long' * 60, json.dumps({'k': 'v' * 300}))
     b = open_console(t, s)
@@ -285,14 +285,14 @@ def test_phone_layout_and_dark_theme(t):
     b.click('.keys .key')
     b.wait("document.querySelector('.value')")
     assert b.run('document.documentElement.scrollWidth') <= PHONE[0]
-    for _ in range(2):  # from another page, and from itself: it begins with its first line, not below the frame
+    for _ in range(2):  # from another view and from the same one, navigation scrolls to the top
         b.run('scrollTo(0, 300)')
         b.click('nav a')
         b.wait("!document.querySelector('#overview').hidden && scrollY === 0")
 
 
 def screenshots(t):
-    """docs/console.png and docs/console-keys.png, of a cluster at work."""
+    """Writes docs/console.png and docs/console-keys.png from a cluster under load."""
     c = Cluster(t).start()
     s = c.members[0]
     for i in range(12):
@@ -304,7 +304,7 @@ def screenshots(t):
         t.processes.append(subprocess.Popen(
             [str(t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', s.endpoint, '--op', op, '--rate', str(rate), '--secs', '60',
              '--connections', '4', '--streams', '8', '--keys', '5000', '--prefix', 'orders/'], stdout=subprocess.DEVNULL))
-    time.sleep(40)  # what the curves show
+    time.sleep(40)  # collect data for the charts
     b.wait("document.querySelectorAll('.dot.up').length === 3")
     b.size(1200, 850)
     b.screenshot(ROOT / 'docs' / 'console.png')

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The commands of cairnctl that stay: watch, lock, elect, make-mirror, lease keep-alive; and completion
-sourced in bash.  Where Debian's etcdctl is there, the same words are expected of both."""
+"""Tests the long-running cairnctl commands (watch, lock, elect, make-mirror, lease keep-alive) and bash completion.
+If Debian's etcdctl is installed, both tools must print the same output.
+"""
 import os
 import pathlib
 import signal
@@ -15,7 +16,7 @@ from cairn_test import HANG_S, Skip, main, until  # noqa: E402
 
 
 class Command:
-    """A command that stays; lines of its output are awaited."""
+    """A long-running command whose output is read line by line."""
 
     def __init__(self, t, server, *words, ctl='cairnctl', env=None):
         e = {k: v for k, v in os.environ.items() if not k.startswith(('ETCD_', 'ETCDCTL_'))}
@@ -41,7 +42,7 @@ class Command:
         self.p.stdin.flush()
 
     def expect(self, *lines):
-        """The lines so far, once there are as many."""
+        """Waits for as many lines as given, compares them and consumes them."""
         end = time.monotonic() + HANG_S
         while len(self.lines) < len(lines) and time.monotonic() < end:
             time.sleep(0.01)
@@ -55,7 +56,7 @@ class Command:
         return self.lines.pop(0)
 
     def end(self, signo=None):
-        """(exit status, what is left of stdout, stderr)."""
+        """Waits for the exit. Returns (exit status, remaining stdout lines, stderr)."""
         if signo is not None:
             self.p.send_signal(signo)
         rc = self.p.wait(HANG_S)
@@ -74,12 +75,12 @@ def tools(t):
 
 
 def put_marker(server, key):
-    """A watch of key is there: what is put from here on is seen."""
+    """Writes a value that shows whether the watch is established."""
     server.ctl('put', key, 'begin')
 
 
 def await_watch(t, server, c, key):
-    """Puts key until the watch shows it, then nothing of that is left."""
+    """Puts `key` until the watch reports it, then discards the resulting output."""
     end = time.monotonic() + HANG_S
     while not c.lines and time.monotonic() < end:
         put_marker(server, key)
@@ -245,7 +246,7 @@ def test_make_mirror(t):
 
 
 def test_make_mirror_key_mapping(t):
-    """Where a key arrives does not depend on where the copying begins."""
+    """The destination key does not depend on the start revision."""
     src, dst = t.server(name='src').start(), t.server(name='dst').start()
     src.ctl('put', 'app/old', 'x')
     begin = src.json('put', 'app/key', 'copied')['header']['revision']
@@ -260,7 +261,7 @@ def test_make_mirror_key_mapping(t):
             old = arrives[:-3] + 'old'
             if rev == [f'--rev={begin}']:
                 assert not dst.ctl('get', old)[0], (flags, rev)
-            else:  # copied one by one, in order of the keys
+            else:  # keys are copied one at a time, in key order
                 await_text(dst, f'{old}\nx\n', 'get', old)
             c.end(signal.SIGTERM)
             for name in (arrives, old):

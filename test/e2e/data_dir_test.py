@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Directories that were there before the member: links, volumes, somebody's files; and what of a lost cluster a
-restore leaves behind."""
+"""Tests data directories that exist before the member starts (symbolic links, mounted volumes, unrelated files), and
+the state that a restore leaves.
+"""
 import os
 import pathlib
 import shutil
@@ -12,14 +13,14 @@ from cairn_test import HANG_S, Skip, main, until  # noqa: E402
 
 
 def failed_start_log(s):
-    """The server does not start; its log."""
+    """Checks that startup fails. Returns the log."""
     s.start(wait=False).process.wait(HANG_S)
     assert s.process.returncode != 0
     return s.log()
 
 
 def start_and_restart(s):
-    """It starts, and starts again on what it made."""
+    """Checks that the server starts, and restarts with its data."""
     s.start()
     s.ctl('put', 'k', 'v')
     s.stop()
@@ -29,7 +30,9 @@ def start_and_restart(s):
 
 
 def first_start(t, link, args):
-    """What the link points to has somebody's files: they stay.  Without them it is the place of the log."""
+    """If the link target contains unrelated files, startup fails and leaves them untouched. Once it is empty, it
+    holds the WAL.
+    """
     place = t.dir / 'place'
     (place / 'lost+found').mkdir(parents=True)
     (place / 'photos').mkdir()
@@ -59,7 +62,7 @@ def test_member_wal_is_a_link(t):
 
 
 def in_a_volume(t, place, command):
-    """The command with a file system of its own at the place, which ends with it."""
+    """Wraps the command so that it runs with a private tmpfs mounted at `place`."""
     place.mkdir(parents=True)
     script = 'mount -t tmpfs none "$0" && mkdir "$0/lost+found" && exec "$@"'
     return ['unshare', '-m', 'sh', '-c', script, str(place), *map(str, command)]
@@ -85,12 +88,12 @@ def test_a_volume_for_the_log(t):
 
 
 def test_linked_wal_segments_are_not_recycled(t):
-    """Who has copied the directory with `cp -al`, or moved a segment and left a link, keeps what he has."""
+    """WAL segments are recycled, but not one that is hard-linked (`cp -al`) or was replaced by a symbolic link."""
     s = t.server(args=['--max-wals', '2', '--snapshot-count', '5']).start()
     wal, value = t.dir / 'default.etcd' / 'member' / 'wal', 'x' * 1000000
 
     def next_segment():
-        """The one that was written until now."""
+        """Writes until the WAL moves to a new segment. Returns the previous one."""
         last = max(wal.glob('*.wal'))
         for _ in range(100):
             s.ctl('put', 'k', input=value)
@@ -103,7 +106,7 @@ def test_linked_wal_segments_are_not_recycled(t):
     (t.dir / 'link').symlink_to(t.dir / 'moved')
     (t.dir / 'link').rename(moved)
     theirs = {name: (t.dir / name).read_bytes() for name in ('hard', 'moved')}
-    with next_segment().open('rb') as ours:  # so that no other file gets its number
+    with next_segment().open('rb') as ours:  # keep it open so that its inode number is not reused
         next_segment()
         until('the oldest segment as the spare',
               lambda: any(os.path.samestat(p.stat(), os.fstat(ours.fileno())) for p in wal.glob('[01].tmp')))
@@ -115,7 +118,9 @@ def test_linked_wal_segments_are_not_recycled(t):
 
 
 def test_a_restore_that_was_killed(t):
-    """While it copies: a server and a second restore say what to do (all points: test/crash)."""
+    """After a restore is killed while copying, the server and a second restore both explain what to do. test/crash
+    covers all crash points.
+    """
     s = t.server()
     with open(t.dir / 'b.db', 'wb') as f:
         f.truncate(32 << 30)
@@ -133,7 +138,7 @@ def test_a_restore_that_was_killed(t):
 
 
 def test_a_snapshot_of_a_full_database(t):
-    """The restored cluster takes writes; when its quota is exceeded too, it says so anew."""
+    """The restored cluster accepts writes. It raises NOSPACE again only if its own quota is exceeded."""
     s = t.server(args=['--quota-backend-bytes', '1000000']).start()
     for i in range(100):
         if s.ctl('put', f'k{i}', 'x' * 50000, ok=False)[2] != 0:

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A member whose database is damaged gets another's when it starts, and nobody helps; where that cannot or must not be, it says
-why and leaves its files as they are."""
+"""Tests database resync. At startup, a member with a corrupt database automatically fetches one from a peer. If that
+is impossible or unsafe, it logs the reason and exits without changing its files.
+"""
 import http.client
 import pathlib
 import shutil
@@ -24,7 +25,7 @@ def fill(t, c, prefix):
 
 
 def stopped(t, **how):
-    """A cluster with keys, and a member of it that was killed."""
+    """Starts and fills a cluster, then kills one member. Returns (cluster, that member)."""
     c = Cluster(t, **how).start()
     fill(t, c, 'before/')
     c.assert_equal()
@@ -41,7 +42,7 @@ def records(m, is_branch):
 
 
 def expect_resync(c, m):
-    """As the member that it was: with it and one other there is a quorum."""
+    """Checks that the member resyncs and keeps its identity: it forms a quorum with one other member."""
     before = m.log().count(REPAIRED)
     m.start()
     c.wait()
@@ -55,7 +56,7 @@ def expect_resync(c, m):
 
 
 def post(m, path, number, headers):
-    """The status of a page of the peer port."""
+    """Sends a POST request to the peer port. Returns the HTTP status."""
     asking = http.client.HTTPConnection('127.0.0.1', m.peer_port, timeout=HANG_S)
     asking.request('POST', path, b'\x08' + number_varint(number), headers)
     return asking.getresponse().status
@@ -77,7 +78,7 @@ def test_each_kind_of_corruption(t):
     for i, spoil in enumerate(ways):
         spoil()
         damaged = db(m).read_bytes() if db(m).exists() else damaged
-        if i % 2 == 0:  # else its log has all that the others have
+        if i % 2 == 0:  # otherwise its WAL is as long as that of the others
             fill(t, c, f'meanwhile/{i}/')
         expect_resync(c, m)
         assert (m.data_dir / 'member/cairn/db.damaged').read_bytes() == damaged
@@ -90,7 +91,7 @@ def test_each_kind_of_corruption(t):
 
 def test_resync_without_peer_flags_or_leader(t):
     c, m = stopped(t)
-    m.initial = ('new', f'{m.name}={m.peer_url}')  # as kubeadm leaves the first one
+    m.initial = ('new', f'{m.name}={m.peer_url}')  # as kubeadm configures the first member
     c.members[2].kill()
     wipe(db(m), [records(m, False)])
     m.start()
@@ -109,7 +110,7 @@ def test_two_at_once(t):
 
 
 def test_unreadable_meta_pages_need_a_quorum(t):
-    """Only this member and the one that is away have the last write; its log might have lost it."""
+    """Only this member and the one that is down have the last write, and this member's WAL might have lost it."""
     c = Cluster(t).start()
     m, away, behind = c.members
     behind.kill()
@@ -142,7 +143,7 @@ def test_no_peer_is_reachable(t):
 
     def says_nothing_of_leases():
         until('it waits', lambda: 'are asked for theirs' in m.log())
-        assert post(m, '/leases', 5, {}) == 503  # with 404 a renewal that is passed on to it hears that the lease is gone
+        assert post(m, '/leases', 5, {}) == 503  # 404 would tell a forwarded renewal that the lease is gone
     expect_exit(m, 'no other member has called', says_nothing_of_leases)
     assert 'start it again when the other members run' in m.log().splitlines()[-1]
 

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-"""The day everything is lost, as the first user described it: three members over TLS with client
-certificates and a service user, a snapshot under load, all data gone, restore on each, start, the keys are
-there.  With Debian's etcdctl 3.4, with cairnctl, with cairnutl; and with the fence for clients that watch, restored
-by cairnutl and, where CAIRN_REFERENCE names one, by etcdutl 3.6."""
+"""Tests disaster recovery from a snapshot. Three members run over TLS with client certificates as a service user. A
+snapshot is taken under load, all data is deleted, and every member is restored.
+
+Runs with Debian's etcdctl 3.4, cairnctl and cairnutl. The revision bump for watching clients is tested with cairnutl
+and, if CAIRN_REFERENCE is set, with etcdutl 3.6.
+"""
 import os
 import pathlib
 import shutil
@@ -19,14 +21,14 @@ BUMP = 1_000_000
 
 
 def fill(c, ctl, count=KEYS):
-    """Many keys under /registry/, through transactions of 100 puts."""
+    """Writes `count` keys under /registry/ in transactions of 100 puts."""
     for base in range(0, count, 100):
         puts = ''.join(f'put /registry/pods/default/p{i:05} "spec of {i}"\n' for i in range(base, base + 100))
         c.ctl('txn', ctl=ctl, input=f'\n{puts}\n\n')
 
 
 class Load:
-    """Writes until told to stop; what was acknowledged is counted."""
+    """Writes until stopped and counts the acknowledged writes."""
 
     def __init__(self, c, ctl):
         self.c, self.ctl, self.stopped, self.count, self.errors = c, ctl, False, 0, []
@@ -74,7 +76,7 @@ def check_recovery(t, ctl, restore):
     load.stop()
     c.assert_equal()
 
-    # The worst day: all members, all data.
+    # All members lose all data.
     for m in c.members:
         m.kill()
         shutil.rmtree(m.data_dir)
@@ -83,7 +85,7 @@ def check_recovery(t, ctl, restore):
         t.run([str(t.bin(restore)), 'snapshot', 'restore', snapshot, '--name', m.name,
                '--initial-cluster', c.initial_cluster(), '--initial-cluster-token', 'again',
                '--initial-advertise-peer-urls', m.peer_url, '--data-dir', str(m.data_dir)])
-    # What must be refused: a directory that is there, a file that was changed.
+    # A restore must reject an existing directory and a modified snapshot.
     m = c.members[0]
     _, err, rc = t.run([str(t.bin(restore)), 'snapshot', 'restore', snapshot, '--data-dir', str(m.data_dir)],
                        ok=False)
@@ -141,8 +143,9 @@ def lose_and_restore(c, tool, snapshot, *flags):
 
 
 def check_revision_bump(t, tool):
-    """A client that caches by revision: what it saw after the snapshot was taken is gone, and the restored cluster
-    would hand out the same revisions anew.  It has to be told."""
+    """A client that caches by revision must notice a restore. Changes after the snapshot are lost, and without a
+    bump the restored cluster would reuse their revisions.
+    """
     c = Cluster(t, is_tls=True)
     c.start()
     fill(c, 'cairnctl', count=300)
@@ -161,13 +164,13 @@ def check_revision_bump(t, tool):
     after = c.json('get', '/registry/pods/', '--prefix', '--keys-only')
     assert after['header']['revision'] == saved + BUMP and after['count'] == 300, after['header']
     for m in c.members:
-        # Resuming where it was: an end that names the fence, on every member.
+        # On every member, a resumed watch is canceled with the bumped revision as the compact revision.
         for rev in (2, seen + 1, saved + BUMP - 1):
             w = open_watch(c, m, b'/registry/', rev)
             end = w.read()
             assert end.canceled and end.compacted == saved + BUMP and not end.events, (m.name, rev, end)
             w.close()
-    # Listing again and watching from there goes on, and no revision that was ever seen comes back.
+    # Listing again and watching from there works, and no earlier revision is reused.
     w = open_watch(c, c.members[2], b'/registry/', after['header']['revision'] + 1)
     c.ctl('put', '/registry/new', '1')
     events = w.read().events
@@ -176,7 +179,7 @@ def check_revision_bump(t, tool):
     _, err, rc = c.ctl('get', '/registry/new', f'--rev={seen}', ok=False)
     assert rc != 0 and 'required revision has been compacted' in err, err
     c.assert_equal()
-    # The fence is in the files, not in the memory of the first start.
+    # The bump is persistent: it survives a restart.
     for m in c.members:
         m.stop()
     c.start()
@@ -199,7 +202,7 @@ def test_revision_bump_with_etcdutl(t):
 
 
 def test_old_members_cannot_join(t):
-    """A member of the cluster that was lost cannot join the restored one: other cluster id."""
+    """A member of the lost cluster cannot join the restored one, because the cluster ID differs."""
     c = Cluster(t)
     c.start()
     c.ctl('put', 'a', '1')

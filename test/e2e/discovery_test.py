@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""--discovery-srv of the server and of cairnctl, against a name server of the test's own.  Texts are etcd 3.7.1's."""
+"""Tests --discovery-srv of the server and of cairnctl against a test DNS server. Expected messages are those of etcd
+3.7.1.
+"""
 import json
 import pathlib
 import shutil
@@ -22,7 +24,9 @@ _names = []
 
 
 def name_server(**services):
-    """The one of this program, with these services: etcd_client=[('m1', port), ...]; hosts are all this machine."""
+    """Returns the shared DNS server, configured with services such as etcd_client=[('m1', port), ...]. All hosts
+    resolve to 127.0.0.1.
+    """
     if not _names:
         _names.append(NameServer())
     names = _names[0]
@@ -35,7 +39,7 @@ def name_server(**services):
 
 
 def member(t, name, *args, scheme='http'):
-    s = t.server(name=name, binary=t.bin('etcd'))  # its words are asked for
+    s = t.server(name=name, binary=t.bin('etcd'))  # the tests expect etcd's messages
     command = s.command()
     at = command.index('--initial-cluster')
     del command[at:at + 2]
@@ -45,7 +49,7 @@ def member(t, name, *args, scheme='http'):
 
 
 def rows(s, msg):
-    """These lines without time and place."""
+    """Returns the log records with this message, without timestamp and caller."""
     all_rows = (json.loads(x) for x in s.log().splitlines())
     return [{k: v for k, v in x.items() if k not in ('ts', 'caller', 'msg', 'stacktrace')} for x in all_rows if x['msg'] == msg]
 
@@ -88,7 +92,7 @@ def test_bootstrap_from_srv_records(t):
     for s in servers:
         assert s.ctl('get', 'a')[0] == 'a\n1\n'
 
-    # A member that has been started before asks nobody who the others are.
+    # An already initialized member sends no SRV query.
     servers[2].kill()
     names.queries.clear()
     servers[2].start()
@@ -120,7 +124,7 @@ def test_startup_errors(t):
 
 
 def test_service_suffix_and_search_domain(t):
-    """A suffix, and a domain that the search list completes."""
+    """Uses a service name suffix, and a domain that the resolver's search list completes."""
     s = member(t, 'm1', '--discovery-srv-name', 'blue')
     names = name_server(etcd_server_blue=[('m1', s.peer_port)], etcd_client_ssl_blue=[('m1', s.client_port)],
                         etcd_client_blue=[('m1', s.client_port)])
@@ -155,7 +159,7 @@ def certs(t, names):
 
 
 def test_secure_endpoints(t):
-    """Without insecure discovery the certificate has to have the domain's name, and http endpoints are left out."""
+    """Without insecure discovery, the certificate must contain the domain name, and http endpoints are ignored."""
     c = certs(t, f'DNS:{DOMAIN}')
     s = t.server(name='m1')
     secure = s.url.replace('http:', 'https:')
@@ -173,7 +177,9 @@ def test_secure_endpoints(t):
 
 
 def test_proxies(t):
-    """gateway and grpc-proxy: order by priority; who is not to be trusted is left out, and --endpoints count then."""
+    """gateway and grpc-proxy order endpoints by priority. They drop insecure endpoints and then fall back to
+    --endpoints.
+    """
     s = t.server(name='m1')
     name_server(etcd_client=[('m1', s.client_port), ('m2', free_port())])
     s.start()
@@ -194,7 +200,7 @@ def test_proxies(t):
 
 
 def test_secure_gateway(t):
-    """A member whose certificate has the domain's name is taken, one that is down is not."""
+    """The gateway uses a member whose certificate contains the domain name and skips one that is down."""
     c = certs(t, f'DNS:{DOMAIN}')
     s = t.server(name='m1')
     secure = s.url.replace('http:', 'https:')
@@ -214,7 +220,7 @@ def test_secure_gateway(t):
 
 
 def test_secure_peers(t):
-    """Without a CA of their own, peers are trusted by the system's and have the domain's name."""
+    """Without a peer CA, peers are verified against the system CAs and must have the domain name."""
     c = certs(t, f'DNS:{DOMAIN}')
     args = ['--peer-cert-file', str(c / 'server.crt'), '--peer-key-file', str(c / 'server.key')]
     servers = [member(t, f'm{i}', *args, scheme='https') for i in (1, 2)]

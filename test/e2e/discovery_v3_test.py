@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""--discovery-token and --discovery-endpoints: new clusters that find themselves through another one.  Texts are
-etcd 3.7.1's; test/interop/discovery_test.py compares them with the real program."""
+"""Tests --discovery-token and --discovery-endpoints, which bootstrap a new cluster through another cluster. Expected
+messages are those of etcd 3.7.1; test/interop/discovery_test.py compares them with the real program.
+"""
 import pathlib
 import sys
 import time
@@ -13,7 +14,7 @@ from discovery_v3 import FAILED, REGISTRY, fails, member, rows, start_together  
 
 
 def service(t, **sizes):
-    """A discovery cluster with these tokens."""
+    """Starts a discovery service with the given token=cluster size pairs."""
     s = t.server(name='service').start()
     for token, size in sizes.items():
         s.ctl('put', f'{REGISTRY}/{token}/_config/size', str(size))
@@ -62,7 +63,7 @@ def test_a_late_member_is_rejected(t):
     assert fails(third) == 'failed to join discovery cluster (discovery: cluster is full)'
     assert [r['msg'] for r in rows(third)][-2:] == FAILED
     assert not (third.data_dir / 'member').exists()
-    # Started again it asks nobody.
+    # After a restart, the member does not contact the discovery service.
     d.stop()
     assert servers[0].stop() == -15
     servers[0].start()
@@ -73,7 +74,9 @@ def test_a_late_member_is_rejected(t):
 
 
 def test_concurrent_registrations_exceed_the_size(t):
-    """Whoever has registered first is in; the others end, whether they came before or behind the last place."""
+    """The members that register first form the cluster. The others exit, whether they started before or after it
+    became full.
+    """
     d = service(t, tk=2)
     servers = [member(t, f'm{i}', 'tk', d.url) for i in range(5)]
     for s in servers:
@@ -113,7 +116,7 @@ def test_tokens_that_cannot_be_used(t):
 
 
 def test_two_members_of_one_name(t):
-    """etcd makes one member of them and dies when it starts."""
+    """etcd merges them into one member and crashes at startup."""
     d = service(t, tk=2)
     a, b = member(t, 'same', 'tk', d.url), member(t, 'same', 'tk', d.url)
     b.data_dir = t.dir / 'other.etcd'
@@ -124,7 +127,9 @@ def test_two_members_of_one_name(t):
 
 
 def test_a_member_without_its_data_cannot_rejoin(t):
-    """The token still has the member: etcd lets it begin anew, with votes that it has given before."""
+    """The member is still registered under the token. etcd lets it start from scratch, although it has already cast
+    votes.
+    """
     d = service(t, tk=3)
     servers = [member(t, f'm{i}', 'tk', d.url) for i in (1, 2, 3)]
     start_together(servers)
@@ -135,7 +140,7 @@ def test_a_member_without_its_data_cannot_rejoin(t):
 
 
 def test_retries_until_the_service_is_up(t):
-    """Nobody answers: again after 2 s, 4 s.  A permission that comes later is as good."""
+    """An unreachable service is retried with exponential backoff (2 s, 4 s, ...)."""
     d = t.server(name='service')
     s = member(t, 'm1', 'tk', f'{d.url},http://127.0.0.1:{free_port()}', '--discovery-request-timeout', '500ms')
     s.start(wait=False)
@@ -150,7 +155,7 @@ def test_retries_until_the_service_is_up(t):
 
 
 def test_recovers_from_a_compacted_watch(t):
-    """The others come while a waiting member is cut off, and a compaction takes away what it has missed."""
+    """Another member registers while the waiting one is disconnected, and a compaction removes the missed events."""
     d = service(t, tk=2)
     first = member(t, 'm1', 'tk', d.url)
     first.start(wait=False)

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
-"""A disk that hangs: no write ends, none fails.  The member says so on its health pages, in the log and in
-its metrics, also when nobody writes; a leader hands over; and when the disk goes on, so does the member.
-And one that is full, which is not the same as a full quota."""
+"""Tests disk stalls, CPU starvation and a full disk.
+
+During a stall, writes neither complete nor fail. The member reports it in its health endpoints, log and metrics even
+when idle, a leader transfers leadership, and the member recovers with the disk. A full disk is reported differently
+from an exceeded quota.
+"""
 import pathlib
 import signal
 import sys
@@ -34,7 +37,7 @@ def test_idle_member_reports_a_disk_stall(t):
     quiet = {page: s.get(page) for page in ('/livez?verbose', '/readyz?verbose')}
     assert all(status == 200 and 'disk' not in body for status, body in quiet.values()), quiet
     assert 'cairn_disk' not in s.get('/metrics')[1]
-    arm(s, 'raftBeforeSave', '1*sleep("20s")')  # nobody writes: the member looks by itself
+    arm(s, 'raftBeforeSave', '1*sleep("20s")')  # no client writes; the member probes the disk itself
     until('a bad health page', lambda: s.get('/health')[0] == 503)
     assert s.get('/health') == (503, '{"health":"false","reason":"DISK STALLED"}\n')
     expect_condition(s, 'disk_stalled')
@@ -48,7 +51,7 @@ def test_idle_member_reports_a_disk_stall(t):
     assert 'cairn_disk_stalled_seconds{data_dir=' in s.get('/metrics')[1]
     assert BEGINS in s.log() and ENDS not in s.log()
     until('a good health page', lambda: s.get('/health')[0] == 200)
-    assert s.log().count(BEGINS) >= 2  # it is said again while it lasts
+    assert s.log().count(BEGINS) >= 2  # the warning repeats during the stall
     assert ENDS in s.log()
     s.ctl('put', 'a', '2')
     # The order of the lines is random in etcd.
@@ -72,7 +75,7 @@ def test_stalled_idle_leader_transfers_leadership(t):
 
 
 def test_cpu_starvation_is_reported(t):
-    """Others take its CPU, most of the time: it answers, and is not well."""
+    """The process is paused most of the time. It still responds but reports that it is not ready."""
     s = t.server().start()
     starves, is_over = 'this member starves', threading.Event()
 
@@ -92,7 +95,7 @@ def test_cpu_starvation_is_reported(t):
         assert status == 503 and f'[-]work failed: cairn: {starves}' in body, body
         out, err, rc = s.ctl('endpoint', 'health', '--command-timeout', '30s', ok=False)
         assert rc != 0 and starves in out + err, (out, err)
-        assert s.get('/livez') == (200, 'ok\n')  # started anew it would have no more
+        assert s.get('/livez') == (200, 'ok\n')  # a restart would not give it more CPU
     finally:
         is_over.set()
         thief.join()
@@ -101,12 +104,14 @@ def test_cpu_starvation_is_reported(t):
 
 
 def test_a_full_disk(t):
-    """It is told from a full quota everywhere, what gives space back goes on, and it heals by itself."""
+    """A full disk is distinguished from an exceeded quota everywhere. Operations that free space still work, and the
+    member recovers automatically.
+    """
     if t.run(['unshare', '-m', 'true'], ok=False)[2] != 0:
         raise Skip('no mount namespaces here')
     s = t.server()
     s.data_dir.mkdir()
-    script = 'mount -t tmpfs -o size=100m none "$0" && exec "$@"'  # a segment of the log, and not another one
+    script = 'mount -t tmpfs -o size=100m none "$0" && exec "$@"'  # enough for one WAL segment but not two
     command = ['unshare', '-m', 'sh', '-c', script, str(s.data_dir), *s.command()]
     s.command = lambda: command
     s.start(wait=False).wait_listening()
@@ -115,11 +120,11 @@ def test_a_full_disk(t):
     full = 'the disk of this member is full'
     status, body = s.get('/readyz')
     assert status == 503 and f'[-]disk failed: cairn: {full}' in body, body
-    assert s.get('/livez') == (200, 'ok\n')  # to start it anew would not help
+    assert s.get('/livez') == (200, 'ok\n')  # a restart would not help
     out, err, rc = s.ctl('endpoint', 'health', ok=False)
     assert rc != 0 and full in out + err, (out, err)
     assert full in s.json('endpoint', 'status')[0]['Status']['errors'][0]
-    assert s.ctl('alarm', 'list')[0] == ''  # that is the quota's
+    assert s.ctl('alarm', 'list')[0] == ''  # NOSPACE is only for the quota
     out, err, rc = s.ctl('put', 'a', '1', ok=False)
     assert rc != 0 and full in err and 'database space' not in err, err
     s.ctl('get', 'a')

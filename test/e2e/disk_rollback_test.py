@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Disks that are put back to an older state: one is found, two are told as two histories, and nobody who is
-told shows anything any more."""
+"""Tests disks that are rolled back to an older state. One rolled-back member detects it. Two cause a log conflict on
+the third member. A member that detects either case stops serving.
+"""
 import pathlib
 import shutil
 import sys
@@ -14,7 +15,7 @@ ELECTIONS_MAX = 30
 
 
 def cluster(t):
-    """Three members of which copies were taken, and what was written behind them."""
+    """Starts three members, copies their data directories, and then writes more keys."""
     c = Cluster(t, 3).start()
     c.ctl('put', 'before', '1')
     c.wait()
@@ -46,7 +47,9 @@ def failed_exit_log(m):
 
 
 def test_minority_rollback_is_detected(t):
-    """The leader counts on what the member had: it says so.  The others go on, and nothing is lost."""
+    """The leader relies on entries that the member has lost, so the member exits. The others continue without data
+    loss.
+    """
     c = cluster(t)
     leader = c.leader()
     old = next(m for m in c.members if m is not leader)
@@ -61,7 +64,9 @@ def test_minority_rollback_is_detected(t):
 
 
 def test_majority_rollback_is_detected(t):
-    """Two are a quorum and write a second history; the third has the first one, and ends instead of showing it."""
+    """Two rolled-back members form a quorum and write a second history. The third exits instead of serving the first
+    one.
+    """
     c = cluster(t)
     last = c.members[2]
     back = c.members[:2]
@@ -70,7 +75,7 @@ def test_majority_rollback_is_detected(t):
         m.kill()
     for m in back:
         roll_back_disk(m)
-    for _ in range(ELECTIONS_MAX):  # in terms that the first history never had: else nobody could tell
+    for _ in range(ELECTIONS_MAX):  # the conflict is detectable only in a term that the first history never reached
         for m in back:
             m.start()
         c.wait(back)
@@ -87,7 +92,7 @@ def test_majority_rollback_is_detected(t):
     log = failed_exit_log(last)
     assert 'A disk from the past' in log and 'two histories' in log, log[-2000:]
     c.ctl('put', 'k1', 'second history', members=back)
-    # Started again it is found again, and still has what it had.
+    # After a restart, the member detects the conflict again.
     last.start()
     failed_exit_log(last)
 

@@ -104,7 +104,7 @@ def test_disputed_data_is_not_copied(t):
     until('the refusal', lambda: 'not sending a snapshot' in wrong.log() + right.log())
     assert 'sending database snapshot' not in wrong.log() + right.log()
 
-    wrong.stop()  # the way out in operations.md
+    wrong.stop()  # the recovery procedure in operations.md
     right.stop()
     right.start(wait=False)
     c.wait([right, late]).assert_equal([right, late])

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""What cairnctl says to a person: why a call fails, and what `doctor` finds in clusters that are broken on purpose;
-nothing in one that is well.  With CAIRN_REFERENCE one of them has a member that is an etcd 3.6."""
+"""Tests cairnctl's error hints and `doctor`, which must find the faults of deliberately broken clusters and nothing
+in a healthy one. With CAIRN_REFERENCE, one cluster includes an etcd 3.6 member.
+"""
 import json
 import os
 import pathlib
@@ -33,7 +34,7 @@ int clock_gettime(clockid_t id, struct timespec *ts)
 
 
 def clock_ahead(t, seconds):
-    """Environment of a program whose wall clock is wrong."""
+    """Returns the environment for a process whose wall clock is `seconds` ahead."""
     if shutil.which('cc') is None:
         raise Skip('no compiler for the wrong clock')
     lib = t.dir / 'clock.so'
@@ -49,7 +50,7 @@ def fails(t, *args, ctl='cairnctl', rc=1, env=None):
 
 
 def test_connection_error_hints(t):
-    """What happened, at which endpoint, what to do: without a time limit of the caller's."""
+    """The error names the cause, the endpoint and the remedy, without the caller setting a timeout."""
     dead = f'127.0.0.1:{free_port()}'
     err = fails(t, '--endpoints', dead)
     assert err.startswith(f'Error: {dead}: nothing listens there (connection refused)\n') and 'systemctl' in err, err
@@ -59,7 +60,7 @@ def test_connection_error_hints(t):
     assert 'no machine is known by this name' in fails(t, '--endpoints', 'nowhere.invalid:2379')
     out, err, rc = t.run([str(t.bin('cairnctl')), '--endpoints', dead, 'watch', 'a'], ok=False)
     assert rc == 1 and 'nothing listens there' in err, (out, err, rc)
-    # etcd's name: etcd's text, and nothing behind it.
+    # Under the name etcdctl, the output ends with etcd's error and has no hint.
     err = fails(t, '--endpoints', dead, '--command-timeout=500ms', ctl='etcdctl')
     assert err.endswith('\nError: context deadline exceeded\n'), err
 
@@ -81,7 +82,7 @@ def test_tls_error_hints(t):
 
 
 def test_auth_error_hints(t):
-    """The server's own words stay; the way out stands below them."""
+    """The server's error text is unchanged, and the hint follows it."""
     s = t.server().start()
     s.ctl('user', 'add', 'root:r')
     s.ctl('user', 'add', 'guest:g')
@@ -95,7 +96,7 @@ def test_auth_error_hints(t):
     assert 'authentication failed' in err and 'user passwd NAME' in err, err
 
 
-# True of the machine that a test runs on, whatever the test does.
+# Findings that depend on the test machine rather than on the test.
 SLOW_MACHINE = {'disk', 'network', 'stall', 'disk_stalled', 'cpu_starved'}
 RC = {'note': 0, 'warning': 1, 'critical': 2}
 
@@ -105,7 +106,9 @@ def worst(said):
 
 
 def doctor(c, *args, members=None):
-    """(exit status, {(check, member): severity}, what is said), but for what a slow machine adds."""
+    """Returns (exit status, {(check, member): severity}, JSON report), without the findings that a slow machine
+    causes.
+    """
     out, err, rc = c.ctl('doctor', '-w', 'json', *args, members=members, ok=False)
     assert 'Error' not in err, err
     said = json.loads(out)
@@ -177,7 +180,7 @@ def test_quota_findings(t):
 
 
 def test_time_and_certificates(t):
-    """A clock that is wrong, a certificate that ends soon."""
+    """Reports clock skew and a certificate that expires soon."""
     c = Cluster(t)
     c.members[1].env = clock_ahead(t, 60)
     c.start()
@@ -200,7 +203,7 @@ def test_failing_backup(t):
 
 
 def test_unstarted_members_and_learners(t):
-    """Added and never started; started, but without a vote; two voters, which are no safer than one."""
+    """Reports a member that never started, a learner, and two voters, which tolerate no more failures than one."""
     c = Cluster(t, size=1).start()
     first = c.members[0]
     other = Member(c, 'm2')

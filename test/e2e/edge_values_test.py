@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
-"""Odd values in every field of every RPC: negative, zero and huge numbers, empty keys and names, "\\0" as an end, ids
-that nobody has.  Whatever the answer is, the member lives, and it starts again over what that left in its log.
+"""Sends edge values in every field of every RPC: negative, zero and huge numbers, empty keys and names, a NUL byte
+as the range end, and unknown IDs. Whatever the response, the member must keep running and be able to restart from
+its WAL.
 
-ODD_REQUESTS  random combinations of odd values for each RPC, besides one odd field at a time (40)
-ODD_SEED      seed of those (1)"""
+ODD_REQUESTS  random combinations per RPC, in addition to one field at a time (default 40)
+ODD_SEED      seed for those combinations (default 1)
+"""
 import os
 import pathlib
 import random
@@ -17,7 +19,7 @@ from watch_stream import fields  # noqa: E402
 
 REQUESTS = int(os.environ.get('ODD_REQUESTS', '40'))
 SEED = int(os.environ.get('ODD_SEED', '1'))
-MAX_IN_FLIGHT = 20  # calls under way on one connection
+MAX_IN_FLIGHT = 20  # in-flight calls per connection
 
 NUMBERS = (0, 1, 2, 3, 7, -1, -2, 1 << 31, -(1 << 31), (1 << 53) + 1, (1 << 63) - 1, -(1 << 63))
 ENUMS = (0, 1, 2, 3, 4, 5, 99, -1)
@@ -30,7 +32,7 @@ URLS = (b'', b'http://', b'x', b'http://127.0.0.1', b'\0')
 
 
 class Message:
-    """A field whose value is a message made of odd values too."""
+    """A field whose value is a nested message of edge values."""
 
     def __init__(self, parts):
         self.parts = parts
@@ -98,7 +100,7 @@ def bodies(rng, parts):
         if isinstance(values, Message):
             yield field(number, b'')
             continue
-        for value in values:  # the first field alone, and each other beside a good first one
+        for value in values:  # the first field alone, and every other field with a valid first field
             yield one(number, value) if number == 1 else (
                 one(1, b'a' if parts[1] in (TEXTS, NAMES) else 1) if not isinstance(parts[1], Message) else b''
             ) + one(number, value)
@@ -107,9 +109,10 @@ def bodies(rng, parts):
 
 
 def send(client, path, all_bodies):
-    """All of them are answered, in whatever way; the codes."""
+    """Sends all bodies and waits for a response to each. Returns the status codes."""
     todo, codes = list(all_bodies), []
-    at_once = 1 if path.startswith(CLUSTER) else MAX_IN_FLIGHT  # of two changes of members raft drops one without a word
+    # Raft silently drops the second of two concurrent membership changes
+    at_once = 1 if path.startswith(CLUSTER) else MAX_IN_FLIGHT
     while todo:
         now, todo = todo[:at_once], todo[at_once:]
         for number in [client.open(path, body, headers=(('grpc-timeout', '20S'),)) for body in now]:
@@ -147,7 +150,7 @@ def test_edge_values(t):
 
 
 def test_edge_values_in_watches(t):
-    """From every odd revision, before and behind a compaction."""
+    """Watches from every edge revision, before and after a compaction."""
     s = t.server().start()
     pid, rng = s.process.pid, random.Random(SEED)
     for turn in range(2):
@@ -174,7 +177,7 @@ def as_request(member):
 
 
 def test_edge_values_in_alarms(t):
-    """For more members than the table of alarms holds; then they are gone, also behind a start."""
+    """Raises alarms for more members than the alarm table holds. They survive a restart and can then be cleared."""
     s = t.server().start()
     client = Client(s.client_port)
     alarm = MAINTENANCE + 'Alarm'
@@ -183,7 +186,7 @@ def test_edge_values_in_alarms(t):
     raised = [value for number, value in fields(client.call(alarm, b'')) if number == 2]
     assert len(raised) > 1000, len(raised)
     s.stop()
-    s.start(wait=False)  # not healthy with those
+    s.start(wait=False)  # the alarms make it unhealthy
     s.wait_listening()
     client = Client(s.client_port)
     assert sorted(value for number, value in fields(client.call(alarm, b'')) if number == 2) == sorted(raised)
@@ -193,7 +196,7 @@ def test_edge_values_in_alarms(t):
 
 
 def test_edge_values_with_auth(t):
-    """As a user who has a role with a range, and as nobody."""
+    """Sends the requests anonymously and as a user with range permissions."""
     s = t.server().start()
     pid = s.process.pid
     for line in ('user add root:p', 'user grant-role root root', 'role add r', 'user add u:p', 'user grant-role u r',

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""High availability: three members, a client that knows all of them and writes all the time, and whatever can
-happen to one of them (or two).  No acknowledged write is lost, revisions never go back, members catch up."""
+"""Tests high availability. A client that knows all three endpoints writes continuously while one or two members
+fail. No acknowledged write may be lost, revisions never decrease, and members catch up.
+"""
 import collections
 import contextlib
 import pathlib
@@ -47,7 +48,7 @@ def test_no_write_fails_during_shutdown_or_leader_transfer(t):
 
 
 def test_a_dead_leader_is_replaced_before_the_election_timeout(t):
-    """The time-out is 10 to 20 s here, and nobody waits for it."""
+    """The election timeout is 10 to 20 s here, and failover must not wait for it."""
     c = Cluster(t, args=['--heartbeat-interval=100', '--election-timeout=10000']).start()
     clients = history.Clients(c, ['stream', 'f/', 20])
     failover.wait_for_writes(clients, 0)
@@ -87,7 +88,7 @@ def test_full_disk_of_a_follower(t):
     full_disk(t, of_leader=False)
 
 
-# ---- far behind ----
+# ---- catching up ----
 
 def write_many(c, prefix, count):
     clients = history.Clients(c, ['stream', prefix, 2, 20], timeout_ms=20000)
@@ -101,7 +102,7 @@ def write_many(c, prefix, count):
 
 
 def catch_up_log(t, args):
-    """A member is down for 30,000 writes; (its log of afterwards, the others')."""
+    """Keeps a follower down for 30,000 writes. Returns what it logs after the restart."""
     c = Cluster(t, args=args).start()
     m = failover.pick(c, of_leader=False)
     others = [o for o in c.members if o is not m]
@@ -134,7 +135,7 @@ DEADLINE = 'context deadline exceeded'
 
 
 def errors_between(ops, begin, end):
-    """{text: [seconds from the call to the answer]} of what was begun in this time."""
+    """Returns {error text: [latency in seconds]} for the operations started between `begin` and `end`."""
     out = collections.defaultdict(list)
     for o in ops:
         if begin <= o.call <= end:
@@ -166,7 +167,7 @@ def two_down(t, keep_leader):
     failover.wait_for_writes(clients, time.monotonic())
     down[1].start()
     ops = clients.stop()
-    # 7 s: what was begun in the first second cannot have waited for the member's return.
+    # With a request timeout of 7 s, requests started in the first second time out before the member returns.
     errors = errors_between(ops, begin, begin + 0.8)
     assert errors and set(errors) <= {TIMED_OUT, LEADER_FAIL, CONN_LOST, DEADLINE}, dict(errors)
     assert min(min(s) for s in errors.values()) > 6, dict(errors)
@@ -175,7 +176,7 @@ def two_down(t, keep_leader):
 
 
 def forwarded(t):
-    """A put that a follower has sent to a leader that is dead fails with etcd's error, after etcd's timeout."""
+    """A put that a follower forwarded to a dead leader fails with etcd's error after etcd's timeout."""
     c = Cluster(t).start()
     leader = c.leader()
     keep = failover.pick(c, of_leader=False)
@@ -195,7 +196,7 @@ def forwarded(t):
 
 
 def run_in_parallel(t, parts):
-    """Parts that mostly wait, at the same time."""
+    """Runs scenarios concurrently, because they mostly wait."""
     failures = []
 
     def one(name, part):

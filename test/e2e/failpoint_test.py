@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Failpoints of the real server in gofail's protocol: the port, and a death at each point, after which
-everything acknowledged is there."""
+"""Tests the server's failpoints: the gofail HTTP protocol, and a crash at each failpoint, which must lose no
+acknowledged write.
+"""
 import pathlib
 import subprocess
 import sys
@@ -15,7 +16,7 @@ from cluster import Cluster  # noqa: E402
 DEF = (ROOT / 'src' / 'common' / 'base' / 'failpoint.def').read_text()
 NAMES = [line[len('FAILPOINT_DEF('):-1] for line in DEF.splitlines() if line.startswith('FAILPOINT_DEF(')]
 
-# What makes a member pass the point, beyond a put.
+# The failpoints, grouped by the operation that reaches them.
 BY_PUT = ['afterCommit', 'afterStartDBTxn', 'afterWritebackBuf', 'beforeApplyOneEntryNormal', 'beforeCommit',
           'beforeStartDBTxn', 'beforeWritebackBuf', 'commitAfterPreCommitHook', 'commitBeforePreCommitHook',
           'raftAfterSave', 'raftBeforeAdvance', 'raftBeforeLeaderSend', 'raftBeforeSave', 'walAfterSync', 'walBeforeSync']
@@ -29,7 +30,7 @@ BY_SNAPSHOT = ['applyAfterOpenSnapshot', 'applyBeforeOpenSnapshot', 'raftAfterAp
 
 
 def failpoint_request(port, method, path, body=None):
-    """(status, text) of the failpoint port."""
+    """Sends a request to the failpoint port. Returns (status, body)."""
     req = urllib.request.Request(f'http://127.0.0.1:{port}{path}', method=method,
                                  data=None if body is None else body.encode())
     try:
@@ -93,7 +94,9 @@ def test_invalid_variables_fail_startup(t):
 
 
 def test_sleep_delays_requests_until_removed(t):
-    """The port answers while the main loop sleeps, and a sleep that was taken back is the last one."""
+    """The failpoint port responds while the main thread sleeps. After the failpoint is deleted, no further sleep
+    occurs.
+    """
     s = start_with_failpoints(t)
     began = time.monotonic()
     assert failpoint_request(s.points, 'PUT', '/beforeApplyOneEntryNormal', 'sleep("1s")')[0] == 204
@@ -108,7 +111,7 @@ def test_sleep_delays_requests_until_removed(t):
 
 
 def crash_at(s, name, *trigger):
-    """The member dies at the point; what was acknowledged before is there when it is back."""
+    """Crashes the member at the failpoint and checks that earlier acknowledged writes survive the restart."""
     s.ctl('put', 'acknowledged', name)
     assert failpoint_request(s.points, 'PUT', '/' + name, 'panic') == (204, '')
     for args in trigger:
@@ -147,7 +150,7 @@ def test_defrag_works_after_a_failure(t):
 
 
 def crash_during_snapshot(t, name):
-    """A cluster of its own for each point: a leader keeps its log for a while after it has sent a snapshot."""
+    """Each failpoint needs a new cluster, because a leader retains its log for a while after sending a snapshot."""
     c = Cluster(t, args=['--snapshot-count', '10', '--snapshot-catchup-entries', '5'])
     c.start()
     leader = c.leader()
@@ -172,8 +175,7 @@ def test_crash_during_snapshot_install(t):
 
 
 def test_follower_recovers_from_dropped_heartbeats(t):
-    """raftDropHeartbeat: a follower that hears nothing calls elections in vain (pre-vote), and is one of them
-    again when it hears."""
+    """With raftDropHeartbeat, a follower starts pre-votes that fail. It rejoins when it receives messages again."""
     c = Cluster(t)
     for m in c.members:
         m.points = free_port()

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Clients that ask for much, beside one that asks for little: it is answered, the leader keeps its place, and what the
-greedy ones are told is right.
+"""Tests fairness between expensive and cheap requests. The cheap client is served, the leader does not change, and
+the expensive clients get correct responses.
 
-FAIR_KEYS and FAIR_READERS make the lists longer and the readers more: 100000 and 200 are what was once too much."""
+FAIR_KEYS and FAIR_READERS set the list size and the number of readers. 100000 and 200 once overloaded the server.
+"""
 import gzip
 import os
 import pathlib
@@ -17,7 +18,7 @@ from cluster import Cluster  # noqa: E402
 from h2client import field  # noqa: E402
 
 KEYS, READERS = int(os.environ.get('FAIR_KEYS', 20_000)), int(os.environ.get('FAIR_READERS', 100))
-MEMORY, WATCHES_CONN = 256 << 20, 1 << 14  # what a connection may have with such a --memory-limit
+MEMORY, WATCHES_CONN = 256 << 20, 1 << 14  # the watch limit per connection at this --memory-limit
 QUOTA_WARNING = 'refused or ended what a client has'
 PUT, RANGE, TXN = ('/etcdserverpb.KV/' + name for name in ('Put', 'Range', 'Txn'))
 
@@ -27,7 +28,7 @@ def put(key, value):
 
 
 def fill(member):
-    """KEYS keys whose values are in no order."""
+    """Writes KEYS keys whose values are not sorted."""
     p = h2.Peer(('127.0.0.1', member.client_port))
     for at in range(0, KEYS, 125):
         ops = b''.join(field(2, field(2, put(b'many/%07d' % i, b'%07d' % (i * 7919 % KEYS))))
@@ -37,11 +38,11 @@ def fill(member):
 
 
 class Greedy:
-    """The same request again and again on a connection of its own; its last answer."""
+    """Repeats one request on its own connection and keeps the last response."""
 
     def __init__(self, member, path, body):
         self.peer = h2.Peer(('127.0.0.1', member.client_port))
-        self.peer.s.settimeout(HANG_S * 5)  # 128 sorts take their time on a busy machine
+        self.peer.s.settimeout(HANG_S * 5)  # 128 sorts are slow on a busy machine
         self.path, self.body, self.answer, self.count, self.is_over = path, body, None, 0, False
         self.thread = threading.Thread(target=self.run, daemon=True)
         self.thread.start()
@@ -66,7 +67,7 @@ def assert_small_requests_succeed(c):
 
 
 def filled(t):
-    """Three members with KEYS keys, the leader, the term, and a range of all these keys."""
+    """Starts three members with KEYS keys. Returns (cluster, leader, term, RangeRequest for all these keys)."""
     c = Cluster(t, 3).start()
     fill(c.leader())
     return c, c.leader(), term_of(c), field(1, b'many/') + field(2, b'many0')
@@ -81,7 +82,7 @@ def assert_leader_unchanged(c, leader, term):
 
 
 def test_lists_and_transactions(t):
-    """Sorted lists, counts in the past and transactions of many ranges and compares, at the leader."""
+    """Sends sorted lists, counts at old revisions, and transactions with many ranges and compares to the leader."""
     c, leader, term, many = filled(t)
     rev = c.json('get', 'mine')['header']['revision']
     c.ctl('put', 'many/x', 'none')
@@ -102,7 +103,7 @@ def test_lists_and_transactions(t):
 
 
 def test_many_readers_of_a_large_list(t):
-    """All at once, at the leader; each gets all of it."""
+    """Many clients list all keys from the leader at once, and each gets the complete response."""
     c, leader, term, many = filled(t)
     size = len(h2.Peer(('127.0.0.1', leader.client_port)).request(RANGE, many))
     readers = [h2.Peer(('127.0.0.1', leader.client_port)) for _ in range(READERS)]
@@ -126,7 +127,9 @@ def test_many_readers_of_a_large_list(t):
 
 
 def test_gzip_bombs(t):
-    """2 KB that become 2 MB, in hundreds, on ten connections; who sends little of it is served, compressed or not."""
+    """Ten connections send hundreds of 2 KB requests that expand to 2 MB. Small requests are still served,
+    compressed or not.
+    """
     c = Cluster(t, 3).start()
     leader, term = c.leader(), term_of(c)
     head = h2.request(PUT, ('grpc-encoding', 'gzip'))
@@ -147,7 +150,9 @@ def test_gzip_bombs(t):
 
 
 def test_watch_flood(t):
-    """More than a connection may have, on one stream: the others have theirs, and go on when all of them end at once."""
+    """One stream exceeds the watch limit of its connection. Other clients can still watch, also while all those
+    watches end at once.
+    """
     s = t.server(args=['--memory-limit', str(MEMORY)]).start()
     p = h2.Peer(('127.0.0.1', s.client_port))
     sid = p.open(path='/etcdserverpb.Watch/Watch')
@@ -173,7 +178,7 @@ def test_watch_flood(t):
 
 
 def test_watches_of_large_keys(t):
-    """A key may have a megabyte: few of them are as much as thousands of others."""
+    """Watches are limited by size: a few keys of 1 MB count as much as thousands of small ones."""
     s = t.server(args=['--memory-limit', str(MEMORY)]).start()
     before = s.memory_mib()
     p = h2.Peer(('127.0.0.1', s.client_port))
@@ -187,7 +192,9 @@ def test_watches_of_large_keys(t):
 
 
 def test_watchers_that_never_read(t):
-    """300, of 30 MB of events: they cost little each, and who reads has all of it."""
+    """300 watchers do not read their 30 MB of events. Each uses little memory, and a reading watcher gets all
+    events.
+    """
     s = t.server().start()
     one = h2.message(field(1, field(1, b'a') + field(2, b'b')))
     silent = []
@@ -215,7 +222,7 @@ def test_watchers_that_never_read(t):
 
 
 def test_hash_flood(t):
-    """Each looks at all keys, and there are more of them than requests may be under way."""
+    """Each HashKV scans all keys, and the flood exceeds the limit of in-flight requests."""
     c, leader, term, _ = filled(t)
     peers = [h2.Peer(('127.0.0.1', leader.client_port)).drain() for _ in range(3)]
     for p in peers:
@@ -227,7 +234,9 @@ def test_hash_flood(t):
 
 
 def test_unread_snapshots(t):
-    """Each has a piece of the database in memory: a client may have some, and others get theirs."""
+    """Each snapshot stream buffers part of the database. Their number per client is limited, and other clients are
+    still served.
+    """
     s = t.server().start()
     p = h2.Peer(('127.0.0.1', s.client_port))
     for i in range(40):

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Feature gates that clients and operators can see: the metric, Health during a defragmentation, the address that
-peers are dialled from.  (Leases: lease_test.py; hashes: test/unit/service.)"""
+"""Tests the feature gates that clients and operators can observe: the metric, gRPC health during defragmentation,
+and the source address for peer connections. Lease gates are in lease_test.py, hash gates in test/unit/service.
+"""
 import json
 import pathlib
 import re
@@ -50,7 +51,9 @@ def test_health_without_the_gate(t):
 
 
 def test_local_address(t):
-    """Loopback is not taken: nothing else is sure to be there.  test/unit/os has the binding itself."""
+    """Loopback addresses are not eligible, and no other address is guaranteed to exist. test/unit/os tests the
+    binding itself.
+    """
     s = t.server(args=['--feature-gates=SetMemberLocalAddr=true']).start()
     assert lines(s.log(), 'searching for a suitable member local address in AdvertisePeerURLs')
     assert lines(s.log(), 'unable to set a member local address due to lack of suitable local addresses')

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""The program as scripts and service managers meet it: versions, mistakes, variables, file, sockets, log
-lines, signals (cli.md 1).  Texts are etcd 3.7.1's."""
+"""Tests the server's interface to scripts and service managers: version output, usage errors, environment variables,
+the configuration file, sockets, log lines and signals (cli.md 1). Expected messages are those of etcd 3.7.1.
+"""
 import gzip
 import json
 import os
@@ -16,7 +17,7 @@ from cairn_test import HANG_S, Skip, free_port, main  # noqa: E402
 
 
 def cairn(t, *args, env=None, name='cairn'):
-    """(stdout, stderr, rc) of a program that ends by itself."""
+    """Runs the server until it exits. Returns (stdout, stderr, exit status)."""
     return t.run([str(t.bin(name)), *args], ok=False, env=env)
 
 
@@ -29,7 +30,7 @@ def messages(text, level=None):
 
 
 def expect_flag_error(t, args, error, env=None):
-    """The start ends with "failed to verify flags" and this text."""
+    """Checks that startup fails with "failed to verify flags" and this error."""
     out, err, rc = cairn(t, *args, env=env)
     last = lines(err)[-1]
     assert rc == 1 and out == '', (rc, out, err)
@@ -37,7 +38,7 @@ def expect_flag_error(t, args, error, env=None):
 
 
 def start_fails(s, error, rc=1):
-    """By etcd's name with etcd's words; those for people are in user_messages_test.py."""
+    """Checks etcd's startup error under the name etcd. user_messages_test.py covers Cairn's own messages."""
     s.binary = str(s.t.bin('etcd'))
     s.start(wait=False)
     assert s.process.wait(HANG_S) == rc, (s.process.returncode, s.log())
@@ -55,7 +56,7 @@ def wait_for(s, text):
 
 
 def test_slow_requests_are_logged(t):
-    """Above the two durations; with the key that it was about, never with a value."""
+    """Requests above the two duration thresholds are logged with their key, never with a value."""
     s = t.server(args=['--warning-unary-request-duration=1ns', '--warning-apply-duration=1ns']).start()
     s.ctl('put', 'some/key', 'a-secret')
     s.ctl('get', 'some/', '--prefix', '--limit=3')
@@ -94,7 +95,7 @@ def test_version(t):
 def test_help(t):
     for flag, name in (('-h', 'etcd'), ('--help', 'cairn'), ('help', 'cairn')):
         out, err, rc = cairn(t, flag, name=name)
-        usage = err if name == 'etcd' else out  # in one piece for `cairn --help | less`
+        usage = err if name == 'etcd' else out  # all on stdout, for `cairn --help | less`
         assert rc == 0 and usage.startswith(f'Usage:\n\n  {name} [flags]\n'), (rc, err)
         assert '  --snapshot-catchup-entries ' in out and '\nClustering:\n' in out, out
 
@@ -345,7 +346,7 @@ def test_wal_dir(t):
 
 
 def test_additional_listeners(t):
-    """IPv6, a unix socket, HTTP and metrics on their own ports."""
+    """Listens on IPv6, a Unix socket, and separate HTTP and metrics ports."""
     if not pathlib.Path('/proc/net/if_inet6').exists():
         raise Skip('no IPv6 here')
     s = t.server(name='m1')
@@ -393,7 +394,7 @@ def test_log_outputs(t):
 
 
 def test_log_rotation(t):
-    """The file of the last run is full: it is renamed, then compressed, and every line is in one of the two."""
+    """The file of the previous run is full. It is renamed and compressed, and no line is lost."""
     path = t.dir / 'logs' / 'x.log'
     conf = '{"maxsize": 1, "compress": true, "maxbackups": 2}'
     s = t.server(name='m1', args=['--log-outputs', str(path), '--enable-log-rotation',
@@ -424,7 +425,7 @@ def test_log_rotation(t):
 
 
 def test_notify_socket(t):
-    """READY=1 in one datagram when the member serves."""
+    """The member sends READY=1 in one datagram when it starts serving."""
     path = str(t.dir / 'notify.sock')
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sock:
         sock.bind(path)

@@ -20,7 +20,9 @@ FULL = 'the disk of this member is full'
 
 
 def on_small_disk(t, size_mib, *args):
-    """A server whose data directory is a tmpfs in its own mount namespace; .disk is that directory from outside."""
+    """Starts a server whose data directory is a tmpfs in a private mount namespace. `.disk` is its path from
+    outside.
+    """
     return start_on_small_disk(t, t.server(args=args), size_mib)
 
 
@@ -41,7 +43,7 @@ def b64(text):
 
 
 def post(s, path, body):
-    """The error text; empty on success."""
+    """Sends a JSON request. Returns the error text, or '' on success."""
     try:
         urllib.request.urlopen(f'{s.url}/v3/{path}', json.dumps(body).encode(), timeout=HANG_S).close()
         return ''
@@ -50,7 +52,7 @@ def post(s, path, body):
 
 
 def fill(s, value_bytes, keys_per_txn=1):
-    """Writes until the member rejects writes for good. It can first recover by purging WAL segments."""
+    """Writes until the member rejects writes persistently. It may first recover by purging WAL segments."""
     value = b64('x' * value_bytes)
 
     def write(n):

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The JSON gateway and the pages of HTTP (client-api 5, 6), without a reference: exact bodies,
-streams, slow and disappearing clients; test/interop/gateway_test.py compares with etcd."""
+"""Tests the JSON gateway and the HTTP endpoints (client-api 5, 6): exact bodies, streams, and slow or disconnecting
+clients. test/interop/gateway_test.py compares them with etcd.
+"""
 import base64
 import hashlib
 import json
@@ -27,7 +28,7 @@ def b64(data):
 
 
 def mask_ids(a, s):
-    """The body without ids."""
+    """Returns the body with the cluster and member IDs replaced by C and M."""
     if not hasattr(s, 'ids'):
         header = post(s.client_port, '/v3/maintenance/status').json['header']
         s.ids = [(header['cluster_id'], 'C'), (header['member_id'], 'M')]
@@ -56,7 +57,7 @@ HEAD = '{"header":{"cluster_id":"C","member_id":"M","revision":"%d","raft_term":
 
 
 def test_examples(t):
-    """client-api 5.4, to the byte."""
+    """Checks the examples of client-api 5.4 byte for byte."""
     s = t.server().start()
     steps = [
         ('kv/put', {'key': 'Zm9v', 'value': 'YmFy'}, 200, HEAD % 2 + '}'),
@@ -100,7 +101,7 @@ def test_examples(t):
 
 
 def test_keepalive_connection(t):
-    """Many requests one behind the other on a connection, errors between."""
+    """Alternates valid and invalid requests on one connection."""
     s = t.server().start()
     r = Request(s.client_port, 'POST', '/v3/kv/range', b'{"key":"Zm9v"}')
     for i in range(50):
@@ -113,7 +114,7 @@ def test_keepalive_connection(t):
 
 
 def test_bidirectional_watch(t):
-    """A chunked body stays open: creates, cancels and progress go in while lines come out."""
+    """A chunked request body stays open, so the client sends watch requests while it receives responses."""
     s = t.server().start()
     r = Request(s.client_port, 'POST', '/v3/watch', chunked=True)
     r.send(b'{"create_request":{"key":"Zm')
@@ -130,7 +131,7 @@ def test_bidirectional_watch(t):
     r.send(b'{"create_request":{"key":"eA==","watch_id":"5"}}{"cancel_request":{"watch_id":"5"}}')
     assert json.loads(next(lines))['result']['watch_id'] == '5'
     assert json.loads(next(lines))['result']['canceled'] is True
-    r.end()  # half-closed: the watch goes on
+    r.end()  # half-close; the watch continues
     post(s.client_port, '/v3/kv/put', {'key': 'Zm9v', 'value': 'Mg=='})
     assert json.loads(next(lines))['result']['events'][0]['kv']['value'] == 'Mg=='
     assert metric(s, 'etcd_debugging_mvcc_watcher_total') == 1
@@ -189,7 +190,7 @@ def rss(s):
 
 
 def test_slow_reader(t):
-    """Answers of 96 MB each to clients that do not read cost little, and come whole when they do."""
+    """Unread large responses use little memory and arrive complete when the client reads them."""
     s = t.server(args=['--max-request-bytes', str(4 * MB)]).start()
     value = b64(b'0123456789abcdef' * (MB // 16))
     for i in range(24):
@@ -201,7 +202,7 @@ def test_slow_reader(t):
         r.head()
     time.sleep(1)
     assert rss(s) < before + 128 * MB, (before, rss(s))
-    assert post(s.client_port, '/v3/kv/range', KEY).status == 200  # nobody waits for them
+    assert post(s.client_port, '/v3/kv/range', KEY).status == 200  # other clients are not delayed
     for r in slow[1:]:
         r.close()
     kvs = slow[0].whole().json['kvs']
@@ -220,7 +221,7 @@ def test_slow_reader(t):
 
 
 def test_request_size_limits(t):
-    """Bodies have a bound, whatever they are, and what is refused leaves nothing behind."""
+    """The size of every kind of body is limited, and a rejected request has no lasting effect."""
     s = t.server().start()
     big = b64(b'x' * (4 * MB))
     a = post(s.client_port, '/v3/kv/put', {'key': 'Zm9v', 'value': big})
@@ -241,7 +242,7 @@ def test_request_size_limits(t):
 
 
 def test_restart(t):
-    """Streams end with the member; a new one serves the same data."""
+    """Streams end at shutdown. The restarted member serves the same data."""
     s = t.server().start()
     post(s.client_port, '/v3/kv/put', {'key': 'Zm9v', 'value': 'YmFy'})
     r = Request(s.client_port, 'POST', '/v3/watch', b'{"create_request":{"key":"Zm9v"}}')
@@ -255,13 +256,13 @@ def test_restart(t):
         pass
     r.close()
     stopper.join(HANG_S)
-    assert s.process.returncode == -15, s.process.returncode  # as etcd: the signal, at the end
+    assert s.process.returncode == -15, s.process.returncode  # like etcd, it exits by re-raising the signal
     s.start()
     assert post(s.client_port, '/v3/kv/range', KEY).json['kvs'][0]['value'] == 'YmFy'
 
 
 def test_load(t):
-    """Several clients at once, reads and writes, and all counted."""
+    """Concurrent clients read and write, and the metrics count every request."""
     s = t.server().start()
     failures = []
 
@@ -370,7 +371,7 @@ def test_metrics_of_peers(t):
 
 
 def test_tls(t):
-    """Over https, HTTP/1.1 and, where curl is there, HTTP/2."""
+    """Uses HTTP/1.1 over TLS and, if curl is installed, HTTP/2."""
     key, cert = t.dir / 'k.pem', t.dir / 'c.pem'
     t.run(['openssl', 'req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes',
            '-keyout', str(key), '-out', str(cert), '-days', '2', '-subj', '/CN=localhost',

@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
-"""What kube-apiserver asks, replayed: the ten rows of client-api 7.4 and the shapes of 7.2, on one member that is
-restarted and killed in the middle, and on three whose leader is killed.  A model knows every answer and every event;
-watches on connections of their own must have been told exactly that, in order.
+"""Replays the workload of kube-apiserver: the ten rows of client-api 7.4 and the request shapes of 7.2.
 
-CAIRN_LONG=1 makes it 5,000 objects and 50 watches.  With CAIRN_REFERENCE the same runs against etcd 3.7, too."""
+It runs on one member that is restarted and killed, and on three members whose leader is killed. A model predicts
+every response and event. Watches on separate connections must receive exactly those events, in order.
+
+CAIRN_LONG=1 uses 5,000 objects and 50 watches. With CAIRN_REFERENCE the tests also run against etcd 3.7.
+"""
 import os
 import pathlib
 import re
@@ -25,12 +27,12 @@ LONG = bool(os.environ.get('CAIRN_LONG'))
 OBJECTS, WATCHES = (5000, 50) if LONG else (1200, 12)
 PAGE = 500
 STALE_TXNS = 200
-WRITES_AFTER = 50  # when a disturbance is over
+WRITES_AFTER = 50  # writes after a fault has ended
 EVENT_TTL_S, EVENTS = 3660, 1000
 PODS, MAPS, EVS, ALL = b'/registry/pods/', b'/registry/configmaps/', b'/registry/events/', b'/registry/'
 COMPACT_KEY = b'compact_rev_key'
 COMPACT_ROUNDS, COMPACT_S = 3, 1.0
-# What kubeadm starts etcd with (7.3), bookmarks more often.
+# kubeadm's flags for etcd (client-api 7.3), with more frequent bookmarks.
 ARGS = ['--snapshot-count=10000', '--feature-gates=InitialCorruptCheck=true', '--watch-progress-notify-interval=1s']
 
 
@@ -48,7 +50,7 @@ def expect_status(code_and_words, fn):
 
 
 class Scenario:
-    """The scenario's view of the servers."""
+    """The steps of the workload, run against a set of servers."""
 
     def __init__(self, t, servers):
         self.t, self.servers = t, servers
@@ -65,14 +67,14 @@ class Scenario:
         self.rows.append(name)
 
     def watch(self, *specs):
-        """At least as many as the run's size asks for, the same ones again and again."""
+        """Starts the watches, repeating them up to the count that the run's size requires."""
         count = max(len(specs), -(-WATCHES // 3))
         self.watches.start([specs[i % len(specs)] for i in range(count)], self.ports)
 
     # ---- rows of 7.4 ----
 
     def status(self):
-        """1. Three connections, Status on each; the version decides what the apiserver uses."""
+        """Row 1: Status on three connections. The version determines which features the apiserver uses."""
         for i in range(3):
             api = Api(lambda i=i: [self.ports[i % len(self.ports)]])
             f = dict(fields(api.call_with_retry('/etcdserverpb.Maintenance/Status', b'')[0]))
@@ -83,7 +85,7 @@ class Scenario:
         return f'version {version}'
 
     def create(self):
-        """2. Objects by the create transaction; one repeated."""
+        """Row 2: creates objects with the create transaction, and repeats one."""
         s = self.store
         for i in range(OBJECTS):
             s.create(pod(i))
@@ -93,7 +95,7 @@ class Scenario:
         return f'{len(s.now)} objects of 1-10 KiB'
 
     def page(self):
-        """3. A paged list while updates go on."""
+        """Row 3: a paginated list with concurrent updates."""
         s, key, pages, rev, seen = self.store, PODS, 0, 0, []
         total = len(s.sorted(PODS))
         frozen = dict(s.now)
@@ -139,7 +141,7 @@ class Scenario:
         return 'get, list, exact list, count, keys_only, stream'
 
     def watch_from_list(self):
-        """4. Watches from the list's revision + 1; others from the first one on."""
+        """Row 4: watches from the list's revision + 1, and others from the first revision."""
         s = self.store
         rev = self.api.range(ALL, prefix_end(ALL), count_only=True).rev
         self.watch((PODS, prefix_end(PODS), rev + 1), (ALL, prefix_end(ALL), rev + 1), (pod(3), b'', rev + 1))
@@ -147,7 +149,7 @@ class Scenario:
         return f'{len(self.watches.specs)} watches from {rev + 1} and from 2'
 
     def updates(self):
-        """5. and 6. Update transactions, half of them stale, and a progress request behind each batch."""
+        """Rows 5 and 6: update transactions, half of them stale, with a progress request after each batch."""
         s, asked = self.store, 0
         w = WatchStream(self.ports[0])
         w.create(b'/registry/none/', prefix_end(b'/registry/none/'), progress=True)
@@ -169,7 +171,7 @@ class Scenario:
         return f'{STALE_TXNS} updates, half stale; {asked} progress requests'
 
     def progress(self, w, rev):
-        """Asks until an answer with the id -1 has the revision."""
+        """Requests progress until a response with watch ID -1 has reached `rev`."""
         end = time.monotonic() + HANG_S
         while time.monotonic() < end:
             w.progress()
@@ -182,7 +184,7 @@ class Scenario:
         raise AssertionError(f'no progress to {rev}')
 
     def leased(self):
-        """7. Event objects under one lease."""
+        """Row 7: Event objects under one lease."""
         s = self.store
         lease = s.lease(EVENT_TTL_S)
         count = EVENTS if LONG else EVENTS // 4
@@ -196,7 +198,9 @@ class Scenario:
         return f'{count} keys'
 
     def compactors(self):
-        """8. Two loops of the compactor; a watch on its key.  Real ones are minutes behind: nobody is compacted."""
+        """Row 8: two compactor loops and a watch on their key. Real compactors lag by minutes, so the watches catch
+        up first.
+        """
         self.watches.wait(self.store.rev)
         w = WatchStream(self.ports[0])
         got = self.api.range(COMPACT_KEY)
@@ -211,7 +215,7 @@ class Scenario:
         won = sorted(r for c in loops for r in c.won)
         assert len(won) == COMPACT_ROUNDS and len(set(won)) == COMPACT_ROUNDS, [c.won for c in loops]
         compacts = [r for c in loops for r in c.compacted]
-        assert len(compacts) == COMPACT_ROUNDS - 1, compacts  # the first round knows no revision yet
+        assert len(compacts) == COMPACT_ROUNDS - 1, compacts  # the first round has no revision to compact yet
         told = [w.read().events for _ in range(COMPACT_ROUNDS)]
         assert [len(e) for e in told] == [1] * COMPACT_ROUNDS
         assert [e[0]['kv']['version'] for e in told] == list(range(1, COMPACT_ROUNDS + 1))
@@ -221,7 +225,7 @@ class Scenario:
         return f'{COMPACT_ROUNDS} rounds, compactions at {compacts}'
 
     def compacted_watch(self):
-        """9. A watch from a compacted revision; a list there."""
+        """Row 9: a watch and a list at a compacted revision."""
         w = WatchStream(self.ports[0])
         w.create(PODS, prefix_end(PODS), rev=self.compacted - 1, prev=True, progress=True)
         r = w.read()
@@ -235,7 +239,7 @@ class Scenario:
         return f'compacted at {self.compacted}'
 
     def disturbed(self, fn, name):
-        """10. Writes go on while something is done to the servers."""
+        """Row 10: writes continue while `fn` injects a fault."""
         s, over, error = self.store, threading.Event(), []
 
         def disturb():
@@ -274,7 +278,9 @@ class Scenario:
 
 
 class Compactor(threading.Thread):
-    """One apiserver's loop: the transaction that decides who compacts, and to the revision seen a round before."""
+    """The compactor loop of one apiserver. A transaction elects the instance that compacts to the previous round's
+    revision.
+    """
 
     def __init__(self, ports, number):
         super().__init__(daemon=True)

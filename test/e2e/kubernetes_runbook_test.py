@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The document of the first user, command by command: three members of etcd over TLS behind kube-apiservers, a backup
-by cron, the day on which all data is lost on all members, and the way back.  Programs, paths and flags are his, not one
-is changed; each member has its own files (test/lib/machines.py), and 127.0.0.1 to 127.0.0.3 are their addresses.
+"""Runs the etcd runbook of Cairn's first user, command by command: three members over TLS for kube-apiserver, a
+backup from cron, loss of all data, and the restore.
 
-He wrote it with etcd 3.3.  What later releases refuse is in there too: a backup with the endpoints of all members."""
+Programs, paths and flags are unchanged. Each member has its own file system (test/lib/machines.py) and an address
+from 127.0.0.1 to 127.0.0.3. The runbook was written for etcd 3.3 and includes a command that later releases reject:
+a snapshot with the endpoints of all members.
+"""
 import json
 import pathlib
 import re
@@ -55,7 +57,7 @@ class Runbook:
         self.all(INSTALL)
 
     def at(self, name, text, ok=True):
-        """On this member; {name} and {ip} are its own."""
+        """Runs shell commands on the member, substituting its {name} and {ip}."""
         return self.site[name].sh(text.replace('{name}', name).replace('{ip}', MEMBERS[name])
                                   .replace('{cluster}', CLUSTER).replace('{pki}', PKI), ok=ok)
 
@@ -71,7 +73,7 @@ class Runbook:
             self.at(name, 'kill -9 $(pgrep -x etcd); while pgrep -x etcd; do sleep 0.1; done')
 
     def until(self, name, text):
-        """By itself, and in the end."""
+        """Repeats the commands until they succeed. Returns their output."""
         end = time.monotonic() + HANG_S
         while True:
             out, err, rc = self.at(name, text, ok=False)
@@ -86,7 +88,7 @@ class Runbook:
         return url.removeprefix('https://').removesuffix(':2379')
 
     def fill(self):
-        """As a kube-apiserver writes: a key that is not there yet, and its value."""
+        """Writes keys as kube-apiserver does, in transactions that require a key to be absent."""
         self.at('etcd-1', f'''for base in 0 1 2 3 4; do
             {{ echo 'mod("/registry/first/'$base'") = "0"'; echo
               echo "put /registry/first/$base x"
@@ -117,14 +119,14 @@ def test_runbook_works_unchanged(t):
     before = d.keys()
     assert before.count('/registry/pods/default/') == 500, before
 
-    # (3 - 1) / 2 members may fail, and come back by themselves.
+    # (3 - 1) / 2 members may fail, and they rejoin automatically.
     d.kill('etcd-2')
     d.until('etcd-1', f'etcdctl {FLAGS} put /registry/one-is-away 1')
     d.start('etcd-2')
     d.until('etcd-2', f'etcdctl {FLAGS} endpoint health')
     d.at('etcd-1', f'etcdctl {FLAGS} del /registry/one-is-away')
 
-    # The backup, as it stands in his crontab.
+    # The backup command from the user's crontab.
     out, err, _ = d.at('etcd-1', f'etcdctl {FLAGS} snapshot save /var/backups/snap-$(date +%Y%m%d).db')
     today = d.at('etcd-1', 'date +%Y%m%d')[0].strip()
     assert out.startswith(f'Snapshot saved at /var/backups/snap-{today}.db\n'), out
@@ -134,7 +136,7 @@ def test_runbook_works_unchanged(t):
     out, err, _ = d.at('etcd-1', 'etcdctl --write-out=table snapshot status /var/backups/snap-$(date +%Y%m%d).db')
     assert err == 'Deprecated: Use `etcdutl snapshot status` instead.\n\n' and 'TOTAL KEYS' in out, (out, err)
 
-    # The day on which everything is lost; with ETCDCTL_API and without, with the flags of the cluster and without.
+    # Lose all data and restore, with and without ETCDCTL_API and the connection flags.
     d.at('etcd-1', f'etcdctl {FLAGS} put /registry/after-the-backup 1')
     for restore in (f'ETCDCTL_API=3 etcdctl {FLAGS} {RESTORE}', f'unset ETCDCTL_API; etcdctl {RESTORE}'):
         lose_and_restore(d, restore)

@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""Very many keys are deleted at once: the member does it in steps, and nobody sees one of them."""
+"""Tests deleting very many keys at once. The member applies the deletion in steps, but no client sees a partial
+result.
+"""
 import pathlib
 import sys
 import threading
@@ -12,13 +14,13 @@ from h2client import field  # noqa: E402
 from swarm import AbuseRun, cluster_of  # noqa: E402
 from watch_stream import WatchStream, fields  # noqa: E402
 
-KEYS = 40_000  # of a member's steps: 20
+KEYS = 40_000  # takes 20 apply steps
 DELETE = '/etcdserverpb.KV/DeleteRange'
 COUNT = MANY + field(7, 1) + field(9, 1)  # serializable, count_only
 
 
 def counts_until(way, is_over):
-    """(revision, count) as a reader of this member sees them."""
+    """Polls one member until `is_over` is set. Returns the set of (revision, count) pairs seen."""
     p, seen = way.peer(), set()
     while not is_over.is_set():
         f = dict(fields(p.request(RANGE, COUNT)))
@@ -32,7 +34,9 @@ def readers(ways, is_over, seen):
 
 
 def test_large_delete_is_atomic(t):
-    """Readers of all members, a watcher of all of the keys and one of others; the leader stays."""
+    """Checks readers on all members, a watcher of the deleted keys and a watcher of another key. The leader must not
+    change.
+    """
     c = cluster_of(t, 3, 'plain', keys=KEYS)
     until('all members have all keys', lambda: len({s['header']['revision'] for s in c.status().values()}) == 1)
     watch = WatchStream(c.ways[1].port)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Leases as users meet them, with Debian's etcdctl 3.4 and cairnctl, on one member and on three:
-grant, revoke, time to live, list, keep-alive; expiry; restart; a new leader."""
+"""Tests leases with Debian's etcdctl 3.4 and cairnctl, on one and three members: grant, revoke, time to live, list,
+keep-alive, expiry, restart and leader change.
+"""
 import base64
 import json
 import pathlib
@@ -77,20 +78,20 @@ def test_restart_keeps_leases(t):
     s.ctl('put', 'long', 'v', f'--lease={long}')
     s.stop()
     s.start()
-    assert s.ctl('get', 'short')[0] == 'short\nv\n'  # its time begins anew
+    assert s.ctl('get', 'short')[0] == 'short\nv\n'  # the restart resets its TTL
     wait_for(lambda: s.ctl('get', 'short')[0] == '')
     assert s.ctl('get', 'long')[0] == 'long\nv\n'
     assert s.ctl('lease', 'list')[0] == f'found 1 leases\n{long}\n'
 
 
 def keep_alive(t, url, lease, ctl):
-    """A keep-alive that runs until it is ended; its output so far."""
+    """Starts a `lease keep-alive` process and returns it."""
     return subprocess.Popen([str(t.bin(ctl)), f'--endpoints={url}', 'lease', 'keep-alive', lease],
                             stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
 
 
 def test_three_members(t):
-    """Every member serves; a follower asks the leader; the next leader goes on."""
+    """Every member serves lease requests, followers forward them to the leader, and leases survive a leader change."""
     c = Cluster(t)
     c.start()
     leader = c.leader()
@@ -118,7 +119,7 @@ def test_three_members(t):
         assert c.ctl('get', 'kept')[0] == 'kept\nv\n'
         leader.kill()
         c.wait(followers)
-        time.sleep(10)  # more than the TTL and an election time-out: only renewals keep it
+        time.sleep(10)  # longer than the TTL plus an election timeout, so only renewals keep the key
         assert c.ctl('get', 'kept', members=followers)[0] == 'kept\nv\n'
         assert p.poll() is None
     finally:
@@ -132,7 +133,7 @@ def test_three_members(t):
 
 
 def test_very_many_keys(t):
-    """They are listed whole, by the leader and by another member, while some of them go."""
+    """The leader and the followers list all keys of a large lease, and revoking it deletes them."""
     count = 20_000
     c = Cluster(t).start()
     lease, _ = grant(c.ctl, 3000)
@@ -150,7 +151,7 @@ def test_very_many_keys(t):
 
 
 def test_checkpoint_gates(t):
-    """The gates start, and leases work with them."""
+    """The member starts with the lease feature gates, and leases work."""
     s = t.server(args=['--feature-gates=LeaseCheckpoint=true,LeaseCheckpointPersist=true,'
                        'FastLeaseKeepAlive=false']).start()
     lease, _ = grant(s.ctl, 1000)

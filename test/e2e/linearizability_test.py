@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Linearizability: concurrent clients put, get and compare-and-swap while members are killed, stopped and cut
-off; every key's history must have an order.  The checker is shown to see what it is for.
+"""Tests linearizability. Concurrent clients put, get and compare-and-swap while members are killed, paused and
+partitioned. The history of every key must be linearizable. The checker itself is tested with injected anomalies.
 
-usage: linearizability_test.py [--rounds N] [--secs S] [--seed N]  (besides those of every test)"""
+usage: linearizability_test.py [--rounds N] [--secs S] [--seed N]  (in addition to the common options)
+"""
 import bisect
 import contextlib
 import itertools
@@ -46,7 +47,7 @@ def test_checker_accepts_linearizable_histories(t):
     assert is_linearizable(get(0, 1, '-', 0), put(0, 3, 'a'), get(1, 2, '-', 0), get(2, 3, 'a', 1))
     assert is_linearizable(put(0, 9, 'a'), put(0, 9, 'b'), get(1, 2, 'b', 1), get(3, 4, 'a', 2))
     assert is_linearizable(cas(0, 1, '-', 'a', 'ok'), cas(2, 3, 'a', 'b', 'ok'), cas(4, 5, 'a', 'c', 'no', 'b', 2))
-    # Without an answer: never, at once, or late.
+    # An operation without a response may take effect never, immediately or later.
     assert is_linearizable(put(0, 1, 'a', 'unknown'), get(2, 3, '-', 0), get(4, 5, '-', 0))
     assert is_linearizable(put(0, 1, 'a', 'unknown'), get(2, 3, '-', 0), get(4, 5, 'a', 1))
     assert is_linearizable(put(0, 1, 'a'), cas(2, 3, 'a', 'b', 'unknown'), put(4, 5, 'c'), get(6, 7, 'b', 3)) is False
@@ -56,14 +57,14 @@ def test_checker_accepts_linearizable_histories(t):
 def test_checker_sees_a_stale_read(t):
     assert not is_linearizable(put(0, 1, 'a'), put(2, 3, 'b'), get(4, 5, 'a', 1))
     assert not is_linearizable(put(0, 1, 'a'), get(2, 3, '-', 0))
-    # Somebody has seen the new value, somebody later the old one.
+    # One read returns the new value, and a later one the old value.
     assert not is_linearizable(put(0, 1, 'a'), put(2, 9, 'b'), get(3, 4, 'b', 2), get(5, 6, 'a', 1))
     assert not is_linearizable(put(0, 1, 'a'), put(2, 3, 'b'), cas(4, 5, 'a', 'c', 'ok'))
 
 
 def test_checker_sees_a_lost_write(t):
     assert not is_linearizable(put(0, 1, 'a'), put(2, 3, 'b'), get(4, 5, 'a', 1), get(6, 7, 'a', 1))
-    # Overwritten at once, so that only the count of writes tells.
+    # The lost write is overwritten at once, so only the version reveals it.
     assert not is_linearizable(put(0, 1, 'a'), put(2, 3, 'b'), put(4, 5, 'c'), get(6, 7, 'c', 2))
     assert not is_linearizable(cas(0, 1, '-', 'a', 'ok'), cas(2, 3, '-', 'b', 'ok'))
 
@@ -71,22 +72,24 @@ def test_checker_sees_a_lost_write(t):
 def test_checker_sees_a_doubled_write(t):
     assert not is_linearizable(put(0, 1, 'a'), get(2, 3, 'a', 2))
     assert not is_linearizable(put(0, 1, 'a'), put(2, 3, 'b'), get(4, 5, 'b', 2), get(6, 7, 'a', 3))
-    # A write without an answer happens once at most.
+    # A write without a response takes effect at most once.
     assert not is_linearizable(put(0, 1, 'a', 'unknown'), get(2, 3, 'a', 1), put(4, 5, 'b'), get(6, 7, 'a', 3))
 
 
 def older_reads(ops, o):
-    """Answers older than what somebody had been told before this read began."""
+    """Returns the reads whose version is older than one returned before the read `o` began."""
     gets = [p for p in ops if p.kind == 'get' and p.key == o.key and p.outcome == 'ok']
     newest = max((p.seen_version for p in gets if p.ret < o.call), default=0)
     return [p for p in gets if 0 < p.seen_version < newest]
 
 
-PLANTS = 8  # spots that are tried for each kind
+PLANTS = 8  # positions tried for each kind of anomaly
 
 
 def stale_spots(ops):
-    """The reads that stale_answers has something for, without asking it for each: histories are long."""
+    """Returns the indexes of the reads for which older_reads is not empty. Calling it for each read would be too
+    slow.
+    """
     told, oldest = {}, {}
     for o in ops:
         if o.kind == 'get' and o.outcome == 'ok':
@@ -106,7 +109,7 @@ def stale_spots(ops):
 
 
 def planted(ops, what, seed):
-    """The same history with one fault in it."""
+    """Returns a copy of the history with one injected anomaly, or None if there is no suitable position."""
     ops, rng = list(ops), random.Random(seed)
     spots = stale_spots(ops) if what == 'stale' else [
         i for i, o in enumerate(ops) if o.kind == 'get' and o.outcome == 'ok' and o.seen_version > 2]
@@ -118,7 +121,7 @@ def planted(ops, what, seed):
         older = older_reads(ops, o)[0]
         ops[at] = o._replace(seen=older.seen, seen_version=older.seen_version)
     else:
-        # As if one write before it had not been done, or had been done twice.
+        # As if an earlier write had been lost or applied twice.
         step = -1 if what == 'lost' else 1
         for i, p in enumerate(ops):
             if p.kind != 'put' and p.key == o.key and p.seen_version >= o.seen_version:
@@ -131,7 +134,7 @@ def planted(ops, what, seed):
 def one_round(t, seed, is_tls):
     rng = random.Random(seed)
     with contextlib.ExitStack() as stack:
-        # Every other time members that come back need a snapshot.
+        # With every second seed, returning members need a snapshot.
         args = ['--snapshot-count=200', '--snapshot-catchup-entries=50'] if seed % 2 == 0 else []
         c = Cluster(t, is_tls=is_tls, args=args, names=network.names())
         c.token = f'linear{seed}'
@@ -160,8 +163,8 @@ def histories(t, is_tls):
     ops = []
     for i in range(SETTINGS['rounds']):
         ops = one_round(t, SETTINGS['seed'] + i, is_tls)
-    # The checker would have seen it in a history of this size.  Not at every spot: a write that nobody heard of again
-    # explains one more version.
+    # Verify that the checker detects anomalies in a history of this size. It cannot at every position, because a write
+    # without a response can explain one extra version.
     for what in ('stale', 'lost', 'doubled'):
         faulty = (planted(ops, what, seed) for seed in range(PLANTS))
         assert any(f is not None and linearizability.check(f) is not None for f in faulty), f'a planted fault was not seen: {what}'

@@ -1,4 +1,6 @@
-"""The load generator of `make bench`: every load gives right answers and moves the revision as it must."""
+"""Tests the load generator of `make bench`: every workload gets correct responses and advances the revision as
+expected.
+"""
 import json
 import pathlib
 import sys

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Lock and Election as clients of the gRPC services meet them: whose turn it is, what wakes whom, leases that end,
-clients and members that go."""
+"""Tests the Lock and Election gRPC services: acquisition order, wakeups, lease expiry, and failing clients and
+members.
+"""
 import base64
 import pathlib
 import sys
@@ -28,7 +29,7 @@ def keys(ctl, prefix):
 
 
 def queue(ctl, port, name, leases):
-    """A call each, in this order; their keys are there when this returns."""
+    """Starts one Lock call per lease, in order. Returns the calls after all their keys exist."""
     calls = []
     for lease in leases:
         calls.append(g.lock(port, name, lease))
@@ -46,13 +47,13 @@ def test_lock_alone(t):
     key = g.lock_key(first)
     assert key == f'a/{lease:x}', key
     assert keys(s.ctl, 'a/') == [key]
-    again = g.lock(port, 'a', lease).answer()  # the holder's own: at once
+    again = g.lock(port, 'a', lease).answer()  # the holder acquires it again immediately
     assert g.lock_key(again) == key and g.header(again) == g.header(first), (again, first)
     rev = g.header(first)['rev']
     gone = g.unlock(port, key)
     assert g.header(gone)['rev'] == rev + 1 and dict(fields(gone)).keys() == {1}
-    assert g.header(g.unlock(port, key))['rev'] == rev + 1  # it is not there: nothing changes
-    own = g.lock_key(g.lock(port, 'a').answer())  # the server's lease
+    assert g.header(g.unlock(port, key))['rev'] == rev + 1  # unlocking a missing key changes nothing
+    own = g.lock_key(g.lock(port, 'a').answer())  # the server grants a lease
     id = own.split('/')[1]
     out = s.ctl('lease', 'timetolive', f'{id:0>16}')[0]
     assert 'granted with TTL(60s)' in out, out
@@ -71,7 +72,7 @@ def test_lock_errors(t):
 
 
 def test_waiters_acquire_in_order(t):
-    """Who came first is first; an unlock wakes the next and nobody else."""
+    """Waiters acquire the lock in FIFO order. An unlock wakes only the next waiter."""
     s = t.server().start()
     port = s.client_port
     leases = [g.grant(port, 1000) for _ in range(10)]
@@ -85,7 +86,7 @@ def test_waiters_acquire_in_order(t):
 
 
 def test_waiter_key_is_deleted(t):
-    """A waiter's key that goes wakes who came behind it, who goes on waiting for the one before."""
+    """When a waiter's key is deleted, its successor continues to wait for the earlier waiters."""
     s = t.server().start()
     port = s.client_port
     leases = [g.grant(port, 1000) for _ in range(4)]
@@ -98,11 +99,14 @@ def test_waiter_key_is_deleted(t):
     assert calls[3].is_waiting()
     g.unlock(port, f'q/{leases[1]:x}')
     calls[3].answer()
-    assert calls[2].answer() == (UNKNOWN, 'mutex: session is expired')  # its turn, without its key
+    # it reaches the front of the queue without its key
+    assert calls[2].answer() == (UNKNOWN, 'mutex: session is expired')
 
 
 def test_lease_ends(t):
-    """The holder's lease ends: the next has it.  A waiter's ends: it is told in its turn."""
+    """When the holder's lease ends, the next waiter acquires the lock. A waiter whose lease ended fails on reaching
+    the front.
+    """
     s = t.server().start()
     port = s.client_port
     short, long, lost = g.grant(port, 2), g.grant(port, 1000), g.grant(port, 1000)
@@ -116,7 +120,7 @@ def test_lease_ends(t):
 
 
 def test_client_disconnects(t):
-    """Who waits and goes takes its key away; who holds does not."""
+    """A waiter that disconnects loses its key. A holder keeps it."""
     s = t.server().start()
     port = s.client_port
     leases = [g.grant(port, 1000) for _ in range(3)]
@@ -133,7 +137,7 @@ def test_client_disconnects(t):
 
 
 def test_immediate_cancel_leaves_no_key(t):
-    """Calls that are cancelled right after they were made leave no key behind that nobody waits for."""
+    """Calls that are canceled immediately leave no orphaned key."""
     s = t.server().start()
     port = s.client_port
     lease = g.grant(port, 1000)
@@ -149,7 +153,7 @@ def test_immediate_cancel_leaves_no_key(t):
 
 
 def test_many_waiters(t):
-    """A thousand on one connection, each woken in its turn; compaction does not disturb them."""
+    """1,000 waiters on one connection are woken in order, unaffected by a compaction."""
     s = t.server().start()
     port, count = s.client_port, 1000
     holder = g.grant(port, 1000)
@@ -197,7 +201,7 @@ def test_election(t):
     assert g.leader_kv(g.election(port, 'Leader', name).answer())['value'] == '1b'
     late = g.election(port, 'Observe', name)
     assert g.leader_kv(late.next())['value'] == '1b'
-    again = g.campaign(port, 'e', a, 'again').answer()  # the leader's own: it proclaims
+    again = g.campaign(port, 'e', a, 'again').answer()  # a campaign by the leader acts as Proclaim
     assert g.leader_key(again)[1] == leader
     assert [g.leader_kv(o.next())['value'] for o in (seen, late)] == ['again', 'again']
     g.election(port, 'Resign', field(1, raw)).answer()
@@ -205,7 +209,7 @@ def test_election(t):
     assert leader_b['key'] == f'e/{b:x}' and leader_b['lease'] == b
     assert [g.leader_kv(o.next())['value'] for o in (seen, late)] == ['two', 'two']
     assert g.election(port, 'Proclaim', field(1, raw)).answer() == (UNKNOWN, 'election: not leader')
-    assert isinstance(g.election(port, 'Resign', field(1, raw)).answer(), bytes)  # not the leader: no matter
+    assert isinstance(g.election(port, 'Resign', field(1, raw)).answer(), bytes)  # resigning as a non-leader succeeds
     s.ctl('del', 'e/', '--prefix')
     assert seen.is_waiting()
     s.ctl('put', 'e/x', 'by hand')
@@ -243,7 +247,7 @@ def test_candidate_disconnects(t):
 # ---- three members ----
 
 def test_member_failures(t):
-    """Callers on all members; the leader is killed while they wait, then the member that serves the next one."""
+    """Clients wait on both followers. The leader is killed, and then the member that serves the lock holder."""
     cl = Cluster(t).start()
     leader = cl.leader()
     others = [m for m in cl.members if m is not leader]
@@ -266,11 +270,11 @@ def test_member_failures(t):
     assert all(c.is_waiting(0.05) for c in calls[1:])
     leader.start()
     cl.wait()
-    others[0].kill()  # it serves 0 (which holds) and 2
+    others[0].kill()  # it serves calls 0 (the holder) and 2
     rest = [m for m in cl.members if m is not others[0]]
     cl.wait(rest)
     assert calls[1].is_waiting(0.05)
-    assert calls[2].answer()[0] != 0  # its connection is gone, its key stays until its lease ends
+    assert calls[2].answer()[0] != 0  # its connection is lost, but its key stays until its lease ends
     assert isinstance(g.unlock(ports[1], f'q/{leases[0]:x}'), bytes)
     assert g.lock_key(calls[1].answer()) == f'q/{leases[1]:x}'
     g.unlock(ports[1], f'q/{leases[1]:x}')

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""The data files of a running member are removed or replaced. It must stop acknowledging, voting and serving reads,
-keep running, and still return all acknowledged data by `snapshot save`."""
+"""Tests a running member whose data files are removed or replaced. It must stop acknowledging, voting and serving
+reads, keep running, and still return all acknowledged data through `snapshot save`.
+"""
 import http.client
 import json
 import os
@@ -34,7 +35,7 @@ def replace_by_copy(path):
 
 
 def restored(t, s, *flags):
-    """A server on a snapshot of `s`."""
+    """Starts a server that is restored from a snapshot of `s`."""
     saved, new = t.dir / f'{s.name}.db', t.server(name=f'{s.name}-restored')
     s.ctl(*flags, 'snapshot', 'save', str(saved))
     peer = f'http://127.0.0.1:{new.peer_port}'

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""`cairnctl member replace`: a new member in the place of one that is lost, in one command that may be given again
-whenever it was cut off."""
+"""Tests `cairnctl member replace`, which replaces a lost member in one command that can be repeated after an
+interruption.
+"""
 import json
 import pathlib
 import re
@@ -20,7 +21,7 @@ def lose(m):
 
 
 def settings(script):
-    """{ETCD_NAME: m3, ...} that the new machine is given."""
+    """Returns the variables that the script sets on the new machine, such as {ETCD_NAME: m3}."""
     assert subprocess.run(['sh', '-n'], input=script, text=True).returncode == 0, script
     return dict(re.findall(r'^(ETCD_\w+)="(.*)"$', script, re.M))
 
@@ -29,7 +30,7 @@ def start_replacement(c, m, told):
     assert told['ETCD_NAME'] == m.name and told['ETCD_INITIAL_ADVERTISE_PEER_URLS'] == m.peer_url, told
     m.initial = (told['ETCD_INITIAL_CLUSTER_STATE'], told['ETCD_INITIAL_CLUSTER'])
     m.start()
-    # It waits until the new member has the data.
+    # The promotion waits until the new member has the data.
     until('m3 is known by its name', lambda: f', {m.name}, ' in c.ctl('member', 'list', members=c.members[:2])[0])
     assert 'promoted in cluster' in c.ctl('member', 'promote', m.name, members=c.members[:2])[0]
     c.wait()
@@ -45,7 +46,7 @@ def test_a_lost_member(t):
     out, err, rc = c.ctl('member', 'replace', 'm3', ok=False)
     assert (out, rc) == ('', 1) and 'm3 still runs: it answers at' in err and 'stop it first' in err, err
     lose(lost)
-    # Any endpoint does, also with that of the lost one before it.
+    # Any endpoint works, even if the lost member is listed first.
     script, err, _ = c.ctl('member', 'replace', 'm3', members=[lost, rest[0]])
     assert 'removing m3' in err, err
     again = c.ctl('member', 'replace', 'm3', members=rest[1:])[0]
@@ -56,7 +57,7 @@ def test_a_lost_member(t):
 
 
 def test_interrupted_replace_can_be_repeated(t):
-    """Killed behind its first word, wherever it was by then: given again it goes on."""
+    """The command is killed after its first message. Running it again completes the replacement."""
     c = Cluster(t).start()
     lost, rest = c.members[2], c.members[:2]
     lose(lost)
@@ -68,10 +69,10 @@ def test_interrupted_replace_can_be_repeated(t):
     told = settings(c.ctl('member', 'replace', 'm3', f'--peer-urls={lost.peer_url}', members=rest)[0])
     assert len(c.json('member', 'list', members=rest)['members']) == 3
     start_replacement(c, lost, told)
-    # Cut off between the two changes nobody knows any more where it was.
+    # After an interruption between the removal and the addition, the old peer URLs are unknown.
     lose(lost)
     c.wait(rest)
-    time.sleep(1)  # ids are made of URLs and the second
+    time.sleep(1)  # member IDs are derived from the URLs and the time in seconds
     assert 'removed from' in c.ctl('member', 'remove', 'm3', members=rest)[0]
     err = c.ctl('member', 'replace', 'm3', members=rest, ok=False)[1]
     assert 'no member is called m3' in err and '--peer-urls=' in err, err
@@ -79,7 +80,7 @@ def test_interrupted_replace_can_be_repeated(t):
 
 
 def test_replace_never_breaks_the_quorum(t):
-    """m3 cannot be asked from here, and still it is what m1 writes with."""
+    """cairnctl cannot reach m3, but m1 needs it for its quorum."""
     c = Cluster(t)
     c.members[2].args = ['--advertise-client-urls', 'http://127.0.0.1:1']
     c.start()

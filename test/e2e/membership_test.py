@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""What users see of membership on one member: member, move-leader, downgrade, alarm, upgrade finish; every
-text as etcd 3.7.1 prints it (compared with it when this was written)."""
+"""Tests the membership commands: member, move-leader, downgrade, alarm and upgrade finish. Expected messages were
+compared with etcd 3.7.1.
+"""
 import json
 import pathlib
 import re
@@ -14,7 +15,7 @@ from cluster import Cluster  # noqa: E402
 
 
 def expect_error(s, text, *args, rc=1, ctl='etcdctl'):
-    """Without what cairnctl adds for people."""
+    """Checks the error line, ignoring the hints that cairnctl adds."""
     out, err, got = s.ctl(*args, ctl=ctl, ok=False)
     said = err.splitlines(keepends=True)
     assert (out, got) == ('', rc) and said[0] == f'Error: {text}\n', (args, out, err, got)
@@ -22,12 +23,12 @@ def expect_error(s, text, *args, rc=1, ctl='etcdctl'):
 
 
 def ids(s):
-    """(hex id, rest of the line) of every member."""
+    """Returns (hex ID, rest of the line) for each line of `member list`."""
     return [line.split(', ', 1) for line in s.ctl('member', 'list')[0].splitlines()]
 
 
 def test_no_learners(t):
-    """--max-learners=0 means none; below, nothing starts."""
+    """--max-learners=0 allows no learners, and a negative value fails startup."""
     s = t.server(name='n0', args=['--max-learners=0']).start()
     expect_error(s, 'etcdserver: too many learner members in cluster',
             'member', 'add', 'n3', '--learner', '--peer-urls=http://127.0.0.1:3')
@@ -90,8 +91,7 @@ def test_members_in_json(t):
 
 
 def test_strict_reconfig_check(t):
-    """With the check a member that never comes is added once at most; without it the second is taken,
-    and then waits for a quorum that is not there."""
+    """With the check, only one unstarted voter can be added. Without it, the learner limit still applies."""
     s = t.server(name='n1').start()
     s.ctl('member', 'add', 'n2', '--peer-urls=http://127.0.0.1:2')
     expect_error(s, 'etcdserver: re-configuration failed due to not enough started members',
@@ -111,7 +111,7 @@ def wait_for(what):
 
 
 def versions(s):
-    """(server, cluster, storage) as minor versions."""
+    """Returns the (server, cluster, storage) versions as major.minor."""
     v = json.loads(s.get('/version')[1])
     return tuple('.'.join(v.get(k, '').split('.')[:2]) for k in ('etcdserver', 'etcdcluster', 'storage'))
 
@@ -131,7 +131,8 @@ def test_downgrade_and_upgrade(t):
     expect_error(s, 'etcdserver: wrong downgrade target version format', 'downgrade', 'enable', 'x')
     assert s.ctl('downgrade', 'cancel')[0] == 'Downgrade cancel success, cluster version 3.7\n'
     assert s.ctl('upgrade', 'finish')[0] == 'Cluster version is 3.7: nothing to raise\n'
-    # The cluster goes back at once, the member when it is started again: until then it can be cancelled.
+    # The cluster version drops immediately, the member's version at its next restart. Until then the downgrade can be
+    # canceled.
     assert s.ctl('downgrade', 'enable', '3.6')[0] == 'Downgrade enable success, cluster version 3.7\n'
     wait_versions(s, '3.7', '3.6', '3.6')
     assert s.ctl('endpoint', 'status')[0].endswith(', , 3.6.0, true\n')
@@ -161,8 +162,9 @@ def test_downgrade_and_upgrade(t):
 
 
 def test_downgrade_under_the_name_etcd(t):
-    """It is etcd 3.7: started on a directory of 3.6 it takes the cluster up, and only another program ends a
-    downgrade."""
+    """Under the name etcd, the server acts as etcd 3.7. It upgrades a 3.6 cluster at startup, and only another
+    binary completes a downgrade.
+    """
     s = t.server(name='n1').start()
     s.ctl('downgrade', 'enable', '3.6')
     wait_versions(s, '3.7', '3.6', '3.6')
@@ -184,7 +186,7 @@ def test_downgrade_under_the_name_etcd(t):
 
 
 def test_restart_before_the_version_is_settled(t):
-    """Two of three run, and one of them is started again: the third makes it a cluster of 3.7."""
+    """Two of three members run, and one of them restarts. The cluster version becomes 3.7 when the third joins."""
     c = Cluster(t)
     a, b, last = c.members
     a.start()
@@ -201,7 +203,7 @@ def test_restart_before_the_version_is_settled(t):
 
 
 def test_old_flag_names(t):
-    """A unit file of 3.5 starts here, with 3.6's warnings."""
+    """The flags of a 3.5 unit file are accepted, with the deprecation warnings of 3.6."""
     s = t.server(name='n1', args=['--experimental-initial-corrupt-check=true',
                                   '--experimental-watch-progress-notify-interval=5s',
                                   '--experimental-corrupt-check-time', '1h']).start()
@@ -214,7 +216,7 @@ def test_old_flag_names(t):
 
 
 def test_force_new_cluster(t):
-    """A member whose quorum will not come back starts alone, with all data."""
+    """A member that has permanently lost its quorum restarts as a single-member cluster with all data."""
     s = t.server(name='n1').start()
     s.ctl('put', 'a', 'b')
     own = ids(s)[0][0]
@@ -233,7 +235,7 @@ def test_force_new_cluster(t):
 
 
 def start_three(t, *args):
-    """Three members, ready."""
+    """Starts three members and waits until they are ready. Returns (members, initial cluster)."""
     members = [t.server(name=f'n{i}') for i in (1, 2, 3)]
     cluster = ','.join(f'{s.name}=http://127.0.0.1:{s.peer_port}' for s in members)
     for s in members:
@@ -245,7 +247,7 @@ def start_three(t, *args):
 
 
 def test_early_clients(t):
-    """Who comes before the cluster has begun waits for it, and is served."""
+    """A client that connects before the cluster has formed waits and is then served."""
     members = [t.server(name=f'n{i}') for i in (1, 2, 3)]
     cluster = ','.join(f'{s.name}=http://127.0.0.1:{s.peer_port}' for s in members)
     for s in members:
@@ -271,7 +273,7 @@ def leader_of(members):
 
 
 def test_learner_lifecycle(t):
-    """A learner comes, is promoted through a follower, leads, and is removed."""
+    """A learner joins, is promoted through a follower, becomes leader, and is removed."""
     members, cluster = start_three(t)
     wait_for(lambda: leader_of(members) is not None)
     lead = members[leader_of(members)]
@@ -318,7 +320,7 @@ def test_invalid_joins_are_rejected(t):
 
 
 def test_corruption_checks(t):
-    """Equal data passes all three checks; one damaged value is found at the start, and by the leader."""
+    """Identical data passes all three checks. One corrupt value is detected at startup and by the leader."""
     gates = '--feature-gates=InitialCorruptCheck=true,CompactHashCheck=true'
     members, _ = start_three(t, gates, '--corrupt-check-time=1s', '--compact-hash-check-time=1s')
     value = 'a-value-that-is-nowhere-else'
@@ -328,7 +330,7 @@ def test_corruption_checks(t):
     rev = members[0].json('get', 'k2')['header']['revision']
     members[0].ctl('compaction', str(rev))
     wait_for(lambda: any('successfully checked hash on whole cluster' in s.log() for s in members))
-    members[0].ctl('put', 'k3', 'x')  # at the compacted revision itself members answer what they kept of it
+    members[0].ctl('put', 'k3', 'x')  # for the compacted revision itself, members return a cached hash
     bad = members[(leader_of(members) + 1) % 3]
     good = next(s for s in members if s is not bad)
     own = '%x' % bad.json('endpoint', 'status')[0]['Status']['header']['member_id']
@@ -344,7 +346,7 @@ def test_corruption_checks(t):
     bad.args.insert(0, '--repair=false')
     bad.start(wait=False)
     assert bad.process.wait(HANG_S) == 1
-    # Its page is not what was written; so whoever changes it makes it look as if an etcd had written all of it.
+    # The page checksum caught the change. Fix it up, and make the file look as if etcd had written it.
     found, wanted = re.findall(r'data is damaged: .*checksum (\w+) instead of (\w+)', bad.log())[-1]
     content = bytearray(content.replace(int(wanted, 16).to_bytes(4, 'little'), int(found, 16).to_bytes(4, 'little')))
     for page in 0, 4096:
@@ -362,7 +364,7 @@ def test_corruption_checks(t):
 
 
 def test_shutdown_logs_leadership_transfer(t):
-    """A leader of three hands over and does not call itself the only one; a follower says that it is none."""
+    """At shutdown, the leader of three members transfers leadership. A follower logs that it is not the leader."""
     c = Cluster(t).start()
     first = c.leader()
     first.stop()

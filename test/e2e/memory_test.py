@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""What a burst needed goes back to the system, and above --memory-limit who holds much gets no more."""
+"""Tests that memory is returned to the system after a burst, and that large consumers are rejected above
+--memory-limit.
+"""
 import pathlib
 import sys
 
@@ -14,8 +16,8 @@ OWN_WATCHES = 1024  # LIMIT_WATCHES_GUARANTEED
 
 
 def test_a_burst_of_large_lists(t):
-    """100 at once, of 30 MB, and half of them are not read to the end."""
-    s = t.server(args=['--page-cache', str(1 << 20)]).start()  # which would rightly stay
+    """100 concurrent lists of 30 MB each, half of which are not read."""
+    s = t.server(args=['--page-cache', str(1 << 20)]).start()  # a larger cache would legitimately stay allocated
     writer = h2.Peer(('127.0.0.1', s.client_port))
     for i in range(KEYS):
         writer.request('/etcdserverpb.KV/Put', field(1, b'large/%d' % i) + field(2, bytes(VALUE)))
@@ -40,7 +42,7 @@ def test_a_burst_of_large_lists(t):
 
 
 def test_client_that_never_reads(t):
-    """Answers do not gather: what is asked for behind them is not looked at."""
+    """Responses do not accumulate, because the member stops reading further requests."""
     s = t.server().start()
     h2.Peer(('127.0.0.1', s.client_port)).request('/etcdserverpb.KV/Put', field(1, b'a') + field(2, bytes(60_000)))
     before = s.memory_mib()
@@ -51,7 +53,7 @@ def test_client_that_never_reads(t):
         for _ in range(20_000):
             p.call(field(1, b'a'))
     except TimeoutError:
-        pass  # the member does not take more
+        pass  # backpressure: the member stopped reading
     print(f'  {before:.0f} MiB, then {s.memory_mib():.0f}')
     assert s.memory_mib() < before + 100
     s.ctl('put', 'mine', '1')
@@ -66,7 +68,9 @@ def watch(p, sid, count):
 
 
 def test_above_the_limit(t):
-    """It is below what a member needs for itself, so caches go and clients have their own little only."""
+    """The limit is below the member's baseline usage, so caches are dropped and each client gets only its guaranteed
+    minimum.
+    """
     s = t.server(args=['--memory-limit', str(1 << 20)]).start()
     until('short', lambda: 'memory is above its limit' in s.log())
     greedy, other = (h2.Peer(('127.0.0.1', s.client_port)) for _ in range(2))

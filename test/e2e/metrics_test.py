@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""/metrics has what the alerts and dashboards that people have for etcd ask for: those that come with etcd, and the
-usual ones for a process and for a program in Go.  The form of the page is test/unit/metrics'."""
+"""Tests that /metrics exports what existing alerts and dashboards use: those shipped with etcd, and the standard
+process and Go runtime metrics. test/unit/metrics tests the exposition format.
+"""
 import pathlib
 import re
 import sys
@@ -37,7 +38,7 @@ REQUIRED_METRICS = {
 
 
 def samples(member):
-    """{name: [values]}"""
+    """Returns {metric name: [values]}."""
     out = {}
     for name, value in re.findall(r'^(\w+)(?:\{.*\})? (\S+)$', member.get('/metrics')[1], re.M):
         out.setdefault(name, []).append(float(value))
@@ -51,7 +52,7 @@ def test_required_metrics_are_exported(t):
     next(m for m in c.members if m is not leader).kill()
     want = {name for names in REQUIRED_METRICS.values() for name in names.split()}
     end = time.monotonic() + HANG_S
-    while missing := want - set(samples(leader)):  # a failure to send has a series when there was one
+    while missing := want - set(samples(leader)):  # the send failure series appears only after the first failure
         assert time.monotonic() < end, missing
         time.sleep(0.1)
 
@@ -62,7 +63,7 @@ def test_values_are_plausible(t):
     for i in range(20):
         s.ctl('put', f'k{i}', 'v')
     s.ctl('del', 'k1')
-    s.ctl('put', 'k', 'v', '--lease=77', ok=False)  # an unknown lease: applied, refused
+    s.ctl('put', 'k', 'v', '--lease=77', ok=False)  # an unknown lease fails at apply time
     page = s.get('/metrics')[1]
 
     def applied(op, is_ok):

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""contrib/prometheus and contrib/grafana: the rules do what their own tests say, a live cluster exports every metric that
-they name, and every query of the dashboard brings data out of a Prometheus that watches that cluster.
+"""Tests contrib/prometheus and contrib/grafana. The rules pass their unit tests, a running cluster exports every
+metric that they use, and every dashboard query returns data from a Prometheus that scrapes that cluster.
 
-Without Prometheus (tools/prometheus.sh) only the names are looked at."""
+Without Prometheus (tools/prometheus.sh), only the metric names are checked.
+"""
 import json
 import os
 import pathlib
@@ -22,7 +23,8 @@ from cluster import Cluster  # noqa: E402
 RULES = ROOT / 'contrib/prometheus/alerts.yml'
 DASHBOARD = ROOT / 'contrib/grafana/cairn.json'
 METRIC = re.compile(r'\b(?:etcd|cairn|process|grpc_server)_\w+')
-CORRUPTION_METRICS = {'cairn_db_damaged_runs_total', 'cairn_db_lost_runs'}  # there from the first damage on: page_repair_test.py reads both
+# exported only after the first corruption; page_repair_test.py checks both
+CORRUPTION_METRICS = {'cairn_db_damaged_runs_total', 'cairn_db_lost_runs'}
 
 
 def program(t, name):
@@ -33,7 +35,7 @@ def program(t, name):
 
 
 def queries():
-    """(panel, expression) of the dashboard."""
+    """Returns (panel title, expression) for each dashboard query."""
     board = json.loads(DASHBOARD.read_text())
     return [(p['title'], target['expr']) for p in board['panels'] for target in p.get('targets', [])]
 
@@ -43,7 +45,7 @@ def put(member, key):
 
 
 def eventful_cluster(t):
-    """Three members that have lived through all that there is a metric for: a backup, a disk that hung, an alarm."""
+    """Starts three members and triggers the events that create metrics: a backup, a disk stall and an alarm."""
     (t.dir / 'store').mkdir()
     c = Cluster(t, 3, args=['--metrics=extensive', f'--backup-to=file://{t.dir}/store', '--backup-interval=1s'])
     hung = c.members[0]
@@ -64,7 +66,7 @@ def eventful_cluster(t):
 
 
 def test_rules(t):
-    """What promtool finds wrong, and the tests beside the rules."""
+    """Runs `promtool check` and the unit tests next to the rules."""
     tool = program(t, 'promtool')
     t.run([tool, 'check', 'rules', str(RULES)])
     for tests in sorted(RULES.parent.glob('*_test.yml')):
@@ -85,7 +87,9 @@ def test_every_metric_is_exported(t):
 
 
 def start_prometheus(t, members):
-    """Watches the members every second, with our rules; a function that asks it."""
+    """Starts a Prometheus that scrapes the members every second and loads our rules. Returns a function that queries
+    its API.
+    """
     port = free_port()
     targets = [f'127.0.0.1:{m.client_port}' for m in members]
     (t.dir / 'prometheus.yml').write_text(json.dumps({  # JSON is YAML
@@ -112,7 +116,7 @@ def start_prometheus(t, members):
 
 
 def test_dashboard(t):
-    """The variables are filled in as Grafana does; a number that is none (0 / 0) is no data."""
+    """Variables are substituted as Grafana does. NaN (0 / 0) counts as no data."""
     program(t, 'prometheus')
     c = eventful_cluster(t)
     ask = start_prometheus(t, c.members)
@@ -141,7 +145,7 @@ def test_dashboard(t):
 
 
 def test_dashboard_structure(t):
-    """What Grafana needs to open it; no Grafana could be had to look at it."""
+    """Checks the fields that Grafana needs to open the dashboard. Grafana itself is not available to the tests."""
     board = json.loads(DASHBOARD.read_text())
     assert board['title'] and board['uid'] and board['schemaVersion'] >= 36 and board['time']['from']
     ids = [p['id'] for p in board['panels']]

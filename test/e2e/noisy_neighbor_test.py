@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""An innocent client beside greedy ones of every kind: nothing goes wrong for it, and the leader keeps its place.  With
-and without users, with certificates, on one member and on three.
+"""Runs a well-behaved client alongside abusive clients of every kind. It must see no errors, and the leader must not
+change. Covers one and three members, without authentication, with passwords and with certificates.
 
-BESIDE_SECS=5 runs each kind by itself in each of these forms, for so long, and prints how long the innocent client had to
-wait: a table for people, of about ten minutes."""
+BESIDE_SECS=5 runs each kind separately in each setup for that many seconds and prints a table of the well-behaved
+client's latency. This takes about ten minutes.
+"""
 import os
 import pathlib
 import sys
@@ -44,7 +45,7 @@ def test_each_kind_in_each_setup(t):
 
 
 def test_many_kinds_at_once(t):
-    """What `make swarm` does for longer."""
+    """A short form of `make swarm`."""
     c = cluster_of(t, 3, 'plain')
     with AbuseRun(c, random_kinds(20, 1), 1):
         time.sleep(SWARM_SECS)

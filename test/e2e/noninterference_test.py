@@ -145,7 +145,7 @@ def test_near_the_quota(t):
         assert codes[0] == codes[1] != 0, codes
         codes = [caller.outcome(KV + 'Txn', txn(success=[op_put(key, b'v')])) for key in (b's/a', b's/b')]
         assert codes[0] == codes[1], codes
-    assert put(owner, b's/a') == 0 and put(owner, b's/b') != 0  # the member is in that zone
+    assert put(owner, b's/a') == 0 and put(owner, b's/b') != 0  # confirms that the member is close to its quota
 
 
 if __name__ == '__main__':

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""docs/operations.md, block by block as it stands, on machines of their own (test/lib/machines.py): a page whose
-commands no longer work fails.  systemctl is stood in for; the rest is real.  The sections of the migration need
-real etcd and are run by test/interop/operations_test.py."""
+"""Runs every command block of docs/operations.md unchanged on simulated machines (test/lib/machines.py), so that
+outdated documentation fails. Only systemctl is emulated. The migration sections need real etcd and are run by
+test/interop/operations_test.py.
+"""
 import pathlib
 import re
 import sys
@@ -13,7 +14,7 @@ from cairn_test import main, until  # noqa: E402
 from machines import Failed  # noqa: E402
 from operations import Run  # noqa: E402
 
-# Which test runs a section.
+# Maps each section heading to the test that runs it.
 SECTIONS = {
     'Operations': 'every test', 'Install': 'every test', 'Certificates': 'every test', 'The first start': 'every test',
     'Authentication': 'test_authentication',
@@ -62,7 +63,7 @@ def test_day_to_day(t):
     r.run(upgrade, on=['m2'], cwd=str(operations.ROOT))
     r.wait_healthy()
     r.run(after)
-    # The quota is reached, everything is refused, more is allowed.
+    # Exceed the quota so that writes are rejected, then recover.
     space, = r.section('Space', 1)
     for name in r.members:
         r.at(name, 'echo ETCD_QUOTA_BACKEND_BYTES=2000000 >> /etc/default/cairn; systemctl restart cairn')
@@ -107,7 +108,7 @@ def test_renewing_certificates(t):
             time.sleep(0.3)
             try:
                 seen = r.run(shown)
-            except Failed as e:  # s_client may end badly behind its handshake
+            except Failed as e:  # s_client may exit with an error after its handshake
                 seen = str(e)
 
     old = serial_of('m1')
@@ -131,7 +132,7 @@ def test_renewing_certificates(t):
     r.run(forget)
     r.run(trust_new)
     r.wait_healthy()
-    # The old authority is not trusted any more.
+    # The old CA is no longer trusted.
     r.admin('cd pki; openssl x509 -req -in client.csr -CA ca.crt -CAkey ca.key -CAcreateserial '
             '-extfile client.ext -out late.crt')
     end = time.monotonic() + operations.HANG_S
@@ -143,7 +144,7 @@ def test_renewing_certificates(t):
 
 
 def add_one(r, name='m4'):
-    """The section "Add one"; name is the machine, prepared but for its settings."""
+    """Runs the section "Add one" for the machine `name`, which is installed but not yet configured."""
     add, start, promote = r.section('Add one', 3)
     r.settle()
     told = r.run(add)
@@ -193,7 +194,7 @@ def test_losing_a_member(t):
     r.start_all()
     start, change, rejoin, promote = r.section('Losing a member', 4)
     r.site['m3'].kill()
-    # What was on its way to a leader that died is lost, as in etcd: the client asks again.
+    # As in etcd, a request forwarded to a dead leader is lost, so the client retries.
     r.admin('until cairnctl put /registry/two-of-three 3; do sleep 1; done')
     r.run(start)
     r.wait_healthy()
@@ -263,7 +264,7 @@ def test_recovery_from_a_surviving_disk(t):
     r.assert_equal()
 
 
-# What kubeadm 1.34 writes, for m1.
+# The manifest that kubeadm 1.34 writes for m1.
 MANIFEST = '''apiVersion: v1
 kind: Pod
 metadata:
@@ -317,7 +318,7 @@ spec:
 
 
 def test_static_pod(t):
-    """No kubelet here: the manifest is changed as the page says, and its command is run."""
+    """There is no kubelet, so the test edits the manifest as documented and runs its command directly."""
     r = Run(t, names=('m1',))
     r.site['admin'].sh('make install PREFIX=/usr', cwd=str(operations.ROOT))
     r.at('m1', 'make install PREFIX=/usr', cwd=str(operations.ROOT))

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The disk of a member that serves turns a thousand bits, and loses, tears and misplaces two hundred writes, in pages of all
-kinds: each is found, nobody is told anything wrong, and in the end the file is whole again.  What cannot be mended is told to
-whoever looks, and no snapshot with it is called saved."""
+"""Tests online page repair. The database of a running member suffers 1,000 bit flips and 200 lost, torn or
+misdirected writes, in pages of all kinds. The member must detect them, never return wrong data, and repair the file.
+
+Corruption that cannot be repaired is reported, and no snapshot that contains it is saved.
+"""
 import os
 import pathlib
 import random
@@ -21,7 +23,7 @@ DAMAGED, LOST = 'cairn_db_damaged_runs_total', 'cairn_db_lost_runs'
 
 
 def lose(run, other, _):
-    """As if what was there before had stayed: a page that is in order by itself, under this number."""
+    """Simulates a lost write: a stale but well-formed page under this page number."""
     return run[:8] + other[8:PAGE]
 
 
@@ -44,7 +46,9 @@ def has_records(run):
 
 
 def corrupt(path, chance):
-    """Bad writes go to all that is no leaf with records first, which are few; returns what stands in the runs now."""
+    """Corrupts the file. Bad writes go first to the few pages that are not record leaves. Returns {run: corrupted
+    bytes}.
+    """
     data = path.read_bytes()
     runs = bolt_file.runs(data)
     chance.shuffle(runs)
@@ -66,7 +70,7 @@ def metric(page, name):
 
 
 def is_intact(t, path, spoiled):
-    """The checker finds the trees in order, and none of them has a page as the disk left it."""
+    """Returns whether the file passes the consistency check and no reachable page still has its corrupted content."""
     data, copy = path.read_bytes(), t.dir / 'copy.db'
     copy.write_bytes(data)
     return (t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(copy)], ok=False)[2] == 0
@@ -74,7 +78,9 @@ def is_intact(t, path, spoiled):
 
 
 def filled(t, *args):
-    """A cluster, its first member, which has these arguments, and where its pages are."""
+    """Starts and fills a cluster. Returns (cluster, first member, client of its metrics port). The first member gets
+    `args`.
+    """
     c = Cluster(t, is_tls=True)
     m, page = c.members[0], Server(t)
     m.args = ['--listen-metrics-urls', page.url, *args]
@@ -85,16 +91,16 @@ def filled(t, *args):
 
 
 def oldest_leaves(path):
-    """All of the first branch of the records: the page cache has long given them up."""
+    """Returns the leaves under the first branch of the key bucket, which the page cache evicted long ago."""
     leaves = [r for r in bolt_file.runs(path.read_bytes()) if has_records(r)]
     return [r for r in leaves if r.parent == leaves[-1].parent]
 
 
 def test_all_corrupt_pages_are_repaired(t):
     c, m, page = filled(t)
-    for _ in range(LEASES):  # more than lie inside the page that names the buckets
+    for _ in range(LEASES):  # too many for an inline bucket
         c.ctl('lease', 'grant', '3600')
-    healthy = c.assert_equal()  # and all of it is in the files
+    healthy = c.assert_equal()  # also ensures that all data is on disk
     want = c.ctl('--command-timeout', f'{HANG_S}s', 'get', '', '--prefix', members=c.members[1:])[0]
     path = m.data_dir / 'member/snap/db'
     spoiled = corrupt(path, random.Random(1))
@@ -106,14 +112,14 @@ def test_all_corrupt_pages_are_repaired(t):
     until('all keys are served', is_served, 5 * HANG_S)
     until('the file is whole', lambda: is_intact(t, path, spoiled), 5 * HANG_S)
     assert is_served()
-    # Others may be written anew out of memory, with a leaf below them, before anybody has read them.
+    # Other pages may be rewritten from memory, together with a leaf below them, before they are ever read.
     found, leaves = metric(page, DAMAGED), sum(has_records(r) for r in spoiled)
     assert leaves <= found <= len(spoiled), (leaves, found)
     assert f'{path}: page ' in m.log()
     print(f'{len(spoiled)} runs were spoiled, {leaves} of them leaves with records; {found:.0f} were told')
     assert c.assert_equal() == healthy
     m.kill()
-    m.start()  # reads all of it, and would refuse
+    m.start()  # startup reads the whole file and would fail on corruption
     c.wait()
     assert is_served() and metric(page, DAMAGED) == 0
 
@@ -124,7 +130,8 @@ def test_all_leaves_of_a_branch_are_repaired_while_idle(t):
     path, saved = m.data_dir / 'member/snap/db', t.dir / 'saved.db'
     leaves = oldest_leaves(path)
     wipe(path, [r.page for r in leaves])
-    _, err, rc = c.ctl('snapshot', 'save', str(saved), members=[m], ok=False)  # the member knows nothing yet
+    # the member has not detected the corruption yet
+    _, err, rc = c.ctl('snapshot', 'save', str(saved), members=[m], ok=False)
     if rc == 0:  # the first attempt found the corruption, and the retry came after the repair
         assert metric(page, DAMAGED) == len(leaves) and metric(page, LOST) == 0, err
         t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(saved)])
@@ -150,7 +157,7 @@ def test_a_list_waits_for_the_repair(t):
 
 
 def without_a_branch(t, *args):
-    """The first member runs again, and has lost what nobody else has."""
+    """Restarts the first member with a corrupt branch page, which no peer can supply."""
     c, m, page = filled(t, '--index-file-mb', '1', *args)
     c.assert_equal()
     until('an index file', lambda: any(p.name != 'index-tmp' for p in (m.data_dir / 'member/cairn').glob('index-*')), HANG_S)
@@ -189,7 +196,7 @@ def test_unrepairable_page_is_reported_and_fixed_by_a_restart(t):
     assert 'has lost 1 place(s)' in c.ctl('doctor', ok=False)[0]
     _, err, rc = c.ctl('snapshot', 'save', str(saved), ctl='etcdctl', members=[m], ok=False)
     assert rc != 0 and 'ask another member' in err and not saved.exists(), err
-    c.ctl('snapshot', 'save', str(saved), ctl='etcdctl')  # of all three
+    c.ctl('snapshot', 'save', str(saved), ctl='etcdctl')  # with all three endpoints
     t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(saved)])
     m.kill()
     m.start()

@@ -17,7 +17,7 @@ WARNING = 'client certificates pass as peer certificates'
 
 
 class Site:
-    """One member whose peer port and client port share ca.crt, until args say otherwise."""
+    """One member whose peer port and client port share ca.crt, unless the arguments override it."""
 
     def __init__(self, t):
         self.t = t

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""Clients that do not keep the rules: HTTP/2 cases in the manner of h2spec, floods, slow and silent peers,
-readers that never read.  After every case the server still answers others, and its memory is bounded.
-CAIRN_LONG=1 makes the loads those of the issue (a list of 1 GB)."""
+"""Tests clients that violate the protocol: HTTP/2 cases in the style of h2spec, floods, slow and silent clients, and
+clients that never read. After every case the server must still serve other clients, with bounded memory.
+
+CAIRN_LONG=1 uses the full load (a list of 1 GB).
+"""
 import os
 import pathlib
 import resource
@@ -30,7 +32,7 @@ def address(server):
 
 
 def assert_serving(server):
-    """Others are served: on a connection of their own."""
+    """Checks that a request on a new connection succeeds."""
     p = h2.Peer(address(server))
     _, body = p.answer(p.call(RANGE_A))
     assert body[:1] == b'\0' and len(body) >= 7, body
@@ -38,7 +40,9 @@ def assert_serving(server):
 
 
 def frame_case(fn):
-    """test_NAME of a function of one peer: own server, own connection, others served afterwards."""
+    """Turns fn(peer) into a test with its own server and connection, and checks that the server still serves
+    afterward.
+    """
     def test(t):
         s = t.server().start()
         p = h2.Peer(address(s))
@@ -52,7 +56,7 @@ def frame_case(fn):
 # ---- connection and frame rules (RFC 9113 3-6) -----------------------------------------------------
 
 def conn_error(*codes, data=b'', opened=False, half_closed=False):
-    """data ends the connection; {sid} frames come from a function of the stream id."""
+    """Returns a case in which `data` causes a connection error. `data` is bytes or a function of the stream ID."""
     def run(p):
         sid = 1
         if opened or half_closed:
@@ -74,7 +78,7 @@ def stream_error(*codes, data):
 
 
 def bad_headers(*pairs, raw=None):
-    """A request with these headers is a stream error; the connection lives on."""
+    """Returns a case in which these headers cause a stream error while the connection stays open."""
     def run(p):
         sid = p.open(headers=raw if raw is not None else h2.block(*pairs))
         p.resets(sid, h2.PROTOCOL)
@@ -95,7 +99,7 @@ GOOD = [(':method', 'POST'), (':scheme', 'http'), (':path', '/etcdserverpb.KV/Ra
         (':authority', 'x'), ('content-type', 'application/grpc'), ('te', 'trailers')]
 F = h2.frame
 CASES = {
-    # 4.1, 5.5: what is unknown is ignored
+    # 4.1, 5.5: unknown frames, flags and settings are ignored
     'unknown_frame': survives(F(0x50, 0xff, 0, b'whatever')),
     'undefined_flags': survives(F(h2.PING, 0xfe & ~h2.ACK, 0, b'12345678')),
     'unknown_setting': survives(h2.settings((0x4444, 7))),
@@ -125,7 +129,7 @@ CASES = {
     'goaway_on_stream': conn_error(h2.PROTOCOL, opened=True, data=lambda s: F(h2.GOAWAY, 0, s, bytes(8))),
     'push_promise': conn_error(h2.PROTOCOL, opened=True,
                                data=lambda s: F(h2.PUSH, 4, s, struct.pack('>I', 2) + h2.request())),
-    # A lower id may be one that we have forgotten: its frames are dropped, others go on.
+    # A new stream must have a higher ID than all earlier ones.
     'lower_stream_id': conn_error(h2.PROTOCOL, data=F(h2.HEADERS, 4, 7, h2.request()) + F(h2.HEADERS, 4, 3, h2.request())),
     'headers_after_end': conn_error(h2.STREAM_CLOSED, h2.PROTOCOL,
                                     data=F(h2.HEADERS, 5, 1, h2.request()) * 2),
@@ -144,7 +148,7 @@ CASES = {
     'window_overflow_stream': stream_error(h2.FLOW, data=lambda s: F(h2.WINDOW, 0, s, b'\x7f\xff\xff\xff') * 2),
     'window_overflow_by_setting': stream_error(
         h2.FLOW, data=lambda s: F(h2.WINDOW, 0, s, b'\x7f\xff\x00\x00') + h2.settings((4, 0x7fffffff))),
-    # 6.10: header blocks are not interrupted
+    # 6.10: header blocks must not be interrupted
     'continuation_alone': conn_error(h2.PROTOCOL, opened=True, data=lambda s: F(h2.CONT, 4, s, b'')),
     'headers_interrupted': conn_error(h2.PROTOCOL, data=F(h2.HEADERS, 0, 1, h2.request()) + F(h2.PING, 0, 0, b'12345678')),
     'continuation_of_other_stream': conn_error(h2.PROTOCOL, data=F(h2.HEADERS, 0, 1, h2.request()) + F(h2.CONT, 4, 3, b'')),
@@ -173,7 +177,7 @@ for _name, _fn in CASES.items():
 
 
 def test_h2_preface(t):
-    """Neither HTTP/2 nor HTTP/1: closed, and nothing is waited for."""
+    """A connection that is neither HTTP/2 nor HTTP/1 is closed immediately."""
     s = t.server().start()
     for bad in (b'PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n', b'\x16\x03\x01\x02\x00\x01\x00', b'\0' * 64, b'\r\n' * 40):
         p = h2.Peer(address(s), preface=bad, hello=False)
@@ -183,13 +187,13 @@ def test_h2_preface(t):
             while p.s.recv(4096):
                 pass
         except ConnectionResetError:
-            pass  # it is: what we sent behind the first bytes was not read
+            pass  # closed with our remaining bytes unread
         p.close()
     assert_serving(s)
 
 
 def test_h2_response_respects_flow_control(t):
-    """A stream window of 1 byte, opened byte by byte: never a byte more than allowed, nothing lost."""
+    """With a stream window that opens one byte at a time, the server never exceeds it and loses nothing."""
     s = t.server().start()
     s.ctl('put', 'a', 'x' * 300)
     p = h2.Peer(address(s), hello=False)
@@ -211,7 +215,7 @@ def test_h2_response_respects_flow_control(t):
 
 
 def test_h2_more_than_the_window(t):
-    """A sender that ignores our window is stopped with FLOW_CONTROL_ERROR, whatever it has sent."""
+    """A sender that ignores the server's window gets FLOW_CONTROL_ERROR, regardless of the data."""
     s = t.server().start()
     p = h2.Peer(address(s))
     sid = p.open()
@@ -223,7 +227,7 @@ def test_h2_more_than_the_window(t):
 
 
 def test_malformed_grpc_messages(t):
-    """Wrong envelopes and messages end the call, with trailers and without a body; the connection lives."""
+    """Invalid gRPC framing and messages end the call with trailers and no body. The connection stays open."""
     s = t.server().start()
     p = h2.Peer(address(s))
     bodies = {
@@ -252,7 +256,7 @@ def test_malformed_grpc_messages(t):
 # ---- floods -----------------------------------------------------------------------------------------
 
 def flood(server, make, count, batch=200):
-    """Sends count frames without ever reading; returns when all is sent or the server has hung up."""
+    """Sends `count` frames without reading. Returns when all are sent or the server has closed the connection."""
     p = h2.Peer(address(server), receive_buffer=4096)
     p.s.settimeout(5)
     try:
@@ -260,7 +264,7 @@ def flood(server, make, count, batch=200):
             if not p.send(b''.join(make(j) for j in range(i, i + batch))):
                 break
     except (socket.timeout, TimeoutError):
-        pass  # it does not read us any more: that is a bound, too
+        pass  # the server stopped reading, which is also valid backpressure
     return p
 
 
@@ -290,7 +294,7 @@ def test_flood_rapid_reset(t):
 
 
 def test_flood_requests_never_read(t):
-    """Answers pile up behind a reader that does not read: the server stops reading it."""
+    """When responses accumulate for a client that does not read, the server stops reading from it."""
     bounded(t, lambda i: F(h2.HEADERS, 4, 2 * i + 1, h2.request()) +
             F(h2.DATA, 1, 2 * i + 1, h2.message(RANGE_A)), 100_000, mib=192)
 
@@ -316,10 +320,10 @@ def test_flood_continuation(t):
 
 
 def test_flood_header_list(t):
-    """Indexed header bombs: one large field in the table, named thousands of times."""
+    """HPACK bomb: one large field in the dynamic table, referenced thousands of times."""
     big = b'\x40' + h2.number(1, 7) + b'x' + h2.number(4000, 7) + b'v' * 4000
     bounded(t, lambda i: F(h2.HEADERS, 5, 2 * i + 1, h2.request() + (big if i == 0 else b'') + b'\xbe' * 4000), 2_000,
-            mib=96)  # 37 or 66: as the allocator's pieces fall
+            mib=96)  # measured 37 or 66 MiB, depending on the allocator
 
 
 def test_flood_half_messages(t):
@@ -329,7 +333,7 @@ def test_flood_half_messages(t):
 
 
 def test_flood_half_messages_many_connections(t):
-    """The same over many connections: the bound is the server's, not one connection's."""
+    """Incomplete messages on many connections: the memory limit is global, not per connection."""
     s = t.server().start()
     before = rss_kib(s)
     peers = []
@@ -388,7 +392,7 @@ def test_malformed_http1_requests(t):
 # ---- slow, silent, many -----------------------------------------------------------------------------
 
 def test_slow_loris(t):
-    """Peers that send a byte now and then hold a connection each, and nothing else."""
+    """A client that sends one byte at a time holds a connection and no other resources."""
     s = t.server().start()
     before = rss_kib(s)
     conns = []
@@ -408,7 +412,7 @@ def test_slow_loris(t):
 
 
 def test_idle_connections(t):
-    """10,000 connections with a session each and nothing to do."""
+    """Measures the memory of 10,000 idle HTTP/2 connections."""
     want = 10_000
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if hard < want + 500:
@@ -426,7 +430,7 @@ def test_idle_connections(t):
     each = (rss_kib(s) - before) * 1024 // want
     print(f'  {each} bytes an idle connection')
     assert each < 32 * 1024, each
-    for c in conns[::97]:  # they are alive
+    for c in conns[::97]:  # the connections still work
         c.sendall(F(h2.PING, 0, 0, b'12345678'))
         assert c.recv(100)
     for c in conns:
@@ -435,7 +439,7 @@ def test_idle_connections(t):
 
 
 def test_list_never_read(t):
-    """Clients ask for everything and read nothing, while others write, read and list."""
+    """Some clients request all keys and never read the response, while others write, read and list."""
     mib = 1024 if LONG else 96
     s = t.server(args=('--quota-backend-bytes', str(4 << 30))).start()
     p = h2.Peer(address(s))

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""`gateway start` and `grpc-proxy start` (cli.md 1.10, 1.11): a cluster behind them, members that die, texts of wrong
-command lines; and the scenarios of watch_test.py once more, through the proxy."""
+"""Tests `gateway start` and `grpc-proxy start` (cli.md 1.10, 1.11): forwarding to a cluster, member failures and
+usage errors. Also repeats the scenarios of watch_test.py through the proxy.
+"""
 import json
 import pathlib
 import re
@@ -35,7 +36,7 @@ def until(what):
 
 
 class Proxy:
-    """A gateway or proxy in front of endpoints."""
+    """A running gateway or grpc-proxy process."""
 
     def __init__(self, t, kind, endpoints, *args, port=None, scheme='', binary=None):
         self.t, self.port = t, port or free_port()
@@ -66,7 +67,7 @@ class Proxy:
 
 
 def run_basic_commands(front, t):
-    """What a client does in a day."""
+    """Runs typical client commands through the proxy."""
     front.ctl('put', 'a', '1')
     assert front.ctl('get', 'a')[0] == 'a\n1\n'
     assert front.ctl('txn', input='val("a") = "1"\n\nput a 2\nget a\n\n\n')[0].startswith('SUCCESS')
@@ -89,7 +90,7 @@ def run_basic_commands(front, t):
 
 
 def check_member_failures(t, kind, *args):
-    """Members die behind it, one after the other; a watch goes on, the client that has it need not know."""
+    """Kills the members one after another. A watch through the proxy must continue without missing events."""
     c = Cluster(t, size=3).start()
     front = Proxy(t, kind, ','.join(m.endpoint for m in c.members), *args)
     run_basic_commands(front, t)
@@ -102,7 +103,7 @@ def check_member_failures(t, kind, *args):
     until(lambda: front.ctl('put', 'w', 'first') and lines)
     for m in c.members:
         m.kill()
-        for _ in range(5):  # a write may be lost with its member, and is not sent twice
+        for _ in range(5):  # a write may be lost with its member, and the proxy does not resend it
             number += 1
             until(lambda: front.ctl('put', 'w', str(number), ok=False)[2] == 0)
         until(lambda: f'{number}\n' in lines)
@@ -156,7 +157,7 @@ def test_gateway_without_descriptors(t):
     g.stop()
 
 
-ERRORS = [  # arguments, what is on stdout, what stderr has
+ERRORS = [  # (arguments, expected stdout, text in stderr)
     (['gateway', 'start', '--endpoints', 'bogus'], 'error parsing endpoint "bogus"', 'Running: '),
     (['gateway', 'start', '--endpoints', ''], 'no endpoints found\n', ''),
     (['gateway', 'start', '--listen-addr', 'bogus'], 'failed to validate listen address: bogus\n', ''),
@@ -213,7 +214,7 @@ def test_member_list_returns_proxies(t):
         return sorted(m['clientURLs'][0] for m in second.json('member', 'list').get('members', []))
 
     until(lambda: listed() == sorted([first.address, second.address]))
-    time.sleep(5)  # longer than the lease: it is renewed
+    time.sleep(5)  # longer than the lease TTL, so it must be renewed
     assert listed() == sorted([first.address, second.address])
     record = json.loads(s.ctl('get', f'proxies/{first.address}', '--print-value-only')[0])
     assert record['Addr'] == first.address and 'name' in json.loads(record['Metadata']), record
@@ -276,7 +277,7 @@ def test_watches_are_shared(t):
         while not got or got[-1] != 'PUT k=1@3':
             got += [short(e) for e in w.read().events]
         assert got == (['PUT k=1@3'] if i % 2 else ['PUT k=0@2', 'PUT k=1@3']), got
-    until(lambda: watchers(s) == 1)  # the cluster has one for all of them
+    until(lambda: watchers(s) == 1)  # the cluster sees one coalesced watch
     page = request(p.port, 'GET', '/proxy/metrics').text
     assert 'etcd_grpc_proxy_watchers_coalescing_total 49\n' in page
     for w in streams:
@@ -294,7 +295,7 @@ def test_a_slow_client_costs_the_others_nothing(t):
     count, value = 60, 'v' * 100000
     for _ in range(count):
         s.ctl('put', 'k', input=value)
-    for w in (quick, slow):  # 6 MB: more than the proxy keeps for one
+    for w in (quick, slow):  # 6 MB exceeds the proxy's buffer for one client
         revs = []
         while len(revs) < count:
             revs += [e['kv']['mod'] for e in w.read().events]
@@ -356,7 +357,7 @@ def test_endpoints_follow_the_cluster(t):
 
 
 class ProxiedServer(Server):
-    """A member whose clients come through a proxy."""
+    """A member that clients reach through a grpc-proxy."""
 
     @property
     def client_port(self):
@@ -378,7 +379,7 @@ class ProxiedServer(Server):
 
 
 def test_watch_scenarios(t):
-    """What a member answers on Watch streams, a proxy answers too."""
+    """The proxy gives the same Watch responses as a member."""
     for name in ('live', 'txn_is_one_response', 'ids', 'revisions', 'filters', 'compacted', 'progress', 'fragments',
                  'slow_and_restart'):
         part = t.part(name)

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Near the quota who grows is refused and the others go on; it is changed while the member runs, and by nobody else."""
+"""Tests the backend quota. Near the quota, writes that add data are rejected while others continue. The quota can be
+changed at runtime.
+"""
 import json
 import pathlib
 import signal
@@ -15,7 +17,7 @@ BIG = 'x' * 1000000
 
 
 def fill(s, first=0):
-    """New keys until one is refused; how many there are."""
+    """Writes new keys until one is rejected. Returns the number of keys."""
     for i in range(first, 200):
         _, err, rc = s.ctl('put', f'/registry/events/default/{i:03}', ok=False, input=BIG)
         if rc != 0:
@@ -34,12 +36,12 @@ def test_recovers_without_an_operator(t):
         s.ctl('put', '/registry/events/default/000', input=BIG[:40000])
         return 'new keys are refused' in str(s.json('endpoint', 'status')[0]['Status'].get('errors'))
     until('it says so', is_told)
-    # A large change is a version more, and would leave no room for what begins a compaction.
+    # A large update adds a version and would leave no space for the write that starts a compaction.
     assert s.ctl('put', '/registry/events/default/001', ok=False, input=BIG)[2] != 0
     assert s.ctl('alarm', 'list')[0] == ''
     line = next(x for x in s.log().splitlines() if 'the database comes near its quota' in x)
     assert '/registry/events/ ' in line, line
-    # A compaction as Kubernetes begins it, changes of what is there, deletions.
+    # Kubernetes' compaction key, small updates and deletions are still accepted.
     s.ctl('put', 'compact_rev_key', '1')
     s.ctl('put', '/registry/events/default/000', 'small')
     s.ctl('del', '/registry/events/', '--prefix')
@@ -55,7 +57,7 @@ def test_quota_change_is_persistent(t):
     count = fill(s)
     said = s.ctl('quota')[0]
     assert ' of 67 MB used, 9' in said, said
-    assert s.ctl('quota', '--set', '1MiB', ok=False)[2] != 0  # less than there is
+    assert s.ctl('quota', '--set', '1MiB', ok=False)[2] != 0  # less than the current usage
     assert ' of 134 MB used' in s.ctl('quota', '--set', '128MiB')[0]
     assert fill(s, count) > count + 50
     s.stop()

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""README.md, block by block as it stands: the lines behind "$ " are typed into one shell, in a network of its own because
-they use etcd's ports; what a block shows below a command must be what it says.  Needs root."""
+"""Runs the command blocks of README.md unchanged. Lines that start with "$ " run in one shell, in a private network
+namespace because they use etcd's ports. The output must match what the README shows. Requires root.
+"""
 import pathlib
 import re
 import shutil
@@ -12,13 +13,13 @@ from cairn_test import HANG_S, ROOT, Skip, main  # noqa: E402
 
 README = (ROOT / 'README.md').read_text()
 GET_GREETING = 'build/bin/cairnctl get greeting -w json'
-# What `make run` in the other shell comes to, Ctrl-C there, and the time that a person takes.
+# Substitutes for `make run` in a second shell, for Ctrl-C in that shell, and for the user waiting for startup.
 RUNS, ENDS = 'build/bin/cairn &', 'kill -INT $!; wait'
 IS_UP = 'until build/bin/cairnctl endpoint health; do sleep 0.1; done'
 
 
 def commands():
-    """[command, what is shown below it] in order."""
+    """Returns [command, expected output lines] pairs in order."""
     out = []
     for line in re.findall(r'^    (.*)$', re.sub(r'```.*?```', '', README, flags=re.S), re.M):
         if line.startswith('$ '):
@@ -29,7 +30,7 @@ def commands():
 
 
 def shell(t, typed):
-    """What each line says and ends with; the shell has job control, as the one that people type into."""
+    """Runs the lines in one shell with job control. Returns (output, exit status) for each."""
     script = 'set -m\nip link set lo up || exit 99\n'
     script += ''.join(f'{line}\necho "@@ $?"\n' for line in typed)
     script += 'kill $(jobs -p); wait\n'
@@ -50,10 +51,10 @@ def shell(t, typed):
 def test_session(t):
     blocks = commands()
     assert len(blocks) >= 8, blocks
-    typed = []  # [line, what is shown below it or None]
+    typed = []  # [line, expected output lines]
     for line, below in blocks:
         if 'snapshot restore' in line:
-            # Written after the backup: who answers at the end must not know it.
+            # This write follows the backup, so the restored member must not have it.
             typed += [['build/bin/cairnctl put greeting later', []], [GET_GREETING, []], [ENDS, []]]
         typed.append([line, below])
         if line.endswith('&'):
@@ -68,7 +69,7 @@ def test_session(t):
 
 
 def test_program(t):
-    """The program in C, with the flags that pkg-config tells."""
+    """Builds the C example with the flags from pkg-config and runs it."""
     if not all(shutil.which(p) for p in ('cc', 'pkg-config')):
         raise Skip('no compiler, or no pkg-config')
     s = t.server().start()
@@ -80,7 +81,9 @@ def test_program(t):
 
 
 def test_cluster(t):
-    """`make cluster` in a shell that exports what it has printed before; a second one says that the ports are taken."""
+    """`make cluster` works in a shell that has its exported variables set. A second one reports that the ports are
+    in use.
+    """
     start = f'{sys.executable} {ROOT}/tools/cluster.py --bin build/bin --dir cluster.etcd'
     said = shell(t, [
         'export ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCD_NAME=other ETCD_BACKUP_TO=file://$PWD/new/backup',
@@ -94,7 +97,7 @@ def test_cluster(t):
 
 
 def test_make_targets_exist(t):
-    """Every `make VERB` is one."""
+    """Every `make TARGET` in the README exists in the Makefile."""
     verbs = set(re.findall(r'make ([a-z][a-z-]*)', README))
     known = set(re.findall(r'^([a-z][a-z-]*):', (ROOT / 'Makefile').read_text(), re.M))
     assert {'run', 'test'} <= verbs <= known, verbs - known

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""`cairnutl recover`: three members, two disks burn, and the third gives everything back that it had, also what it
-cannot say to be committed.  And everything that can be given to it by mistake."""
+"""Tests `cairnutl recover`. Two of three disks are lost, and all data of the third is recovered, including entries
+not known to be committed. Also tests invalid input.
+"""
 import fcntl
 import pathlib
 import shutil
@@ -32,7 +33,7 @@ def test_recover_from_the_surviving_disk(t):
 
 
 def test_learners_added_after_the_last_backend_commit(t):
-    """Whoever recovers does not know how many the cluster allowed."""
+    """`recover` does not know the cluster's --max-learners."""
     args = ['--max-learners', '2']
     s = t.server(args=args).start()
     s.stop()
@@ -53,7 +54,7 @@ def test_learners_added_after_the_last_backend_commit(t):
 
 
 def test_separate_wal_dir(t):
-    """One that votes alone has committed all that it has."""
+    """All entries of a single voter count as committed."""
     s = t.server(name='m1', args=['--wal-dir', str(t.dir / 'log')]).start()
     for i in range(5):
         s.ctl('put', 'k', str(i))
@@ -96,11 +97,11 @@ def test_invalid_input(t):
     assert (t.dir / 'mine.db.part' / 'letters').read_text() == 'dear'
     expect_error(t, 4, 'table not supported', s.data_dir, '-w', 'table')
     assert files_of(s.data_dir) == before
-    # Under etcd's name there is no such thing.
+    # etcdutl has no such command.
     out, err, rc = utl(t, 'recover', s.data_dir, ok=False, program='etcdutl')
     assert rc == 1 and 'unknown command "recover" for "etcdutl"' in err, err
     assert 'recover' not in utl(t, '--help', program='etcdutl')[0]
-    # A damaged log, a damaged database.
+    # A corrupt database and a corrupt WAL.
     for name, place in (('db', 'snap/db'), ('wal', 'wal/0000000000000000-0000000000000000.wal')):
         bad = t.dir / f'bad-{name}'
         shutil.copytree(s.data_dir, bad)
@@ -113,7 +114,7 @@ def test_invalid_input(t):
 
 
 def test_interrupted_recover(t):
-    """What it has left is its own: the next run begins anew, but not beside one that runs."""
+    """The next run removes the leftovers of a killed run, but not those of a run in progress."""
     s = t.server(name='m1').start()
     s.ctl('put', 'a', 'b')
     s.kill()

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Requests that are small for the client and were expensive for the member.  test/fuzz/cost.h searches for more."""
+"""Regression tests for small requests that used to be expensive for the member. test/fuzz/cost.h searches for more."""
 import pathlib
 import signal
 import socket

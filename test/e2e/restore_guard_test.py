@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A restore returns what was asked for or fails: empty and unusable repositories, settings that were left in the file,
-repeated restores, and clones (--restore-from)."""
+"""Tests that a restore returns the requested state or fails: empty and unusable repositories, stale restore
+settings, repeated restores, and clones (--restore-from).
+"""
 import pathlib
 import re
 import shutil
@@ -133,7 +134,7 @@ def test_a_failed_restore_leaves_nothing(t):
     assert files(t.dir / 'store') == before
 
 
-# ---- settings that were left in the file ----
+# ---- stale restore settings ----
 
 def test_a_point_that_was_restored_before(t):
     c, url = cluster(t, size=1)
@@ -211,7 +212,7 @@ def test_the_old_cluster_uploads_to_a_later_timeline(t):
 
 
 def test_relative_times_are_rejected(t):
-    """Each machine would resolve them to another point."""
+    """Each machine would resolve a relative time to a different recovery point."""
     c, _, _ = lost_cluster(t)
     for point in ('-1s', '10m', '1:-1s'):
         assert '--restore: ' in failed_start_log(c.members[0], ETCD_RESTORE=point)
@@ -315,7 +316,7 @@ def test_clone_of_a_running_cluster(t):
     w.start()
     wait_for_revision(t, url, put(production, 'a', '1'))
     staging, staging_url = staging_cluster(t, 3)
-    for m in staging.members:  # each machine sees another `latest`
+    for m in staging.members:  # each machine sees a different `latest`
         m.env = {'ETCD_RESTORE_FROM': url}
         wait_for_revision(t, url, put(production, 'tick', m.name))
         m.start()

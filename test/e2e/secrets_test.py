@@ -63,7 +63,7 @@ def test_secrets_in_the_wrong_place(t):
 
 
 def get(port, target):
-    """Returns (Location header, body) for a request target that is sent as it is."""
+    """Sends the request target unmodified. Returns (Location header, body)."""
     with socket.create_connection(('127.0.0.1', port), HANG_S) as c:
         c.sendall(f'GET {target} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n'.encode())
         head, _, body = c.makefile('rb').read().decode().partition('\r\n\r\n')

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""One member as its users meet it: writes, reads, transactions, compaction, snapshot and restore, with
-Debian's etcdctl 3.4 and with our tools; kill -9; second start."""
+"""Tests a single member with Debian's etcdctl 3.4 and Cairn's tools: writes, reads, transactions, compaction,
+snapshot and restore, kill -9, and a second process on the same directory.
+"""
 import json
 import pathlib
 import re
@@ -56,7 +57,7 @@ def test_session_cairnctl(t):
 
 
 def test_session_restore_by_etcdctl_name(t):
-    """The first user's document runs `etcdctl snapshot restore`."""
+    """Existing runbooks use the deprecated `etcdctl snapshot restore`."""
     s = t.server().start()
     s.ctl('put', 'a', '1')
     s.ctl('snapshot', 'save', str(t.dir / 'b.db'))
@@ -73,7 +74,7 @@ def test_session_restore_by_etcdctl_name(t):
 
 
 def test_large_responses(t):
-    """What was deleted is told, however much it is: LIMIT_RESPONSE_BUFFER_BYTES are 128 MiB."""
+    """Responses are complete even if they exceed LIMIT_RESPONSE_BUFFER_BYTES (128 MiB)."""
     s = t.server().start()
     count, size, wait = 140, 1_000_000, '--command-timeout=60s'
     for way in ('del', 'txn', 'sorted'):
@@ -105,8 +106,9 @@ def test_restart_keeps_everything(t):
 
 
 def test_defrag_before_the_start(t):
-    """--bootstrap-defrag-threshold-megabytes: below it nothing but a line, from it on the file is smaller, and the same
-    is in it."""
+    """Below --bootstrap-defrag-threshold-megabytes, startup only logs a line. Above it, the file shrinks and keeps
+    its content.
+    """
     s = t.server(args=['--bootstrap-defrag-threshold-megabytes', '1000']).start()
     value = 'x' * 100000
     for i in range(40):
@@ -128,7 +130,7 @@ def test_defrag_before_the_start(t):
 
 
 def end_under_load(t, end):
-    """The server ends while clients write: every acknowledged put is there after the restart."""
+    """Stops the server with `end` while clients write. Every acknowledged put must survive the restart."""
     s = t.server(args=['--snapshot-count', '50']).start()
     acknowledged, lock, rng = {}, threading.Lock(), random.Random(1)
     for round_ in range(5):
@@ -157,7 +159,7 @@ def end_under_load(t, end):
         s.start()
         for key, value in acknowledged.items():
             got = s.ctl('get', key, '--print-value-only')[0].strip()
-            # A later put may have been applied without its answer arriving.
+            # A later put may have been applied although its response was lost.
             worker_value = [int(x) for x in got.split('.')]
             assert worker_value >= [int(x) for x in value.split('.')], (key, value, got)
 
@@ -221,7 +223,7 @@ def test_defrag_under_reads(t):
 
 
 def test_clients_that_disconnect(t):
-    """Streams reset and connections lost in the middle of large answers: nothing else suffers."""
+    """Stream resets and disconnects during large responses do not affect other clients."""
     s = t.server().start()
     big = h2client.field(1, b'big/') + h2client.field(2, b'big0')
     c = h2client.Client(s.client_port)

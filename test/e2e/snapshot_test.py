@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""`snapshot save` with several endpoints: which is taken, and what happens when that one fails."""
+"""Tests `snapshot save` with several endpoints: which one is selected, and what happens if it fails."""
 import pathlib
 import re
 import socket
@@ -15,7 +15,7 @@ from cluster import Cluster, Member  # noqa: E402
 
 
 class FailingRelay:
-    """A way to a member that breaks off for good when so many bytes of answers have gone over it."""
+    """A TCP relay to a member that fails permanently after `limit` bytes of responses."""
 
     def __init__(self, member, limit):
         self.to, self.left, self.port = member.client_port, limit, free_port()
@@ -51,7 +51,7 @@ class FailingRelay:
 
 
 def save(c, endpoints, *flags, ctl='etcdctl', ok=True):
-    """(endpoints it was taken from, one after the other; stdout, stderr, rc)."""
+    """Saves a snapshot. Returns (endpoints tried in order, stdout, stderr, exit status)."""
     path = c.t.dir / 'save.db'
     path.unlink(missing_ok=True)
     r = c.t.run([str(c.t.bin(ctl)), '--endpoints', ','.join(endpoints), *flags, 'snapshot', 'save', str(path)], ok=ok)
@@ -68,7 +68,7 @@ def fill(c):
 
 
 def test_save_with_concurrent_puts(t):
-    """It takes turns with them."""
+    """Snapshots and puts both make progress."""
     c = Cluster(t).start()
     fill(c)
     url = c.leader().url
@@ -91,15 +91,15 @@ def test_endpoint_selection(t):
     for ctl in ('etcdctl', 'cairnctl'):
         taken, out, _, _ = save(c, [leader.url, *(m.url for m in followers)], ctl=ctl)
         assert taken == [followers[0].url] and out.startswith('Snapshot saved at '), (taken, out)
-    # One is named: it is taken, whoever it is, and nothing is said about others.
+    # A single endpoint is used whatever its role, and no selection is logged.
     assert save(c, [leader.url])[0] == []
-    # Nobody is there, or only the leader is.
+    # Only the leader is reachable, and then no member at all.
     dead = f'http://127.0.0.1:{free_port()}'
     taken, _, err, _ = save(c, [dead, leader.url])
     assert taken == [leader.url] and f'endpoint does not answer","endpoint":"{dead}"' in err, err
     _, out, err, rc = save(c, [dead, dead], ok=False)
     assert (out, rc) == ('', 5) and f'Error: none of these endpoints answers: [{dead} {dead}]\n' in err, err
-    # A learner may be behind: only when there is nobody else.
+    # A learner may lag, so it is used only as a last resort.
     learner = Member(c, 'm4')
     add = 'member', 'add', 'm4', '--learner', f'--peer-urls={learner.peer_url}'
     while c.ctl(*add, ok=False)[2] != 0:  # members have to be connected for five seconds
@@ -114,7 +114,7 @@ def test_endpoint_selection(t):
 
 
 def test_failover_to_the_next_endpoint(t):
-    """The first breaks off in the middle: the file is the second's, from its start."""
+    """The first endpoint fails midway, and the download restarts from the second."""
     c = Cluster(t).start()
     fill(c)
     leader = c.leader()

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""The unit under systemd itself, as first process of machines of their own: what no stand-in for systemctl shows.
-All of the operations page runs like that with `make systemd`."""
+"""Tests the unit under real systemd, running as PID 1 of simulated machines. Covers what the systemctl emulation
+cannot. `make systemd` runs all of docs/operations.md in this mode.
+"""
 import pathlib
 import sys
 import time
@@ -34,7 +35,7 @@ def test_unit(t):
     site = Site(t, ('m1', 'm2'), has_systemd=True)
     m1, m2 = site['m1'], site['m2']
     m1.sh('make install PREFIX=/usr DESTDIR=/srv/root', cwd=str(ROOT))
-    for m in (m1, m2):  # one after the other, as by ssh: no start waits for the next machine
+    for m in (m1, m2):  # sequentially, as over ssh; no start may wait for the next machine
         m.sh(f'cp -a /srv/root/. /; systemd-sysusers cairn.conf\n{settings(m.name)}systemctl enable --now --no-block cairn')
 
     def ctl(text, ok=True):
@@ -52,7 +53,7 @@ def test_unit(t):
     until('it comes back by itself', lambda: show(m1, 'MainPID') not in ('0', pid))
     until('both serve', lambda: ctl('endpoint health --cluster', ok=False)[2] == 0)
 
-    # Removed: it stops, and a start does not make it try for ever.
+    # A removed member stops, and starting it again does not cause a restart loop.
     until('it may be removed', lambda: ctl('member remove m2', ok=False)[2] == 0)
     until('it has ended', lambda: show(m2, 'ActiveState') in ENDED)
     m2.sh('systemctl start cairn', ok=False)
@@ -60,7 +61,8 @@ def test_unit(t):
     time.sleep(3)  # longer than RestartSec
     assert show(m2, 'ActiveState') in ENDED and show(m2, 'NRestarts') == '0', m2.log()[-3000:]
 
-    # Back as a new member.  Where the unit lets nobody write it says so; where an etcd has had its data it may.
+    # Rejoin as a new member. A data directory that the unit makes read-only is reported, and etcd's default directory
+    # is writable.
     script = ctl('member replace m2 --peer-urls=http://10.0.0.2:2380')[0]
     m2.sh('echo ETCD_DATA_DIR=/opt/data >> /etc/default/cairn\n' + script, ok=False)
     until('it says what is wrong', lambda: '/opt/data may only be read' in m2.log())

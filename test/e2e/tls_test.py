@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""TLS towards clients: Debian's etcdctl 3.4 and cairnctl with a CA and client certificates, mandatory ones,
-renewal of files under load and by SIGHUP, everything that must be refused, --auto-tls."""
+"""Tests client and peer TLS with Debian's etcdctl 3.4 and cairnctl: client certificates, certificate rotation under
+load and by SIGHUP, connections that must be rejected, and --auto-tls.
+"""
 import json
 import pathlib
 import shutil
@@ -17,7 +18,7 @@ from cairn_test import HANG_S, Server, Skip, free_port, main  # noqa: E402
 
 
 class Certs:
-    """A small authority in a folder of its own."""
+    """A test CA in its own directory."""
 
     def __init__(self, t, name='ca'):
         if shutil.which('openssl') is None:
@@ -73,13 +74,13 @@ class Certs:
         return text.strip().split('=')[1].lower()
 
     def flags(self, name='client'):
-        """Exactly what a user writes behind --endpoints."""
+        """Returns the TLS flags of a client that uses the certificate `name`."""
         return ['--cacert', self.path('ca.crt'), '--cert', self.path(f'{name}.crt'), '--key',
                 self.path(f'{name}.key')]
 
 
 class TlsServer(Server):
-    """A member on https://; certificates of the clients are those of `certs`."""
+    """A member that serves https. Its clients use certificates from `certs`."""
 
     def __init__(self, t, certs, *args, ca=True, **kw):
         a = ['--cert-file', certs.path('server.crt'), '--key-file', certs.path('server.key')]
@@ -109,7 +110,7 @@ class TlsServer(Server):
         return self.t.run([str(self.t.bin(ctl)), *flags, '--endpoints', url or self.url, *args], ok=ok)
 
     def refuses(self, text, ctl='etcdctl', flags=None, url=None):
-        """A call that does not get through; the reason is on stderr."""
+        """Checks that a request fails with `text` on stderr."""
         out, err, rc = self.tool('--command-timeout', '1s', 'get', 'k', ctl=ctl, flags=flags, url=url,
                                  ok=False)
         assert rc == 1 and out == '', (out, err, rc)
@@ -192,7 +193,9 @@ def test_trusted_ca_alone_is_mandatory(t):
 
 
 def test_wrong_certificates(t):
-    """Of another CA, run out, without the right usage: told on both sides."""
+    """Certificates from another CA, expired ones and those with the wrong key usage are rejected, with a reason on
+    both sides.
+    """
     c = certs_of(t)
     other = Certs(t, 'other').cert('client', 'mallory')
     c.cert('old', 'old', days=-1).cert('server-only', 'so', usage='serverAuth')
@@ -221,7 +224,7 @@ def test_name_constraints_do_not_apply_to_the_common_name(t):
 
 
 def test_wrong_server(t):
-    """The tool does not talk to a server whose certificate is another's or names somebody else."""
+    """The client rejects a server certificate from another CA or for another name."""
     c = certs_of(t)
     other = Certs(t, 'other')
     s = TlsServer(t, c, ca=False).start()
@@ -276,7 +279,7 @@ def context(c, name=None):
 
 
 class OpenConnections:
-    """Connections that must live through everything: one request each now and then."""
+    """Connections that must survive every reload. Each sends one request per check."""
 
     def __init__(self, s, c, count):
         self.name, self.port = 'client', s.client_port
@@ -299,7 +302,7 @@ class OpenConnections:
 
 
 def presented(s, c):
-    """Serial of the certificate that a new connection gets."""
+    """Returns the serial number of the certificate that the server presents to a new connection."""
     raw = socket.create_connection(('127.0.0.1', s.client_port), HANG_S)
     with context(c, 'client').wrap_socket(raw, server_hostname='127.0.0.1') as k:
         return k.getpeercert()['serialNumber'].lower().lstrip('0')
@@ -313,7 +316,7 @@ def wait_presented(s, c, serial):
 
 
 def test_reload_under_load(t):
-    """New certificate, then SIGHUP with another, while clients write and old connections stay."""
+    """Rotates the certificate with and without SIGHUP while clients write and existing connections stay open."""
     c = certs_of(t)
     s = TlsServer(t, c).start()
     keeper = OpenConnections(s, c, 5)
@@ -376,7 +379,7 @@ def test_invalid_reload_is_rejected(t):
 
 
 def test_ca_rotation(t):
-    """The CA file is reloaded: first both CAs, then only the new one; connections stay."""
+    """The CA file is reloaded, first with both CAs and then with only the new one. Existing connections stay open."""
     c = certs_of(t)
     new = Certs(t, 'new').cert('client', 'bob')
     flags = ['--cacert', c.path('ca.crt')] + new.flags()[2:]
@@ -466,7 +469,7 @@ def test_auto_tls(t):
 
 
 def use_config_file(s, security):
-    """The server takes everything from a file; security: what stands there beside names and addresses."""
+    """Configures the server from a file. `security` is the YAML to add after the name and URLs."""
     path, peer = s.t.dir / f'{s.name}.yml', f'http://127.0.0.1:{free_port()}'
     path.write_text(
         f'name: m\ndata-dir: {s.data_dir}\nlisten-client-urls: {s.url}\nadvertise-client-urls: {s.url}\n'
@@ -491,7 +494,7 @@ def test_config_file_and_environment(t):
 
 
 def test_config_file_merges(t):
-    """Settings by reference close the door as well; a key that nobody knows is told."""
+    """TLS settings included through a YAML merge key take effect. Unknown keys are logged."""
     c = certs_of(t)
     s = use_config_file(TlsServer(t, c), 'x-tls: &tls\n' + files(c) + 'client-transport-security:\n  <<: *tls\n  alowed-cn: [x]\n')
     s.start()
@@ -502,7 +505,7 @@ def test_config_file_merges(t):
 
 
 def test_config_file_allowed_cn(t):
-    """There is no flag for it."""
+    """allowed-cn exists only in the configuration file."""
     c = certs_of(t).cert('second', 'second')
     s = use_config_file(TlsServer(t, c), 'client-transport-security:\n' + files(c) + '  allowed-cn: [first, second]\n').start()
     s.refuses('remote error: tls: bad certificate')
@@ -510,7 +513,7 @@ def test_config_file_allowed_cn(t):
 
 
 def test_failover(t):
-    """The first endpoint is dead, the second has a certificate of somebody else, the third answers."""
+    """The first endpoint is down, the second has an untrusted certificate, and the third responds."""
     c = certs_of(t)
     other = Certs(t, 'other').server()
     good, bad = TlsServer(t, c, ca=False, name='good').start(), TlsServer(t, other, ca=False, name='bad').start()
@@ -523,7 +526,7 @@ def test_failover(t):
 
 
 class Member(TlsServer):
-    """One of three, with TLS between members too; all take their certificates from one folder."""
+    """One of three members with peer TLS. All use certificates from the same directory."""
 
     def __init__(self, t, certs, i, peers, args):
         c = certs
@@ -556,8 +559,9 @@ def all_have(members, key, value):
 
 
 def test_peer_certificate_rotation(t):
-    """Peers over TLS; their certificate, then their CA are renewed while a client writes; what would cut
-    them off is refused."""
+    """The peer certificate and then the peer CA are rotated while a client writes. A change that would disconnect
+    the peers is rejected.
+    """
     c = certs_of(t)
     members = start_three(t, c)
     members[0].tool('put', 'k', '0')
@@ -602,7 +606,7 @@ def test_peer_certificate_rotation(t):
 
 
 def test_peers_named_by_dns(t):
-    """Dialling with a certificate that has names only: the listener asks a name server."""
+    """If the dialer's certificate has only DNS names, the listener resolves them."""
     c = certs_of(t).cert('named', 'm', 'DNS:localhost')
     members = start_three(t, c, '--peer-client-cert-file', c.path('named.crt'), '--peer-client-key-file',
                     c.path('named.key'), '--peer-cert-allowed-hostname', 'localhost')
@@ -626,7 +630,7 @@ def test_a_rejected_peer_certificate_is_explained_to_the_dialer(t):
 
 
 def test_untrusted_peers_are_rejected(t):
-    """A wrong address in the certificate, another CA, plain text: closed, and told in the log."""
+    """A certificate for the wrong address, another CA and plaintext are all rejected and logged."""
     c = certs_of(t).cert('far', 'far', 'IP:10.9.9.9')
     other = Certs(t, 'other').cert('client', 'mallory')
     members = start_three(t, c)
@@ -733,7 +737,7 @@ STARTS = (
 
 
 def test_invalid_tls_settings_fail_startup(t):
-    """etcd's last line and text, and nothing in the data directory."""
+    """Startup fails with etcd's last log line and leaves the data directory empty."""
     c = certs_of(t)
     names = {n: c.path(n) for n in ('server.crt', 'server.key', 'client.crt', 'client.key', 'ca.srl')}
 

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""cairnctl top and what stands behind it: counts that agree with the load generator's, where the time of a slow write
-went, and who may know."""
+"""Tests `cairnctl top` and its API: the counts match those of the load generator, a slow write's latency is broken
+down by stage, and only root has access.
+"""
 import base64
 import json
 import pathlib
@@ -26,7 +27,7 @@ def get_top(s, **headers):
 
 
 def counts(before, now, rows, name):
-    """{name: requests} between two looks."""
+    """Returns {name: number of requests} between two samples."""
     old = {(r.get('id'), r.get('method')): int(r['requests']) for r in before.get(rows, [])}
     got = {name(r): int(r['requests']) - old.get((r.get('id'), r.get('method')), 0) for r in now[rows]}
     return {k: n for k, n in got.items() if n > 0}
@@ -56,10 +57,10 @@ def test_counts_agree_with_the_load(t):
     assert sum(n for m, n in methods.items() if m.startswith('KV/')) == sum(want.values()), (methods, want)
     assert methods['KV/Txn'] >= 400, methods
     clients = counts(before, now, 'clients', lambda r: r['client']['address'])
-    assert clients == {'127.0.0.1': sum(want.values()) + 1}, clients  # the first look is one
+    assert clients == {'127.0.0.1': sum(want.values()) + 1}, clients  # the first sample is a request too
     sizes = {base64.b64decode(r.get('prefix', '')).decode(): int(r['keys']) for r in now['sizes']}
     assert sizes['/registry/pods/'] == KEYS and sizes['/registry/events/'] > 0, sizes
-    # The rows share out what the main loop has done.
+    # The rows account for the work of the main thread.
     worked = int(now['worked_ns']) - int(now.get('own_ns', 0))
     for rows in ('methods', 'clients'):
         assert 0.8 * worked <= sum(int(r.get('worked_ns', 0)) for r in now[rows]) <= 1.01 * worked, (rows, now)
@@ -76,7 +77,7 @@ def test_command(t):
         running.kill()
         running.wait()
     assert len(got['members']) == 3, got
-    assert 'KV/Put' in [m['method'] for m in got['methods'][:2]], got  # the other one may be the question itself
+    assert 'KV/Put' in [m['method'] for m in got['methods'][:2]], got  # the other one may be the top request itself
     assert got['prefixes'][0]['prefix'] == 'key/' and got['clients'][0]['address'] == '127.0.0.1', got
     slow = got['slowest'][0]
     stages = sum(slow[f'{k}_ms'] for k in ('queue', 'log', 'peers', 'apply', 'answer'))
@@ -87,7 +88,7 @@ def test_command(t):
 
 
 def test_latency_breakdown(t):
-    """A disk that takes its time shows in LOG."""
+    """A slow fsync is attributed to the LOG stage."""
     s = t.server()
     s.env = {'GOFAIL_FAILPOINTS': 'walBeforeSync=sleep(60)'}
     s.start()

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""What a member says to people: why it cannot start, what it waits for, who leads; at a terminal, to systemd, and to
-the journal.  Under etcd's names it has etcd's words: flags_test.py."""
+"""Tests Cairn's messages to operators: why a member cannot start, what it waits for, and which member leads, on a
+terminal, to systemd and in the journal. flags_test.py covers the messages under etcd's program names.
+"""
 import json
 import os
 import pathlib
@@ -26,7 +27,7 @@ def startup_error(s):
 
 
 def test_startup_errors_give_advice(t):
-    """What is wrong, where, and what to do next; the error as etcd has it stays in the line."""
+    """The last line states what failed, where, and what to do next. It also contains etcd's error text."""
     with socket.socket() as busy:
         busy.bind(('127.0.0.1', 0))
         busy.listen()
@@ -56,7 +57,9 @@ def test_startup_errors_give_advice(t):
 
 
 def test_usage_errors_give_hints(t):
-    """What people write for what they mean; the error is etcd's, all of the help would push it off the screen."""
+    """Common mistakes get etcd's error and a hint. The full help is omitted, because it would scroll the error off
+    the screen.
+    """
     for program, args, rc, error, advice in (
             ('cairn', ['--datadir=x'], 2, 'flag provided but not defined: -datadir', 'did you mean --data-dir?'),
             ('cairn', ['--quota-backend-bytes=8GB'], 2, 'for flag -quota-backend-bytes: parse error', '8589934592'),
@@ -74,7 +77,7 @@ def test_usage_errors_give_hints(t):
 
 
 def test_new_disk_in_an_old_cluster(t):
-    """It has promised votes and entries that only its old disk knew: it does not come back under its name."""
+    """The member's votes and log entries were lost with the old disk, so it cannot rejoin with the same ID."""
     c = Cluster(t).start()
     gone = c.members[2]
     gone.kill()
@@ -91,7 +94,9 @@ def test_new_disk_in_an_old_cluster(t):
 
 
 def test_waits_for_quorum(t):
-    """For whom, and why he is not there; again and again, to the log and to systemd; then who leads."""
+    """The member repeatedly reports which peers are missing and why, to the log and to systemd. Then it reports the
+    leader.
+    """
     c = Cluster(t)
     status = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
     status.bind(str(t.dir / 'notify'))
@@ -115,7 +120,7 @@ def test_waits_for_quorum(t):
 
 
 def run_in_terminal(t, command, typed=b'', **env):
-    """(what it prints where a person looks on, exit status)"""
+    """Runs the command on a pseudo-terminal. Returns (output, exit status)."""
     ours, theirs = pty.openpty()
     p = subprocess.Popen([str(x) for x in command], stdin=theirs, stdout=theirs, stderr=theirs, env={**os.environ, **env}, cwd=t.dir)
     t.processes.append(p)
@@ -132,7 +137,7 @@ def run_in_terminal(t, command, typed=b'', **env):
 
 
 def terminal(t, binary, **env):
-    """What a start on a taken port prints where people look on."""
+    """Returns the terminal output of a server whose port is in use."""
     with socket.socket() as busy:
         busy.bind(('127.0.0.1', 0))
         busy.listen()
@@ -144,7 +149,7 @@ def terminal(t, binary, **env):
 
 
 def test_terminal(t):
-    """Lines for people with colours, without when they want none; etcd's name has etcd's."""
+    """A terminal gets human-readable, colored lines, without color under NO_COLOR. The name etcd keeps JSON."""
     text = terminal(t, 'cairn', NO_COLOR='')
     assert '\x1b[31m' in text and 'is taken by' in text and '{' not in text, text
     plain = terminal(t, 'cairn', NO_COLOR='1')
@@ -153,7 +158,7 @@ def test_terminal(t):
 
 
 def test_tools_at_a_terminal(t):
-    """Tables, a hint where something is missing, and what comes next; etcd's names have none of it."""
+    """On a terminal, the tools print tables, hints and next steps, except under etcd's program names."""
     s = t.server().start()
 
     def says(*args, tool='cairnctl', typed=b'', rc=0):
@@ -173,7 +178,7 @@ def test_tools_at_a_terminal(t):
     assert 'unknown command "lst" for "cairnctl backup"' in says('backup', 'lst', rc=1)
     assert 'unknown' not in says('member', 'ls', tool='etcdctl')
     assert s.ctl('move-leader', 'default')[0] == 'default leads already\n'
-    # A flag counts more than the variable; etcdctl takes neither.
+    # In cairnctl a flag overrides the environment variable. etcdctl rejects the conflict.
     text, code = run_in_terminal(t, [t.bin('cairnctl'), '--endpoints', s.endpoint, 'get', 'a'], ETCDCTL_ENDPOINTS='127.0.0.1:1')
     assert code == 0 and 'typed' in text, text
     text, code = run_in_terminal(t, [t.bin('etcdctl'), '--endpoints', s.endpoint, 'get', 'a'], ETCDCTL_ENDPOINTS='127.0.0.1:1')
@@ -191,7 +196,7 @@ def test_tools_at_a_terminal(t):
 
 
 def test_journal_and_reload(t):
-    """The journal reads priorities in front of the lines; `systemctl reload` never ends a member."""
+    """Lines for the journal have a priority prefix. `systemctl reload` never stops a member."""
     s = t.server(name='m1')
     s.log_path.touch()
     st = s.log_path.stat()

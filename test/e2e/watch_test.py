@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Watch, as client-api 2.2 has it.  Every scenario runs against Cairn, and against etcd 3.7 too where
-CAIRN_REFERENCE names one: the same words are expected of both."""
+"""Tests Watch as specified in client-api 2.2. The scenarios run against Cairn and, if CAIRN_REFERENCE is set,
+against etcd 3.7, with the same expected responses.
+"""
 import os
 import pathlib
 import signal
@@ -15,7 +16,7 @@ from watch_stream import WatchStream, short  # noqa: E402
 
 
 def servers(t, *args):
-    """A fresh Cairn, then a fresh etcd."""
+    """Yields a new Cairn server and then, if available, a new etcd."""
     yield t.server(name='cairn', args=args).start()
     given = os.environ.get('CAIRN_REFERENCE')
     if given:
@@ -29,7 +30,7 @@ def expect(w, *texts):
 
 
 def events(w, count):
-    """So many events of the next responses."""
+    """Reads responses until `count` events have arrived. Returns them in short form."""
     out = []
     while len(out) < count:
         out += w.read().events
@@ -112,7 +113,7 @@ def test_revisions(t):
         w.create(b'k', b'l', rev=9)
         expect(w, 'id=1 created rev=7')
         s.ctl('put', 'k', 'early')
-        w.progress()  # not before its start: no answer
+        w.progress()  # no response before the watch's start revision
         s.ctl('put', 'k', 'late')
         expect(w, 'id=1 rev=9 PUT k=late@9')
         w.progress()
@@ -158,7 +159,7 @@ def test_compacted(t):
 def test_progress(t):
     for s in servers(t, '--watch-progress-notify-interval', '200ms'):
         w = WatchStream(s.client_port)
-        w.progress()  # no watches: no answer
+        w.progress()  # no response without watches
         w.create(b'k', progress=True)
         w.create(b'l')
         expect(w, 'id=0 created rev=1', 'id=1 created rev=1', 'id=0 rev=1')
@@ -179,7 +180,7 @@ def test_fragments(t):
         for i in range(12):
             s.ctl('put', f'k{i:02}', input='v' * 200000)
         puts = ''.join(f'del k{i:02}\n' for i in range(12))
-        w = WatchStream(s.client_port, window=65535)  # none of the fragments fits into it
+        w = WatchStream(s.client_port, window=65535)  # smaller than any fragment
         w.create(b'k', b'l', prev=True, fragment=True)
         expect(w, 'id=0 created rev=13')
         s.ctl('txn', input=f'\n{puts}\n\n')
@@ -192,7 +193,7 @@ def test_fragments(t):
 
 
 def test_slow_and_restart(t):
-    """A stream that is not read costs nothing, and is complete in the end; a restart keeps the history."""
+    """A slow stream receives all events eventually, and the history survives a restart."""
     for s in servers(t):
         slow = WatchStream(s.client_port, window=1000)
         slow.create(b'k', b'l')
@@ -220,7 +221,7 @@ def test_slow_and_restart(t):
 
 
 def watch_lines(t, s, ctl, args, lines, during):
-    """The first lines that a watching tool prints."""
+    """Runs `watch` with the tool `ctl`. Returns its first `lines` lines."""
     env = dict(os.environ, **({'ETCDCTL_API': '3'} if ctl.startswith('debian') else {}))
     p = subprocess.Popen([str(t.bin(ctl)), '--endpoints', s.endpoint, 'watch', *args], stdout=subprocess.PIPE,
                          stderr=subprocess.STDOUT, text=True, env=env)
@@ -284,7 +285,7 @@ def leader_of(c):
 
 
 def test_leader_change_and_loss(t):
-    """The stream of a follower goes on under a new leader; without any, those end that asked for one."""
+    """A follower's stream continues under a new leader. Without a leader, streams that require one end."""
     c = Cluster(t)
     c.start()
     leader = leader_of(c)
@@ -311,7 +312,7 @@ def test_leader_change_and_loss(t):
 
 
 def test_snapshot_install(t):
-    """A member that slept gets a snapshot; its watchers get all that was in between."""
+    """A paused member receives a snapshot, and its watchers still get all events in between."""
     c = Cluster(t, args=['--snapshot-count', '20', '--snapshot-catchup-entries', '5'])
     c.start()
     leader = leader_of(c)

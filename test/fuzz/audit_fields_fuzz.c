@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/audit_fields: any request of any method becomes fields of one JSON object, whose length is linear in the request.
+ * Fuzzes the audit log fields of a request. They must form valid JSON whose length is linear in the
+ * request size. The first byte selects the method.
  */
 #include <stdint.h>
 #include <stdlib.h>

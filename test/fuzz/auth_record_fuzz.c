@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * deps: auth_dep
- *
- * Stored users and roles: what is taken is written again in a form that means the same, and that
- * form does not change any more.
+ * Fuzzes the codecs of stored users and roles. A decoded record must round-trip, and its encoding
+ * must be stable.
  */
 #include <stdint.h>
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * deps: auth_dep
+ * Fuzzes authentication tokens and password hashes.
  *
- * What a client may show as a token.  The first byte chooses what the rest is: a whole token for
- * each kind; claims, which are signed here so that they are read at all; a password hash.  What
- * verifies must verify again, and a token of claims is valid exactly when the claims alone are.
+ * The first byte selects what the rest is: a simple token ('s'), a JWT ('t'), JWT claims ('c') or a
+ * password hash ('h'). Claims are signed here so that they reach the parser. The signed token must
+ * be valid exactly if the claims are.
  */
 #include <stdint.h>
 #include <stdlib.h>
@@ -87,7 +87,7 @@ static void check_claims(struct slice in)
     buf_deinit(&b.user);
 }
 
-/* Costs above the least are left out: they are slow, and the same code. */
+/* Skips bcrypt costs above the minimum, which are slow and run the same code. */
 static void check_hash(struct slice in)
 {
     size_t at = in.len > 2 && in.data[2] == '$' ? 3 : 4;

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The outer form of an encrypted object, which comes from whoever can write the store, with a key.
- * An input that begins with 0xff is changed from a good object: pairs of position and byte.  The
- * sum behind it is made to fit, else nothing would come further.  Deps: backup_dep, crypto_dep.
+ * Fuzzes the decryption of a backup object (CMS envelope), which anyone with write access to the
+ * repository can forge.
+ *
+ * An input that starts with 0xff is a list of edits (16-bit position, byte) to a valid object. A
+ * correct checksum is appended, because otherwise no input would reach the parser.
  */
 #include <openssl/pem.h>
 

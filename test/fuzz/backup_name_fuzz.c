@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Names of a store, and what a plan makes of them.  One a line; the first is the target.
- * Deps: backup_dep.
+ * Fuzzes the parsing of object names in a backup repository, and the restore plan built from them.
+ * The first line is the recovery target, and each further line is a name.
  */
 #include "backup/plan.h"
 #include "base/err.h"

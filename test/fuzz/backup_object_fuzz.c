@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An object of the log.  An input that begins with 0xff is its content, which gets a head and a
- * frame here, so that the fuzzer passes zstd.  Deps: backup_dep.
+ * Fuzzes the reader of change log segments.
+ *
+ * An input that starts with 0xff is the uncompressed content. It gets a header and is compressed
+ * here, so that it passes zstd.
  */
 #include "backup/change_log.h"
 #include "base/err.h"

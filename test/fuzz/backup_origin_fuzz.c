@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Where a life comes from, and which place a store is, as somebody has written it.  What is taken
- * comes back the same.
- * Deps: backup_dep.
+ * Fuzzes the parsers of a timeline's origin object and of the repository's identity object. A
+ * parsed origin must round-trip.
  */
 #include "backup/timeline_origin.h"
 #include "base/err.h"

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Seals of stored objects, plaintext and encrypted, and of JSON objects.  Nothing that the fuzzer
- * makes may pass with a key.  An input that begins with 0xff is a seal, which gets a header here.
- * Deps: backup_dep.
+ * Fuzzes the seals of backup objects (plaintext, encrypted and JSON). No fuzzer input may pass
+ * verification with a key.
+ *
+ * An input that starts with 0xff is a seal, which is inserted into a valid object here.
  */
 #include "backup/object_format.h"
 #include "backup/timeline.h"

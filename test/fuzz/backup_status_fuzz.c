@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What another member says of its backup (/cairn/backup).  What is taken comes back the same.
- * Deps: backup_dep.
+ * Fuzzes the backup state that another member sends (/cairn/backup). A decoded state must
+ * round-trip.
  */
 #include "backup/status.h"
 #include "base/err.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* The same bytes as a full report, and as a response to a client. */
+/* Decodes the same bytes as a full report and as a response to a client. */
 static void fuzz_status(struct slice in)
 {
     struct backup_report reports[4];

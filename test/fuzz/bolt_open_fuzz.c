@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A whole bolt file: opened for reading, for writing, and so that its free pages are looked for later; walked,
- * checked, copied, written to, compacted.  If the last byte is odd, the checksums of the metas are set right
- * first, so that their fields are tried too.
- * deps: bolt_dep, sim_dep
+ * Fuzzes a whole bolt file.
+ *
+ * The file is opened read-only, read-write, and with a deferred freelist rebuild. It is then
+ * traversed, checked, copied, compacted and modified. If the last byte is odd, the meta page
+ * checksums are corrected first, so that the meta fields are exercised too.
  */
 #include "base/bytes.h"
 #include "base/hash.h"
@@ -45,7 +46,7 @@ static void read_all(struct bolt_db *db)
     bolt_tx_rollback(tx);
 }
 
-/* One element of every kind goes from each bucket that the root has, or the bucket itself. */
+/* Deletes every third top-level bucket and empties the others. */
 static int shrink(struct bolt_tx *tx)
 {
     struct bolt_cursor roots, c;

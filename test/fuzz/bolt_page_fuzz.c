@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The gate of one page run: what it lets through is read whole, in bounds (asan).
- * deps: bolt_dep
+ * Fuzzes bolt page validation. A page that passes must be readable without out-of-bounds access,
+ * which AddressSanitizer checks.
  */
 #include <stdlib.h>
 
@@ -33,7 +33,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size < PAGE_HEADER_BYTES) {
         return 0;
     }
-    /* Memory of exactly this size, so that a step over its end is seen. */
+    /* Allocate the exact size, so that any over-read is detected. */
     uint8_t *page = malloc(size);
     memcpy(page, data, size);
     store_le64(page, ID);

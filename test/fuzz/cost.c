@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/cost: the member, the proxy, the client's connection and the verdict. See cost.h.
+ * The member, the proxy, the client connection and the cost checks of cost fuzzing; see cost.h.
  */
 #include "cost.h"
 
@@ -43,7 +43,7 @@ static struct {
         void (*on_accept)(void *arg, struct env_conn *conn);
         struct net_listener *arg;
     } listeners[COST_PORTS];
-    struct buf token; /* of the reader */
+    struct buf token; /* of the user "reader" */
 } world;
 
 static struct {
@@ -54,7 +54,7 @@ static struct {
     size_t sent;
     size_t unread;
     const struct client_quota_table *shares;
-    struct cost_meter spent; /* by the server */
+    struct cost_meter spent; /* spent by the server on this connection */
     size_t heap_before;
     uint64_t index_before;
     uint64_t streams_peak; /* finished calls stay in pools */
@@ -66,7 +66,7 @@ static struct core *core_of_member(void)
     return driver_core(node_parts(world.member)->driver);
 }
 
-/* ---- TLS without encryption: the listener then serves HTTP and gRPC on one HTTP/2 connection ---- */
+/* ---- null TLS, so that the listener serves HTTP and gRPC on one HTTP/2 connection ---- */
 
 static int tls_feed(struct net_tls *t, struct slice bytes, struct buf *in, struct buf *out)
 {
@@ -342,7 +342,7 @@ static const struct env_conn_ops conn_ops = {.write = conn_write,
                                              .close = conn_close,
                                              .peer_name = conn_peer_name};
 
-/* ---- the verdict ---- */
+/* ---- cost checks ---- */
 
 static void require(const char *what, uint64_t used, uint64_t allowed)
 {
@@ -384,7 +384,7 @@ static void check(void)
                 HEAP_PER_WATCH * charged(CLIENT_QUOTA_WATCHES));
 }
 
-/* Only what the server does is metered, not how the input is made. */
+/* Runs the server on `bytes` and checks the cost. Generating the input is not metered. */
 static void run_server(struct slice bytes, bool is_closing)
 {
     cost_meter = (struct cost_meter){.volume = bytes.len};

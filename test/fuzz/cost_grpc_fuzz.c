@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/cost_grpc: the cost of gRPC calls on the client port (cost.h).
+ * Fuzzes the cost of gRPC calls on the client port (cost.h).
  */
 #include "cost.h"
 

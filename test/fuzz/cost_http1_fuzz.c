@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/cost_http1: the cost of HTTP/1.1 requests on the client port, or with COST_VARIANT on the
- * metrics port (cost.h). The selector's low 4 bits choose the path, the next 2 where the payload goes.
+ * Fuzzes the cost of HTTP/1.1 requests on the client port, or with COST_VARIANT on the metrics port
+ * (cost.h).
+ *
+ * The selector's low 4 bits choose the path, and the next 2 where the payload goes.
  */
 #include "cost.h"
 

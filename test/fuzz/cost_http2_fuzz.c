@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/cost_http2: the cost of HTTP/2 frames and HPACK on a TLS client port, which serves gRPC and
- * HTTP on one connection (cost.h).
+ * Fuzzes the cost of HTTP/2 frames and HPACK on a TLS client port, which serves gRPC and HTTP on
+ * one connection (cost.h).
  *
- * Selector: bits 0-3 a path or frame type, bit 4 END_STREAM, bits 5-7 the action.
+ * Selector: bits 0-3 are a path or frame type, bit 4 is END_STREAM, and bits 5-7 are the action.
  */
 #include "cost.h"
 

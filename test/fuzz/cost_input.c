@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/cost_input: expands fuzzer input into requests. See cost.h for the format.
+ * Expands fuzzer input into requests. See cost.h for the format.
  */
 #include <stdio.h>
 
@@ -61,7 +61,7 @@ bool cost_record_next(struct slice *in, struct cost_record *out)
 bool cost_h2_frame(unsigned type, unsigned flags, uint32_t stream, struct slice payload)
 {
     bool is_open = true;
-    do { /* long DATA is split; other frames are cut */
+    do { /* long DATA is split; other frames are truncated */
         uint8_t head[9];
         size_t len = (size_t)u64_min(payload.len, FRAME_MAX);
         bool is_last = type != DATA || len == payload.len;
@@ -84,7 +84,8 @@ void cost_h2_begin(uint8_t options)
     (void)cost_h2_frame(WINDOW_UPDATE, 0, 0, SLICE_LIT("\x10\0\0\0"));
 }
 
-/* A literal that leaves the dynamic table to the fuzzer. */
+/* Appends a literal field without indexing, so that only the fuzzer's input changes the dynamic
+ * table. */
 static void append_field(struct buf *out, const char *name, struct slice value)
 {
     ensure(value.len < 127);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/cost_meter: counts work and volume. The linker's --wrap routes calls here (meson.build).
+ * Counts work and volume for cost fuzzing. The linker's --wrap option routes calls here
+ * (meson.build).
  */
 #include <zlib.h>
 
@@ -85,7 +86,7 @@ WRAP(int, hpack_decode, struct hpack_decoder *d, struct slice block,
     return real_hpack_decode(d, block, count_field, &sink);
 }
 
-/* A page such as /metrics counts even if the client never receives it. */
+/* A response such as that of /metrics counts even if the client never receives it. */
 WRAP(void, net_http_respond, struct net_http_req *req, int status,
      const struct net_http_header *headers, size_t count, struct slice body)
 {

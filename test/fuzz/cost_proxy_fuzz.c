@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/cost_proxy: the cost of gRPC calls through the gRPC proxy (cost.h).
+ * Fuzzes the cost of gRPC calls through the gRPC proxy (cost.h).
  */
 #include "cost.h"
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * deps: cmd_pure_dep
- *
- * test/fuzz/ctl_txn_fuzz: lines of txn, first as compare, then as request, and as words.
+ * Fuzzes the input lines of the `txn` command. Each line is parsed as a comparison and as a
+ * request, and every failure must have a message.
  */
 #include <stddef.h>
 #include <stdint.h>

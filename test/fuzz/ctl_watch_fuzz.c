@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * deps: cmd_pure_dep
- *
- * test/fuzz/ctl_watch_fuzz: lines of `watch -i`, with and without a key from the environment.
+ * Fuzzes the input lines of `watch -i`, with and without a key from the environment.
  */
 #include <stddef.h>
 #include <stdint.h>
 
 #include "ctl/watch_req.h"
 
-enum { EXPANSION_MAX = 3 }; /* a byte that is no UTF-8 becomes U+FFFD */
+enum { EXPANSION_MAX = 3 }; /* an invalid UTF-8 byte becomes U+FFFD */
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

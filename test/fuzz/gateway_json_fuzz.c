@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * deps: web_json_dep
+ * Fuzzes the request bodies of the JSON gateway.
  *
- * test/fuzz/gateway_json_fuzz: bodies of the JSON gateway.  The first byte says which message and
- * which form; what is taken goes back to JSON, and that is read again.
+ * The first byte selects the message type and the JSON dialect. An accepted message is converted
+ * back to JSON, and in the older dialect parsed again.
  */
 #include <stddef.h>
 #include <stdint.h>
@@ -33,7 +33,7 @@ static void check_value(enum json_dialect form, const struct json_message *m, st
     struct buf msg = BUF_INIT, error = BUF_INIT, json = BUF_INIT, again = BUF_INIT;
     int err = json_to_proto(form, m, value, &msg, &error);
     ensure((err == 0) == (error.len == 0));
-    if (err == 0 && form == JSON_DIALECT_V1) { /* fields in order, each once */
+    if (err == 0 && form == JSON_DIALECT_V1) { /* fields are in order and occur once */
         struct json_scan s;
         to_json(m, buf_slice(&msg), &json);
         json_scan_init(&s);

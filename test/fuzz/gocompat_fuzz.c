@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * deps: base_dep
- *
- * Text that users type: what is quoted unquotes to itself, what is encoded decodes, parsers and
- * their error texts agree.
+ * Fuzzes the Go-compatible text functions. Quoting, base64 and float formatting must round-trip,
+ * and parsers must agree with their error texts.
  */
 #include <math.h>
 #include <stdlib.h>

@@ -1,16 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/grpc_frame: the same bytes through two deframers, whole and in pieces: they must agree.
- * And the small text decoders.
- *
- * deps: grpc_dep
+ * Fuzzes the gRPC deframer, which must give the same result for whole and fragmented input, and the
+ * gRPC header decoders.
  */
 #include <stdint.h>
 #include <string.h>
 
 #include "grpc/frame.h"
 
-/* Messages with their lengths, and a mark for an error. */
+/* Appends each message with its length to `got`, and then the error text, if any. */
 static void run(struct slice in, size_t step, struct buf *got)
 {
     struct grpc_deframer d = {.bytes_max = 10000, .encoding = GRPC_ENCODING_GZIP};

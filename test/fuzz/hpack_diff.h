@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/hpack_diff.h: the one allowed difference between our HPACK decoder and nghttp2's.
+ * The one allowed difference between our HPACK decoder and nghttp2's.
  */
 #ifndef FUZZ_HPACK_DIFF_H
 #define FUZZ_HPACK_DIFF_H

@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/hpack_diff: differential fuzzing of HPACK against nghttp2.
+ * Differential fuzzing of HPACK against nghttp2.
  *
- * The input is a series of header blocks, each after a byte with its length.  Both decoders must agree
- * on validity, on the fields and on the table size.  The fields are then encoded by our encoder, and
- * nghttp2 must decode the same fields from that.  A length of 255 changes the encoder's table bound.
- *
- * deps: http_dep, nghttp2_dep
+ * The input is a series of header blocks, each after a byte with its length. Both decoders must
+ * agree on validity, on the fields and on the table size. The fields are then encoded by our
+ * encoder, and nghttp2 must decode the same fields from that. A length of 255 changes the encoder's
+ * table size limit.
  */
 #include <nghttp2/nghttp2.h>
 
@@ -19,7 +18,7 @@ struct run {
     struct hpack_decoder decoder;
     struct hpack_encoder encoder;
     nghttp2_hd_inflater *reference;
-    nghttp2_hd_inflater *peer; /* reads what the encoder writes */
+    nghttp2_hd_inflater *peer; /* decodes the output of our encoder */
     struct buf fields;         /* of the current block, from our decoder */
     struct buf encoded;
 };

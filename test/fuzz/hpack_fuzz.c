@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/hpack: header blocks, each behind a byte that says how long it is, into one table.
- *
- * deps: http_dep
+ * Fuzzes the HPACK decoder. The input is a series of header blocks that share one dynamic table,
+ * each after a byte with its length.
  */
 #include "http/hpack.h"
 

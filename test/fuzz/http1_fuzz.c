@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/http1: bytes into an HTTP/1.1 server session, in pieces, and into a client session as
- * an answer.  The first byte chooses the size of the pieces and what the handler does.
+ * Fuzzes the HTTP/1.1 server session with fragmented input, and the client session with the same
+ * bytes as a response.
  *
- * deps: http_dep
+ * The first byte selects the fragment size and the handler's behavior.
  */
 #include <stdint.h>
 #include <string.h>
@@ -13,7 +13,7 @@
 struct fixture {
     struct h1_server *s;
     unsigned mode;
-    bool owes_response; /* an answer */
+    bool owes_response;
 };
 
 static void respond(struct fixture *f, struct slice body)
@@ -45,7 +45,7 @@ static void on_body(void *arg, struct slice bytes)
 {
     struct fixture *f = arg;
     if (!f->owes_response) {
-        h1_server_write(f->s, bytes); /* upgraded */
+        h1_server_write(f->s, bytes); /* the connection was upgraded */
     } else if (f->mode & 4) {
         h1_server_body_pause(f->s);
     }

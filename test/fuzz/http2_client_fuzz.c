@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/http2_client: what a server says to a client that has three requests open; the first byte
- * is the size of the pieces.
- *
- * deps: http_dep
+ * Fuzzes an HTTP/2 client session with open requests. The input is the server's byte stream, after
+ * one byte that sets the fragment size.
  */
 #include "http/h2.h"
 

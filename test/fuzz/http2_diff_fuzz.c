@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/http2_diff: differential fuzzing of our HTTP/2 server session against nghttp2's.
+ * Differential fuzzing of our HTTP/2 server session against nghttp2's.
  *
- * The input is a series of frames: type, flags, stream ID and payload length in one byte each, then the
- * payload.  Both servers get each frame.  They must deliver the same requests and bodies, acknowledge
- * the same frames, and agree on whether the frame is an error.  RFC 9113 5.4.1 lets either treat a stream
- * error as a connection error, and 5.4 allows a generic error code, so codes are not compared.  Any other
- * difference must be listed in allowed_difference, and in src/network/http/README.md.
+ * The input is a series of frames: type, flags, stream ID and payload length in one byte each, then
+ * the payload. Both servers get each frame. They must deliver the same requests and bodies,
+ * acknowledge the same frames, and agree on whether the frame is an error.
  *
- * deps: http_dep, nghttp2_dep
+ * RFC 9113 5.4.1 lets either treat a stream error as a connection error, and 5.4 allows a generic
+ * error code, so codes are not compared. Any other difference must be listed in allowed_difference
+ * and in src/network/http/README.md.
  */
 #include <ctype.h>
 #include <nghttp2/nghttp2.h>
@@ -28,13 +28,14 @@ enum {
     FRAMES_MAX = 200,          /* below the flood limits, which are each server's choice */
 };
 
-/* What one server did with the current frame, or header block. */
+/* One server's reaction to the current frame or header block. */
 struct outcome {
     struct buf events;
     struct buf fields;  /* not yet known to be valid */
     bool has_authority; /* :authority or host */
     bool has_odd_authority;
-    bool has_odd_target; /* another scheme than http or https, or a length of 19 digits or more */
+    /* a scheme other than http or https, or a length of 19 digits or more */
+    bool has_odd_target;
     bool has_length;
     bool is_reset;
     bool is_closed;
@@ -51,7 +52,7 @@ struct run {
     struct buf payload;    /* with that of its CONTINUATION frames */
     bool was_open;         /* our session knew the stream before this frame */
     bool was_idle;
-    bool has_connect; /* any request so far */
+    bool has_connect; /* any request so far was a CONNECT */
 };
 
 static bool is_plain_host(struct slice s)
@@ -232,8 +233,8 @@ static bool is_error(const struct outcome *o)
     return o->is_reset || o->is_closed;
 }
 
-/* We ignore the settings of RFC 8441 and RFC 9218, which nghttp2 validates.  Of a repeated setting it
- * validates only the last value. */
+/* We ignore the settings of RFC 8441 and RFC 9218, which nghttp2 validates. If a setting is
+ * repeated, nghttp2 validates only its last value. */
 static bool has_extension_or_repeat(struct slice settings)
 {
     enum { CONNECT_PROTOCOL = 8, NO_PRIORITIES = 9 };
@@ -266,7 +267,7 @@ static bool allowed_difference(struct run *r)
         return is_error(&r->ours) && (r->has_connect || r->theirs.has_odd_target ||
                                       has_padded_integer(buf_slice(&r->payload)) ||
                                       r->session->continuations > H2_CONTINUATIONS_MAX);
-    case H2_SETTINGS: /* an acknowledgment too many is not defined as an error */
+    case H2_SETTINGS: /* a surplus acknowledgment is not defined as an error */
         return (r->frame.flags & H2_FLAG_ACK) != 0
                    ? is_ours_lenient && r->frame.len == 0
                    : has_extension_or_repeat(buf_slice(&r->payload));

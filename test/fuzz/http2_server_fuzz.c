@@ -1,16 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/http2_server: bytes behind the connection preface into a gRPC server connection with an
- * echo service; the first byte is the size of the pieces.
- *
- * deps: grpc_dep
+ * Fuzzes a gRPC server connection with an echo service. The first byte sets the fragment size, and
+ * the rest follows the HTTP/2 connection preface.
  */
 #include <stdint.h>
 #include <string.h>
 
 #include "grpc/server.h"
 
-/* An env whose clock goes one millisecond a look, and whose timers never fire. */
+/* An environment whose clock advances by 1 ms on each read and whose timers never fire. */
 struct fuzz_env {
     struct env env;
     struct env_clock clock;

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What anybody has written into a cluster, looked at as an object of Kubernetes.
- * Deps: cmd_pure_dep.
+ * Fuzzes the classification of an arbitrary stored value as a Kubernetes object.
  */
 #include "base/assert.h"
 #include "utl/kube.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Member JSON as from the members bucket or a conf change, confState and downgrade JSON, and URL
- * lists.  Deps: member_dep, schema_dep, backend_dep.
+ * Fuzzes the parsers of member JSON (from the members bucket or a configuration change), confState
+ * and downgrade JSON, and --initial-cluster.
  */
 #include "base/err.h"
 #include "membership/initial_cluster.h"

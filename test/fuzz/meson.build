@@ -1,4 +1,4 @@
-# libFuzzer targets (clang, -Dfuzz=true): one program a file; `make fuzz T=name SECS=n`.
+# libFuzzer targets (clang, -Dfuzz=true), one program per file. Run one with `make fuzz T=name SECS=n`.
 if get_option('fuzz')
   fuzz_targets = {
     'audit_fields': [server_dep], 'auth_record': [auth_dep], 'auth_token': [auth_dep],
@@ -22,7 +22,7 @@ if get_option('fuzz')
     'wire_raft_request': [wire_dep], 'wire_pb': [wire_dep, proto_dep], 'wire_txn': [wire_dep, proto_dep],
     'yaml_config': [server_dep],
   }
-  # What a target needs from test/lib.
+  # Additional sources from test/lib.
   fuzz_extra = {
     'backup_cms': files('../lib/certs.c', '../lib/memfs.c'),
     'tls_feed': files('../lib/certs.c', '../lib/memfs.c'),
@@ -47,7 +47,7 @@ if get_option('fuzz')
       include_directories: inc, dependencies: [node_dep, proxy_dep, sim_dep, zlib_dep],
       c_args: ['-fsanitize=fuzzer'], link_args: cost_link_args)
   endforeach
-  # The fake stands before the real backend's library in the link, so its functions are taken.
+  # The fake backend precedes the real backend's library on the link line, so the linker uses its functions.
   foreach name : ['mvcc_index', 'mvcc_restore']
     executable(name + '_fuzz', [name + '_fuzz.c', '../lib/fake_backend.c'],
       include_directories: [inc, include_directories('..')], dependencies: mvcc_dep,

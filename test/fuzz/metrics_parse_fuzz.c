@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A page of /metrics from whoever answers there.  A sample lies within the page, and reading it
- * comes to an end.  Deps: metrics_dep.
+ * Fuzzes the parser of /metrics responses. Every sample must lie within the input, and parsing must
+ * terminate.
  */
 #include "base/assert.h"
 #include "metrics/parse.h"

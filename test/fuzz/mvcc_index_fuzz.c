@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * deps: mvcc_dep, lease_dep, wire_dep (and test/lib/fake_backend.c in place of backend)
- *
- * A block of an index file behind its checksum: refused, or an index whose invariants hold through
- * changes and a compaction.
+ * Fuzzes the loading of an index file block whose checksum has been verified. The block is either
+ * rejected or yields an index whose invariants survive updates and a compaction.
  */
 #include "mvcc/index_file.h"
 #include "mvcc/keyindex.h"

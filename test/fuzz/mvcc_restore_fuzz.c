@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * deps: mvcc_dep, lease_dep, schema_dep, wire_dep (and test/lib/fake_backend.c in place of backend)
+ * Fuzzes the MVCC restore with corrupt or hostile records of the `key` bucket. Restore either
+ * rejects them or builds an index whose invariants hold.
  *
- * Records of a `key` bucket as a damaged or hostile file may hold them: restore refuses them or
- * makes an index whose invariants hold through a compaction.  Input: repeated {key length, value
- * length (bytes), key, value}; rows with key length 8 go to the lease bucket.
+ * The input is a series of records: key length and value length in one byte each, then the key and
+ * the value. Records with key length 8 go to the lease bucket.
  */
 #include "base/err.h"
 #include "lease/lessor.h"
@@ -15,7 +15,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 struct input {
     struct slice left;
-    struct lessor *lessor; /* rows for it, or NULL: records */
+    /* if set, iterate over the lease records; otherwise over the key records */
+    struct lessor *lessor;
 };
 
 enum { LEASE_KEY = 8, HEAD = 2 };

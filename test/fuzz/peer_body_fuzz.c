@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What another member answers on its peer port: /members, /version, hashkv, promote, /cairn/records, digests.  The first
- * byte is the status.
+ * Fuzzes the parsers of another member's responses on the peer port: /members, /version, hashkv,
+ * promote, /cairn/records and digests.
+ *
+ * The first byte selects the HTTP status.
  */
 #include "base/err.h"
 #include "membership/peer_body.h"
@@ -9,7 +11,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* What is read is written as it will be read again. */
+/* A parsed member list must round-trip. */
 static void check_members(struct slice in)
 {
     struct membership ms, again;
@@ -28,7 +30,7 @@ static void check_members(struct slice in)
     buf_deinit(&b);
 }
 
-/* /cairn/records, both ways. */
+/* Round-trips the requests and responses of /cairn/records and of digests. */
 static void check_records(struct slice in)
 {
     struct slice from, to, rest = in;

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raftpb.Message (pipeline bodies, heads of snapshots): what is taken is written and read back as
- * the same at every level, and owned data do not need the input.
+ * Fuzzes the raftpb.Message codec, which is used for pipeline bodies and snapshot headers.
+ *
+ * A decoded message must round-trip at every compatibility version, and must not refer to the input
+ * once it owns its data.
  */
 #include "peer/message.h"
 

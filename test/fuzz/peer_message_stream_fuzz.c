@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The message stream of a peer: see peer_stream.h.
+ * Fuzzes the decoder of a peer's message stream; see peer_stream.h.
  */
 #include "peer_stream.h"
 

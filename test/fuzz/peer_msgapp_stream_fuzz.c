@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The msgapp stream of a peer: see peer_stream.h.
+ * Fuzzes the decoder of a peer's msgapp stream; see peer_stream.h.
  */
 #include "peer_stream.h"
 

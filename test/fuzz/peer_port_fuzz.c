@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The peer port as a whole: bytes on a connection (pipeline bodies, snapshots, streams, pages)
- * reach the handlers over the simulated network; nothing breaks, nothing leaks, bounds hold.  The
- * first byte chooses a head that passes the checks, so that bodies are reached.
+ * Fuzzes the whole peer port over the simulated network: pipeline bodies, snapshots, streams and
+ * HTTP endpoints.
+ *
+ * Nothing may crash, leak or exceed a limit. The first byte selects a valid request header, so that
+ * the input reaches the body parsers.
  */
 #include "peer/endpoints.h"
 #include "peer/peer.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The answer to a probe: a small JSON object with a time in it.
+ * Fuzzes the parser of a peer's probe response, a small JSON object with a timestamp.
  */
 #include "peer/internal.h"
 

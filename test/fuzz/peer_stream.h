@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A stream of a peer: whole or in any pieces (their lengths are the input's first bytes) the same
- * messages come out, or the same error.
+ * Shared body of the fuzz targets for peer streams.
+ *
+ * Decoding the input at once and in fragments must yield the same messages or the same error. The
+ * first four input bytes set the fragment lengths.
  */
 #ifndef FUZZ_PEER_STREAM_H
 #define FUZZ_PEER_STREAM_H
@@ -32,6 +34,7 @@ static void decoder_make(struct peer_decoder *d, enum peer_channel channel,
     d->arg = s;
 }
 
+/* Runs one input through the decoder of `channel`. Always returns 0. */
 static int peer_stream_fuzz(enum peer_channel channel, const uint8_t *data, size_t size)
 {
     enum { CUTS = 4 };

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * proxy/namespace: the first byte chooses a message.  What is rewritten is a message still, and a Put's
- * key comes back when the prefix is cut again.
+ * Fuzzes the gRPC proxy's namespace rewriting. The first byte selects the message type.
+ *
+ * A rewritten message must remain valid, and stripping the prefix must restore the key of a Put.
  */
 #include "base/err.h"
 #include "proxy/namespace.h"

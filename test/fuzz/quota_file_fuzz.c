@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A quota that a file keeps.  What is taken comes back the same.
- * Deps: core_dep.
+ * Fuzzes the parser of the quota file. A parsed quota must round-trip.
  */
 #include "driver/quota_file.h"
 

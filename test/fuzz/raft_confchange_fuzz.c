@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fuzz target: data of conf-change entries.  The first byte chooses the version.  What decodes must
- * survive encoding and decoding again, and must be applicable or refused, never worse.
+ * Fuzzes the data of configuration change entries. The first byte selects the version.
  *
- * Deps: raft_dep
+ * A decoded change must round-trip, and applying it must either fail or give a consistent
+ * configuration.
  */
 #include "raft/confchange.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The page of a machine that restores, as another reads it; what was read is written and read
- * again. Deps: backup_dep.
+ * Fuzzes the parser of the status that a restoring member serves to the others. A parsed status
+ * must round-trip.
  */
 #include "backup/restore_barrier.h"
 #include "base/err.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Credentials as a file, a machine or STS has them: what is taken can stand in a header.
- * deps: object_dep
+ * Fuzzes the parsers of credentials from files, instance metadata and STS. An accepted session
+ * token must be safe to put into an HTTP header.
  */
 #include "objstore/s3_config.h"
 #include "objstore/s3_credentials.h"

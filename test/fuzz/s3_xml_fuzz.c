@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a store says it holds, or why it refuses: names come out valid and ascending, texts plain.
- * deps: object_dep
+ * Fuzzes the parsers of S3 listing and error responses. Names must be valid and ascending, and
+ * error messages must be printable ASCII.
  */
 #include "objstore/s3_xml.h"
 
@@ -16,7 +16,7 @@ static void page_check(struct slice xml, struct s3_list_page *page)
             ensure(strcmp(name, i == 0 ? page->after : result.entries[i - 1].name) > 0);
             if (page->dirs_only) {
                 ensure(name[strlen(name) - 1] == '/');
-                continue; /* the next comparison needs the slash */
+                continue; /* a trailing slash is not valid in an object name */
             }
             ensure(objstore_name_is_valid(name));
         }

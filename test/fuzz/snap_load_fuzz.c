@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The bytes of a `.snap` file, and the raftpb.Snapshot inside without its checksum.  Deps:
- * snap_dep.
+ * Fuzzes the decoder of `.snap` files and, to bypass the checksum, that of the raftpb.Snapshot
+ * inside. Both must round-trip.
  */
 #include "base/err.h"
 #include "snap/snap.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An answer of a name server: records with names that end in a dot, or an error.
- * deps: os_dep
+ * Fuzzes the parser of DNS SRV responses. It must return an error, or records whose targets end in
+ * a dot.
  */
 #include "os/internal.h"
 

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/tls_cert: a DER certificate is verified with itself as the root, from both sides, and its
- * names are formatted for the log.
- *
- * deps: tls_dep
+ * Fuzzes certificate handling. A DER certificate is verified against itself as a server's and as a
+ * client's, and its names are formatted for the log.
  */
 #include <openssl/err.h>
 #include <stdint.h>
@@ -22,7 +20,7 @@ static void verify(X509 *cert, bool is_server)
     if (store == NULL || X509_STORE_add_cert(store, cert) != 1) {
         abort();
     }
-    /* A refusal has a reason. */
+    /* Every rejection must have a reason. */
     if ((tls_verify_chain(&j, cert, NULL, &error) == TLS_VERIFY_OK) != (error.len == 0)) {
         abort();
     }

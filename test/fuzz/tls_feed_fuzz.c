@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/fuzz/tls_feed: the first flight of a TLS connection, in pieces, into a server that demands a
- * certificate and allows some names, and the answer of a server into a client.  The first byte
- * chooses the side and the size of the pieces.
+ * Fuzzes the start of a TLS handshake, on a server that requires a client certificate with an
+ * allowed name, or on a client.
  *
- * deps: tls_dep; test/lib/certs.c, test/lib/memfs.c
+ * The first byte selects the side and the fragment size.
  */
 #include <stdint.h>
 #include <stdlib.h>
@@ -63,10 +62,10 @@ static void feed_pieces(struct tls_conn *t, struct slice bytes, size_t step)
         bytes = slice_skip(bytes, n);
     }
     if (in.len > 0 || tls_conn_is_ready(t)) {
-        abort(); /* nobody has a key */
+        abort(); /* the fuzzer has no key, so no handshake can succeed */
     }
     if (err != 0 && err != ERR_END && tls_conn_error(t)[0] == '\0') {
-        abort(); /* a failure says why */
+        abort(); /* every failure must have a reason */
     }
     (void)tls_conn_peer_names(t, &ips, &dns);
     tls_conn_shutdown(t, &out);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * usage/key: the first bytes of a request, cut anywhere.  The first byte says which form.
+ * Fuzzes the extraction of a key from a truncated request (usage/key). The first byte selects the
+ * request type.
  */
 #include <stdint.h>
 #include <stdlib.h>
@@ -22,7 +23,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (key.len > 0) {
         struct slice group = usage_group(key, &is_whole);
         ensure(group.len <= USAGE_GROUP_MAX && slice_has_prefix(key, group));
-        /* A whole group is that of the shortest key in it. */
+        /* A complete group name must map to itself. */
         struct slice again = usage_group(group, &is_whole);
         ensure(!is_whole || slice_equal(again, group));
     }

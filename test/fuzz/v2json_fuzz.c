@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The v2 store JSON out of a `.snap` file or a MsgSnap.  Deps: member_dep, schema_dep, backend_dep.
+ * Fuzzes the decoder of the v2 store JSON in a `.snap` file or a MsgSnap. The membership must
+ * round-trip.
  */
 #include "base/err.h"
 #include "membership/v2store.h"

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A segment: read, repaired, appended to, read again.  An input that starts with 0xff is a list of
- * (type, length, data) that gets frames and a right chain here, so that the fuzzer passes the
- * checksums; anything else is the segment's bytes.  Deps: wal_dep.
+ * Fuzzes a WAL segment: it is read, repaired, appended to and read again.
+ *
+ * An input that starts with 0xff is a list of records (type, length, data). They are framed here
+ * with a correct CRC chain, so that they pass the checksums. Any other input is the raw segment.
  */
-#include "memfs.c" /* the targets share one build rule without this file */
+#include "memfs.c" /* the shared build rule does not compile this file */
 #include "wal/record.h"
 #include "wal/wal.h"
 

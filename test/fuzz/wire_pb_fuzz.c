@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * deps: wire_dep, proto_dep
+ * Fuzzes the descriptor-driven protobuf decoder and the handwritten response decoders.
  *
- * The first byte chooses a message; what unpacks packs, and protobuf-c's own unpacker agrees on
- * those bytes.  Also the struct decoders of responses and watch.
+ * The first byte selects the message type. A decoded message is packed again, and protobuf-c must
+ * round-trip the result.
  */
 #include <stdint.h>
 

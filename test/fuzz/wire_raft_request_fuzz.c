@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * deps: wire_dep
+ * Fuzzes the payloads of Raft entries.
  *
- * Payloads of log entries: what decodes encodes to the same meaning; nothing is both an
- * InternalRaftRequest and a v2 Request; KeyValue and the plain requests under the same bytes.
+ * A decoded request must round-trip, and no input may be both a v3 InternalRaftRequest and a v2
+ * Request. The same bytes are also decoded as a KeyValue and as the simple KV requests.
  */
 #include <stdint.h>
 
@@ -55,7 +55,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         int errs = (wire_range_req_decode(r.body, &range) != 0) +
                    (wire_put_req_decode(r.body, &put) != 0) +
                    (wire_delete_req_decode(r.body, &del) != 0);
-        ensure(errs == 0 || errs == 3); /* without sub-messages, only the form counts */
+        /* without nested messages, validity depends only on the wire format */
+        ensure(errs == 0 || errs == 3);
     }
     check_kv(in);
     return 0;

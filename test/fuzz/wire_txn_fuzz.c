@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * deps: wire_dep, proto_dep
- *
- * TxnRequest: the scanning decoder and the one by descriptor agree on what is well formed and on
- * what it means; encoding is a fixed point.
+ * Fuzzes TxnRequest. The handwritten and the descriptor-driven decoders must agree on validity and
+ * content.
  */
 #include <stdint.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The server's configuration file: YAML or JSON of any kind gives values or a text, never a crash.
- * deps: server_dep
+ * Fuzzes the parser of the server's configuration file. Any YAML or JSON input must yield values or
+ * an error message, never a crash.
  */
 #include "config/flags.h"
 

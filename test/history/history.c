@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/history: clients of a cluster that write down every operation, its times and its answer
- * (history_op.h), for the tests of failover and linearizability.
+ * A load generator that records every operation with its times and result (history_op.h), for the
+ * failover and linearizability tests.
  *
- *     history --endpoints A,B,C [--certs DIR] [--timeout-ms N] stream PREFIX [INTERVAL_MS [BATCH]]
- *     history --endpoints A,B,C [--certs DIR] [--timeout-ms N] mix PREFIX [CLIENTS [KEYS [SEED]]]
- *     history --endpoints A,B,C [--certs DIR] [--timeout-ms N] writers PREFIX [CLIENTS]
+ *     history --endpoints A,B,C [--certs DIR] [--timeout-ms N] MODE
  *
- * stream   BATCH (1) puts of new keys every INTERVAL_MS, whether the ones before are answered or
- * not mix      CLIENTS, each with one put, get or compare-and-swap at a time; the KEYS change every
- *          KEY_ROTATION_MS, so that operations without an answer burden the checker of few keys only
- * writers  CLIENTS, each with one put of a new key at a time
+ * The modes are:
+ * - `stream PREFIX [INTERVAL_MS [BATCH]]` puts BATCH (default 1) new keys every INTERVAL_MS,
+ *   without waiting for responses.
+ * - `mix PREFIX [CLIENTS [KEYS [SEED]]]` runs clients with one put, get or compare-and-swap in
+ *   flight each. The keys change every KEY_ROTATION_MS, so that operations with an unknown outcome
+ *   slow down the checker for only a few keys.
+ * - `writers PREFIX [CLIENTS]` runs clients with one put of a new key in flight each.
  *
- * Ends at SIGTERM, when what is under way has ended.  No limit of its own: the test has one.
+ * On SIGTERM it waits for the requests in flight and exits. It has no time limit of its own.
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -30,7 +31,7 @@
 enum {
     ENDPOINTS_MAX = 16,
     CLIENTS_MAX = 64,
-    IN_FLIGHT_MAX = 20000, /* operations of a stream without an answer */
+    IN_FLIGHT_MAX = 20000, /* in stream mode */
     KEY_ROTATION_MS = 1500,
     FAILED_PAUSE_MS = 20,
     PATH_LEN_MAX = 512,
@@ -40,7 +41,7 @@ struct worker {
     struct run *run;
     struct env_timer pause;
     unsigned id;
-    char last[HISTORY_TEXT_MAX]; /* what it has seen or written last, under last_key */
+    char last[HISTORY_TEXT_MAX]; /* last value that it read or wrote at last_key */
     char last_key[HISTORY_TEXT_MAX];
 };
 
@@ -53,11 +54,11 @@ struct run {
     uint64_t timeout_ms;
     uint64_t interval_ms;
     uint64_t batch;
-    uint64_t count; /* operations begun */
+    uint64_t count; /* operations started */
     size_t in_flight;
     unsigned worker_count;
     unsigned key_count;
-    bool has_writers; /* workers only put, and each key once */
+    bool has_writers; /* workers only put, each key once */
     bool is_stopping;
     struct worker workers[CLIENTS_MAX];
 };
@@ -65,7 +66,7 @@ struct run {
 struct pending_op {
     struct history_op op;
     struct run *run;
-    struct worker *worker; /* NULL in a stream */
+    struct worker *worker; /* NULL in stream mode */
 };
 
 static uint64_t now_us(void)
@@ -217,7 +218,7 @@ static void worker_next(struct worker *w)
     start(f);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void on_signal(void *arg, int signo)
 {
@@ -323,7 +324,7 @@ int main(int argc, char **argv)
         os_signal_watch(r->env, SIGTERM, on_signal, r) != 0) {
         return 1;
     }
-    (void)setvbuf(stdout, NULL, _IOLBF, 0); /* tests look at it while we run */
+    (void)setvbuf(stdout, NULL, _IOLBF, 0); /* tests read the output while this runs */
     begin(r, argc - at, argv + at);
     os_loop_run(r->env);
     client_destroy(r->client);

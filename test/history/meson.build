@@ -1,3 +1,3 @@
-# The clients of failover and linearizability tests: they write down what they did and what they were told.
+# Client for the failover and linearizability tests. It records every request and response.
 executable('history', 'history.c', 'history_op.c', include_directories: inc,
   dependencies: [client_dep, os_dep, tls_dep])

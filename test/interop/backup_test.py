@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What --backup-to has written without Cairn: an image through `zstd -d`, and `backup get` of a point, are snapshots that
-etcdutl 3.5, 3.6 and 3.7 restore, and their etcd serves what was there."""
+"""Checks that etcd can restore backups written by --backup-to.
+
+A base backup decompressed with `zstd -d`, and a recovery point fetched with `backup get`, are both snapshot files.
+etcdutl 3.5, 3.6 and 3.7 must restore them, and the matching etcd must serve the original data.
+"""
 import pathlib
 import shutil
 import subprocess
@@ -25,14 +28,14 @@ def wait_for(store, pattern):
 
 
 def restore_and_read(t, tools, version, file, name):
-    """What the reference's server has of the keys, restored from this file."""
+    """Restores `file` with etcdutl, starts etcd on the result and returns its key-value pairs."""
     s = t.server(name=f'{name}-{version}', binary=tools['etcd'])
     t.run([str(tools['etcdutl']), 'snapshot', 'restore', str(file), '--name', s.name, '--data-dir', str(s.data_dir),
            '--initial-cluster', f'{s.name}=http://127.0.0.1:{s.peer_port}',
            '--initial-advertise-peer-urls', f'http://127.0.0.1:{s.peer_port}'])
     s.start()
     out = s.json('get', 'k', '--prefix')['kvs']
-    # etcd counts versions itself: the next one must go on from the last.
+    # etcd derives a key's next version from its index, so a put checks that the history was restored correctly.
     before = s.json('get', 'k1')['kvs'][0]
     s.ctl('put', 'k1', 'more')
     after = s.json('get', 'k1')['kvs'][0]
@@ -55,7 +58,7 @@ def test_etcd_restores_cairn_backups(t):
             raise Skip(str(e))
         shutil.rmtree(store)
         store.mkdir()
-        # A directory of this version, so that its storage is one that it takes.
+        # etcd creates the data directory, so that the backup has a storage version that this etcd accepts.
         first = t.server(name=f'first-{version}', binary=tools['etcd']).start()
         for i in range(3):
             first.ctl('put', f'k{i}', 'old')

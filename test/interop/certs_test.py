@@ -1,6 +1,11 @@
 #!/usr/bin/env python3
-"""Certificates of every kind, made anew (certs/): Go's verdicts of today against src/network/tls, and a real etcd 3.7 and
-Cairn that start with some of them, serve them and are shown them.  CAIRN_CERTS=REGEX takes other cases."""
+"""Compares certificate handling with Go and etcd, using freshly generated certificates (certs/).
+
+The results of the installed Go are compared with src/network/tls for all cases. For a subset, etcd 3.7 and Cairn are
+started with the certificate, serve it, and receive it as a client certificate.
+
+CAIRN_CERTS=REGEX selects a different subset.
+"""
 import os
 import pathlib
 import re
@@ -20,12 +25,12 @@ CASES = (r'plain|key-(secp256k1|ed25519|ed448|rsa1024)|signed-(ec|rsa)-sha1|root
          r'file-(text-around|key-locked|key-of-another|ca-one-bad|empty-ca)')
 
 
-# Cases in which Cairn is known to differ from Go. Only etcd is checked with them here.
+# Cases in which Cairn is known to differ from Go. These run only against etcd.
 DIFFERENT = set(re.findall(r'^\w+ (\S+)$', (HERE.parent / 'data' / 'tls' / 'differences.txt').read_text(), re.M))
 
 
 def generate_certs(t):
-    """The generator's program and its files."""
+    """Builds the generator and writes certs.txt and verdicts.txt to t.dir."""
     try:
         reference.go_build(HERE / 'certs', t.dir / 'certs', '.')
     except reference.Missing as e:
@@ -34,8 +39,8 @@ def generate_certs(t):
 
 
 def unpack(t):
-    """{case: {kind: verdict}}; the files are in t.dir/CASE/."""
-    text = (t.dir / 'certs.txt').read_bytes().decode(errors='surrogateescape')  # keeps carriage returns
+    """Extracts each case's files to t.dir/CASE/ and returns {case: {kind: verdict}}."""
+    text = (t.dir / 'certs.txt').read_bytes().decode(errors='surrogateescape')  # preserves carriage returns
     for at, same, body in re.findall(r'^-- (\S+)(?: = (\S+))? --\n((?:(?!-- ).*\n)*)', text, re.M):
         path = t.dir / at
         path.parent.mkdir(exist_ok=True)
@@ -55,7 +60,7 @@ def test_verification_matches_current_go(t):
 
 
 class ServerCase:
-    """One program with one case's files."""
+    """One server binary configured with the files of one case."""
 
     def __init__(self, t, binary, name):
         self.t, self.files = t, t.dir / name
@@ -70,7 +75,9 @@ class ServerCase:
         return self.t.run([str(self.t.dir / 'certs'), args[0], self.server.endpoint, *map(str, args[1:])])[0].strip()
 
     def ending(self):
-        """The log of one that does not start; etcd listens for a moment before it reads the files."""
+        """Returns the log of a server that fails to start. Waits for the exit: etcd listens before it reads the
+        files.
+        """
         self.server.start(wait=False)
         self.server.process.wait(HANG_S)
         return self.server.log()
@@ -89,7 +96,9 @@ class ServerCase:
 
 
 def expected(verdicts):
-    """What a client of Go sees: certificates are demanded, so a good server says so to one without."""
+    """Returns what the Go client should see. The server requires client certificates, so `dial` fails even if the
+    server's certificate is valid.
+    """
     alert = {'ok': 'ok'}.get(verdicts['client'], 'remote error: tls: bad certificate')
     if 'unknown authority' in verdicts['client']:
         alert = 'remote error: tls: unknown certificate authority'
@@ -107,7 +116,7 @@ def check(t, program, binary, name, verdicts):
         good = why in got.replace('\\"', '"')
     else:
         got = row.answers(verdicts.get('host', '127.0.0.1'))
-        # Both sides of the comparison come from Go's client. The time in a text is that of the request.
+        # Both texts come from the Go client. Mask the time, which is that of the request.
         good = {k: re.sub(r'time \S+', 'time', v) for k, v in got.items()} == \
             {k: re.sub(r'time \S+', 'time', v) for k, v in expected(verdicts).items()}
     if not good:

@@ -1,12 +1,16 @@
 #!/usr/bin/env python3
-"""A database that has lived, handed over: records of 16 bytes to 600 KB come and go under compactions, Cairn is killed
-with -9 again and again, also while its file gets smaller, and then another program takes the directory as it lies
-there.
+"""Hands a fragmented database from Cairn to another server and back, with crashes in between.
 
-bbolt's checker finds the file sound after each kill; etcd 3.5, 3.6, 3.7 and an older Cairn (CAIRN_OLDER: its program)
-serve what was acknowledged, write on, compact, defragment; and Cairn goes on where they end.  Its starts are from
-index files, and kills come while one is written, too.  CHURN_OPS (6000) writes
-on each side, CHURN_KILLS (4).
+Records of 16 bytes to 600 KB are written, deleted and compacted. Cairn is repeatedly killed with SIGKILL, also while
+it shrinks the database file or writes an index file. It restarts from index files. bbolt's consistency check must
+pass after each kill.
+
+etcd 3.5, 3.6, 3.7 or an older Cairn then opens the directory unchanged. It must serve all acknowledged writes, and
+write, compact and defragment. Cairn then takes over again.
+
+CAIRN_OLDER  path of the older Cairn binary
+CHURN_OPS    writes on each server (6000)
+CHURN_KILLS  kills per phase (4)
 """
 import os
 import pathlib
@@ -42,7 +46,7 @@ def kill_rounds(t, client, server, seed):
         t.processes.append(load)
         first = load.stdout.readline()
         assert first == 'checked\n', f'round {number}: {first}'
-        # Nothing depends on this length: it only spreads the moments of the kills.
+        # The delay only varies the time of the kill. Correctness does not depend on it.
         time.sleep(1 + (number * 37 % 100) / 100)
         server.kill()
         out = load.communicate(timeout=60)[0]
@@ -53,9 +57,10 @@ def kill_rounds(t, client, server, seed):
 
 
 def put_large_values(server):
-    """What takes most of the file, among the rest."""
+    """Writes values that take up most of the file, interleaved with the existing records."""
     for first in range(0, BIG_KEYS, 20):
-        c = h2client.Client(server.client_port)  # it knows no windows: few puts a connection, each below one
+        # This client has no flow control, so use a new connection for every few puts.
+        c = h2client.Client(server.client_port)
         for i in range(first, first + 20):
             c.drain(c.call('/etcdserverpb.KV/Put', h2client.field(1, b'big/%d' % i) + h2client.field(2, b'x' * 30000)))
         c.close()
@@ -63,16 +68,16 @@ def put_large_values(server):
 
 
 def shrink_rounds(t, client, server):
-    """Most of the file goes, and the member is killed again and again while it gives the space back."""
+    """Frees most of the file, then repeatedly kills the member while it releases the space."""
     put_large_values(server)
-    t.run(churn_command(t, client, server, 30, OPS // 2))  # lies behind it
+    t.run(churn_command(t, client, server, 30, OPS // 2))  # these records land after the large values
     server.ctl('del', 'big/', '--prefix')
     server.ctl('compaction', str(server.json('get', 'x')['header']['revision']), '--physical')
     for number in range(SHRINK_KILLS):
         defrag = subprocess.Popen([str(t.bin('cairnctl')), '--endpoints', server.endpoint, 'defrag'],
                                   stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         t.processes.append(defrag)
-        # As above: it spreads the kills over the moves, the cuts and what is before and behind them.
+        # Spread the kills over page relocation, truncation, and the time before and after them.
         time.sleep((number * 37 % 100) / 500)
         server.kill()
         defrag.wait(timeout=60)
@@ -80,7 +85,7 @@ def shrink_rounds(t, client, server):
         server.start()
     server.ctl('defrag', f'--command-timeout={HANG_S}s')
     status = server.json('endpoint', 'status')[0]['Status']
-    assert status['dbSize'] <= status['dbSizeInUse'] * 1.5 + (1 << 20), status  # values of 600 KB need long holes
+    assert status['dbSize'] <= status['dbSizeInUse'] * 1.5 + (1 << 20), status  # 600 KB values need long free extents
     t.run(churn_command(t, client, server, 31, OPS // 10))
     server.kill()
     check_file(t, client, server)
@@ -88,7 +93,7 @@ def shrink_rounds(t, client, server):
 
 def hand_over(t, client, binary):
     theirs = t.server(binary=binary).start()
-    theirs.stop()  # the directory has its level from now on
+    theirs.stop()  # the directory now has this server's compatibility version
     ours = t.server(data_dir=theirs.data_dir, args=['--snapshot-count', '3000', '--index-file-mb', '1'])
     ours.client_port, ours.peer_port = theirs.client_port, theirs.peer_port
     ours.start()

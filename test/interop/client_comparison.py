@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""One program of checks on twin servers (server_pair.py), its lines compared; every line is counted.
+"""Runs a client test program against Cairn and etcd (server_pair.py) and compares its output line by line.
 
-The program prints `NAME: WHAT IT SAW` a line and says nothing that may differ between the two.
+The program prints one `NAME: RESULT` line per check and omits values that may differ between the servers. Each line
+counts as one test.
 """
 import argparse
 import sys
@@ -11,7 +12,7 @@ import reference
 from cairn_test import ROOT, Skip, Test
 from server_pair import etcd_programs, two_servers
 
-# Fewer lines mean that the program did not do its work.
+# With fewer lines than this, the program is assumed to have failed.
 CHECKS_MIN = 30
 
 
@@ -20,7 +21,7 @@ def run_on(t, command, server):
 
 
 def compare(version, ours, theirs):
-    """(equal, different); prints the lines that differ."""
+    """Prints the lines that differ and returns the counts (equal, different)."""
     equal = different = 0
     for number in range(max(len(ours), len(theirs))):
         pair = [lines[number] if number < len(lines) else '(no line)' for lines in (ours, theirs)]
@@ -36,7 +37,7 @@ def compare(version, ours, theirs):
 
 
 def main(make_command):
-    """make_command(t) is the program as a list; the endpoint comes behind it.  It may raise Skip."""
+    """make_command(t) returns the program's argument list or raises Skip. The endpoint is appended to the list."""
     ap = argparse.ArgumentParser()
     ap.add_argument('--build', default='build')
     ap.add_argument('--versions', default=','.join(reference.VERSIONS))

@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Every command of cluster_commands.txt on clusters of three members over TLS, answers compared: etcdctl 3.7 on
-Cairn and on etcd 3.7, then cairnctl and etcdctl on an etcd 3.7 each.
+"""Runs each command of cluster_commands.txt on two three-member TLS clusters and compares the output.
 
-The clusters are made anew, so members have other ids, and lists of them another order: ids become ID1, ID2,
-ID3, and lines are compared in the order of their texts.  Member 1 leads at the beginning.
+The first test runs etcdctl 3.7 against Cairn and etcd 3.7. The second runs cairnctl and etcdctl, each against etcd
+3.7.
+
+The clusters are created independently, so member IDs and the order of member lists differ. IDs are replaced by ID1,
+ID2 and ID3, and output lines are sorted. Member 1 is the initial leader.
 """
 import pathlib
 import re
@@ -27,7 +29,7 @@ INITIAL_CLUSTER = re.compile(r'(?<=ETCD_INITIAL_CLUSTER=")[^"]*')
 class ClusterSide(side_by_side.Side):
     def __init__(self, t, binary, tools):
         self.cluster = c = Cluster(t, 3, is_tls=True, binary=binary).start()
-        # A pair of another CA, and of another kind of key.
+        # A certificate and key from an untrusted CA, with a different key type.
         subprocess.run(['openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=other', '-keyout',
                         str(c.certs / 'other.key'), '-out', str(c.certs / 'other.crt')], check=True,
                        capture_output=True, timeout=HANG_S)
@@ -52,7 +54,7 @@ class ClusterSide(side_by_side.Side):
         for value, name in self.names.items():
             text = text.replace(value, name)
         text = INITIAL_CLUSTER.sub(lambda m: ','.join(sorted(m.group(0).split(','))), text)
-        text = super().mask(text).replace('  ID', ' ID')  # a short id has a blank before it
+        text = super().mask(text).replace('  ID', ' ID')  # short IDs are padded with a space
         return '\n'.join(sorted(text.split('\n')))
 
     def server(self, what, number):

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Configuration as etcd 3.7 reads it: each file, list of flags and environment of the tables below is given to etcd
-and to Cairn, and both must start with the same values or refuse with the same text.  A row is a name and what is given.
+"""Checks that Cairn parses configuration as etcd 3.7 does.
+
+Each configuration file, flag and environment variable in the tables below is given to both servers. They must start
+with the same values or fail with the same error. A row is (name, arguments, environment).
 """
 import json
 import os
@@ -17,7 +19,7 @@ sys.path.insert(0, str(HERE))
 from cairn_test import HANG_S, free_port, main  # noqa: E402
 from server_pair import etcd_programs  # noqa: E402
 
-# Lines that say what was read: by them two programs are compared.
+# Log messages that report the parsed configuration. Their fields are compared.
 CONFIG_LOG_MESSAGES = {'starting an etcd server', 'starting with client TLS', 'starting with peer TLS',
         'scheme is http or unix while --client-cert-auth is enabled; ignoring client cert auth for this URL',
         'scheme is HTTP while --peer-client-cert-auth is enabled; ignoring client cert auth for this URL'}
@@ -27,7 +29,7 @@ IGNORED_LOG_FIELDS = {'etcd-version', 'git-sha', 'go-version', 'go-os', 'go-arch
 SECURE = 'client-transport-security:\n  cert-file: c.pem\n  key-file: c.key\n'
 ANCHOR = 'x-tls: &tls\n  cert-file: c.pem\n  key-file: c.key\n  client-cert-auth: true\n  trusted-ca-file: ca.pem\n'
 
-# Behind the base: names and addresses.
+# Each text is appended to the base configuration, which sets the name and the addresses.
 FILES = [
     ANCHOR + 'client-transport-security: *tls\n',
     ANCHOR + 'client-transport-security:\n  <<: *tls\n',
@@ -130,7 +132,7 @@ VALUES = {
 
 
 def logged_config(line):
-    """What a line says of the configuration."""
+    """Returns the configuration fields of a log line, or None if it is not a configuration message."""
     try:
         said = json.loads(line)
     except ValueError:
@@ -144,7 +146,7 @@ def normalize_error(text):
 
 
 def last_error(lines):
-    """The text that a program ended with."""
+    """Returns the error message with which the server exited."""
     for line in reversed(lines):
         if line.startswith('panic: '):
             return line
@@ -159,7 +161,7 @@ def last_error(lines):
 
 
 def outcome(t, binary, given, args, env):
-    """The values of a start, or why there was none."""
+    """Starts the server. Returns its logged configuration, or its exit code and error if it fails to start."""
     t.dir.joinpath('out').write_text('')
     clean = {k: v for k, v in os.environ.items() if not k.startswith('ETCD_')}
     with open(t.dir / 'out', 'wb') as out:
@@ -174,7 +176,7 @@ def outcome(t, binary, given, args, env):
         if rc is not None or any('starting an etcd server' in line for line in lines) and \
                 (not has_cert or any('starting with client TLS' in line for line in lines)):
             break
-        # A log level above info, or a log on nothing: the member is there when it has a directory.
+        # If info messages are disabled or go elsewhere, the WAL directory shows that the member has started.
         if not any('"info"' in line for line in lines) and (t.dir / 'm.etcd' / 'member' / 'wal').exists():
             break
         time.sleep(0.01)
@@ -191,7 +193,7 @@ def outcome(t, binary, given, args, env):
 
 
 def compare(t, rows):
-    """All rows, whatever the first one says."""
+    """Compares all rows and reports every difference, not only the first."""
     etcd = etcd_programs(t, '3.7')['etcd']
     different = []
     for name, args, env in rows:
@@ -226,7 +228,7 @@ def test_config_files_match_etcd(t):
 
 
 def test_flags_and_variables_match_etcd(t):
-    """On the command line and in the environment."""
+    """Passes each value as a flag and as an environment variable."""
     rows, all_given = [], base_config(t)
     for flag, values in VALUES.items():
         for value in values:

@@ -1,7 +1,11 @@
-"""A control plane of Kubernetes over members of Cairn or etcd: kube-apiservers, what its controllers and kubelets are to
-the store, and clients with the official client-go (kube/client).
+"""Starts Kubernetes control plane components on Cairn or etcd members.
 
-CAIRN_KUBE_APISERVER names the program; kube/build.sh makes one, and beside it a kube-controller-manager."""
+Provides kube-apiserver, kube-controller-manager, and client-go programs (kube/client) that act as controllers and
+kubelets.
+
+CAIRN_KUBE_APISERVER is the path of the kube-apiserver binary. kube/build.sh builds it, and also
+kube-controller-manager, which must be in the same directory.
+"""
 import http.client
 import json
 import os
@@ -28,7 +32,7 @@ def apiserver_program():
 
 
 class ApiServer:
-    """In front of these members (Server, Member), over TLS when they have it."""
+    """A kube-apiserver backed by `members` (Server or Member objects). Uses TLS if they do."""
 
     def __init__(self, t, members, args=()):
         self.t, self.port = t, free_port()
@@ -81,7 +85,7 @@ class ApiServer:
                                            context=ssl._create_unverified_context())
 
     def call(self, method, path, body=None):
-        """(status, object or text)"""
+        """Sends one request and returns (HTTP status, decoded JSON or text)."""
         c = self.connection()
         c.request(method, path, json.dumps(body) if body is not None else None,
                   {'Authorization': f'Bearer {TOKEN}', 'Content-Type': 'application/json'})
@@ -91,7 +95,7 @@ class ApiServer:
         return r.status, json.loads(text) if r.headers.get_content_type() == 'application/json' else text.decode()
 
     def ok(self, method, path, body=None):
-        """What a member that restarts leaves in doubt is asked again."""
+        """Returns the response body. Retries on 500, 503 and 504, which a member restart can cause."""
         end = time.monotonic() + HANG_S
         while True:
             status, r = self.call(method, path, body)
@@ -106,7 +110,7 @@ def config_map(i, value):
 
 
 class Client:
-    """A program of kube/client, which ends with its standard input."""
+    """A kube/client process. It exits when its standard input is closed."""
 
     def __init__(self, t, *args):
         try:
@@ -121,13 +125,13 @@ class Client:
 
 
 class Informers(Client):
-    """The caches of a controller behind one apiserver."""
+    """A controller's informer caches, connected to one apiserver."""
 
     def __init__(self, api):
         super().__init__(api.t, 'informers', api.url)
 
     def look(self):
-        """By resource: cache and told, both name -> version."""
+        """Returns {resource: {'cache': ..., 'events': ...}}. Both values map object names to resource versions."""
         self.process.stdin.write('\n')
         self.process.stdin.flush()
         line = self.process.stdout.readline()
@@ -136,14 +140,14 @@ class Informers(Client):
 
 
 class Kubelets(Client):
-    """A scheduler and the kubelets of fifty nodes, where every pod runs and ends at once."""
+    """Simulates a scheduler and the kubelets of 50 nodes. Pods start and terminate immediately."""
 
     def __init__(self, apis):
         super().__init__(apis[0].t, 'kubelets', ','.join(api.url for api in apis))
 
 
 class ControllerManager:
-    """What makes pods of deployments; the program lies beside the apiserver's."""
+    """A kube-controller-manager that runs the Deployment and ReplicaSet controllers."""
 
     def __init__(self, api):
         program = apiserver_program().with_name('kube-controller-manager')

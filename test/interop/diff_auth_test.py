@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Requests of many users, some with rights, to real etcd and to Cairn; every answer must be equal.
+"""Differential fuzzing of authentication and RBAC: etcd and Cairn must return equal responses.
 
-As diff_fuzz_test.py: both servers run on copies of one directory, at one level; the generator in
-test/interop/diff/auth draws users, roles, permissions and requests, logs in and out, and switches
-authentication off and on.  Once for each of etcd 3.5, 3.6, 3.7 with simple tokens, and once with JWTs that
-each server takes from the other.
+As in diff_fuzz_test.py, both servers run on copies of one data directory. The generator in test/interop/diff/auth
+creates random users, roles, permissions and requests, logs in and out, and disables and enables authentication.
 
-DIFF_REQUESTS  requests for each run (10000)
+There is one run each for etcd 3.5, 3.6 and 3.7 with simple tokens. One more run uses JWTs, and each server must
+accept the other's tokens.
+
+DIFF_REQUESTS  requests per run (10000)
 DIFF_SEED      seed of the first run (1)
 """
 import os
@@ -24,7 +25,7 @@ from diff_fuzz_test import Pair  # noqa: E402
 
 REQUESTS = int(os.environ.get('DIFF_REQUESTS', '10000'))
 SEED = int(os.environ.get('DIFF_SEED', '1'))
-# A run with fewer requests may miss a branch.
+# Coverage is enforced only for runs of at least this many requests.
 CHECKED_REQUESTS = 10000
 
 

@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""One stream of KV and Maintenance requests to real etcd and to Cairn; every answer must be equal.
+"""Differential fuzzing of KV and Maintenance requests: etcd and Cairn must return equal responses.
 
-For each of etcd 3.5, 3.6, 3.7: it makes a directory with a few leases and stops; the directory is copied;
-etcd starts on one copy and Cairn on the other (so at the same level, with the same ids), and the
-generator in test/interop/diff runs against both.  On a difference it prints the seed, both answers and a
-short list of requests that shows it again on new servers.
+For each of etcd 3.5, 3.6 and 3.7, etcd creates a data directory with a few leases and stops. etcd and Cairn start on
+copies of it, so they have the same compatibility version and IDs. The generator in test/interop/diff then sends the
+same requests to both.
 
-DIFF_REQUESTS  generated requests for each version (34000: over 100,000 together)
+On a difference, the test prints the seed, both responses and a minimized request list that reproduces it on fresh
+servers.
+
+DIFF_REQUESTS  generated requests per version (34000, over 100,000 in total)
 DIFF_SEED      seed of the first version (1)
 """
 import json
@@ -27,13 +29,13 @@ from cairn_test import HANG_S, Skip, free_port, main  # noqa: E402
 
 REQUESTS = int(os.environ.get('DIFF_REQUESTS', '34000'))
 SEED = int(os.environ.get('DIFF_SEED', '1'))
-# Leases that the generator knows (gen.go: leaseFirst, leaseCount); they outlive any run.
+# Must match leaseFirst and leaseCount in gen.go. The leases outlive any run.
 LEASES = range(1001, 1005)
 LEASE_TTL_S = 1_000_000_000
-# The search for a shorter list ends after so many pairs of new servers.
+# Maximum number of replays during minimization. Each starts a fresh pair of servers.
 SHRINK_TRIES = 40
 PRINTED_LINES, PRINTED_BYTES = 40, 2000
-# A run with fewer requests may miss a branch.
+# Coverage is enforced only for runs of at least this many requests.
 CHECKED_REQUESTS = 20000
 
 
@@ -47,21 +49,23 @@ def generator(t):
 
 
 class Pair:
-    """Real etcd and Cairn on copies of one directory; advertised addresses are equal, so that the
-    files may be equal too (Hash)."""
+    """etcd and Cairn on copies of one data directory.
+
+    Both advertise the same addresses, so that the Hash of the whole database can be compared.
+    """
 
     def __init__(self, t, etcd, version):
         self.t, self.version, self.number = t, version, 0
         self.advertised = [f'http://127.0.0.1:{free_port()}' for _ in range(2)]
         prefix = 'experimental-compaction' if version == '3.5' else 'compaction'
         self.theirs = self.server(etcd, prefix)
-        # An etcd hashes at each compaction whether its members compare that or not.
+        # etcd computes a hash at every compaction, even if the compaction hash check is disabled.
         self.ours = self.server(t.bin('cairn'), 'compaction')
         self.base = self.make_base()
 
     def server(self, binary, prefix, *more):
         client, peer = self.advertised
-        # Physical deletion in small steps: hashes must have the time to fall in between.
+        # Compact in small batches, so that hash requests can arrive while a compaction is running.
         return self.t.server(binary=binary, args=[
             '--unsafe-no-fsync', '--advertise-client-urls', client, '--initial-advertise-peer-urls', peer,
             '--initial-cluster', f'default={peer}', f'--{prefix}-batch-limit', '20',
@@ -78,7 +82,7 @@ class Pair:
         return s.data_dir
 
     def fresh(self):
-        """New directories from the base, new ports, both started."""
+        """Starts both servers on new copies of the base directory, with new ports."""
         self.number += 1
         for s, who in ((self.theirs, 'theirs'), (self.ours, 'ours')):
             s.data_dir = self.t.dir / f'{who}-{self.number}.etcd'
@@ -111,7 +115,7 @@ def gateway(server, path, body):
 
 
 def wait_storage_version(server, version):
-    """3.6 and later mark their files a few seconds after the start."""
+    """Waits for the storage version, which etcd 3.6 and later write a few seconds after startup."""
     end = time.monotonic() + HANG_S
     while time.monotonic() < end:
         status = gateway(server, '/v3/maintenance/status', {})
@@ -122,7 +126,7 @@ def wait_storage_version(server, version):
 
 
 def run_generator(t, binary, pair, args):
-    """(exit status, text); restarts the servers when it asks."""
+    """Runs the generator and restarts the servers when it requests that. Returns (exit status, output)."""
     cmd = [str(binary), '-reference', pair.theirs.endpoint, '-ours', pair.ours.endpoint, *args]
     p = subprocess.Popen(cmd, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, cwd=t.dir,
                          errors='replace')
@@ -139,9 +143,9 @@ def run_generator(t, binary, pair, args):
 
 
 class Shrinker:
-    """Looks for a short list of requests that shows the difference of a log's last one again.
+    """Minimizes a request log whose last request shows a difference.
 
-    What is left out is replaced by puts that bring new servers to the same revision.
+    Removed requests are replaced by padding puts that bring fresh servers to the same revision.
     """
 
     def __init__(self, t, binary, pair, log):
@@ -154,7 +158,7 @@ class Shrinker:
         return f'@pad {before} {compacted}'
 
     def shows(self, lines):
-        """The text of the difference, or None."""
+        """Replays `lines` on fresh servers. Returns the difference report, or None if there is no difference."""
         self.tries += 1
         path = self.t.dir / 'replay.log'
         path.write_text('\n'.join(lines) + '\n')
@@ -165,7 +169,7 @@ class Shrinker:
         return text if status == 1 else None
 
     def suffix(self):
-        """The shortest of the last 1, 4, 16 ... requests that still shows it."""
+        """Returns the shortest suffix of 1, 4, 16, ... requests that reproduces the difference, or None."""
         count = 1
         while self.tries < SHRINK_TRIES:
             lines = self.lines[-count:]
@@ -178,7 +182,7 @@ class Shrinker:
         return None
 
     def without(self, lines):
-        """What stands for the lines: nothing, or puts up to the revision behind them."""
+        """Returns the replacement for `lines`: padding up to their final revision, or nothing."""
         written = [line.split() for line in lines if not line.startswith('@restart')]
         revs = [w[1] if w[0] == '@pad' else w[3] for w in written]
         return [f'@pad {revs[-1]} -1'] if revs else []

@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
-"""One stream of watch, lease and KV requests to real etcd and to Cairn; equal answers, and for every watch equal
-events, which are also those that the history says.  As diff_fuzz_test.py otherwise, with restarts (orderly and
-kill -9) in the middle; the generator is test/interop/diff with -story watch.
+"""Differential fuzzing of watch, lease and KV requests against etcd.
 
-DIFF_WATCH_REQUESTS  generated requests for each version (34000: over 100,000 together)
+Responses must be equal. Each watch must receive the same events from both servers, and these must match the recorded
+history. The setup is that of diff_fuzz_test.py, with clean restarts and kill -9 during the run. The generator is
+test/interop/diff with -scenario watch.
+
+DIFF_WATCH_REQUESTS  generated requests per version (34000, over 100,000 in total)
 DIFF_SEED            seed of the first version (1)
 """
 import os
@@ -18,7 +20,7 @@ from cairn_test import Skip, main  # noqa: E402
 from diff_fuzz_test import CHECKED_REQUESTS, SEED, Pair, generator, run_generator  # noqa: E402
 
 REQUESTS = int(os.environ.get('DIFF_WATCH_REQUESTS', '34000'))
-# With this a response is cut into fragments at 65536 + 524288 bytes.
+# With this request limit, watch responses are fragmented at 65536 + 524288 bytes.
 REQUEST_BYTES = 65536
 
 

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""v3 discovery beside real etcd 3.7: half of the members etcd, half Cairn, through a discovery cluster of either,
-over TLS and with a user; and what a member says and how it ends, line for line."""
+"""Compares v3 discovery with etcd 3.7.
+
+Two etcd and two Cairn members bootstrap one cluster through a discovery service that runs on either server, with TLS
+and authentication. Members' log messages and exit codes are also compared.
+"""
 import pathlib
 import sys
 import time
@@ -23,7 +26,7 @@ def programs(t):
 
 
 def discovery_cluster(t, binary, tokens):
-    """With TLS and the user finder; and the flags of a member that comes."""
+    """Starts a discovery service with TLS and the user "finder". Returns (cluster, flags for new members)."""
     c = Cluster(t, 1, is_tls=True, binary=binary)
     c.members[0].data_dir = t.dir / 'service.etcd'
     c.start()
@@ -32,7 +35,7 @@ def discovery_cluster(t, binary, tokens):
     for command in ('user add root:pw', 'role add root', 'user grant-role root root', 'user add finder:secret',
                     'role add finder', f'role grant-permission finder readwrite {REGISTRY}/ --prefix',
                     'user grant-role finder finder', 'auth enable'):
-        c.ctl(*command.split(), ok='role add root' != command)  # Cairn has it from the start
+        c.ctl(*command.split(), ok='role add root' != command)  # in Cairn the root role already exists
     return c, ['--discovery-user', 'finder', '--discovery-password', 'secret', '--discovery-dial-timeout', '30s',
                '--discovery-request-timeout', '30s', '--discovery-cacert', f'{c.certs}/ca.crt',
                '--discovery-cert', f'{c.certs}/client.crt', '--discovery-key', f'{c.certs}/client.key']
@@ -68,7 +71,7 @@ def test_mixed_cluster_bootstraps_through_cairn(t):
 
 
 def assert_same_logs(t, say):
-    """say(kind, binary) -> a member's story with each program."""
+    """Calls scenario(kind, binary) for Cairn and for etcd, and checks that the returned log lines are equal."""
     ours, theirs = (say(kind, binary) for kind, binary in sorted(programs(t).items()))
     assert ours == theirs, '\n'.join(['ours:', *sorted(set(ours) - set(theirs)),
                                       'theirs:', *sorted(set(theirs) - set(ours))])
@@ -76,7 +79,7 @@ def assert_same_logs(t, say):
 
 
 def test_token_logs_match_etcd(t):
-    """One service, tokens of the same name in two of them would see each other: so one service a program."""
+    """Each binary gets its own discovery service, because both use the same token names."""
     def say(kind, binary):
         part = t.part(kind)
         d = part.server(name='service', binary=programs(t)['etcd']).start()

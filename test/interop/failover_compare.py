@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
-"""How long writes stop after each fault, beside real etcd: the same test on three Cairn members and on three etcd
-members, medians and their ratio.  Printed, not asserted: elections are drawn by lot.
+"""Compares write downtime after each kind of fault between Cairn and etcd.
 
-usage: failover_compare.py [--build build] [--version 3.7] [--rounds 5] [--hold 2]"""
+Runs the same failover test on three Cairn members and on three etcd members, and prints the medians and their ratio.
+Nothing is asserted about the times, because election timeouts are randomized.
+
+usage: failover_compare.py [--build build] [--version 3.7] [--rounds 5] [--hold 2]
+"""
 import argparse
 import contextlib
 import pathlib

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Requests of gateway_test.py, in order: they leave the same state on both sides.
+"""Request tables for gateway_test.py. The requests run in order and leave both servers in the same state.
 
-(name, method, path, body, headers); {lease}, {token}, {key} are what that side has drawn last.
+A row is (name, method, path, body, headers). {lease}, {token} and {key} are replaced by the value that the same
+server returned most recently.
 """
 import json
 
@@ -78,7 +79,7 @@ REQUESTS = [
     post('alarms', 'maintenance/alarm', {'action': 'GET', 'alarm': 'NONE'}),
     post('alarm', 'maintenance/alarm', {'action': 'ACTIVATE', 'memberID': '1', 'alarm': 'NOSPACE'}),
     post('nospace', 'kv/put', {'key': 'Zm9v', 'value': 'YmFy'}),
-    # Who lets it through has other data than the rest of a cluster.
+    # A member that applied these transactions would diverge from the rest of its cluster.
     post('nospace', 'kv/txn', {'success': [{'requestPut': {'key': 'Zm9v', 'value': 'YmFy'}}]}),
     post('nospace, nested', 'kv/txn', {'success': [{'requestTxn': {'success': [
         {'requestPut': {'key': 'Zm9v', 'value': 'YmFy'}}]}}]}),
@@ -240,7 +241,8 @@ CREATE = '{"create_request":{"key":"Zm9v"%s}}'
 
 TO_END = ('lines', None)
 
-# (name, requests before, path, body, headers, until: so many lines, lines in any order, events)
+# A row is (name, setup requests, path, body, headers, until). `until` is (kind, count): read that many 'lines', lines
+# in any order ('sorted'), or 'events'.
 STREAMS = [
     ('created', [PUT], '/v3/watch', CREATE % '', (), ('lines', 1)),
     ('history', [DELETE], '/v3/watch', CREATE % ',"start_revision":"2","prev_kv":true', (), ('events', 2)),

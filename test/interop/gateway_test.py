@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The JSON gateway and every page of HTTP, Cairn beside etcd 3.5, 3.6 and 3.7: each request goes to
-both, status, headers and body are compared.  Both start on copies of one directory, so ids, terms and
-revisions are equal; masked are drawn lease ids, times, sizes, tokens and ports.  Counted are requests.
+"""Compares the JSON gateway and all other HTTP endpoints with etcd 3.5, 3.6 and 3.7.
+
+Each request goes to both servers, and status, headers and body are compared. Both start on copies of one data
+directory, so IDs, terms and revisions are equal. Random lease IDs, times, sizes, tokens and ports are masked. The
+printed totals count requests.
 """
 import base64
 import hashlib
@@ -20,7 +22,7 @@ from gateway_cases import ENDPOINT_REQUESTS, REQUESTS, STREAMS  # noqa: E402
 from http_raw import Request, normal, request  # noqa: E402
 from server_pair import etcd_programs, two_servers  # noqa: E402
 
-# Their order is Go's map order, their values are compared where they are not masked.
+# All other headers are compared, in sorted order.
 IGNORED_HEADERS = {'date', 'content-length'}
 MASKED_KEYS = {'dbSize', 'dbSizeInUse', 'raftAppliedIndex', 'raftIndex', 'hash', 'token'}
 
@@ -42,7 +44,7 @@ class Tally:
 
 
 def masked(value, server):
-    """JSON without what cannot be equal."""
+    """Returns the JSON value with the parts masked that differ between servers."""
     if isinstance(value, dict):
         return {k: '*' if k in MASKED_KEYS else masked(v, server) for k, v in value.items()}
     if isinstance(value, list):
@@ -57,7 +59,7 @@ def masked(value, server):
 
 
 def normalize_deadline_error(line):
-    """What etcd says of a deadline depends on which of two threads is first."""
+    """etcd reports an expired deadline with one of two messages, depending on a race between goroutines."""
     return line.replace('stream terminated by RST_STREAM with error code: CANCEL',
                         'context deadline exceeded')
 
@@ -72,7 +74,7 @@ def masked_body(a, server):
 
 
 def comparable_response(a, server):
-    """What is compared of an answer; whether its length is told counts, the length does not."""
+    """Returns the compared parts of a response. The presence of Content-Length is compared, but not its value."""
     headers = sorted((k.title(), v.replace(str(server.client_port), 'PORT'))
                      for k, v in a.headers if k.lower() not in IGNORED_HEADERS)
     form = 'counted' if a.header('Content-Length') or a.method == 'HEAD' else 'chunked'
@@ -132,7 +134,7 @@ def test_requests_3_7(t):
 
 
 def read_lines(r, s, until):
-    """Until so many lines, or so many events (then those count, not how they are spread)."""
+    """Reads the given number of lines or events. Events are compared regardless of how they are batched."""
     kind, n = until
     out, events = [], []
     for line in r.lines():
@@ -148,7 +150,7 @@ def read_lines(r, s, until):
 
 
 def comparable_stream(s, path, body, headers, until):
-    """Head, and lines; they are all there are when the stream ends."""
+    """Returns the status, headers and lines of a streaming response, read up to `until` or the end of the stream."""
     r = Request(s.client_port, 'POST', path, body.encode('latin1'), headers)
     try:
         head = r.head()
@@ -222,7 +224,7 @@ def test_http_endpoints_3_7(t):
 
 
 def test_http_flags_match_etcd(t):
-    """--cors, --host-whitelist, --enable-grpc-gateway, --enable-pprof, split and metrics URLs."""
+    """Covers --cors, --host-whitelist, --enable-grpc-gateway and --enable-pprof."""
     count = Tally('flags, 3.7')
     pair = twins(t.part('a'), '3.7', '--cors', 'http://a.example:80,https://b.example:443',
                  '--host-whitelist', '127.0.0.1,good.example', '--enable-pprof')
@@ -248,9 +250,9 @@ def mask_labels(line):
     return re.sub(r'[0-9a-f]{14,16}|\b3\.\d+\.\d+\b', 'X', line)
 
 
-# Families that Cairn does not have, or not all series of: src/common/metrics/README.md.
+# Metric families that Cairn omits. See src/common/metrics/README.md.
 MISSING = {'etcd_debugging_store_reads_total', 'etcd_debugging_store_writes_total'}
-# etcd also times what it applies once more when it starts.
+# The series of these families are not compared: etcd also times the entries that it replays at startup.
 PARTIAL = {'etcd_server_request_duration_seconds', 'etcd_server_apply_duration_seconds'}
 
 
@@ -259,7 +261,7 @@ def services(lines):
 
 
 def families(text):
-    """{family: (type, help, labelled series without values)} of a page."""
+    """Parses a /metrics response into {family: [type, help, series without values]}."""
     out, name = {}, None
     for line in text.split('\n'):
         if line.startswith('# HELP '):
@@ -279,7 +281,7 @@ def metrics(t, version):
     ours, theirs = [families(request(s.client_port, 'GET', '/metrics').text) for s in pair]
     count = Tally(f'metrics, {version}')
     for name in ('cairn_loop_stalls_total', 'cairn_loop_busy_stalls_total'):
-        ours.pop(name, None)  # there once a busy machine has held up the loop
+        ours.pop(name, None)  # exported only after a loop stall, which a busy machine can cause
     for name in sorted(set(theirs) | set(ours)):
         if name.startswith('go_') or name in MISSING:
             count.skipped += not name.startswith('go_')
@@ -287,7 +289,7 @@ def metrics(t, version):
         a, b = ours.get(name), theirs.get(name)
         if a and b and name.startswith('grpc_server_'):
             common = services(a[2]) & services(b[2])
-            # RangeStream is served at every level.
+            # Cairn serves RangeStream at every compatibility version.
             a[2], b[2] = [{x for x in f[2] if services([x]) & common and
                            '"RangeStream"' not in x} for f in (a, b)]
         if a and b and name in PARTIAL:

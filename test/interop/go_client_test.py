@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The official Go client (client/checks.go) against Cairn and etcd, results compared: puts, ranges with
-every option, revisions, transactions, errors, large values, many clients at once, maintenance."""
+"""Runs the official Go client (client/checks.go) against Cairn and etcd and compares the results.
+
+Covers puts, all range options, revisions, transactions, errors, large values, concurrent clients, maintenance,
+leases, watches, locks and elections.
+"""
 import pathlib
 import sys
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""h2spec, the HTTP/2 and HPACK conformance suite, against the client port with and without TLS."""
+"""Runs h2spec, the HTTP/2 and HPACK conformance suite, against the client port with and without TLS."""
 import pathlib
 import re
 import sys
@@ -23,7 +23,7 @@ def h2spec(t):
 
 
 def run(t, server, *args):
-    """Returns (passed, failed, what h2spec received in each failed case, the report of the failures)."""
+    """Returns (passed, failed, the frame received in each failed case, the failure report)."""
     out, _, _ = t.run([h2spec(t), '--strict', '--port', str(server.client_port), '--path', '/version', '--timeout', '5', *args],
                       ok=False)
     print(out.strip().splitlines()[-1])
@@ -33,8 +33,10 @@ def run(t, server, *args):
 
 
 def test_conformance_without_tls(t):
-    """Without TLS, HTTP/2 carries only gRPC, as in etcd. Each h2spec request gets a 415 response without a body at once, which
-    RFC 9113 8.1 allows. Cases that need a response body or an open stream see that response instead, and test_tls covers them."""
+    """Without TLS, HTTP/2 carries only gRPC, as in etcd. Each h2spec request immediately gets a 415 response without
+    a body, which RFC 9113 8.1 allows. Cases that need a response body or an open stream fail on that response. The
+    TLS test covers them.
+    """
     passed, failed, received, report = run(t, t.server(args=['--max-concurrent-streams=100']).start())
     early = [x for x in received if re.match(r'HEADERS Frame .*flags:0x05|RST_STREAM', x)]
     assert passed >= 130 and failed == len(early), report

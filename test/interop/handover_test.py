@@ -1,10 +1,14 @@
 #!/usr/bin/env python3
-"""Data directories and snapshot files handed over between real etcd and Cairn, both ways.
+"""Moves data directories and snapshot files between etcd and Cairn, in both directions.
 
-For each of etcd 3.5, 3.6, 3.7: it fills a directory (updates, deletes, a compaction, leases, an alarm, a
-member that comes and goes) and stops; Cairn starts on it, serves all, writes more, is killed with -9; the same etcd starts again on it.
-What is served (digest of every pair with all its fields, HashKV) is equal at each hand-over, and so are
-the buckets of the file as decoded lists.  INTEROP_KEYS sets the number of keys (100000).
+For each of etcd 3.5, 3.6 and 3.7, etcd fills a directory (updates, deletes, a compaction, leases, an alarm, a member
+that is added and removed) and stops. Cairn starts on it, serves the data, writes more and is killed with SIGKILL.
+The same etcd then starts on it again.
+
+At each handover, HashKV and a digest of all key-value pairs with all their fields must be equal. The bucket contents
+of the database file are compared too.
+
+INTEROP_KEYS sets the number of keys (100000).
 """
 import json
 import os
@@ -38,7 +42,7 @@ def dump(t, client, server):
 
 
 def state(line):
-    """What must be equal on both sides of a hand-over; compact revision included."""
+    """Parses the output of `dump`. All fields, including the compaction revision, must survive a handover."""
     return dict(f.split('=') for f in line.split())
 
 
@@ -63,7 +67,7 @@ def hand_over(t, version):
     theirs = t.server(binary=ref['etcd'])
     theirs.start()
     fill(t, client, theirs, KEYS, 1, leases=True)
-    # A member that comes and goes: membership changes in the log, a removed id in the file.
+    # Add and remove a member, so that the WAL has membership changes and the database has a removed ID.
     ctl = [str(ref['etcdctl']), '--endpoints', theirs.endpoint, 'member']
     added = t.run([*ctl, 'add', 'later', '--learner', '--peer-urls=http://127.0.0.1:1'])[0]
     t.run([*ctl, 'remove', added.split()[1]])
@@ -135,7 +139,7 @@ def snapshot_both_ways(t, version):
     back = t.server(binary=ref['etcd'], name='m2')
     restore(t, ref['etcdutl'], 'ours.db', 'm2', back)
     assert state(dump(t, client, back)) == middle
-    # Equal bytes from both tools' restore: one file, both programs, same numbers.
+    # etcd must serve the same state whether cairnutl or etcdutl restored the snapshot.
     again = t.server(binary=ref['etcd'], name='m3')
     restore(t, t.bin('cairnutl'), 'ours.db', 'm3', again)
     assert state(dump(t, client, again)) == middle

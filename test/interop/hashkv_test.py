@@ -31,7 +31,7 @@ def check_mixed(t, version):
         raise Skip(str(e))
     check = '--experimental-corrupt-check-time=1s' if version == '3.5' else '--corrupt-check-time=1s'
     c = Cluster(t, binary=[etcd, etcd, None], args=[check]).start()
-    for keys in (['a'], ['a', 'b']):  # with one key, nothing is left at a tombstone
+    for keys in (['a'], ['a', 'b']):  # with one key, no live key remains at a tombstone
         first, _, last = write_history(c, keys)
         for revision in (first, first + 2, last):
             c.ctl('compaction', str(revision), '--physical')

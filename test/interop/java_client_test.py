@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Java's jetcd (java/src/main/java/Checks.java) against Cairn and etcd, results compared."""
+"""Runs Java's jetcd (java/src/main/java/Checks.java) against Cairn and etcd and compares the results."""
 import pathlib
 import shutil
 import subprocess
@@ -22,7 +22,7 @@ def run(cmd, folder):
 
 
 def command(t):
-    """Libraries by Maven into build/interop/java/lib, once; the program by javac."""
+    """Downloads the libraries into build/interop/java/lib with Maven (once) and compiles the program with javac."""
     for program in ('mvn', 'javac', 'java'):
         if shutil.which(program) is None:
             raise Skip(f'{program} is not installed')

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
-"""kill -9 under load, KILL_ROUNDS times (20): after each start every acknowledged put is there, and
-nothing that was never sent."""
+"""Kills the server with SIGKILL under load, KILL_ROUNDS times (default 20).
+
+After each restart, every acknowledged put must be present, and no value that was never sent.
+"""
 import os
 import pathlib
 import subprocess
@@ -28,9 +30,9 @@ def test_acknowledged_writes_survive_kill_9(t):
                                  '-clients', '40', 'torture'],
                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         t.processes.append(load)
-        first = load.stdout.readline()  # a kill before that would leave it waiting for an answer
+        first = load.stdout.readline()  # an earlier kill would block the client's initial check
         assert first == 'checked\n', f'round {number}: {first}'
-        # Nothing depends on this length: it only spreads the moments of the kills.
+        # The delay only varies the time of the kill. Correctness does not depend on it.
         time.sleep(0.2 + (number * 37 % 100) / 200)
         s.kill()
         out = load.communicate(timeout=60)[0]

@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
-"""A real kube-apiserver on Cairn: objects, pages, watches, conflicts, its compactor, a restart of Cairn in the middle, a client
-that fills the store.
+"""Runs a real kube-apiserver on Cairn.
 
-CAIRN_KUBE_APISERVER names the program (kube/build.sh makes one); without it the test is skipped."""
+Covers objects, paginated lists, watches, conflicts, the apiserver's compactor, a restart of Cairn, and a client that
+exhausts the storage quota.
+
+CAIRN_KUBE_APISERVER is the path of the binary, which kube/build.sh builds. The tests are skipped without it.
+"""
 import base64
 import http.client
 import json
@@ -18,13 +21,13 @@ from cluster import Cluster  # noqa: E402
 from control_plane import NS, TOKEN, ApiServer, config_map  # noqa: E402
 
 OBJECTS, PAGE = 300, 100
-QUOTA = 64 << 20  # the smallest that is not for tests alone
+QUOTA = 64 << 20  # the smallest quota that is not only for tests
 LARGE = 900 * 1024
 LEASES = '/apis/coordination.k8s.io/v1/namespaces/default/leases'
 
 
 class Watcher(threading.Thread):
-    """Every event from a resourceVersion on."""
+    """Collects all ConfigMap events after a resourceVersion."""
 
     def __init__(self, api, version):
         super().__init__(daemon=True)
@@ -52,7 +55,7 @@ class Watcher(threading.Thread):
 
 
 def list_paginated(api):
-    """(names, resourceVersion)"""
+    """Lists all ConfigMaps page by page and returns (names, resourceVersion)."""
     names, more, version = [], '', None
     while True:
         r = api.ok('GET', f'{NS}/configmaps?limit={PAGE}' + (f'&continue={more}' if more else ''))
@@ -65,7 +68,11 @@ def list_paginated(api):
 
 
 def modify_objects(api, first, count, value):
-    """Updates, every fourth of an old version (a conflict), some deletes and creations.  The newest version."""
+    """Updates `count` objects and returns the newest resourceVersion.
+
+    Every fourth update is repeated with a stale version and must conflict. Every tenth object is deleted and
+    recreated.
+    """
     newest = 0
     for i in range(first, first + count):
         path = f'{NS}/configmaps/cm-{i:04}'
@@ -105,7 +112,7 @@ def run_scenario(t, members, disturb, stores):
     r = api.ok('GET', f'{NS}/configmaps?resourceVersion={newest}&resourceVersionMatch=NotOlderThan')
     assert len([o for o in r['items'] if o['metadata']['name'].startswith('cm-')]) == OBJECTS
     end = time.monotonic() + HANG_S
-    while not (value := compact_key(stores)):  # its first round knows no revision
+    while not (value := compact_key(stores)):  # the compactor's first run has no revision yet
         assert time.monotonic() < end, 'no compaction'
         time.sleep(0.2)
     status, r = api.call('GET', f'{NS}/configmaps?resourceVersion=2&resourceVersionMatch=Exact')
@@ -147,7 +154,7 @@ def test_apiserver_survives_leader_kill(t):
 
 
 class Heartbeat(threading.Thread):
-    """A node that says that it lives."""
+    """Renews a node Lease every 100 ms, as a kubelet heartbeat."""
 
     def __init__(self, api):
         super().__init__(daemon=True)
@@ -177,7 +184,7 @@ def write_fits_quota(api, call, path, body):
 
 
 def test_node_heartbeats_continue_at_quota(t):
-    """Nobody looks at the store: what grows is refused, nodes go on, and there is room as soon as something is deleted."""
+    """Writes that grow the data are rejected, heartbeats continue, and deletes free space without an operator."""
     s = t.server(args=['--quota-backend-bytes', str(QUOTA)]).start()
     api = ApiServer(t, [s], args=['--etcd-compaction-interval', '2s'])
     node, maps = Heartbeat(api), f'{NS}/configmaps'
@@ -191,7 +198,7 @@ def test_node_heartbeats_continue_at_quota(t):
     beats = node.beats
     until('the node goes on', lambda: node.beats > beats + 20)
     assert not node.refused, node.refused[0]
-    # Changes of large objects are versions of them until the next compaction, which must still be able to begin.
+    # Old versions of large objects take space until the next compaction, which must still be able to start.
     done = sum(write_fits_quota(api, 'PUT', f'{maps}/large-{i:04}', large_config_map(i, 'b')) for i in range(20))
     beats = node.beats
     until('the node goes on again', lambda: node.beats > beats + 20)

@@ -1,9 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The worst day behind kube-apiservers: all members and their data are lost and come back out of a backup, and every
-controller's cache is right again, though no controller and not even one of the apiservers was restarted.
+"""Disaster recovery under two kube-apiservers.
 
-CAIRN_KUBE_APISERVER names the program (kube/build.sh makes one); without it the tests are skipped."""
+All members lose their data and are restored from a backup. Every informer cache must become correct again, although
+no controller is restarted and one apiserver keeps running throughout.
+
+CAIRN_KUBE_APISERVER is the path of the binary, which kube/build.sh builds. The tests are skipped without it.
+"""
 import base64
 import http.client
 import pathlib
@@ -19,7 +22,7 @@ from cairn_test import HANG_S, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from control_plane import NS, ApiServer, Informers, apiserver_program, config_map  # noqa: E402
 
-OBJECTS = 50  # of a kind, of each apiserver
+OBJECTS = 50  # per resource and apiserver
 RESOURCES = ['configmaps', 'pods']
 
 
@@ -28,7 +31,7 @@ def pod(i):
 
 
 class Writer(threading.Thread):
-    """Objects come, change and go through one apiserver, whatever becomes of it."""
+    """Creates, updates and deletes objects through one apiserver, and continues after errors."""
 
     def __init__(self, api, first):
         super().__init__(daemon=True)
@@ -55,7 +58,7 @@ class Writer(threading.Thread):
                 time.sleep(0.1)
 
     def go_on(self, count=20):
-        """So many more are done."""
+        """Waits until `count` more writes have succeeded."""
         want = self.done + count
         until('writes are done', lambda: self.done >= want)
 
@@ -66,14 +69,14 @@ class Writer(threading.Thread):
 
 
 def stored(c, resource):
-    """Name -> version, as the store has them."""
+    """Returns {name: resource version}, read directly from the store."""
     under = f'/registry/{resource}/'
     kvs = c.json('get', under, '--prefix', '--keys-only').get('kvs', [])
     return {base64.b64decode(kv['key']).decode().removeprefix(under): str(kv['mod_revision']) for kv in kvs}
 
 
 def assert_caches_match_store(c, informers):
-    """Caches, and what controllers were told, are what is in the store."""
+    """Waits until the informer caches, and the state implied by their events, equal the store's contents."""
     want = {r: stored(c, r) for r in RESOURCES}
     assert all(len(v) >= OBJECTS // 2 for v in want.values()), want
     end = time.monotonic() + HANG_S
@@ -89,7 +92,7 @@ def assert_caches_match_store(c, informers):
 
 
 def run_scenario(t, c, save, bring_back):
-    """save() makes sure that there is a backup; what is written behind it is lost, and its informers have to forget it."""
+    """save() ensures that a backup exists. Later writes are lost, and the informers must discard them."""
     apis = [ApiServer(t, c.members) for _ in range(2)]
     informers = [Informers(api) for api in apis]
     writers = [Writer(api, i * OBJECTS) for i, api in enumerate(apis)]
@@ -99,7 +102,7 @@ def run_scenario(t, c, save, bring_back):
     for w in writers:
         w.go_on()
     auto_restore_test.lose(c.members)
-    apis[1].process.kill()  # the other one lives through the whole day
+    apis[1].process.kill()  # the other apiserver keeps running
     apis[1].process.wait(HANG_S)
     bring_back()
     back = time.monotonic()

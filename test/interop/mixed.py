@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Clusters of etcd and Cairn members, at the level of the etcd: making them, turning members from one into
-the other, load that keeps count, and what must be equal at the end."""
+"""Builds clusters of etcd and Cairn members at etcd's compatibility version.
+
+Provides conversion of a member from one server to the other, a write load that tracks acknowledged writes, and the
+final consistency checks.
+"""
 import contextlib
 import itertools
 import json
@@ -17,7 +20,7 @@ import reference
 from cairn_test import HANG_S, Skip
 from cluster import Cluster, Member
 
-# Small, so that a member that was away for a moment needs a snapshot.
+# Small values, so that a member needs a snapshot after a short downtime.
 SNAPSHOT_COUNT, CATCH_UP = 50, 10
 
 
@@ -31,7 +34,7 @@ def wait_for(what, cond, seconds=HANG_S):
         time.sleep(0.05)
 
 
-# Not out of the range that the kernel takes the ports of connections from: a member that is down keeps its own.
+# Ports are below the kernel's ephemeral range, so that no connection takes the port of a stopped member.
 ports = itertools.count(12000 + os.getpid() * 53 % 16000)
 
 
@@ -45,7 +48,7 @@ def port():
 
 
 class MixedMember(Member):
-    """is_cairn tells the program."""
+    """A member that runs either Cairn or etcd, as selected by is_cairn."""
 
     def __init__(self, cluster, name, is_cairn):
         super().__init__(cluster, name)
@@ -73,7 +76,7 @@ class MixedMember(Member):
         return super().start(wait)
 
     def new_log(self):
-        """Since the last start."""
+        """Returns the log since the last start."""
         return self.log()[self.log_seen:]
 
     def pause(self):
@@ -83,7 +86,7 @@ class MixedMember(Member):
         self.process.send_signal(signal.SIGCONT)
 
     def ends(self):
-        """Exit code of a member that stops by itself."""
+        """Waits for the member to exit by itself and returns its exit code."""
         return self.process.wait(HANG_S)
 
     def page(self, path, data=None, is_peer=False):
@@ -98,9 +101,13 @@ class MixedMember(Member):
 
 
 class MixedCluster(Cluster):
-    """kinds: one letter a member, e etcd and c Cairn, as 'ece'.  how: 'dir' turns members of a cluster of
-    etcds into Cairns on their directories; 'join' adds one after the other; 'new' starts all together
-    (3.7 only: a new Cairn directory has that level)."""
+    """A cluster of etcd and Cairn members.
+
+    kinds  one letter per member, e for etcd and c for Cairn, such as 'ece'
+    how    'dir': start an etcd cluster, then switch members to Cairn on their data directories
+           'join': add the members one at a time
+           'new': start all members together (3.7 only, the version of a new Cairn directory)
+    """
 
     def __init__(self, t, version, kinds, is_tls=False, how='dir', args=(), snapshots=False):
         try:
@@ -130,7 +137,7 @@ class MixedCluster(Cluster):
         return self
 
     def turn(self, m, wait=True):
-        """The other program on the same directory."""
+        """Restarts the member with the other server binary on the same data directory."""
         m.stop()
         m.become(not m.is_cairn)
         m.start()
@@ -138,7 +145,7 @@ class MixedCluster(Cluster):
             self.wait()
 
     def add(self, name='new', is_cairn=True, learner=False, via=None, m=None):
-        """A member that was added and not started."""
+        """Adds a member to the cluster and returns it without starting it."""
         m = m or MixedMember(self, name, is_cairn)
         args = ['member', 'add', m.name, f'--peer-urls={m.peer_url}'] + (['--learner'] if learner else [])
         self.patiently(*args, members=[via] if via else None)
@@ -157,8 +164,11 @@ class MixedCluster(Cluster):
         self.members = rest
 
     def patiently(self, *args, members=None):
-        """etcd refuses changes of membership in the first five seconds of a connection; a call that ran out
-        of time without a leader may have been carried out."""
+        """Runs a membership change and retries transient errors.
+
+        etcd rejects membership changes during the first 5 s of a peer connection. A request that timed out may still
+        have been applied.
+        """
         seen = []
 
         def tried():
@@ -184,7 +194,7 @@ class MixedCluster(Cluster):
         return [m for m in self.members if m.kind == kind]
 
     def lead(self, kind_or_member):
-        """Leadership on this member, or on one of this kind.  The member."""
+        """Transfers leadership to the given member, or to a member of the given kind. Returns the leader."""
         def is_there():
             now = self.leader()
             wanted = [kind_or_member] if isinstance(kind_or_member, Member) else self.of(kind_or_member)
@@ -201,7 +211,7 @@ class MixedCluster(Cluster):
         return self.ctl('get', key, '--print-value-only', members=[m])[0].rstrip('\n')
 
     def put_many(self, count, m):
-        """Each its own entry."""
+        """Writes at least `count` Raft entries through `m`."""
         at = m.url
 
         def index():
@@ -212,8 +222,10 @@ class MixedCluster(Cluster):
         storm.end()
 
     def refusal(self, via, text, *args):
-        """This call is refused with this text.  etcd lets such calls run out of time now and then: its raft
-        still waits for the change before, which was refused too."""
+        """Asserts that the command fails with `text`.
+
+        Timeouts are retried. They occur when etcd's Raft still has the previous, rejected change pending.
+        """
         def tried():
             out, err, rc = self.ctl(*args, members=[via], ok=False)
             assert rc != 0, (args, out)
@@ -222,7 +234,7 @@ class MixedCluster(Cluster):
         assert got is True, (args, text, got)
 
     def tool(self, m, *args):
-        """The Go client against one member."""
+        """Runs a command of the Go client against one member."""
         certs = ['-certs', str(self.certs)] if self.certs else []
         return self.t.run([str(self.client), '-endpoints', m.url, *certs, *args[1:], args[0]])[0]
 
@@ -230,23 +242,23 @@ class MixedCluster(Cluster):
         return WriteLoad(self, **kw)
 
     def applied(self):
-        """Everybody has applied everything; to be asked when nothing is written."""
+        """Waits until all running members have the same applied index. Call it only while there are no writes."""
         def is_level():
             s = self.status(self.running())
             return len(s) == len(self.running()) and len({x['raftAppliedIndex'] for x in s.values()}) == 1
         wait_for('all at one index', is_level)
 
     def same(self):
-        """HashKV and the list of members are equal on all."""
+        """Asserts that HashKV and the member list are equal on all running members."""
         self.applied()
         self.assert_equal(self.running())
         lists = {json.dumps(sorted(self.listed(m), key=lambda x: x['ID'])) for m in self.running()}
         assert len(lists) == 1, lists
 
     def finish(self):
-        """same() and, in the files, equal buckets."""
+        """Checks consistency, stops all members and compares the buckets of their database files."""
         self.same()
-        lead = self.leader()  # last: it would wait for somebody to hand over to
+        lead = self.leader()  # stopped last, or it would wait for a leadership transfer
         stopped = [m for m in self.running() if m is not lead] + [lead]
         for m in stopped:
             m.process.send_signal(signal.SIGTERM)
@@ -262,16 +274,16 @@ class MixedCluster(Cluster):
         return self.t.run([str(self.client), 'decode', str(m.data_dir / 'member/snap/db')])[0].splitlines()
 
     def peer_members(self):
-        """/members of every peer port, byte for byte the same."""
+        """Waits until /members returns identical bytes on all peer ports."""
         def pages():
             return {m.page('/members', is_peer=True) for m in self.running()}
         if self.certs:
-            return  # the client's certificate is good for it too, but this adds nothing
+            return  # the client certificate would work here, but the check would add no coverage
         wait_for('one list of members on all peer ports', lambda: len(pages()) == 1)
 
 
 class WriteLoad:
-    """Writers that go on through everything, in the background."""
+    """Background writers that continue through failures."""
     numbers = itertools.count()
 
     def __init__(self, c, clients=8, pin=False, members=None):
@@ -284,7 +296,9 @@ class WriteLoad:
         c.t.processes.append(self.process)
 
     def end(self):
-        """Nothing is lost; {'acknowledged': n, 'errors': n, 'longest': ms}."""
+        """Stops the writers and asserts that no write was lost. Returns {'acknowledged': n, 'errors': n, 'longest':
+        ms}.
+        """
         out = self.process.communicate(timeout=HANG_S * 2)[0]
         assert self.process.returncode == 0, out[-2000:]
         return {k: int(v) for k, v in re.findall(r'(\w+)=(\d+)', out.splitlines()[-1])}
@@ -292,7 +306,7 @@ class WriteLoad:
 
 @contextlib.contextmanager
 def under_load(storm, say):
-    """What is done inside is done under load."""
+    """Runs the body of a with statement under load, then checks the writes and reports statistics."""
     yield storm
     got = storm.end()
     assert got['acknowledged'] > 0, got

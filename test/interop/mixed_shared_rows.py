@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rows 1 to 11, 14 and 16 of peer-protocol 7: what one cluster after the other goes through.
+"""Rows 1 to 11, 14 and 16 of peer-protocol 7, which run in sequence on a shared cluster.
 
-A row is a function of a cluster that is up; it leaves all members up and equal.  `say` prints a figure
-that nothing depends on.
+A row is a function that takes a running cluster and leaves all members running and consistent. Its docstring is
+printed with its result. `report` adds an informational line to that output.
 """
 import json
 import os
@@ -17,7 +17,7 @@ from mixed import MixedMember, under_load, wait_for
 STORM_S = float(os.environ.get('MIXED_STORM_S', '3'))
 
 
-row_output = threading.local()  # lines of the row that this thread is at
+row_output = threading.local()  # output lines of the row that this thread is running
 
 
 def report(text):
@@ -25,12 +25,12 @@ def report(text):
 
 
 def kinds(c):
-    """Of each kind that the cluster has, to be led by."""
+    """Returns the server kinds in the cluster. Rows use each of them as the leader."""
     return [k for k in ('etcd', 'cairn') if c.of(k)]
 
 
 def row_1_ids(c):
-    """Same cluster and member ids, /members equal to the byte."""
+    """Cluster and member IDs are equal, and /members is byte-identical."""
     want = c.listed()
     for m in c.members:
         header = c.json('member', 'list', members=[m])['header']
@@ -42,7 +42,7 @@ def row_1_ids(c):
 
 
 def row_2_status(c):
-    """One leader, one term, one index."""
+    """All members report the same leader, term and index."""
     c.applied()
     s = c.status()
     for field in ('leader', 'raftTerm', 'raftIndex', 'raftAppliedIndex'):
@@ -71,7 +71,7 @@ def operations(c, m):
 
 
 def leases(c, m):
-    """Through one endpoint; what only the leader can say is asked of it by the member."""
+    """Exercises leases through member `m`, which forwards renewals and TTL queries to the leader."""
     def run(*args, **kw):
         return c.ctl(*args, ctl=c.etcdctl, members=[m], **kw)[0]
 
@@ -90,7 +90,7 @@ def leases(c, m):
 
 
 def row_3_operations(c):
-    """put, ranges, nested txn, del, compact through each endpoint, led by either kind."""
+    """Put, range, nested txn, delete and compact work through each endpoint, with either leader."""
     for kind in kinds(c):
         c.lead(kind)
         for m in c.members:
@@ -99,7 +99,7 @@ def row_3_operations(c):
 
 
 def row_3_leases(c):
-    """Granted, attached, told of, kept, revoked, expired, through each endpoint, led by etcd."""
+    """Lease grant, attach, TTL, renewal, revoke and expiry work through each endpoint, with an etcd leader."""
     c.lead('etcd')
     for m in c.members:
         leases(c, m)
@@ -107,7 +107,7 @@ def row_3_leases(c):
 
 
 def row_3_leases_led_by_cairn(c):
-    """The same, led by Cairn."""
+    """Lease grant, attach, TTL, renewal, revoke and expiry work through each endpoint, with a Cairn leader."""
     c.lead('cairn')
     for m in c.members:
         leases(c, m)
@@ -115,7 +115,7 @@ def row_3_leases_led_by_cairn(c):
 
 
 def row_4_reads(c):
-    """Linearizable reads see what was just written elsewhere; also around a paused leader."""
+    """Linearizable reads see writes made through other members, also when the leader is paused."""
     for kind in kinds(c):
         lead = c.lead(kind)
         for i, m in enumerate(c.members):
@@ -145,7 +145,7 @@ def stream_resets(m):
 
 
 def row_5_writers(c):
-    """40 writers through each endpoint, led by either kind; no stream is lost."""
+    """40 writers spread over all endpoints cause no peer stream resets, with either leader."""
     for kind in kinds(c):
         c.lead(kind)
         before = [stream_resets(m) for m in c.members]
@@ -157,7 +157,7 @@ def row_5_writers(c):
 
 
 def row_6_kill(c):
-    """kill -9 of every member, and of the leader of each kind, under load."""
+    """No write is lost when each member, and a leader of each kind, is killed under load."""
     with under_load(c.storm(), report):
         for m in c.members:
             m.kill()
@@ -181,7 +181,7 @@ RECEIVED = 'received and saved database snapshot'
 
 
 def catch_up_by_snapshot(c, m, count=6 * 50):
-    """Down for so many entries that only a snapshot helps."""
+    """Stops `m` during `count` entries, so that it needs a snapshot to catch up."""
     m.stop()
     c.put_many(count, [x for x in c.members if x is not m][0])
     m.start()
@@ -191,7 +191,7 @@ def catch_up_by_snapshot(c, m, count=6 * 50):
 
 
 def populate_buckets(c):
-    """Something in every bucket that a snapshot carries."""
+    """Adds a lease and a removed member, so that the snapshot also carries those buckets."""
     e = c.of('etcd')
     if e:
         c.ctl('lease', 'grant', '5000', ctl=c.etcdctl, members=e[:1])
@@ -200,7 +200,7 @@ def populate_buckets(c):
 
 
 def row_7_snapshot_to_cairn(c):
-    """A Cairn that was away gets etcd's database; restarts on it."""
+    """A lagging Cairn member installs a snapshot from etcd and restarts from it."""
     c.lead('etcd')
     populate_buckets(c)
     m = c.of('cairn')[0]
@@ -212,7 +212,7 @@ def row_7_snapshot_to_cairn(c):
 
 
 def row_8_snapshot_from_cairn(c):
-    """An etcd that was away gets Cairn's database; lists, restarts on it, leads."""
+    """A lagging etcd member installs a snapshot from Cairn, restarts from it and becomes leader."""
     c.lead('cairn')
     populate_buckets(c)
     m = c.of('etcd')[0]
@@ -228,7 +228,7 @@ def row_8_snapshot_from_cairn(c):
 
 
 def check_member_lifecycle(c, lead, via, is_cairn):
-    """Learner added, started, promoted, updated, removed; asked of `via` all the time."""
+    """Adds, starts, promotes, updates and removes a learner. All requests go through `via`."""
     c.lead(lead)
     m = c.add(f'x{len(list(c.t.dir.iterdir()))}', is_cairn, learner=True, via=via)
     c.refusal(via, 'too many learner members in cluster', 'member', 'add', 'y', '--learner',
@@ -249,7 +249,7 @@ def check_member_lifecycle(c, lead, via, is_cairn):
 
 
 def row_9_membership(c):
-    """Learner, promote, update, remove: leader, proposer and target of either kind; refusals."""
+    """Add learner, promote, update, remove and rejections, with leader, proposer and target of either kind."""
     for lead in kinds(c):
         for via in kinds(c):
             check_member_lifecycle(c, lead, c.of(via)[0], lead == via)
@@ -267,7 +267,7 @@ def assert_exits_after_removal(c, m):
 
 
 def row_10_removal(c):
-    """A removed member stops by itself: running, or stopped and started again (410)."""
+    """A removed member exits, whether it is running or is restarted after its removal (HTTP 410)."""
     for lead, is_cairn in (('etcd', True), ('cairn', False)):
         m = MixedMember(c, f'r{len(list(c.t.dir.iterdir()))}', is_cairn)
         c.join(m)
@@ -285,7 +285,7 @@ def row_10_removal(c):
 
 
 def row_11_wrong_member_list(c):
-    """A wrong list of members: both programs refuse with exit code 1."""
+    """Both servers exit with code 1 when they join with a wrong member list."""
     for is_cairn in (False, True):
         m = MixedMember(c, f'w{is_cairn}', is_cairn)
         m.initial = ('existing', f'{m.name}={m.peer_url},{c.members[0].name}={c.members[0].peer_url}')
@@ -295,7 +295,7 @@ def row_11_wrong_member_list(c):
 
 
 def row_14_no_space(c):
-    """The quota is reached: NOSPACE, deletes work, disarm."""
+    """Reaching the quota raises NOSPACE, deletes still work, and the alarm can be disarmed."""
     before = [m for m in c.members]
     for m in before:
         m.args = ['--quota-backend-bytes=16777216']
@@ -327,7 +327,7 @@ def row_14_no_space(c):
 
 
 def row_14_alarm_clears_automatically(c):
-    """Only Cairn's quota is reached: etcds obey its alarm, and see it go when there is room; nobody helps."""
+    """Only Cairn reaches its quota: etcd members obey the alarm, which clears by itself once space is free."""
     for m in c.members:
         m.args = [f'--quota-backend-bytes={64 << 20 if m.is_cairn else 1 << 30}']
         m.stop()
@@ -344,7 +344,7 @@ def row_14_alarm_clears_automatically(c):
         raise AssertionError('nothing was refused')
 
     until_refused(lambda i: f'/big/{i:02}', 80)
-    assert c.ctl('alarm', 'list')[0] == ''  # who does not grow goes on
+    assert c.ctl('alarm', 'list')[0] == ''  # no alarm yet: writes that do not grow the data are still accepted
     until_refused(lambda i: '/big/00', 20)
     wait_for('alarm', lambda: 'NOSPACE' in c.ctl('alarm', 'list')[0])
     for m in c.members:
@@ -361,11 +361,11 @@ def row_14_alarm_clears_automatically(c):
 
 
 def row_16_rejections(c):
-    """The table of 2.4 with raw sockets against both, as followers: status, headers and bodies."""
+    """Followers of both kinds reject the requests of peer-protocol 2.4 with equal status, headers and body."""
     if c.certs:
         raise Skip('compared over plain sockets')
     e, ours = c.of('etcd')[0], c.of('cairn')[0]
-    c.lead(c.of('etcd')[1])  # a leader says other things of leases
+    c.lead(c.of('etcd')[1])  # a leader responds differently to lease requests
     cluster = c.json('member', 'list')['header']['cluster_id']
     peer_test.compare_rejections(cluster, [(e.peer_port, c.id(e)), (ours.peer_port, c.id(ours))])
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rows of peer-protocol 7 that need a cluster of their own, and the migrations (numbered 21)."""
+"""Rows of peer-protocol 7 that need their own cluster, and the migration tests (numbered 21)."""
 import json
 import os
 import shutil
@@ -30,7 +30,7 @@ def assert_start_fails(m, text):
 
 
 def row_11_old_joiner(t, version):
-    """An etcd one version older is refused by a cluster of Cairns; one of the same version joins it."""
+    """An etcd that is one version older cannot join a Cairn cluster, but one of the same version can."""
     c = MixedCluster(t, version, 'ccc', how='dir').up()
     m = c.add('older', False)
     m.binary = str(reference.programs(t.build, {'3.6': '3.5', '3.7': '3.6'}[version])['etcd'])
@@ -44,7 +44,7 @@ def row_11_old_joiner(t, version):
 
 
 def upgraded_cluster(t, version):
-    """A cluster that went one version up: the etcd by its program, the Cairns by an act."""
+    """Returns a cluster upgraded by one version: etcd by replacing its binary, Cairn by `upgrade finish`."""
     c = MixedCluster(t, version, 'ecc', how='dir').up()
     later = NEXT[version]
     err = c.ctl('upgrade', 'finish', ok=False)[1]
@@ -62,7 +62,7 @@ def upgraded_cluster(t, version):
 
 
 def row_12_versions(t, version):
-    """The cluster's version rises when etcd is replaced and Cairn told to; downgrades by Cairn, and cancelled."""
+    """The cluster version rises after an upgrade; a downgrade with a Cairn leader can be canceled or completed."""
     c = upgraded_cluster(t, version) if version in NEXT else MixedCluster(t, version, 'ecc', how='new').up()
     assert all(v.startswith(c.version) for v in versions(c, 'etcdserver').values()), versions(c)
     older = {'3.6': '3.5', '3.7': '3.6'}[c.version]
@@ -73,7 +73,7 @@ def row_12_versions(t, version):
         assert all(v.startswith(c.version) for v in versions(c, 'etcdserver').values()), versions(c, 'etcdserver')
         c.ctl('downgrade', 'cancel', members=[via])
         wait_cluster(c, c.version)
-    # And to its end: each is started again, the etcd as the older one.
+    # Complete a downgrade: restart each member, and give the etcd member the older binary.
     c.ctl('downgrade', 'enable', older)
     wait_cluster(c, older)
     c.programs, c.version = reference.programs(t.build, older), older
@@ -90,12 +90,12 @@ def row_12_versions(t, version):
 
 
 def is_downgrading(c):
-    """As the members themselves tell it to who joins."""
+    """Queries the peer endpoint that joining members use."""
     return 'true' in {m.page('/downgrade/enabled', is_peer=True) for m in c.running()}
 
 
 def restart_with_binary(c, m, binary, version):
-    """Another program on the same directory, and what it says it is."""
+    """Restarts the member with another binary on the same directory and checks the version that it reports."""
     m.stop()
     m.binary = str(binary)
     m.start()
@@ -104,7 +104,7 @@ def restart_with_binary(c, m, binary, version):
 
 
 def row_12_invoked_as_etcd(t, version):
-    """Cairn by etcd's name in the place of etcd: up with the last program; back, cancelled at each point, to the end."""
+    """Cairn invoked as etcd upgrades after the last member is replaced; downgrades cancel at any step or finish."""
     later = NEXT[version]
     c = MixedCluster(t, version, 'eee').up()
     ours, theirs = t.bin('etcd'), c.programs['etcd']
@@ -121,7 +121,7 @@ def row_12_invoked_as_etcd(t, version):
         assert all(v.startswith(later) for v in versions(c, 'etcdserver').values()), versions(c, 'etcdserver')
         for m in c.members[:gone]:
             restart_with_binary(c, m, theirs, version)
-        if gone == 2:  # back up under the job: it goes on
+        if gone == 2:  # upgrading members again does not end the downgrade
             for m in c.members[:gone]:
                 restart_with_binary(c, m, ours, (later, '3.7'))
             assert is_downgrading(c) and set(versions(c).values()) == {version + '.0'}, versions(c)
@@ -138,7 +138,7 @@ def row_12_invoked_as_etcd(t, version):
 
 
 def row_13_auth(t, version):
-    """Users, roles, tokens of each endpoint, denied requests."""
+    """Users, roles, tokens from each endpoint and permission errors work on all members."""
     c = MixedCluster(t, version, 'ece', how='dir', args=['--bcrypt-cost', '4']).up()
     root, alice = ('--user', 'root:rpw'), ('--user', 'alice:apw')
     for kind in 'cairn', 'etcd':
@@ -168,7 +168,7 @@ def row_13_auth(t, version):
 
 
 def check_tokens_on_all_members(c):
-    """A login at any member is good at each other one; it ends everywhere with the user's password."""
+    """A token from any member is valid on all members. A password change invalidates it on all of them."""
     tokens = [login(m.client_port, 'alice', 'apw') for m in c.members]
     for token in tokens:
         for m in c.members:
@@ -190,7 +190,7 @@ def sign(c, name, cn='member', san='IP:127.0.0.1', usage='serverAuth,clientAuth'
 
 
 def with_peer_cert(m, name, *more):
-    """Restarted with this certificate towards peers."""
+    """Restarts the member with the given peer certificate."""
     d = str(m.cluster.certs)
     m.args = ['--peer-cert-file', f'{d}/{name}.crt', '--peer-key-file', f'{d}/{name}.key', *more]
     m.stop()
@@ -202,7 +202,7 @@ def is_healthy(c, m):
 
 
 def row_15_tls(t, version):
-    """Between peers: allowed name, good and bad; a wrong address in a certificate; renewed certificates; no ALPN."""
+    """Peer TLS: allowed and rejected common names, a wrong IP address, certificate rotation, no ALPN."""
     c = MixedCluster(t, version, 'ece', is_tls=True, how='dir').up()
     ours, etcds = c.of('cairn')[0], c.of('etcd')
     for m in c.members:
@@ -223,7 +223,7 @@ def row_15_tls(t, version):
             m.stop()
             m.start()
             c.wait()
-    # Renewed while everything runs: the next connections take the new files.
+    # Rotate the certificate while the cluster runs. New connections use the new files.
     sign(c, 'server', san='IP:127.0.0.1,IP:::1,DNS:localhost')
     for m in c.members:
         m.kill()
@@ -246,7 +246,7 @@ def flip_bits(file, text):
     data = bytearray(file.read_bytes())
     at = data.find(text)
     assert at >= 0, text
-    while at >= 0:  # every page that still holds it
+    while at >= 0:  # corrupt every page that still contains the text
         data[at] ^= 1
         at = data.find(text)
     file.write_bytes(data)
@@ -262,36 +262,36 @@ def corruption(t, version, victim):
     operations(c, c.members[0])
     c.put(c.members[0], '/flip', 'a-value-to-be-flipped')
     lead = c.lead('cairn' if victim == 'etcd' else 'etcd')
-    time.sleep(2.5)  # a pass or two: nothing may be found
+    time.sleep(2.5)  # let one or two checks run; they must find nothing
     assert c.ctl('alarm', 'list')[0] == ''
     c.same()
     hurt = [m for m in c.of(victim) if m is not lead][0]
     number = c.id(hurt)
     hurt.stop()
-    if hurt.is_cairn:  # a file that etcd has rewritten has no page checksums, which would find the flipped bit first
+    if hurt.is_cairn:  # defragmenting with etcdutl removes the page checksums, which would detect the flipped bit first
         t.run([str(reference.programs(t.build, version)['etcdutl']), 'defrag', '--data-dir', str(hurt.data_dir)])
     flip_bits(hurt.data_dir / 'member/snap/db', b'a-value-to-be-flipped')
     hurt.start()
-    # etcd 3.5 knows no peers at this moment when there is no snapshot yet: it checks nothing.
+    # Without a snapshot, etcd 3.5 does not know its peers yet at startup and skips the check.
     if version != '3.5' or hurt.is_cairn:
         assert hurt.ends() == 1, hurt.new_log()[-2000:]
         assert 'found data inconsistency with peers' in hurt.new_log(), hurt.new_log()[-2000:]
         hurt.args = []
         hurt.start()
     alarm = wait_for('alarm', lambda: c.ctl('alarm', 'list', members=[lead], ok=False)[0])
-    # etcd 3.5 names nobody.
+    # etcd 3.5 reports member ID 0.
     assert alarm in [f'memberID:{x} alarm:CORRUPT\n' for x in [number, *([0] if version == '3.5' else [])]], alarm
     for m in hurt, lead:
         wait_for('refusal', lambda m=m: 'corrupt cluster' in c.ctl('put', 'a', 'b', members=[m], ok=False)[1])
 
 
 def row_17_corruption_of_cairn(t, version):
-    """Checks at start and periodic ones find nothing; a flipped byte in a Cairn's file is found by both."""
+    """Initial and periodic corruption checks pass on healthy data and detect a flipped bit in a Cairn member."""
     corruption(t, version, 'cairn')
 
 
 def row_17_corruption_of_etcd(t, version):
-    """The same in an etcd's file, found by a Cairn leader."""
+    """A flipped bit in an etcd member is detected, with a Cairn leader."""
     corruption(t, version, 'etcd')
 
 
@@ -300,7 +300,7 @@ def force_new_cluster(t, version, first):
     c.put(c.members[0], '/before', first)
     c.same()
     m = c.of(first)[0]
-    m.stop()  # orderly: entries that it does not know to be committed are dropped
+    m.stop()  # stop cleanly: --force-new-cluster drops entries that are not known to be committed
     for x in c.members:
         if x is not m:
             x.kill()
@@ -319,17 +319,17 @@ def force_new_cluster(t, version, first):
 
 
 def row_18_force_new_cluster_etcd(t, version):
-    """On an etcd's directory after a Cairn was in the cluster; then a Cairn joins again."""
+    """--force-new-cluster works on an etcd member of a mixed cluster, and Cairn can join afterwards."""
     force_new_cluster(t, version, 'etcd')
 
 
 def row_18_force_new_cluster_cairn(t, version):
-    """On a Cairn's directory after etcds were in the cluster; then an etcd joins again."""
+    """--force-new-cluster works on a Cairn member of a mixed cluster, and etcd can join afterwards."""
     force_new_cluster(t, version, 'cairn')
 
 
 class Namespaces:
-    """A network namespace a member, on one bridge."""
+    """One network namespace per member, connected by a bridge."""
 
     def __init__(self, t, count):
         number = next(ports)
@@ -360,7 +360,7 @@ class Namespaces:
         return f'{self.net}.{i + 1}'
 
     def drop(self, a, b, is_dropped):
-        """Everything that a sends to b."""
+        """Starts or stops dropping all packets from member `a` to member `b`."""
         self.ip('-n', self.names[a], 'route', 'add' if is_dropped else 'del', 'blackhole',
                 f'{self.address(b)}/32')
 
@@ -371,7 +371,7 @@ class Namespaces:
 
 
 def row_19_one_way_partition(t, version):
-    """What one member sends to another is lost for a while: no election storm, recovery without a restart."""
+    """A temporary one-way partition causes no election storm, and the cluster recovers without a restart."""
     c = MixedCluster(t, version, 'ece', how='dir')
     n = Namespaces(t, 3)
     try:
@@ -401,7 +401,7 @@ def row_19_one_way_partition(t, version):
 
 
 def row_20_upgraded_cluster_accepts_etcd(t, version):
-    """Born on etcd 3.5, members replaced by Cairn, raised to 3.6, then an etcd 3.7 joins and does not panic."""
+    """etcd 3.7 joins without a panic after an etcd 3.5 cluster was migrated to Cairn and upgraded to 3.6."""
     c = MixedCluster(t, version, 'ccc', how='dir').up()
     c.ctl('upgrade', 'finish', '--to', '3.6')
     wait_cluster(c, '3.6')
@@ -416,9 +416,9 @@ def row_20_upgraded_cluster_accepts_etcd(t, version):
 
 
 def replace(c, m, is_cairn):
-    """Another member in its place, by remove and add."""
+    """Removes `m` and adds a new member in its place."""
     new = MixedMember(c, f'{"c" if is_cairn else "e"}-{m.name}', is_cairn)
-    # The clients know all addresses from the start.
+    # Reuse the client port, because the writers have a fixed endpoint list.
     new.client_port = m.client_port
     c.leave(m)
     if m.is_running():
@@ -427,7 +427,7 @@ def replace(c, m, is_cairn):
 
 
 def row_21_migration_same_directories(t, version):
-    """Three etcds become Cairns one at a time on their directories, and back, under load; nothing is lost."""
+    """Rolling in-place migration from etcd to Cairn and back loses no write under load."""
     c = MixedCluster(t, version, 'eee', how='dir').up()
     with under_load(c.storm(), report):
         for _ in range(2):
@@ -437,7 +437,7 @@ def row_21_migration_same_directories(t, version):
 
 
 def row_21_migration_remove_and_add(t, version):
-    """The same by removing and adding members, over TLS."""
+    """Migration by removing and adding members, over TLS, loses no write under load."""
     c = MixedCluster(t, version, 'eee', is_tls=True, how='dir').up()
     with under_load(c.storm(), report):
         for is_cairn in True, False:
@@ -447,7 +447,7 @@ def row_21_migration_remove_and_add(t, version):
 
 
 def row_21_snapshots_after_migration(t, version):
-    """Snapshots after the migration: an etcd behind two Cairns, a Cairn behind two etcds, compacted meanwhile."""
+    """After a migration, etcd catches up by snapshot from Cairn, and Cairn from etcd."""
     c = MixedCluster(t, version, 'ecc', how='dir', snapshots=True).up()
     c.lead('cairn')
     catch_up_by_snapshot(c, c.of('etcd')[0])

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Cairn and real etcd in one cluster: the 20 rows of peer-protocol 7 with etcd 3.5, 3.6, 3.7 (3.7 never
-together with 3.5), one Cairn and two etcds, two and one, plain and over TLS, led by either; then migrations
-under load and back.  After each cluster HashKV and the decoded buckets are equal on all members.
+"""Runs Cairn and etcd in one cluster: the 20 rows of peer-protocol 7, then migrations under load and back.
+
+The rows run with etcd 3.5, 3.6 and 3.7 (never 3.7 together with 3.5), with one or two Cairn members out of three,
+with and without TLS, and with a leader of either kind. At the end of each cluster's run, HashKV and the decoded
+buckets must be equal on all members.
 
     mixed_test.py --versions 3.6 --rows 7,8 --clusters small --keep
 """
@@ -33,7 +35,7 @@ TWO = [rows.row_7_snapshot_to_cairn, rows.row_8_snapshot_from_cairn, rows.row_9_
 
 
 def shared_clusters(version):
-    """(name, how to make it, rows that go through it)."""
+    """Returns a list of (name, cluster options, rows to run on that cluster)."""
     joined = 'new' if version == '3.7' else 'join'
     return [
         ('1+2 plain', {'kinds': 'ece', 'how': 'dir'}, LOADED),
@@ -46,7 +48,7 @@ def shared_clusters(version):
 
 
 class Run:
-    """Units are a shared cluster with its rows, or a row with a cluster of its own; several at a time."""
+    """Runs units in parallel. A unit is a shared cluster with its rows, or one row with its own cluster."""
 
     def __init__(self, args):
         self.args = args
@@ -59,7 +61,7 @@ class Run:
         return not self.wanted or int(row.__name__.split('_')[1]) in self.wanted
 
     def one(self, label, name, call, text):
-        """Calls, counts and prints one row; False: failed."""
+        """Runs one row, then counts and prints its result. Returns False if it failed."""
         started, result, why, more = time.monotonic(), 'passed', '', ''
         rows.said.lines = []
         try:
@@ -76,7 +78,7 @@ class Run:
         return result != 'failed'
 
     def shared(self, version, name, how, todo):
-        """Row after row on one cluster; behind a failure on a new one."""
+        """Runs the rows in sequence on one cluster. Starts a new cluster after a failure."""
         label = f'{version} {name}'
         t = c = None
         for row in todo:

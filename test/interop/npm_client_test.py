@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""npm's etcd3 (npm/checks.js) against Cairn and etcd, results compared."""
+"""Runs npm's etcd3 (npm/checks.js) against Cairn and etcd and compares the results."""
 import pathlib
 import shutil
 import subprocess
@@ -16,7 +16,7 @@ INSTALL_S = 300
 
 
 def command(t):
-    """Installs the packages into build/interop/npm, once."""
+    """Installs the packages into build/interop/npm on first use and returns the command line."""
     for program in ('node', 'npm'):
         if shutil.which(program) is None:
             raise Skip(f'{program} is not installed')

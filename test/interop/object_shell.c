@@ -1,10 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * For s3_test.py: object_shell URL [CREDENTIALS [CA]] does what its standard input says, line by
- * line, and prints a line for each:
+ * Command interpreter for the object store client, used by s3_test.py.
  *
- *     put NAME TEXT | fill NAME BYTES | get NAME | list UNDER AFTER files|folders | remove NAME
- *     ("-" is nothing; fill: that many bytes; get: the text, or the length of a long one)
+ * Usage: object_shell URL [CREDENTIALS [CA]]
+ *
+ * Reads one command per line from standard input and prints one result line for each:
+ *
+ *     put NAME TEXT
+ *     fill NAME BYTES                  stores an object of that many bytes
+ *     get NAME                         prints the content, or the length of a long object
+ *     list PREFIX AFTER files|folders
+ *     remove NAME
+ *
+ * "-" stands for an empty argument.
  */
 #include <stdio.h>
 #include <string.h>

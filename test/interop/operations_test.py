@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""The sections of docs/operations.md that need real etcd: the rolling migration from etcd 3.5, 3.6 and 3.7 and
-back, block by block as they stand, under a client that writes all the time; then the end of the upgrade and one
-version down.  Debian's etcd 3.4 is too old for a mixed cluster: skipped by name."""
+"""Runs the sections of docs/operations.md that need a real etcd, using their command blocks verbatim.
+
+Covers the rolling migration from etcd 3.5, 3.6 and 3.7 and back under continuous writes, finishing the upgrade, and
+a downgrade by one version. Debian's etcd 3.4 is too old for a mixed cluster and is reported as skipped.
+"""
 import json
 import pathlib
 import sys
@@ -14,7 +16,7 @@ import reference  # noqa: E402
 from cairn_test import ROOT, Skip, main  # noqa: E402
 from operations import MEMBERS, Run  # noqa: E402
 
-# As Debian's package has it, with a program of its own version; where those lie that people write themselves.
+# Modeled on Debian's unit. It is installed in /etc/systemd/system, as a hand-written unit would be.
 UNIT = """[Unit]
 Description=etcd
 [Service]
@@ -44,7 +46,7 @@ install -d -m 0750 -o etcd -g etcd /etc/etcd/pki""")
 
 
 def start_etcd(r, version):
-    """A cluster of etcd on the page's addresses, with the page's certificates and settings."""
+    """Starts an etcd cluster with the addresses, certificates and settings from the document."""
     install_etcd(r, version)
     make, pair, client = r.section('Certificates', 3)
     r.run(make)
@@ -62,7 +64,7 @@ def start_etcd(r, version):
 
 
 class Load:
-    """Writes one key after the other and counts what was acknowledged."""
+    """Writes keys sequentially in the background and records the acknowledged writes."""
 
     def __init__(self, r):
         self.r, self.stopped, self.acked, self.tries = r, False, [], 0
@@ -95,7 +97,7 @@ def leader_last(r):
 
 
 def check(r, block):
-    """Healthy and equal, as the page asks before the next member."""
+    """Checks health and consistency, as the document requires before moving to the next member."""
     r.wait_healthy()
     r.assert_equal()
     r.run(block)
@@ -119,7 +121,7 @@ def migrate(t, version):
         r.run(over, on=[name])
         check(r, after)
     assert all(v.startswith(version + '.') for v in versions(r)), versions(r)
-    # And back, the first of them first.
+    # Migrate back to etcd in the same order.
     back, = r.section('Back to etcd', 1)
     for name in order:
         r.run(back, on=[name])

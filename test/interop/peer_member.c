@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/interop/peer_member: a member without a store (test/lib/peer_node) over real sockets: joins
- * a real etcd cluster, votes, leads and keeps its log.  Driven by peer_test.py.
+ * A member without a key-value store (test/lib/peer_node) that runs over real sockets. It joins a
+ * real etcd cluster, votes, leads and keeps a Raft log. Used by peer_test.py.
  *
  *     peer_member ID CLUSTER LEVEL ADDR SNAP_DIR [PEER_ID=URL]...
  *
- * ids in hexadecimal, level 3.5, 3.6 or 3.7.  One line on stdout for what happens:
- *     applied INDEX TERM TYPE HEX        leader ID        snapshot COUNT       removed
+ * IDs are hexadecimal. LEVEL is the compatibility version: 3.5, 3.6 or 3.7. Each event is printed
+ * as one line on standard output:
+ *
+ *     applied INDEX TERM TYPE HEX
+ *     leader ID
+ *     snapshot COUNT
+ *     removed
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -81,6 +86,7 @@ static const struct peer_endpoints handlers = {
     .lease_ttl = lease_ttl,
 };
 
+/* The last printed state. A timer polls the node every 20 ms and prints changes. */
 struct monitor {
     struct env *env;
     struct env_timer timer;

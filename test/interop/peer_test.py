@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""The peer transport against real etcd 3.5, 3.6, 3.7: a member without a store (peer_member: raft and
-src/member/peer only) joins a running etcd, receives its log, votes, leads, is cut off and removed.
+"""Tests the peer transport against etcd 3.5, 3.6 and 3.7.
 
-With two voters nothing commits in etcd unless our acknowledgements arrive, and nothing at all unless
-our messages do while our member leads.
+peer_member contains only Raft and src/member/peer. It joins a running etcd, receives its log, votes, leads, is
+disconnected and is removed. The cluster has two voters, so every commit proves that messages from peer_member reach
+etcd.
 """
 import pathlib
 import re
@@ -28,7 +28,7 @@ def programs(t, version):
 
 
 class Node:
-    """A running peer_member and what it printed."""
+    """A running peer_member process and its output."""
 
     def __init__(self, t, member_id, cluster_id, level, port, peers):
         self.t, self.id, self.lines = t, member_id, []
@@ -57,7 +57,7 @@ class Node:
         raise AssertionError(f'no {what}; last lines: {self.lines[-5:]}')
 
     def keys(self):
-        """Keys of the applied puts, in order."""
+        """Returns the keys of the applied puts, in order."""
         out = []
         for line in list(self.lines):
             if line[0] == 'applied' and len(line) == 5:
@@ -92,7 +92,7 @@ def names(first, count):
 
 
 def add(server, ctl, port, *args):
-    """(id of the new member, cluster id, {id: url} of the others)."""
+    """Adds a member. Returns (its ID, the cluster ID, {ID: peer URL} of the other members)."""
     url = f'http://127.0.0.1:{port}'
     found = server.json('member', 'add', 'ours', f'--peer-urls={url}', *args, ctl=ctl)
     cluster = found['header']['cluster_id']
@@ -107,7 +107,7 @@ def is_complete_response(got):
 
 
 def raw_request(port, request):
-    """What a peer port answers to these bytes: status, headers without Date, body."""
+    """Sends raw bytes to a peer port. Returns (status line, headers without Date, body)."""
     with socket.create_connection(('127.0.0.1', port), timeout=HANG_S) as s:
         s.sendall(request)
         s.settimeout(3)
@@ -142,19 +142,19 @@ def check_replication(t, version):
     theirs, ctl, node, port, cluster, peers = join_etcd(t, version)
     other = list(peers)[0]
     assert node.leader() == other
-    # Its log needs us now: two voters.
+    # With two voters, etcd now needs peer_member's acknowledgments to commit.
     put(theirs, ctl, 5, 20)
     put_many(theirs, ctl, 25, 100)
     node.wait('new entries', lambda: node.keys()[-1] == 'key00025' or len(node.keys()) >= 26)
 
-    # We lead: proposals and reads of the other are forwarded to us.
+    # peer_member becomes leader, so etcd forwards proposals and reads to it.
     theirs.ctl('move-leader', f'{node.id:x}', ctl=ctl)
     node.wait('leadership', lambda: node.leader() == node.id)
     put(theirs, ctl, 200, 20)
     node.wait('forwarded puts', lambda: node.keys()[-20:] == names(200, 20))
     assert theirs.ctl('get', 'key00219', ctl=ctl)[0].split() == ['key00219', 'value-219']
 
-    # It goes and comes back: streams are made anew, nothing is lost.
+    # etcd restarts. The streams must reconnect and no entry may be lost.
     theirs.kill()
     time.sleep(1)
     theirs.start(wait=False)
@@ -164,15 +164,14 @@ def check_replication(t, version):
         assert time.monotonic() < end
     node.wait('entries after its restart', lambda: 'key00300' in node.keys())
 
-    # We go and come back with an empty memory under the same id, which only a new member may do; so
-    # remove and add instead.
+    # peer_member has no persistent state, so it must not restart under the same ID. Remove it instead.
     theirs.ctl('member', 'remove', f'{node.id:x}', ctl=ctl, ok=False)
     node.stop()
 
 
 def check_removal(t, version):
     theirs, ctl, node, port, cluster, peers = join_etcd(t, version)
-    time.sleep(5)  # etcd refuses changes until its peer was connected for that long
+    time.sleep(5)  # etcd rejects membership changes until its peers have been connected for 5 s
     theirs.ctl('member', 'remove', f'{node.id:x}', ctl=ctl)
     put(theirs, ctl, 100, 3)
     node.stop()
@@ -225,15 +224,17 @@ def build_request(cluster, method, path, to, body=b'', **headers):
 
 
 def compare_rejections(cluster, sides, table=None):
-    """The table of peer-protocol 2.4: the same status, headers and body on both sides (port, id), versions
-    masked."""
+    """Sends the requests of peer-protocol 2.4 to both sides, each given as (port, member ID).
+
+    Status, headers and body must be equal after versions are masked.
+    """
     different = []
     for method, path, more in table or INVALID_REQUESTS:
         got = []
         for port, to in sides:
             status, headers, body = raw_request(port, build_request(cluster, method, path, to, **more))
             headers = [re.sub(r'(version:.*?)3\.\d+\.\d+', r'\1VERSION', h) for h in headers]
-            # What Go's library says of bad protobuf is another thing in every release.
+            # The error text of Go's protobuf library differs between releases.
             if body.startswith(b'failed to decode raft message ('):
                 headers = [h for h in headers if not h.startswith('content-length')]
                 body = body[:body.index(b'(')]

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Python's etcd3 (python/checks.py) against Cairn and etcd, results compared; with the services Lock and Election
-by plain gRPC."""
+"""Runs Python's etcd3 (python/checks.py) against Cairn and etcd and compares the results.
+
+The Lock and Election services are called over plain gRPC.
+"""
 import pathlib
 import subprocess
 import sys
@@ -23,7 +25,7 @@ def run(cmd):
 
 
 def command(t):
-    """A virtual environment in build/interop/python, made once."""
+    """Creates a virtual environment in build/interop/python on first use and returns the command line."""
     folder = t.build / 'interop' / 'python'
     python = folder / 'bin' / 'python'
     if not (folder / 'ready').exists():

@@ -1,6 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""`cairnutl recover` on what is left of a cluster of etcd 3.5, 3.6 and 3.7; the same version goes on from its file."""
+"""Runs `cairnutl recover` on the surviving member of an etcd 3.5, 3.6 or 3.7 cluster that lost quorum.
+
+The same etcd version must be able to restore the recovered snapshot file.
+"""
 import os
 import pathlib
 import sys

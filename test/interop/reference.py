@@ -1,7 +1,7 @@
-"""The reference programs and the Go client, built from published modules into build/interop.
+"""Builds the reference etcd binaries and the Go test clients into build/interop.
 
-Needs Go and the module proxy; raises Missing with the reason where they are not there.  A directory of
-ready programs can be given in CAIRN_REFERENCE: <dir>/etcd-3.5/bin/etcd and so on.
+Needs Go and the module proxy, and raises Missing with the reason if a build is not possible. CAIRN_REFERENCE can
+name a directory of prebuilt binaries: <dir>/etcd-3.5/bin/etcd and so on.
 """
 import os
 import pathlib
@@ -27,7 +27,7 @@ def go_build(folder, out, package):
 
 
 def programs(build, version):
-    """{'etcd': path, 'etcdctl': path, 'etcdutl': path} of one version."""
+    """Returns {'etcd': path, 'etcdctl': path, 'etcdutl': path} for one version, building missing binaries."""
     given = os.environ.get('CAIRN_REFERENCE')
     bin_dir = (pathlib.Path(given) if given else build / 'interop') / f'etcd-{version}' / 'bin'
     bin_dir.mkdir(parents=True, exist_ok=True)
@@ -38,7 +38,7 @@ def programs(build, version):
 
 
 def build_go_client(build, folder, name):
-    """A client of ours in Go, built anew when its source is newer."""
+    """Returns the path of one of the Go test clients. Rebuilds it if its source is newer."""
     out = build / 'interop' / name
     out.parent.mkdir(parents=True, exist_ok=True)
     newest = max(f.stat().st_mtime for f in folder.iterdir())

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# make interop: everything that needs the real programs.  Counts what cannot run here as skipped.
+# Implements `make interop`: runs all tests that need third-party programs and adds up their results. Tests that cannot
+# run on this machine count as skipped.
 set -u
 cd "$(dirname "$0")/../.." || exit 1
 build=${1:-build}

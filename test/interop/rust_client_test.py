@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Rust's etcd-client (rust/src/main.rs) against Cairn and etcd, results compared."""
+"""Runs Rust's etcd-client (rust/src/main.rs) against Cairn and etcd and compares the results."""
 import pathlib
 import shutil
 import subprocess
@@ -16,7 +16,7 @@ BUILD_S = 1200
 
 
 def command(t):
-    """Built into build/interop/rust; cargo sees by itself what is there."""
+    """Builds the program incrementally in build/interop/rust and returns the command line."""
     if shutil.which('cargo') is None:
         raise Skip('cargo is not installed')
     folder = t.build / 'interop' / 'rust'

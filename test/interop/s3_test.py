@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""S3 repositories (src/network/objstore) against moto, which checks signatures, with and without TLS, and against real MinIO and
-SeaweedFS servers.  Those are taken from PATH, or installed from conda-forge if micromamba is available."""
+"""Tests S3 repositories (src/network/objstore) against moto, MinIO and SeaweedFS.
+
+moto verifies signatures and runs with and without TLS. MinIO and SeaweedFS are taken from PATH, or installed from
+conda-forge if micromamba is available.
+"""
 import http.client
 import json
 import os
@@ -26,7 +29,7 @@ def run(cmd):
 
 
 def python(t):
-    """With moto, in a virtual environment in build/interop/s3 that is made once."""
+    """Returns a Python interpreter with moto. Creates its virtual environment in build/interop/s3 on first use."""
     folder = t.build / 'interop' / 's3'
     if not (folder / 'ready').exists():
         run([sys.executable, '-m', 'venv', str(folder)])
@@ -36,7 +39,7 @@ def python(t):
 
 
 class Store:
-    """A server, and a shell that asks it through our own client."""
+    """A moto server, accessed with Cairn's S3 client through object_shell."""
 
     def __init__(self, t, *tls):
         self.t, self.port, self.credentials = t, free_port(), t.dir / 'credentials'
@@ -105,7 +108,8 @@ def seaweedfs(t):
     ports.update({f'{name}.grpc': free_port() for name in list(ports)})
     weed = conda_program(t, 'weed', 'seaweedfs')
     usage = subprocess.run([weed, 'server', '-h'], capture_output=True, text=True).stderr
-    ports.update({name: 0 for name in re.findall(r'^ +-(s3\.port\.\w+)', usage, re.M) if name not in ports})  # other services
+    # disable the other services
+    ports.update({name: 0 for name in re.findall(r'^ +-(s3\.port\.\w+)', usage, re.M) if name not in ports})
     store.serve([weed, 'server', '-s3', '-s3.config=s3.json', '-dir=weed', '-ip=127.0.0.1', '-ip.bind=127.0.0.1',
                  '-master.volumeSizeLimitMB=64', '-volume.max=20', *(f'-{name}={port}' for name, port in ports.items())])
 
@@ -163,12 +167,12 @@ def test_operations_over_tls(t):
     subprocess.run([str(ROOT / 'tools' / 'certs.sh'), str(certs), ''], check=True)
     store = Store(t, str(certs / 'server.crt'), str(certs / 'server.key'))
     check_operations(store, ca=str(certs / 'ca.crt'))
-    line = store.request('get x')[0]  # by the system's CAs
+    line = store.request('get x')[0]  # the system CAs do not trust the test certificate
     assert line.startswith('ERR_NET ') and 'certificate' in line, line
 
 
 def check_restore(t, store, parameters=''):
-    """The whole way: a server that backs up to the bucket, and a new one out of it."""
+    """End-to-end check: a server backs up to the bucket, loses its data and is restored from the bucket."""
     url = f's3://backups/cluster?endpoint=http://127.0.0.1:{store.port}{parameters}'
     known = {'ETCD_BACKUP_CREDENTIALS_FILE': str(store.credentials)}
     s = t.server(args=['--backup-to', url, '--backup-interval', '1s', '--backup-credentials-file',

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Two servers on copies of one directory that a real etcd made: ids, term and revisions are equal, and
-Cairn serves the level that it finds."""
+"""Starts two servers on copies of a data directory created by etcd.
+
+IDs, term and revisions are equal on both, and Cairn adopts the directory's compatibility version.
+"""
 import json
 import shutil
 import time
@@ -19,8 +21,7 @@ def etcd_programs(t, version):
 
 
 def two_servers(t, etcd, second, *args):
-    """(one of the program `second`, one etcd), each on its copy of a directory that etcd made; args: of
-    both."""
+    """Returns [a server that runs the binary `second`, a server that runs `etcd`]. Both get `args`."""
     first = t.server(binary=etcd, name='origin').start()
     first.ctl('member', 'list')
     end = time.monotonic() + HANG_S

@@ -1,31 +1,33 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rows of commands.txt: reading the list, running a row on two sides, making the results comparable.
+"""Parses commands.txt, runs each row on two sides and normalizes the results for comparison.
 
-Two sides are two servers under one tool, or one kind of server under two tools; each row runs on both
-at once, so the same commands leave the same state.  Standard output, standard error and exit status are
-compared after masking what cannot be equal: lease and member ids that are drawn, times, sizes, own
-addresses and directories.  Everything else counts: revisions, counts, hashes, indexes, terms, texts.
+The sides are two servers used with one tool, or two servers of one kind used with different tools. Each row runs on
+both sides at the same time, so their states stay equal. Standard output, standard error and exit status are
+compared. Random lease and member IDs, times, sizes, local addresses and directories are masked. Everything else must
+match: revisions, counts, hashes, indexes, terms and messages.
 
-A line of the list: words as a shell cuts them; the program (etcdctl) and --endpoints come in front.
-  utl WORDS          etcdutl instead
-  raw WORDS          without --endpoints
-  NAME=VALUE WORDS   with an environment variable (before all of the above)
-  WORDS <<< TEXT     standard input, with \\n, \\t and \\xNN; {N*TEXT} is TEXT N times, in words too
-  ~ LINE             every number is masked, short hashes in hex too
-  ? LINE             help: descriptions are masked, layout and names are not
-  ! LINE             only the exit status is compared
-  % LINE             standard error is not compared
-  & LINE             takes seconds: left out of `make test-all`
-  ^ SECONDS LINE     for commands that do not end by themselves: standard input stays open; ended
-                     (SIGTERM) when nothing was printed for a while after something was, at the latest
-                     after so long; counted from the end of what runs meanwhile
-  LINE ;; WORDS      WORDS (etcdctl's) run while LINE does, once it has had time to begin; may repeat
-  @ NAME LINE        keeps the first word of 12 or more hex digits that LINE prints as {NAME}
-{dir} is a directory of that side alone, {ep} its endpoint.  Lines that are no command:
-  = SECONDS          wait
-  server WORDS       cluster_commands.txt alone
-  # TEXT             a remark
-  allow PAIRS: WHY   the next row may differ in these pairs (names or their beginnings, commas between)
+A line is split into words as in a shell. The program (etcdctl) and --endpoints are prepended.
+
+  utl WORDS          run etcdutl instead
+  raw WORDS          omit --endpoints
+  NAME=VALUE WORDS   set an environment variable (goes before utl and raw)
+  WORDS <<< TEXT     standard input, with C escapes; {N*TEXT} repeats TEXT N times, also in words
+  ~ LINE             mask all numbers, including short hexadecimal hashes
+  ? LINE             help output: mask descriptions, compare layout and names
+  ! LINE             compare only the exit status
+  % LINE             ignore standard error
+  & LINE             slow command, left out of `make test-all`
+  ^ SECONDS LINE     long-running command: standard input stays open, and SIGTERM is sent once its
+                     output has stopped, or at most SECONDS after the concurrent commands finish
+  LINE ;; WORDS      run etcdctl WORDS concurrently, after LINE has had time to start; may repeat
+  @ NAME LINE        save the first word of 12 to 16 hex digits in the output as {NAME}
+
+{dir} is the side's private directory and {ep} is its endpoint. Other lines:
+
+  = SECONDS          sleep
+  server WORDS       control a member (only in cluster_commands.txt)
+  # TEXT             comment
+  allow PAIRS: WHY   the next row may differ in these pairs (comma-separated names or prefixes)
 """
 import codecs
 import concurrent.futures
@@ -40,14 +42,14 @@ import threading
 import time
 
 HERE = pathlib.Path(__file__).resolve().parent
-# A hang limit: no command of the list takes longer than a few seconds.
+# Timeout that detects hangs. No listed command takes more than a few seconds.
 HANG_S = 60
-# A command that stays is done when it has printed and then been silent for so long; it has begun after so long.
+# A long-running command counts as finished when its output has stopped for QUIET_S, and as started after BEGIN_S.
 QUIET_S = 1.0
 BEGIN_S = 2.0
 
 MASKS = [
-    # Ids are printed %16x there: one with a leading zero has a blank before it.
+    # These IDs are printed with %16x, so short ones are padded with spaces.
     (re.compile(r'(?<=(?:ember|uster) ) {1,3}(?=[0-9a-f]{13,15}\b)'), ''),
     (re.compile(r'\b\d{17,20}\b'), 'ID'),
     (re.compile(r'\b(?=[0-9a-f]*[a-f])(?=[0-9a-f]*[0-9])[0-9a-f]{13,16}\b'), 'ID'),
@@ -58,25 +60,25 @@ MASKS = [
     (re.compile(r'("dbSize(?:InUse)?":)\d+'), r'\1SIZE'),
     (re.compile(r'("DBSize(?:InUse)?" : )\d+'), r'\1SIZE'),
     (re.compile(r'("totalSize":)\d+'), r'\1SIZE'),
-    # The patch of a server's version: Cairn answers with the level's newest that it was compared with.
+    # Patch version. Cairn reports the newest etcd patch release that it was compared with.
     (re.compile(r'\b(3\.[4-7])\.\d+\b'), r'\1.PATCH'),
-    # When a log line was written (etcdctl 3.4), and whole log lines in console form (etcdutl).
+    # Log timestamps (etcdctl 3.4) and whole log lines in console format (etcdutl).
     (re.compile(r'^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d+ ', re.M), ''),
     (re.compile(r'^\d{4}-\d\d-\d\dT[^\n]*\n', re.M), ''),
-    # A server that closes with unread bytes: which of two the client hears of is a race.
+    # If the server closes a connection with unread data, the client sees either a reset or EOF.
     (re.compile(r'(read tcp \S+: )?read: connection reset by peer'), 'EOF'),
     (re.compile(r' +\n'), '\n'),
 ]
 LOG_LINE = re.compile(r'^\{"level".*\n', re.M)
 NUMBER = re.compile(r'\b[0-9a-f]{4,8}\b|\d+')
-# Leases of ended sessions go when their time is over: how many are left depends on the moment.
+# Leases of closed sessions expire over time, so the number that remains depends on timing.
 LEASE_LIST = re.compile(r'^found \d+ leases\n(ID\n)+', re.M)
 TABLE = re.compile(r'[─┬┼┴]+|(?<=│) +| +(?=│)')
 ASCII_TABLE = re.compile(r'-{3,}|(?<=\|) +| +(?=\|)')
 
 
 class Side:
-    """One column: the programs, where they find their server, what rows have kept."""
+    """One side of the comparison: its tools, its server's endpoint and the values saved by earlier rows."""
 
     def __init__(self, programs, server, directory, env=()):
         self.programs = {k: str(v) for k, v in programs.items()}
@@ -96,7 +98,7 @@ class Side:
     def mask(self, text):
         text = text.replace(self.dir, 'DIR').replace(self.endpoint, 'EP')
         for port, name in ((self.endpoint.split(':')[1], 'PORT'), (self.peer_port, 'PEER')):
-            text = re.sub(f'(?<![0-9a-f]){port}(?![0-9a-f])', name, text)  # not the digits within a hash
+            text = re.sub(f'(?<![0-9a-f]){port}(?![0-9a-f])', name, text)  # do not match digits inside a hash
         for pattern, to in MASKS:
             text = pattern.sub(to, text)
         if '│' in text:
@@ -145,7 +147,7 @@ class Row:
         return words
 
     def about_server(self):
-        """Whether a server, or a file that one made, has a part in the answer."""
+        """Returns whether the output depends on a server or on a file that a server created."""
         if '?' in self.marks:
             return False
         text = self.line
@@ -159,7 +161,7 @@ class Row:
 
 
 def read_list(path=HERE / 'commands.txt'):
-    """Rows, waits (floats) and what happens to servers (lists of words), in order."""
+    """Parses a command list into Row objects, sleeps (floats) and server actions (lists of words), in order."""
     out, allowed = [], {}
     for number, line in enumerate(path.read_text(encoding='utf-8').split('\n'), 1):
         if not line or line.startswith('#'):
@@ -179,7 +181,7 @@ def read_list(path=HERE / 'commands.txt'):
 
 
 def help_outline(text):
-    """Help without its descriptions: headings, names of commands and flags, types and defaults."""
+    """Reduces help output to headings, command and flag names, types and defaults."""
     lines = []
     state = 'detail'
     for line in text.split('\n'):
@@ -210,7 +212,7 @@ def help_outline(text):
 
 
 def normalize_log_line(match):
-    """Of a tool's JSON log line what the server has a say in."""
+    """Reduces a tool's JSON log line to the fields that depend on the server."""
     try:
         line = json.loads(match.group(0))
     except ValueError:
@@ -225,7 +227,7 @@ def argv_of(side, program, words, uses_endpoint):
 
 
 class PipeReader(threading.Thread):
-    """Collects what comes out of a pipe, and when the last of it came."""
+    """Collects the output of a pipe and the time of the last read."""
 
     def __init__(self, pipe):
         super().__init__(daemon=True)
@@ -238,7 +240,7 @@ class PipeReader(threading.Thread):
 
 
 def run_long_lived(p, row, side, env):
-    """Feeds and watches a command that stays; runs the others meanwhile."""
+    """Supervises a long-running command and runs the row's concurrent commands. Returns (status, stdout, stderr)."""
     streams = PipeReader(p.stdout), PipeReader(p.stderr)
     more = b'', b''
     try:
@@ -298,12 +300,12 @@ def lines_of(prefix, text):
 
 
 def comparable_result(side, row, result, keep_logs):
-    """The comparable form of a result.  keep_logs: both sides are one program, so its log counts too."""
+    """Returns the normalized result. Set keep_logs if both sides run the same tool, to compare its log too."""
     rc, out, err = result
     if '!' in row.marks:
         return f'rc {rc}\n'
     out, err = out.decode('utf-8', 'replace'), err.decode('utf-8', 'replace')
-    # The tool's threads log in any order.
+    # The tool's goroutines log in nondeterministic order.
     logs = sorted(normalize_log_line(m) for m in LOG_LINE.finditer(err)) if keep_logs else []
     err = ''.join(logs) + LOG_LINE.sub('', err)
     out, err = side.mask(out), side.mask(err)
@@ -321,7 +323,7 @@ POOL = concurrent.futures.ThreadPoolExecutor(2)
 
 
 def run_row(sides, row, keep_logs):
-    """(views of both sides, exit status of the second, which is the reference)."""
+    """Runs a row on both sides. Returns (normalized results, exit status of the second side, the reference)."""
     results = list(POOL.map(lambda s: execute(s, row), sides))
     views = [comparable_result(s, row, r, keep_logs) for s, r in zip(sides, results)]
     return views, results[1][0]

@@ -1,15 +1,16 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Every command of commands.txt on two sides, answers compared (side_by_side.py says how).
+"""Runs each command of commands.txt on two sides and compares the output. See side_by_side.py for the rules.
 
-Pairs:  etcdctl-X    etcdctl X against Cairn at level X and etcd X, X = 3.5, 3.6, 3.7
-        etcdctl-3.4  Debian's etcdctl against Cairn at level 3.7 and etcd 3.7
-        debian       Debian's etcdctl against Cairn at level 3.5 and Debian's etcd 3.4, one directory
-        cairnctl-X   cairnctl against Cairn at level X and etcd X; cairnctl-3.4: and Debian's etcd
+Pairs:  etcdctl-X    etcdctl X against Cairn at compatibility version X and etcd X (3.5, 3.6, 3.7)
+        etcdctl-3.4  Debian's etcdctl against Cairn at 3.7 and etcd 3.7
+        debian       Debian's etcdctl against Cairn at 3.5 and Debian's etcd 3.4
+        cairnctl-X   cairnctl against Cairn and etcd X; cairnctl-3.4 uses Debian's etcd
         tools        cairnctl and etcdctl 3.7, each against an etcd 3.7
 
-Both servers of a pair start on copies of one directory that the real etcd made, so ids, term and
-revisions are equal, and Cairn serves the level that it finds.  Counted are rows; a hang is a failure.
+Both servers of a pair start on copies of a data directory created by etcd. IDs, term and revisions are therefore
+equal, and Cairn adopts the directory's compatibility version. The totals count rows. A hang is a failure.
+
 usage: side_by_side_test.py [--build build] [--pairs NAME,... | --quick] [--rows TEXT] [--quiet]
 """
 import argparse
@@ -27,7 +28,7 @@ from cairn_test import ROOT, Skip, Test  # noqa: E402
 
 PAIRS = ['etcdctl-3.5', 'etcdctl-3.6', 'etcdctl-3.7', 'etcdctl-3.4', 'debian', 'cairnctl-3.4',
          'cairnctl-3.5', 'cairnctl-3.6', 'cairnctl-3.7', 'tools']
-# What Debian's packages allow: `make test-all`.
+# The pairs that need only Debian's packages. `make test-all` runs them.
 CI_PAIRS = ['debian', 'cairnctl-3.4']
 
 
@@ -42,7 +43,7 @@ def our_tools(t):
 
 
 def set_up(t, pair):
-    """(sides: ours, theirs; what is compared; whether both run the same tool)."""
+    """Returns ([our side, reference side], a description, whether both sides run the same tool)."""
     tool, _, version = pair.partition('-')
     env = {}
     if pair == 'tools':

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""The part of `make interop` that Debian's packages allow (etcd-server and etcd-client, 3.4).
+"""Handover tests that need only Debian's etcd-server and etcd-client packages (3.4).
 
-A directory of etcd 3.4 is taken over by Cairn and given back; snapshot files go both ways.  What is
-served (every pair with all its fields as JSON, HashKV) is equal at each hand-over.
+Cairn takes over an etcd 3.4 data directory and hands it back. Snapshot files are exchanged too. HashKV and all
+key-value pairs, with all their fields, must be equal at each handover.
 """
 import json
 import pathlib
@@ -17,7 +17,7 @@ OPS_PER_TXN = 100
 
 
 def fill(server, first, count):
-    """count keys in transactions, every fifth updated, every seventh deleted."""
+    """Writes `count` keys in transactions, then updates ten of them and deletes ten others."""
     for start in range(first, first + count, OPS_PER_TXN):
         keys = range(start, min(start + OPS_PER_TXN, first + count))
         ops = '\n'.join(f'put key{k:05d} value-{k}' for k in keys)
@@ -28,7 +28,7 @@ def fill(server, first, count):
 
 
 def state(server):
-    """All that a client sees: the pairs, and the hash of the whole history that is kept."""
+    """Returns the revision, all key-value pairs, the hash of the retained history and the compaction revision."""
     pairs = server.json('get', '', '--prefix', ctl=CTL)
     hashes = server.json('endpoint', 'hashkv', ctl=CTL)[0]['HashKV']
     return pairs['header']['revision'], pairs['kvs'], hashes['hash'], hashes['compact_revision']
@@ -57,7 +57,7 @@ def test_directory_of_3_4_both_ways(t):
     ours.client_port, ours.peer_port = theirs.client_port, theirs.peer_port
     ours.start()
     assert state(ours) == before, (state(ours), before)
-    # 3.5 is the lowest level that Cairn speaks; it writes nothing that 3.4 cannot read.
+    # 3.5 is Cairn's lowest compatibility version. At 3.5 it writes nothing that etcd 3.4 cannot read.
     assert ours.json('endpoint', 'status')[0]['Status']['version'].startswith('3.5.')
     fill(ours, 500, 300)
     compact(ours)
@@ -82,7 +82,7 @@ def restore(t, tool, file, server):
 
 
 def key_values(server):
-    """Of a state what a restore keeps: the pairs."""
+    """Returns the part of the state that a restore preserves: the key-value pairs."""
     return state(server)[1]
 
 

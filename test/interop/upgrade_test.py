@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Three members of an older Cairn (CAIRN_OLDER: its program) become today's one after the other, under load, and go back.
+"""Rolling upgrade of three members from an older Cairn to the current build, and rollback, under load.
 
-Nothing that was acknowledged is missing, and the hashes of all members are equal at each step.
+No acknowledged write may be lost, and all members must have equal hashes at each step. CAIRN_OLDER is the path of
+the older binary.
 """
 import os
 import pathlib
@@ -17,7 +18,7 @@ from cluster import Cluster  # noqa: E402
 
 
 class Load:
-    """Writes without a pause, over all members; what was acknowledged is kept."""
+    """Writes continuously through all members and records the acknowledged values."""
 
     def __init__(self, cluster):
         self.cluster, self.told, self.is_over = cluster, {}, False
@@ -37,7 +38,7 @@ class Load:
         lines = self.cluster.ctl('get', 'load/', '--prefix')[0].split('\n')
         have = dict(zip(lines[::2], lines[1::2]))
         assert self.told
-        # One that was not acknowledged may be there: it is newer.
+        # A larger value is allowed: it comes from a later write that was applied but not acknowledged.
         lost = {k: (v, have.get(k)) for k, v in self.told.items() if int(have.get(k, 0)) < v}
         assert not lost, lost
 
@@ -73,7 +74,7 @@ def test_upgrade_and_rollback_over_tls(t):
 
 
 def test_both_versions_share_a_repository(t):
-    """Each version restores what both wrote, with and without encryption."""
+    """Both versions upload to one repository alternately, and each can restore it, with and without encryption."""
     older = os.environ.get('CAIRN_OLDER')
     if older is None:
         raise Skip('CAIRN_OLDER names no program')

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Cairn refuses data of etcd's v2 API, in a data directory and in a cluster, and loses none of it."""
+"""Checks that Cairn rejects etcd v2 API data, in a data directory or in a cluster, without destroying it."""
 import hashlib
 import json
 import pathlib

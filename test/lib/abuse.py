@@ -1,7 +1,9 @@
-"""Clients that take much and give nothing back, of a dozen kinds; each goes on until its process is ended.
+"""Abusive clients for fairness and overload tests. Each runs in its own process until it is killed.
 
-Kinds are functions of a way to a member and a source of chance: they do their worst, and return when the member has
-hung up on them; then they come back.  Used beside an innocent client (well_behaved_client.py) by tests, `make swarm` and `make bench`."""
+A kind of client is a function of (endpoint, rng). It loads the member for a while or until it is disconnected, and
+returns its connections. They are then closed and the function runs again. The tests, `make swarm` and `make bench`
+run these clients alongside a well-behaved one (well_behaved_client.py).
+"""
 import gzip
 import multiprocessing
 import os
@@ -23,11 +25,12 @@ RETRY_S = 0.05
 
 
 def put(key, value):
+    """Returns an encoded PutRequest."""
     return field(1, key) + field(2, value)
 
 
 def fill(way, count):
-    """Keys many/..., whose values are in no order."""
+    """Writes `count` keys under many/ whose values are not sorted."""
     p = way.peer()
     for at in range(0, count, 125):
         p.request(TXN, b''.join(field(2, field(2, put(b'many/%07d' % i, b'%07d' % (i * 7919 % count) * 10)))
@@ -35,10 +38,10 @@ def fill(way, count):
     p.close()
 
 
-# ---- what may be done on one connection ----
+# ---- actions on one connection ----
 
 def open_streams(p, count, path=RANGE):
-    """Requests that are begun, and no more; False: the member has hung up."""
+    """Sends only the headers of `count` requests. Returns False if the member closed the connection."""
     head = h2.request(path, *p.headers)
     for at in range(0, count, 1000):
         ids = [p.next_id + 2 * i for i in range(min(1000, count - at))]
@@ -49,7 +52,9 @@ def open_streams(p, count, path=RANGE):
 
 
 def send_many(p, count, path, body=b''):
-    """Whole requests, without waiting for an answer."""
+    """Sends `count` complete requests without waiting for responses. Returns False if the member closed the
+    connection.
+    """
     head, data = h2.request(path, *p.headers), h2.message(body)
     for at in range(0, count, 1000):
         ids = [p.next_id + 2 * i for i in range(min(1000, count - at))]
@@ -61,7 +66,7 @@ def send_many(p, count, path, body=b''):
 
 
 def half_put(p, length=1_500_000):
-    """A window full of it."""
+    """Sends one flow control window of a put that announces `length` bytes."""
     sid, p.next_id = p.next_id, p.next_id + 2
     return p.send(h2.frame(h2.HEADERS, h2.END_HEADERS, sid, h2.request(PUT, *p.headers)) +
                   h2.frame(h2.DATA, 0, sid, h2.message(bytes(16_000), length=length)) +
@@ -69,7 +74,7 @@ def half_put(p, length=1_500_000):
 
 
 def bombs(p, count, size=2_000_000):
-    """Puts of some kilobytes that become megabytes."""
+    """Sends `count` gzip puts of a few KB that each expand to `size` bytes."""
     head = h2.request(PUT, ('grpc-encoding', 'gzip'), *p.headers)
     bomb = h2.message(gzip.compress(put(b'bomb', bytes(size))), compressed=1)
     out = b''
@@ -80,19 +85,21 @@ def bombs(p, count, size=2_000_000):
 
 
 def hold(peers, secs):
-    """Silence, until one of them is closed."""
+    """Stays idle for `secs` seconds or until one of the connections is closed."""
     end = time.monotonic() + secs
     while time.monotonic() < end and all(p.is_open() for p in peers):
         time.sleep(RETRY_S)
 
 
 def open_connections(way, dice, most, **kw):
+    """Opens between 1 and `most` connections."""
     return [way.peer(**kw) for _ in range(dice.randint(1, most))]
 
 
-# ---- kinds ----
+# ---- kinds of client ----
 
 def streams(way, dice):
+    """Opens very many streams and sends no message on them."""
     peers = [p.drain() for p in open_connections(way, dice, 4)]
     for p in peers:
         open_streams(p, dice.choice((1000, 30_000, 95_000)))
@@ -101,12 +108,14 @@ def streams(way, dice):
 
 
 def silent_connections(way, dice):
+    """Opens hundreds of TCP connections and sends nothing."""
     conns = [way.raw_socket() for _ in range(dice.randint(50, 400))]
     time.sleep(dice.uniform(0.5, 3))
     return conns
 
 
 def half_puts(way, dice):
+    """Starts many large puts and never completes them."""
     peers = [p.drain() for p in open_connections(way, dice, 5)]
     for _ in range(dice.randint(100, 1060)):
         for p in peers:
@@ -116,7 +125,9 @@ def half_puts(way, dice):
 
 
 def large_writes(way, dice):
-    """Whole ones, as fast as they are taken, whose answers nobody waits for.  They change nothing: the disk stays."""
+    """Sends large transactions at full speed without waiting for responses. Their compare fails, so the database
+    does not grow.
+    """
     never = field(1, b'\x08\x03\x10\x02' + field(3, b'never') + b'\x30\x00')  # mod != 0
     body = never + field(2, field(2, put(b'never', bytes(1_500_000))))
     peers = open_connections(way, dice, 4)
@@ -127,7 +138,7 @@ def large_writes(way, dice):
 
 
 def small_frames(way, dice):
-    """Which concern all streams of a connection that has very many."""
+    """Floods a connection that has very many streams with frames that affect all of them."""
     p = way.peer().drain()
     open_streams(p, dice.choice((1000, 30_000)))
     one = dice.choice((h2.frame(h2.SETTINGS, h2.ACK, 0), h2.frame(h2.GOAWAY, 0, 0, bytes(8)),
@@ -139,7 +150,7 @@ def small_frames(way, dice):
 
 
 def incomplete_messages(way, dice):
-    """Very many messages of which a byte is missing; then it comes, for one after the other."""
+    """Sends very many messages without their last byte, then completes them one by one."""
     p, count = way.peer().drain(), dice.choice((1000, 30_000))
     head = h2.request(PUT, *p.headers)
     for at in range(1, 2 * count, 2000):
@@ -152,7 +163,7 @@ def incomplete_messages(way, dice):
 
 
 def trickle(way, dice):
-    """Requests of which a byte comes now and then."""
+    """Sends requests one byte at a time, with pauses."""
     p = way.peer().drain()
     ids = [p.open(path=PUT) for _ in range(dice.randint(1, 300))]
     p.send(b''.join(h2.frame(h2.DATA, 0, sid, h2.message(b'\x0a', length=1000)) for sid in ids))
@@ -163,7 +174,9 @@ def trickle(way, dice):
 
 
 def watches(way, dice):
-    """Without an end, on one stream, of one key or of ranges that overlap; and changes that concern all of them."""
+    """Creates thousands of watches on one stream, on one key or overlapping ranges, and writes a key that matches
+    all.
+    """
     p = way.peer(is_wide=True).drain()
     sid = p.open(path=WATCH)
     for i in range(dice.randint(20, 200)):
@@ -177,7 +190,7 @@ def watches(way, dice):
 
 
 def unread_watches(way, dice):
-    """Which never read, and much to hear."""
+    """Opens watches that are never read and generates many events for them."""
     peers = [way.peer(is_wide=True, receive_buffer=4096) for _ in range(dice.randint(20, 100))]
     for p in peers:
         p.send(h2.frame(h2.DATA, 0, p.open(path=WATCH), h2.message(field(1, field(1, b'loud') + field(2, b'loue')))))
@@ -188,7 +201,7 @@ def unread_watches(way, dice):
 
 
 def unread_gets(way, dice):
-    """One after the other, whose answers are never taken: there is no window, or nobody reads the socket."""
+    """Sends gets and never accepts the responses: either the window stays closed or the socket is not read."""
     is_wide = dice.random() < 0.5
     p = way.peer(is_wide=is_wide, receive_buffer=4096 if is_wide else 0)
     p.request(PUT, put(b'mid', bytes(60_000)))
@@ -199,13 +212,13 @@ def unread_gets(way, dice):
         for _ in range(dice.randint(1000, 20_000)):
             p.call(field(1, b'mid'))
     except TimeoutError:
-        pass  # the member does not read on
+        pass  # the member stopped reading
     hold([p], dice.uniform(0.5, 5))
     return [p]
 
 
 def lists(way, dice):
-    """Of all there is, on several connections at once."""
+    """Lists all keys on several connections at once."""
     peers = open_connections(way, dice, 8, is_wide=True)
     for _ in range(dice.randint(1, 5)):
         sids = [p.call(MANY) for p in peers]
@@ -215,8 +228,8 @@ def lists(way, dice):
 
 
 def metrics_scrapes(way, dice):
-    """The largest there is, thousands of times, without waiting for one."""
-    if way.context:  # it speaks HTTP/2 only
+    """Pipelines up to thousands of requests for /metrics, the largest HTTP response."""
+    if way.context:  # the TLS context offers only HTTP/2
         p = way.peer().drain()
         for _ in range(dice.choice((10, 5000))):
             p.open(headers=h2.block((':method', 'GET'), (':scheme', 'https'), (':path', '/metrics'), (':authority', 'x')),
@@ -231,7 +244,7 @@ def metrics_scrapes(way, dice):
 
 
 def snapshots(way, dice):
-    """Of the whole database, which nobody reads."""
+    """Requests many snapshots and never opens the window for them."""
     peers = [p.drain() for p in open_connections(way, dice, 4)]
     for p in peers:
         send_many(p, dice.randint(10, 1000), SNAPSHOT)
@@ -240,7 +253,7 @@ def snapshots(way, dice):
 
 
 def hashes(way, dice):
-    """Of all keys, again and again: more than requests may be under way."""
+    """Sends up to 30,000 HashKV requests per connection, more than may be in flight."""
     peers = [p.drain() for p in open_connections(way, dice, 4)]
     for p in peers:
         send_many(p, dice.choice((100, 30_000)), HASH)
@@ -249,6 +262,7 @@ def hashes(way, dice):
 
 
 def sorted_lists(way, dice):
+    """Repeatedly sorts all keys by value."""
     p = way.peer()
     for _ in range(dice.randint(1, 20)):
         p.request(RANGE, BY_VALUE)
@@ -256,6 +270,7 @@ def sorted_lists(way, dice):
 
 
 def large_txns(way, dice):
+    """Sends transactions with 128 operations that each scan all keys."""
     p = way.peer()
     compare = field(1, b'\x08\x03\x10\x02' + field(3, b'many/') + b'\x30\x00' + field(64, b'many0'))  # mod != 0
     for _ in range(dice.randint(1, 5)):
@@ -265,6 +280,7 @@ def large_txns(way, dice):
 
 
 def gzip_bombs(way, dice):
+    """Sends hundreds of highly compressed puts."""
     peers = [p.drain() for p in open_connections(way, dice, 10)]
     for p in peers:
         bombs(p, dice.randint(10, 200))
@@ -276,26 +292,27 @@ KINDS = {fn.__name__: fn for fn in (streams, silent_connections, half_puts, larg
                                     unread_gets, lists, metrics_scrapes, snapshots, hashes, sorted_lists, large_txns, gzip_bombs)}
 
 
-# ---- in processes of their own ----
+# ---- client processes ----
 
 def run_client(kind, way, seed):
+    """Runs one kind of client repeatedly until the parent process exits."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    os.nice(19)  # a machine of its own: what it computes takes nothing from the members
+    os.nice(19)  # like a client on another machine, it must not take CPU from the members
     dice, parent = random.Random(seed), os.getppid()
     sys.stdout = sys.stderr = open(os.devnull, 'w')
-    while os.getppid() == parent:  # a test that was killed has not ended it
+    while os.getppid() == parent:  # exit if the test was killed
         peers = []
         try:
             peers = KINDS[kind](way, dice) or []
         except (OSError, AssertionError, TypeError):
-            pass  # refused, or closed in the middle: right
+            pass  # being rejected or disconnected is expected
         for p in peers:
             p.close()
         time.sleep(RETRY_S)
 
 
 class Abuse:
-    """Some at once: with Abuse([('streams', way, seed), ...]): ..."""
+    """Context manager that runs one process per (kind, endpoint, seed) in `clients`."""
 
     def __init__(self, clients):
         context = multiprocessing.get_context('fork')

@@ -1,4 +1,4 @@
-"""Which pages the newest state of a database file has (docs/etcd/storage-formats.md 1).  Standard library only."""
+"""Reads the page tree of a bbolt database file and corrupts pages (docs/etcd/storage-formats.md 1)."""
 import collections
 import os
 import struct
@@ -10,7 +10,10 @@ Run = collections.namedtuple('Run', 'page pages is_branch bucket parent')
 
 
 def runs(data):
-    """Of all trees; bucket is None for what names the buckets."""
+    """Returns a Run (a page with its overflow pages) for each node reachable from the newest meta page.
+
+    `data` is the content of the file. `bucket` is None for the pages of the root bucket.
+    """
     _, root = max((struct.unpack_from('<Q', data, meta + 64), struct.unpack_from('<Q', data, meta + 32)[0]) for meta in (0, PAGE))
     out, left = [], [(root, None, None)]
     while left:
@@ -29,6 +32,7 @@ def runs(data):
 
 
 def wipe(path, pages):
+    """Overwrites the pages with these numbers with 0xee bytes."""
     with open(path, 'r+b') as f:
         for page in pages:
             os.pwrite(f.fileno(), b'\xee' * PAGE, page * PAGE)

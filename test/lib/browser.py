@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A headless Chromium, driven through its DevTools over a pipe.  Standard library only."""
+"""Drives a headless Chromium through the DevTools protocol over a pipe. Uses only the standard library."""
 import base64
 import fcntl
 import json
@@ -14,7 +14,7 @@ KEYS = {'Enter': 13, 'Escape': 27, 'ArrowDown': 40, 'ArrowUp': 38, 'ArrowLeft': 
 
 
 def high_pipe():
-    """A pipe whose descriptors are neither 3 nor 4."""
+    """Returns a pipe whose descriptors are at least 10, so that they cannot collide with 3 and 4."""
     ends = os.pipe()
     high = [fcntl.fcntl(fd, fcntl.F_DUPFD_CLOEXEC, 10) for fd in ends]
     for fd in ends:
@@ -23,7 +23,9 @@ def high_pipe():
 
 
 class Browser:
-    """One tab.  complaints: what the page has said in the console, and what it has thrown."""
+    """One browser tab. `console_errors` collects its log entries and uncaught exceptions. Raises Skip without
+    Chromium.
+    """
 
     def __init__(self, t, width=1280, height=900):
         program = shutil.which('chromium') or shutil.which('google-chrome')
@@ -37,7 +39,7 @@ class Browser:
         args = [program, '--headless=new', '--no-sandbox', '--disable-gpu', '--disable-dev-shm-usage', '--no-first-run',
                 '--disable-background-networking', '--disable-component-update', '--remote-debugging-pipe',
                 '--hide-scrollbars', f'--user-data-dir={t.dir}/browser', 'about:blank']
-        # The pipe is descriptors 3 and 4.
+        # Chromium expects the pipes as descriptors 3 and 4.
         with open(t.dir / 'browser.log', 'ab') as log:
             self.process = subprocess.Popen(['bash', '-c', f'exec "$@" 3<&{command_out} 4>&{answer_in}', 'bash', *args],
                                             pass_fds=(command_out, answer_in), stdout=log, stderr=log,
@@ -54,6 +56,7 @@ class Browser:
         self.size(width, height)
 
     def call(self, method, **params):
+        """Sends a DevTools command and returns its result."""
         self.number += 1
         message = {'id': self.number, 'method': method, 'params': params}
         if self.session:
@@ -66,6 +69,7 @@ class Browser:
                 return answer['result']
 
     def read(self):
+        """Returns the next DevTools message and records errors."""
         while b'\0' not in self.rest:
             piece = os.read(self.answer, 1 << 16)
             assert piece, 'the browser has ended'
@@ -79,24 +83,27 @@ class Browser:
         return message
 
     def size(self, width, height, scale=1, is_phone=False):
+        """Sets the viewport size in CSS pixels."""
         self.call('Emulation.setDeviceMetricsOverride', width=width, height=height, deviceScaleFactor=scale,
                   mobile=is_phone)
 
     def dark(self, is_dark):
+        """Sets the preferred color scheme."""
         self.call('Emulation.setEmulatedMedia', features=[
             {'name': 'prefers-color-scheme', 'value': 'dark' if is_dark else 'light'}])
 
     def open(self, url):
+        """Navigates to the URL without waiting for it to load."""
         self.call('Page.navigate', url=url)
 
     def run(self, script):
-        """Value of an expression, awaited."""
+        """Evaluates a JavaScript expression, awaits it, and returns its value."""
         r = self.call('Runtime.evaluate', expression=script, awaitPromise=True, returnByValue=True)
         assert 'exceptionDetails' not in r, (script, r['exceptionDetails'])
         return r['result'].get('value')
 
     def wait(self, script):
-        """Until the expression is true, or an element; what it has given."""
+        """Polls until the expression is truthy or a DOM node. Returns its value (True for a node)."""
         end = time.monotonic() + HANG_S
         while time.monotonic() < end:
             value = self.run(f'(() => {{ try {{ const x = {script}; return x instanceof Node || x }} catch {{ return null }} }})()')
@@ -106,25 +113,30 @@ class Browser:
         raise AssertionError(f'never: {script}\n{self.text()}\n{self.console_errors}')
 
     def wait_text(self, text, where='body'):
+        """Waits until the element with the selector `where` contains the text."""
         return self.wait(f'document.querySelector({json.dumps(where)}).innerText.includes({json.dumps(text)})')
 
     def text(self, where='body'):
+        """Returns the visible text of the element."""
         return self.run(f'document.querySelector({json.dumps(where)}).innerText')
 
     def click(self, where):
+        """Waits for the element and clicks it."""
         self.wait(f'document.querySelector({json.dumps(where)})')
         self.run(f'document.querySelector({json.dumps(where)}).click()')
 
     def click_text(self, text, where='button'):
-        """The first such element that says this."""
+        """Waits for the first matching element with exactly this text and clicks it."""
         find = f'[...document.querySelectorAll({json.dumps(where)})].find((e) => e.innerText.trim() === {json.dumps(text)})'
         self.wait(find)
         self.run(f'{find}.click()')
 
     def type(self, text):
+        """Inserts text at the focused element."""
         self.call('Input.insertText', text=text)
 
     def press(self, key):
+        """Presses and releases a key: one character or a name from KEYS."""
         code = KEYS.get(key, ord(key[0].upper()))
         text = '\r' if key == 'Enter' else key if len(key) == 1 else None
         more = {'text': text} if text else {}
@@ -132,6 +144,7 @@ class Browser:
         self.call('Input.dispatchKeyEvent', type='keyUp', key=key, windowsVirtualKeyCode=code)
 
     def screenshot(self, path, is_whole=False):
+        """Saves a PNG of the viewport, or of the whole page."""
         data = self.call('Page.captureScreenshot', format='png', captureBeyondViewport=is_whole)['data']
         with open(path, 'wb') as f:
             f.write(base64.b64decode(data))

@@ -1,7 +1,8 @@
-"""Fixture of the end-to-end tests: servers on free ports, tools, counting.  Standard library only.
+"""Fixture and runner for the end-to-end tests. Uses only the standard library.
 
-A test file defines functions test_*(t) and ends with main(globals()).  Every process that a test starts
-is ended by its pid; nothing else is touched.  Bounds in here are hang limits, never measurements.
+A test file defines functions test_*(t), where t is a Test, and ends with main(globals()). Processes that a test
+starts are killed by PID, and no others are touched. Timeouts such as HANG_S only detect hangs; they never assert
+speed.
 """
 import argparse
 import json
@@ -24,16 +25,18 @@ HANG_S = 60
 
 
 class Skip(Exception):
-    """This test cannot run here; the text says why."""
+    """Raised when a test cannot run on this machine. The message gives the reason."""
 
 
-PORTS = range(15000, 32000)  # below those that the kernel gives to connections
-_kept = []  # what says to other test programs that a port is taken, until this one ends
+PORTS = range(15000, 32000)  # below the kernel's ephemeral port range
+_kept = []  # abstract Unix sockets that reserve ports until this process exits
 
 
 def free_port():
-    """A port that nobody listens on, and that no test program, this one neither, is given again while this one runs:
-    scripts run side by side, and members are stopped and started on their ports."""
+    """Returns an unused TCP port and reserves it against all test processes until this one exits.
+
+    Test scripts run in parallel, and a stopped member must get its ports back when it restarts.
+    """
     for port in random.sample(PORTS, len(PORTS)):
         mark = socket.socket(socket.AF_UNIX)
         try:
@@ -49,7 +52,7 @@ def free_port():
 
 
 def until(what, probe, secs=HANG_S):
-    """What probe gives, once that is something."""
+    """Polls probe() until it returns a truthy value, and returns that value. Fails with `what` after `secs` seconds."""
     end = time.monotonic() + secs
     while time.monotonic() < end:
         if got := probe():
@@ -59,7 +62,7 @@ def until(what, probe, secs=HANG_S):
 
 
 class Server:
-    """One member; binary may be cairn or a reference etcd."""
+    """One server process, Cairn by default or a reference etcd. `args` and `env` may be changed before each start."""
 
     def __init__(self, t, data_dir=None, args=(), binary=None, name='default'):
         self.t = t
@@ -68,7 +71,7 @@ class Server:
         self.data_dir = pathlib.Path(data_dir or t.dir / f'{name}.etcd')
         self.client_port, self.peer_port = free_port(), free_port()
         self.args = list(args)
-        self.env = {}  # added to ours
+        self.env = {}  # added to the inherited environment
         self.process = None
         self.log_path = t.dir / f'{name}-{self.client_port}.log'
 
@@ -81,6 +84,7 @@ class Server:
         return f'127.0.0.1:{self.client_port}'
 
     def command(self):
+        """Returns the command line. `args` come last, so they override the defaults."""
         peer = f'http://127.0.0.1:{self.peer_port}'
         return [self.binary, '--name', self.name, '--data-dir', str(self.data_dir),
                 '--listen-client-urls', self.url, '--advertise-client-urls', self.url,
@@ -100,6 +104,7 @@ class Server:
         return self
 
     def wait_ready(self):
+        """Waits until /health reports true. Fails if the process exits."""
         end = time.monotonic() + HANG_S
         while time.monotonic() < end:
             if self.process.poll() is not None:
@@ -114,7 +119,7 @@ class Server:
         raise AssertionError('not ready:\n' + self.log()[-3000:])
 
     def wait_listening(self):
-        """Ready, also with an alarm active (then /health says 503)."""
+        """Waits until /version responds. Unlike wait_ready, this works while an alarm is active."""
         end = time.monotonic() + HANG_S
         while time.monotonic() < end and self.process.poll() is None:
             try:
@@ -126,24 +131,27 @@ class Server:
         raise AssertionError('not ready:\n' + self.log()[-3000:])
 
     def log(self):
+        """Returns the output of all starts of this server."""
         return self.log_path.read_text(errors='replace')
 
     def memory_mib(self):
-        """Resident, without what files are behind."""
+        """Returns the anonymous resident memory in MiB."""
         status = pathlib.Path(f'/proc/{self.process.pid}/status').read_text()
         return int(status.split('RssAnon:')[1].split()[0]) / 1024
 
     def kill(self):
+        """Sends SIGKILL and waits for the exit."""
         self.process.send_signal(signal.SIGKILL)
         self.process.wait(HANG_S)
 
     def stop(self):
+        """Sends SIGTERM and returns the exit status."""
         self.process.send_signal(signal.SIGTERM)
         self.process.wait(HANG_S)
         return self.process.returncode
 
     def get(self, path, timeout=HANG_S, method='GET'):
-        """(status, body) of a page."""
+        """Sends an HTTP request to the client port. Returns (status, body)."""
         try:
             req = urllib.request.Request(self.url + path, method=method)
             with urllib.request.urlopen(req, timeout=timeout) as r:
@@ -152,22 +160,28 @@ class Server:
             return e.code, e.read().decode()
 
     def ctl(self, *args, ctl='cairnctl', **how):
-        """(stdout, stderr, rc) of a tool against this server; how: as Test.run."""
+        """Runs the tool `ctl` against this server. Keyword arguments and result are those of Test.run."""
         return self.t.run([str(self.t.bin(ctl)), '--endpoints', self.endpoint, *args], **how)
 
     def json(self, *args, ctl='cairnctl'):
+        """Runs the tool with `-w json` and returns the parsed output."""
         return json.loads(self.ctl(*args, '-w', 'json', ctl=ctl)[0])
 
 
 class Test:
+    """The context of one test: the build directory, a temporary directory `dir`, and the processes to kill at the
+    end.
+    """
     def __init__(self, build, name):
         self.build = build
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix=f'cairn-{name}-'))
         self.processes = []
-        self.at_end = []  # called when they have ended
+        self.at_end = []  # cleanup callbacks, called after the processes have exited
 
     def bin(self, name):
-        """A program of ours, of Debian's (name 'debian-etcdctl'), or an absolute path."""
+        """Returns the path of a program: a built one, Debian's ('debian-etcdctl'; raises Skip if missing), or an
+        absolute path.
+        """
         if os.path.isabs(str(name)):
             return pathlib.Path(name)
         if str(name).startswith('debian-'):
@@ -178,6 +192,10 @@ class Test:
         return self.build / 'bin' / name
 
     def run(self, cmd, ok=True, input=None, env=None, timeout=HANG_S * 5):
+        """Runs a command in the test directory and returns (stdout, stderr, exit status).
+
+        Inherited ETCD_*, ETCDCTL_* and CAIRN_* variables are removed. With `ok`, a nonzero status fails the test.
+        """
         e = {k: v for k, v in os.environ.items() if not k.startswith(('ETCD_', 'ETCDCTL_', 'CAIRN_'))}
         e['ETCDCTL_API'] = '3'
         e.update(env or {})
@@ -188,10 +206,11 @@ class Test:
         return r.stdout, r.stderr, r.returncode
 
     def server(self, *a, **kw):
+        """Returns a Server that is not yet started."""
         return Server(self, *a, **kw)
 
     def part(self, name):
-        """The same test with a folder of its own below this one's."""
+        """Returns a Test that uses the subdirectory `name` and shares this test's cleanup."""
         other = object.__new__(Test)
         other.build, other.dir, other.processes = self.build, self.dir / name, self.processes
         other.at_end = self.at_end
@@ -199,6 +218,7 @@ class Test:
         return other
 
     def close(self, keep):
+        """Kills the processes, runs the cleanup callbacks, and removes the directory unless `keep` is set."""
         for p in self.processes:
             if p.poll() is None:
                 p.kill()
@@ -209,12 +229,15 @@ class Test:
             shutil.rmtree(self.dir, ignore_errors=True)
 
     def mounts(self):
-        """What is still mounted below the folder: removing it would remove what is mounted."""
+        """Returns the mount points below the test directory. Removing the directory would delete their content."""
         with open('/proc/self/mounts') as f:
             return [line.split()[1] for line in f if line.split()[1].startswith(f'{self.dir}/')]
 
 
 def main(scope):
+    """Runs the test_* functions of `scope` in order, prints a summary, and exits with status 1 on failure or if none
+    matched.
+    """
     ap = argparse.ArgumentParser()
     ap.add_argument('--build', default='build')
     ap.add_argument('--only', default='')

@@ -1,5 +1,4 @@
-"""Clusters of processes for tests: members of ours or of a reference, plain or over TLS with client
-certificates; tools that know all endpoints."""
+"""Multi-process clusters of Cairn or etcd members for tests, over plaintext or TLS with client certificates."""
 import json
 import os
 import pathlib
@@ -12,13 +11,14 @@ from cairn_test import HANG_S, ROOT, Server, Skip, free_port
 
 
 class Member(Server):
+    """A Server that belongs to a Cluster."""
     def __init__(self, cluster, name, binary=None, data_dir=None, args=()):
         super().__init__(cluster.t, data_dir=data_dir, args=args, binary=binary, name=name)
         self.cluster = cluster
         self.user = None
-        self.initial = None  # initial-cluster-state and list of its own: a joiner
+        self.initial = None  # (initial cluster state, initial cluster) for a joining member
         self.client_host = self.peer_host = '127.0.0.1'
-        self.prefix = []  # ip netns exec ...
+        self.prefix = []  # command prefix, such as `ip netns exec NAME`
 
     @property
     def scheme(self):
@@ -49,7 +49,7 @@ class Member(Server):
         return cmd + [*c.args, *self.args]
 
     def start(self, wait=False):
-        """Does not wait by itself: a cluster is ready when a quorum is (Cluster.wait)."""
+        """Starts the process without waiting, because readiness needs a quorum. Use Cluster.wait."""
         kw = {}
         if self.user is not None:
             kw = {'user': self.user, 'group': pwd.getpwnam(self.user).pw_gid, 'extra_groups': []}
@@ -64,6 +64,11 @@ class Member(Server):
 
 
 class Cluster:
+    """Members m1 to m<size>, not yet started.
+
+    `binary` is one path or a list with one entry per member. `args` apply to all members. `names` adds subject
+    alternative names to the certificates.
+    """
     def __init__(self, t, size=3, is_tls=False, binary=None, args=(), token='tkn', names=''):
         self.t = t
         self.token = token
@@ -78,6 +83,7 @@ class Cluster:
         self.members = [Member(self, f'm{i + 1}', binary=binaries[i]) for i in range(size)]
 
     def initial_cluster(self):
+        """Returns the value of --initial-cluster."""
         return ','.join(f'{m.name}={m.peer_url}' for m in self.members)
 
     def start(self):
@@ -86,7 +92,7 @@ class Cluster:
         return self.wait()
 
     def wait(self, members=None):
-        """All these members answer a linearizable read."""
+        """Waits until these members (default: all) serve a linearizable read."""
         end = time.monotonic() + HANG_S
         members = members or self.members
         r = None
@@ -100,6 +106,7 @@ class Cluster:
         raise AssertionError(f'not healthy: {r}\n' + '\n'.join(m.log()[-1500:] for m in members))
 
     def flags(self, members=None):
+        """Returns the client flags for these members: TLS files, then --endpoints."""
         f = []
         if self.certs:
             s = str(self.certs)
@@ -107,13 +114,15 @@ class Cluster:
         return f + ['--endpoints', ','.join(m.url for m in members or self.members)]
 
     def ctl(self, *args, ctl='cairnctl', members=None, ok=True, input=None):
+        """Runs the tool against these members (default: all). Returns (stdout, stderr, exit status)."""
         return self.t.run([str(self.t.bin(ctl)), *self.flags(members), *args], ok=ok, input=input)
 
     def json(self, *args, ctl='cairnctl', members=None):
+        """Runs the tool with `-w json` and returns the parsed output."""
         return json.loads(self.ctl(*args, '-w', 'json', ctl=ctl, members=members)[0])
 
     def status(self, members=None):
-        """Of each member that answers, by URL."""
+        """Returns {client URL: Status} for the members that respond."""
         out = {}
         for m in members or self.members:
             r = self.ctl('endpoint', 'status', '-w', 'json', members=[m], ok=False)
@@ -122,6 +131,7 @@ class Cluster:
         return out
 
     def leader(self):
+        """Waits for a member that reports itself as leader and returns it."""
         for _ in range(200):
             for m in self.members:
                 if not m.is_running():
@@ -133,7 +143,7 @@ class Cluster:
         raise AssertionError('no leader')
 
     def hashes(self, members=None, ctl='cairnctl', rev=0):
-        """HashKV of each member at one revision that all have reached."""
+        """Returns (hash, compact revision) of each member at one revision, by default the current one."""
         members = members or self.members
         wants_stored = rev == 0
         if rev == 0:
@@ -157,7 +167,9 @@ class Cluster:
         return out
 
     def assert_equal(self, members=None):
-        """A compaction between the questions changes the hash: then all are asked again."""
+        """Asserts that the members have the same hash, and returns it. Retries if a compaction ran between the
+        requests.
+        """
         for _ in range(100):
             h = self.hashes(members)
             if len({rev for _, rev in h}) == 1:
@@ -167,9 +179,10 @@ class Cluster:
 
 
 def service_user(name='nobody'):
-    """Somebody who is not root, to run members as; None when we cannot change to him."""
+    """Returns an unprivileged user to run members as, or None if this process is not root."""
     return name if os.getuid() == 0 else None
 
 
 def chown(path, user):
+    """Recursively gives the path to the user."""
     subprocess.run(['chown', '-R', f'{user}:', str(pathlib.Path(path))], check=True)

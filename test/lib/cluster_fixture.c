@@ -9,7 +9,7 @@
 
 enum { RUN_MS = 60000, PACKETS_MAX = 1 << 20 };
 
-/* A message on its way, with everything that it points to. */
+/* An in-flight message, with copies of all data that it points to. */
 struct packet {
     struct list_node node;
     unsigned from;
@@ -378,7 +378,7 @@ bool cf_run_until(struct cluster_fixture *f, bool (*pred)(struct cluster_fixture
     return pred(f);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 int cf_start(struct cluster_fixture *f, unsigned i)
 {
@@ -433,7 +433,7 @@ static void close_member(struct cluster_fixture *f, unsigned i)
         step(f);
     }
     ensure(m->is_stopped);
-    (void)sim_run_ready(f->sim); /* cutting the links of a stopped member schedules it again */
+    (void)sim_run_ready(f->sim); /* cutting a stopped member's links schedules it again */
     driver_close(m->driver);
     m->driver = NULL;
     m->wants_versions = false;
@@ -719,7 +719,8 @@ int cf_conf(struct cluster_fixture *f, unsigned i, enum core_member_op op, uint6
     q.as.change.op = op;
     q.as.change.member_id = *id;
     q.as.change.peer_urls = &urls;
-    q.as.change.unix_s = 1700000000 + (int64_t)(sim_now_ns(f->sim) / 1000000); /* no two the same */
+    /* keeps member IDs distinct */
+    q.as.change.unix_s = 1700000000 + (int64_t)(sim_now_ns(f->sim) / 1000000);
     int err = cf_call(f, i, &q);
     if (err == 0) {
         *id = q.as.change.member_id;

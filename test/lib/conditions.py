@@ -11,7 +11,7 @@ SEVERITIES = ['note', 'warning', 'critical']
 
 
 def read_table():
-    """{name: {field: value}}; `probes` is a set of lower-case names."""
+    """Parses conditions.def into {name: {field: value}}. `probes` is a set of lowercase names."""
     rows = {}
     text = (ROOT / 'src/member/health/conditions.def').read_text()
     for body in re.split(r'^CONDITION\(', text, flags=re.M)[1:]:
@@ -28,14 +28,15 @@ TABLE = read_table()
 
 
 def active_conditions(page):
-    """The names of the conditions that /metrics shows as active. `page` has Server.get."""
+    """Returns the names of the conditions that /metrics shows as active. `page` is any object with Server.get."""
     return set(re.findall(r'^cairn_condition\{.*condition="(\w+)".*\} 1$', page.get('/metrics')[1], re.M))
 
 
 def expect_condition(server, name, page=None, ctl=None, secs=HANG_S):
-    """Waits for the condition and checks every output. Returns the findings of `doctor` that report it.
+    """Waits for the condition and checks every health output. Returns the findings of `doctor` that report it.
 
-    page, ctl: replacements for `server` (for its get) and for server.ctl, if the member needs TLS."""
+    `page` and `ctl` replace server.get and server.ctl if the member needs TLS.
+    """
     page, ctl, row = page or server, ctl or server.ctl, TABLE[name]
     active = until(f'condition {name}', lambda: (now := active_conditions(page)) & {name} and now, secs)
     # A busy machine can add a stalled disk or a starved CPU at any moment.
@@ -60,4 +61,5 @@ def expect_condition(server, name, page=None, ctl=None, secs=HANG_S):
 
 
 def expect_cleared(page, name):
+    """Waits until the condition is no longer active."""
     until(f'the end of {name}', lambda: name not in active_conditions(page))

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""v3 discovery for tests: members that find each other through another cluster, of Cairn or of etcd, and what
-they say about it."""
+"""Helpers for v3 discovery tests: members that bootstrap through another Cairn or etcd cluster, and their log lines."""
 import json
 import re
 
@@ -9,7 +8,7 @@ from cairn_test import HANG_S
 REGISTRY = '/_etcd/registry'
 FAILED = ['failed to bootstrap; discovery token was already used',
           'do not reuse discovery token; generate a new one to bootstrap a cluster']
-# Every line that is about discovery.
+# All log messages about discovery.
 LINES = [*FAILED, 'Bootstrapping cluster using v3 discovery.', 'found peer from discovery service',
          'register member itself successfully', 'waiting for peers from discovery service',
          'found all needed peers from discovery service', 'discovery joined cluster successfully',
@@ -20,7 +19,9 @@ LINES = [*FAILED, 'Bootstrapping cluster using v3 discovery.', 'found peer from 
 
 
 def member(t, name, token, endpoints, *args, binary=None):
-    """A server without an initial cluster; by etcd's name, since its words are asked for."""
+    """Returns a server that uses discovery instead of --initial-cluster. It runs under the name etcd, to get etcd's
+    messages.
+    """
     s = t.server(name=name, binary=binary or t.bin('etcd'))
 
     def command():
@@ -32,6 +33,7 @@ def member(t, name, token, endpoints, *args, binary=None):
 
 
 def start_together(servers):
+    """Starts all servers, then waits until all are ready."""
     for s in servers:
         s.start(wait=False)
     for s in servers:
@@ -39,10 +41,10 @@ def start_together(servers):
 
 
 def rows(s, *messages):
-    """The lines with these messages (or all), without time and place."""
+    """Returns the log records with these messages (default: all), without timestamp, caller and stack trace."""
     out = []
     for line in s.log().splitlines():
-        if line.startswith('{'):  # etcd's gRPC library writes others
+        if line.startswith('{'):  # etcd's gRPC library also writes non-JSON lines
             row = json.loads(line)
             if not messages or row['msg'] in messages:
                 out.append({k: v for k, v in row.items() if k not in ('ts', 'caller', 'stacktrace')})
@@ -50,7 +52,7 @@ def rows(s, *messages):
 
 
 def fails(s):
-    """The member ends by itself with status 1; why."""
+    """Asserts that the member exits with status 1. Returns the logged error."""
     if s.process is None:
         s.start(wait=False)
     assert s.process.wait(HANG_S) == 1, s.log()
@@ -58,8 +60,10 @@ def fails(s):
 
 
 def discovery_log(s, servers):
-    """What a member says about discovery, with names for addresses and ids: equal for equal behaviour.  Sorted:
-    peers come in the order of their ids."""
+    """Returns the member's discovery log lines with addresses and IDs replaced, so that two runs can be compared.
+
+    The lines are sorted, because peers appear in the order of their IDs.
+    """
     text = '\n'.join(sorted(json.dumps(r, sort_keys=True) for r in rows(s, *LINES)))
     for other in servers:
         text = text.replace(f'127.0.0.1:{other.peer_port}', f'<{other.name} peers>')

@@ -1,4 +1,4 @@
-"""How a test's client gets to a member: plain, with a user's token, or over TLS with a certificate; by hand, over h2raw."""
+"""Opens h2raw connections to a member: in plaintext, with a user's token, or over TLS with a client certificate."""
 import contextlib
 import select
 import socket
@@ -14,7 +14,7 @@ LARGE_WINDOW = h2.settings((4, 2**31 - 1)) + h2.frame(h2.WINDOW, 0, 0, (2**31 - 
 
 
 class TlsSocket:
-    """One thread may read while another writes: OpenSSL lets them in one at a time only."""
+    """A TLS socket that one thread may read while another writes. A lock serializes the calls, as OpenSSL requires."""
 
     def __init__(self, s, context):
         self.timeout = s.gettimeout()
@@ -57,7 +57,9 @@ class TlsSocket:
 
 
 class Endpoint:
-    """certs: a folder of tools/certs.sh; user: his password is his name."""
+    """The port and credentials for one member. `certs` is a directory from tools/certs.sh. The password of `user` is
+    its name.
+    """
 
     def __init__(self, port, certs=None, user=''):
         self.port, self.certs, self.user = port, certs, user
@@ -65,10 +67,11 @@ class Endpoint:
         self.headers = (('token', login(port, user, user)),) if user else ()
 
     def raw_socket(self):
+        """Returns a TCP connection without TLS or HTTP/2."""
         return socket.create_connection(('127.0.0.1', self.port), timeout=h2.HANG_S)
 
     def peer(self, is_wide=False, **kw):
-        """A connection; is_wide: the member may send as much as it likes."""
+        """Returns an h2raw.Peer. With `is_wide`, it announces the maximum flow control windows."""
         wrap = (lambda s: TlsSocket(s, self.context)) if self.context else None
         p = h2.Peer(('127.0.0.1', self.port), wrap=wrap, headers=self.headers, **kw)
         if is_wide:
@@ -77,13 +80,14 @@ class Endpoint:
 
 
 def enable_auth(ctl):
-    """Authentication on, with root and the role that may do all."""
+    """Adds the user and role root and enables authentication."""
     for command in ('user add root:root', 'role add root', 'user grant-role root root', 'auth enable'):
         ctl(*command.split())
 
 
 @contextlib.contextmanager
 def closing(peers):
+    """Closes all connections on exit."""
     try:
         yield peers
     finally:

@@ -1,5 +1,6 @@
-"""Faults under a stream of writes by clients that know all endpoints, and how long writes stop at each.  Used by
-the test of failover and, with real etcd beside, by the comparison in test/interop."""
+"""Injects faults during a stream of writes and measures how long writes are unavailable. Used by the failover test
+and by the comparison with etcd in test/interop.
+"""
 import base64
 import contextlib
 import os
@@ -14,15 +15,16 @@ from h2client import field
 from nemesis import resume, stop
 
 HANG_S = 60
-HOLD_S = 2.0  # a fault lasts at least so long
+HOLD_S = 2.0  # minimum duration of a fault
 
 
 def completed_ops(clients):
+    """Returns the operations that the running clients have recorded so far."""
     return history.parse(clients.path.read_text().rpartition('\n')[0])
 
 
 def wait_for_writes(clients, since, count=20, hang_s=HANG_S):
-    """Until so many writes that were begun after `since` are acknowledged."""
+    """Waits until `count` writes that started after the monotonic time `since` are acknowledged."""
     end = time.monotonic() + hang_s
     while time.monotonic() < end:
         acks = [o for o in completed_ops(clients) if o.call > since and o.outcome == 'ok']
@@ -33,7 +35,7 @@ def wait_for_writes(clients, since, count=20, hang_s=HANG_S):
 
 
 def wait_for_writes_at(c, m):
-    """The member itself takes writes again: it has caught up.  Seconds that it took."""
+    """Waits until a write through this member succeeds. Returns the elapsed seconds."""
     begin = time.monotonic()
     end = time.monotonic() + HANG_S
     while time.monotonic() < end:
@@ -45,19 +47,20 @@ def wait_for_writes_at(c, m):
 
 
 def restart(c, m):
-    """Stopped in order, and started again."""
+    """Stops the member gracefully, restarts it, and waits for the cluster."""
     m.stop()
     m.start()
     c.wait()
 
 
 def transfer_leadership(c, m):
+    """Transfers leadership from `m` to another member."""
     to = next(o for o in c.members if o is not m)
     c.ctl('move-leader', f'{c.status([to])[to.url]["header"]["member_id"]:x}', members=[m])
 
 
 def writes_during(c, what, rounds=1, writers=30):
-    """Writers that know all endpoints, while this is done to the leader.  (operations, those that failed)"""
+    """Calls what(cluster, leader) while writers use all endpoints. Returns (operations, failed operations)."""
     clients = history.Clients(c, ['writers', 'w/', writers], timeout_ms=10000)
     wait_for_writes(clients, 0)
     for _ in range(rounds):
@@ -84,7 +87,7 @@ def partitioned(c, network, seconds=3.0):
 
 
 def failed_early(ops):
-    """The operations that failed before etcd's request timeout of 7 s."""
+    """Returns the operations that failed before etcd's request timeout of 7 s."""
     return [o for o in ops if o.outcome != 'ok' and o.ret - o.call < 6.5]
 
 
@@ -117,7 +120,7 @@ def watches_after_kill(c, count=20):
 
 
 def faults(network):
-    """(name, of the leader, begin, end)"""
+    """Returns (name, targets the leader, inject function, heal function) for each fault."""
     kinds = [('kill -9', lambda m: m.kill(), lambda m: m.start()), ('SIGSTOP', stop, resume)]
     if network is not None:
         kinds.append(('cut', network.cut, network.heal))
@@ -126,13 +129,17 @@ def faults(network):
 
 
 def pick(c, of_leader):
+    """Returns the leader or a follower."""
     leader = c.leader()
     return leader if of_leader else next(m for m in c.members if m is not leader)
 
 
 def run(c, network, rounds=1, hold_s=HOLD_S):
-    """(operations, {fault: [seconds without an acknowledged write]}, {fault: [seconds from its end until the member
-    takes writes]}).  The cluster is whole at the end."""
+    """Injects each fault during a stream of writes. The cluster is healthy again afterward.
+
+    Returns (operations, {fault: [seconds without an acknowledged write]}, {fault: [seconds from the end of the fault
+    until the member accepts writes]}).
+    """
     clients = history.Clients(c, ['stream', 'f/', 5])
     spans, returns = [], {}
     wait_for_writes(clients, 0)
@@ -154,20 +161,21 @@ def run(c, network, rounds=1, hold_s=HOLD_S):
 
 
 def stored(c, prefix):
-    """{key: (value, version, mod revision)}, linearizable."""
+    """Returns {key: (value, version, mod revision)} from a linearizable read."""
     r = c.json('get', prefix, '--prefix')
     text = lambda s: base64.b64decode(s).decode()  # noqa: E731
     return {text(kv['key']): (text(kv.get('value', '')), kv['version'], kv['mod_revision']) for kv in r.get('kvs', [])}
 
 
 def check_logs(c):
-    """A build with a sanitizer has found nothing, no invariant was broken."""
+    """Asserts that no member logged a sanitizer report or a broken invariant."""
     for m in c.members:
         for bad in ('Sanitizer', 'runtime error:', 'invariant broken'):
             assert bad not in m.log(), m.log()[m.log().index(bad) - 200:][:6000]
 
 
 def check(c, ops, prefix='f/'):
+    """Asserts that the members agree, revisions never decreased, and every acknowledged write under `prefix` exists."""
     c.wait()
     check_logs(c)
     c.assert_equal()
@@ -179,6 +187,7 @@ def check(c, ops, prefix='f/'):
 
 @contextlib.contextmanager
 def small_disk(path):
+    """Mounts a 256 MiB tmpfs at the path. Raises Skip if that is not possible."""
     path.mkdir()
     r = subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=256m', 'tmpfs', str(path)], capture_output=True, text=True)
     if r.returncode != 0:
@@ -190,7 +199,7 @@ def small_disk(path):
 
 
 def fill(path):
-    """Until not one byte more fits."""
+    """Appends to the file until the disk is completely full."""
     with open(path, 'ab', buffering=0) as f:
         for size in (1 << 20, 4096, 1):
             with contextlib.suppress(OSError):
@@ -199,7 +208,7 @@ def fill(path):
 
 
 def make_leader(c, m, wanted):
-    """m leads, or (wanted False) does not."""
+    """Transfers leadership until `m` is the leader or, if `wanted` is False, is not."""
     for _ in range(50):
         leader = c.leader()
         if (leader is m) == wanted:
@@ -211,8 +220,11 @@ def make_leader(c, m, wanted):
 
 
 def exhaust_disk(c, m, filler, count=40):
-    """The log's own file and the database have room left, and what fails gives room back: big values use it up.
-    True: the member has ended."""
+    """Writes large values to use up the space preallocated in the WAL and database, and refills any space that is
+    freed.
+
+    Returns True if the member exited.
+    """
     for i in range(count):
         fill(filler)
         c.ctl('put', f'big/{i % 20}', ok=False, input='x' * 1_000_000, members=[o for o in c.members if o is not m])
@@ -222,7 +234,7 @@ def exhaust_disk(c, m, filler, count=40):
 
 
 def full_disk(t, of_leader, binary=None):
-    """(cluster, the member whose disk was full, seconds without an acknowledged write)"""
+    """Fills one member's disk during writes. Returns (cluster, that member, seconds without an acknowledged write)."""
     if os.getuid() != 0:
         raise Skip('a tmpfs needs root')
     c = Cluster(t, binary=binary)

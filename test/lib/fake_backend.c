@@ -6,7 +6,7 @@
 
 struct record {
     struct backend_rev rev;
-    uint8_t *bytes; /* NULL: removed */
+    uint8_t *bytes; /* NULL if removed */
     size_t len;
 };
 
@@ -148,7 +148,7 @@ uint8_t *backend_record_add(struct backend *b, struct backend_rev rev, size_t le
 
 void backend_multistep_begin(struct backend *b)
 {
-    (void)b; /* nothing is sealed here */
+    (void)b; /* the fake has no segments to seal */
 }
 
 void backend_multistep_end(struct backend *b)
@@ -170,7 +170,7 @@ void fake_backend_leaf_set(struct backend *b, int64_t revs)
     b->leaf_revs = revs;
 }
 
-/* What is cold is not at hand. */
+/* Reports no leaves for revisions in the uncached range. */
 size_t backend_leaves(struct backend *b, struct backend_rev rev, struct backend_leaf *out,
                       size_t max)
 {
@@ -290,7 +290,8 @@ void backend_record_release(struct backend_record *r)
     *r = (struct backend_record){0};
 }
 
-/* A view shows the present: enough for who reads records that stay. */
+/* A view is not a snapshot and shows the current state. That is sufficient for readers of records
+ * that are not removed meanwhile. */
 struct backend_view *backend_view_pin(struct backend *b)
 {
     return (struct backend_view *)(void *)b;

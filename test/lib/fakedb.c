@@ -95,7 +95,7 @@ static void del(struct bolt_bucket *b, struct slice key)
     }
 }
 
-/* ---- the test's side ---- */
+/* ---- test API ---- */
 
 struct fakedb *fakedb_create(const char *const *names, size_t count)
 {
@@ -248,7 +248,7 @@ void bolt_cursor_release(struct bolt_cursor *c)
     (void)c;
 }
 
-/* depth counts the items that were given out. */
+/* The cursor's `depth` field holds the index of the next item. */
 int bolt_cursor_next(struct bolt_cursor *c, struct bolt_item *out)
 {
     if (c->depth == c->bucket->count) {

@@ -1,5 +1,6 @@
-"""gRPC calls by curl: one process a call, so that a call can wait, be cancelled and be cut off; and the messages of
-Lock, Election and Lease.  Standard library only."""
+"""gRPC calls through curl, with one process per call so that each can block and be canceled. Also builds and parses
+Lock, Election and Lease messages.
+"""
 import os
 import selectors
 import subprocess
@@ -13,7 +14,7 @@ from watch_stream import fields, kv, signed
 
 
 class Call:
-    """A call under way; its client goes with cancel()."""
+    """An in-flight call. cancel() disconnects its client."""
 
     def __init__(self, port, path, body, timeout=None):
         self.head = tempfile.TemporaryFile()
@@ -34,7 +35,7 @@ class Call:
         return os.read(self.process.stdout.fileno(), 65536)
 
     def next(self, hang=HANG_S):
-        """The next message; None at the end of the call."""
+        """Returns the next message, or None at the end of the call."""
         end = time.monotonic() + hang
         while True:
             length = int.from_bytes(self.bytes[1:5], 'big') if len(self.bytes) >= 5 else None
@@ -48,11 +49,11 @@ class Call:
             self.bytes += got
 
     def is_waiting(self, secs=0.3):
-        """Nothing has come, and nothing comes in this time."""
+        """Returns True if nothing has arrived and nothing arrives within `secs` seconds."""
         return self.bytes == b'' and self._more(time.monotonic() + secs) is None
 
     def status(self, hang=HANG_S):
-        """(code, text) of an ended call."""
+        """Waits for the end of the call. Returns (gRPC code, message)."""
         self.process.wait(hang)
         self.process.stdout.close()
         self.head.seek(0)
@@ -61,7 +62,7 @@ class Call:
         return int(head.get('grpc-status', -1)), head.get('grpc-message', '')
 
     def answer(self, hang=HANG_S):
-        """The message of an OK unary call, or (code, text)."""
+        """Returns the response of a successful unary call, or else (gRPC code, message)."""
         data = self.next(hang)
         if data is not None:
             assert self.next(hang) is None
@@ -69,40 +70,47 @@ class Call:
         return data if status[0] == 0 else status
 
     def cancel(self):
+        """Kills curl, which closes the connection."""
         self.process.kill()
         self.process.wait(HANG_S)
         self.process.stdout.close()
 
 
 def header(data):
+    """Returns the ResponseHeader of a response as a dict."""
     h = dict(fields(dict(fields(data)).get(1, b'')))
     return {'cluster': h.get(1, 0), 'member': h.get(2, 0), 'rev': h.get(3, 0), 'term': h.get(4, 0)}
 
 
 def lock(port, name, lease=0, **kw):
+    """Starts a Lock call."""
     return Call(port, '/v3lockpb.Lock/Lock', field(1, name.encode()) + field(2, lease % (1 << 64)), **kw)
 
 
 def lock_key(answer):
+    """Returns the key of a LockResponse."""
     assert isinstance(answer, bytes), answer
     return dict(fields(answer))[2].decode()
 
 
 def unlock(port, key):
+    """Calls Unlock and returns the result of Call.answer."""
     return Call(port, '/v3lockpb.Lock/Unlock', field(1, key.encode())).answer()
 
 
 def election(port, method, body, **kw):
+    """Starts a call of an Election method."""
     return Call(port, '/v3electionpb.Election/' + method, body, **kw)
 
 
 def campaign(port, name, lease, value, **kw):
+    """Starts a Campaign call."""
     return election(port, 'Campaign',
                     field(1, name.encode()) + field(2, lease % (1 << 64)) + field(3, value.encode()), **kw)
 
 
 def leader_key(answer):
-    """The LeaderKey as bytes, and as a dictionary."""
+    """Returns the LeaderKey of a CampaignResponse as (bytes, dict)."""
     assert isinstance(answer, bytes), answer
     raw = dict(fields(answer))[2]
     f = dict(fields(raw))
@@ -111,16 +119,19 @@ def leader_key(answer):
 
 
 def leader_kv(answer):
+    """Returns the KeyValue of a LeaderResponse as a dict."""
     assert isinstance(answer, bytes), answer
     return kv(dict(fields(answer))[2])
 
 
 def grant(port, ttl, id=0):
+    """Grants a lease of `ttl` seconds and returns its ID."""
     answer = Call(port, '/etcdserverpb.Lease/LeaseGrant', field(1, ttl) + field(2, id)).answer()
     assert isinstance(answer, bytes), answer
     return dict(fields(answer))[2]
 
 
 def revoke(port, id):
+    """Revokes the lease."""
     answer = Call(port, '/etcdserverpb.Lease/LeaseRevoke', field(1, id)).answer()
     assert isinstance(answer, bytes), answer

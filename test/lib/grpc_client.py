@@ -1,6 +1,6 @@
-"""A gRPC client for tests that send much: calls one behind the other or many at once, streams that are read as
-bytes come, statuses and their texts.  Standard library only: HPACK is decoded here, without a dynamic table
-(SETTINGS says so)."""
+"""A gRPC client for high-volume tests: sequential or concurrent calls, incremental stream reads, and status codes
+with their messages. It decodes HPACK itself and disables the dynamic table through SETTINGS.
+"""
 import socket
 import struct
 import urllib.parse
@@ -13,7 +13,7 @@ READ_BYTES = 1 << 18
 WINDOW_BYTES = 1 << 30
 GRPC_STATUS, GRPC_MESSAGE = b'grpc-status', b'grpc-message'
 
-# Lengths of the codes of RFC 7541 appendix B, symbol by symbol; the code itself is canonical.
+# Huffman code lengths by symbol (RFC 7541 appendix B). The code is canonical, so the lengths define it.
 CODE_LENGTHS = [int(n) for n in (
     '13 23 28 28 28 28 28 28 28 24 30 28 28 30 28 28 28 28 28 28 28 28 30 28 28 28 28 28 28 28 28 28 6 10 10 12 13 6 8 '
     '11 10 10 8 11 8 6 6 6 5 5 5 6 6 6 6 6 6 6 7 8 15 6 12 10 13 6 7 7 7 7 7 7 7 7 7 7 7 7 7 7 7 7 7 7 7 7 7 7 8 7 8 13 '
@@ -21,7 +21,7 @@ CODE_LENGTHS = [int(n) for n in (
 
 
 def canonical(lengths):
-    """{(length, code): symbol}; what is not ASCII does not occur in the fields that are read here."""
+    """Returns {(length, code): symbol}. Only ASCII is needed for the fields that are read here."""
     out, code, last = {}, 0, 0
     for length, symbol in sorted((n, s) for s, n in enumerate(lengths)):
         code <<= length - last
@@ -34,6 +34,7 @@ CODES = canonical(CODE_LENGTHS)
 
 
 def huffman(data):
+    """Decodes an HPACK Huffman string."""
     out, code, length = bytearray(), 0, 0
     for byte in data:
         for bit in range(7, -1, -1):
@@ -46,6 +47,7 @@ def huffman(data):
 
 
 def integer(data, at, bits):
+    """Decodes an HPACK integer with a prefix of `bits` bits. Returns (value, next offset)."""
     top = (1 << bits) - 1
     value, at, shift = data[at] & top, at + 1, 0
     if value < top:
@@ -57,6 +59,7 @@ def integer(data, at, bits):
 
 
 def text(data, at):
+    """Decodes an HPACK string literal. Returns (bytes, next offset)."""
     is_coded = data[at] & 128
     length, at = integer(data, at, 7)
     raw = data[at:at + length]
@@ -64,7 +67,7 @@ def text(data, at):
 
 
 def literals(block):
-    """{name: value} of the fields whose names are spelt out."""
+    """Returns {name: value} for the fields of a header block that have literal names."""
     at, out = 0, {}
     while at < len(block):
         first = block[at]
@@ -84,20 +87,22 @@ def literals(block):
 
 
 class Status(Exception):
+    """Raised for a call that ends with a gRPC status other than OK."""
     def __init__(self, code, words):
         super().__init__(f'{code} {words}')
         self.code, self.words = code, words
 
 
 class ConnectionLost(Exception):
-    """The connection broke: what was under way may have happened."""
+    """The connection failed. In-flight requests may or may not have been applied."""
 
 
 class Stream:
+    """The received messages and final status of one call."""
     def __init__(self):
         self.bytes = bytearray()
         self.messages = []
-        self.status = None  # (code, text) at its end
+        self.status = None  # (code, message) once the call has ended
 
     def feed(self, payload):
         self.bytes += payload
@@ -117,6 +122,7 @@ class Stream:
 
 
 class Client:
+    """One plaintext HTTP/2 connection to a local port. `window` is the initial stream window in bytes."""
     def __init__(self, port, timeout=HANG_S, window=WINDOW_BYTES):
         try:
             self.sock = socket.create_connection(('127.0.0.1', port), timeout=timeout)
@@ -137,7 +143,7 @@ class Client:
             raise ConnectionLost(str(e)) from e
 
     def open(self, path, body=None, end=True, headers=()):
-        """The number of a new stream."""
+        """Starts a call and returns its stream ID. With `end`, the request side is closed after the body."""
         number, self.next_id = self.next_id, self.next_id + 2
         self.streams[number] = Stream()
         out = frame(HEADERS, END_HEADERS, number, request(path, *headers))
@@ -149,10 +155,11 @@ class Client:
         return number
 
     def more(self, number, body):
+        """Sends another message on an open stream."""
         self.send(frame(DATA, 0, number, message(body)))
 
     def pump(self):
-        """Reads what is there (waits for something), and hands it to the streams."""
+        """Blocks until data arrives, then dispatches all complete frames."""
         try:
             got = self.sock.recv(READ_BYTES)
         except OSError as e:
@@ -200,7 +207,7 @@ class Client:
             self.given = 0
 
     def grow(self, number, count):
-        """More of a stream whose window is small."""
+        """Increases the flow control window of a stream by `count` bytes."""
         self.send(frame(WINDOW, 0, number, struct.pack('>I', count)))
 
     def on_headers(self, stream, block):
@@ -210,7 +217,7 @@ class Client:
             stream.status = (int(f[GRPC_STATUS]), words)
 
     def finish(self, number):
-        """All messages of a call; Status unless it ended well."""
+        """Waits for the end of the call and returns its messages. Raises Status on an error."""
         stream = self.streams[number]
         while stream.status is None:
             self.pump()
@@ -220,6 +227,7 @@ class Client:
         return stream.messages
 
     def call(self, path, body, headers=()):
+        """Makes a unary call and returns the response."""
         return self.finish(self.open(path, body, headers=headers))[0]
 
     def close(self):

@@ -1,5 +1,6 @@
-"""A bare HTTP/2 client for tests that misbehave: it opens gRPC streams, reads a little or nothing, resets
-streams, and goes away without a word.  Standard library only."""
+"""A minimal HTTP/2 client for tests that misbehave. It can open gRPC streams, read little or nothing, reset streams
+and disconnect abruptly.
+"""
 import socket
 import ssl
 import struct
@@ -9,14 +10,16 @@ from h2raw import (ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE, R
 
 
 def field(number, value):
-    """One protobuf field: bytes, or a number."""
+    """Encodes one protobuf field: an int as a varint, bytes as length-delimited."""
     if isinstance(value, int):
         return number_varint(number << 3) + number_varint(value)
     return number_varint(number << 3 | 2) + number_varint(len(value)) + value
 
 
 def tls_context(certs=None):
-    """Trusts everybody; certs: a folder of tools/certs.sh whose client certificate is shown."""
+    """Returns a client context that accepts any server. `certs` is a directory from tools/certs.sh with the client
+    certificate.
+    """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     context.set_alpn_protocols(['h2'])
@@ -26,7 +29,7 @@ def tls_context(certs=None):
 
 
 class Client:
-    """tls: True, or the folder of the certificates to be shown."""
+    """One connection. `tls` is True, or a certificate directory for client authentication."""
 
     def __init__(self, port, window=65535, timeout=30, tls=False):
         self.sock = socket.create_connection(('127.0.0.1', port), timeout=timeout)
@@ -34,20 +37,21 @@ class Client:
             self.sock = tls_context(None if tls is True else tls).wrap_socket(self.sock)
         self.next_id = 1
         self.buffer = b''
-        self.data_bytes = {}   # stream -> bytes of DATA
+        self.data_bytes = {}   # stream ID -> DATA bytes received
         self.ended = set()
         self.send_raw(PREFACE)
         self.frame(SETTINGS, 0, 0, struct.pack('>HI', 4, window))
-        self.grow(0, 1 << 30)  # the streams' own windows are what bounds
+        self.grow(0, 1 << 30)  # only the stream windows limit the server
 
     def send_raw(self, data):
         self.sock.sendall(data)
 
     def frame(self, kind, flags, stream, payload):
+        """Sends one frame."""
         self.send_raw(frame(kind, flags, stream, payload))
 
     def call(self, path, body=None, end=True, headers=()):
-        """Begins a call; body None: only the headers."""
+        """Starts a call and returns its stream ID. Without a body, only the headers are sent."""
         stream, self.next_id = self.next_id, self.next_id + 2
         self.frame(HEADERS, END_HEADERS, stream, request(path, *headers))
         if body is not None:
@@ -55,16 +59,18 @@ class Client:
         return stream
 
     def send(self, stream, body, end=False):
-        """One more message of a call."""
+        """Sends another message on the stream."""
         payload = message(body)
         while payload:
             piece, payload = payload[:16384], payload[16384:]
             self.frame(DATA, END_STREAM if end and not payload else 0, stream, piece)
 
     def reset(self, stream, code=8):
+        """Sends RST_STREAM, by default with CANCEL."""
         self.frame(RST, 0, stream, struct.pack('>I', code))
 
     def grow(self, stream, by):
+        """Sends a WINDOW_UPDATE of `by` bytes."""
         self.frame(WINDOW, 0, stream, struct.pack('>I', by))
 
     def _take(self, n):
@@ -77,6 +83,7 @@ class Client:
         return out
 
     def read_frame(self):
+        """Returns the next (type, flags, stream, payload). Acknowledges SETTINGS and PING."""
         head = self._take(9)
         length = int.from_bytes(head[:3], 'big')
         kind, flags, stream = head[3], head[4], int.from_bytes(head[5:9], 'big')
@@ -92,14 +99,14 @@ class Client:
         return kind, flags, stream, payload
 
     def read_until(self, done, frames=100000):
-        """Frames until done(self), at most so many."""
+        """Reads at most `frames` frames until done(self) is true. Returns done(self)."""
         while not done(self) and frames > 0:
             self.read_frame()
             frames -= 1
         return done(self)
 
     def drain(self, stream, consume=True):
-        """Reads the stream to its end, giving windows back."""
+        """Reads the stream to its end, replenishing its window if `consume` is set. Returns the DATA bytes received."""
         given = 0
         while stream not in self.ended:
             self.read_frame()

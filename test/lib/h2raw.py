@@ -1,5 +1,4 @@
-"""HTTP/2 by hand, for peers that do not keep the rules: frames are made and read here, byte by byte, with
-no library between the test and the wire.  Standard library only."""
+"""Builds and parses HTTP/2 frames directly, so that tests can violate the protocol. Uses only the standard library."""
 import socket
 import struct
 import threading
@@ -14,12 +13,13 @@ HANG_S = 30
 
 
 def frame(kind, flags, stream, payload=b'', length=None):
+    """Returns an encoded frame. `length` overrides the length field."""
     n = len(payload) if length is None else length
     return struct.pack('>I', n)[1:] + bytes([kind, flags]) + struct.pack('>I', stream) + payload
 
 
 def number_varint(value):
-    """protobuf's."""
+    """Encodes a protobuf varint."""
     out = bytearray()
     while value >= 128:
         out.append(value & 127 | 128)
@@ -29,35 +29,40 @@ def number_varint(value):
 
 
 def number(value, prefix, first=0):
-    """RFC 7541 5.1."""
+    """Encodes an HPACK integer with a prefix of `prefix` bits (RFC 7541 5.1)."""
     top = (1 << prefix) - 1
     return bytes([first | value]) if value < top else bytes([first | top]) + number_varint(value - top)
 
 
 def field(name, value):
-    """Literal without indexing, no Huffman."""
+    """Encodes an HPACK literal field without indexing or Huffman coding."""
     name, value = name.encode(), value if isinstance(value, bytes) else value.encode()
     return b'\0' + number(len(name), 7) + name + number(len(value), 7) + value
 
 
 def block(*pairs):
+    """Encodes (name, value) pairs as a header block."""
     return b''.join(field(n, v) for n, v in pairs)
 
 
 def request(path='/etcdserverpb.KV/Range', *more, method='POST', scheme='http'):
+    """Returns the header block of a gRPC request, with the extra fields `more`."""
     return block((':method', method), (':scheme', scheme), (':path', path), (':authority', 'localhost'),
                  ('content-type', 'application/grpc'), ('te', 'trailers'), *more)
 
 
 def message(body, compressed=0, length=None):
+    """Adds the gRPC length prefix. `length` overrides the announced length."""
     return struct.pack('>BI', compressed, len(body) if length is None else length) + body
 
 
 def settings(*pairs):
+    """Returns a SETTINGS frame with these (identifier, value) pairs."""
     return frame(SETTINGS, 0, 0, b''.join(struct.pack('>HI', k, v) for k, v in pairs))
 
 
 def swallow(s):
+    """Discards all input from the socket until it is closed."""
     try:
         while s.recv(1 << 20):
             pass
@@ -66,8 +71,10 @@ def swallow(s):
 
 
 class Peer:
-    """One connection; reads with a hang limit.  wrap: makes another socket of the connected one (TLS); headers: more of
-    each request that it makes itself."""
+    """One client connection whose reads time out after HANG_S.
+
+    `wrap` wraps the connected socket (for TLS). `headers` are added to each request that the class builds.
+    """
 
     def __init__(self, address, preface=PREFACE, hello=True, receive_buffer=0, wrap=None, headers=()):
         self.headers = headers
@@ -80,7 +87,7 @@ class Peer:
         if wrap is not None:
             self.s = wrap(self.s)
         self.buf = b''
-        self.is_closed_by_server = False  # the other end, as far as was noticed
+        self.is_closed_by_server = False  # as far as observed
         self.next_id = 1
         self.sending, self.room, self.conn_window = 0, 0, 65535
         if preface:
@@ -89,7 +96,7 @@ class Peer:
             self.send(settings())
 
     def send(self, data):
-        """A peer that has hung up on us is a result, seen by the next read."""
+        """Sends raw bytes. Returns False instead of raising if the server has closed the connection."""
         try:
             self.s.sendall(data)
             return True
@@ -101,28 +108,33 @@ class Peer:
         return not self.is_closed_by_server
 
     def open(self, flags=END_HEADERS, path='/etcdserverpb.KV/Range', headers=None):
+        """Sends HEADERS on a new stream and returns its ID."""
         sid, self.next_id = self.next_id, self.next_id + 2
         self.send(frame(HEADERS, flags, sid, request(path, *self.headers) if headers is None else headers))
         return sid
 
     def call(self, body, path='/etcdserverpb.KV/Range'):
+        """Sends a small unary request without flow control. Returns the stream ID."""
         sid = self.open(path=path)
         self.send(frame(DATA, END_STREAM, sid, message(body)))
         return sid
 
     def send_request(self, path, body):
-        """A whole request that keeps its windows; nobody waits for its answer."""
+        """Sends a complete request with flow control, without waiting for the response. Returns the stream ID."""
         sid = self.open(path=path)
         self.push(sid, message(body), END_STREAM)
         return sid
 
     def push(self, sid, data, flags=0):
+        """Sends `data` in DATA frames with flow control. `flags` apply to the last frame."""
         for at in range(0, len(data), 16_000):
             self.wait_window(sid, len(data[at:at + 16_000]))
             self.send(frame(DATA, flags if at + 16_000 >= len(data) else 0, sid, data[at:at + 16_000]))
 
     def request(self, path, body):
-        """The answer's message; the status must be OK, and everything keeps its windows."""
+        """Makes a unary call with flow control and returns the response message. Fails on a reset or if no message
+        arrives.
+        """
         sid = self.send_request(path, body)
         out = b''
         while True:
@@ -137,7 +149,7 @@ class Peer:
                 return out[5:]
 
     def read(self):
-        """(type, flags, stream, payload), or None at the end of the connection."""
+        """Returns the next (type, flags, stream, payload), or None at the end of the connection."""
         while True:
             if len(self.buf) >= 9:
                 n = int.from_bytes(self.buf[:3], 'big')
@@ -157,7 +169,7 @@ class Peer:
             self.buf += more
 
     def wait_window(self, sid, size):
-        """Keeps the server's windows while a body is sent: counts what was sent, waits when it is used up."""
+        """Accounts for `size` bytes of the server's windows, and waits for updates while less than 16 KiB remains."""
         if self.sending != sid:
             self.sending, self.room = sid, 65535
         self.room -= size
@@ -172,7 +184,7 @@ class Peer:
                 return
 
     def drain(self):
-        """Throws away what comes from here on."""
+        """Discards all further input in a background thread. Returns self."""
         def run():
             swallow(self.s)
             self.is_closed_by_server = True
@@ -181,7 +193,9 @@ class Peer:
         return self
 
     def until(self, want, hang=HANG_S):
-        """The first frame for which want(type, flags, stream, payload); None at the end."""
+        """Returns the first frame that satisfies want(type, flags, stream, payload), or None at the end of the
+        connection.
+        """
         end = time.monotonic() + hang
         while time.monotonic() < end:
             f = self.read()
@@ -190,7 +204,7 @@ class Peer:
         raise AssertionError('nothing of what was waited for came')
 
     def ends(self, *codes):
-        """The connection is ended by the server, with GOAWAY of one of these codes (or without one)."""
+        """Asserts that the server closes the connection, and that a GOAWAY, if any, has one of these codes."""
         seen = None
         while True:
             f = self.read()
@@ -202,7 +216,7 @@ class Peer:
         return seen
 
     def resets(self, sid, *codes):
-        """The stream is reset, or (also allowed, RFC 9113 5.4.2) the connection is ended."""
+        """Asserts that the server resets the stream or, as RFC 9113 5.4.2 allows, closes the connection."""
         f = self.until(lambda k, fl, st, p: (k == RST and st == sid) or k == GOAWAY)
         if f is None:
             return
@@ -210,13 +224,13 @@ class Peer:
         assert code in codes, f'code {code}, wanted {codes}'
 
     def alive(self):
-        """A PING is answered: everything before it was taken, the connection lives."""
+        """Asserts that a PING is acknowledged, which shows that the server has read all earlier frames."""
         self.send(frame(PING, 0, 0, b'are you?'))
         f = self.until(lambda k, fl, st, p: k == GOAWAY or (k == PING and fl & ACK and p == b'are you?'))
         assert f is not None and f[0] == PING, f'the connection was ended: {f}'
 
     def answer(self, sid):
-        """(header block bytes of all HEADERS of the stream, body) once the stream is ended; a reset fails."""
+        """Reads the stream to its end. Returns (concatenated header blocks, body). Fails on a reset."""
         heads, body = b'', bytearray()
         while True:
             f = self.read()

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/lib/hex: bytes written as text, blanks between.
+ * Test helpers for byte strings written in lowercase hex. Spaces are ignored.
  */
 #ifndef TEST_LIB_HEX_H
 #define TEST_LIB_HEX_H
 
 #include "base/buf.h"
 
+/* Decodes `text`. The caller frees the buffer. */
 static inline struct buf hex(const char *text)
 {
     struct buf b = BUF_INIT;
@@ -26,6 +27,7 @@ static inline struct buf hex(const char *text)
     return b;
 }
 
+/* Asserts that `got` equals the decoded `want_hex`. */
 static inline void expect_hex(struct slice got, const char *want_hex)
 {
     struct buf want = hex(want_hex);

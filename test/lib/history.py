@@ -1,6 +1,7 @@
-"""What clients of a cluster did and were told (test/history writes it): running them, reading it, and what
-must be true of it whatever was done to the cluster.  Times are seconds of the monotonic clock, which is the
-machine's, so that a test can place its faults among them."""
+"""Runs the test/history client, parses its operation history, and checks properties that must hold under any fault.
+
+Times are seconds of the machine's monotonic clock, so a test can relate them to the times of its faults.
+"""
 import collections
 import subprocess
 import time
@@ -11,6 +12,7 @@ Op = collections.namedtuple('Op', 'client call ret kind key value expected outco
 
 
 def parse(text):
+    """Parses the output of the history program. Returns Op tuples sorted by call time."""
     ops = []
     for line in text.splitlines():
         c = line.split('\t')
@@ -20,7 +22,7 @@ def parse(text):
 
 
 class Clients:
-    """The program, running.  what: ['stream', prefix, ...] or ['mix', prefix, ...]"""
+    """A running history program. `what` is its workload, such as ['stream', prefix, ...] or ['mix', prefix, ...]."""
 
     def __init__(self, cluster, what, timeout_ms=3000, members=None, name='history'):
         t = cluster.t
@@ -35,20 +37,23 @@ class Clients:
         t.processes.append(self.process)
 
     def stop(self):
+        """Stops the program and returns its operations."""
         self.process.terminate()
         assert self.process.wait(HANG_S) == 0
         return parse(self.path.read_text())
 
 
 def longest_silence(ops, begin, end):
-    """Seconds without any acknowledgement between these times."""
+    """Returns the longest interval without a response between `begin` and `end`, in seconds."""
     acks = sorted(o.ret for o in ops if o.outcome != 'unknown' and begin <= o.ret <= end)
     points = [begin, *acks, end]
     return max(b - a for a, b in zip(points, points[1:]))
 
 
 def check_revisions(ops):
-    """What is told later is never older; each acknowledged write has a revision of its own."""
+    """Asserts that revisions never decrease in real-time order and that each acknowledged write has a unique
+    revision.
+    """
     done = sorted((o for o in ops if o.outcome != 'unknown'), key=lambda o: o.ret)
     newest, at = 0, 0
     for o in sorted(done, key=lambda o: o.call):
@@ -61,7 +66,9 @@ def check_revisions(ops):
 
 
 def check_stored(ops, kvs):
-    """kvs: {key: (value, version, mod_revision)} of a stream's keys, read at the end."""
+    """Asserts that each acknowledged write was stored exactly once. `kvs` is the final {key: (value, version,
+    mod_revision)}.
+    """
     lost = [o for o in ops if o.outcome == 'ok' and o.key not in kvs]
     assert not lost, f'{len(lost)} acknowledged writes are lost, the first is {lost[0]}'
     written = {o.key: o for o in ops}

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""HTTP/1.1 by hand: the request as it is written, the answer with every header, bodies line by line.
-The standard library's client normalises too much for a test of servers."""
+"""A raw HTTP/1.1 client. It sends requests unmodified, keeps every response header, and can read bodies line by
+line. The standard library's client normalizes too much for testing a server.
+"""
 import json
 import re
 import socket
@@ -9,10 +10,12 @@ from cairn_test import HANG_S
 
 
 class Response:
+    """An HTTP response. `headers` is a list of (name, value)."""
     def __init__(self, status, headers, method):
         self.status, self.headers, self.method, self.body = status, headers, method, b''
 
     def header(self, name):
+        """Returns the first value of the header, ignoring case, or None."""
         return next((v for k, v in self.headers if k.lower() == name.lower()), None)
 
     @property
@@ -28,7 +31,7 @@ class Response:
 
 
 class Request:
-    """One connection with one request; the body may be sent in pieces, the answer read in lines."""
+    """One request on its own connection. The body can be sent in pieces and the response read incrementally."""
 
     def __init__(self, port, method, path, body=b'', headers=(), chunked=False, context=None,
                  host='127.0.0.1', receive_buffer=None):
@@ -55,14 +58,17 @@ class Request:
             self.send(body)
 
     def send(self, piece):
+        """Sends part of the request body."""
         if self.chunked:
             piece = f'{len(piece):x}\r\n'.encode() + piece + b'\r\n'
         self.socket.sendall(piece)
 
     def end(self):
+        """Ends a chunked request body."""
         self.socket.sendall(b'0\r\n\r\n')
 
     def fill(self):
+        """Receives more bytes. Returns False at the end of the connection."""
         piece = self.socket.recv(65536)
         self.data += piece
         return bool(piece)
@@ -80,6 +86,7 @@ class Request:
         return out
 
     def head(self):
+        """Reads the status line and headers. Returns the Response without its body."""
         if self.answer is None:
             lines = self.until(b'\r\n\r\n').decode('latin1').split('\r\n')
             self.answer = Response(int(lines[0].split()[1]),
@@ -88,7 +95,7 @@ class Request:
         return self.answer
 
     def chunk(self):
-        """The next piece of a chunked body; b'' at its end."""
+        """Returns the next chunk of the body, or b'' at its end."""
         n = int(self.until(b'\r\n').split(b';')[0], 16)
         if n == 0:
             self.until(b'\r\n')
@@ -98,7 +105,7 @@ class Request:
         return out
 
     def lines(self):
-        """Lines of a chunked body."""
+        """Yields the lines of a chunked body."""
         self.head()
         rest = b''
         while True:
@@ -113,6 +120,7 @@ class Request:
             rest += piece
 
     def whole(self):
+        """Reads and returns the complete Response."""
         a = self.head()
         length = a.header('Content-Length')
         if self.method == 'HEAD':
@@ -136,6 +144,7 @@ class Request:
 
 
 def request(port, method, path, body=b'', headers=(), **kw):
+    """Sends one request on a new connection and returns the Response."""
     r = Request(port, method, path, body, headers, **kw)
     try:
         return r.whole()
@@ -144,6 +153,7 @@ def request(port, method, path, body=b'', headers=(), **kw):
 
 
 def post(port, path, body=b'{}', headers=(), **kw):
+    """Sends a POST request. A dict or list is encoded as JSON."""
     if isinstance(body, (dict, list)):
         body = json.dumps(body).encode()
     elif isinstance(body, str):
@@ -152,5 +162,5 @@ def post(port, path, body=b'{}', headers=(), **kw):
 
 
 def normal(text):
-    """protobuf-go writes a no-break space after "proto:" in half of all builds."""
+    """Normalizes the no-break space that protobuf-go writes after "proto:" in half of all builds."""
     return re.sub('proto:\u00a0', 'proto: ', text)

@@ -1,6 +1,8 @@
-"""What kube-apiserver asks of etcd (client-api 7.2), as one client: its transactions, lists and leases, and a model
-that knows what must come back.  It goes on through restarts and leader changes: a transaction whose answer was lost
-is asked again, and its compare of mod_revision tells whether it had happened."""
+"""Emulates the requests of kube-apiserver (client-api 7.2), with a model that predicts the responses.
+
+The client survives restarts and leader changes. It resends a transaction whose response was lost, and the
+mod_revision compare then shows whether the first attempt was applied.
+"""
 import random
 import time
 
@@ -10,7 +12,7 @@ from h2client import field
 from watch_stream import fields
 
 KV, LEASE = '/etcdserverpb.KV/', '/etcdserverpb.Lease/'
-# What a member without a leader or under way to its end says: ask another, or again.
+# DEADLINE_EXCEEDED and UNAVAILABLE: the member has no leader or is shutting down, so retry.
 TRANSIENT_CODES = (4, 14)
 DROPPED = (2, 'raft proposal dropped')
 COMPACTED, FUTURE = (11, 'etcdserver: mvcc: required revision has been compacted'), \
@@ -21,16 +23,19 @@ BLOB = random.Random(7).randbytes(2 * VALUE_MAX)
 
 
 def prefix_end(p):
+    """Returns the range end that selects all keys with the prefix."""
     return p[:-1] + bytes([p[-1] + 1])
 
 
 # ---- messages ----
 
 def optional(number, value):
+    """Encodes a field unless its value is zero or empty."""
     return field(number, value) if value else b''
 
 
 def range_body(key, end=b'', limit=0, rev=0, keys_only=False, count_only=False):
+    """Returns an encoded RangeRequest."""
     return (field(1, key) + optional(2, end) + optional(3, limit) + optional(4, rev) + optional(8, int(keys_only))
             + optional(9, int(count_only)))
 
@@ -48,11 +53,12 @@ def range_op(key):
 
 
 def compare(target, key, number):
-    """Equal; the operand is written also when it is 0, as the Go client does."""
+    """Encodes an equality compare. Like the Go client, it writes the operand even if it is 0."""
     return optional(2, target) + field(3, key) + field(4 if target == VERSION else 6, number)
 
 
 def txn_body(cmp, success, failure=None):
+    """Returns a TxnRequest with one compare and one operation per branch."""
     return field(1, cmp) + field(2, success) + (b'' if failure is None else field(3, failure))
 
 
@@ -80,6 +86,7 @@ class Kv:
 
 
 class Range:
+    """A decoded RangeResponse."""
     def __init__(self, data):
         f = fields(data)
         one = dict(f)
@@ -89,29 +96,30 @@ class Range:
 
 
 class Txn:
+    """A decoded TxnResponse."""
     def __init__(self, data):
         f = fields(data)
         one = dict(f)
         self.rev = dict(fields(one.get(1, b''))).get(3, 0)
         self.succeeded = bool(one.get(2, 0))
-        self.responses = [fields(v)[0] for n, v in f if n == 3]  # (arm, message)
+        self.responses = [fields(v)[0] for n, v in f if n == 3]  # (oneof field number, message)
 
     def failure_kv(self):
-        """Of the range in the failure branch; None: not there."""
+        """Returns the KeyValue that the failure branch read, or None if the key does not exist."""
         assert not self.succeeded and len(self.responses) == 1 and self.responses[0][0] == 1, self.responses
         kvs = Range(self.responses[0][1]).kvs
         assert len(kvs) <= 1
         return kvs[0] if kvs else None
 
 
-# ---- one connection that finds a member that answers ----
+# ---- client with failover ----
 
 class Api:
-    """endpoints(): the ports to try; each loss of a connection takes the next."""
+    """A client that moves to the next port of endpoints() whenever it loses its connection."""
 
     def __init__(self, endpoints):
         self.endpoints, self.at, self.client = endpoints, 0, None
-        self.lost = 0  # answers
+        self.lost = 0  # number of lost responses
 
     def connected(self):
         end = time.monotonic() + HANG_S
@@ -131,7 +139,7 @@ class Api:
             self.client, self.at = None, self.at + 1
 
     def call_once(self, path, body):
-        """Status, or Gone: it may have happened."""
+        """Makes one attempt. Raises Status, or ConnectionLost if the outcome is unknown."""
         try:
             return self.connected().call(path, body)
         except ConnectionLost:
@@ -139,7 +147,7 @@ class Api:
             raise
 
     def call_with_retry(self, path, body):
-        """Of what may be asked twice: until it is answered.  (answer, True when an answer was lost)"""
+        """Retries an idempotent request until it succeeds. Returns (response, whether an earlier response was lost)."""
         end, was_lost = time.monotonic() + HANG_S, False
         while True:
             try:
@@ -157,7 +165,7 @@ class Api:
         return Range(self.call_with_retry(KV + 'Range', range_body(*a, **kw))[0])
 
     def list_stream(self, *a, **kw):
-        """RangeStream, its messages made one answer."""
+        """Calls RangeStream and merges its messages into one Range."""
         c = self.connected()
         parts = [Range(dict(fields(m)).get(1, b'')) for m in
                  c.finish(c.open(KV + 'RangeStream', range_body(*a, **kw)))]
@@ -169,7 +177,7 @@ class Api:
 # ---- the model ----
 
 class Event:
-    """One change: kv None is a delete."""
+    """One change. `kv` is None for a deletion."""
     __slots__ = ('rev', 'key', 'kv', 'prev')
 
     def __init__(self, rev, key, kv, prev):
@@ -177,18 +185,18 @@ class Event:
 
 
 class Store:
-    """The only writer of its keys, and what it knows about them."""
+    """The only writer of its keys. It performs each write and records the expected state and events."""
 
     def __init__(self, api, seed=1):
         self.api, self.rnd = api, random.Random(seed)
         self.now = {}      # key -> Kv
-        self.events = []   # all that happened, in order
-        self.rev = 0       # newest that an answer told
+        self.events = []   # all changes, in order
+        self.rev = 0       # highest revision in any response
         self.number = 0
-        self.resolved = 0  # transactions whose answer was lost but which had happened
+        self.resolved = 0  # transactions that were applied although their response was lost
 
     def value(self, key):
-        """1-10 KiB, never the same twice."""
+        """Returns a unique value of 1 to 10 KiB."""
         self.number += 1
         size = self.rnd.randint(VALUE_MIN, VALUE_MAX)
         head = b'k8s\0' + key + b' %d ' % self.number
@@ -196,6 +204,7 @@ class Store:
         return head + BLOB[at:at + size - len(head)]
 
     def note(self, rev, key, kv):
+        """Records a change in the model."""
         assert rev > self.rev, f'{key}: revision {rev} after {self.rev}'
         self.rev = rev
         self.events.append(Event(rev, key, kv, self.now.get(key)))
@@ -209,6 +218,7 @@ class Store:
         return Txn(data), was_lost
 
     def create(self, key, lease=0):
+        """Creates the key with the apiserver's create transaction."""
         value = self.value(key)
         r, was_lost = self.txn(txn_body(compare(MOD, key, 0), put_op(key, value, lease)))
         if r.succeeded:
@@ -222,11 +232,12 @@ class Store:
         self.note(got.mod, key, Kv(key, got.mod, got.mod, 1, value, lease))
 
     def create_again(self, key):
-        """Refused, with nothing in the answer: there is no failure branch."""
+        """Checks that creating an existing key fails with no responses, since there is no failure branch."""
         r, _ = self.txn(txn_body(compare(MOD, key, 0), put_op(key, b'other')))
         assert not r.succeeded and not r.responses and r.rev >= self.rev, (r.succeeded, r.responses, r.rev)
 
     def update(self, key, lease=0):
+        """Updates the key if its mod_revision is unchanged."""
         old, value = self.now[key], self.value(key)
         r, was_lost = self.txn(txn_body(compare(MOD, key, old.mod), put_op(key, value, lease), range_op(key)))
         rev = r.rev
@@ -238,11 +249,12 @@ class Store:
         self.note(rev, key, Kv(key, old.create, rev, old.version + 1, value, lease))
 
     def update_stale(self, key):
-        """With a revision of before: the failure branch tells the state."""
+        """Checks that an update with a stale revision fails and returns the current state."""
         r, _ = self.txn(txn_body(compare(MOD, key, self.now[key].mod - 1), put_op(key, b'stale'), range_op(key)))
         assert r.failure_kv() == self.now[key], (r.failure_kv(), self.now[key])
 
     def delete(self, key):
+        """Deletes the key if its mod_revision is unchanged."""
         old = self.now[key]
         r, was_lost = self.txn(txn_body(compare(MOD, key, old.mod), delete_op(key), range_op(key)))
         rev = r.rev
@@ -251,20 +263,22 @@ class Store:
             assert arm == 3 and dict(fields(body)).get(2) == 1, r.responses
         else:
             assert was_lost and r.failure_kv() is None, r.failure_kv()
-            rev = self.rev + 1  # nobody else writes while answers are lost
+            rev = self.rev + 1  # no other client writes while responses are being lost
             self.resolved += 1
         self.note(rev, key, None)
 
     def delete_stale(self, key):
+        """Checks that a deletion with a stale revision fails and returns the current state."""
         r, _ = self.txn(txn_body(compare(MOD, key, self.now[key].mod - 1), delete_op(key), range_op(key)))
         assert r.failure_kv() == self.now[key]
 
     def sorted(self, prefix, now=None):
+        """Returns the KeyValues under the prefix in key order, from `now` or the current state."""
         now = self.now if now is None else now
         return [now[k] for k in sorted(now) if k.startswith(prefix)]
 
     def at(self, rev):
-        """{key: Kv} as it was."""
+        """Returns {key: Kv} as of the revision."""
         now = {}
         for e in self.events:
             if e.rev > rev:
@@ -273,7 +287,7 @@ class Store:
         return {k: v for k, v in now.items() if v is not None}
 
     def lease(self, ttl):
-        """As kube-apiserver asks for one: no id."""
+        """Grants a lease without choosing an ID, as kube-apiserver does. Returns the ID."""
         f = dict(fields(self.api.call_with_retry(LEASE + 'LeaseGrant', field(1, ttl))[0]))
         assert f.get(3) == ttl and f.get(2), f
         return f[2]

@@ -1,8 +1,9 @@
-"""The watch caches of apiservers (client-api 7.2): processes that hold many watches, come back after a cut with the
-last revision + 1, and write down every event; and the comparison with what happened.
+"""Emulates the watch caches of kube-apiservers (client-api 7.2). Worker processes hold many watches, resume from the
+last revision + 1 after a disconnect, and record every event for comparison with the model.
 
-Checked while reading: revisions ascend and are not cut, a bookmark is never overtaken by an event at or below it,
-every event that is no creation has prev_kv."""
+Checked while reading: revisions ascend, no revision is split across responses, and no event arrives at or below an
+earlier bookmark. The final comparison also checks prev_kv.
+"""
 import multiprocessing
 import selectors
 import time
@@ -16,7 +17,7 @@ from watch_stream import fields, signed
 
 WATCH = '/etcdserverpb.Watch/Watch'
 HEADERS = (('hasleader', 'true'), ('source', 'cache'), ('client-api-version', '3.7'))
-PROGRESS_S = 0.1  # between two progress requests, as apiservers ask
+PROGRESS_S = 0.1  # interval between progress requests, as in the apiserver
 
 
 def create_body(key, end, rev):
@@ -29,7 +30,7 @@ def kv_line(data):
 
 
 def event_line(data):
-    """One line for an event; the same as expected_line makes."""
+    """Returns (mod revision, text) for an encoded event, in the format of expected_line."""
     f = dict(fields(data))
     kv, prev = kv_line(f[2]), kv_line(f[3]) if 3 in f else None
     return kv[2], line('DELETE' if f.get(1, 0) else 'PUT', kv, prev)
@@ -44,12 +45,13 @@ def kv_row(kv):
 
 
 def expected_line(e):
+    """Returns the text for an Event of the model."""
     kv = kv_row(e.kv) if e.kv is not None else (e.key, 0, e.rev, 0, 0, 0)
     return line('PUT' if e.kv is not None else 'DELETE', kv, kv_row(e.prev) if e.prev is not None else None)
 
 
 class Watch:
-    """One watch on a connection of its own."""
+    """One watch on its own connection. It writes its events to the file `path`."""
 
     def __init__(self, number, key, end, rev, ports, path):
         self.number, self.key, self.end, self.ports, self.at = number, key, end, ports, number
@@ -59,7 +61,7 @@ class Watch:
         self.counts = {'events': 0, 'bookmarks': 0, 'progress': 0, 'reconnects': -1, 'no leader': 0}
 
     def connect(self):
-        """False: try again."""
+        """Opens the watch on the next port. Returns False if the caller should retry."""
         try:
             self.at += 1
             self.client = grpc_client.Client(self.ports[self.at % len(self.ports)])
@@ -77,7 +79,7 @@ class Watch:
             self.client.more(self.stream, field(3, b''))
 
     def read(self):
-        """Gone: the connection or the stream has ended."""
+        """Processes the available responses. Raises ConnectionLost when the connection or stream has ended."""
         self.client.pump()
         s = self.client.streams[self.stream]
         for m in s.take():
@@ -117,7 +119,7 @@ class Watch:
 
 
 def run(watches, pipe):
-    """A process: sends the counts at its end, or why there are none."""
+    """Entry point of a worker process. Sends the final counts, or a traceback."""
     try:
         pipe.send(Follower(watches, pipe).run())
     except Exception:
@@ -126,8 +128,10 @@ def run(watches, pipe):
 
 
 class Follower:
-    """Watches of one process.  The pipe names a revision: answered with True when all of them were told everything
-    up to it; or None: the end."""
+    """The watches of one worker process.
+
+    It receives a revision on the pipe and replies True once all watches have reached it. None ends the process.
+    """
 
     def __init__(self, watches, pipe):
         self.pipe, self.made = pipe, [Watch(*w) for w in watches]
@@ -164,13 +168,13 @@ class Follower:
 
 
 class Watches:
-    """Some processes with watches; add in groups, finish once."""
+    """A set of worker processes. Call start for each group of watches, and finish once."""
 
     def __init__(self, t):
         self.t, self.groups, self.specs = t, [], []
 
     def start(self, specs, ports):
-        """specs: [(key, end, rev)]"""
+        """Starts a process with one watch per (key, end, start revision) in `specs`."""
         mine = []
         for key, end, rev in specs:
             number = len(self.specs)
@@ -183,7 +187,7 @@ class Watches:
         self.groups.append((p, ours))
 
     def request(self, what):
-        """The answer of each process."""
+        """Sends `what` to every process and returns their replies."""
         for _, pipe in self.groups:
             pipe.send(what)
         answers = []
@@ -194,11 +198,11 @@ class Watches:
         return answers
 
     def wait(self, rev):
-        """Until all have been told everything up to it."""
+        """Waits until every watch has received all events up to the revision."""
         self.request(rev)
 
     def finish(self):
-        """Counts of all of them together."""
+        """Stops the processes and returns their summed counters."""
         total = {}
         for counts in (c for group in self.request(None) for c in group):
             for k, v in counts.items():
@@ -208,7 +212,7 @@ class Watches:
         return total
 
     def compare(self, events):
-        """Each watch's lines against the history."""
+        """Asserts that each watch recorded exactly the matching `events`, in order."""
         lines = [(e.rev, e.key, expected_line(e)) for e in events]
         for number, (key, end, rev, path) in enumerate(self.specs):
             want = [text for r, k, text in lines if r >= rev and (k == key if not end else key <= k < end)]

@@ -1,21 +1,19 @@
-"""A checker of histories: is there an order of the operations on each key, compatible with who ended before
-whom began, in which a register with a version counter gives the answers that were given?  (Wing and Gong's
-search with Lowe's memory of states that led nowhere.)
+"""A linearizability checker for per-key histories: Wing and Gong's search with Lowe's memoization of visited states.
 
-State of a key: (value, version), ('-', 0) when it is not there; each write counts the version up by one, so
-that a write that was done twice is seen even if its value is the same.  An operation without an answer may
-have happened at any time after its call, or never.
+Each key is a register with the state (value, version), or ('-', 0) if absent. Every write increments the version, so
+a duplicated write is detected even if its value is the same. An operation without a response may take effect at any
+time after its call, or never.
 """
 STEPS_MAX = 2_000_000
 NEVER = float('inf')
 
 
 class TooHard(Exception):
-    """Not decided within STEPS_MAX."""
+    """The search exceeded its step limit."""
 
 
 def effect(op, state):
-    """(is the answer possible, the state behind)"""
+    """Applies the operation. Returns (whether its response is possible in `state`, the next state)."""
     value, version = state
     if op.kind == 'put':
         return True, (op.value, version + 1)
@@ -29,17 +27,21 @@ def effect(op, state):
 
 
 class Search:
-    """Of one key.  Operations are numbered by their calls; `done` is a bit set of those that are placed."""
+    """The search for one key. Operations are indexed in call order, and `done` is a bit set of those already
+    linearized.
+    """
 
     def __init__(self, ops, steps_max):
         self.ops = sorted(ops, key=lambda o: o.call)
         self.ends = [NEVER if o.outcome == 'unknown' else o.ret for o in self.ops]
         self.needed = sum(1 << i for i, o in enumerate(self.ops) if o.outcome != 'unknown')
         self.steps_left = steps_max
-        self.longest = 0  # most answered operations that fitted: where a violation is
+        self.longest = 0  # most completed operations linearized so far; locates a violation
 
     def candidates(self, done, first):
-        """Those that may come next: begun before the first of the others ended.  Answered ones first."""
+        """Returns the operations that may come next: those called before any pending one returned. Completed ones
+        come first.
+        """
         bound, answered, open_ended = NEVER, [], []
         for i in range(first, len(self.ops)):
             if self.ops[i].call > bound:
@@ -56,6 +58,7 @@ class Search:
         return first
 
     def run(self):
+        """Returns whether a linearization exists."""
         seen = set()
         stack = [(0, ('-', 0), 0)]
         while stack:
@@ -78,6 +81,7 @@ class Search:
 
 
 def by_key(ops):
+    """Groups the operations by key, dropping reads without a response."""
     keys = {}
     for o in ops:
         if o.kind != 'get' or o.outcome != 'unknown':
@@ -86,7 +90,7 @@ def by_key(ops):
 
 
 def check(ops, steps_max=STEPS_MAX):
-    """None, or a text that says which key has no order.  TooHard when a key is not decided."""
+    """Returns None if the history is linearizable, or else a description of the first violation. May raise TooHard."""
     for key, own in sorted(by_key(ops).items()):
         s = Search(own, steps_max)
         if not s.run():

@@ -1,10 +1,11 @@
-"""A login by hand, over h2client: the token itself, which the command line tools keep to themselves."""
+"""Obtains an authentication token, which the command-line tools do not reveal."""
 from cairn_test import HANG_S
 from h2client import DATA, END_STREAM, Client, field
 from watch_stream import fields
 
 
 def login(port, name, password):
+    """Calls Authenticate on a local plaintext port and returns the token."""
     c = Client(port, timeout=HANG_S)
     try:
         stream = c.call('/etcdserverpb.Auth/Authenticate', field(1, name.encode()) + field(2, password.encode()))

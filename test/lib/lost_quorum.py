@@ -1,4 +1,4 @@
-"""A cluster that has lost its quorum, with one disk left, and what `cairnutl recover` makes of it."""
+"""Fixture for `cairnutl recover`: a cluster that has lost its quorum and all disks but one."""
 import hashlib
 import json
 import shlex
@@ -12,20 +12,23 @@ LATE = 'late'
 
 
 def files_of(folder):
-    """Every file below it: mode, size, hash."""
+    """Returns {relative path: (mode, size, SHA-256)} for every file below the directory."""
     return {str(p.relative_to(folder)): (p.stat().st_mode, p.stat().st_size,
                                          hashlib.sha256(p.read_bytes()).hexdigest())
             for p in sorted(folder.rglob('*')) if p.is_file()}
 
 
 def lose(cluster):
-    """Writes are acknowledged, the last one is not: only the leader has it.  Then everybody is killed, and only the
-    leader's disk is left.  That member, and the revision that was acknowledged last."""
+    """Writes acknowledged keys and one that only the leader has, then kills all members and deletes the followers'
+    data.
+
+    Returns (the surviving member, the last acknowledged revision).
+    """
     for i in range(KEYS):
         cluster.ctl('put', f'k{i}', f'v{i}')
     revision = cluster.json('get', 'k0')['header']['revision']
     leader = cluster.leader()
-    # The followers have heard that it is committed, and so has the leader.
+    # All members know that the last write is committed.
     until('all have applied it', lambda: len({s['raftAppliedIndex'] for s in cluster.status().values()}) == 1)
     others = [m for m in cluster.members if m is not leader]
     for m in others:
@@ -39,11 +42,14 @@ def lose(cluster):
 
 
 def utl(t, *args, ok=True, program='cairnutl'):
+    """Runs cairnutl. Returns (stdout, stderr, exit status)."""
     return t.run([str(t.bin(program)), *map(str, args)], ok=ok)
 
 
 def recover(t, data_dir, file, *flags):
-    """What the two steps say, as JSON; the directory is what it was."""
+    """Runs `recover` without and with an output file, and checks that the directory is unchanged. Returns both JSON
+    outputs.
+    """
     before = files_of(data_dir)
     seen = json.loads(utl(t, 'recover', data_dir, *flags, '-w', 'json')[0])
     made = json.loads(utl(t, 'recover', data_dir, file, *flags, '-w', 'json')[0])
@@ -53,8 +59,10 @@ def recover(t, data_dir, file, *flags):
 
 
 def restore(t, cluster, made, program='cairnutl'):
-    """The commands that were printed, each for its member, but with a directory for each: here they are all on one
-    machine.  The new cluster serves everything, the late write too."""
+    """Runs the printed restore commands, with a separate directory per member because all share one machine.
+
+    Checks that the new cluster serves all keys, including the unacknowledged one.
+    """
     assert [r['name'] for r in made['restore']] == [m.name for m in cluster.members]
     for m, r in zip(cluster.members, made['restore']):
         command = shlex.split(r['command'])

@@ -1,9 +1,12 @@
-"""Machines for the operations page: each has its own files (an overlay over this machine's, in memory), processes,
-host name and network address, all inside namespaces that end with one process.  So commands run as they are written:
-they install into /usr, write to /etc, use 10.0.0.1 to 10.0.0.4, and nothing of it is seen outside.  Needs root.
+"""Simulated machines for running documented commands unchanged. Requires root.
 
-systemctl is stood in for (systemctl.py); everything else is the real program.  With CAIRN_SYSTEMD=1, or asked for by the
-test, systemd itself is the first process of each machine, with a control group of its own."""
+Each machine is a set of namespaces with its own file system (an in-memory overlay of the host's), processes, host
+name and address. Commands can install into /usr, write to /etc and use 10.0.0.1 to 10.0.0.4 without affecting the
+host.
+
+systemctl.py emulates systemctl; all other programs are real. With CAIRN_SYSTEMD=1 or has_systemd, real systemd runs
+as PID 1 of each machine, in its own cgroup.
+"""
 import concurrent.futures
 import os
 import pathlib
@@ -18,8 +21,8 @@ BOOT_S = 60
 ADMIN = 'admin'
 ADDRESSES = {'m1': '10.0.0.1', 'm2': '10.0.0.2', 'm3': '10.0.0.3', 'm4': '10.0.0.4', ADMIN: '10.0.0.100'}
 
-# Runs as the first process of the new namespaces, and only there.  Nothing of the outside's /dev is bound in: who
-# removes a folder with such a mount below it removes the devices.
+# Runs as PID 1 of the new namespaces, and refuses to run elsewhere. The host's /dev is not bind-mounted, because
+# removing a directory that contains such a mount would delete the host's device nodes.
 SETUP = r'''
 set -e
 for ns in mnt net uts; do
@@ -71,7 +74,7 @@ while read -r; do :; done
 '''
 
 
-# Ends with its parent, and the machine with it.  A control group that the machine's systemd takes for the root of all.
+# Starts the machine so that it dies with its parent. systemd gets a cgroup that it sees as the root.
 START = r'''
 if [ "$INIT" = systemd ]; then
     mkdir "$GROUP" && echo $$ > "$GROUP/cgroup.procs" || exit
@@ -82,11 +85,12 @@ exec setpriv --pdeathsig KILL unshare --mount --net --uts --pid $more --fork --k
 
 
 class Failed(AssertionError):
+    """A command on a machine failed."""
     pass
 
 
 def group_root():
-    """Where control groups of version 2 are."""
+    """Returns the mount point of cgroup v2."""
     for line in pathlib.Path('/proc/self/mounts').read_text().splitlines():
         if line.split()[2] == 'cgroup2':
             return pathlib.Path(line.split()[1])
@@ -94,9 +98,10 @@ def group_root():
 
 
 class Machine:
+    """One simulated machine. It exists as long as its `holder` process."""
     def __init__(self, site, name):
         self.name, self.site = name, site
-        self.net_of = self  # whose network its processes are in
+        self.net_of = self  # the machine whose network namespace it uses
         self.base = site.t.dir / f'machine-{name}'
         self.base.mkdir()
         self.group = group_root() / f'cairn-test-{os.getpid()}-{name}' if site.has_systemd else None
@@ -117,6 +122,7 @@ class Machine:
             self.boot()
 
     def boot(self):
+        """Waits until systemd has reached basic.target."""
         end = time.monotonic() + BOOT_S
         while self.sh('systemctl is-active basic.target', ok=False, cwd='/')[2] != 0:
             if self.holder.poll() is not None or time.monotonic() > end:
@@ -129,14 +135,16 @@ class Machine:
             os.rmdir(path)
 
     def enter(self, *more):
-        """Only after ready: before it the holder may still be outside."""
+        """Returns an nsenter command for the machine. Valid only after it is ready; before that, the holder may be
+        in the host's namespaces.
+        """
         ns, net = f'/proc/{self.holder.pid}/ns', f'/proc/{self.net_of.holder.pid}/ns/net'
         rest = [f'--ipc={ns}/ipc', f'--cgroup={ns}/cgroup'] if self.group else []
         return ['nsenter', f'--mount={ns}/mnt', f'--net={net}', f'--uts={ns}/uts', f'--pid={ns}/pid_for_children',
                 *rest, *more]
 
     def sh(self, text, ok=True, cwd='/srv'):
-        """(stdout, stderr, rc) of these lines of shell, as root; the first that fails ends them."""
+        """Runs a shell script as root, stopping at the first error. Returns (stdout, stderr, exit status)."""
         env = {k: v for k, v in os.environ.items() if not k.startswith(('ETCD', 'NOTIFY_'))}
         env.update(HOME='/root', ETCDCTL_API='3', BUILD=self.site.t.build.name)
         root = [] if self.group else ['chroot', str(self.base / 'root')]
@@ -148,24 +156,29 @@ class Machine:
         return r.stdout, r.stderr, r.returncode
 
     def kill(self, unit='cairn'):
-        """As if the power had gone."""
+        """Kills the service with SIGKILL, as in a power failure, and keeps it stopped."""
         pid = int(self.sh(f'systemctl show -P MainPID {unit}')[0])
-        assert pid > 1, f'{unit} does not run on {self.name}'  # 0 would be everybody
+        assert pid > 1, f'{unit} does not run on {self.name}'  # kill 0 would signal the whole process group
         self.sh(f'kill -9 {pid}; systemctl stop {unit}')
 
     def log(self, unit='cairn'):
+        """Returns the log of the service."""
         return self.sh(f'journalctl -u {unit} -o cat --no-pager' if self.group else f'cat /var/log/{unit}.log')[0]
 
 
 def ip(netns_of, *args):
+    """Runs ip(8) in the machine's namespaces. Raises Skip on failure."""
     r = subprocess.run(netns_of.enter('ip', *args), capture_output=True, text=True)
     if r.returncode != 0:
         raise Skip(f'ip {" ".join(args)}: {r.stderr.strip()}')
 
 
 class Site:
-    """The machines of one test, wired to one bridge; or, with shares_net, each with its own files and all with one
-    loopback, where 127.0.0.1 to 127.0.0.3 are theirs.  over_repo: a layer over the tree's files on each of them."""
+    """The machines of one test plus an admin machine, connected by a bridge. All share /srv.
+
+    With `shares_net`, they share one network namespace and use 127.0.0.1 to 127.0.0.3. `over_repo` is an overlay
+    layer applied to the source tree on each machine.
+    """
 
     def __init__(self, t, names=('m1', 'm2', 'm3'), shares_net=False, over_repo=None,
                  has_systemd=os.environ.get('CAIRN_SYSTEMD') == '1'):
@@ -201,7 +214,7 @@ class Site:
             ip(admin, 'link', 'set', 'br0', 'up')
             return
         wire = f'to-{m.name}'
-        # The peer goes by pid, and the pid has to be one that the process of ip sees.
+        # The veth peer is placed by PID, which must be visible to the ip process.
         r = subprocess.run(['nsenter', f'--net=/proc/{admin.holder.pid}/ns/net', 'ip', 'link', 'add', wire, 'type', 'veth',
                             'peer', 'name', 'eth0', 'netns', str(m.holder.pid)], capture_output=True, text=True)
         if r.returncode != 0:
@@ -211,6 +224,6 @@ class Site:
         ip(m, 'link', 'set', 'eth0', 'up')
 
     def everywhere(self, fn, names):
-        """fn(machine) on these at the same time; the first failure is raised."""
+        """Calls fn(machine) concurrently on the named machines. Returns the results or raises the first failure."""
         with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
             return [f.result() for f in [pool.submit(fn, self.machines[n]) for n in names]]

@@ -93,7 +93,7 @@ int mf_load(struct member_fixture *m)
         return err;
     }
     err = node_listen(m->assembly, m->text);
-    ensure(err == 0); /* it is alone on its host */
+    ensure(err == 0); /* no other process on the host uses the ports */
     m->driver = node_parts(m->assembly)->driver;
     return 0;
 }
@@ -185,7 +185,7 @@ static void pending_request_init(struct pending_request *a, struct member_fixtur
     a->is_done = false;
 }
 
-/* A failed member answers everything when it is stopped. */
+/* A failed member replies to its pending requests only when it is stopped. */
 static int submit_and_wait(struct pending_request *a)
 {
     struct member_fixture *m = a->m;
@@ -300,7 +300,8 @@ int mf_hash_kv(struct member_fixture *m, int64_t rev, struct mvcc_hash_value *ou
     return err;
 }
 
-/* The first part is durable and applied while the WAL stands still before the rest. */
+/* Lets the first put become durable and be applied, while the WAL thread is stalled before it
+ * writes the others. */
 static void stall_wal(struct member_fixture *m, struct pending_request *first)
 {
     uint64_t syncs = driver_stats(m->driver)->wal_syncs;
@@ -331,7 +332,7 @@ int mf_put_burst(struct member_fixture *m, const char *prefix, const char *value
     int err = 0;
     *acked = 0;
     if (m->is_wal_slow) {
-        (void)sim_run_ready(sim_of(m->sim)); /* the log lane is idle */
+        (void)sim_run_ready(sim_of(m->sim)); /* let the WAL thread become idle */
     }
     for (size_t i = 0; i < count; i++) {
         char key[64];
@@ -344,7 +345,7 @@ int mf_put_burst(struct member_fixture *m, const char *prefix, const char *value
         a[i].as.proposal.body = buf_slice(&body);
         driver_submit(m->driver, &a[i].req);
         buf_deinit(&body);
-        /* The turn's end: the first part goes to the log lane alone. */
+        /* Finish the loop iteration so that the first put goes to the WAL thread alone. */
         while (m->is_wal_slow && i == 0 && sim_worker_jobs(m->sim, ENV_THREAD_WAL) == 0 &&
                sim_step(sim_of(m->sim))) {
         }
@@ -505,7 +506,8 @@ static int verify_view(struct member_fixture *m, struct backend_view *v, struct 
     return 0;
 }
 
-/* A view of all that the index knows: no compaction goes on, and none has removed records since. */
+/* Pins a view that matches the key index: no compaction is running and all changes are
+ * committed. */
 static int pin_quiescent_view(struct member_fixture *m, struct pending_request *a)
 {
     for (int i = 0; i < VERIFY_TRIES && !m->is_failed; i++) {

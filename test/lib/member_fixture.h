@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * member_fixture: a whole member (node/node over the simulated env) in one thread, for unit
- * and crash tests: start it on a disk, ask it, stop it, let it die.
+ * Test fixture that runs one complete member (node/node) on the simulated env, on one thread, for
+ * unit and crash tests.
  *
  *     struct member_fixture m;
  *     member_fixture_init(&m, disk);
  *     assert_int_equal(mf_start(&m), 0);
  *     assert_int_equal(mf_put(&m, "key", "value"), 0);
- *     mf_stop(&m);                        orderly; or mf_die(&m): nothing more is written
+ *     mf_stop(&m);                        or mf_die(&m) after a power failure
  *     member_fixture_deinit(&m);
  *
- * Ownership   The disk is the caller's. Thread one.
- * Failure     Requests give the core's ERR_*; ERR_CLOSED when the member has failed meanwhile.
+ * The caller owns the disk. Request functions run the simulation until the reply arrives. They
+ * return 0, the core's ERR_* code, or ERR_CLOSED if the member has failed.
  */
 #ifndef MEMBER_FIXTURE_H
 #define MEMBER_FIXTURE_H
@@ -23,56 +23,73 @@
 enum { MEMBER_BURST_MAX = 64 };
 
 struct member_fixture {
-    struct env *sim;             /* one host: clock, lanes, timers */
-    struct env env;              /* the same with the disk of the test */
-    struct node *assembly;       /* NULL: not running */
-    struct driver *driver;       /* its own; NULL with it */
+    struct env *sim;             /* one simulated host: clock, workers, timers */
+    struct env env;              /* a copy of `sim` with the test's disk */
+    struct node *assembly;       /* NULL if not running */
+    struct driver *driver;       /* the node's driver; NULL if not running */
     struct driver_config config; /* may be changed before mf_start */
-    bool is_wal_slow;            /* bursts: the log lane stands still for 250 ms behind them */
+    bool is_wal_slow;            /* makes mf_put_burst stall the WAL thread for 250 ms */
     bool is_ready;
     bool is_failed;
     bool is_stopped;
     int fatal;
-    char text[DRIVER_TEXT_BYTES]; /* why a start failed, or the fatal text */
+    char text[DRIVER_TEXT_BYTES]; /* message of a failed start or a fatal error */
 };
 
+/* Configures a single-member cluster on `disk` without starting it. */
 void member_fixture_init(struct member_fixture *m, struct env_disk *disk);
+/* Shuts the member down if it is running, and frees the fixture. */
 void member_fixture_deinit(struct member_fixture *m);
 
-/* Reads the directory "d"; requests may wait until node_start(m.assembly). */
+/* Loads the data directory "d" without starting the member. Requests may be submitted, and wait for
+ * node_start. Returns 0, or an error whose message is in `text`. */
 int mf_load(struct member_fixture *m);
-/* The same, and starts: nothing of the member has run yet, it has no leader. */
+/* Calls mf_load and starts the member. The simulation has not run yet, so there is no leader. */
 int mf_open(struct member_fixture *m);
-/* Opens the directory "d" and waits until the member is ready. */
+/* Calls mf_open and waits until the member is ready. */
 int mf_start(struct member_fixture *m);
-/* Answers and commits everything. 0, or ERR_CLOSED when it had failed. */
+/* Stops the member gracefully: it answers all requests and commits the backend. Returns 0, or
+ * ERR_CLOSED if the member had failed. */
 int mf_stop(struct member_fixture *m);
-/* Lets what is under way end (on a disk without power: with errors) and gives up everything. */
+/* Shuts the member down and frees it, ignoring failures. In-flight I/O completes first, with errors
+ * if the disk has lost power. */
 void mf_die(struct member_fixture *m);
-/* Lets simulated time pass. */
+/* Advances simulated time. */
 void mf_wait_ms(struct member_fixture *m, uint64_t ms);
 
+/* Puts a key. */
 int mf_put(struct member_fixture *m, const char *key, const char *value);
+/* Puts a key and attaches it to `lease`. */
 int mf_put_lease(struct member_fixture *m, const char *key, const char *value, int64_t lease);
+/* Deletes one key. */
 int mf_delete(struct member_fixture *m, const char *key);
+/* Compacts at `rev`. If `is_physical`, also waits until the records are removed. */
 int mf_compact(struct member_fixture *m, int64_t rev, bool is_physical);
+/* Grants a lease. */
 int mf_lease_grant(struct member_fixture *m, int64_t id, int64_t ttl_s);
-/* action 1 ACTIVATE, 2 DEACTIVATE */
+/* Proposes an alarm request. `action` is 1 (ACTIVATE) or 2 (DEACTIVATE). */
 int mf_alarm(struct member_fixture *m, int action, uint64_t member_id, int type);
+/* Defragments the database. */
 int mf_defrag(struct member_fixture *m);
+/* Sets the backend quota. */
 int mf_set_quota(struct member_fixture *m, int64_t bytes);
+/* Computes HashKV at `rev` (0: the current revision). */
 int mf_hash_kv(struct member_fixture *m, int64_t rev, struct mvcc_hash_value *out);
-/* Any proposal; the response body is appended to body if not NULL. */
+/* Proposes an encoded request of type `which` (WIRE_INTERNAL_*). The response body is appended to
+ * `response` unless that is NULL. */
 int mf_propose(struct member_fixture *m, uint32_t which, struct slice body, struct buf *response);
-/* count puts at once, key<i> = value; *acked is how many were acknowledged (they are a prefix). */
+/* Submits `count` (at most MEMBER_BURST_MAX) concurrent puts of the keys <prefix>0, <prefix>1 and
+ * so on. `*acked` receives the number of puts acknowledged before the first failure. */
 int mf_put_burst(struct member_fixture *m, const char *prefix, const char *value, size_t count,
                  size_t *acked);
 
-/* One key's value appended to out; ERR_NOT_FOUND.  rev 0 = now. */
+/* Appends the value of `key` at `rev` (0: current) to `out`. Returns ERR_NOT_FOUND if the key does
+ * not exist. */
 int mf_get(struct member_fixture *m, const char *key, int64_t rev, struct buf *out);
-/* "key=value\n" of everything, appended; *rev the store's revision. */
+/* Appends a "key=value" line for every key to `out`. `*rev` receives the store's revision. */
 int mf_dump(struct member_fixture *m, struct buf *out, int64_t *rev);
-/* The file checks clean, the index equals the one rebuilt from it, invariants hold. */
+/* Checks the database file, compares the key index with one rebuilt from the file, and asserts the
+ * invariants. On failure, appends a description to `error`. */
 int mf_verify(struct member_fixture *m, struct buf *error);
 
 #endif

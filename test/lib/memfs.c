@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 struct memfs_file {
-    struct env_file file; /* first */
+    struct env_file file; /* must be the first field */
     struct memfs *fs;
     struct memfs_node *node;
 };
@@ -159,7 +159,7 @@ static const struct env_file_ops FILE_OPS = {
     .close = file_close,
 };
 
-/* ---- names ---- */
+/* ---- paths ---- */
 
 struct memfs_node *memfs_find(struct memfs *fs, const char *path)
 {
@@ -244,7 +244,7 @@ static int disk_mkdir(struct env_disk *d, const char *path, uint32_t mode)
     return 0;
 }
 
-/* Names below a directory that moves. */
+/* Updates the paths of everything under a renamed directory. */
 static void rename_children(struct memfs *fs, const char *from, const char *to)
 {
     size_t n = strlen(from);
@@ -356,7 +356,7 @@ static const struct env_disk_ops DISK_OPS = {
     .last_error_text = disk_last_text,
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct memfs *memfs_create(void)
 {
@@ -370,7 +370,7 @@ struct memfs *memfs_create(void)
 void memfs_destroy(struct memfs *fs)
 {
     for (size_t i = 0; i < fs->count; i++) {
-        ensure(fs->nodes[i]->open_count == 0); /* no test leaks an open file */
+        ensure(fs->nodes[i]->open_count == 0); /* the test leaked an open file */
         node_free(fs->nodes[i]);
     }
     mem_free(fs->nodes);

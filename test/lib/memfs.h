@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/lib/memfs: an env_disk in memory for the tests of wal and snap: files can be looked at and
- * damaged, calls can be made to fail, space can end, locks conflict between open files as OFD locks
- * do.  What is written is there at once; power cuts are memdisk's business.
+ * Minimal in-memory env_disk for unit tests.
+ *
+ * Tests can inspect and corrupt files, inject errors and limit the free space. Locks conflict
+ * between open files, as OFD locks do. Writes are durable immediately; use sim/disk.h to simulate
+ * power failures.
  */
 #ifndef TEST_MEMFS_H
 #define TEST_MEMFS_H
@@ -27,7 +29,7 @@ enum memfs_op {
 struct memfs_node {
     char *path;
     bool is_dir;
-    bool is_unlinked; /* unlinked, still open */
+    bool is_unlinked; /* unlinked but still open */
     unsigned open_count;
     uint32_t mode;
     void *lock_holder;
@@ -35,26 +37,29 @@ struct memfs_node {
 };
 
 struct memfs {
-    struct env_disk disk; /* first */
+    struct env_disk disk; /* must be the first field */
     struct memfs_node **nodes;
     size_t count;
-    uint64_t space; /* bytes that may still be added by preallocate and write; default plenty */
+    uint64_t space; /* free bytes for writes and preallocation (default 1 TiB) */
     enum memfs_op fail_op;
-    unsigned fail_after; /* that many calls of fail_op succeed first */
+    unsigned fail_after; /* calls of fail_op that succeed before the failure */
     int fail_err;
     unsigned calls[MEMFS_OPS];
 };
 
+/* Creates a file system that contains only "/". */
 struct memfs *memfs_create(void);
+/* Frees the file system. Aborts if a file is still open. */
 void memfs_destroy(struct memfs *fs);
-/* NULL when there is none. */
+/* Returns the file or directory at `path`, or NULL. */
 struct memfs_node *memfs_find(struct memfs *fs, const char *path);
-/* Creates or replaces. */
+/* Creates or overwrites a file. */
 void memfs_put(struct memfs *fs, const char *path, struct slice bytes);
+/* Creates a directory, which must not exist yet. */
 void memfs_mkdir(struct memfs *fs, const char *path);
-/* The (after + 1)th call of op from now on fails once with err. */
+/* Lets `after` more calls of `op` succeed, then fails one call with `err`. */
 void memfs_fail(struct memfs *fs, enum memfs_op op, unsigned after, int err);
-/* All files and directories, for a second world. */
+/* Returns an independent copy of all files and directories. */
 struct memfs *memfs_clone(const struct memfs *fs);
 
 #endif

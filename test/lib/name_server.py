@@ -1,10 +1,11 @@
-"""A name server for tests: answers A and SRV questions over UDP and TCP out of a dict, in threads of the test program.
+"""A DNS server for tests. It answers A and SRV queries over UDP and TCP from a dict, in threads of the test process.
 
-records: {('m1.test.example', 'A'): ['127.0.0.1'], ('_x._tcp.test.example', 'SRV'): [(priority, weight, port, target)]}
-Other names do not exist.
+records: {('m1.test.example', 'A'): ['127.0.0.1'], ('_x._tcp.test.example', 'SRV'): [(priority, weight, port,
+target)]}
 
-The C library asks port 53 of the machine in /etc/resolv.conf.  So the program runs in a mount and a network namespace
-of its own (enter), where that file is another one; nothing of it is seen outside."""
+All other names get NXDOMAIN. The C library always queries port 53 of the server in /etc/resolv.conf, so the test
+runs in private mount and network namespaces (see enter), where that file is replaced.
+"""
 import os
 import pathlib
 import shutil
@@ -18,7 +19,7 @@ import threading
 
 from cairn_test import Skip
 
-OUTSIDE = 'CAIRN_TEST_OUTSIDE'  # the namespaces that we have left
+OUTSIDE = 'CAIRN_TEST_OUTSIDE'  # environment variable that holds the original namespaces
 RESOLV_CONF = 'nameserver 127.0.0.1\nsearch search.example\noptions timeout:1 attempts:1\n'
 
 A, SRV = 1, 33
@@ -32,7 +33,7 @@ def namespaces():
 
 
 def enter():
-    """Runs this program again in namespaces of its own, where that can be had."""
+    """Re-executes this program in new mount and network namespaces, if possible."""
     if OUTSIDE in os.environ or os.getuid() != 0 or not all(shutil.which(p) for p in ('unshare', 'ip', 'mount')):
         return
     command = ['unshare', '--mount', '--net', '--propagation', 'private']
@@ -41,7 +42,7 @@ def enter():
 
 
 def redirect_resolver():
-    """From here on names are asked of 127.0.0.1."""
+    """Points /etc/resolv.conf at 127.0.0.1. Raises Skip unless enter() succeeded."""
     if OUTSIDE not in os.environ:
         raise Skip('a name server of its own needs root, util-linux, iproute2 and namespaces')
     inside, outside = namespaces().split(), os.environ[OUTSIDE].split()
@@ -55,12 +56,13 @@ def redirect_resolver():
 
 
 def wire_name(name):
+    """Encodes a domain name in DNS wire format."""
     labels = [x.encode() for x in name.rstrip('.').split('.') if x]
     return b''.join(bytes([len(x)]) + x for x in labels) + b'\0'
 
 
 def parse_question(packet):
-    """(name, type, the question as it came)."""
+    """Returns (name, type, raw question section)."""
     at, labels = 12, []
     while packet[at]:
         labels.append(packet[at + 1:at + 1 + packet[at]].decode())
@@ -69,12 +71,14 @@ def parse_question(packet):
 
 
 def data(kind, value):
+    """Encodes the RDATA of an A or SRV record."""
     if kind == A:
         return socket.inet_aton(value)
     return struct.pack('>HHH', *value[:3]) + wire_name(value[3])
 
 
 class NameServer:
+    """Serves `records` on 127.0.0.1:53. `queries` lists the received (name, type) pairs."""
     def __init__(self):
         redirect_resolver()
         self.records, self.queries = {}, []
@@ -97,6 +101,7 @@ class NameServer:
             threading.Thread(target=server.serve_forever, daemon=True).start()
 
     def answer(self, packet, size_max):
+        """Returns the response packet, truncated if it exceeds `size_max` bytes."""
         name, kind, asked = parse_question(packet)
         self.queries.append((name, TYPES.get(kind, str(kind))))
         known = {n for n, _ in self.records}
@@ -106,5 +111,5 @@ class NameServer:
                         for d in (data(kind, v) for v in values))
         flags, count = 0x8180 | code, len(values)
         if 12 + len(asked) + len(body) > size_max:
-            flags, count, body = flags | 0x0200, 0, b''  # truncated: ask again over TCP
+            flags, count, body = flags | 0x0200, 0, b''  # TC bit: the client retries over TCP
         return packet[:2] + struct.pack('>HHHHH', flags, 1, count, 0, 0) + asked + body

@@ -1,18 +1,23 @@
-"""What is done to a cluster while clients write: each fault by itself, and a stream of them out of a seed."""
+"""Fault injection for clusters: single faults, and a seeded random sequence of them."""
 import signal
 import time
 
 
 def stop(m):
+    """Pauses the member with SIGSTOP."""
     m.process.send_signal(signal.SIGSTOP)
 
 
 def resume(m):
+    """Resumes a paused member."""
     m.process.send_signal(signal.SIGCONT)
 
 
 class Nemesis:
-    """One fault at a time, most of them of one member, the leader more often than not."""
+    """Injects one fault at a time, usually into one member and most often the leader.
+
+    Partitions need a `network`. `injected` lists (time, fault, member name).
+    """
 
     FAULTS = ['kill', 'kill', 'stop', 'stop', 'move leader', 'kill all']
     CUTS = ['cut', 'cut from peers', 'cut from peers', 'cut from clients', 'cut from one peer']
@@ -41,6 +46,7 @@ class Nemesis:
             self.cluster.ctl('move-leader', f'{ident:x}', members=[self.cluster.leader()], ok=False)
 
     def round(self, hold_s):
+        """Injects one random fault for `hold_s` seconds."""
         m, fault = self.victim(), self.rng.choice(self.FAULTS + (self.CUTS if self.network else []))
         self.told.append((round(time.monotonic(), 3), fault, m.name))
         if fault in ('kill', 'kill all'):
@@ -62,6 +68,7 @@ class Nemesis:
             self.network.heal(m, self.SIDES[fault])
 
     def run(self, seconds, hold_s=(0.2, 2.5), rest_s=(0.2, 1.5)):
+        """Injects faults for `seconds`. Durations and pauses are drawn from the (min, max) ranges, in seconds."""
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             time.sleep(self.rng.uniform(*rest_s))

@@ -1,6 +1,8 @@
-"""Networks of their own for the members of a cluster: a namespace a member, two bridges (peers, clients), so
-that a member can be cut off from its peers, from its clients or from both while its process knows nothing.
-Needs root and iproute2."""
+"""Network partitions for test clusters. Requires root and iproute2.
+
+Each member gets a network namespace attached to two bridges, one for peers (side 'p') and one for clients (side
+'c'). A member can be cut off from either or both without its process being notified.
+"""
 import os
 import shutil
 import subprocess
@@ -9,6 +11,7 @@ from cairn_test import Skip
 
 
 def ip(*args, ok=True):
+    """Runs ip(8)."""
     r = subprocess.run(['ip', *args], capture_output=True, text=True)
     assert not ok or r.returncode == 0, f'ip {" ".join(args)}: {r.stderr}'
     return r
@@ -19,16 +22,17 @@ def ident():
 
 
 def host(side, number):
+    """Returns the address of host `number` on the bridge of this side."""
     return f'10.{213 if side == "p" else 214}.{ident() % 250}.{number}'
 
 
 def names(size=3):
-    """The members' addresses, for their certificates."""
+    """Returns the members' addresses as subject alternative names."""
     return ','.join(f'IP:{host(side, i + 1)}' for side in 'pc' for i in range(size))
 
 
 class Network:
-    """with Network(cluster): ...; before the members start."""
+    """Context manager that moves the members of a cluster into namespaces. Enter it before they start."""
 
     def __init__(self, cluster):
         if os.getuid() != 0 or shutil.which('ip') is None:
@@ -73,19 +77,22 @@ class Network:
             m.peer_host, m.client_host = host('p', number), host('c', number)
 
     def cut(self, m, sides='pc'):
+        """Takes the member's links on these sides down."""
         for side in sides:
             ip('link', 'set', self.wire(m, side), 'down')
 
     def heal(self, m, sides='pc'):
+        """Brings the member's links on these sides up again."""
         for side in sides:
             ip('link', 'set', self.wire(m, side), 'up')
 
     def part(self, a, b):
-        """These two no longer hear each other; others hear both."""
+        """Drops peer traffic between these two members. The others still reach both."""
         for m, other in ((a, b), (b, a)):
             ip('-n', self.name(m), 'route', 'add', 'blackhole', other.peer_host + '/32')
 
     def reconnect(self, a, b):
+        """Restores peer traffic between these two members."""
         for m, other in ((a, b), (b, a)):
             ip('-n', self.name(m), 'route', 'del', 'blackhole', other.peer_host + '/32')
 
@@ -105,7 +112,7 @@ class Network:
 
 
 def network_of(c, stack):
-    """Of a cluster, until the stack is left; None where it cannot be made."""
+    """Enters a Network for the cluster on the ExitStack. Returns None if namespaces are unavailable."""
     try:
         return stack.enter_context(Network(c))
     except Skip as e:

@@ -1,4 +1,4 @@
-"""docs/operations.md as something to run: its blocks, and a site that they are run on."""
+"""Parses the command blocks of docs/operations.md and runs them on simulated machines."""
 import collections
 import os
 import pathlib
@@ -18,7 +18,9 @@ Block = collections.namedtuple('Block', 'section number mark text')
 
 
 def read(path=PAGE):
-    """All blocks of shell, in order; every block belongs to the heading above it."""
+    """Returns all shell blocks in order. Each belongs to the heading above it and is marked with the machine that
+    runs it.
+    """
     blocks, section, mark, lines = [], '', None, []
     for line in pathlib.Path(path).read_text().splitlines():
         if mark is None and line.startswith('#'):
@@ -38,7 +40,7 @@ def read(path=PAGE):
 
 
 def for_member(text, name):
-    """m1's commands with the name and the addresses of another; what lists all members stays."""
+    """Rewrites m1's commands with the name and address of another member. The list of all members is unchanged."""
     if name == 'm1':
         return text
     keep = r'm1=https://10\.0\.0\.1:2380'
@@ -48,7 +50,7 @@ def for_member(text, name):
     return text.replace('\0', 'm1=https://10.0.0.1:2380')
 
 
-# What `make install` changes in the tree, in a layer of its own: the real tree stays as it is.
+# Runs `make install` on an overlay, which captures its changes and leaves the real tree untouched.
 CONFIGURE = '''
 mount --make-rprivate /
 mount -t overlay cairn-test -o "lowerdir=$REPO,upperdir=$LAYER/up,workdir=$LAYER/work" "$REPO"
@@ -60,8 +62,11 @@ _configured = {}
 
 
 def configured(t, install):
-    """The layer in which the tree is set up for `make install` with these words, made once for all tests of a run: else
-    each machine would do it for itself, which is most of the time that a test takes.  None where that cannot be."""
+    """Returns an overlay layer in which the tree is already configured for `make install <install>`, or None if that
+    fails.
+
+    The layer is built once per run. Otherwise each machine would configure the tree, which dominates the test time.
+    """
     if install not in _configured:
         folder = tempfile.TemporaryDirectory(prefix='cairn-configured-')
         for name in ('up', 'work'):
@@ -74,7 +79,9 @@ def configured(t, install):
 
 
 class Run:
-    """The page on machines.  members: those that `all` means; install: with which words it is installed there."""
+    """Runs the document on a Site. `members` are the machines that the mark `all` selects. `install` holds the
+    arguments of `make install`.
+    """
 
     def __init__(self, t, names=MEMBERS, install='PREFIX=/usr', **site):
         self.t = t
@@ -84,21 +91,28 @@ class Run:
         self.prelude = next(b for b in self.page if b.section == 'Operations').text
 
     def section(self, title, count):
-        """Its blocks; the test knows how many there are and what is between them."""
+        """Returns the blocks of the section, and asserts their number so that the test notices changes to the
+        document.
+        """
         blocks = [b for b in self.page if b.section == title]
         assert len(blocks) == count, f'"{title}" has {len(blocks)} blocks, the test knows {count}: {blocks}'
         return blocks
 
     def at(self, name, text, ok=True, cwd='/srv'):
+        """Runs shell commands on a machine. On the admin machine, the document's first block runs before them."""
         if name == ADMIN:
             text = f'{self.prelude}\n{text}'
         return self.site[name].sh(text, ok=ok, cwd=cwd)
 
     def admin(self, text, ok=True):
+        """Runs shell commands on the admin machine."""
         return self.at(ADMIN, text, ok)
 
     def run(self, block, on=None, cwd='/srv'):
-        """Where its mark says; on: m1's block on these, all at the same time.  What the (last) machine printed."""
+        """Runs the block on the machines that its mark names. Returns the stdout of the last one.
+
+        With `on`, it adapts m1's block to these members and runs it on all of them concurrently.
+        """
         print(f'   {block.section} {block.number + 1} ({block.mark}{" as " + ",".join(on) if on else ""})', flush=True)
         names = on or (self.members if block.mark == 'all' else [block.mark])
         outs = self.site.everywhere(
@@ -106,7 +120,7 @@ class Run:
         return outs[-1][0]
 
     def start_all(self):
-        """Install, certificates, first start: what every test begins with."""
+        """Runs the sections that every test begins with: installation, certificates and the first start."""
         install, = self.section('Install', 1)
         self.run(install, cwd=str(ROOT))
         self.site[ADMIN].sh('make install PREFIX=/usr', cwd=str(ROOT))
@@ -122,10 +136,11 @@ class Run:
 
     @staticmethod
     def settle():
-        """Members are changed on clusters whose members have been connected for five seconds (the page says so)."""
+        """Waits, because a membership change requires that members have been connected for 5 s."""
         time.sleep(6)
 
     def wait_healthy(self):
+        """Waits until all members pass `endpoint health`."""
         end = time.monotonic() + HANG_S
         while True:
             out, err, rc = self.admin('cairnctl endpoint health --cluster', ok=False)
@@ -135,10 +150,11 @@ class Run:
             time.sleep(0.2)
 
     def member_names(self):
+        """Returns the sorted member names."""
         return sorted(line.split(', ')[2] for line in self.admin('cairnctl member list')[0].splitlines())
 
     def assert_equal(self):
-        """All members have the same contents once they are where the first one is."""
+        """Waits until all members report the same hash."""
         end = time.monotonic() + HANG_S
         while True:
             out = self.admin('cairnctl endpoint hashkv --cluster')[0]

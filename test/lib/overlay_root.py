@@ -1,5 +1,6 @@
-"""A root that is thrown away: this machine's files with a layer in memory over them.  Packages can be installed and removed
-in it for good, and nothing of it is left when the test ends.  Needs root and overlayfs."""
+"""A disposable root file system: an in-memory overlay of the host's. Packages can be installed and removed in it
+without affecting the host. Requires root and overlayfs.
+"""
 import subprocess
 
 from cairn_test import HANG_S, Skip
@@ -22,7 +23,7 @@ exec cat
 
 
 class Root:
-    """Lives as long as the process that holds its mounts, which ends with its standard input."""
+    """The overlay root. It exists as long as the process that holds its mounts, which exits when its stdin closes."""
 
     def __init__(self, t):
         self.root = t.dir / 'mnt' / 'root'
@@ -35,7 +36,7 @@ class Root:
             raise Skip(f'no root to throw away can be made here: {said}')
 
     def run(self, script, ok=True, timeout=HANG_S * 10):
-        """(what it said, exit code)"""
+        """Runs a shell script in the root. Returns (combined output, exit status)."""
         r = subprocess.run(['nsenter', '-t', str(self.holder.pid), '-m', 'chroot', str(self.root), 'sh', '-c', script],
                            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                            errors='replace', timeout=timeout)
@@ -43,12 +44,12 @@ class Root:
         return r.stdout, r.returncode
 
     def write(self, path, data):
-        """A program: a file of these bytes that can be run."""
+        """Writes an executable file."""
         subprocess.run(['nsenter', '-t', str(self.holder.pid), '-m', 'chroot', str(self.root), 'sh', '-c',
                         'cat > "$1" && chmod 0755 "$1"', 'sh', path], input=data, check=True, timeout=HANG_S)
 
     def install(self, *packages):
-        """Debian's, by apt."""
+        """Installs Debian packages with apt. Raises Skip if they are unavailable."""
         names = ' '.join(packages)
         if self.run(f'dpkg -s {names} >/dev/null 2>&1 || {APT} install -y --no-install-recommends {names}', ok=False)[1] != 0 \
                 and self.run(f'{APT} update && {APT} install -y --no-install-recommends {names}', ok=False)[1] != 0:

@@ -164,7 +164,7 @@ static int on_snapshot(void *arg, const struct peer_snapshot_in *in)
     return err;
 }
 
-/* ---- carrying updates out ---- */
+/* ---- Ready processing ---- */
 
 static void send_all(struct peer_node *n, const struct raft_message *messages, size_t count)
 {
@@ -195,7 +195,7 @@ static void store_write(struct peer_node *n, const struct raft_ready *u)
     raft_store_append(&n->store, u->entries, u->entry_count);
 }
 
-/* Updates die with the next step: what is needed later is copied. */
+/* The next Raft step invalidates the Ready, so data that is needed later is copied first. */
 static void process_ready(struct peer_node *n)
 {
     struct raft_ready u;
@@ -314,7 +314,7 @@ static void tick_fire(struct env_timer *t)
     n->o.env->exec->ops->timer_start(n->o.env->exec, &n->tick, n->o.heartbeat_ms);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void raft_make(struct peer_node *n, const struct raft_conf_state *conf)
 {

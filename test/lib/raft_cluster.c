@@ -22,14 +22,14 @@ enum {
     HEAL_TICKS_MAX = 3000,
 };
 
-/* A message on its way, with all it points to. */
+/* An in-flight message, with copies of all data that it points to. */
 struct packet {
     struct raft_message m;
     struct store_entries entries;
     struct raft_snapshot snapshot;
 };
 
-/* One storage write that is under way. */
+/* An in-flight storage write. */
 struct write {
     bool hard_changed;
     struct raft_hard_state hard;
@@ -50,15 +50,15 @@ struct member {
     struct write writes[PIPE_MAX];
     size_t write_count;
     struct store_entries to_apply;
-    struct raft_snapshot app; /* applied state: durable at once */
+    struct raft_snapshot app; /* applied state, durable immediately */
     struct raft_log_read reads[PIPE_MAX];
     size_t read_count;
     bool is_removed;
 };
 
-/* What the whole cluster may know about an entry. */
+/* The entry applied at an index, which all members must agree on. */
 struct applied_entry {
-    raft_term term; /* of the applied entry; 0 = none yet */
+    raft_term term; /* 0 if no member has applied it yet */
     uint64_t content;
 };
 
@@ -66,14 +66,14 @@ struct cluster {
     struct prng prng;
     uint64_t seed;
     uint64_t steps;
-    bool must_heal; /* the first voters stay: see cluster_heals */
+    bool must_heal; /* the initial voters stay; see cluster_heals */
     bool is_healing;
     struct member members[NODES];
     struct packet *network[NETWORK_MAX];
     size_t network_count;
     uint64_t leaders[TERM_MAX];
     struct applied_entry applied[INDEX_MAX];
-    raft_index committed_max; /* known by somebody */
+    raft_index committed_max; /* highest commit index on any member */
     raft_index read_floor[READS_MAX];
     uint64_t next_read;
     uint64_t next_content;
@@ -89,7 +89,7 @@ struct cluster {
         }                                                                                          \
     } while (0)
 
-/* Packets. */
+/* ---- packets ---- */
 
 static struct packet *packet_create(const struct raft_message *m)
 {
@@ -110,7 +110,7 @@ static void packet_destroy(struct packet *p)
     mem_free(p);
 }
 
-/* A snapshot is never lost without a word: its sender must hear how it went. */
+/* A snapshot is never dropped silently, because its sender must receive a status report. */
 static void network_send(struct cluster *c, struct packet *p)
 {
     bool is_snapshot = p->m.type == RAFT_MSG_SNAP;
@@ -124,7 +124,7 @@ static void network_send(struct cluster *c, struct packet *p)
     c->network[c->network_count++] = p;
 }
 
-/* Checks. */
+/* ---- checks ---- */
 
 static void check_leader(struct cluster *c, const struct member *m)
 {
@@ -146,7 +146,7 @@ static uint64_t content_of(const struct raft_entry *e)
     return e->data.len == 8 ? load_le64(e->data.data) : e->data.len;
 }
 
-/* Entries that two logs share by (term, index) have the same past: compare pairwise. */
+/* If two logs have an entry with the same term and index, all earlier entries must match. */
 static void check_log_matching(struct cluster *c, const struct raft *a, const struct raft *b)
 {
     raft_index hi = raft_log_last(&a->log) < raft_log_last(&b->log) ? raft_log_last(&a->log)
@@ -175,7 +175,7 @@ static void check_all(struct cluster *c, struct member *m)
     }
 }
 
-/* Steps. */
+/* ---- steps ---- */
 
 static void collect(struct cluster *c, struct member *m);
 
@@ -216,7 +216,7 @@ static void collect_write(struct cluster *c, struct member *m, const struct raft
     }
 }
 
-/* Takes the update of a member: writes and applications are queued, messages leave. */
+/* Takes a member's Ready: sends its messages and queues its writes and committed entries. */
 static void collect(struct cluster *c, struct member *m)
 {
     struct raft_ready u;
@@ -228,7 +228,7 @@ static void collect(struct cluster *c, struct member *m)
     if (u.has_append) {
         collect_write(c, m, &u);
     }
-    /* Only what is locally durable may be handed out. */
+    /* Raft may only return committed entries that are durable locally. */
     CLUSTER_ENSURE(c, u.committed_count == 0 ||
                           u.committed[u.committed_count - 1].index <= raft_store_last(&m->store));
     store_entries_append(&m->to_apply, u.committed, u.committed_count);
@@ -246,7 +246,7 @@ static void write_free(struct write *w)
     store_entries_deinit(&w->entries);
 }
 
-/* The oldest write becomes durable. */
+/* Makes the oldest in-flight write durable. */
 static void complete_write(struct cluster *c, struct member *m)
 {
     if (m->write_count == 0) {
@@ -282,7 +282,7 @@ static void apply_conf(struct cluster *c, struct member *m, const struct raft_en
     int rv = raft_conf_change_decode(e->type, e->data, &cc);
     CLUSTER_ENSURE(c, rv == 0);
     if (raft_apply_conf_change(m->raft, &cc, &m->app.meta.conf) != 0) {
-        return; /* impossible in this configuration, for everybody alike */
+        return; /* invalid change; all members reject it alike */
     }
     m->is_removed = !raft_members_is_voter(&m->raft->tracker.members, m->id) &&
                     !raft_ids_contains(&m->app.meta.conf.learners, m->id);
@@ -305,7 +305,7 @@ static void apply_one(struct cluster *c, struct member *m, const struct raft_ent
 static void apply(struct cluster *c, struct member *m)
 {
     for (size_t i = 0; i < m->to_apply.len; i++) {
-        if (m->to_apply.data[i].index > m->app.meta.index) { /* else a snapshot overtook it */
+        if (m->to_apply.data[i].index > m->app.meta.index) { /* else a snapshot covers it */
             apply_one(c, m, &m->to_apply.data[i]);
         }
     }
@@ -337,7 +337,7 @@ static void report_snapshot(struct cluster *c, const struct raft_message *m, boo
     }
 }
 
-/* A random packet arrives, perhaps not for the last time. */
+/* Delivers a random packet, and sometimes duplicates it. */
 static void deliver(struct cluster *c)
 {
     if (c->network_count == 0) {
@@ -443,7 +443,7 @@ static void boot(struct cluster *c, struct member *m)
     raft_check(m->raft);
 }
 
-/* A prefix of the writes made it, the rest did not. */
+/* Restarts a member from its durable state. In-flight writes are lost. */
 static void crash(struct cluster *c, struct member *m)
 {
     for (size_t i = 0; i < m->write_count; i++) {
@@ -502,7 +502,7 @@ void cluster_step(struct cluster *c)
     random_action(c, &c->members[prng_below(&c->prng, NODES)], prng_below(&c->prng, 100));
 }
 
-/* Everything that waits is done, in order. */
+/* Processes all pending work in order. */
 static void settle(struct cluster *c)
 {
     for (bool worked = true; worked;) {
@@ -536,7 +536,7 @@ static struct member *leader(struct cluster *c)
     return found;
 }
 
-/* All members of the leader's configuration have applied all of its log. */
+/* Returns whether all members of the leader's configuration have applied its whole log. */
 static bool is_fully_applied(struct cluster *c, const struct member *lead)
 {
     const struct raft_members *members = &lead->raft->tracker.members;
@@ -558,7 +558,7 @@ static void print_ids(const char *name, const struct raft_ids *ids)
     fprintf(stderr, ")");
 }
 
-/* For a failure: how everybody sees the world. */
+/* Prints each member's state after a failure. */
 static void print_members(const struct cluster *c)
 {
     for (int i = 0; i < NODES; i++) {
@@ -635,7 +635,7 @@ static void bootstrap(struct cluster *c, struct member *m)
         rcbuf_unref(e[i].owner);
         buf_deinit(&b[i]);
     }
-    /* The first write is durable before anything else happens, as in a start from flags. */
+    /* Make the bootstrap entries durable first, as a real member does. */
     collect(c, m);
     complete_write(c, m);
 }

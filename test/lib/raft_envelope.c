@@ -40,7 +40,7 @@ void envelope_add_response(struct envelope *p, const struct raft_message *m,
     if (ack != NULL) {
         p->responses[n].ack = *ack;
     }
-    for (size_t i = 0; i <= n; i++) { /* the array may have moved */
+    for (size_t i = 0; i <= n; i++) { /* realloc may have moved the array */
         struct envelope *r = &p->responses[i];
         r->t.m.snapshot = r->t.m.snapshot != NULL ? &r->snapshot : NULL;
         p->response_texts[i] = r->t;

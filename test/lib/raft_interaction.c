@@ -14,7 +14,7 @@ struct node {
     struct raft_config config;
     struct raft_store store;
     bool is_async;
-    struct raft_snapshot latest; /* state after the last applied entry: what a follower would get */
+    struct raft_snapshot latest; /* applied state; sent to followers as snapshot */
     struct envelope_queue append_work;
     struct envelope_queue apply_work;
     struct raft_hard_state prev_hard;
@@ -27,11 +27,11 @@ struct interaction {
     struct node *nodes[NODES_MAX];
     size_t node_count;
     struct envelope_queue network;
-    struct buf *out; /* of the running command */
+    struct buf *out; /* output of the current command */
     enum raft_text_level level;
 };
 
-/* Output: the highest level silences everything but errors. */
+/* The highest log level suppresses all output except errors. */
 
 static bool is_quiet(const struct interaction *env)
 {
@@ -69,7 +69,7 @@ static void emit_message(struct interaction *env, const struct envelope *p)
 
 typedef void (*node_fn)(struct interaction *env, struct node *n);
 
-/* Runs fn and indents what it says by two blanks. */
+/* Runs `fn` and indents its output by two spaces. */
 static void emit_indented(struct interaction *env, node_fn fn, struct node *n)
 {
     struct buf inner = BUF_INIT;
@@ -86,7 +86,7 @@ static void emit_indented(struct interaction *env, node_fn fn, struct node *n)
     buf_deinit(&inner);
 }
 
-/* Members. */
+/* ---- members ---- */
 
 static void step(struct node *n, const struct raft_event *ev)
 {
@@ -206,7 +206,7 @@ static void cmd_add_nodes(struct interaction *env, const struct script_cmd *cmd)
     }
 }
 
-/* Storage and application. */
+/* ---- storage and apply ---- */
 
 static void apply_conf(struct node *n, const struct raft_entry *e)
 {
@@ -244,7 +244,7 @@ static void write_storage(struct node *n, const struct raft_hard_state *hard,
     raft_store_append(&n->store, entries, count);
 }
 
-/* Everything an update holds, copied: it dies when raft is stepped. */
+/* A copy of a Ready, because the next Raft step invalidates the original. */
 struct ready {
     bool soft_changed;
     enum raft_role role;
@@ -257,7 +257,7 @@ struct ready {
     struct raft_snapshot snapshot;
     struct store_entries committed;
     struct envelope_queue messages;
-    struct envelope_queue self; /* to ourselves, after the write */
+    struct envelope_queue self; /* self-addressed; delivered after the write */
     bool needs_ack;
     struct raft_append_ack ack;
     struct raft_read_state *reads;
@@ -336,7 +336,7 @@ static void take_ready(struct node *n, struct ready *rd)
     rd->soft_changed = u.soft_changed;
     rd->role = u.role;
     rd->leader = u.leader;
-    /* etcd's flag leaves snapshots out. */
+    /* etcd's MustSync flag ignores snapshots. */
     rd->must_sync =
         u.entry_count > 0 || u.hard.term != n->prev_hard.term || u.hard.vote != n->prev_hard.vote;
     ensure(u.must_sync == (rd->must_sync || u.snapshot != NULL));
@@ -419,7 +419,7 @@ static void emit_ready(struct interaction *env, const struct ready *rd)
     buf_deinit(&text);
 }
 
-/* The synchronous form: acknowledge the write and the application. */
+/* Acknowledges the write and the applied entries (synchronous mode). */
 static void advance(struct node *n, struct ready *rd)
 {
     while (rd->self.len > 0) {
@@ -465,7 +465,7 @@ static void process_ready(struct interaction *env, struct node *n)
     mem_free(rd);
 }
 
-/* Says the responses of storage work and puts them on the network. */
+/* Prints the responses to a storage message and queues them on the network. */
 static void respond(struct interaction *env, struct envelope *work)
 {
     emit(env, "Responses:\n");
@@ -529,7 +529,7 @@ static void process_log_reads(struct interaction *env, struct node *n)
     }
 }
 
-/* The network. */
+/* ---- network ---- */
 
 static bool is_local(const struct raft_message *m)
 {
@@ -550,7 +550,7 @@ static void deliver_one(struct interaction *env, const struct envelope *p)
     }
 }
 
-/* Delivers or drops what waits for a member now, not what that leads to; returns how many. */
+/* Delivers or drops the messages now queued for `to`, but not follow-ups. Returns their count. */
 static size_t deliver(struct interaction *env, uint64_t to, int type, bool drop)
 {
     struct envelope_queue *due = mem_zalloc(sizeof(*due));
@@ -613,7 +613,7 @@ static void cmd_deliver(struct interaction *env, const struct script_cmd *cmd)
     }
 }
 
-/* Commands. */
+/* ---- commands ---- */
 
 static struct node *node_at(struct interaction *env, const char *id)
 {
@@ -622,7 +622,7 @@ static struct node *node_at(struct interaction *env, const char *id)
     return env->nodes[i - 1];
 }
 
-/* Nodes named by the arguments without a value, or all. */
+/* Collects the nodes named by arguments without a value, or all nodes if there are none. */
 static size_t named_nodes(struct interaction *env, const struct script_cmd *cmd, struct node **out)
 {
     size_t n = 0;
@@ -851,7 +851,7 @@ static void cmd_read_index(struct interaction *env, const struct script_cmd *cmd
     step(node_at(env, cmd->args[0].key), &ev);
 }
 
-/* What was handed out but not written is gone, and so is all that waits for it. */
+/* Restarts a node. Unwritten storage work and the responses that depend on it are lost. */
 static void cmd_crash(struct node *n)
 {
     envelope_queue_deinit(&n->append_work);
@@ -905,7 +905,7 @@ static bool handle_event(struct interaction *env, const struct script_cmd *cmd)
     return true;
 }
 
-/* Commands that move work along. */
+/* Commands that process pending work. */
 static bool handle_work(struct interaction *env, const struct script_cmd *cmd)
 {
     if (is(cmd, "process-ready")) {

@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/lib/raft_interaction: the environment of interaction scripts: members with a storage in
- * memory, a network that only delivers when told, and everything said about it as text.
+ * Interpreter for Raft interaction scripts. It runs members with in-memory storage and a network
+ * that delivers messages only on command, and prints every event as text.
  *
- * Commands are those of etcd's rafttest (interaction/ *.txt).  For what etcd does not have, scripts
- * of ours may also use: add-nodes ... log-bytes=N     in-memory bound of raft's log
- *   process-log-reads <id>        answer "read back from the WAL" requests
- *   read-index <id> <word>        a linearizable read; read states show in Ready
- *   tick <id> <n>
- *   crash <id>                    restart from what is durable
- * Both forms of etcd's Ready are made of the one update that raft gives out: with
- * async-storage-writes=true as it is, else written and acknowledged at once.  durable-terms=true:
- * as members run, see raft_config.unsafe_early_vote_requests.
+ * The commands are those of etcd's rafttest (the scripts in interaction/), plus these:
+ *   add-nodes ... log-bytes=N   limit the in-memory size of the Raft log
+ *   process-log-reads <id>      serve requests to read entries back from the WAL
+ *   read-index <id> <context>   start a linearizable read; its state appears in Ready
+ *   tick <id> <n>               advance the logical clock by n ticks
+ *   crash <id>                  restart from the durable state
+ *
+ * Both of etcd's Ready modes are derived from Cairn's single one. With async-storage-writes=true it
+ * is used as is. Otherwise writes are performed and acknowledged immediately. durable-terms=true
+ * selects the behavior of real members; see raft_config.unsafe_early_vote_requests.
  */
 #ifndef TEST_LIB_RAFT_INTERACTION_H
 #define TEST_LIB_RAFT_INTERACTION_H
@@ -20,9 +21,12 @@
 
 struct interaction;
 
+/* Creates an environment without members. */
 struct interaction *interaction_create(void);
+/* Frees the environment and its members. */
 void interaction_destroy(struct interaction *env);
-/* A script_handler; arg is the struct interaction. */
+/* Executes one command and appends its output to `out`. This is a script_handler whose `arg` is the
+ * struct interaction. */
 void interaction_handle(void *arg, const struct script_cmd *cmd, struct buf *out);
 
 #endif

@@ -8,7 +8,7 @@
 
 enum { VOTERS_MAX = 2 * RAFT_MEMBERS_MAX };
 
-/* What is known about each voter: an index, or 1 = no and 2 = yes; 0 = nothing. */
+/* The input for each voter: an acknowledged index, or a vote (1 = no, 2 = yes). 0 means none. */
 struct voter_inputs {
     uint64_t ids[VOTERS_MAX];
     uint64_t values[VOTERS_MAX];
@@ -54,7 +54,7 @@ static uint64_t to_input(const char *s)
     }
 }
 
-/* The order in which a config is written is the order of the inputs, so it is kept aside. */
+/* Inputs are listed in the order in which the script names the voters, so `order` records it. */
 static void parse_case(const struct script_cmd *cmd, struct quorum_case *c, uint64_t *order,
                        size_t *order_count)
 {
@@ -115,7 +115,7 @@ static void print_repeated(struct buf *out, char c, size_t n)
     }
 }
 
-/* The acknowledged indexes as bars. */
+/* Draws the acknowledged indexes as a bar chart. */
 static void describe(struct buf *out, const struct quorum_case *c)
 {
     const struct voter_inputs *k = &c->known;
@@ -147,7 +147,8 @@ static void check_same(struct buf *out, raft_index index, raft_index other, cons
     }
 }
 
-/* Lowering what is above the result anyway must not change it. */
+/* Lowering an acknowledged index that is already below the commit index must not change the
+ * result. */
 static void check_overlays(struct buf *out, const struct quorum_case *c, raft_index index)
 {
     for (size_t i = 0; i < c->known.count; i++) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/lib/raft_quorum_script: handlers of the scripts quorum/ *.txt and confchange/ *.txt.
+ * Command handlers (script_handler) for the golden scripts in quorum/ and confchange/.
  */
 #ifndef TEST_LIB_RAFT_QUORUM_SCRIPT_H
 #define TEST_LIB_RAFT_QUORUM_SCRIPT_H
@@ -8,14 +8,16 @@
 #include "raft/confchange.h"
 #include "test/lib/raft_script.h"
 
-/* arg is not used. */
+/* Executes a "committed" or "vote" command. `arg` is unused. */
 void quorum_script_handle(void *arg, const struct script_cmd *cmd, struct buf *out);
 
 struct confchange_script {
     struct raft_members members;
-    raft_index last_index; /* grows by one a command */
+    raft_index last_index; /* incremented by each command */
 };
 
+/* Executes a "simple", "enter-joint" or "leave-joint" command. `arg` is a struct confchange_script,
+ * initially zeroed. */
 void confchange_script_handle(void *arg, const struct script_cmd *cmd, struct buf *out);
 
 #endif

@@ -50,7 +50,7 @@ static char *skip_blanks(char *s)
     return s + strspn(s, " ,");
 }
 
-/* (v1, v2 v3) behind key=; returns what follows. */
+/* Parses the "(v1, v2 v3)" after "key=" and returns the rest of the line. */
 static char *parse_list(char *s, struct script_arg *a)
 {
     s = skip_blanks(s + 1);
@@ -115,7 +115,7 @@ static bool same(const struct buf *a, const struct buf *b)
     return a->len == b->len && (a->len == 0 || memcmp(a->data, b->data, a->len) == 0);
 }
 
-/* One command, its line already read; 1 when its output differs. */
+/* Runs the command whose first line is `line`. Returns 1 if its output differs, else 0. */
 static int run_command(struct reader *r, const char *path, char *line, struct buf *rewritten,
                        script_handler handler, void *arg)
 {
@@ -151,7 +151,7 @@ static void write_file(const char *path, struct buf *b)
     FILE *f = fopen(path, "wb");
     ensure(f != NULL);
     if (b->len > 1 && b->data[b->len - 1] == '\n' && b->data[b->len - 2] == '\n') {
-        b->len--; /* one newline at the end is enough */
+        b->len--; /* drop the final empty line */
     }
     fwrite(b->data, 1, b->len, f);
     fclose(f);

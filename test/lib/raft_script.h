@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/lib/raft_script: golden scripts: command, input lines, `----`, expected output, empty line.
+ * Runner for data-driven golden scripts. Each case has this form and ends with an empty line:
  *
  *     # comment
  *     command arg key=value key=(v1,v2)
@@ -8,8 +8,8 @@
  *     ----
  *     expected output
  *
- * The runner compares what the handler prints with what the file says, byte for byte.  With
- * REWRITE=1 in the environment a file of our own is rewritten instead.
+ * The handler's output is compared with the expected output byte for byte. If the environment has
+ * REWRITE=1, Cairn's own scripts are updated instead.
  */
 #ifndef TEST_LIB_RAFT_SCRIPT_H
 #define TEST_LIB_RAFT_SCRIPT_H
@@ -33,16 +33,17 @@ struct script_cmd {
 
 typedef void (*script_handler)(void *arg, const struct script_cmd *cmd, struct buf *out);
 
-/* Runs one file; returns the number of commands whose output differs (printed to stderr), or -1
- * when the file cannot be read. */
+/* Runs one script. Returns the number of commands whose output differs, or -1 if the file cannot be
+ * read. Differences are printed to stderr. `may_rewrite` permits REWRITE=1 to update the file. */
 int script_run(const char *path, bool may_rewrite, script_handler handler, void *arg);
 
-/* Value of key=..., or NULL. */
+/* Returns the first value of the argument `key`, or NULL. */
 const char *script_value(const struct script_cmd *cmd, const char *key);
 
-/* Names of the .txt files of a folder in order; -1 when it cannot be read.  Free with
- * script_files_free. */
+/* Lists the paths of the .txt files in `dir`, sorted. Returns their number, or -1 if the directory
+ * cannot be read. Free the list with script_files_free. */
 int script_files(const char *dir, char ***out_names);
+/* Frees a list returned by script_files. */
 void script_files_free(char **names, int count);
 
 #endif

@@ -20,7 +20,7 @@ int text_message_type_from(const char *name)
     return -1;
 }
 
-/* Go's %q for the printable text that scripts use. */
+/* Quotes like Go's %q, for the printable text that scripts use. */
 static void text_quoted(struct buf *out, struct slice s)
 {
     buf_append_byte(out, '"');

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/lib/raft_text: what raft/text has not, in the words of etcd's raft, for golden scripts.
+ * Formats Raft values exactly as etcd's raft library does, for golden scripts. It complements
+ * raft/text. Functions with an `out` buffer append to it.
  */
 #ifndef TEST_LIB_RAFT_TEXT_H
 #define TEST_LIB_RAFT_TEXT_H
@@ -11,7 +12,7 @@
 #include "raft/text.h"
 #include "raft/trace.h"
 
-/* The first four are those of base/log. */
+/* Log levels. The first four match those of base/log. */
 enum raft_text_level {
     TEXT_DEBUG,
     TEXT_INFO,
@@ -21,7 +22,7 @@ enum raft_text_level {
     TEXT_NONE,
 };
 
-/* etcd's storage messages and their "threads", which exist here only as text. */
+/* etcd's storage message types and thread IDs. Cairn has them only in script output. */
 enum {
     TEXT_MSG_STORAGE_APPEND = 19,
     TEXT_MSG_STORAGE_APPEND_RESP = 20,
@@ -32,7 +33,7 @@ enum {
 #define TEXT_APPEND_THREAD UINT64_MAX
 #define TEXT_APPLY_THREAD (UINT64_MAX - 1)
 
-/* A message as etcd prints it: raft's own, or one of the four above. */
+/* A printable message: a Raft message or one of the four storage messages above. */
 struct text_message {
     struct raft_message m; /* m.type holds the number of either kind */
     uint64_t vote;
@@ -40,19 +41,28 @@ struct text_message {
     size_t response_count;
 };
 
+/* Returns the level's name in upper case. */
 const char *text_level_name(enum raft_text_level level);
-/* -1 when there is no such type. */
+/* Returns the number of the message type `name`, or -1 if it is unknown. */
 int text_message_type_from(const char *name);
+/* Formats one entry, without a newline. */
 void text_entry(struct buf *out, const struct raft_entry *e);
+/* Formats entries, one per line. */
 void text_entries(struct buf *out, const struct raft_entry *entries, size_t count);
+/* Formats a message with its entries, snapshot and responses. Each line starts with `indent`. */
 void text_message(struct buf *out, const char *indent, const struct text_message *m);
+/* Formats a HardState. */
 void text_hard_state(struct buf *out, const struct raft_hard_state *hs);
+/* Formats a snapshot's index, term and ConfState. */
 void text_snapshot(struct buf *out, const struct raft_snapshot *s);
-/* One line a member. */
+/* Formats the replication progress, one line per member. */
 void text_members(struct buf *out, const struct raft_members *m);
-/* "v1 l2 r3 u4"; false on a word that is none. */
+/* Parses changes such as "v1 l2 r3 u4" (voter, learner, remove, update). Returns false on invalid
+ * input. */
 bool text_parse_changes(const char *s, struct raft_conf_change_v2 *out);
+/* Returns etcd's message for a rejected configuration change. */
 const char *text_changer_error(enum raft_changer_error err);
+/* Returns etcd's name for a vote result. */
 const char *text_quorum_result(enum quorum_result result);
 
 #endif

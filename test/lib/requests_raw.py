@@ -1,4 +1,4 @@
-"""gRPC requests built by hand, and clients that compare whole responses.  Standard library only."""
+"""Builders for encoded gRPC requests, and a client that returns complete responses for comparison."""
 import gzip
 
 import h2raw
@@ -13,15 +13,17 @@ EQUAL, GREATER, LESS, NOT_EQUAL = range(4)
 
 
 def message(*pairs):
-    """A protobuf message of (field number, value); zero and empty values are left out."""
+    """Encodes (field number, value) pairs as a protobuf message, omitting zero and empty values."""
     return b''.join(field(n, v) for n, v in pairs if v)
 
 
 def compare(key, end=b'', target=VERSION, result=GREATER):
+    """Returns the compare field of a TxnRequest, with a zero operand."""
     return field(1, message((1, result), (2, target), (3, key), (64, end)))
 
 
 def op_range(key, end=b'', *more):
+    """Returns a RequestOp with a range. `more` holds extra (field number, value) pairs, as in op_put and op_delete."""
     return field(1, message((1, key), (2, end), *more))
 
 
@@ -38,11 +40,12 @@ def op_txn(body):
 
 
 def txn(compares=(), success=(), failure=()):
+    """Returns an encoded TxnRequest."""
     return b''.join([*compares, *(field(2, op) for op in success), *(field(3, op) for op in failure)])
 
 
 def tree(op, *widths):
-    """Operations that hold `op` as many times as the product of `widths`, in nested transactions."""
+    """Returns operations that contain `op` as many times as the product of `widths`, in nested transactions."""
     ops = [op] * widths[-1]
     for width in reversed(widths[:-1]):
         ops = [op_txn(txn(success=ops))] * width
@@ -57,6 +60,7 @@ class Caller(Client):
         self.headers = [('token', token)] if token else []
 
     def request(self, path, body=b''):
+        """Makes a unary call and returns the response. Raises Status on an error."""
         return self.call(path, body, self.headers)
 
     def start(self, path, body):
@@ -73,7 +77,7 @@ class Caller(Client):
         return number
 
     def outcome(self, path, body=b''):
-        """(0, messages) or (code, text)."""
+        """Makes a call. Returns (0, messages) or (error code, error text)."""
         try:
             return 0, self.finish(self.start(path, body))
         except Status as e:
@@ -84,12 +88,13 @@ class Caller(Client):
         assert code == 0, text
 
     def fill(self, prefix, count, value=b'v'):
+        """Writes `count` keys under the prefix."""
         for first in range(0, count, 128):
             self.request(KV + 'Txn', txn(success=[op_put(b'%s%06d' % (prefix, i), value)
                                               for i in range(first, min(count, first + 128))]))
 
     def add_user(self, name, *permissions):
-        """The password is the name.  permissions: (type, key, end)."""
+        """Adds a user and a role with this name, which is also the password. `permissions` are (type, key, end)."""
         self.request(AUTH + 'UserAdd', message((1, name), (2, name)))
         self.request(AUTH + 'RoleAdd', message((1, name)))
         self.request(AUTH + 'UserGrantRole', message((1, name), (2, name)))
@@ -97,19 +102,22 @@ class Caller(Client):
             self.request(AUTH + 'RoleGrantPermission', message((1, name), (2, message((1, kind), (2, key), (3, end)))))
 
     def enable_auth(self):
+        """Adds root and enables authentication."""
         self.add_user(b'root')
         self.request(AUTH + 'AuthEnable')
 
     def login(self, name):
+        """Returns a token for the user, whose password is its name."""
         return dict(fields(self.request(AUTH + 'Authenticate', message((1, name), (2, name)))))[2].decode()
 
     def log_position(self):
-        """(term, index) of the member's Raft log."""
+        """Returns (term, index) of the member's Raft log."""
         status = dict(fields(self.request('/etcdserverpb.Maintenance/Status')))
         return status[6], status[5]
 
 
 def user(port, name):
+    """Returns a Caller that is logged in as the user."""
     anonymous = Caller(port)
     token = anonymous.login(name)
     anonymous.close()

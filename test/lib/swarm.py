@@ -1,4 +1,6 @@
-"""Members of a cluster, greedy clients (abuse.py) beside an innocent one (well_behaved_client.py), and what must hold."""
+"""Runs abusive clients (abuse.py) alongside a well-behaved one (well_behaved_client.py) and checks that it is
+unaffected.
+"""
 import random
 import time
 
@@ -12,14 +14,16 @@ KEYS = 10_000
 
 
 def cluster_of(t, size, how, keys=KEYS, **kw):
-    """It has `ways` to its members, that of the leader first."""
+    """Starts a cluster with the authentication mode `how` and fills it. Its `endpoints` list starts with the
+    leader's.
+    """
     c = Cluster(t, size, is_tls=how == 'certificates', **kw).start()
     leader = c.leader()
     if how == 'users':
         enable_auth(c.ctl)
         flags = c.flags
         c.flags = lambda members=None: [*flags(members), '--user', 'root:root']
-        c.wait()  # all members know of it
+        c.wait()  # until all members have enabled authentication
     c.ways = [Endpoint(m.client_port, certs=c.certs, user='root' if how == 'users' else '')
               for m in sorted(c.members, key=lambda m: m is not leader)]
     fill(c.ways[0], keys)
@@ -27,11 +31,14 @@ def cluster_of(t, size, how, keys=KEYS, **kw):
 
 
 def terms(c):
+    """Returns the set of Raft terms that the members report."""
     return {s['raftTerm'] for s in c.status().values()}
 
 
 class AbuseRun:
-    """with Beside(cluster, kinds, seed) as b: time passes.  Then nobody has lost anything, and the leader leads."""
+    """Context manager that runs the clients. On exit, it asserts that the well-behaved one saw no error and the
+    leader is unchanged.
+    """
 
     def __init__(self, c, kinds, seed):
         dice = random.Random(seed)
@@ -58,7 +65,7 @@ class AbuseRun:
 
 
 def random_kinds(count, seed):
-    """Each kind at least once, if there are enough."""
+    """Returns `count` random kinds of client, with every kind included if the count allows."""
     dice = random.Random(seed)
     kinds = [*KINDS, *dice.choices(list(KINDS), k=count)][:count] if count >= len(KINDS) else dice.sample(list(KINDS), count)
     dice.shuffle(kinds)
@@ -66,7 +73,7 @@ def random_kinds(count, seed):
 
 
 def quiet(c, secs):
-    """What the innocent client has when it is alone."""
+    """Runs the well-behaved client alone for `secs` seconds, as a baseline, and returns it."""
     with WellBehavedClient(c.ways[0]) as i:
         time.sleep(secs)
     assert not i.wrong, i.wrong

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
-"""Stands in for systemctl on the machines of test/lib/machines.py, where no systemd runs: reads the installed unit
-with its drop-ins and does what the operations page needs: enable, disable (with --now), start, stop, restart,
-reload, daemon-reload, and `show -P MainPID`.  A start of Type=notify returns when the service says READY=1, as the real one's does."""
+"""Emulates systemctl on the machines of test/lib/machines.py, where no systemd runs.
+
+It reads the installed unit with its drop-ins and supports what docs/operations.md needs: enable and disable (with
+--now), start, stop, restart, reload, daemon-reload and `show -P MainPID`. As with Type=notify, a start returns when
+the service sends READY=1.
+"""
 import grp
 import os
 import pathlib
@@ -32,7 +35,7 @@ def unit_file(name):
 
 
 def settings(path):
-    """{key: [values]} of [Service] and [Install], drop-ins last."""
+    """Returns {key: [values]} from the unit file, followed by its drop-ins."""
     files = [path]
     for p in PATHS:
         files += sorted(pathlib.Path(p, path.name + '.d').glob('*.conf'))
@@ -49,6 +52,7 @@ def settings(path):
 
 
 def environment(s):
+    """Returns the variables from Environment= and EnvironmentFile=."""
     env = {'PATH': os.environ.get('PATH', '/usr/bin')}
     for value in s.get('Environment', []):
         env.update(word.partition('=')[::2] for word in shlex.split(value))
@@ -70,7 +74,7 @@ def pid_path(path):
 
 
 def running(path):
-    """The pid, or None."""
+    """Returns the PID of the service, or None if it is not running."""
     try:
         pid = int(pid_path(path).read_text())
         state = re.search(r'\) (\S)', pathlib.Path(f'/proc/{pid}/stat').read_text()).group(1)
@@ -140,7 +144,7 @@ def stop(path):
 
 
 def links(path):
-    """What enable makes."""
+    """Returns the symbolic links that `enable` creates."""
     names = [path.name, *settings(path).get('Alias', [])]
     return [pathlib.Path('/etc/systemd/system') / n for n in names if n != path.name] + \
         [pathlib.Path('/etc/systemd/system/multi-user.target.wants') / path.name]

@@ -11,6 +11,7 @@ KEYS = {'AWS_ACCESS_KEY_ID': 'key', 'AWS_SECRET_ACCESS_KEY': 'secret'}
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
+    """Implements GET, PUT, DELETE and object listing."""
     protocol_version = 'HTTP/1.1'
 
     def log_message(self, *args):
@@ -59,7 +60,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class TinyS3(http.server.ThreadingHTTPServer):
-    """`reject(handler, body)` may return (status, body) to answer instead.  `certs`: a directory of tools/certs.sh."""
+    """A running server. `reject(handler, body)` may return (status, body) to override the response.
+
+    `certs` is a directory from tools/certs.sh and enables HTTPS.
+    """
 
     def __init__(self, t, certs=None):
         super().__init__(('127.0.0.1', free_port()), Handler)

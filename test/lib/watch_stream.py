@@ -1,11 +1,11 @@
-"""A Watch stream by hand, over h2client: requests as dictionaries, responses decoded.  Standard library only."""
+"""A Watch stream client on top of h2client, and a minimal protobuf decoder."""
 import struct
 
 from h2client import DATA, END_STREAM, Client, field, message
 
 
 def fields(data):
-    """[(number, value)] of a protobuf message: numbers and bytes."""
+    """Decodes a protobuf message into [(field number, value)]. Supports varint and length-delimited fields."""
     at, out = 0, []
 
     def varint():
@@ -32,16 +32,19 @@ def fields(data):
 
 
 def signed(n):
+    """Interprets an unsigned 64-bit value as int64."""
     return n - (1 << 64) if n >> 63 else n
 
 
 def kv(data):
+    """Decodes a KeyValue into a dict."""
     f = dict(fields(data))
     return {'key': f.get(1, b'').decode(), 'create': f.get(2, 0), 'mod': f.get(3, 0), 'version': f.get(4, 0),
             'value': f.get(5, b'').decode(), 'lease': f.get(6, 0)}
 
 
 def event(data):
+    """Decodes an Event into a dict."""
     f = dict(fields(data))
     e = {'type': 'DELETE' if f.get(1, 0) else 'PUT', 'kv': kv(f[2])}
     if 3 in f:
@@ -50,13 +53,14 @@ def event(data):
 
 
 def short(e):
-    """PUT k=v@rev (was: old)"""
+    """Formats an event as "PUT k=v@rev (was old@rev)"."""
     k = e['kv']
     text = f"{e['type']} {k['key']}={k['value']}@{k['mod']}" if e['type'] == 'PUT' else f"DELETE {k['key']}@{k['mod']}"
     return text + (f" (was {e['prev']['value']}@{e['prev']['mod']})" if 'prev' in e else '')
 
 
 class Response:
+    """A decoded WatchResponse. Tests compare its repr."""
     def __init__(self, data):
         f = fields(data)
         one = dict(f)
@@ -77,6 +81,7 @@ class Response:
 
 
 class WatchStream:
+    """One Watch stream on its own connection. `window` is the stream's flow control window in bytes."""
     def __init__(self, port, window=1 << 20, headers=(), tls=False):
         self.client = Client(port, window=window, tls=tls)
         self.stream = self.client.call('/etcdserverpb.Watch/Watch', headers=headers)
@@ -86,22 +91,26 @@ class WatchStream:
         self.client.frame(DATA, 0, self.stream, message(body))
 
     def half_close(self):
+        """Closes the request side of the stream."""
         self.client.frame(DATA, END_STREAM, self.stream, b'')
 
     def create(self, key, end=b'', rev=0, progress=False, filters=(), prev=False, id=0, fragment=False):
+        """Sends a WatchCreateRequest."""
         body = field(1, key) + field(2, end) + field(3, rev % (1 << 64)) + field(4, int(progress))
         body += b''.join(field(5, f) for f in filters)
         body += field(6, int(prev)) + field(7, id % (1 << 64)) + field(8, int(fragment))
         self.send(field(1, body))
 
     def cancel(self, id):
+        """Sends a WatchCancelRequest."""
         self.send(field(2, field(1, id % (1 << 64))))
 
     def progress(self):
+        """Sends a WatchProgressRequest."""
         self.send(field(3, b''))
 
     def read(self):
-        """The next response."""
+        """Returns the next Response. Fails if the stream ends."""
         while True:
             if len(self.bytes) >= 5:
                 length = struct.unpack('>I', self.bytes[1:5])[0]
@@ -116,6 +125,7 @@ class WatchStream:
                     self.client.grow(self.stream, len(payload))
 
     def wait_end(self):
+        """Reads until the server ends the stream."""
         while self.stream not in self.client.ended:
             self.client.read_frame()
 

@@ -1,6 +1,8 @@
-"""A client like any other: 20 puts and 20 gets a second, and a lease of 5 seconds.  Nothing may go wrong for it that the
-libraries of etcd would not put right unseen; and since they do not repeat a put, and notice when a lease is lost, that
-is nothing at all."""
+"""A well-behaved client that does 20 puts and 20 gets per second and keeps a 5 s lease alive.
+
+Every error counts as a failure, because etcd's client libraries could hide none of them: they do not retry a put,
+and they report a lost lease.
+"""
 import random
 import threading
 import time
@@ -14,11 +16,14 @@ GRANT, KEEPALIVE = ('/etcdserverpb.Lease/Lease' + name for name in ('Grant', 'Ke
 
 
 def percentile_ms(times, part):
+    """Returns the quantile `part` (0 to 1) of the latencies `times`, converted from seconds to milliseconds."""
     return sorted(times)[min(len(times) - 1, int(len(times) * part))] * 1000 if times else 0
 
 
 class WellBehavedClient:
-    """Works while it is entered; then `times` are seconds by request, and p50_ms, p99_ms, max_ms of all."""
+    """Context manager that runs the client. Afterward, `times` holds the latencies in seconds and `wrong` the
+    errors.
+    """
 
     def __init__(self, way):
         self.way, self.key = way, b'mine/%d' % random.getrandbits(40)
@@ -28,7 +33,7 @@ class WellBehavedClient:
     def guard(self, fn):
         try:
             fn()
-        except Exception as e:  # whatever it was: its user would have seen it
+        except Exception as e:  # an application would have seen any exception
             self.wrong.append(f'{fn.__name__}, after {len(self.times)} requests: {type(e).__name__} {e}')
 
     def request(self):

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""make deb: the packages are clean, and can be installed beside etcd, upgraded, removed and purged."""
+"""Tests `make deb`: the packages pass lintian and can be installed alongside etcd, upgraded, removed and purged."""
 import pathlib
 import sys
 
@@ -9,7 +9,7 @@ from cairn_test import ROOT, main  # noqa: E402
 from overlay_root import APT, Root  # noqa: E402
 
 OUT = ROOT / 'build/deb'
-# A member of the installed package, as its user, in a network of its own.
+# Runs the installed server as its service user, in a private network namespace.
 START = '''unshare --net sh -c 'ip link set lo up
 install -d -o cairn -g cairn /var/lib/cairn
 setpriv --reuid=cairn --regid=cairn --clear-groups cairn --data-dir /var/lib/cairn/default >/tmp/log 2>&1 &
@@ -25,7 +25,7 @@ def built(t):
 
 
 def build_next_version(root):
-    """The same packages, a version on, and with another default in the settings."""
+    """Repackages the packages with a higher version and a changed default configuration file."""
     root.run(f'''set -e; cd {OUT}; mkdir next
 for p in cairn cairn-client cairn-etcd-compat; do
   dpkg-deb -R ${{p}}_*.deb next/$p
@@ -40,7 +40,7 @@ def test_packages(t):
     said, _ = root.run(f'cd {OUT} && lintian --allow-root --fail-on error,warning *.deb', ok=False)
     assert [line for line in said.splitlines() if line[:2] in ('E:', 'W:')] == [], said
 
-    # Beside an etcd, whose names stay its own.
+    # Installed alongside etcd, which keeps its program names.
     root.install('etcd-server', 'etcd-client')
     root.run(f'cd {OUT} && dpkg -i cairn_*.deb cairn-client_*.deb')
     assert 'etcd-server' in root.run('dpkg -S /usr/bin/etcd')[0]
@@ -49,20 +49,20 @@ def test_packages(t):
     root.run('dpkg -s etcd-server >/dev/null && test ! -L /usr/bin/etcd')
     assert root.run(START)[0] == 'a\nb\n', root.run('cat /tmp/log')[0]
 
-    # Upgraded: what was said in the settings stays.
+    # An upgrade keeps local configuration changes.
     root.run('sed -i "s/^#ETCD_NAME=.*/ETCD_NAME=mine/" /etc/default/cairn')
     build_next_version(root)
     root.run(f'cd {OUT}/next && dpkg --force-confold -i cairn.deb cairn-client.deb')
     assert '+next' in root.run("dpkg-query -W cairn")[0]
     root.run('grep -qx ETCD_NAME=mine /etc/default/cairn')
 
-    # With etcd gone its names may come.
+    # Once etcd is removed, the compatibility package can provide its names.
     root.run(f'{APT} remove -y etcd-server etcd-client && dpkg -i {OUT}/next/cairn-etcd-compat.deb')
     assert root.run('etcd --version')[0].startswith('etcd Version: 3.7')
     assert root.run('etcdctl version && etcdutl version')[0].startswith('etcdctl version: 3.7')
     root.run('test -e /usr/share/man/man1/etcd.1.gz && test -e /usr/lib/systemd/system/etcd.service')
 
-    # Removed: settings and data stay; purged: the data.
+    # Removal keeps the configuration and the data. A purge keeps only the data.
     root.run('dpkg -r cairn-etcd-compat cairn cairn-client')
     left = root.run('ls -d /usr/bin/cairn* /usr/bin/etcd* /usr/lib/systemd/system/cairn* 2>/dev/null', ok=False)[0]
     assert left == '', left

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""make dist, make image: two builds in two folders are equal; the programs and the image run with nothing of a machine."""
+"""Tests `make dist` and `make image`: builds in two directories are identical, and the programs and the image need
+nothing from the host.
+"""
 import gzip
 import hashlib
 import io
@@ -19,11 +21,11 @@ from overlay_root import Root  # noqa: E402
 
 BUILD_S = HANG_S * 15
 PROGRAMS = ('cairn', 'cairnctl', 'cairnutl')
-made = {}  # the static programs of this run
+made = {}  # the static programs built in this run, by name
 
 
 def copy_sources(folder):
-    """The tree without what was built in it."""
+    """Copies the source tree, without build output, into the directory."""
     names = subprocess.run(['git', 'ls-files', '-z', '-c', '-o', '--exclude-standard'], cwd=ROOT, capture_output=True,
                            check=True).stdout.decode().split('\0')
     for name in filter(None, names):
@@ -33,7 +35,7 @@ def copy_sources(folder):
 
 
 def built(t, name):
-    """The folder of make dist in a copy of the tree; nothing compiled before is taken."""
+    """Builds the release in a fresh copy of the tree, without ccache. Returns the output directory."""
     tree = t.dir / name / 'tree'
     copy_sources(tree)
     env = {**os.environ, 'CCACHE_DISABLE': '1', 'SOURCE_DATE_EPOCH': '1700000000', 'MAKEFLAGS': ''}
@@ -44,7 +46,9 @@ def built(t, name):
 
 
 def unpack_image(path, root):
-    """As a container runtime does: by index, manifest and digests.  (what config says)"""
+    """Unpacks an OCI image by index, manifest and digests, as a container runtime does. Returns its runtime
+    configuration.
+    """
     with tarfile.open(path) as t:
         blobs = {m.name: t.extractfile(m).read() for m in t if m.isfile()}
 
@@ -66,7 +70,7 @@ def run_image(t, path):
     root = t.dir / 'root'
     root.mkdir()
     config = unpack_image(path, root)
-    (root / 'etc/hosts').write_text('127.0.0.1 localhost\n')  # every container runtime does
+    (root / 'etc/hosts').write_text('127.0.0.1 localhost\n')  # container runtimes provide this file
     port, peer = free_port(), free_port()
     user, group = config['User'].split(':')
     assert user != '0'
@@ -85,7 +89,9 @@ def run_image(t, path):
 
 
 def smoke_script(runner=''):
-    """In the folder of the programs: a member, a client that writes and reads, a look at the file."""
+    """Returns a script that starts a member, writes and reads a key, and hashes the database. It runs in the program
+    directory.
+    """
     url, peer = f'http://127.0.0.1:{free_port()}', f'http://127.0.0.1:{free_port()}'
     return f'''{runner} ./cairn --version
 {runner} ./cairn --data-dir /tmp/data --listen-client-urls {url} --advertise-client-urls {url} \\
@@ -116,7 +122,7 @@ def test_dist_and_image(t):
 
 
 def on_debian(t, release):
-    """The static programs on a fresh root of that release."""
+    """Runs the static programs in a fresh root of the Debian release."""
     root = Root(t)
     root.install('debootstrap')
     said, rc = root.run(f'debootstrap --variant=minbase {release} /srv/debian', ok=False)
@@ -140,7 +146,7 @@ def test_debian_13(t):
 
 
 def test_arm64(t):
-    """Built here for the other processor; a member and a client of it run under qemu."""
+    """Cross-compiles for arm64 and runs a member and a client under qemu."""
     root = Root(t)
     if os.uname().machine != 'x86_64' or root.run(f'cd {ROOT} && tools/deps.sh arm64', ok=False)[1] != 0:
         raise Skip('no compiler, qemu or libraries for arm64 can be had here')

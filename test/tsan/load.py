@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""Load against a server built with the thread sanitizer: every kind of request, large answers, TLS, watches,
-leases, locks, users, the JSON gateway, streams that are reset, connections that come and go, jobs of all lanes, an
-orderly stop in the middle of it, a second start.  A report of the sanitizer ends the server with status 66.
+"""Runs a mixed load against a server built with ThreadSanitizer. A sanitizer report ends the server with status 66.
+
+The load covers all request types, large responses, TLS, watches, leases, locks, users, the JSON gateway, stream
+resets, connection churn and jobs for every background thread. It includes a graceful shutdown under load and a
+restart.
 
 usage: test/tsan/load.py [--build build-tsan] [--seconds 40]
 """
@@ -36,7 +38,7 @@ def put(key, value):
 
 
 class Load:
-    """Workers that go on until stop is set; what the server refuses or cuts is no failure here."""
+    """Worker threads that run until `stop` is set. Rejected requests and closed connections are not failures here."""
 
     def __init__(self, server, seed):
         self.server, self.seed = server, seed
@@ -60,7 +62,7 @@ class Load:
                 fn(rng)
                 with self.lock:
                     self.counts[fn.__name__] = self.counts.get(fn.__name__, 0) + 1
-            except (OSError, EOFError, AssertionError):  # http_raw asserts that an answer is whole
+            except (OSError, EOFError, AssertionError):  # http_raw asserts that a response is complete
                 if self.server.process.poll() is not None:
                     return
             except subprocess.TimeoutExpired:
@@ -140,7 +142,9 @@ class Load:
         c.close()
 
     def watches(self, rng):
-        """Many on a stream, from now and from the past, some cancelled, while others write."""
+        """Creates many watches on one stream, from current and old revisions, and cancels some while other workers
+        write.
+        """
         c = self.client(rng)
         s = c.call(WATCH, field(1, field(1, b'k') + field(2, b'l') + field(4, 1)), end=False)
         for i in range(1, 20):
@@ -165,7 +169,7 @@ class Load:
         c.close()
 
     def gateway(self, rng):
-        """Requests in JSON, and a watch in JSON that is read a little and left."""
+        """Sends JSON requests, and abandons a JSON watch after its first response."""
         port = self.server.client_port
         post(port, '/v3/kv/put', {'key': 'azE=', 'value': 'djE='})
         post(port, '/v3/kv/range', {'key': 'YmlnLw==', 'range_end': 'YmlnMA=='})
@@ -176,7 +180,7 @@ class Load:
         watch.close()
 
     def users(self, rng):
-        """Authentication goes on and off; while it is on, most of the others are refused."""
+        """Enables and disables authentication. While it is enabled, most requests of the other workers are rejected."""
         port, root = self.server.client_port, {'name': 'root', 'password': 'r'}
         perm = {'permType': 'READWRITE', 'key': 'aw==', 'range_end': 'bA=='}
         for path, body in [('user/add', root), ('role/add', {'name': 'root'}),
@@ -237,9 +241,9 @@ def run(build, seconds):
         loads[0].begin()
         time.sleep(seconds * 0.8)
         if s.process.poll() is None:
-            # Refused where authentication begins just now.
+            # This fails if authentication is being enabled at this moment.
             s.ctl('snapshot', 'save', str(t.dir / 'backup.db'), *ROOT_USER, ok=False)
-        s.stop()  # in the middle of it
+        s.stop()  # under load
         loads[0].end()
         check(s, -15)
         s.start()

@@ -1,24 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/array: room for one more in an array that grows.
+ * Growable arrays with amortized constant-time append.
  *
  *     ARRAY_RESERVE(l->items, l->len, l->cap, 16);
  *     l->items[l->len++] = item;
  *
- * Design      The owner keeps pointer, length and capacity under names of his own (start with NULL,
- *             0, 0); the capacity begins with `first` and doubles, so that n items cost n moves.  A
- *             list of a handful that hardly ever changes needs none of it.
- * Ownership   The owner frees the array with mem_free.  Pointers into it die when it grows.
- * Limits      What fits the type of the capacity; asserted.  What a peer can make grow has a bound
- *             before it comes here.
- * Failure     Aborts when memory ends.  Thread any, one at a time.
+ * The caller keeps the pointer, the length and the capacity in its own fields, initially NULL, 0
+ * and 0, and frees the array with mem_free. Growth invalidates pointers into the array. If a peer
+ * controls the length, the caller must bound it first.
  */
 #ifndef BASE_ARRAY_H
 #define BASE_ARRAY_H
 
 #include "base/buf.h"
 
-/* Evaluates its arguments more than once. */
+/* Reserves capacity for one more element. The capacity starts at `first` and doubles. Aborts when
+ * out of memory or if the capacity overflows its type. Evaluates its arguments more than once. */
 #define ARRAY_RESERVE(items, len, cap, first)                                                      \
     do {                                                                                           \
         if ((len) == (cap)) {                                                                      \

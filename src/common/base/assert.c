@@ -6,7 +6,7 @@
 
 void ensure_failed(const char *expr, const char *file, int line)
 {
-    /* stdio only here: the process is about to end, and nothing else may be trusted any more. */
+    /* Use only stdio: the rest of the process state can no longer be trusted. */
     fprintf(stderr, "cairn: invariant broken: %s (%s:%d); this process stops, the data is kept\n",
             expr, file, line);
     abort();

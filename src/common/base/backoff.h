@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/backoff: exponential backoff for retry loops.
+ * Exponential backoff for retry loops.
  */
 #ifndef BASE_BACKOFF_H
 #define BASE_BACKOFF_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/base64: see base64.h.
+ * Base64 codec. Error positions match Go's decoder.
  */
 #include "base/base64.h"
 
@@ -28,7 +28,7 @@ void base64_encode(struct buf *out, struct slice s, unsigned form)
     out->len = end;
 }
 
-/* The six bits of a digit, -1 for any other byte. */
+/* Returns the 6-bit value of a digit, or -1 for any other byte. */
 static int digit_value(uint8_t c, unsigned form)
 {
     if (c >= 'A' && c <= 'Z') {
@@ -52,7 +52,7 @@ static size_t skip_line_ends(struct slice s, size_t i, unsigned form)
     return i;
 }
 
-/* Four digits, or fewer at the end. */
+/* A group of four digits. The last group may have fewer. */
 struct quantum {
     uint8_t digits[4];
     size_t count;
@@ -65,7 +65,7 @@ static int corrupt(size_t *bad_at, size_t at)
     return ERR_MALFORMED;
 }
 
-/* The padding that begins at `at`, behind `count` digits; nothing may follow it. */
+/* Validates the padding that starts at `at`, after `count` digits. It must end the input. */
 static int parse_padding(struct slice s, unsigned form, size_t at, size_t count, size_t *bad_at)
 {
     size_t i = at + 1;

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/bytes: fixed-width integers in little and big endian at any alignment, and base-128 varints;
- * memory ahead of its use.
+ * Integer encodings: fixed-width little- and big-endian at any alignment, and protobuf varints.
  */
 #ifndef BASE_BYTES_H
 #define BASE_BYTES_H
@@ -12,6 +11,7 @@
 
 enum { VARINT_BYTES_MAX = 10 };
 
+/* Defines load_leN, store_leN, load_beN and store_beN for N = `bits`. */
 #define BYTES_DEFINE(bits, le, be)                                                                 \
     static inline uint##bits##_t load_le##bits(const void *p)                                      \
     {                                                                                              \
@@ -48,7 +48,7 @@ BYTES_DEFINE(32, __builtin_bswap32, BYTES_SAME)
 BYTES_DEFINE(64, __builtin_bswap64, BYTES_SAME)
 #endif
 
-/* On their way from memory to the core meanwhile.  Nothing is read: any address will do. */
+/* Prefetches `len` bytes into the CPU cache. Never faults, so any address is allowed. */
 static inline void bytes_prefetch(const void *from, size_t len)
 {
     enum { LINE_BYTES = 64 };
@@ -57,23 +57,26 @@ static inline void bytes_prefetch(const void *from, size_t len)
     }
 }
 
+/* Returns the smaller argument. */
 static inline uint64_t u64_min(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
 
+/* Returns the larger argument. */
 static inline uint64_t u64_max(uint64_t a, uint64_t b)
 {
     return a > b ? a : b;
 }
 
+/* Returns the encoded size of `v`: 1 to 10 bytes. */
 static inline size_t varint_len(uint64_t v)
 {
-    /* 9 / 64 is as good as 1 / 7 up to 64 bits, and no division. */
+    /* Multiplying by 9/64 matches dividing by 7 for up to 64 bits, and is faster. */
     return ((size_t)(63 - __builtin_clzll(v | 1)) * 9 + 73) / 64;
 }
 
-/* Writes at most VARINT_BYTES_MAX bytes; returns the number written. */
+/* Encodes `v` into `out`. Returns the number of bytes written, at most VARINT_BYTES_MAX. */
 static inline size_t varint_put(uint8_t *out, uint64_t v)
 {
     size_t n = 0;
@@ -85,7 +88,8 @@ static inline size_t varint_put(uint8_t *out, uint64_t v)
     return n;
 }
 
-/* Bytes consumed, or 0 when the input ends early or the varint is longer than 10 bytes. */
+/* Decodes a varint. Returns the number of bytes consumed, or 0 if it is truncated or exceeds 64
+ * bits. */
 static inline size_t varint_get(const uint8_t *p, size_t len, uint64_t *out)
 {
     uint64_t v = 0;

@@ -19,7 +19,7 @@
 
 uint32_t crc32c_by_table(uint32_t crc, const uint8_t *data, size_t len)
 {
-    /* Half a byte at a time, of the reflected polynomial 0x82f63b78. */
+    /* Processes four bits at a time, with the reflected polynomial 0x82f63b78. */
     static const uint32_t nibble_table[16] = {
         0x00000000, 0x105ec76f, 0x20bd8ede, 0x30e349b1, 0x417b1dbc, 0x5125dad3,
         0x61c69362, 0x7198540d, 0x82f63b78, 0x92a8fc17, 0xa24bb5a6, 0xb21572c9,

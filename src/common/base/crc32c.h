@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/crc32c: CRC-32C by the processor's own instruction, or by a small table.
+ * CRC-32C for statically linked programs. Private to hash.c.
  *
- * For programs that are linked statically: there is no such library of ISA-L in Debian, whose way
- * with long blocks is faster.  hash.h decides; nobody else includes this.
+ * Dynamic builds use ISA-L, which is faster on long blocks, but Debian has no static ISA-L library.
  */
 #ifndef BASE_CRC32C_H
 #define BASE_CRC32C_H
@@ -11,8 +10,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Without the inversions before and after, as ISA-L's. */
+/* Updates `crc` with the CPU's CRC instruction if there is one. Like ISA-L, it omits the initial
+ * and final inversion. */
 uint32_t crc32c_raw(uint32_t crc, const uint8_t *data, size_t len);
+/* Portable, table-driven fallback of crc32c_raw. */
 uint32_t crc32c_by_table(uint32_t crc, const uint8_t *data, size_t len);
 
 #endif

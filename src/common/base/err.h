@@ -1,18 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/err: one space of error numbers for the whole product.
+ * Error codes for the whole product.
  *
- * Functions that can fail return int: 0 or a negative ERR_*.  Out values are untouched on failure.
- * Two lists make the space: err.def (environment and formats, -1 ..) and api/errors.def (what a
- * client can see, ERR_RPC_*, -1000 ..; with gRPC code and etcd's exact text).
- * Library code never logs; the owner of the loop that gives up logs once.
+ * A function that can fail returns 0 or a negative ERR_* code, and leaves its output parameters
+ * unchanged on failure. The codes come from two tables:
+ * - err.def: system and format errors, from -1 downward.
+ * - api/errors.def: errors that clients see (ERR_RPC_*), below -1000, each with its gRPC code and
+ *   etcd's exact text.
+ *
+ * Library code returns errors without logging them. The caller that finally handles an error logs
+ * it once. Thread: any.
  */
 #ifndef BASE_ERR_H
 #define BASE_ERR_H
 
 #include "base/assert.h"
 
-/* Positive helper numbers here become the negative constants below. */
+/* Positive table positions, from which the negative codes below are derived. */
 enum err_pos {
     ERR_POS_OK = 0,
 #define ERR(name, text) ERR_POS_##name,
@@ -40,7 +44,7 @@ enum {
 #undef ETCD_ERR
 };
 
-/* gRPC status codes (the wire's numbers). */
+/* gRPC status codes, with their values on the wire. */
 enum grpc_code {
     GRPC_OK = 0,
     GRPC_CANCELLED = 1,
@@ -61,15 +65,15 @@ enum grpc_code {
     GRPC_UNAUTHENTICATED = 16,
 };
 
-/* Text for people and for grpc-message; never NULL. */
+/* Returns the error's message, as used in logs and in grpc-message. Never NULL. */
 const char *err_text(int err);
-/* Constant name such as "ERR_IO"; never NULL. */
+/* Returns the name of the constant, such as "ERR_IO". Never NULL. */
 const char *err_name(int err);
-/* True for the client-visible range. */
+/* Returns whether `err` is an ERR_RPC_* code. */
 int err_is_rpc(int err);
-/* gRPC code of any error: the table's for ERR_RPC_*, UNKNOWN for the rest, OK for 0. */
+/* Returns the gRPC code: OK for 0, the table's code for ERR_RPC_*, and UNKNOWN otherwise. */
 enum grpc_code err_grpc_code(int err);
-/* The ERR_RPC_* with this exact text, or 0. */
+/* Returns the ERR_RPC_* code with exactly this message, or 0 if there is none. */
 int err_rpc_from_text(const char *text, unsigned long len);
 
 #endif

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/failpoint: named places where a test makes the member die, wait or fail.
+ * Failpoints: named code locations where a test can inject a crash, a delay or an error.
  *
- * Problem     "Killed between these two steps" cannot be hit from outside often enough; etcd's own
- *             fault-injection tools ask a member by name for it (gofail).
- * Design      One table (failpoint.def), one macro.  Disarmed, a place costs one relaxed load of a
- *             variable that nobody writes; no code runs.  What happens at a place is up to the
- *             handler: os/failpoint.h in the server, the simulator's own in a simulated run.
- * Ownership   One handler a process: a place deep inside a folder has no context to be asked for.
- * Thread      The macros: any; the handler is called on the thread that came by.
- *             failpoint_install: before other threads run, or while no place can be passed.
- * Failure     None here: a handler may not return, may take its time, or say true.
- * See         github.com/etcd-io/gofail, docs/failpoints.md; test/unit/os/failpoint_test.c.
+ * They let a test crash a member exactly between two steps. etcd's fault injection tools request
+ * them by name (github.com/etcd-io/gofail).
+ *
+ * failpoint.def lists the names. While no handler is installed, a failpoint costs one relaxed
+ * atomic load. The handler decides what happens: os/failpoint.h provides the server's, and the
+ * simulator has its own. It is global to the process, because code deep inside a module has no
+ * context that could carry it.
+ *
+ * Thread: any. The handler runs on the thread that reached the failpoint.
+ * See docs/failpoints.md and test/unit/os/failpoint_test.c.
  */
 #ifndef BASE_FAILPOINT_H
 #define BASE_FAILPOINT_H
@@ -26,27 +26,32 @@ enum failpoint {
     FAILPOINT_COUNT,
 };
 
-/* True: the place is to fail ("return"); what that means is the place's own matter.  *out_text is
- * what it should say then; it stays valid until the process ends. */
+/* Called at each failpoint. It may sleep or terminate the process. Returning true (gofail's
+ * "return") makes the call site fail, and *out_text is then the error message, which must stay
+ * valid until the process exits. */
 typedef bool failpoint_handler(void *arg, enum failpoint id, const char **out_text);
 
-extern atomic_bool failpoint_is_armed; /* for the macros */
+/* true while a handler is installed; read by the macros */
+extern atomic_bool failpoint_is_armed;
 
+/* Calls the handler and returns its result. Use the macros below instead. */
 bool failpoint_hit(enum failpoint id);
 
-/* The place may fail: true when it has to. */
+/* Evaluates to true if the call site must fail. */
 #define FAILPOINT_FIRES(name)                                                                      \
     (__builtin_expect(atomic_load_explicit(&failpoint_is_armed, memory_order_relaxed), 0) &&       \
      failpoint_hit(FAILPOINT_##name))
-/* The place returns an error: ERR_FAILPOINT, whose text is the test's, or 0. */
+/* Evaluates to 0 or ERR_FAILPOINT. The test supplies the error's text. */
 #define FAILPOINT_ERR(name) (FAILPOINT_FIRES(name) ? ERR_FAILPOINT : 0)
-/* The place can only die or wait. */
+/* A failpoint that can only crash or delay. */
 #define FAILPOINT(name) ((void)FAILPOINT_FIRES(name))
 
+/* Returns the name as written in failpoint.def. */
 const char *failpoint_name(enum failpoint id);
-/* The text of the place that failed last. */
+/* Returns the error message of the failpoint that fired last. */
 const char *failpoint_last_message(void);
-/* NULL disarms. */
+/* Installs the handler, or removes it if NULL. No other thread may reach a failpoint during the
+ * call. */
 void failpoint_install(failpoint_handler *handler, void *arg);
 
 #endif

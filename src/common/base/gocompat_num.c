@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/gocompat_num: integers, booleans, floats and sizes.
+ * Go-compatible parsing and formatting of integers, booleans, floats and sizes.
  */
 #include <float.h>
 #include <math.h>
@@ -12,7 +12,7 @@
 
 enum { FLOAT_DIGITS_MAX = 17 };
 
-/* 36 and more: no digit of any base. */
+/* Returns the digit's value, or 36 for a byte that is not a digit in any base. */
 static unsigned digit_value(uint8_t c)
 {
     if (c >= '0' && c <= '9') {
@@ -22,7 +22,7 @@ static unsigned digit_value(uint8_t c)
     return lower >= 'a' && lower <= 'z' ? lower - 'a' + 10u : 36u;
 }
 
-/* For base 0: a digit or the prefix stands before each `_`, a digit behind it. */
+/* With base 0, each `_` must follow a digit or the base prefix, and must precede a digit. */
 static bool underscores_ok(struct slice s)
 {
     enum { START = '^', DIGIT = '0', UNDERSCORE = '_', OTHER = '!' } last = START;
@@ -58,7 +58,7 @@ static bool underscores_ok(struct slice s)
     return last != UNDERSCORE;
 }
 
-/* The base that a literal's prefix names, and what is left to read. */
+/* Consumes a literal's base prefix and returns the base. */
 static int prefix_base(struct slice *s)
 {
     if (s->data[0] != '0') {
@@ -152,14 +152,14 @@ void gocompat_num_error(struct buf *out, const char *func, struct slice s, int e
     buf_append_cstr(out, err == ERR_TOO_LARGE ? ": value out of range" : ": invalid syntax");
 }
 
-/* A finite, positive number as the shortest decimal digits that read back to it. */
+/* The shortest decimal digits that round-trip to a finite, positive double. */
 struct decimal {
     char digits[FLOAT_DIGITS_MAX + 1];
     int count;
-    int exponent; /* of the first digit */
+    int exponent; /* power of ten of the first digit */
 };
 
-/* d.ddde+xx in text -> *d, without the zeros at the end. */
+/* Parses "d.ddde+xx" into *d and drops trailing zeros. */
 static void decimal_from_text(const char *text, struct decimal *d)
 {
     const char *e = strchr(text, 'e');
@@ -175,7 +175,7 @@ static void decimal_from_text(const char *text, struct decimal *d)
     d->exponent = (int)strtol(e + 1, NULL, 10);
 }
 
-/* n, which is not 0, with so many of its digits behind the point. */
+/* Sets *d to n / 10^places. Requires n != 0. */
 static void decimal_from_integer(uint64_t n, int places, struct decimal *d)
 {
     d->count = 0;
@@ -191,7 +191,7 @@ static void decimal_from_integer(uint64_t n, int places, struct decimal *d)
     d->exponent = d->count - 1 - places;
 }
 
-/* The digits at text one unit further from zero; false when that needs a longer number. */
+/* Increments the last digit of the mantissa in `text`. Returns false if the carry overflows. */
 static bool decimal_increment(char *text)
 {
     for (char *p = strchr(text, 'e') - 1; p >= text; p--) {
@@ -207,11 +207,12 @@ static bool decimal_increment(char *text)
     return false;
 }
 
-/* Counts, and what people have written, without printf: a page of metrics has thousands.  A whole number of
- * DBL_DIG digits and a power of ten are exact, so their quotient is rounded as strtod would. */
+/* Fast path without printf for counts and short decimals, of which a metrics scrape has thousands.
+ * An integer of DBL_DIG digits and a power of ten are both exact, so their quotient is rounded as
+ * strtod would round it. */
 static bool decimal_fast_path(double v, struct decimal *d)
 {
-    enum { PLACES_MAX = 22 }; /* 1e23 is not exact */
+    enum { PLACES_MAX = 22 }; /* 1e23 is not exact in a double */
     double scale = 1;
     for (int places = 0; places <= PLACES_MAX && v * scale < 1e15; places++) {
         uint64_t n = (uint64_t)(v * scale + 0.5);
@@ -224,10 +225,12 @@ static bool decimal_fast_path(double v, struct decimal *d)
     return false;
 }
 
-/* printf rounds correctly, so the first precision that reads back is the shortest form and the
- * nearest of its length.  But below a power of two the interval that reads back is half as wide:
- * there the neighbour above may be in it when the nearest is not.
- * What has DBL_DIG digits or fewer always reads back, but for subnormals: it is that with zeros behind it. */
+/* printf rounds correctly, so the lowest precision that round-trips gives the shortest and nearest
+ * form. The exception is a power of two, below which the rounding interval is half as wide. There
+ * the next larger decimal may round-trip when the nearest does not.
+ *
+ * Except for subnormals, a decimal of up to DBL_DIG digits always round-trips. The search therefore
+ * starts at that precision, and shorter forms appear with trailing zeros. */
 static void decimal_shortest(double v, struct decimal *d)
 {
     char text[32];
@@ -281,7 +284,7 @@ static void append_plain(struct buf *out, const struct decimal *d)
     }
 }
 
-/* Sign, zero and what is no number; true when nothing is left to write. */
+/* Appends NaN, infinities, the sign and zero. Returns true if the number is complete. */
 static bool append_special(struct buf *out, double v)
 {
     if (isnan(v)) {
@@ -330,7 +333,7 @@ void gocompat_json_float(struct buf *out, double v)
         return;
     }
     append_exponent(out, &d);
-    /* e-09 is written e-9. */
+    /* encoding/json writes e-09 as e-9. */
     if (d.exponent < 0 && d.exponent > -10) {
         out->data[out->len - 2] = out->data[out->len - 1];
         out->len--;
@@ -340,7 +343,8 @@ void gocompat_json_float(struct buf *out, double v)
 void gocompat_size(struct buf *out, uint64_t bytes)
 {
     static const char *const units[] = {"B", "kB", "MB", "GB", "TB", "PB", "EB"};
-    /* Go divides logarithms, which are rounded: the last two are a little early. */
+    /* Go divides rounded logarithms, so the last two thresholds are slightly below a power of
+     * 1000. */
     static const uint64_t from[] = {1000,          1000000,         1000000000,
                                     1000000000000, 999999999999996, 999999999999995072};
     if (bytes < 10) {

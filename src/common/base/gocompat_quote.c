@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/gocompat_quote: Go string literals, both directions.
+ * Quoting and unquoting of Go string literals.
  */
 #include "base/err.h"
 #include "base/gocompat.h"
@@ -45,7 +45,7 @@ static void append_hex(struct buf *out, char kind, uint32_t v, int digits)
 
 static void quote_rune(struct buf *out, uint32_t rune, const uint8_t *p, size_t n)
 {
-    static const char escapes[] = "abtnvfr"; /* for 7..13 */
+    static const char escapes[] = "abtnvfr"; /* for the control characters 7 to 13 */
     if (rune == '"' || rune == '\\') {
         buf_append_byte(out, '\\');
         buf_append_byte(out, (uint8_t)rune);
@@ -80,7 +80,7 @@ void gocompat_quote(struct buf *out, struct slice s)
     buf_append_byte(out, '"');
 }
 
-/* What one character or escape stands for: a rune, or (bytes) one byte. */
+/* The value of one character or escape sequence: a rune, or a single byte if is_byte is set. */
 struct unquoted {
     uint32_t value;
     bool is_byte;
@@ -128,7 +128,7 @@ static int parse_numeric(struct slice *s, uint8_t c, struct unquoted *out)
     return err;
 }
 
-/* Behind a backslash. */
+/* Parses an escape sequence. *s starts after the backslash. */
 static int parse_escape(struct slice *s, uint8_t quote, struct unquoted *out)
 {
     static const char names[] = "abtnvfr";
@@ -155,7 +155,7 @@ static int parse_escape(struct slice *s, uint8_t quote, struct unquoted *out)
     return ERR_MALFORMED;
 }
 
-/* One character between quotes; *s is not at the closing quote. */
+/* Parses one character inside quotes. *s must not be at the closing quote. */
 static int parse_char(struct slice *s, uint8_t quote, struct unquoted *out)
 {
     uint8_t c = s->data[0];
@@ -200,7 +200,8 @@ static int parse_raw(struct slice s, struct buf *out, size_t *len)
     return 0;
 }
 
-/* The literal at the start of s into out (NULL: only its length). */
+/* Parses the literal at the start of `s`. Appends its value unless `out` is NULL, and sets *len to
+ * its length. */
 static int parse_literal(struct slice s, struct buf *out, size_t *len)
 {
     struct slice rest = s;
@@ -222,7 +223,7 @@ static int parse_literal(struct slice s, struct buf *out, size_t *len)
             append_unquoted(out, &c);
         }
     }
-    if (rest.len == 0) { /* Go takes '' as well */
+    if (rest.len == 0) { /* unterminated; Go accepts an empty '' too */
         return ERR_MALFORMED;
     }
     *len = s.len - rest.len + 1;

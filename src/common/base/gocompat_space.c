@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/gocompat_space: blanks as package unicode knows them.
+ * Whitespace as Go's unicode package defines it.
  */
 #include "base/gocompat.h"
 #include "base/utf8.h"

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/gocompat_time: time.ParseDuration.  The value is read in unsigned nanoseconds up to 2^63 (so
- * that the smallest negative duration is good), each step checked for overflow.
+ * Go's time.ParseDuration.
+ *
+ * The magnitude is accumulated in unsigned nanoseconds up to 2^63, so that the most negative
+ * duration is valid. Every step checks for overflow.
  */
 #include "base/err.h"
 #include "base/gocompat.h"
@@ -21,7 +23,7 @@ static bool is_digit(struct slice s)
     return s.len > 0 && s.data[0] >= '0' && s.data[0] <= '9';
 }
 
-/* Digits before the point; false when the number leaves the range. */
+/* Parses the digits before the decimal point. Returns false on overflow. */
 static bool parse_whole(struct slice *s, uint64_t *out)
 {
     uint64_t v = 0;
@@ -39,7 +41,8 @@ static bool parse_whole(struct slice *s, uint64_t *out)
     return true;
 }
 
-/* Digits behind the point: value / scale.  Those beyond the range only lose precision. */
+/* Parses the digits after the decimal point as value / scale. Digits that would overflow are
+ * ignored. */
 static void parse_fraction(struct slice *s, uint64_t *value, double *scale)
 {
     bool full = false;
@@ -94,7 +97,7 @@ static struct slice parse_unit(struct slice *s)
     return unit;
 }
 
-/* One number with its unit, added to *total. */
+/* Parses one number with its unit and adds it to *total. */
 static enum duration_fault parse_term(struct slice *s, uint64_t *total, struct slice *unit)
 {
     uint64_t whole, fraction = 0;
@@ -170,7 +173,7 @@ int gocompat_parse_duration(struct slice s, int64_t *out_ns)
     return 0;
 }
 
-/* The time package's own quoting: \x.. for control and non-ASCII bytes. */
+/* Quotes as Go's time package does, with \x.. for control and non-ASCII bytes. */
 static void quote_ascii(struct buf *out, struct slice s)
 {
     buf_append_byte(out, '"');

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The part of Go's url.Parse that extracts the scheme and the host.
+ */
 #include <string.h>
 #include <strings.h>
 

@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/thread_role.h"
 
-enum { SHA256_YIELD_BYTES = 16 << 10 }; /* a tenth of a millisecond without instructions for it */
+enum { SHA256_YIELD_BYTES = 16 << 10 }; /* about 0.1 ms on a CPU without SHA instructions */
 
 #ifdef CAIRN_STATIC
 #include "base/crc32c.h"
@@ -23,7 +23,7 @@ enum { CRC_CHUNK = 1 << 30 };
 
 uint32_t crc32c(uint32_t crc, const void *data, size_t len)
 {
-    /* ISA-L does no inversion of its own, and its prototype lacks const. */
+    /* ISA-L does not invert the CRC, and its prototype lacks const. */
     unsigned char *p = (unsigned char *)(uintptr_t)data;
     uint32_t c = ~crc;
     while (len > 0) {

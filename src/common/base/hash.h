@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/hash: the three hash functions of the formats (storage-formats, top table).
+ * Checksums and hashes used by the file formats (storage-formats, top table).
  *
- * crc32c(0, x) is the plain CRC-32C of x; crc32c(c, x) continues from c (ISA-L inside).
- * SHA by OpenSSL.
+ * CRC-32C comes from ISA-L, and SHA from OpenSSL. Thread: any.
  */
 #ifndef BASE_HASH_H
 #define BASE_HASH_H
@@ -15,18 +14,22 @@
 
 enum { SHA256_BYTES = 32, SHA1_BYTES = 20 };
 
+/* Returns the CRC-32C of `data`. Pass 0 as `crc` to start, or an earlier result to continue. */
 uint32_t crc32c(uint32_t crc, const void *data, size_t len);
-#define FNV1A64_EMPTY UINT64_C(0xcbf29ce484222325) /* of no bytes */
+#define FNV1A64_EMPTY UINT64_C(0xcbf29ce484222325) /* hash of the empty string */
+/* Returns the 64-bit FNV-1a hash of `data`. */
 uint64_t fnv1a64(const void *data, size_t len);
-/* h is that of the bytes before. */
+/* Continues FNV-1a. `h` is the hash of the preceding bytes. */
 uint64_t fnv1a64_update(uint64_t h, const void *data, size_t len);
+/* Writes the SHA-1 digest of `data` to `out`. */
 void sha1(const void *data, size_t len, uint8_t out[SHA1_BYTES]);
 
-struct sha256; /* incremental */
+struct sha256; /* incremental SHA-256 state */
+/* Starts a SHA-256 computation. sha256_finish frees it. */
 struct sha256 *sha256_create(void);
-/* Much at once gives way to others meanwhile (thread_yield). */
+/* Adds `data` to the hash. On long input it calls thread_yield every 16 KiB. */
 void sha256_update(struct sha256 *s, const void *data, size_t len);
-/* Writes the digest and frees s. */
+/* Writes the digest to `out` and frees `s`. */
 void sha256_finish(struct sha256 *s, uint8_t out[SHA256_BYTES]);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/heap: see heap.h.
+ * Intrusive binary min-heap. See heap.h for the design and the invariants.
  */
 #include "base/heap.h"
 

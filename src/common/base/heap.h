@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/heap: what is due first: a binary heap of nodes that are embedded in their owners.
+ * Intrusive binary min-heap for timers, deadlines and leases.
  *
- * Problem     Timers, deadlines and leases are moved and taken out far more often than they come to
- *             the top: that must cost no search.
- * Design      One array; a slot holds the key beside the node, so that comparing touches no owner,
- *             and the node knows its slot.  Equal keys go by `tie`: whoever needs the same order in
- *             every run makes (key, tie) unique.  The array grows and never shrinks: a warm heap
- *             costs no malloc.
- * Invariants  I1 no slot is before the one at (i - 1) / 2.  I2 slots[n->at - 1].node == n.
- * Ownership   Nodes are the owner's; one must be taken out before its memory goes.
- * Thread      any, one at a time.  Failure: aborts when memory ends.
+ * These are rescheduled or canceled far more often than they expire, so each node stores its
+ * position and needs no search. Keys are stored in the slot array, so comparisons do not touch the
+ * owning structs. Equal keys are ordered by `tie`; make (key, tie) unique to get a deterministic
+ * order. The array never shrinks.
+ *
+ * Invariants:
+ * - I1 No slot i sorts before its parent, (i - 1) / 2.
+ * - I2 slots[n->position - 1].node == n.
+ *
+ * The caller owns the nodes and must remove a node before freeing it. Aborts when out of memory.
+ * Thread: one at a time.
  */
 #ifndef BASE_HEAP_H
 #define BASE_HEAP_H
@@ -19,9 +21,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Zeroed: in no heap. */
+/* Embedded in the element. A zeroed node is in no heap. */
 struct heap_node {
-    size_t position; /* its slot + 1 */
+    size_t position; /* slot index + 1, or 0 */
 };
 
 struct heap_slot {
@@ -30,23 +32,25 @@ struct heap_slot {
     struct heap_node *node;
 };
 
-/* Zeroed: empty.  The first one is slots[0], if len > 0. */
+/* A zeroed heap is empty. If len > 0, slots[0] is the minimum. */
 struct heap {
     struct heap_slot *slots;
     size_t len;
     size_t cap;
 };
 
-/* Lets go of all nodes and keeps the memory. */
+/* Removes all nodes and keeps the memory. */
 void heap_clear(struct heap *h);
+/* Removes all nodes and frees the memory. */
 void heap_deinit(struct heap *h);
-/* Puts n in, or moves it when it is in. */
+/* Inserts `n`, or changes its key if it is already in the heap. */
 void heap_put(struct heap *h, struct heap_node *n, uint64_t key, uint64_t tie);
-/* Nothing when it is not in. */
+/* Removes `n`. Does nothing if it is in no heap. */
 void heap_remove(struct heap *h, struct heap_node *n);
-/* Asserts I1 and I2 of all slots. */
+/* Asserts I1 and I2 for all slots. */
 void heap_check(const struct heap *h);
 
+/* Returns whether `n` is in a heap. */
 static inline bool heap_contains(const struct heap_node *n)
 {
     return n->position != 0;

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/hex: hexadecimal digits, in either case.
- *
- * Failure     ERR_MALFORMED; *out is untouched then.  Thread any.
+ * Parsing of hexadecimal digits, in upper or lower case. Thread: any.
  */
 #ifndef BASE_HEX_H
 #define BASE_HEX_H
@@ -11,14 +9,15 @@
 #include "base/err.h"
 #include "base/slice.h"
 
-/* What a digit stands for, -1 for any other byte. */
+/* Returns the value of a digit, or -1 for any other byte. */
 static inline int hex_value(uint8_t c)
 {
     uint8_t lower = c | 0x20;
     return c >= '0' && c <= '9' ? c - '0' : lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
 }
 
-/* A number of at least one digit and at most 64 bits; nothing but digits in s. */
+/* Parses `s`, which must consist of one or more digits and fit in 64 bits. Otherwise returns
+ * ERR_MALFORMED and leaves *out unchanged. */
 MUST_USE static inline int hex_parse(struct slice s, uint64_t *out)
 {
     uint64_t v = 0;
@@ -36,7 +35,7 @@ MUST_USE static inline int hex_parse(struct slice s, uint64_t *out)
     return 0;
 }
 
-/* The byte that "%41" at the beginning of s stands for, -1 for anything else. */
+/* Decodes a percent escape such as "%41" at the start of `s`. Returns the byte, or -1. */
 static inline int hex_percent(struct slice s)
 {
     int hi = s.len > 2 && s.data[0] == '%' ? hex_value(s.data[1]) : -1;

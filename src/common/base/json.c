@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/json: see json.h.
+ * JSON pull parser and string escaping. See json.h.
  */
 #include "base/json.h"
 
@@ -36,7 +36,7 @@ static void skip_whitespace(struct json_reader *r)
     }
 }
 
-/* The next byte that is not blank, 0 at the end. */
+/* Skips whitespace and returns the next byte without consuming it, or 0 at the end. */
 static uint8_t peek_byte(struct json_reader *r)
 {
     skip_whitespace(r);
@@ -104,7 +104,7 @@ static bool level_begin(struct json_reader *r, uint8_t open)
     return true;
 }
 
-/* Positions before the next item; false behind the closing byte. */
+/* Advances to the next item. At the closing bracket, consumes it and returns false. */
 static bool level_next(struct json_reader *r, uint8_t close)
 {
     if (r->err != 0) {
@@ -125,7 +125,7 @@ static bool level_next(struct json_reader *r, uint8_t close)
         }
         r->p++;
         if (peek_byte(r) == close) {
-            return fail_malformed(r); /* a comma before the end */
+            return fail_malformed(r); /* trailing comma */
         }
     }
     return true;
@@ -297,7 +297,7 @@ bool json_string(struct json_reader *r, struct buf *out)
 
 /* ---- strings ---- */
 
-/* Four hex digits at r->p. */
+/* Parses four hexadecimal digits. */
 static bool hex4(struct json_reader *r, uint32_t *out)
 {
     uint64_t v = 0;
@@ -309,7 +309,8 @@ static bool hex4(struct json_reader *r, uint32_t *out)
     return true;
 }
 
-/* Behind "\u".  A pair of surrogates is one character, a lone one is U+FFFD. */
+/* Parses the digits after "\u". A surrogate pair is one character, and a lone surrogate becomes
+ * U+FFFD. */
 static bool escape_u(struct json_reader *r, struct buf *out)
 {
     uint32_t c;
@@ -353,7 +354,7 @@ static bool escape(struct json_reader *r, struct buf *out)
     return true;
 }
 
-/* At the opening quote. */
+/* Parses a string. r->p is at the opening quote. */
 static bool string_body(struct json_reader *r, struct buf *out)
 {
     buf_clear(out);
@@ -450,7 +451,8 @@ bool json_key_is(const struct buf *key, const char *name)
 
 static void put_escape(struct buf *out, uint8_t c, enum json_escaping form)
 {
-    static const char from[] = "\"\\\n\r\t\b\f"; /* zap has no name for the last two */
+    /* zap has no short escape for the last two */
+    static const char from[] = "\"\\\n\r\t\b\f";
     static const char to[] = "\"\\nrtbf";
     const char *at = c == 0 ? NULL : strchr(from, c);
     if (at == NULL || (form == JSON_ZAP && at - from >= 5)) {
@@ -476,7 +478,7 @@ static bool must_escape(uint8_t c, enum json_escaping form)
 
 void json_put_string(struct buf *out, struct slice s, enum json_escaping form)
 {
-    size_t flushed = 0; /* written so far: what needs no escape goes in runs */
+    size_t flushed = 0; /* input bytes already written; unescaped runs are copied in bulk */
     buf_append_byte(out, '"');
     for (size_t i = 0; i < s.len;) {
         uint32_t rune = 0;

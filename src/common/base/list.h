@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/list: intrusive doubly linked list with a sentinel.  The element embeds a struct list_node;
- * container_of finds it again.  A node is in one list at most; list_remove leaves it self-linked.
+ * Intrusive, circular doubly linked list with a sentinel.
+ *
+ * An element embeds a struct list_node, and LIST_ENTRY converts the node back to the element. A
+ * node is in at most one list. Nothing is allocated. Thread: one at a time.
  */
 #ifndef BASE_LIST_H
 #define BASE_LIST_H
@@ -20,26 +22,31 @@ struct list {
     struct list_node head;
 };
 
+/* Initializes an empty list. The list must not be moved in memory afterward. */
 static inline void list_init(struct list *l)
 {
     l->head.prev = l->head.next = &l->head;
 }
 
+/* Marks a node as not linked. */
 static inline void list_node_init(struct list_node *n)
 {
     n->prev = n->next = n;
 }
 
+/* Returns whether the list has no nodes. */
 static inline bool list_is_empty(const struct list *l)
 {
     return l->head.next == &l->head;
 }
 
+/* Returns whether an initialized node is in a list. */
 static inline bool list_node_is_linked(const struct list_node *n)
 {
     return n->next != n;
 }
 
+/* Inserts `n` before `at`. */
 static inline void list_insert_before(struct list_node *at, struct list_node *n)
 {
     n->prev = at->prev;
@@ -48,16 +55,19 @@ static inline void list_insert_before(struct list_node *at, struct list_node *n)
     at->prev = n;
 }
 
+/* Appends `n`. */
 static inline void list_push_back(struct list *l, struct list_node *n)
 {
     list_insert_before(&l->head, n);
 }
 
+/* Prepends `n`. */
 static inline void list_push_front(struct list *l, struct list_node *n)
 {
     list_insert_before(l->head.next, n);
 }
 
+/* Unlinks `n`. Does nothing to an initialized node that is in no list. */
 static inline void list_remove(struct list_node *n)
 {
     n->prev->next = n->next;
@@ -65,7 +75,7 @@ static inline void list_remove(struct list_node *n)
     list_node_init(n);
 }
 
-/* All of from to the end of to. */
+/* Moves all nodes of `from` to the end of `to`. */
 static inline void list_splice_back(struct list *to, struct list *from)
 {
     if (list_is_empty(from)) {
@@ -79,18 +89,19 @@ static inline void list_splice_back(struct list *to, struct list *from)
     list_init(from);
 }
 
-/* First node or NULL. */
+/* Returns the first node, or NULL. */
 static inline struct list_node *list_first(const struct list *l)
 {
     return list_is_empty(l) ? NULL : l->head.next;
 }
 
+/* Returns the last node, or NULL. */
 static inline struct list_node *list_last(const struct list *l)
 {
     return list_is_empty(l) ? NULL : l->head.prev;
 }
 
-/* The node may be removed inside the body. */
+/* Iterates from front to back. The body may remove the current node `n`, but no other. */
 #define LIST_FOREACH(l, n)                                                                         \
     for (struct list_node *n = (l)->head.next, *n##_next_ = n->next; n != &(l)->head;              \
          n = n##_next_, n##_next_ = n->next)

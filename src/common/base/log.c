@@ -46,7 +46,7 @@ void log_json_string(struct buf *out, const void *s, size_t len)
     json_put_string(out, slice_make(s, len), JSON_ZAP);
 }
 
-/* value / unit with the fraction's trailing zeros cut. */
+/* Appends value / unit as a decimal without trailing zeros. */
 static void duration_fraction(struct buf *out, uint64_t value, uint64_t unit)
 {
     buf_printf(out, "%" PRIu64, value / unit);

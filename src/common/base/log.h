@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/log: structured log lines in etcd's (zap's) shape; no clock and no output of its own.
+ * Structured logging in the format of etcd's logger, zap.
  *
- * A line is a level, a constant message and typed fields.  base formats nothing to a device: the
- * program installs a sink (server: JSON or console lines with time; tests: capture), without one
- * lines are dropped.  Messages are etcd's own texts where etcd has such a line (cli.md 1.8).
+ * A log line has a level, a constant message and typed fields:
  *
  *     log_info("saved snapshot to disk", LOG_U64("snapshot-index", index));
  *
- * Thread      any; the sink must be ready for that.
+ * This module has no clock and no output. The program installs a sink: the server's writes JSON or
+ * console lines with a timestamp, and tests capture the lines. Without a sink, lines are dropped.
+ * Where etcd has a corresponding line, the message is etcd's (cli.md 1.8).
+ *
+ * Thread: any, so the sink must be thread-safe.
  */
 #ifndef BASE_LOG_H
 #define BASE_LOG_H
@@ -32,15 +34,15 @@ enum log_level {
 enum log_kind {
     LOG_KIND_NONE,
     LOG_KIND_STR,   /* NUL-terminated */
-    LOG_KIND_SLICE, /* bytes, shown as text with JSON escapes */
+    LOG_KIND_SLICE, /* bytes, printed as a JSON string */
     LOG_KIND_U64,
     LOG_KIND_I64,
-    LOG_KIND_HEX, /* a string in lower-case hex, as etcd shows ids */
+    LOG_KIND_HEX, /* printed as a lowercase hexadecimal string, as etcd prints IDs */
     LOG_KIND_BOOL,
-    LOG_KIND_NS,   /* a duration in nanoseconds, shown in Go's form */
-    LOG_KIND_ERR,  /* err_text() */
-    LOG_KIND_JSON, /* NUL-terminated, already JSON */
-    LOG_KIND_STRS, /* array of NUL-terminated strings, count in num */
+    LOG_KIND_NS,   /* duration in nanoseconds, printed in Go's format */
+    LOG_KIND_ERR,  /* ERR_* code, printed with err_text() */
+    LOG_KIND_JSON, /* NUL-terminated JSON, printed verbatim */
+    LOG_KIND_STRS, /* array of C strings; `num` is the count */
 };
 
 struct log_field {
@@ -93,8 +95,8 @@ struct log_field {
 
 struct log_line {
     enum log_level level;
-    const char *logger; /* "raft", ... or NULL */
-    const char *file;   /* folder/file.c as compiled */
+    const char *logger; /* logger name such as "raft", or NULL */
+    const char *file;   /* source file, as directory/file.c */
     int line;
     const char *msg;
     const struct log_field *fields;
@@ -103,18 +105,23 @@ struct log_line {
 
 typedef void (*log_sink_fn)(void *arg, const struct log_line *line);
 
-/* Before threads start.  fn NULL drops all. */
+/* Installs the sink. NULL drops all lines. Call it before starting threads. */
 void log_sink_set(log_sink_fn fn, void *arg);
+/* Sets the minimum level. The default is LOG_INFO. Call it before starting threads. */
 void log_level_set(enum log_level min);
+/* Returns whether a line of this level would reach a sink. */
 bool log_is_on(enum log_level level);
+/* Passes `line` to the sink if its level is enabled. Normally called through the macros below. */
 COLD void log_write(const struct log_line *line);
 
-/* `,"key":value` for every field, JSON-escaped. */
+/* Appends `,"key":value` in JSON for each field. */
 void log_fields_json(struct buf *out, const struct log_field *fields, size_t count);
-/* s as a JSON string with quotes; invalid UTF-8 becomes U+FFFD, <>& are kept (zap's way). */
+/* Appends `s` as a quoted JSON string. As in zap, invalid UTF-8 becomes U+FFFD and <>& are not
+ * escaped. */
 void log_json_string(struct buf *out, const void *s, size_t len);
-/* Go's time.Duration.String(): 1.5s, 2m0s, 488.477µs, 0s. */
+/* Appends a duration as Go's time.Duration.String() does: 1.5s, 2m0s, 488.477µs, 0s. */
 void log_duration(struct buf *out, int64_t ns);
+/* Returns zap's name of the level, such as "warn". */
 const char *log_level_name(enum log_level level);
 
 #define log_at_(lvl, name, m, ...)                                                                 \

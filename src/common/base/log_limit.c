@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Keeps only the clients whose counts have not been reported yet. */
+/* Starts a new window. Keeps only the clients whose counts have not been reported yet. */
 static void window_start(struct log_limit *l, uint64_t now_ms)
 {
     size_t kept = 0;

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/log_limit: per-client rate limit for log lines that a remote party can trigger.
+ * Per-client rate limit for log lines that a remote party can trigger.
  *
- * Design      Fixed windows of LOG_LIMIT_WINDOW_MS.  In each window a client gets up to client_max
- *             lines, and all clients together get total_max.  A client's first line is exempt from
- *             total_max, so that a flood does not hide other clients.  Clients beyond
- *             LOG_LIMIT_CLIENTS share one slot, named "other".
- * Invariants  Every suppressed line is reported exactly once by log_limit_report.
- * Ownership   The struct is the caller's and holds no pointers.  Zero it and set the two limits.
- * Thread      one at a time.
- * See         test/unit/base/log_limit_test.c
+ * Time is divided into fixed windows of LOG_LIMIT_WINDOW_MS. In each window a client gets up to
+ * client_max lines, and all clients together get total_max. A client's first line is exempt from
+ * total_max, so that a flood does not hide other clients. Clients beyond LOG_LIMIT_CLIENTS share
+ * one slot, named "other".
+ *
+ * Invariant: log_limit_report reports every suppressed line exactly once.
+ *
+ * To initialize a struct log_limit, zero it and set the two limits. It needs no cleanup.
+ * Thread: one at a time. Tests: test/unit/base/log_limit_test.c.
  */
 #ifndef BASE_LOG_LIMIT_H
 #define BASE_LOG_LIMIT_H

@@ -88,7 +88,7 @@ void *map_remove(struct map *m, uint64_t key)
     if (old == NULL) {
         return NULL;
     }
-    /* Backward shift keeps probe runs whole without tombstones. */
+    /* Backward-shift deletion keeps probe sequences intact without tombstones. */
     size_t hole = i;
     for (size_t j = (i + 1) & (m->cap - 1); m->slots[j].value != NULL; j = (j + 1) & (m->cap - 1)) {
         size_t home = slot_of(m, m->slots[j].key);

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/map: hash map from uint64_t to pointer, open addressing.
+ * Hash map from uint64_t to pointer, with open addressing.
  *
- * There is no iteration on purpose: hash order must never reach a result (determinism).  Keep a
- * list beside it when the members must be walked.  The hash is a fixed mix: keys are numbers of our
- * own making (ids, page numbers), never chosen by a peer without a bound.
+ * The map deliberately has no iterator: hash order must never affect a result, or runs would not be
+ * deterministic. To iterate, keep a list as well. The hash function is fixed, so keys must be
+ * internal (IDs, page numbers), bounded in number, or passed through base/scramble.h.
+ *
+ * Thread: one at a time.
  */
 #ifndef BASE_MAP_H
 #define BASE_MAP_H
@@ -15,21 +17,24 @@
 
 struct map_slot {
     uint64_t key;
-    void *value; /* NULL = free */
+    void *value; /* NULL marks a free slot */
 };
 
 struct map {
     struct map_slot *slots;
-    size_t cap; /* power of two or 0 */
+    size_t cap; /* number of slots: a power of two, or 0 */
     size_t len;
 };
 
+/* Initializes an empty map. Zeroing the struct is equivalent. */
 void map_init(struct map *m);
+/* Frees the table, but not the values. */
 void map_deinit(struct map *m);
-/* value must not be NULL.  Returns the value that was there before, or NULL. */
+/* Sets the value of `key`, which must not be NULL. Returns the previous value, or NULL. */
 void *map_put(struct map *m, uint64_t key, void *value);
+/* Returns the value of `key`, or NULL. */
 void *map_get(const struct map *m, uint64_t key);
-/* Returns the value removed, or NULL. */
+/* Removes `key`. Returns its value, or NULL. */
 void *map_remove(struct map *m, uint64_t key);
 
 #endif

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/pool: see pool.h.
+ * Size-class allocator. See pool.h for the design.
  *
- * Every block has a 16-byte head that names its class; blocks above POOL_BLOCK_MAX have class
- * POOL_NO_CLASS and come from malloc each time.
+ * Every block has a 16-byte header with its class. Blocks above POOL_BLOCK_MAX have the class
+ * POOL_NO_CLASS and always come from malloc.
  */
 #include "base/pool.h"
 
@@ -24,9 +24,9 @@ enum {
 };
 
 struct block_header {
-    struct block_header *next; /* while free; a slab begins with one, too: the slab before */
+    struct block_header *next; /* free list link; at the start of a slab, the previous slab */
     uint32_t class;
-    bool is_in_slab; /* it lies in a slab */
+    bool is_in_slab;
 };
 
 _Static_assert(sizeof(struct block_header) == 16, "keeps malloc's alignment");
@@ -37,9 +37,9 @@ struct pool {
     struct block_header *free[POOL_CLASSES];
     size_t kept_bytes;
     size_t live;
-    struct block_header *slabs; /* the newest */
-    size_t slab_left;           /* bytes of it */
-    size_t slab_bytes;          /* of all */
+    struct block_header *slabs; /* newest slab */
+    size_t slab_left;           /* unused bytes in the newest slab */
+    size_t slab_bytes;          /* total size of all slabs */
 };
 
 static size_t class_of(size_t size)
@@ -92,7 +92,8 @@ void pool_destroy(struct pool *p)
     mem_free(p);
 }
 
-/* bytes: with the head.  NULL: the slabs are used up. */
+/* Carves `bytes`, including the header, from a slab. Returns NULL when the slab limit is
+ * reached. */
 static struct block_header *slab_alloc(struct pool *p, size_t bytes)
 {
     if (p->slab_left < bytes) {

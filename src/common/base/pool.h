@@ -1,18 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/pool: recycled memory blocks in size classes, for what a request needs.
+ * Size-class allocator that recycles the short-lived memory of requests.
  *
- * Problem     A request needs some small blocks for as long as it lives, a thousand times a turn. In the heap of a
- *             large member malloc finds each of them a hole on another page, and the processor
- *             remembers the ways to some hundred pages only: that was a tenth of a put.
- * Design      Classes of 64 bytes up to 1 KiB, then powers of two up to POOL_BLOCK_MAX; a
- *             freed block goes on its class's list, up to POOL_KEEP_BYTES in all, the rest
- *             back to malloc.  The first POOL_SLAB_TOTAL_BYTES of small ones are cut from slabs, side by side,
- *             and are always kept.  A pool belongs to one loop, whose connections share it: memory follows the
- *             load of the loop, not the number of connections.
- * Thread      one.
- * Failure     NULL, as malloc: sizes are chosen by a peer (who asks copes).
- * See         test/unit/base/pool_test.c
+ * One loop iteration can allocate small blocks a thousand times. In the heap of a large member,
+ * malloc scatters them over many pages, and the resulting TLB misses cost a tenth of a put.
+ *
+ * Size classes step by 64 bytes up to 1 KiB, then double up to POOL_BLOCK_MAX. Freed blocks stay on
+ * per-class free lists, up to POOL_KEEP_BYTES in total. The first POOL_SLAB_TOTAL_BYTES of small
+ * blocks are carved contiguously from slabs and are always kept. All connections of one event loop
+ * share a pool, so memory use follows the load and not the number of connections.
+ *
+ * Thread: one. Tests: test/unit/base/pool_test.c.
  */
 #ifndef BASE_POOL_H
 #define BASE_POOL_H
@@ -21,7 +19,7 @@
 
 #include "base/assert.h"
 
-/* AddressSanitizer sees the end of a block only if malloc has made it. */
+/* AddressSanitizer detects overruns only in blocks that come directly from malloc. */
 #if defined(__SANITIZE_ADDRESS__)
 #define POOL_SLAB_TOTAL_BYTES 0
 #elif defined(__has_feature)
@@ -40,11 +38,16 @@ enum {
     POOL_KEEP_BYTES = 4 << 20,
 };
 
+/* Creates an empty pool. */
 struct pool *pool_create(void);
-/* All blocks are back. */
+/* Frees the pool. All blocks must have been freed. Accepts NULL. */
 void pool_destroy(struct pool *p);
+/* Returns `size` uninitialized bytes, or NULL when out of memory, since a peer may choose the
+ * size. */
 MUST_USE void *pool_alloc(struct pool *p, size_t size);
+/* Like pool_alloc, but zeroes the bytes. */
 MUST_USE void *pool_zalloc(struct pool *p, size_t size);
-void pool_free(struct pool *p, void *ptr); /* NULL is allowed */
+/* Returns a block to the pool. Accepts NULL. */
+void pool_free(struct pool *p, void *ptr);
 
 #endif

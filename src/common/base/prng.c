@@ -10,7 +10,7 @@ static uint64_t rotl(uint64_t x, int k)
 
 void prng_init(struct prng *p, uint64_t seed)
 {
-    /* splitmix64 spreads a small seed over the state. */
+    /* SplitMix64 spreads a small seed over the whole state. */
     for (int i = 0; i < 4; i++) {
         seed += UINT64_C(0x9e3779b97f4a7c15);
         uint64_t z = seed;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/prng: xoshiro256** from a seed.  Not for secrets: those come from env_rand.
+ * Seeded pseudo-random number generator (xoshiro256**). It is not cryptographic: use env_rand for
+ * secrets.
  */
 #ifndef BASE_PRNG_H
 #define BASE_PRNG_H
@@ -11,11 +12,13 @@ struct prng {
     uint64_t s[4];
 };
 
+/* Seeds the generator. Equal seeds produce equal sequences. */
 void prng_init(struct prng *p, uint64_t seed);
+/* Returns 64 random bits. */
 uint64_t prng_next(struct prng *p);
-/* Uniform in [0, bound); bound > 0. */
+/* Returns a uniform value in [0, bound). Requires bound > 0. */
 uint64_t prng_below(struct prng *p, uint64_t bound);
-/* True with probability num / den. */
+/* Returns true with probability num / den. */
 int prng_chance(struct prng *p, uint64_t num, uint64_t den);
 
 #endif

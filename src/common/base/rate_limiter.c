@@ -6,10 +6,9 @@
 enum {
     MS_PER_S = 1000,
     NS_PER_US = 1000,
-    EWMA_DIVISOR_IDLE =
-        8, /* the usual moves by one part in so many a step while there is no upkeep, */
-    EWMA_DIVISOR_BUSY =
-        128 /* and while there is: a disk may have become slower for other reasons */
+    EWMA_DIVISOR_IDLE = 8, /* a moving average moves by 1/N of the difference per step */
+    /* slower while the budget is exhausted, but the disk itself may have slowed down */
+    EWMA_DIVISOR_BUSY = 128
 };
 
 void rate_limiter_init(struct rate_limiter *p, uint64_t requested_max)
@@ -20,9 +19,9 @@ void rate_limiter_init(struct rate_limiter *p, uint64_t requested_max)
     p->rate = max_rate < RATE_LIMITER_INITIAL_BYTES ? max_rate : RATE_LIMITER_INITIAL_BYTES;
 }
 
-/* ---- the rate ---- */
+/* ---- rate adjustment ---- */
 
-/* Below this there would be more to do each second. */
+/* Returns the lowest rate at which maintenance keeps up with client writes. */
 static uint64_t rate_floor(const struct rate_limiter *p)
 {
     uint64_t floor = 2 * p->client_write_rate;
@@ -61,8 +60,8 @@ static bool is_sync_slow(struct rate_limiter *p)
 
 static void adjust_rate(struct rate_limiter *p, uint64_t elapsed_ms)
 {
-    bool was_idle =
-        elapsed_ms > RATE_LIMITER_IDLE_MS; /* nobody asked: what was felt then was not upkeep */
+    /* no background I/O ran, so it caused no slowdown */
+    bool was_idle = elapsed_ms > RATE_LIMITER_IDLE_MS;
     bool is_congested = (is_sync_slow(p) || p->has_slow_loop) && !was_idle;
     p->client_write_rate =
         moving_average(p->client_write_rate, p->written * MS_PER_S / elapsed_ms, EWMA_DIVISOR_IDLE);
@@ -78,7 +77,7 @@ static void adjust_rate(struct rate_limiter *p, uint64_t elapsed_ms)
     p->sync_us = p->syncs = p->written = 0;
 }
 
-/* ---- shares ---- */
+/* ---- budget distribution ---- */
 
 static uint64_t step_bytes(const struct rate_limiter *p)
 {
@@ -129,7 +128,8 @@ uint64_t rate_limiter_request(struct rate_limiter *p, enum rate_limiter_user use
     ensure(user < RATE_LIMITER_USERS);
     ensure(item_bytes > 0);
     refill(p, now_ms);
-    if (!is_active(p, user)) { /* a little work is done at once */
+    /* a newly active user gets one step's budget, so small jobs never wait */
+    if (!is_active(p, user)) {
         p->users[user].budget = step_bytes(p);
         p->users[user].has_requested = true;
     }
@@ -148,7 +148,7 @@ void rate_limiter_refund(struct rate_limiter *p, enum rate_limiter_user user, ui
     }
 }
 
-/* ---- what happens ---- */
+/* ---- measurements ---- */
 
 void rate_limiter_on_wal_sync(struct rate_limiter *p, uint64_t ns)
 {

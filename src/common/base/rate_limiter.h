@@ -1,20 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/rate_limiter: how much upkeep may write now, so that nobody feels it.
+ * Adaptive rate limiter for background I/O: compaction, defragmentation, the index file and the
+ * scrub.
  *
- * Problem     Compactions, pages that move, the index file and the scrub use the disk that the log is
- *             synced to. At a fixed speed that is too much for one disk and too little for another: 100 MB
- *             a second made a put wait for seconds, and a thousandth of it never ends.
- * Design      One budget of bytes a second for all upkeep. While it is used up and nobody feels it, it
- *             rises by a tenth each RATE_LIMITER_STEP_MS; it is halved when the log's syncs take half as
- *             long again as they usually do, or a turn of the main loop took long. It never
- *             falls below what keeps upkeep going: a least, twice what clients write (all of
- *             it is garbage one day), and near the quota more, up to all.
- *             Who is first in rate_limiter_user gets three quarters while others want something, too.
- * Invariants  P1 whoever goes on asking gets something within RATE_LIMITER_STEP_MS and a share of it. P2 in no second
- *             more than the most and one step's worth is given. The same events give the same answers.
- * Thread      one (main loop).    Limits  PACE_*
- * See         architecture.md, Storage; test/unit/base/rate_limiter_test.c
+ * Background I/O shares the disk with the WAL, and no fixed rate suits every disk. At 100 MB/s a
+ * put waited for seconds on one disk, and at a thousandth of that the work never finishes.
+ *
+ * All users share one token bucket, whose rate is adjusted every RATE_LIMITER_STEP_MS:
+ * - It is halved if WAL fsync latency exceeded 1.5 times its baseline, or if an event loop
+ *   iteration was slow.
+ * - Otherwise it grows by 10 % if a request could not be granted in full.
+ * - It never falls below a floor that lets maintenance keep up. The floor is the largest of
+ *   RATE_LIMITER_MIN_BYTES, twice the client write rate (all writes eventually become garbage), and
+ *   a value that rises to the maximum as the quota fills.
+ *
+ * Each active user receives three quarters of what the users before it leave, and the last one
+ * receives the rest.
+ *
+ * Invariants:
+ * - P1 A user that keeps requesting receives a share of the budget within RATE_LIMITER_STEP_MS.
+ * - P2 No second grants more than the maximum rate plus one step's worth.
+ *
+ * The limiter is deterministic. Thread: main.
+ * See architecture.md, Storage; test/unit/base/rate_limiter_test.c.
  */
 #ifndef BASE_RATE_LIMITER_H
 #define BASE_RATE_LIMITER_H
@@ -25,18 +33,19 @@
 
 enum {
     RATE_LIMITER_STEP_MS = 100,
-    RATE_LIMITER_IDLE_MS = 1000,       /* who has not asked for so long wants nothing */
-    RATE_LIMITER_MAX_BYTES = 64 << 20, /* a second: --background-io-mb */
+    RATE_LIMITER_IDLE_MS = 1000,       /* a user with no request for this long is inactive */
+    RATE_LIMITER_MAX_BYTES = 64 << 20, /* default maximum, per second: --background-io-mb */
     RATE_LIMITER_MIN_BYTES = 1 << 20,
-    RATE_LIMITER_INITIAL_BYTES = 4 << 20, /* a second, before anything is known */
-    RATE_LIMITER_SLOW_LOOP_US = 2000,     /* of the main loop: longer ones are felt */
-    RATE_LIMITER_SYNC_FLOOR_US = 300,     /* shorter syncs are not, whatever is usual */
-    RATE_LIMITER_FAST_SYNC_US = 5000,     /* up to here many syncs cost little time */
-    RATE_LIMITER_QUOTA_LOW = 75,          /* percent of the quota: the least rises from here ... */
-    RATE_LIMITER_QUOTA_HIGH = 94,         /* ... to the most */
+    RATE_LIMITER_INITIAL_BYTES = 4 << 20, /* initial rate, per second */
+    RATE_LIMITER_SLOW_LOOP_US = 2000,     /* a longer loop iteration halves the rate */
+    RATE_LIMITER_SYNC_FLOOR_US = 300, /* shorter syncs never count as slow, whatever the baseline */
+    RATE_LIMITER_FAST_SYNC_US = 5000, /* a disk with syncs up to this latency counts as fast */
+    RATE_LIMITER_QUOTA_LOW = 75,      /* percent of the quota at which the floor starts to rise */
+    RATE_LIMITER_QUOTA_HIGH = 94, /* percent of the quota at which the floor reaches the maximum */
 };
 
-/* A compaction may wait for the index file; the scrub only reads. */
+/* Users in order of priority. A compaction may have to wait for the index file. The scrub only
+ * reads. */
 enum rate_limiter_user {
     RATE_LIMITER_COMPACTION,
     RATE_LIMITER_INDEX,
@@ -46,46 +55,55 @@ enum rate_limiter_user {
 };
 
 struct rate_limiter {
-    uint64_t max_rate; /* bytes a second */
+    uint64_t max_rate; /* bytes per second, like `rate` */
     uint64_t rate;
     uint64_t now_ms;
-    uint64_t step_ms; /* when the rate was looked at */
+    uint64_t step_ms; /* time of the last rate adjustment */
     struct {
-        uint64_t budget; /* bytes */
+        uint64_t budget; /* bytes available */
         uint64_t last_request_ms;
         bool has_requested;
     } users[RATE_LIMITER_USERS];
-    /* Since the last step. */
-    bool is_exhausted; /* somebody wanted more */
+    /* Measured since the last adjustment. */
+    bool is_exhausted; /* a request was not granted in full */
     bool has_slow_loop;
     uint64_t sync_us;
     uint64_t syncs;
     uint64_t written;
-    /* Of long. */
+    /* Long-term estimates. */
     uint64_t baseline_sync_us;
-    uint64_t last_sync_us;      /* mean of the last step that had some */
-    uint64_t client_write_rate; /* bytes a second */
+    uint64_t last_sync_us;      /* mean latency in the last step that had syncs */
+    uint64_t client_write_rate; /* moving average, bytes per second */
     unsigned quota_percent;
 };
 
-/* 0 is taken for the least. */
+/* Initializes the limiter. `max_rate` is in bytes per second and is raised to at least
+ * RATE_LIMITER_MIN_BYTES. */
 void rate_limiter_init(struct rate_limiter *p, uint64_t requested_max);
 
-/* How many of want things of so many bytes may be written now; ask again for the rest.  p NULL: all. */
+/* Requests budget for `want` items of `item_bytes` each (more than 0). `now_ms` is the monotonic
+ * clock.
+ *
+ * Returns how many items may be processed now, possibly 0. The caller requests the rest later.
+ * Never blocks. A NULL limiter grants everything. */
 uint64_t rate_limiter_request(struct rate_limiter *p, enum rate_limiter_user user, uint64_t want,
                               uint64_t item_bytes, uint64_t now_ms);
-/* So many bytes of it were not written after all. */
+/* Returns granted bytes that were not used. `p` may be NULL. */
 void rate_limiter_refund(struct rate_limiter *p, enum rate_limiter_user user, uint64_t bytes);
 
-/* What happens: the log was synced; a turn of the main loop is over; clients wrote; so much of the quota is
- * used. */
+/* Records a WAL sync that took `ns` nanoseconds. */
 void rate_limiter_on_wal_sync(struct rate_limiter *p, uint64_t ns);
+/* Records an event loop iteration that took `ns` nanoseconds. */
 void rate_limiter_on_loop_time(struct rate_limiter *p, uint64_t ns);
+/* Records bytes written by clients. `p` may be NULL. */
 void rate_limiter_on_client_write(struct rate_limiter *p, uint64_t bytes);
+/* Records how much of the backend quota is in use. */
 void rate_limiter_on_quota_usage(struct rate_limiter *p, unsigned percent);
-/* Room comes before what clients feel.  p NULL: no. */
+/* Returns whether the quota is so full that freeing space matters more than client latency. False
+ * if `p` is NULL. */
 bool rate_limiter_is_urgent(const struct rate_limiter *p);
-/* p NULL, or nothing is known yet: no. */
+/* Returns whether recent WAL syncs took at most RATE_LIMITER_FAST_SYNC_US. False if `p` is NULL or
+ * no sync has been measured. */
 bool rate_limiter_is_disk_fast(const struct rate_limiter *p);
 
 #endif

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/rcbuf: counted bytes, shared between threads and immutable once shared.
+ * Reference-counted byte buffer that threads can share.
  *
- * Ownership   create returns one reference; the last unref frees.  The count is atomic, the bytes
- *             are written only while there is one reference.
+ * A new buffer has one reference. The count is atomic. The bytes may be modified only while there
+ * is exactly one reference.
  */
 #ifndef BASE_RCBUF_H
 #define BASE_RCBUF_H
@@ -19,11 +19,15 @@ struct rcbuf {
     uint8_t data[];
 };
 
+/* Creates an empty buffer with a capacity of `cap` bytes. Aborts when out of memory. */
 struct rcbuf *rcbuf_create(size_t cap);
-/* NULL on failure: for sizes that a peer or a file chose. */
+/* Like rcbuf_create, but returns NULL when out of memory. Use it for sizes from a peer or a
+ * file. */
 MUST_USE struct rcbuf *rcbuf_try_create(size_t cap);
+/* Creates a buffer that holds a copy of `s`. */
 struct rcbuf *rcbuf_from(struct slice s);
 
+/* Adds a reference and returns `b`. Accepts NULL. */
 static inline struct rcbuf *rcbuf_ref(struct rcbuf *b)
 {
     if (b != NULL) {
@@ -32,9 +36,10 @@ static inline struct rcbuf *rcbuf_ref(struct rcbuf *b)
     return b;
 }
 
-/* NULL is allowed. */
+/* Releases a reference, and frees the buffer if it was the last. Accepts NULL. */
 void rcbuf_unref(struct rcbuf *b);
 
+/* Returns the contents, valid while the caller holds a reference. */
 static inline struct slice rcbuf_slice(const struct rcbuf *b)
 {
     return slice_make(b->data, b->len);

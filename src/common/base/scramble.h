@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/scramble: keys for base/map from IDs that clients choose.
+ * Derives base/map keys from IDs that clients choose.
  *
- * The hash of base/map is fixed, so a client could choose IDs that all collide (hash flooding).
+ * The hash function of base/map is fixed, so a client could otherwise choose IDs that all collide
+ * (hash flooding).
  */
 #ifndef BASE_SCRAMBLE_H
 #define BASE_SCRAMBLE_H
 
 #include <stdint.h>
 
-/* Returns the map key for `id`. `seed` is random and secret. For a given seed this is a bijection, so
- * different IDs stay different. Source: the finalizer of SplitMix64. */
+/* Returns the map key for `id`. `seed` must be random and secret. For a given seed this is a
+ * bijection, so different IDs stay different. Source: the finalizer of SplitMix64. */
 static inline uint64_t scramble_id(int64_t id, uint64_t seed)
 {
     uint64_t x = (uint64_t)id ^ seed;

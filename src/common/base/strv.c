@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/strv: see strv.h.
+ * Vector of owned strings. See strv.h.
  */
 #include "base/strv.h"
 

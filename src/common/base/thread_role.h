@@ -1,35 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/thread_role: which thread the running code is on, so that a face can assert its caller's.
+ * Thread roles, which let a function assert the thread that calls it.
  *
- * Problem     The line "Thread" of a header is a promise of every caller. A thread sanitizer sees
- *             a broken one only when two threads meet in that moment, a test on one thread never.
- * Design      A thread knows what it is as a set of bits. Who runs code for others says so: env's
- *             two implementations, the kernel's once a thread and the simulator's around each
- *             event, where one thread plays all of them in turn. assert_thread() is a load and a
- *             test.
- * Invariants  A thread that was told nothing is all of them: tools, unit tests, and a program
- *             before and behind its loop, when no other thread is there. So is whoever builds
- *             something that nobody else has yet (core/epoch).
- * Thread      any.
+ * The threading model is described in env/env.h. A thread sanitizer finds a call from the wrong
+ * thread only if two threads actually race, and a single-threaded test never does. assert_thread
+ * finds it on the first call, for one load and one test.
+ *
+ * Each thread has a bit set of roles. The os module sets it once per thread. The simulator runs all
+ * roles on one thread and sets it around each event.
+ *
+ * The default is THREAD_ALL. It applies to tools, to unit tests, and to a program before and after
+ * its event loop. Code that builds an object which no other thread can see yet sets it too
+ * (core/epoch).
  */
 #ifndef BASE_THREAD_ROLE_H
 #define BASE_THREAD_ROLE_H
 
 #include "base/assert.h"
 
+/* Except for THREAD_MAIN, the bits are 1 << enum env_thread. */
 enum thread_role {
-    THREAD_WAL = 1,     /* the log's writes and syncs; all but the last are 1 << enum env_thread */
-    THREAD_BACKEND = 2, /* commits into the database file */
-    THREAD_WORKER = 4 | 16, /* what else blocks: the lane of work, and that of backups */
-    THREAD_NET = 8,         /* what connections wait for, and loops that have connections only */
-    THREAD_MAIN = 32,       /* the main loop: raft, core, all state in memory */
+    THREAD_WAL = 1,         /* WAL writes and syncs */
+    THREAD_BACKEND = 2,     /* commits to the database file */
+    THREAD_WORKER = 4 | 16, /* other blocking work: the worker pool and the backup thread */
+    THREAD_NET = 8,         /* TLS handshakes, large sends, and auxiliary event loops */
+    THREAD_MAIN = 32,       /* the event loop: Raft, the core and all in-memory state */
     THREAD_ALL = 63,
 };
 
 extern _Thread_local unsigned thread_role_current;
 
-/* From here on this thread is that one; what it was before is returned, and given back behind. */
+/* Sets the calling thread's roles. Returns the previous ones, so that the caller can restore
+ * them. */
 static inline unsigned thread_role_set(unsigned roles)
 {
     unsigned previous = thread_role_current;
@@ -37,11 +39,11 @@ static inline unsigned thread_role_set(unsigned roles)
     return previous;
 }
 
-/* Who computes for long calls this every tenth of a millisecond or so: whatever else became ready on
- * this core meanwhile goes first. Without it the kernel may let that wait for its next tick, 4 ms. */
+/* Yields the CPU to other runnable threads. Long computations call it about every 0.1 ms. Otherwise
+ * a thread that wakes up on this core may wait for the next scheduler tick, 4 ms. */
 void thread_yield(void);
 
-/* The caller is on one of these. */
+/* Asserts that the calling thread has at least one of these roles. */
 #define assert_thread(lanes) ensure((thread_role_current & (unsigned)(lanes)) != 0)
 
 #endif

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/trim: releases the memory of drained buffers.
+ * Releases the memory of drained buffers.
  *
- * A buffer keeps its largest capacity. On a long-lived stream, that memory is charged to no client, and
- * a client can make it large on each of its streams.
+ * A buffer keeps its largest capacity. On a long-lived stream, that memory is charged to no client,
+ * and a client can make it large on each of its streams.
  */
 #ifndef BASE_TRIM_H
 #define BASE_TRIM_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/url: see url.h.
+ * URL validation with the rules and error texts of Go's net/url and etcd. See url.h.
  */
 #include "base/url.h"
 
@@ -9,11 +9,11 @@
 #include "base/err.h"
 #include "base/gocompat.h"
 
-/* The parts of one URL; rest is everything behind "scheme:". */
+/* Components of a URL. */
 struct url_parts {
-    struct slice scheme; /* as written */
-    struct slice rest;   /* without query and fragment */
-    struct slice host;   /* without user */
+    struct slice scheme; /* case preserved */
+    struct slice rest;   /* everything after "scheme:", without query and fragment */
+    struct slice host;   /* without user information */
     struct slice path;
     bool has_authority;
 };
@@ -31,7 +31,7 @@ PRINTF_LIKE(2, 3) static int reject(struct buf *error, const char *fmt, ...)
     return ERR_INVALID;
 }
 
-/* Position of c, or len. */
+/* Returns the index of the first `c`, or s.len. */
 static size_t find(struct slice s, char c)
 {
     const uint8_t *at = s.len == 0 ? NULL : memchr(s.data, c, s.len);
@@ -54,7 +54,7 @@ static bool scheme_is(struct slice s, const char *name)
     return s.len == strlen(name) && strncasecmp((const char *)s.data, name, s.len) == 0;
 }
 
-/* ---- Go's net/url, as far as it can be met here ---- */
+/* ---- the subset of Go's net/url that is needed here ---- */
 
 #define FMT_SLICE(s) (int)(s).len, (const char *)(s).data
 
@@ -68,7 +68,7 @@ static bool is_alpha(uint8_t c)
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
 }
 
-/* "scheme:" if there is one; false for ":..." */
+/* Splits off "scheme:" if present. Returns false if the URL starts with a colon. */
 static bool split_scheme(struct slice in, struct url_parts *p)
 {
     p->rest = in;
@@ -171,7 +171,7 @@ static int parse(struct slice in, struct url_parts *p, struct buf *error)
     return check_host(in, p->host, error);
 }
 
-/* net.SplitHostPort: exactly one colon outside of brackets. */
+/* As net.SplitHostPort, requires exactly one colon outside brackets. */
 static bool has_port(struct slice host)
 {
     size_t last = find_last(host, ':');
@@ -319,7 +319,7 @@ bool url_is_local(const char *url)
 
 /* ---- comparison ---- */
 
-/* localhost and sockets keep their names. */
+/* Adds the resolved form of `url` to `out`. localhost and Unix sockets are not resolved. */
 static int resolve_one(const char *url, const struct url_resolver *resolver, struct strv *out,
                        struct buf *error)
 {

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/utf8: one step of UTF-8 decoding, by the rules of RFC 3629 (and Go's unicode/utf8): no
- * overlong forms, no surrogates, nothing above U+10FFFF.  buf_append_rune writes.
+ * UTF-8 encoding and decoding.
+ *
+ * As in RFC 3629 and Go's unicode/utf8, overlong forms, surrogates and values above U+10FFFF are
+ * invalid. A "rune" is a Unicode code point.
  */
 #ifndef BASE_UTF8_H
 #define BASE_UTF8_H
@@ -12,20 +14,21 @@
 
 enum { UTF8_ERROR_RUNE = 0xfffd, UTF8_BYTES_MAX = 4 };
 
-/* A half of a UTF-16 pair, which is no rune by itself. */
+/* Returns whether `unit` is a UTF-16 surrogate. */
 static inline bool utf16_is_surrogate(uint32_t unit)
 {
     return unit >= 0xd800 && unit <= 0xdfff;
 }
 
-/* utf16.DecodeRune: what two halves are together; U+FFFD when they are no pair. */
+/* Combines a surrogate pair like Go's utf16.DecodeRune. Returns U+FFFD if the pair is invalid. */
 static inline uint32_t utf16_decode_pair(uint32_t high, uint32_t low)
 {
     bool is_pair = high >= 0xd800 && high < 0xdc00 && low >= 0xdc00 && low < 0xe000;
     return is_pair ? 0x10000 + ((high - 0xd800) << 10 | (low - 0xdc00)) : UTF8_ERROR_RUNE;
 }
 
-/* Length of the sequence at p (len >= 1) with *out_rune filled; 0 when it is not valid. */
+/* Decodes the sequence at `p` into *out_rune. Requires len >= 1. Returns its length, or 0 if it is
+ * invalid. */
 static inline size_t utf8_decode(const uint8_t *p, size_t len, uint32_t *out_rune)
 {
     static const uint32_t min_rune[] = {0, 0, 0x80, 0x800, 0x10000};
@@ -51,7 +54,7 @@ static inline size_t utf8_decode(const uint8_t *p, size_t len, uint32_t *out_run
     return n;
 }
 
-/* Writes r, or U+FFFD for what is no rune; returns the number of bytes (1-4). */
+/* Encodes `r`, or U+FFFD if `r` is invalid. Returns the number of bytes written, 1 to 4. */
 static inline size_t utf8_encode(uint8_t out[UTF8_BYTES_MAX], uint32_t r)
 {
     if (r > 0x10ffff || utf16_is_surrogate(r)) {
@@ -70,6 +73,7 @@ static inline size_t utf8_encode(uint8_t out[UTF8_BYTES_MAX], uint32_t r)
     return n;
 }
 
+/* Returns whether all `len` bytes are valid UTF-8. */
 static inline bool utf8_valid(const uint8_t *p, size_t len)
 {
     uint32_t rune;

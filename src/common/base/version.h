@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/version: what the programs say they are.
+ * Version strings that the programs report.
  *
- * Wherever tools look for etcd's version the compatibility version comes first (one constant);
- * Cairn's own stands behind it.
+ * Where tools expect etcd's version, VERSION_ETCD comes first and Cairn's own version follows it.
  */
 #ifndef BASE_VERSION_H
 #define BASE_VERSION_H

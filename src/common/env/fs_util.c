@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * env/fs_util: what can be said with the disk table alone: whole files, directories, path text.
+ * File system helpers built on the disk interface: whole files, directory trees and paths.
  */
 #include "env/env.h"
 
@@ -175,7 +175,7 @@ int env_remove_all(struct env_disk *disk, const char *path)
     return err == ERR_NOT_FOUND ? 0 : err;
 }
 
-/* As preallocated files are behind what was written; the copy has them already. */
+/* Detects the unwritten part of a preallocated file. The copy already reads as zeros there. */
 static bool is_zero(const uint8_t *bytes, size_t n)
 {
     return bytes[0] == 0 && memcmp(bytes, bytes + 1, n - 1) == 0;
@@ -206,10 +206,12 @@ int env_file_copy(struct env_file *from, struct env_file *to, void (*on_bytes)(v
 
 void env_prefetch(struct env_disk *d, struct env_file *f, uint64_t off, size_t len)
 {
-    /* Syncs of half a millisecond at most: no disk at the end of a network, whose requests are counted. */
+    /* The smallest chunk size means that syncs take at most 0.5 ms. That excludes network disks,
+     * whose IOPS are limited. */
     if (f->ops->prefetch != NULL &&
         io_priority_chunk_size(&d->io_priority) == IO_PRIORITY_CHUNK_MIN) {
-        f->ops->prefetch(f, off, len); /* what is on its way is no reason to read ahead */
+        /* pages that are already being read trigger no readahead */
+        f->ops->prefetch(f, off, len);
     }
 }
 

@@ -5,11 +5,11 @@
 #include "base/bytes.h"
 
 enum {
-    NS_PER_BYTE = 4,       /* 250 MB a second: what a modest disk writes */
-    WAL_BYTES_FACTOR = 16, /* what the log writes in one job */
-    DECREASE_DIVISOR = 4,  /* Quickly down, ... */
-    INCREASE_DIVISOR =
-        16, /* ... slowly up: a sync that has waited for a step must not make the next one larger. */
+    NS_PER_BYTE = 4,       /* 250 MB/s, the throughput of a modest disk */
+    WAL_BYTES_FACTOR = 16, /* a chunk is at least this multiple of the bytes of one WAL job */
+    DECREASE_DIVISOR = 4,  /* the chunk size decreases quickly */
+    /* It increases slowly, because a sync that a chunk delayed must not enlarge the next chunk. */
+    INCREASE_DIVISOR = 16,
 };
 
 void io_priority_wal_begin(struct io_priority *w)
@@ -18,7 +18,8 @@ void io_priority_wal_begin(struct io_priority *w)
     ensure(before % 2 == 0);
 }
 
-/* Who waits has said so before he looks at jobs, and jobs change here before anybody looks who waits. */
+/* No wakeup is lost: a waiter increments `waiters` before it rereads wal_seq, and this function
+ * increments wal_seq before it reads `waiters`. */
 void io_priority_wal_end(struct io_priority *w)
 {
     uint32_t before = atomic_fetch_add(&w->wal_seq, 1);

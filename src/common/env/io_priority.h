@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * env/io_priority: on one disk the log goes first.
+ * Gives WAL writes priority over background I/O on the same disk.
  *
- * Problem     A client waits for each sync of the log, and a disk does one thing after the other: what stands
- *             in its queue before the log's write, and again before its sync, is what the client waits for.
- * Design      The log says when it is at work (take, leave), which costs it two additions. Whoever writes much
- *             does so in small steps, and before each of them lets the log end what it is at (give). The log
- *             waits for one step at most, and never for a lock.
- *             How small follows from the log's own syncs: a step takes the disk about as long as one of them,
- *             so a client loses the same part of his time on every disk, and slow ones are not drowned in
- *             syncs. Beside a log that grows fast it is larger, for the next segment must be ready in time.
- * Invariants  W1 who gives way does so for one job of the log: a log that is always at work holds nobody up
- *             for longer than that.
- * Thread      take, leave, synced, idle: the log's lane; give: any other; step: any.
- * See         bolt/commit.c, mvcc/index_file.c, wal/cut.c, env_read_background; test/unit/env/io_priority_test.c
+ * Clients wait for every WAL sync, and so for all I/O that is queued before it. The WAL thread
+ * marks the start and end of each job with an atomic increment. Background writers split their I/O
+ * into chunks of 64 to 512 KiB, and wait before each chunk for the WAL job in progress to finish.
+ * The WAL thus waits for at most one chunk.
+ *
+ * The chunk size adapts so that a chunk takes about as long as one WAL sync. Clients then lose the
+ * same fraction of time on every disk, and slow disks are not flooded with syncs. Chunks are larger
+ * while the WAL grows quickly, because the next segment must be preallocated in time.
+ *
+ * Invariant W1: a background writer waits for at most one WAL job, so a busy WAL cannot starve it.
+ *
+ * Used by bolt/commit.c, mvcc/index_file.c, wal/cut.c and env_read_background. Tests:
+ * test/unit/env/io_priority_test.c.
  */
 #ifndef ENV_IO_PRIORITY_H
 #define ENV_IO_PRIORITY_H
@@ -25,23 +26,30 @@
 
 enum { IO_PRIORITY_CHUNK_MIN = 64 << 10, IO_PRIORITY_CHUNK_MAX = 512 << 10 };
 
-/* Zeros are one that nobody has taken. */
+/* One per disk. A zeroed struct is ready for use. */
 struct io_priority {
-    _Atomic uint32_t wal_seq; /* begun and ended: odd, one is under way */
+    /* incremented at the start and end of a WAL job; odd while one runs */
+    _Atomic uint32_t wal_seq;
     _Atomic uint32_t waiters;
-    _Atomic uint32_t chunk_bytes; /* not rounded; 0: no log is at work */
+    _Atomic uint32_t chunk_bytes; /* not rounded; 0 while the WAL is idle */
     pthread_mutex_t mutex;
     pthread_cond_t wal_done;
 };
 
+/* Marks the start of a WAL job. Thread: WAL. */
 void io_priority_wal_begin(struct io_priority *w);
+/* Marks the end of the WAL job and wakes the waiting writers. Thread: WAL. */
 void io_priority_wal_end(struct io_priority *w);
+/* Blocks until the WAL job in progress, if any, has finished. Thread: any except the WAL thread. */
 void io_priority_yield(struct io_priority *w);
-/* The log has made so many bytes durable, and its sync took so long. */
+/* Adapts the chunk size to a WAL sync that made `bytes` durable in `ns` nanoseconds. Thread:
+ * WAL. */
 void io_priority_on_wal_sync(struct io_priority *w, uint64_t bytes, uint64_t ns);
-/* Until the next sync there is nobody to be careful of: nobody writes, or syncs say nothing of this disk. */
+/* Selects the largest chunk size until the next sync. Call it when the WAL is idle, or when its
+ * sync latency does not reflect this disk. Thread: WAL. */
 void io_priority_on_wal_idle(struct io_priority *w);
-/* What others ask of the disk at once: a multiple of the least; the most where there is no log. */
+/* Returns the chunk size for background I/O in bytes: a multiple of IO_PRIORITY_CHUNK_MIN, or the
+ * maximum if no WAL is active. Thread: any. */
 size_t io_priority_chunk_size(const struct io_priority *w);
 
 #endif

@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * env/wait: how a function waits for an event of its loop, when it cannot return before.
+ * Blocking-style waiting on an event loop.
  *
- * Problem     A tool, or a member before it is one, reads a store for minutes, step by step; as a
- *             chain of callbacks that would be hard to read, and nothing else wants the loop.
- * Design      It calls run, which handles events, until one of them has called stop.  os_wait() is
- *             that of a program; the simulator's also looks at everybody else meanwhile.
- * Thread      that of the loop; not from inside an event.
+ * Tools and member startup run long sequences of asynchronous steps, such as reading a backup
+ * repository, while nothing else needs the loop. Instead of chaining callbacks, they start a step
+ * and call `run`, which handles events until a callback calls `stop`.
+ *
+ * os_wait() provides the production implementation. The simulator's version also runs the rest of
+ * the simulation meanwhile.
+ *
+ * Thread: the loop's own. Do not call `run` or `pause` from an event callback.
  */
 #ifndef ENV_WAIT_H
 #define ENV_WAIT_H
@@ -14,10 +17,11 @@
 #include <stdint.h>
 
 struct env_wait {
-    /* May return earlier: the caller looks whether it has what it waits for. */
+    /* Handles events until `stop` is called. May return early, so the caller must recheck its
+     * condition. */
     void (*run)(void *arg);
-    void (*stop)(void *arg); /* from inside an event */
-    /* Events go on meanwhile.  May be NULL: no pauses. */
+    void (*stop)(void *arg); /* called from an event callback */
+    /* Handles events for `ms` milliseconds. If NULL, the caller does not pause. */
     void (*pause)(void *arg, uint64_t ms);
     void *arg;
 };

@@ -29,7 +29,8 @@ const char *metrics_grpc_code(enum grpc_code code)
 void metrics_grpc_init(struct metrics *m, const char *service, const char *method, const char *type,
                        bool extensive, struct metrics_grpc_method *out)
 {
-    const char *labels[] = {"", method, service, type}; /* grpc_code first, by name */
+    /* sorted by label name, so grpc_code is first */
+    const char *labels[] = {"", method, service, type};
     out->started = metrics_with(m, METRIC_GRPC_SERVER_STARTED_TOTAL, labels + 1);
     out->received = metrics_with(m, METRIC_GRPC_SERVER_MSG_RECEIVED_TOTAL, labels + 1);
     out->sent = metrics_with(m, METRIC_GRPC_SERVER_MSG_SENT_TOTAL, labels + 1);

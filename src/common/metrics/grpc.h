@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * metrics/grpc: the grpc_server_* series of one method, kept as pointers for the hot path.
+ * The grpc_server_* series of one gRPC method, cached as pointers for the hot path.
  *
- * Problem     Alerts divide these counters, so every method but Lock's and Election's must show 0
- *             for all 17 codes from the start.
- * Thread      main loop, as metrics/metrics.
+ * Alerts compute ratios of these counters. Every method except those of Lock and Election must
+ * therefore export 0 for all 17 status codes from startup.
+ *
+ * Thread: main.
  */
 #ifndef METRICS_GRPC_H
 #define METRICS_GRPC_H
@@ -22,10 +23,15 @@ struct metrics_grpc_method {
     struct metric_series *handling_seconds; /* NULL unless --metrics=extensive */
 };
 
-/* service "etcdserverpb.KV", method "Range", type "unary", "server_stream", "bidi_stream". */
+/* Creates the series of a method and stores them in *out. The registry owns them.
+ *
+ * service    for example "etcdserverpb.KV"
+ * method     for example "Range"
+ * type       "unary", "server_stream" or "bidi_stream"
+ * extensive  also create the latency histogram */
 void metrics_grpc_init(struct metrics *m, const char *service, const char *method, const char *type,
                        bool extensive, struct metrics_grpc_method *out);
-/* "OK", "InvalidArgument", ...: the grpc_code label. */
+/* Returns the value of the grpc_code label, such as "OK" or "InvalidArgument". */
 const char *metrics_grpc_code(enum grpc_code code);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * metrics/internal: inside of struct metrics, for the two files of this folder that need it.
+ * The registry's data structures, shared by metrics.c and text.c.
  */
 #ifndef METRICS_INTERNAL_H
 #define METRICS_INTERNAL_H
@@ -14,11 +14,12 @@ struct metric_node {
 };
 
 struct metric_family {
-    struct metric_node **nodes; /* by label values, ascending */
+    struct metric_node **nodes; /* sorted by label values */
     size_t count;
     size_t cap;
-    struct metric_node *unlabeled; /* no labels */
-    struct metric_node *overflow;  /* beyond METRICS_SERIES_MAX, not shown */
+    struct metric_node *unlabeled; /* the only series of a family without labels */
+    /* shared by all series beyond METRICS_SERIES_MAX; not exported */
+    struct metric_node *overflow;
     const double *bounds;
     size_t bound_count;
     bool is_hidden;
@@ -36,6 +37,7 @@ struct metrics {
     size_t collector_count;
 };
 
+/* Returns the family's HELP text. */
 const char *metrics_help(enum metric_id id);
 
 #endif

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * metrics/metrics: the table of families and the series in them.
+ * The metrics registry: the table of families and their series.
  *
- * Invariants  I1 a family's nodes ascend by label values (the page's order; asserted on insert).
+ * Invariant I1: a family's nodes are sorted by label values, which is the output order.
  */
 #include "metrics/metrics.h"
 
@@ -26,7 +26,7 @@ struct family_def {
     struct bucket_rule buckets;
 };
 
-/* factor 0: client_golang's default buckets. */
+/* Exponential buckets. A factor of 0 selects client_golang's default buckets. */
 #define EXP(first, factor, count)                                                                  \
     {                                                                                              \
         first, factor, count                                                                       \
@@ -123,7 +123,8 @@ struct metrics *metrics_create(void)
     for (size_t i = 0; i < ARRAY_LEN(codes); i++) {
         (void)metrics_with(m, METRIC_PROMHTTP_METRIC_HANDLER_REQUESTS_TOTAL, &codes[i]);
     }
-    m->families[METRIC_DEBUGGING_MVCC_RANGE_TOTAL].is_hidden = true; /* an old line's */
+    /* exists only in etcd 3.5 */
+    m->families[METRIC_DEBUGGING_MVCC_RANGE_TOTAL].is_hidden = true;
     return m;
 }
 
@@ -154,7 +155,7 @@ static int compare_values(const struct metric_node *n, const char *const *values
     return c;
 }
 
-/* Where values stand, or belong. */
+/* Returns the index of the series with these values, or the index at which to insert it. */
 static size_t find_position(const struct metric_family *f, const char *const *values, size_t labels,
                             bool *out_found)
 {
@@ -181,7 +182,7 @@ static void insert_node(struct metric_family *f, size_t position, struct metric_
     f->count++;
 }
 
-/* value, or a copy in scratch that is valid UTF-8. */
+/* Returns `value` if it is valid UTF-8, or else a sanitized copy in `scratch`. */
 static const char *clean_value(struct buf *scratch, const char *value)
 {
     struct slice s = slice_cstr(value);

@@ -7,7 +7,7 @@
 
 enum { NUMBER_MAX = 40 };
 
-/* The whole text is a number; "+Inf" and "NaN" are some. */
+/* Parses all of `text` as a number. "+Inf" and "NaN" are valid. */
 static bool parse_number(struct slice text, double *out)
 {
     char copy[NUMBER_MAX];
@@ -27,7 +27,7 @@ static size_t find(struct slice s, char c)
     return at == NULL ? s.len : (size_t)(at - s.data);
 }
 
-/* Where the labels end: a '}' inside quotes is part of a value. */
+/* Returns the index of the '}' that closes the labels, ignoring any inside quoted values. */
 static size_t labels_end(struct slice s)
 {
     bool is_quoted = false;
@@ -43,7 +43,7 @@ static size_t labels_end(struct slice s)
     return s.len;
 }
 
-/* name{labels} value */
+/* Parses a line of the form `name{labels} value`. */
 static bool parse_sample(struct slice line, struct metrics_sample *out)
 {
     size_t name = find(line, '{');
@@ -100,11 +100,11 @@ double metrics_parse_max(struct slice body, const char *name)
 
 struct buckets {
     double bound[METRICS_BUCKETS_MAX];
-    double cumulative[METRICS_BUCKETS_MAX]; /* up to the bound */
+    double cumulative[METRICS_BUCKETS_MAX]; /* observations up to the bound */
     size_t count;
 };
 
-/* `le` is the last label (and the only one of many families). */
+/* Parses the value of the `le` label. */
 static bool parse_bound(struct slice labels, double *out)
 {
     static const char le[] = "le=\"";
@@ -128,7 +128,7 @@ static double quantile_of(const struct buckets *b, double q)
     double low = i == 0 ? 0 : b->bound[i - 1];
     double before = i == 0 ? 0 : b->cumulative[i - 1];
     if (isinf(b->bound[i]) || b->cumulative[i] <= before) {
-        return low; /* nobody knows how far above */
+        return low; /* cannot interpolate, so use the lower bound */
     }
     return low + (b->bound[i] - low) * (rank - before) / (b->cumulative[i] - before);
 }
@@ -153,7 +153,7 @@ double metrics_parse_quantile(struct slice body, const char *family, double q, d
             b.bound[b.count] = bound;
             b.cumulative[b.count++] = s.value;
         }
-        if (isinf(bound)) { /* the end of a series */
+        if (isinf(bound)) { /* +Inf is the last bucket of a series */
             double value = s.value >= count_min && s.value > 0 ? quantile_of(&b, q) : NAN;
             found = isnan(found) || value > found ? value : found;
             b.count = 0;

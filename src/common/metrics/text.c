@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * metrics/text: the page, in Prometheus' text format 0.0.4 as client_golang writes it.
+ * Writes the Prometheus text format 0.0.4 exactly as client_golang does.
  */
 #include "base/gocompat.h"
 #include "metrics/metrics.h"
@@ -27,7 +27,7 @@ static void append_escaped(struct buf *out, const char *s, bool quotes)
     }
 }
 
-/* Counts are written as floats too, and a negative zero as 0. */
+/* Counts are formatted as floats too. Negative zero is written as 0. */
 static void append_number(struct buf *out, double v)
 {
     gocompat_float(out, v == 0 ? 0 : v);
@@ -42,7 +42,7 @@ static void append_label(struct buf *out, struct slice name, const char *value, 
     buf_append_byte(out, '"');
 }
 
-/* le NULL: no bucket. */
+/* `le` is NULL unless the sample is a histogram bucket. */
 static void append_sample(const struct text_family *f, const char *suffix,
                           const struct metric_node *n, const char *le, double v)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/addr: addresses between text and sockaddr.
+ * Converts between address strings and socket addresses.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -45,7 +45,7 @@ static int inet_parse(const char *text, struct os_addr *out)
         host++;
         len -= 2;
     } else if (memchr(host, ':', len) != NULL) {
-        return ERR_INVALID; /* IPv6 needs its brackets */
+        return ERR_INVALID; /* an IPv6 address requires brackets */
     }
     int err = part_copy(out->host, sizeof(out->host), host, len);
     return err != 0 ? err : part_copy(out->port, sizeof(out->port), colon + 1, strlen(colon + 1));
@@ -99,7 +99,7 @@ static void format_v6(const struct sockaddr_in6 *in6, char *out)
 {
     char host[INET6_ADDRSTRLEN];
     if (IN6_IS_ADDR_V4MAPPED(&in6->sin6_addr)) {
-        /* A dual-stack socket shows IPv4 peers so; people expect the short form. */
+        /* A dual-stack socket reports IPv4 peers as mapped addresses. Print the plain IPv4 form. */
         (void)inet_ntop(AF_INET, &in6->sin6_addr.s6_addr[12], host, sizeof(host));
         snprintf(out, OS_ADDR_TEXT_MAX, "%s:%u", host, ntohs(in6->sin6_port));
         return;
@@ -119,7 +119,7 @@ void os_addr_format(const struct sockaddr_storage *sa, socklen_t len, char out[O
     } else if (len >= sizeof(struct sockaddr_in6) && sa->ss_family == AF_INET6) {
         format_v6(any, out);
     } else {
-        snprintf(out, OS_ADDR_TEXT_MAX, "@"); /* as Go names a unix peer */
+        snprintf(out, OS_ADDR_TEXT_MAX, "@"); /* Go's name for a Unix socket peer */
     }
 }
 
@@ -129,7 +129,7 @@ void os_socket_tune(int fd, int family)
     if (family == AF_UNIX) {
         return;
     }
-    /* Failures only cost speed or late notice of a dead peer. */
+    /* Errors are ignored. They only increase latency or delay the detection of a dead peer. */
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
     (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &seconds, sizeof(seconds));

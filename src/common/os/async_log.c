@@ -11,28 +11,28 @@
 #define NS_PER_MS INT64_C(1000000)
 
 struct os_async_log {
-    struct os_log_file *file; /* the thread's; NULL: standard output */
-    struct buf writing;       /* the same */
+    struct os_log_file *file; /* used only by the writer thread; NULL for stdout */
+    struct buf writing;       /* spare buffer, used only by the writer thread */
     size_t queue_bytes_max;
     void (*format_lost)(struct buf *out, uint64_t lines);
     pthread_t thread;
-    pthread_mutex_t mutex;        /* of all that follows */
-    pthread_cond_t wake;          /* the thread */
-    pthread_cond_t state_changed; /* whoever opens or closes */
+    pthread_mutex_t mutex;        /* protects all fields below */
+    pthread_cond_t wake;          /* wakes the writer thread */
+    pthread_cond_t state_changed; /* signals is_opened and is_done */
     struct buf queue;
-    size_t tried_bytes; /* the part of queue that came from os_async_log_try_write */
-    uint64_t lost;      /* lines that no line tells of yet */
+    size_t tried_bytes; /* the part of `queue` that came from os_async_log_try_write */
+    uint64_t lost;      /* lost lines that no marker line reports yet */
     uint64_t lost_total;
     int open_errno;
     bool is_check_requested;
-    bool is_opened; /* it was tried */
-    bool is_idle;   /* the thread waits for a line */
+    bool is_opened; /* the first open has been attempted */
+    bool is_idle;   /* the writer thread is waiting for a line */
     bool is_stopping;
-    bool is_done;      /* the thread touches nothing any more */
-    bool is_abandoned; /* nobody else does: it is the thread's to free */
+    bool is_done;      /* the writer thread has finished */
+    bool is_abandoned; /* close timed out, so the writer thread frees this struct */
 };
 
-/* ---- the thread ---- */
+/* ---- writer thread ---- */
 
 /* A step of the wall clock must not lengthen or shorten a timed wait. */
 static void init_monotonic(pthread_cond_t *c)
@@ -44,7 +44,7 @@ static void init_monotonic(pthread_cond_t *c)
     (void)pthread_condattr_destroy(&attr);
 }
 
-/* With the lock.  False: the time is over. */
+/* The caller holds the mutex. Returns false on timeout. */
 static bool wait_ms(struct os_async_log *f, pthread_cond_t *c, uint64_t ms)
 {
     struct timespec end;
@@ -65,7 +65,7 @@ static uint64_t count_lines(struct slice s)
     return count;
 }
 
-/* As many whole lines as a piece may have, one at least. */
+/* Returns as many complete lines as fit in `bytes_max`, but at least one. */
 static struct slice next_chunk(struct slice lines, size_t bytes_max)
 {
     if (lines.len <= bytes_max) {
@@ -77,7 +77,7 @@ static struct slice next_chunk(struct slice lines, size_t bytes_max)
     return slice_make(lines.data, end == NULL ? lines.len : (size_t)(end + 1 - lines.data));
 }
 
-/* Returns how many lines could not be written. */
+/* Returns the number of lines that could not be written. */
 static uint64_t write_lines(struct os_log_file *file, struct slice lines)
 {
     uint64_t lost = 0;
@@ -104,7 +104,7 @@ static void file_close(struct os_async_log *f)
     }
 }
 
-/* With the lock, which it lets go meanwhile. */
+/* The caller holds the mutex, which is released during the I/O. */
 static void write_queue(struct os_async_log *f)
 {
     struct buf batch = f->queue, notice = BUF_INIT;
@@ -157,7 +157,7 @@ static void *writer_main(void *arg)
         }
     }
     if (f->lost > 0) {
-        write_queue(f); /* the last chance to record them */
+        write_queue(f); /* last chance to record the lost lines */
     }
     pthread_mutex_unlock(&f->mutex);
     file_close(f);
@@ -172,9 +172,10 @@ static void *writer_main(void *arg)
     return NULL;
 }
 
-/* ---- for everybody else ---- */
+/* ---- public functions ---- */
 
-/* What is wrong with the path, and stays so; NULL: the disk may be better later. */
+/* Explains an errno that means the path is unusable. Returns NULL for errors that may be
+ * transient. */
 static const char *permanent_error_text(int error)
 {
     switch (error) {
@@ -234,11 +235,12 @@ static bool enqueue(struct os_async_log *f, struct slice line, bool is_try)
     pthread_mutex_lock(&f->mutex);
     bool must_wake = f->is_idle;
     size_t used = is_try ? f->tried_bytes : f->queue.len - f->tried_bytes;
-    bool fits = used < f->queue_bytes_max; /* a line longer than the bound must fit, too */
+    /* checked before appending, so an oversized line fits too */
+    bool fits = used < f->queue_bytes_max;
     if (fits) {
         buf_append_slice(&f->queue, line);
         f->tried_bytes += is_try ? line.len : 0;
-        f->is_idle = false; /* one call wakes it */
+        f->is_idle = false; /* signal the thread only once */
     } else {
         f->lost += is_try ? 0 : 1;
         f->lost_total++;

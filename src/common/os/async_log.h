@@ -1,20 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/async_log: a rotated file of lines that nobody waits for: the audit log.
+ * Non-blocking writer for a rotated log file, used for the audit log.
  *
- * Problem     What is written for each change must never slow one down, nor stop the program, when
- *             its disk is slow, full or gone; and whoever reads it must learn what is missing.
- * Design      Lines go into memory up to a bound, a thread of its own writes them some moments
- *             later, many at once. What found no room there or on the disk is counted, and a line
- *             says so behind the next ones that are written.  Before each write the thread reopens
- *             the path if the file was renamed or removed, as logrotate does.
- * Invariants  L1 os_async_log_write takes no lock that is held during a system call.
- * Ownership   open .. close.   Thread  put: any.
- * Limits      os_async_log_options.queue_bytes_max and one line, for put and for offer, each twice;
- *             ASYNC_LOG_TIMEOUT_MS to open and to close.
- * Failure     Only what is wrong with the path itself ends open: a link, a directory, somebody
- *             else's file. A thread that hangs at the end is left behind with what it holds.
- * See         os/log_file.h, which rotates; test/unit/os/async_log_test.c
+ * A slow, full or missing disk must never delay a request or stop the program, but readers must
+ * learn that lines are missing. Lines are queued in bounded memory, and a dedicated thread writes
+ * them in batches. Lines that do not fit in the queue or on the disk are counted, and a marker line
+ * with the count follows the next batch. Before each batch the thread reopens the path if the file
+ * was renamed or removed, as logrotate does.
+ *
+ * Invariant L1: os_async_log_write takes no lock that is held during a system call.
+ *
+ * Memory: written and tried lines may each exceed queue_bytes_max by one line, and the queue is
+ * double-buffered.
+ *
+ * Thread: any. See os/log_file.h for rotation; test/unit/os/async_log_test.c.
  */
 #ifndef OS_ASYNC_LOG_H
 #define OS_ASYNC_LOG_H
@@ -23,29 +22,35 @@
 
 enum {
     ASYNC_LOG_TIMEOUT_MS = 1000,
-    ASYNC_LOG_BATCH_MS = 20, /* lines of so long are written at once */
+    ASYNC_LOG_BATCH_MS = 20, /* lines are collected for this long before a write */
     ASYNC_LOG_CHUNK_BYTES = 64 << 10,
 };
 
 struct os_async_log_options {
-    const char *path; /* mode 0600; no link is followed.  "-": standard output, without rotation */
+    /* created with mode 0600; links are not followed. "-" is stdout, without rotation. */
+    const char *path;
     uint64_t file_bytes_max;
-    uint32_t files_max; /* old ones that are kept */
+    uint32_t files_max; /* number of rotated files to keep */
     size_t queue_bytes_max;
-    /* The line, with its end, that says how many are missing before it. */
+    /* Appends the marker line, including its newline, that reports `lines` lost lines. */
     void (*format_lost)(struct buf *out, uint64_t lines);
 };
 
 struct os_async_log;
 
-/* text: why not, and what to do, appended; after 0, why nothing can be written yet. */
+/* Starts the writer thread and waits up to ASYNC_LOG_TIMEOUT_MS for it to open the file.
+ *
+ * Fails if no thread can be started, or with ERR_INVALID if the path itself is unusable, such as a
+ * link, a directory or another user's file. The reason and a remedy are then appended to `error`.
+ * After a transient problem it returns 0 and appends the reason too. */
 MUST_USE int os_async_log_open(const struct os_async_log_options *o, struct os_async_log **out,
                                struct buf *error);
-/* A whole line with its end. */
+/* Queues a copy of one complete line, including its newline, or counts it as lost if the queue is
+ * full. Never blocks. */
 void os_async_log_write(struct os_async_log *f, struct slice line);
-/* As os_async_log_write, for a long line.  Offered lines have their own queue_bytes_max, so they never
- * displace other lines.  Returns false if there is no room; the caller then puts a short form.  That
- * counts in os_async_log_status.lost_lines, but not in the file.  Never blocks.  Thread: any. */
+/* Like os_async_log_write, for a long line. These lines have their own queue_bytes_max, so they
+ * never displace other lines. Returns false if the line does not fit; the caller then writes a
+ * short form. That counts in lost_lines, but not in the file's marker line. Never blocks. */
 MUST_USE bool os_async_log_try_write(struct os_async_log *f, struct slice line);
 /* Makes the thread reopen the path if necessary and record lost lines, even if nothing is queued.
  * Never blocks. */
@@ -54,12 +59,14 @@ void os_async_log_check(struct os_async_log *f);
 struct os_async_log_status {
     uint64_t lost_lines; /* since the file was opened */
     bool is_failing;     /* the file cannot be opened, or lost lines are not recorded in it yet */
-    const char *reason;  /* of the last failure; a constant */
+    const char *reason;  /* reason for the last failure; a string constant */
 };
 
-/* Never blocks.  Thread: any. */
+/* Reports lost lines and write failures. Never blocks. */
 void os_async_log_get_status(struct os_async_log *f, struct os_async_log_status *out);
 
+/* Writes the queued lines and frees `f`. If the thread has not finished after ASYNC_LOG_TIMEOUT_MS,
+ * it is abandoned. */
 void os_async_log_close(struct os_async_log *f);
 
 #endif

@@ -23,7 +23,7 @@ static const struct version {
      "\ntotal_inactive_file "},
 };
 
-/* The number after `key` in a file, or `missing` if there is none ("max" is none). */
+/* Returns the number after `key` in a file, or `missing` if there is none or it is "max". */
 static uint64_t read_number(const char *dir, const char *file, const char *key, uint64_t missing)
 {
     char text[TEXT_BYTES];

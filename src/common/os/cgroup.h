@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/cgroup: the memory limit that control groups put on this process.
+ * Reads the memory limit that control groups impose on this process.
  */
 #ifndef OS_CGROUP_H
 #define OS_CGROUP_H
@@ -10,8 +10,8 @@
 /* Both are UINT64_MAX, or far above any machine's memory, if there is no limit. */
 struct os_cgroup_memory {
     uint64_t limit_bytes; /* the lowest limit of the process's cgroup and its ancestors */
-    uint64_t
-        available_bytes; /* the least unused memory under any of them; inactive cache is unused */
+    /* the smallest headroom under any of those limits; inactive page cache counts as free */
+    uint64_t available_bytes;
 };
 
 /* Reads the limits of cgroup v1 and v2, wherever they are mounted. A file that is missing or

@@ -1,21 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/conn: a byte stream over a non-blocking socket.
+ * A connection: a byte stream over a non-blocking socket.
  *
- * Design      What is written goes through os/send_queue.  The socket is watched for writability only
- *             while something is left there.  Reads go into the loop's one buffer.
- *             What clients send may be long work, and hundreds may send it at once: behind
- *             LIMIT_LOOP_ITERATION_MS the others wait in a queue for the next turn.  Heartbeats come between:
- *             a member hears the others on connections that it has opened itself, and those never
- *             wait.
- *             Closing: flush, FIN, then wait a little for the peer's FIN, because closing a socket
- *             with unread bytes resets the connection and may cost the peer our last answer.
+ * Writes go through send_queue.c, and the socket is polled for writability only while data is
+ * queued. Reads use the loop's shared buffer.
  *
- *                 CONNECTING --> OPEN --close--> FLUSHING --> LINGERING --> CLOSED --> on_close
- *                      \_________/ \____ error, deadline, close(0) __________/
+ * Client requests can be expensive, and hundreds of clients may send at once. When an iteration has
+ * lasted LIMIT_LOOP_ITERATION_MS, reads from accepted connections are postponed to a later one.
+ * Heartbeats still get through, because a member receives them on connections that it dialed, and
+ * those are never postponed.
  *
- * Invariants  I1 Callbacks come from the loop only, never from within write or close. I2 on_close
- *             comes once, and after it nothing; on_drain and on_data never after close.
+ * Closing flushes, sends FIN and waits briefly for the peer's FIN. Closing a socket with unread
+ * data would reset the connection, and the peer could lose our last response.
+ *
+ *     CONNECTING --> OPEN --close--> FLUSHING --> LINGERING --> CLOSED --> on_close
+ *          \_________/ \____ error, deadline, close(0) __________/
+ *
+ * Invariants:
+ * - I1 Callbacks come only from the loop, never from within write or close.
+ * - I2 on_close is delivered once, and last. on_drain and on_data never follow close.
  */
 #include <errno.h>
 #include <limits.h>
@@ -43,7 +46,7 @@ static struct env_exec *exec_of(const struct os_conn *c)
     return os_net_env(c->net)->exec;
 }
 
-/* ---- end ---- */
+/* ---- teardown ---- */
 
 static void conn_free(struct os_conn *c)
 {
@@ -59,7 +62,8 @@ static void conn_finish(void *arg)
 {
     struct os_conn *c = arg;
     if (c->out.is_offloaded && !c->net->is_closing) {
-        c->is_close_pending = true; /* a thread has the socket: os_conn_on_send_done */
+        /* the send thread has the socket; os_conn_on_send_done finishes */
+        c->is_close_pending = true;
         return;
     }
     if (c->base.events != NULL && !c->net->is_closing) {
@@ -110,7 +114,7 @@ void os_conn_drop(struct os_conn *c)
     os_conn_fail(c, 0);
 }
 
-/* ---- what is watched ---- */
+/* ---- poll events ---- */
 
 static void on_poll(uv_poll_t *poll, int status, int events);
 
@@ -208,11 +212,12 @@ static void conn_write_zero_copy(struct env_conn *base, const struct slice *part
     }
 }
 
-/* The half-close, when it was asked for and the queue is through. */
+/* Sends FIN if a half-close was requested and the queue is empty. */
 static void half_close_if_drained(struct os_conn *c)
 {
     if (c->is_half_closed && c->state == CONN_OPEN && os_send_queue_unsent(c) == 0) {
-        (void)shutdown(c->fd, SHUT_WR); /* fails when the peer has gone: reading tells that */
+        /* fails if the peer is gone, which the next read reports */
+        (void)shutdown(c->fd, SHUT_WR);
     }
 }
 
@@ -253,7 +258,7 @@ static void read_eof(struct os_conn *c)
     }
 }
 
-/* True when another read may find more. */
+/* Returns true if the buffer was filled, so more data may be available. */
 static bool read_once(struct os_conn *c)
 {
     ssize_t n;
@@ -290,7 +295,7 @@ static void read_some(struct os_conn *c, uint64_t start_ns)
     }
 }
 
-/* ---- who had to wait ---- */
+/* ---- postponed reads ---- */
 
 static void arm_postponed_timer(struct os_net *net)
 {
@@ -315,7 +320,8 @@ static void on_postponed_timer(struct env_timer *t)
     arm_postponed_timer(net);
 }
 
-/* True: it is read in one of the next turns, behind those that wait already. */
+/* Returns true if the read was postponed, because the iteration is over budget or other connections
+ * are already waiting. */
 static bool try_postpone(struct os_conn *c)
 {
     struct os_net *net = c->net;
@@ -344,7 +350,7 @@ static void socket_error(struct os_conn *c)
 static void poll_handle(struct os_conn *c, int status, int events)
 {
     if (status < 0) {
-        /* The socket has an error; bytes that came before it are still worth reading. */
+        /* The socket has an error. First read the data that arrived before it. */
         c->poll_events = 0;
         list_remove(&c->postponed_node);
         read_some(c, os_mono_ns());
@@ -365,7 +371,7 @@ static void poll_handle(struct os_conn *c, int status, int events)
 static void on_poll(uv_poll_t *poll, int status, int events)
 {
     struct os_conn *c = container_of(poll, struct os_conn, poll);
-    struct os_env *env = os_env_of_net(&c->net->base); /* c may be gone afterwards */
+    struct os_env *env = os_env_of_net(&c->net->base); /* `c` may be freed below */
     os_loop_monitor_begin(env);
     poll_handle(c, status, events);
     os_loop_monitor_sample(env, "what connections have sent");
@@ -404,7 +410,7 @@ static const struct env_conn_ops conn_ops = {
     .peer_name = conn_peer_name,
 };
 
-/* ---- all of them ---- */
+/* ---- all connections ---- */
 
 void os_net_init(struct os_env *env)
 {
@@ -426,7 +432,7 @@ void os_net_close_all(struct os_env *env)
     LIST_FOREACH (&net->conns, node) {
         struct os_conn *c = LIST_ENTRY(node, struct os_conn, node);
         if (c->state == CONN_CLOSED && (!c->has_poll || c->is_close_pending)) {
-            conn_free(c); /* its deferred end, or the thread's job, was forgotten */
+            conn_free(c); /* its deferred call or send completion will never run */
         } else {
             os_conn_fail(c, 0);
         }
@@ -439,7 +445,7 @@ void os_net_deinit(struct os_env *env)
     mem_free(env->net.read_buffer);
 }
 
-/* ---- begin ---- */
+/* ---- setup ---- */
 
 struct os_conn *os_conn_create(struct os_net *net)
 {
@@ -471,7 +477,7 @@ int os_conn_adopt(struct os_conn *c, int fd)
 void os_conn_start(struct os_conn *c)
 {
     if (c->state == CONN_OPEN && os_send_queue_unsent(c) > 0) {
-        os_send_queue_flush(c); /* what was written while it was connecting */
+        os_send_queue_flush(c); /* data written while connecting */
     }
     half_close_if_drained(c);
     poll_update(c);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/connect: from an address as text to a connected conn: resolve, try each address in turn.
+ * Outgoing connections: resolves an address and tries each result in order.
  *
- * One timer of the conn bounds the whole.  A conn that is closed meanwhile abandons this struct,
- * which then lives until libuv gives back its request.
+ * The connection's timer bounds the whole process. A connection that is closed meanwhile abandons
+ * its os_connect, which lives until libuv has completed the pending request.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -16,15 +16,15 @@
 struct os_connect {
     uv_getaddrinfo_t req;
     bool is_resolving;
-    struct os_conn *conn; /* NULL: abandoned */
+    struct os_conn *conn; /* NULL once abandoned */
     struct os_net *net;
     struct addrinfo *list;
     struct addrinfo *next;
-    /* One try: its own poll handle, given to nobody. */
+    /* The current attempt. Its poll handle is not passed on to the connection. */
     uv_poll_t poll;
     bool has_poll;
     int fd;
-    int err; /* of the last try */
+    int err; /* result of the last attempt */
     struct sockaddr_storage sa;
     socklen_t sa_len;
     bool is_unix;
@@ -53,7 +53,7 @@ void os_connect_abandon(struct os_connect *k)
     } else if (k->has_poll) {
         if (!uv_is_closing((uv_handle_t *)&k->poll)) {
             uv_close((uv_handle_t *)&k->poll, on_abandoned_closed);
-        } /* else on_attempt_closed sees conn == NULL */
+        } /* otherwise on_attempt_closed sees conn == NULL and frees it */
     } else {
         connect_free(k);
     }
@@ -61,7 +61,7 @@ void os_connect_abandon(struct os_connect *k)
 
 static void try_next(struct os_connect *k);
 
-/* The conn takes over the socket; the bytes written meanwhile go out. */
+/* Hands the socket to the connection, which then sends any data written meanwhile. */
 static void connected(struct os_connect *k)
 {
     struct os_conn *c = k->conn;
@@ -141,7 +141,7 @@ static bool source_bind(const struct os_connect *k)
     return source->ss_family != k->sa.ss_family || bind(k->fd, sa, len) == 0;
 }
 
-/* 0 when the try is under way. */
+/* Returns 0 if the attempt is in progress. */
 static int attempt_start(struct os_connect *k)
 {
     k->fd = socket(k->sa.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -153,14 +153,15 @@ static int attempt_start(struct os_connect *k)
     }
     const void *sa = &k->sa;
     if (connect(k->fd, sa, k->sa_len) != 0 && errno != EINPROGRESS && errno != EINTR) {
-        return os_fail(); /* EAGAIN of a full unix listener too: the caller tries again */
+        /* includes EAGAIN from a full Unix socket backlog; the caller retries */
+        return os_fail();
     }
     int rc = uv_poll_init_socket(&os_env_of_net(&k->net->base)->loop, &k->poll, k->fd);
     if (rc != 0) {
         return os_fail_uv(rc);
     }
     k->has_poll = true;
-    /* Ready at once if the connect already went through. */
+    /* Fires immediately if the connect has already completed. */
     rc = uv_poll_start(&k->poll, UV_WRITABLE, on_attempt_ready);
     ensure(rc == 0);
     return 0;
@@ -169,7 +170,7 @@ static int attempt_start(struct os_connect *k)
 static bool next_address(struct os_connect *k)
 {
     if (k->is_unix) {
-        return k->err == 0; /* there is only the one */
+        return k->err == 0; /* a Unix socket has only one address */
     }
     const struct addrinfo *ai = k->next;
     if (ai == NULL) {
@@ -210,7 +211,7 @@ static void on_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *list
     }
 }
 
-/* Numbers need no thread and no waiting. */
+/* Numeric addresses are parsed directly, without the resolver thread. */
 static int resolve_start(struct os_connect *k, const struct os_addr *addr)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
@@ -261,7 +262,8 @@ int os_net_connect(struct env_net *n, const char *addr, uint64_t timeout_ms,
     c->base.arg = arg;
     c->connect = k;
     k->conn = c;
-    snprintf(c->peer, sizeof(c->peer), "%.120s", addr); /* until it is connected */
+    /* replaced by the real address once connected */
+    snprintf(c->peer, sizeof(c->peer), "%.120s", addr);
     env->exec->ops->timer_start(env->exec, &c->timer, timeout_ms);
     if (!k->is_resolving) {
         env->exec->ops->defer(env->exec, start_deferred, c);

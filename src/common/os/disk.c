@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/disk: files and directories of the kernel.
+ * Implements env_disk and env_file with system calls.
  *
- * Every call is a plain system call, repeated after EINTR and short counts.  Sync failures are
- * handed up as they are: whether the data is on the disk is unknown then, and a second fsync would
- * say yes for pages the kernel has already given up.
+ * Calls are retried after EINTR and after short reads and writes. A failed sync is never retried:
+ * the state of the data is unknown, and a second fsync would report success for pages that the
+ * kernel has already dropped.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -27,18 +27,20 @@
 enum {
     IOV_BATCH = 128,
     READ_MAX_BYTES = 1 << 30,
-    BACKGROUND_WRITE_BYTES =
-        64 << 10, /* the kernel finds, clears and fills memory for so much at once */
-    BACKGROUND_FLUSH_BYTES = 256 << 10, /* not the log's: this may be a share, far away */
-    BACKGROUND_FREE_STEPS = 4096,       /* at most: whoever stops waits for it */
+    /* bytes per write call; bounds the time that the kernel spends allocating and copying */
+    BACKGROUND_WRITE_BYTES = 64 << 10,
+    /* fixed rather than adapted to the WAL, since this may be a network file system */
+    BACKGROUND_FLUSH_BYTES = 256 << 10,
+    BACKGROUND_FREE_STEPS = 4096, /* maximum number of truncations; shutdown waits for them */
 };
 
 struct os_file {
     struct env_file base;
     int fd;
     bool no_sync;
-    const struct io_priority *background; /* in whose steps it is freed; NULL: it is not gentle */
-    uint64_t flushed_off;                 /* gentle: written to the disk up to here */
+    /* with ENV_OPEN_BACKGROUND: sets the truncation step; otherwise NULL */
+    const struct io_priority *background;
+    uint64_t flushed_off; /* background writes have reached the disk up to this offset */
 };
 
 static struct os_file *file_of(struct env_file *f)
@@ -70,7 +72,8 @@ static int file_read_at(struct env_file *f, void *dst, size_t len, uint64_t off,
     return 0;
 }
 
-/* One call: what it does not give at once is cold, be it the device, a short count or the end. */
+/* Makes one non-blocking attempt. Anything but a complete read is ERR_COLD, even at the end of the
+ * file. */
 static int file_read_cached(struct env_file *f, void *dst, size_t len, uint64_t off, size_t *out_n)
 {
 #ifdef RWF_NOWAIT
@@ -84,7 +87,7 @@ static int file_read_cached(struct env_file *f, void *dst, size_t len, uint64_t 
     return ERR_COLD;
 }
 
-/* Pages that wait to be written stay. */
+/* Dirty pages stay cached. */
 static void file_drop_cache(struct env_file *f, uint64_t off, size_t len)
 {
     (void)posix_fadvise(file_of(f)->fd, (off_t)off, (off_t)len, POSIX_FADV_DONTNEED);
@@ -95,7 +98,8 @@ static void file_prefetch(struct env_file *f, uint64_t off, size_t len)
     (void)posix_fadvise(file_of(f)->fd, (off_t)off, (off_t)len, POSIX_FADV_WILLNEED);
 }
 
-/* Takes n written bytes off the front of iov; returns how many of its elements are through. */
+/* Removes `n` written bytes from the front of `iov`. Returns the number of elements that are
+ * complete. */
 static size_t iov_advance(struct iovec *iov, size_t count, size_t n)
 {
     size_t i = 0;
@@ -121,7 +125,7 @@ static int iov_write_at(int fd, struct iovec *iov, size_t count, uint64_t *off)
             return os_fail();
         }
         if (n == 0) {
-            return os_fail_with(EIO); /* no progress and no reason: do not spin */
+            return os_fail_with(EIO); /* no progress and no error: do not spin */
         }
         *off += (uint64_t)n;
         size_t completed = iov_advance(iov, count, (size_t)n);
@@ -131,7 +135,8 @@ static int iov_write_at(int fd, struct iovec *iov, size_t count, uint64_t *off)
     return 0;
 }
 
-/* The next sync of the file would not tell of an error that is told here. */
+/* Flushes all complete chunks below `end`. Errors must be returned here, because the next fsync
+ * would not report them again. */
 static int flush_up_to(struct os_file *f, uint64_t end)
 {
     const unsigned whole =
@@ -269,7 +274,8 @@ static int file_lock(struct env_file *f, enum env_lock kind)
     return is_held ? ERR_LOCKED : err;
 }
 
-/* The file system frees all of a large file in one commit of its journal, which syncs wait for. */
+/* Frees an unlinked file in steps. The file system would otherwise free it in one journal commit,
+ * which stalls other syncs. */
 static void truncate_incrementally(int fd, const struct io_priority *priority)
 {
     struct stat st;
@@ -290,7 +296,7 @@ static void file_close(struct env_file *f)
     if (file_of(f)->background != NULL) {
         truncate_incrementally(file_of(f)->fd, file_of(f)->background);
     }
-    /* Linux frees the number whatever close says, EINTR included. */
+    /* Linux releases the descriptor even if close fails, including with EINTR. */
     (void)close(file_of(f)->fd);
     mem_free(file_of(f));
 }
@@ -321,7 +327,8 @@ static const struct env_file_ops file_ops = {
     .check_path = file_check_path,
 };
 
-/* Whatever stands against it, a plain copy will do or say why not. */
+/* Every failure is ERR_UNSUPPORTED. The caller falls back to a plain copy, which reports any real
+ * error. */
 int os_file_clone(struct env_file *from, struct env_file *to)
 {
     ensure(from->ops == &file_ops && to->ops == &file_ops);

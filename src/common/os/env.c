@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/env: the whole env: clock, randomness, the loop and its signals.
+ * The os environment: clock, randomness, lifecycle, event loop and signals.
  */
 #include <errno.h>
 #ifdef CAIRN_STATIC
@@ -43,7 +43,7 @@ void os_rand_fill(void *out, size_t len)
     uint8_t *at = out;
     while (len > 0) {
         ssize_t n = getrandom(at, len, 0);
-        /* Without randomness tokens and ids would be guessable: no way to go on. */
+        /* Without randomness, tokens and IDs would be predictable, so abort. */
         ensure(n > 0 || (n < 0 && errno == EINTR));
         at += n > 0 ? n : 0;
         len -= n > 0 ? (size_t)n : 0;
@@ -59,7 +59,7 @@ static void rand_fill(struct env_rand *r, void *out, size_t len)
 static const struct env_clock_ops clock_ops = {clock_mono_ns, clock_wall_ns};
 static const struct env_rand_ops rand_ops = {rand_fill};
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void on_stop_async(uv_async_t *async)
 {
@@ -81,7 +81,7 @@ static void handle_close(uv_handle_t *handle, void *arg)
     }
 }
 
-/* Closes what is left in the loop and the loop itself. */
+/* Closes all remaining handles and then the loop. */
 static void loop_finish(struct os_env *e)
 {
     uv_walk(&e->loop, handle_close, NULL);
@@ -94,8 +94,8 @@ int os_env_create(const struct os_options *opts, struct env **out)
     static const struct os_options defaults;
     opts = opts == NULL ? &defaults : opts;
 #ifdef CAIRN_STATIC
-    /* Other ways to find a name are libraries of the machine, made for its glibc and not for ours.
-     */
+    /* Other NSS modules are shared libraries built for the host's glibc, which a static binary
+     * cannot safely load. */
     (void)__nss_configure_lookup("hosts", "files dns");
 #endif
     struct os_env *e = mem_zalloc(sizeof(*e));
@@ -136,13 +136,13 @@ void os_env_destroy(struct env *env)
     }
 }
 
-/* ---- running ---- */
+/* ---- event loop ---- */
 
 void os_loop_run(struct env *env)
 {
     struct os_env *e = os_env_of(env);
     os_assert_owner(e);
-    /* Without lanes this thread does their work, too; a net thread has said what it is. */
+    /* Without workers this thread also runs the jobs, so it keeps its current roles. */
     unsigned before = thread_role_set(e->exec.has_workers ? THREAD_MAIN : thread_role_current);
     (void)uv_run(&e->loop, UV_RUN_DEFAULT);
     (void)thread_role_set(before);
@@ -230,7 +230,7 @@ int os_signal_watch(struct env *env, int signo, void (*cb)(void *arg, int signo)
     }
     int rc = s->env == NULL ? uv_signal_init(&e->loop, &s->handle) : 0;
     if (rc == 0) {
-        s->env = e; /* the handle stays initialised when the slot is free again */
+        s->env = e; /* the handle stays initialized when the slot is freed */
         rc = uv_signal_start(&s->handle, on_signal, signo);
     }
     if (rc != 0) {
@@ -259,5 +259,5 @@ void os_die_by_signal(int signo)
     sigaddset(&only, signo);
     (void)pthread_sigmask(SIG_UNBLOCK, &only, NULL);
     (void)raise(signo);
-    _exit(128 + signo); /* the signal's default was not to die */
+    _exit(128 + signo); /* the signal's default action did not terminate the process */
 }

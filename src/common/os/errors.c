@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/errors: errno in, ERR_* out, and the text of the last failure of each thread.
+ * Maps errno values to ERR_* codes, and keeps the text of each thread's last failure.
  */
 #include <ctype.h>
 #include <errno.h>
@@ -11,7 +11,7 @@
 
 enum { TEXT_BYTES = 128 };
 
-/* Per thread on purpose: the disk is called on several lanes, as errno itself is. */
+/* Thread-local like errno, because several threads use the disk. */
 static _Thread_local int last_errno;
 static _Thread_local char last_text[TEXT_BYTES];
 
@@ -84,13 +84,13 @@ int os_fail_uv(int status)
     case UV_EAI_ADDRFAMILY:
     case UV_EAI_FAMILY:
         last_errno = 0;
-        /* What Go says for an unknown host; etcd shows it to its users. */
+        /* Go's text for an unknown host, which etcd shows to users. */
         text_set("No such host");
         return ERR_NOT_FOUND;
     case UV_EAI_MEMORY: return os_fail_with(ENOMEM);
     default: break;
     }
-    /* On this platform libuv's other numbers are negative errno values. */
+    /* On Linux, libuv's other codes are negated errno values. */
     return os_fail_with(status <= UV_EAI_ADDRFAMILY ? EIO : -status);
 }
 

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/exec: env_exec over the loop: submissions, completions, timers, deferred calls.
+ * Implements env_exec on the libuv loop: job submission and completion, timers and deferred calls.
  *
- * Design      One turn of the loop: due timers, then the ready descriptors (sockets, and the
- *             wake-up that brings finished jobs), then the deferred calls. An idle handle is active
- *             while something is deferred, so that the turn that has it does not sleep.
- * Thread      main loop (asserted).
+ * A loop iteration runs expired timers, then ready descriptors (sockets, and the eventfd for
+ * completed jobs), then deferred calls. An idle handle is active while calls are deferred, so that
+ * the loop does not sleep.
+ *
+ * Thread: main (asserted).
  */
 #include <sys/eventfd.h>
 #include <unistd.h>
@@ -19,7 +20,8 @@ enum { DEFERRED_MIN = 32 };
 
 static void on_idle(uv_idle_t *idle)
 {
-    (void)idle; /* its being active is its whole work */
+    /* an active idle handle keeps the poll from sleeping; there is nothing to do */
+    (void)idle;
 }
 
 static void on_check(uv_check_t *check)
@@ -29,7 +31,7 @@ static void on_check(uv_check_t *check)
         return;
     }
     os_loop_monitor_begin(os_env_of_exec(&x->base));
-    /* What is deferred from here on belongs to the next turn. */
+    /* Calls deferred from now on run in the next iteration. */
     struct os_deferred_list batch = x->deferred;
     x->deferred = x->running;
     x->deferred.len = 0;
@@ -56,8 +58,9 @@ static void exec_defer(struct env_exec *e, void (*fn)(void *arg), void *arg)
 
 /* ---- jobs ---- */
 
-/* Not uv_async: there the loop spins while another thread is within the call that wakes it, and on a busy machine
- * that one has no CPU: members whose loops had the higher priority stood still for minutes. */
+/* Completions use an eventfd instead of uv_async. With uv_async, the loop spins while another
+ * thread is inside uv_async_send. On a busy machine that thread may get no CPU, which stalled
+ * members with a higher-priority loop for minutes. */
 static void on_done(uv_poll_t *poll, int status, int events)
 {
     struct os_exec *x = container_of(poll, struct os_exec, done_poll);
@@ -66,7 +69,7 @@ static void on_done(uv_poll_t *poll, int status, int events)
     (void)status, (void)events;
     os_loop_monitor_begin(os_env_of_exec(&x->base));
     list_init(&ready);
-    /* Before the jobs: who comes behind them wakes us again. */
+    /* Reset the eventfd before taking the jobs, so that a later completion wakes the loop again. */
     (void)!read(x->done_fd, &count, sizeof(count));
     pthread_mutex_lock(&x->done.mutex);
     list_splice_back(&ready, &x->done.jobs);
@@ -79,7 +82,7 @@ static void on_done(uv_poll_t *poll, int status, int events)
     os_loop_monitor_sample(os_env_of_exec(&x->base), "finished jobs");
 }
 
-/* no_lanes: one job a turn, on this thread. */
+/* With no_workers: runs one job on this thread. */
 static void inline_run(void *arg)
 {
     struct os_exec *x = arg;
@@ -114,11 +117,11 @@ static void timer_arm(struct os_exec *x, uint64_t now_ns)
 {
     uint64_t next = timer_heap_next_ns(&x->timers);
     if (next >= x->timer_armed_ns) {
-        return; /* fires too early at worst, and arms again then */
+        return; /* at worst the libuv timer fires early and is rearmed */
     }
-    /* libuv counts whole milliseconds from a floored now: one more, or it fires too early. */
+    /* libuv counts whole milliseconds from a rounded-down time. Add one, or it fires early. */
     uint64_t wait_ms = next <= now_ns ? 0 : (next - now_ns) / 1000000 + 1;
-    /* The loop's idea of now is as old as this turn; the delay is counted from the real one. */
+    /* libuv's cached time dates from the start of this iteration, but the delay counts from now. */
     uv_update_time(x->timer.loop);
     (void)uv_timer_start(&x->timer, on_timer, wait_ms, 0);
     x->timer_armed_ns = next;
@@ -134,15 +137,15 @@ static void timers_rearm(void *arg)
 static void on_timer(uv_timer_t *timer)
 {
     struct os_exec *x = container_of(timer, struct os_exec, timer);
-    x->timer_armed_ns = 0; /* nobody arms it from inside */
+    x->timer_armed_ns = 0; /* prevents the callbacks below from rearming it */
     os_loop_monitor_begin(os_env_of_exec(&x->base));
     uint64_t now_ns = os_mono_ns(), seq_end = x->timers.next_seq;
     for (struct env_timer *t; (t = timer_heap_pop(&x->timers, now_ns, seq_end)) != NULL;) {
         t->fire(t);
     }
     os_loop_monitor_sample(os_env_of_exec(&x->base), "timers");
-    /* What is due again already has its turn behind the sockets: libuv would run it at once, and a
-     * timer that always starts itself anew would keep everybody waiting. */
+    /* If a timer is already due again, rearm only after polling the sockets. libuv would run it
+     * immediately, and a timer that keeps restarting itself would starve all I/O. */
     if (timer_heap_next_ns(&x->timers) <= os_mono_ns()) {
         exec_defer(&x->base, timers_rearm, x);
     } else {
@@ -185,7 +188,7 @@ static const struct env_exec_ops exec_ops = {
     .busy_ns = exec_busy_ns,
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 int os_exec_init(struct os_env *env, const struct os_options *opts)
 {
@@ -212,7 +215,7 @@ int os_exec_init(struct os_env *env, const struct os_options *opts)
     if (rc != 0) {
         return os_fail_uv(rc);
     }
-    /* These three cannot fail (libuv's documentation). */
+    /* These cannot fail, according to libuv's documentation. */
     (void)uv_timer_init(&env->loop, &x->timer);
     (void)uv_idle_init(&env->loop, &x->idle);
     (void)uv_check_init(&env->loop, &x->check);

@@ -13,15 +13,15 @@
 
 enum { PANIC_EXIT_CODE = 2, PARTS_PER_PERCENT = 10000, NS_PER_S = 1000000000 };
 
-/* What places were told to say.  Never freed: an error with such a text may be told when the
- * failpoints are gone. */
+/* Messages of "return" actions. They are never freed, because an error may be printed after the
+ * failpoints are destroyed. */
 static char *messages[FAILPOINT_MESSAGES_MAX];
 static size_t message_count;
 
 struct os_failpoints {
     pthread_mutex_t mutex;
     struct prng prng;
-    struct failpoint_terms *terms[FAILPOINT_COUNT]; /* NULL: not armed */
+    struct failpoint_terms *terms[FAILPOINT_COUNT]; /* NULL if not armed */
 };
 
 static int find(struct slice name, enum failpoint *out)
@@ -35,7 +35,7 @@ static int find(struct slice name, enum failpoint *out)
     return ERR_NOT_FOUND;
 }
 
-/* ---- acting ---- */
+/* ---- actions ---- */
 
 static bool mod_allows(struct os_failpoints *f, struct failpoint_mod *m)
 {
@@ -77,8 +77,8 @@ _Noreturn static void die(enum failpoint id, struct slice value)
     _exit(PANIC_EXIT_CODE);
 }
 
-/* "text" without its quotes, anything else as it is; NULL: nothing was given, or there were more
- * texts than FAILPOINT_MESSAGES_MAX.  Under the lock. */
+/* Returns a permanent copy of `value` without its quotes. Returns NULL if it is empty or the table
+ * is full. The caller holds the mutex. */
 static const char *intern_message(struct slice value)
 {
     if (value.len >= 2 && value.data[0] == '"') {
@@ -96,7 +96,7 @@ static const char *intern_message(struct slice value)
     return messages[message_count++];
 }
 
-/* Not under the lock: who sleeps must not keep others from disarming. */
+/* Runs without the mutex, so that a sleeping thread does not block disarming. */
 static bool run_action(const struct failpoint_term *t, enum failpoint id)
 {
     switch (t->action) {
@@ -159,7 +159,7 @@ void os_failpoints_destroy(struct os_failpoints *f)
     mem_free(f);
 }
 
-/* What was armed before. */
+/* Replaces a failpoint's terms and returns the previous ones. */
 static struct failpoint_terms *set(struct os_failpoints *f, enum failpoint id,
                                    struct failpoint_terms *t)
 {
@@ -235,7 +235,7 @@ int os_failpoint_get(struct os_failpoints *f, struct slice name, struct buf *out
     return err;
 }
 
-/* The next piece of text up to a semicolon, which is taken too. */
+/* Returns the text up to the next semicolon, and consumes both. */
 static struct slice next_item(struct slice *text)
 {
     const uint8_t *end = text->len == 0 ? NULL : memchr(text->data, ';', text->len);

@@ -1,22 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/failpoint: what armed failpoints do, in gofail's language.
+ * The server's failpoint handler, configured in gofail's syntax.
  *
- *     terms  = term { "->" term }             the first term that is allowed acts
+ *     terms  = term { "->" term }             the first term whose conditions hold runs
  *     term   = { int "*" | float "%" } action [ "(" value ")" ]
  *     action = "off" | "return" | "sleep" | "panic" | "print"
  *     value  = int | "text" | true | false | nothing
  *
- * sleep(100) is milliseconds, sleep("3s") a Go duration.  panic ends the process at once, as a
- * crash does: nothing is written out or closed.  gofail's "break" (gdb) is refused.
+ * sleep(100) is in milliseconds, and sleep("3s") takes a Go duration. panic exits immediately like
+ * a crash, without flushing or closing anything. gofail's "break" (gdb) is rejected.
  *
- * Ownership   os_failpoints_create .. os_failpoints_destroy; while one exists it is the process's
- *             handler (base/failpoint.h).
- * Thread      create and destroy: while no other thread passes a failpoint.  Everything else: any.
- * Limits      FAILPOINT_TERMS_MAX terms a place, FAILPOINT_MODS_MAX conditions a term,
- *             FAILPOINT_TEXT_MAX bytes of text.
- * Failure     ERR_NOT_FOUND no such name, ERR_INVALID terms, ERR_AGAIN it is not armed.
- * See         docs/failpoints.md; github.com/etcd-io/gofail, runtime/terms.go; test/unit/os.
+ * Errors: ERR_NOT_FOUND for an unknown name, ERR_INVALID for invalid terms, and ERR_AGAIN if the
+ * failpoint is not armed.
+ *
+ * Thread: any, but no other thread may reach a failpoint during create or destroy.
+ * See docs/failpoints.md; github.com/etcd-io/gofail, runtime/terms.go; test/unit/os.
  */
 #ifndef OS_FAILPOINT_H
 #define OS_FAILPOINT_H
@@ -29,35 +27,46 @@
 #include "base/slice.h"
 
 enum {
+    /* Terms per failpoint, conditions per term, and bytes of text per failpoint. */
     FAILPOINT_TERMS_MAX = 16,
     FAILPOINT_MODS_MAX = 4,
     FAILPOINT_TEXT_MAX = 4096,
-    FAILPOINT_MESSAGES_MAX = 256, /* different texts of return that a process says */
+    FAILPOINT_MESSAGES_MAX = 256, /* distinct "return" messages per process */
 };
 
 struct os_failpoints;
 struct failpoint_terms;
 
+/* Installs the process's handler (base/failpoint.h) with no failpoint armed. `seed` seeds the "%"
+ * conditions. */
 struct os_failpoints *os_failpoints_create(uint64_t seed);
+/* Removes and frees the handler. */
 void os_failpoints_destroy(struct os_failpoints *f);
 
-/* fn for each of "name=terms;name=terms"; what it returns ends the walk when it is not 0.  First
- * the whole text is looked at: ERR_INVALID when it has another form, with the piece in *out_bad. */
+/* Calls `fn` for each item of "name=terms;name=terms". A nonzero result stops the iteration and is
+ * returned.
+ *
+ * The list is validated first. If an item is malformed, returns ERR_INVALID with that item in
+ * *out_bad. */
 MUST_USE int os_failpoints_each(struct slice text,
                                 int (*fn)(void *arg, struct slice name, struct slice terms),
                                 void *arg, struct slice *out_bad);
+/* Arms a failpoint with a copy of `terms`, replacing any earlier terms. */
 MUST_USE int os_failpoint_arm(struct os_failpoints *f, struct slice name, struct slice terms);
-/* What os_failpoint_arm would say. */
+/* Returns what os_failpoint_arm would return, without arming anything. */
 MUST_USE int os_failpoint_check(struct slice name, struct slice terms);
+/* Disarms a failpoint. */
 MUST_USE int os_failpoint_disarm(struct os_failpoints *f, struct slice name);
-/* Appends its terms; *out_count is how often one of them has acted. */
+/* Appends the failpoint's terms to `out`, and sets *out_count to the number of times that one has
+ * run. */
 MUST_USE int os_failpoint_get(struct os_failpoints *f, struct slice name, struct buf *out,
                               uint64_t *out_count);
 
-/* gofail's words for an error of these functions. */
+/* Returns gofail's message for an error of these functions. */
 const char *os_failpoint_error_text(int err);
 
-/* failpoint_terms.c: freed with mem_free; NULL when text is not of the language. */
+/* Parses terms (failpoint_terms.c). Returns NULL if they are invalid. Free the result with
+ * mem_free. */
 struct failpoint_terms *failpoint_terms_parse(struct slice text);
 
 #endif

@@ -17,7 +17,8 @@ static bool consume(struct slice *s, const char *prefix)
     return true;
 }
 
-/* Digits, perhaps with one point inside; empty when s does not begin so. */
+/* Returns the digits at the start of `s`, with at most one decimal point. The result may be
+ * empty. */
 static struct slice number_at(struct slice s)
 {
     size_t n = 0;
@@ -95,7 +96,7 @@ static bool value_parse(struct slice *s, struct slice *out)
     return false;
 }
 
-/* A sleep that says no time is a mistake, not a pause of nothing. */
+/* A sleep without a valid duration is an error, not a sleep of zero. */
 static bool sleep_parse(struct failpoint_term *t)
 {
     int64_t v;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/failpoint_terms: the parsed form of one failpoint's terms; private to src/common/os.
+ * The parsed terms of one failpoint. Private to src/common/os.
  */
 #ifndef OS_FAILPOINT_TERMS_H
 #define OS_FAILPOINT_TERMS_H
@@ -15,7 +15,7 @@ enum failpoint_action {
     FAILPOINT_ACT_PRINT,
 };
 
-/* A condition: so often, or with this chance. */
+/* A term's condition: a count ("3*") or a probability ("50%"). */
 struct failpoint_mod {
     bool is_count;
     uint64_t remaining;
@@ -27,14 +27,15 @@ struct failpoint_term {
     size_t mod_count;
     enum failpoint_action action;
     uint64_t sleep_ns;
-    struct slice value; /* in text, as written between the parentheses */
+    /* the raw text between the parentheses; points into failpoint_terms.text */
+    struct slice value;
 };
 
 struct failpoint_terms {
     struct failpoint_term terms[FAILPOINT_TERMS_MAX];
     size_t count;
     uint64_t hit_count;
-    struct slice text; /* behind the struct */
+    struct slice text; /* stored directly after the struct */
 };
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/host: what a program asks its host and its environment.
+ * Information about the host and the process: resource usage, limits, environment variables,
+ * systemd, the default route and local time.
  */
 #include <arpa/inet.h>
 #include <dirent.h>
@@ -55,21 +56,21 @@ static uint64_t open_fds_count(void)
         count += e->d_name[0] != '.';
     }
     (void)closedir(dir);
-    return count > 0 ? count - 1 : 0; /* without the one we look through */
+    return count > 0 ? count - 1 : 0; /* exclude the descriptor of `dir` */
 }
 
 static int64_t boot_time_s(void)
 {
-    char text[65536]; /* the line is behind one for each processor and the interrupts */
+    char text[65536]; /* btime follows one line per CPU and the interrupt counters */
     os_small_file_read("/proc/stat", text, sizeof(text));
     const char *at = strstr(text, "\nbtime ");
     return at == NULL ? 0 : strtoll(at + 7, NULL, 10);
 }
 
-/* Field number n (as proc(5) counts, from 3 on) of /proc/self/stat. */
+/* Returns field `n` of /proc/self/stat, numbered as in proc(5). Requires n >= 3. */
 static uint64_t stat_field(const char *stat, int n)
 {
-    /* The program's name may hold blanks and brackets: count behind its last bracket (field 2). */
+    /* The command name (field 2) may contain spaces and parentheses, so count from its last ')'. */
     const char *at = strrchr(stat, ')');
     for (int i = 2; at != NULL && i < n; i++) {
         at = strchr(at + 1, ' ');
@@ -77,7 +78,7 @@ static uint64_t stat_field(const char *stat, int n)
     return at == NULL ? 0 : strtoull(at, NULL, 10);
 }
 
-/* The n-th of numbers with blanks between them; 0 where there is none. */
+/* Returns the n-th of several space-separated numbers, counting from 0, or 0 if there is none. */
 static uint64_t number_at(const char *at, unsigned n)
 {
     char *end = (char *)(uintptr_t)at;
@@ -88,7 +89,8 @@ static uint64_t number_at(const char *at, unsigned n)
     return value;
 }
 
-/* Sums over the interfaces of /proc/self/net/dev: "eth0: bytes and 7 more, bytes and 7 more". */
+/* Sums all interfaces in /proc/self/net/dev. Each line has 8 receive and 8 transmit counters, with
+ * bytes first. */
 static void net_usage(struct os_usage *out)
 {
     char text[PROC_NET_BYTES];
@@ -106,7 +108,7 @@ static uint64_t virtual_limit(void)
     return is_limited ? (uint64_t)lim.rlim_cur : UINT64_MAX;
 }
 
-/* Pages: size resident shared text lib data dt. */
+/* /proc/self/statm lists, in pages: size resident shared text lib data dt. */
 static void memory_usage(struct os_usage *out)
 {
     char text[PROC_STAT_BYTES];
@@ -268,7 +270,7 @@ int os_sd_notify(const char *state)
     }
     memcpy(un.sun_path, path, len);
     if (path[0] == '@') {
-        un.sun_path[0] = 0; /* abstract */
+        un.sun_path[0] = 0; /* abstract socket namespace */
     }
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0) {
@@ -286,8 +288,8 @@ int os_sd_notify(const char *state)
 
 /* ---- default route ---- */
 
-/* Where the kernel would send from: connecting a datagram socket asks the routing table and sends
- * nothing.  The targets are documentation addresses (RFC 5737, RFC 3849). */
+/* Finds the source address for a route. Connecting a UDP socket consults the routing table and
+ * sends nothing. Callers pass documentation addresses (RFC 5737, RFC 3849) as the target. */
 static int route_source(int family, const void *target, socklen_t target_len, char *out, size_t cap)
 {
     int fd = socket(family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -330,7 +332,7 @@ int os_default_host(char *out, size_t cap)
     return 0;
 }
 
-/* ---- time as text ---- */
+/* ---- time formatting ---- */
 
 size_t os_time_format(int64_t wall_ns, char *out, size_t cap)
 {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/listener: listening sockets.
+ * Listening sockets.
  *
- * Accepting takes a bounded burst a turn.  When descriptors or memory run out, the listener stops
- * watching its socket for OS_ACCEPT_RETRY_MS: connections wait in the kernel's backlog instead of
- * spinning the loop or being refused.
+ * A listener accepts at most OS_ACCEPT_BURST connections per iteration. When descriptors or memory
+ * run out, it stops polling for OS_ACCEPT_RETRY_MS. New connections then wait in the kernel's
+ * backlog, and the loop does not spin.
  */
 #include <errno.h>
 #include <netdb.h>
@@ -28,7 +28,7 @@ struct os_listener {
     struct env_timer retry;
     void (*on_accept)(void *arg, struct env_conn *conn);
     void *arg;
-    char *unix_path; /* removed at close */
+    char *unix_path; /* unlinked on close */
     char name[OS_HOST_NAME_MAX];
 };
 
@@ -54,7 +54,7 @@ static void on_retry(struct env_timer *t)
     (void)uv_poll_start(&l->poll, UV_READABLE, on_readable);
 }
 
-/* False when there is nothing more to take now. */
+/* Returns false if nothing more can be accepted now. */
 static bool accept_one(struct os_listener *l)
 {
     struct sockaddr_storage sa;
@@ -62,8 +62,8 @@ static bool accept_one(struct os_listener *l)
     memset(&sa, 0, sizeof(sa));
     int fd = accept4(l->fd, (struct sockaddr *)(void *)&sa, &len, SOCK_NONBLOCK | SOCK_CLOEXEC);
     if (fd >= 0) {
-        (void)!os_conn_accept(l->net, fd, &sa, len, l->on_accept,
-                              l->arg); /* the next may do better */
+        /* a failure affects only this connection */
+        (void)!os_conn_accept(l->net, fd, &sa, len, l->on_accept, l->arg);
         return true;
     }
     switch (errno) {
@@ -72,7 +72,7 @@ static bool accept_one(struct os_listener *l)
     case ENFILE:
     case ENOMEM:
     case ENOBUFS: accept_pause(l); return false;
-    default: return true; /* the peer gave up meanwhile, EINTR, network errors of its own */
+    default: return true; /* EINTR, or an error of this one connection */
     }
 }
 
@@ -89,7 +89,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     }
 }
 
-/* ---- end ---- */
+/* ---- teardown ---- */
 
 static void listener_free(struct os_listener *l)
 {
@@ -160,7 +160,7 @@ static int option_set(int fd, int level, int option, int value)
     return setsockopt(fd, level, option, &value, sizeof(value)) == 0 ? 0 : os_fail();
 }
 
-/* A new bound and listening socket in *out_fd. */
+/* Creates a bound, listening socket in *out_fd. */
 static int socket_listen(const struct sockaddr *sa, socklen_t len, bool is_v6_only,
                          const struct env_listen_options *opts, int *out_fd)
 {
@@ -173,7 +173,7 @@ static int socket_listen(const struct sockaddr *sa, socklen_t len, bool is_v6_on
         err = option_set(fd, IPPROTO_IPV6, IPV6_V6ONLY, is_v6_only);
     }
     if (err == 0 && sa->sa_family != AF_UNIX) {
-        /* Always, as Go does: a restart must not wait for old connections. */
+        /* Always set, as in Go, so that a restart need not wait for old connections. */
         err = option_set(fd, SOL_SOCKET, SO_REUSEADDR, 1);
     }
     if (err == 0 && opts != NULL && opts->reuse_port && sa->sa_family != AF_UNIX) {
@@ -198,7 +198,7 @@ static bool is_wildcard(const char *host)
     return host[0] == 0 || strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
 }
 
-/* Go's way: a wildcard of either family listens on both, where the machine has IPv6. */
+/* As in Go, a wildcard of either family listens on both if the machine has IPv6. */
 static int listen_wildcard(const struct os_addr *a, const struct env_listen_options *opts,
                            int *out_fd)
 {
@@ -232,7 +232,7 @@ static int listen_inet(const struct os_addr *a, const struct env_listen_options 
     return err;
 }
 
-/* A socket file that nobody listens on any more is in the way: the last process was killed. */
+/* Removes a socket file that a killed process left behind, which would make bind fail. */
 static void unix_stale_remove(const char *path, const struct sockaddr_storage *sa, socklen_t len)
 {
     struct stat st;

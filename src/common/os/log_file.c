@@ -13,19 +13,19 @@
 enum {
     NEW_FILE_MODE = 0600,
     NEW_DIR_MODE = 0755,
-    NAME_TRIES_MAX = 100, /* rotations in one millisecond, and then some */
+    NAME_TRIES_MAX = 100, /* each try adds 1 ms to the timestamp */
     PRUNE_NICENESS = 10,
 };
 
 struct os_log_file {
     char *path;
     struct os_log_rotation rotation;
-    pthread_mutex_t mutex; /* of all that follows */
-    int fd;                /* -1: it could not be opened */
-    int open_errno;        /* why */
+    pthread_mutex_t mutex; /* protects all fields below */
+    int fd;                /* -1 if not open */
+    int open_errno;        /* result of the last open */
     uint64_t size;
-    uint64_t rotate_at; /* rotation.bytes_max, or more after a failure */
-    bool is_torn;       /* the last line in it has no end */
+    uint64_t rotate_at; /* rotation.bytes_max, or more after a failed rotation */
+    bool is_torn;       /* the file's last line has no newline */
     pthread_t thread;
     pthread_cond_t wake;
     bool has_thread;
@@ -40,12 +40,12 @@ static int64_t wall_ns(void)
     return (int64_t)now.tv_sec * 1000000000 + now.tv_nsec;
 }
 
-/* ---- old files, on the thread ---- */
+/* ---- retention thread ---- */
 
 static void *prune_main(void *arg)
 {
     struct os_log_file *f = arg;
-    /* Of this thread alone, on Linux: the members' threads come first. */
+    /* On Linux these affect only this thread, which must not delay the member's threads. */
     os_thread_slice_set(OS_SLICE_DEFAULT);
     (void)setpriority(PRIO_PROCESS, 0, PRUNE_NICENESS);
     pthread_mutex_lock(&f->mutex);
@@ -63,7 +63,8 @@ static void *prune_main(void *arg)
     return NULL;
 }
 
-/* With the lock.  Without a thread the old files wait for the next rotation. */
+/* The caller holds the mutex. If the thread cannot be started, pruning waits for the next
+ * rotation. */
 static void request_prune(struct os_log_file *f)
 {
     const struct os_log_rotation *r = &f->rotation;
@@ -77,9 +78,10 @@ static void request_prune(struct os_log_file *f)
     pthread_cond_signal(&f->wake);
 }
 
-/* ---- the file ---- */
+/* ---- current file ---- */
 
-/* 0, or why it is not one that nobody else can read. */
+/* Checks that only this user can read the file, and corrects its mode if necessary. Returns 0 or an
+ * errno. */
 static int private_check(int fd)
 {
     struct stat st;
@@ -101,7 +103,7 @@ static int private_check(int fd)
 static int open_append(const struct os_log_file *f, mode_t mode)
 {
     bool is_private = f->rotation.is_private;
-    /* A pipe that nobody reads must not be waited for. */
+    /* O_NONBLOCK avoids blocking on a FIFO that has no reader. */
     int extra_flags = is_private ? O_NOFOLLOW | O_NONBLOCK : 0;
     int fd = open(f->path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | extra_flags, mode);
     int err = fd >= 0 && is_private ? private_check(fd) : 0;
@@ -113,7 +115,7 @@ static int open_append(const struct os_log_file *f, mode_t mode)
     return fd;
 }
 
-/* With the lock. */
+/* The caller holds the mutex. */
 static void open_first(struct os_log_file *f)
 {
     struct stat st;
@@ -135,7 +137,7 @@ static void open_first(struct os_log_file *f)
     }
 }
 
-/* A name that no old file has, compressed or not; NULL: none found. */
+/* Returns a name that no rotated file uses, compressed or not, or NULL if none was found. */
 static char *unused_rotated_path(const struct os_log_file *f)
 {
     int64_t now = wall_ns();
@@ -157,20 +159,21 @@ static char *unused_rotated_path(const struct os_log_file *f)
     return NULL;
 }
 
-/* An empty file in the place of the present one, with its mode and owner; -1: all is as before. */
+/* Renames the current file and creates an empty one with the same mode and owner. Returns its
+ * descriptor, or -1 with nothing changed. */
 static int replace(const struct os_log_file *f)
 {
     struct stat st;
     char *rotated = unused_rotated_path(f);
     int fd = -1;
-    /* Somebody else may have moved the file away: then there is nothing to rename. */
+    /* ENOENT means that another process has already moved the file. */
     if (rotated != NULL && fstat(f->fd, &st) == 0 &&
         (rename(f->path, rotated) == 0 || errno == ENOENT)) {
         fd = open_append(f, st.st_mode & 0777);
         if (fd < 0) {
             (void)rename(rotated, f->path);
         } else if (os_log_copy_owner(fd, &st) != 0) {
-            /* Ours then: the log goes on. */
+            /* Ignored: the file stays ours and logging continues. */
         }
     }
     mem_free(rotated);
@@ -192,7 +195,7 @@ static void rotate(struct os_log_file *f)
     request_prune(f);
 }
 
-/* What was written ends inside a line, which goes: returns its bytes. */
+/* Removes an incomplete last line after a short write. Returns the number of bytes removed. */
 static size_t truncate_partial_line(const struct os_log_file *f, struct slice written)
 {
     const uint8_t *end = written.len == 0 ? NULL : memrchr(written.data, '\n', written.len);
@@ -203,7 +206,7 @@ static size_t truncate_partial_line(const struct os_log_file *f, struct slice wr
     return is_truncated ? partial : 0;
 }
 
-/* With the lock.  Returns how many bytes are not there. */
+/* The caller holds the mutex. Returns the number of bytes that were not written. */
 static size_t append(struct os_log_file *f, struct slice line)
 {
     if (f->fd < 0 || (f->is_torn && os_log_write(f->fd, SLICE_LIT("\n")) > 0)) {
@@ -232,8 +235,8 @@ size_t os_log_file_append(struct os_log_file *f, struct slice lines)
     return left;
 }
 
-/* With the lock.  Follows an external rotation: closes a file that was renamed or removed, and takes
- * the size of one that was truncated. */
+/* Follows an external rotation: closes a file that was renamed or removed, and updates the size of
+ * one that was truncated. The caller holds the mutex. */
 static void follow_path(struct os_log_file *f)
 {
     struct stat open_file, at_path;

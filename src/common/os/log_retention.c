@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/log_retention: names of old log files, which of them go, and which are compressed.
+ * Names, retention and compression of rotated log files.
  *
- * The stamp in a name is of fixed length and in the order of time, so names are compared as text.
- * A file counts once, whether there is its .gz, itself, or (after a crash) both.
+ * Timestamps in names have a fixed length and sort chronologically, so they are compared as text. A
+ * rotated file counts once, whether it exists compressed, uncompressed or, after a crash, in both
+ * forms.
  */
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -21,8 +22,8 @@ static const char gz_suffix[] = ".gz";
 /* ---- names ---- */
 
 struct name_parts {
-    struct slice stem; /* of the last element: in front of the extension */
-    struct slice ext;  /* ".log"; empty when there is none */
+    struct slice stem; /* base name without the extension */
+    struct slice ext;  /* such as ".log"; may be empty */
 };
 
 static struct name_parts split(const char *path)
@@ -70,7 +71,7 @@ static bool is_stamp(const char *s)
     return strptime(s, "%Y-%m-%dT%H-%M-%S", &tm) != NULL;
 }
 
-/* Where the stamp of an old file of ours stands in its name; NULL: it is none. */
+/* Returns the timestamp within `name`, or NULL if it is not a rotated file of this log. */
 static const char *find_stamp(const char *name, const struct name_parts *p, bool *out_is_gz)
 {
     size_t len = strlen(name), head = p->stem.len + 1;
@@ -112,11 +113,11 @@ static int copy(int from, gzFile to, const atomic_bool *is_stopping)
     return n == 0 ? 0 : -1;
 }
 
-/* from -> to on the disk, or an error. */
+/* Compresses `from` into `to` and syncs it. Returns 0 or -1. */
 static int compress_to(int from, int to, const atomic_bool *is_stopping)
 {
-    int dup_fd =
-        fcntl(to, F_DUPFD_CLOEXEC, 0); /* gzclose closes the other before it can be synced */
+    /* gzclose closes its descriptor, but `to` must still be synced */
+    int dup_fd = fcntl(to, F_DUPFD_CLOEXEC, 0);
     gzFile gz = dup_fd < 0 ? NULL : gzdopen(dup_fd, "wb");
     if (gz == NULL) {
         if (dup_fd >= 0) {
@@ -135,7 +136,7 @@ static void compress_file(const char *path, const atomic_bool *is_stopping)
     buf_printf(&gz, "%s%s", path, gz_suffix);
     int from = open(path, O_RDONLY | O_CLOEXEC);
     if (from >= 0 && fstat(from, &st) == 0) {
-        /* What is there already was left half done. */
+        /* An existing .gz file is left over from an interrupted compression. */
         int to = open(buf_cstr(&gz), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, st.st_mode & 0777);
         if (to >= 0) {
             bool is_done =
@@ -150,20 +151,22 @@ static void compress_file(const char *path, const atomic_bool *is_stopping)
     buf_deinit(&gz);
 }
 
-/* ---- all of them ---- */
+/* ---- pruning ---- */
 
 struct prune_state {
     struct name_parts parts;
     const struct os_log_rotation *rotation;
     const atomic_bool *is_stopping;
     const char *dir;
-    char oldest[LOG_STAMP_BYTES + 1]; /* older ones go; "": none */
-    uint32_t count;                   /* of stamps, and how many have to go */
+    /* files with older timestamps are removed; "" for no age limit */
+    char oldest[LOG_STAMP_BYTES + 1];
+    uint32_t count; /* distinct timestamps seen; the first `surplus` are removed */
     uint32_t surplus;
     char last[LOG_STAMP_BYTES + 1];
 };
 
-/* True: the stamp was not seen before.  Names come sorted: x-STAMP.log in front of its .gz. */
+/* Counts `stamp` and returns true if it is new. Names arrive sorted, so x-STAMP.log directly
+ * precedes its .gz. */
 static bool count_stamp(struct prune_state *t, const char *stamp)
 {
     if (strncmp(t->last, stamp, LOG_STAMP_BYTES) == 0) {
@@ -221,7 +224,7 @@ void os_log_retention_prune(const char *path, const struct os_log_rotation *rota
         t.surplus = is_over ? t.count - rotation->files_max : 0;
         t.count = 0;
         t.last[0] = '\0';
-        /* ERR_END: told to stop; anything else is tried again after the next rotation. */
+        /* ERR_END means a stop request. Other failures are retried after the next rotation. */
         (void)!disk.base.ops->list(&disk.base, dir, on_prune, &t);
     }
     mem_free(dir);

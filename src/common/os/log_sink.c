@@ -16,24 +16,24 @@
 #include "os/internal.h"
 #include "os/log_file.h"
 
-enum { LOG_FILE_MODE = 0666 /* umask cuts it, as in etcd */, TIME_TEXT_BYTES = 48 };
+enum { LOG_FILE_MODE = 0666 /* reduced by the umask, as in etcd */, TIME_TEXT_BYTES = 48 };
 
 struct os_log_output {
     int fd;
     bool is_owned;
-    bool is_journal; /* it reads a line's priority out of its first characters (sd-daemon(3)) */
-    struct os_log_file *file; /* instead of fd: rotated */
+    bool is_journal;          /* journald reads a priority prefix on each line (sd-daemon(3)) */
+    struct os_log_file *file; /* a rotated file, used instead of `fd` */
 };
 
 struct os_log_sink {
     enum os_log_format format;
     struct os_log_output outputs[OS_LOG_OUTPUTS_MAX];
     size_t count;
-    struct os_log_rotation rotation; /* of files; bytes_max 0: none */
+    struct os_log_rotation rotation; /* for file outputs; disabled if bytes_max is 0 */
     bool is_installed;
 };
 
-/* ---- lines ---- */
+/* ---- zap formats ---- */
 
 static void json_line(struct buf *out, const struct log_line *line, const char *ts)
 {
@@ -46,13 +46,13 @@ static void json_line(struct buf *out, const struct log_line *line, const char *
     log_json_string(out, line->msg, strlen(line->msg));
     log_fields_json(out, line->fields, line->count);
     if (line->level >= LOG_ERROR) {
-        /* zap prints the Go stack here; readers only look whether the field is there. */
+        /* zap prints the Go stack here. Consumers check only that the field exists. */
         buf_printf(out, ",\"stacktrace\":\"%s:%d\"", line->file, line->line);
     }
     buf_append_cstr(out, "}\n");
 }
 
-/* JSON as zap's console encoder has it: a blank behind each comma and colon outside strings. */
+/* Adds a space after each comma and colon outside strings, as zap's console encoder does. */
 static void append_spaced(struct buf *out, struct slice json)
 {
     bool is_string = false;
@@ -90,7 +90,7 @@ static void console_line(struct buf *out, const struct log_line *line, const cha
     buf_append_byte(out, '\n');
 }
 
-/* ---- for people ---- */
+/* ---- terminal format ---- */
 
 #define DIM "\033[2m"
 #define BOLD "\033[1m"
@@ -106,7 +106,7 @@ static const char *color_of(enum log_level level)
                                : DIM;
 }
 
-/* Control characters of a client's key or name must not steer the terminal. */
+/* Replaces control characters, so that a client's key or name cannot inject terminal escapes. */
 static void append_visible(struct buf *out, struct slice s)
 {
     for (size_t i = 0; i < s.len; i++) {
@@ -115,7 +115,8 @@ static void append_visible(struct buf *out, struct slice s)
     }
 }
 
-/* A JSON string as it is read: quotes and backslashes stand for themselves, what cannot be seen stays escaped. */
+/* Appends a JSON string without its quotes. Quotes and backslashes are unescaped, and other escapes
+ * are kept. */
 static void append_unquoted(struct buf *out, struct slice s)
 {
     for (size_t i = 1; i + 1 < s.len; i++) {
@@ -129,7 +130,7 @@ static void append_value(struct buf *out, const struct log_field *field)
 {
     struct buf json = BUF_INIT;
     log_fields_json(&json, field, 1);
-    struct slice v = slice_skip(buf_slice(&json), strlen(field->key) + 4); /* ,"key": */
+    struct slice v = slice_skip(buf_slice(&json), strlen(field->key) + 4); /* skip ,"key": */
     if (v.len >= 2 && v.data[0] == '"') {
         append_unquoted(out, v);
     } else {
@@ -138,7 +139,7 @@ static void append_value(struct buf *out, const struct log_field *field)
     buf_deinit(&json);
 }
 
-/* "Running: " goes on with the words of its list. */
+/* Appends a string list separated by spaces, to complete a message such as "Running: ". */
 static void append_words(struct buf *out, const struct log_field *field)
 {
     const char *const *words = field->ptr;
@@ -148,8 +149,8 @@ static void append_words(struct buf *out, const struct log_field *field)
     }
 }
 
-/* "14:03:21 warn   message  key=value key=value"; errors and what to do next have lines of their
- * own. */
+/* Formats "14:03:21 warn   message  key=value key=value". The "error" and "next" fields get their
+ *                          own lines. */
 static void terminal_line(struct buf *out, const struct log_line *line, const char *ts,
                           bool is_color)
 {
@@ -168,7 +169,7 @@ static void terminal_line(struct buf *out, const struct log_line *line, const ch
     for (size_t i = 0; i < line->count; i++) {
         const struct log_field *field = &line->fields[i];
         if (field->kind == LOG_KIND_JSON || field->kind == LOG_KIND_STRS) {
-            continue; /* whole configurations and command lines */
+            continue; /* too long: whole configurations and command lines */
         }
         bool is_next = strcmp(field->key, "next") == 0;
         bool is_long = is_next || strcmp(field->key, "error") == 0;
@@ -214,14 +215,15 @@ size_t os_log_write(int fd, struct slice line)
 
 enum { PRIORITY_LEN = 3 };
 
-/* "<4>", as syslog counts. */
+/* Appends the syslog priority prefix, such as "<4>". */
 static void append_priority(struct buf *out, enum log_level level)
 {
     static const char *const priorities[] = {"<7>", "<6>", "<4>", "<3>", "<2>", "<2>", "<2>"};
     buf_append_cstr(out, priorities[level]);
 }
 
-/* Every vote by its number is for whoever looks into a bad night, not for who looks on. */
+/* Info lines of named loggers, such as Raft's individual votes, help in debugging but are noise on
+ * a terminal. */
 static bool is_shown_on_terminal(const struct log_line *line)
 {
     return line->logger == NULL || line->level >= LOG_WARN;
@@ -250,7 +252,7 @@ static void on_line(void *arg, const struct log_line *line)
     buf_deinit(&text);
 }
 
-/* systemd says which socket of the journal it has given us (systemd.exec(5), JOURNAL_STREAM). */
+/* systemd passes the device and inode of its journal socket in JOURNAL_STREAM (systemd.exec(5)). */
 static bool is_journal(int fd)
 {
     const char *stream = getenv("JOURNAL_STREAM");
@@ -308,7 +310,7 @@ void os_log_sink_rotate(struct os_log_sink *s, const struct os_log_rotation *rot
 
 void os_log_sink_install(struct os_log_sink *s, enum log_level min)
 {
-    tzset(); /* localtime_r need not look for the zone itself */
+    tzset(); /* localtime_r is not required to load the time zone itself */
     s->is_installed = true;
     log_level_set(min);
     log_sink_set(on_line, s);

@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/loop_monitor: the witness of the main loop: which turns were long, and what they did.
+ * Latency monitor for the event loop: detects long iterations and records their cause.
  *
- * Problem     Whatever runs long on the loop keeps everybody waiting, heartbeats first. Nobody
- *             sees it from outside: the clients of somebody else are slow, or the leader changes.
- * Design      A turn lasts from the first callback behind the poll to the next poll. Whoever has
- *             done a piece of work says what it was (spent); the longest piece names the turn.
- *             Long turns are counted, and told in one line a minute, with how long the thread computed:
- *             the rest is a machine that has too much to do, or its host, which no setting of ours mends.
- * Thread      main loop.
- * Limits      LIMIT_LOOP_ITERATION_MS, OS_STALL_LOG_MS.
+ * A long iteration delays heartbeats and all clients. From outside, that shows only as slow
+ * requests or leader changes.
+ *
+ * An iteration lasts from the first callback after a poll to the next poll. Code labels each
+ * section of work with env_record_lap, and the longest section labels the iteration. Iterations
+ * above LIMIT_LOOP_ITERATION_MS are counted as stalls and logged at most once per OS_STALL_LOG_MS.
+ * The log line includes the thread's CPU time. The remainder points to an overloaded machine or
+ * hypervisor, which no Cairn setting can fix.
+ *
+ * Thread: main.
  */
 #include <time.h>
 
@@ -19,8 +21,8 @@
 #include "os/internal.h"
 
 enum { STALL_NS = LIMIT_LOOP_ITERATION_MS * 1000000 };
-/* The thread's own time costs a system call: it is asked for behind so much work, or so many polls, which
- * cost something too.  A long turn is charged with that much at most. */
+/* Reading the thread's CPU time costs a system call, so it is read only after this much work or
+ * this many polls. That also bounds the earlier CPU time that can be charged to a stall. */
 enum { CPU_SAMPLE_NS = 1000000, CPU_SAMPLE_POLLS = 16 };
 
 void os_loop_monitor_begin(struct os_env *env)
@@ -66,8 +68,8 @@ static void log_stalls(struct os_loop_monitor *t, uint64_t now)
     t->last_log_ns = now;
 }
 
-/* At each poll: what the thread has computed since the last look; 0: it is not time for one.  The first
- * poll has one: the start is no turn. */
+/* Called at each poll. Returns the CPU time since the previous sample, or 0 if no sample is due.
+ * The first poll always samples, so that startup is not charged to an iteration. */
 static uint64_t sample_cpu_time(struct os_loop_monitor *t)
 {
     struct timespec ts;
@@ -93,7 +95,7 @@ static void record_stall(struct os_loop_stalls *s, uint64_t ns, uint64_t cpu_ns,
     }
 }
 
-/* Before it sleeps. */
+/* Runs before the loop polls, and ends the iteration. */
 static void on_prepare(uv_prepare_t *prepare)
 {
     struct os_env *env = container_of(prepare, struct os_env, monitor.prepare);
@@ -119,7 +121,7 @@ static void on_prepare(uv_prepare_t *prepare)
 
 void os_loop_monitor_init(struct os_env *env)
 {
-    /* These cannot fail (libuv's documentation). */
+    /* These cannot fail, according to libuv's documentation. */
     (void)uv_prepare_init(&env->loop, &env->monitor.prepare);
     (void)uv_prepare_start(&env->monitor.prepare, on_prepare);
     env->monitor.last_log_ns = os_mono_ns();

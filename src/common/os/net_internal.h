@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/net_internal: what listener, connection and connect share; private to src/common/os.
+ * Declarations shared by the socket code. Private to src/common/os.
  */
 #ifndef OS_NET_INTERNAL_H
 #define OS_NET_INTERNAL_H
@@ -12,56 +12,64 @@
 
 enum { OS_ADDR_TEXT_MAX = 128, OS_UNIX_PATH_MAX = 107 };
 
-/* An address as text in two parts. */
+/* A parsed address. */
 struct os_addr {
     bool is_unix;
-    char host[OS_HOST_NAME_MAX]; /* or the socket's path */
+    char host[OS_HOST_NAME_MAX]; /* or the path of a Unix socket */
     char port[8];
 };
 
-/* "host:port", "[v6]:port", ":port", "unix:path", "unix:///path". */
+/* Parses "host:port", "[v6]:port", ":port", "unix:path" or "unix:///path". Returns 0 or
+ * ERR_INVALID. */
 MUST_USE int os_addr_parse(const char *text, struct os_addr *out);
+/* Formats a socket address as "ip:port", or as "@" for a Unix socket. */
 void os_addr_format(const struct sockaddr_storage *sa, socklen_t len, char out[OS_ADDR_TEXT_MAX]);
+/* Builds the address of a Unix socket. Fails if the path exceeds OS_UNIX_PATH_MAX. */
 MUST_USE int os_addr_unix(const char *path, struct sockaddr_storage *out, socklen_t *out_len);
-/* The first IPv4 address of a name before the first IPv6 one, as Go. */
+/* Returns the first IPv4 address of the list, or else its first address, as Go does. */
 const struct addrinfo *os_addr_preferred(const struct addrinfo *list);
-/* No delay, keepalive: for TCP. */
+/* Enables TCP_NODELAY and keepalive. Does nothing for Unix sockets. */
 void os_socket_tune(int fd, int family);
 
 enum os_conn_state {
     CONN_CONNECTING, /* resolving, or trying addresses */
     CONN_OPEN,
-    CONN_FLUSHING,  /* close was called, bytes are left */
-    CONN_LINGERING, /* our FIN is out, what the peer still sends is thrown away */
-    CONN_CLOSED,    /* on_close is on its way */
+    CONN_FLUSHING,  /* close was called and data is still queued */
+    CONN_LINGERING, /* FIN was sent; incoming data is discarded */
+    CONN_CLOSED,    /* on_close is pending */
 };
 
 /* ---- send_queue.c ---- */
 
-/* What was written and the kernel has not taken yet. */
+/* Written data that the kernel has not accepted yet. */
 struct os_send_queue {
-    struct list chunks; /* kept, see send_queue.c */
-    size_t chunk_bytes; /* bytes */
-    struct buf copied;  /* copied, behind them, from copied_off on */
+    struct list chunks; /* zero-copy writes, oldest first */
+    size_t chunk_bytes; /* unsent bytes in `chunks` */
+    struct buf copied;  /* copied data, sent after the chunks; starts at copied_off */
     size_t copied_off;
-    struct env_job job; /* sends from the first piece */
+    struct env_job job; /* sends from the first chunk */
     bool is_offloaded;
-    ssize_t sent; /* by the job, as sendmsg tells it */
+    ssize_t sent; /* the job's sendmsg result */
     int errnum;
 };
 
 struct os_conn;
 struct os_connect;
 
+/* Initializes an empty queue. */
 void os_send_queue_init(struct os_send_queue *o);
+/* Discards unsent data and releases pinned buffers. */
 void os_send_queue_deinit(struct os_send_queue *o);
-/* Everything; what waits behind that which is being sent now. */
+/* Returns the number of unsent bytes. */
 size_t os_send_queue_unsent(const struct os_conn *c);
+/* Returns the number of unsent bytes, excluding the chunk that the send thread has. */
 size_t os_send_queue_waiting(const struct os_conn *c);
+/* Sends what the socket accepts now and copies the rest. */
 void os_send_queue_write(struct os_conn *c, const struct slice *parts, size_t count);
+/* Queues the data without copying if possible. Releases `pinned` when it is no longer needed. */
 void os_send_queue_write_zero_copy(struct os_conn *c, const struct slice *parts, size_t count,
                                    struct env_pinned_buf *pinned);
-/* The socket may take more of what is left.  os_conn_on_sent is owed behind it. */
+/* Sends more queued data. The caller must call os_conn_on_sent afterward. */
 void os_send_queue_flush(struct os_conn *c);
 
 /* ---- conn.c ---- */
@@ -69,19 +77,19 @@ void os_send_queue_flush(struct os_conn *c);
 struct os_conn {
     struct env_conn base;
     struct list_node node;           /* in os_net.conns */
-    struct list_node postponed_node; /* in os_net.late */
+    struct list_node postponed_node; /* in os_net.postponed */
     struct os_net *net;
-    int fd; /* -1: none yet */
+    int fd; /* -1 until connected */
     enum os_conn_state state;
     bool is_paused;
-    bool can_postpone; /* a client's: it is read when the turn has the time */
+    bool can_postpone; /* an accepted connection, whose reads may wait for a later iteration */
     bool is_eof;
-    bool is_half_closed; /* nothing more is written; FIN goes out behind the queue */
+    bool is_half_closed; /* no more writes; FIN is sent after the queued data */
     bool has_poll;
-    int poll_events; /* what uv_poll watches now */
+    int poll_events; /* events that uv_poll is watching */
     int err;         /* for on_close */
     uv_poll_t poll;
-    bool is_close_pending; /* all but freeing it is done */
+    bool is_close_pending; /* closed, but on_close and freeing wait for the send thread */
     struct os_send_queue out;
     struct env_timer timer; /* connect timeout, flush and linger deadline */
     uint64_t deadline_ns;
@@ -89,35 +97,41 @@ struct os_conn {
     char peer[OS_ADDR_TEXT_MAX];
 };
 
-/* A conn in state CONNECTING without a socket. */
+/* Creates a connection in state CONNECTING, without a socket. */
 struct os_conn *os_conn_create(struct os_net *net);
-/* Takes the connected socket fd; the state becomes OPEN.  Reading starts with os_conn_start. */
+/* Takes ownership of the connected socket `fd` and enters state OPEN. */
 MUST_USE int os_conn_adopt(struct os_conn *c, int fd);
+/* Starts reading, and sends what was written while connecting. */
 void os_conn_start(struct os_conn *c);
-/* Ends it: on_close(err) follows from the loop. */
+/* Closes the connection. The loop calls on_close(err) later. */
 void os_conn_fail(struct os_conn *c, int err);
-/* The owner may write more, if nothing waits. */
+/* Updates the state after data was sent, and calls on_drain if nothing is waiting. */
 void os_conn_on_sent(struct os_conn *c);
-/* The thread has given the socket back.  False: the conn has ended meanwhile, and may be gone. */
+/* Called when the send thread has finished with the socket. Returns false if the connection was
+ * closed meanwhile, in which case it may have been freed. */
 bool os_conn_on_send_done(struct os_conn *c);
-/* Frees a conn that nobody has seen yet; closes its socket. */
+/* Closes and frees a connection that has no owner, without callbacks. */
 void os_conn_drop(struct os_conn *c);
+/* Returns the env that `net` belongs to. */
 struct env *os_net_env(struct os_net *net);
-/* A fresh connected socket becomes a conn that on_accept sees; it is closed after an error. */
+/* Wraps an accepted socket in a connection and passes it to on_accept. Closes `fd` on failure. */
 MUST_USE int os_conn_accept(struct os_net *net, int fd, const struct sockaddr_storage *peer,
                             socklen_t len, void (*on_accept)(void *arg, struct env_conn *conn),
                             void *arg);
 
 /* ---- connect.c ---- */
+/* Implements env_net_ops.connect. */
 int os_net_connect(struct env_net *n, const char *addr, uint64_t timeout_ms,
                    const struct env_conn_events *events, void *arg, struct env_conn **out);
-/* The conn is closing: forget it. */
+/* Cancels the attempt because its connection is closing. `k` frees itself. */
 void os_connect_abandon(struct os_connect *k);
 
 /* ---- listener.c ---- */
+/* Implements env_net_ops.listen. */
 int os_net_listen(struct env_net *n, const char *addr, const struct env_listen_options *opts,
                   void (*on_accept)(void *arg, struct env_conn *conn), void *arg,
                   struct env_listener **out);
+/* Closes all listeners. */
 void os_listeners_close(struct os_net *net);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/port_owner: who has taken a port, and who we are: for messages to people.
+ * Finds the process that listens on a port, and the current user's name, for error messages.
  */
 #include <dirent.h>
 #include <fcntl.h>
@@ -13,7 +13,7 @@
 
 enum { LISTENING = 0x0a, PATH_BYTES = 320, NAME_BYTES = 64 };
 
-/* The inode of the socket that listens on the port; 0: none. */
+/* Returns the inode of the socket that listens on `port`, or 0. */
 static unsigned long listener_inode(const char *table, unsigned port)
 {
     char line[512];
@@ -83,7 +83,7 @@ void os_port_owner(unsigned port, struct buf *out)
     if (all != NULL) {
         (void)closedir(all);
     }
-    if (!is_found) { /* of another user: the kernel does not say */
+    if (!is_found) { /* /proc hides the descriptors of other users' processes */
         buf_append_cstr(out, "another process");
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/resolve: the address behind a name, as text; blocks: for starts only.
+ * Blocking host name resolution, for use at startup.
  */
 #include <netdb.h>
 #include <string.h>

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/resources: work that must not be felt by whoever else is on the machine.
+ * Process resources: memory queries, tuning and limits, background priority, and free disk space.
  *
- * Design      Memory is bounded, too: where memory.oom.group is set, as Kubernetes does it, the
- *             kernel ends all of a container together, whoever was too large.
+ * A background process needs a memory limit as well as a low priority. With memory.oom.group, which
+ * Kubernetes sets, the kernel kills the whole container when any of its processes is too large.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -35,7 +35,7 @@ static const char *text_read(const char *path, char text[TEXT_BYTES])
     return text;
 }
 
-/* The number behind a word; none when that is not there. */
+/* Returns the number that follows `key`, or `missing` if `key` is not found. */
 static uint64_t number_after(const char *text, const char *key, uint64_t missing)
 {
     const char *at = strstr(text, key);
@@ -67,7 +67,8 @@ void os_memory_trim(void)
     (void)malloc_trim(0);
 }
 
-/* Who moves the end of the heap touches what is new while all others wait for the allocator: seldom, then. */
+/* Growing the heap causes page faults while the allocator's lock is held, so grow it rarely, in
+ * large steps. */
 static void set_heap_growth_step(void)
 {
     enum { STEP_BYTES = 64 << 20 };
@@ -79,7 +80,8 @@ void os_memory_prefault(void)
     enum { PROBE_BYTES = 1 << 20, PREFAULT_BYTES = 6 << 20 };
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     (void)pthread_once(&once, set_heap_growth_step);
-    /* It lies where the used part ends; or in a hole, which others will fill before they need more. */
+    /* The probe lands at the end of the used heap, or in a free gap that later allocations will
+     * fill first. */
     void *probe = mem_try_alloc(PROBE_BYTES);
     uintptr_t from = (uintptr_t)probe / (uintptr_t)getpagesize() * (uintptr_t)getpagesize();
     uintptr_t end = (uintptr_t)sbrk(0);
@@ -94,16 +96,18 @@ void os_memory_set_limit(uint64_t bytes)
     const struct rlimit data = {bytes, bytes};
     const struct rlimit none = {0, 0};
     (void)setrlimit(RLIMIT_DATA, &data);
-    (void)setrlimit(RLIMIT_CORE, &none); /* who meets the bound ends, and that is no riddle */
+    /* hitting the limit aborts the process, and needs no core dump */
+    (void)setrlimit(RLIMIT_CORE, &none);
 }
 
-/* ---- the rest ---- */
+/* ---- priority and disk space ---- */
 
 void os_lower_priority(void)
 {
-    /* Each of them may be refused: then it is done without. */
+    /* Each step is best effort. */
     (void)setpriority(PRIO_PROCESS, 0, OS_NICE_MAX);
-    os_thread_slice_set(OS_SLICE_DEFAULT); /* its parent's is short */
+    /* undo the short slice inherited from the parent */
+    os_thread_slice_set(OS_SLICE_DEFAULT);
     (void)syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, 0, IOPRIO_PRIO_VALUE(IOPRIO_CLASS_IDLE, 0));
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);

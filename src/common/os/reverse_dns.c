@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/reverse_dns: does an address belong to a name?  What etcd asks about the certificates of peers.
+ * Checks whether an IP address belongs to a DNS name, as etcd does for the certificates of peers.
  */
 #include <netdb.h>
 #include <sys/socket.h>
@@ -15,7 +15,7 @@ static bool ends_with(const char *s, const char *tail)
     return n >= m && strcasecmp(s + n - m, tail) == 0;
 }
 
-/* Go cuts one dot at the end of what a name server says. */
+/* Like Go, ignores one trailing dot in the name from the DNS server. */
 static bool is_one_of(const char *found, const char *names, size_t len)
 {
     char name[HOST_BYTES_MAX];

@@ -1,21 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/send_queue: what a connection has to send.
+ * The send queue of a connection.
  *
- * Problem     The kernel copies what it is given, and over loopback delivers it, too, inside the call: a megabyte
- *             for one client costs the main loop half a millisecond, in which nobody else is served.
- * Design      Little is handed to the kernel at once; what it does not take is copied. Much comes to be kept
- *             (write_zero_copy): another thread sends it from where it lies, one call a job, so that connections take
- *             turns, while the loop makes what comes next. If that thread has enough to do, the loop sends, too.
+ * sendmsg copies the data, and over loopback also delivers it, before it returns. One megabyte
+ * blocks the main thread for 0.5 ms. Small writes are therefore sent immediately, and only what the
+ * kernel does not accept is copied. Large writes use write_zero_copy and are offloaded to the send
+ * thread. It makes one sendmsg call per job, so connections are served round-robin. If it already
+ * has LIMIT_SENDER_BYTES from all connections, the main thread sends the data itself.
  *
- *                 write ------ nothing waits --> the kernel
- *                   \--------- else -----------> rest ----------> the kernel, when it takes more
- *                 write_zero_copy -- no rest -------> pieces --> thread --^
+ *     write ---------- queue empty ------> kernel
+ *       \------------- otherwise --------> copied --> kernel, when writable
+ *     write_zero_copy, nothing copied ---> chunks --> send thread --> kernel
  *
- * Invariants  O1 bytes leave in the order of writes: pieces before rest. O2 while is_offloaded the thread has the first
- *             piece and the socket, which is not closed before it is back (os_conn_on_send_done).
- * Thread      main loop; send_run: any.
- * Limits      LIMIT_SENDER_BYTES are away, over all connections; else the caller's, who looks at queued().
+ * Invariants:
+ * - O1 Bytes are sent in the order written: `chunks` before `copied`.
+ * - O2 While is_offloaded, the send thread owns the first chunk and the socket. The socket is not
+ *   closed before os_conn_on_send_done.
+ *
+ * The queue is unbounded, so the caller must check queued(). Thread: main; send_run also runs on
+ * the send thread.
  */
 #include <errno.h>
 #include <sys/uio.h>
@@ -28,9 +31,9 @@ enum { SEND_IOV_MAX = 64, COPY_BUFFER_KEEP_BYTES = 65536 };
 struct send_chunk {
     struct list_node node;
     struct env_pinned_buf *pinned;
-    const struct slice *parts; /* from the first that is not through */
+    const struct slice *parts; /* starts at the first part that is not completely sent */
     size_t count;
-    size_t off; /* in the first */
+    size_t off; /* bytes of that part already sent */
     size_t left;
 };
 
@@ -71,9 +74,9 @@ void os_send_queue_deinit(struct os_send_queue *o)
     buf_deinit(&o->copied);
 }
 
-/* ---- the kernel ---- */
+/* ---- system calls ---- */
 
-/* Bytes taken, 0 when the socket is full, or -1 with errno. */
+/* Returns the number of bytes sent, 0 if the socket is full, or -1 with errno set. */
 static ssize_t socket_send(int fd, struct iovec *iov, size_t count)
 {
     struct msghdr msg = {.msg_iov = iov, .msg_iovlen = count};
@@ -94,7 +97,7 @@ static size_t gather(const struct slice *parts, size_t count, size_t off, struct
     return n;
 }
 
-/* ---- pieces ---- */
+/* ---- zero-copy chunks ---- */
 
 static void send_run(struct env_job *job)
 {
@@ -106,7 +109,7 @@ static void send_run(struct env_job *job)
     c->out.errnum = errno;
 }
 
-/* What send_run has done.  False: the socket is full, or no more. */
+/* Consumes the bytes that send_run has sent. Returns false if the socket was full or has failed. */
 static bool apply_send_result(struct os_conn *c)
 {
     struct os_send_queue *o = &c->out;
@@ -161,7 +164,7 @@ static void send_chunks(struct os_conn *c)
     } while (apply_send_result(c) && !list_is_empty(&o->chunks));
 }
 
-/* ---- copied ---- */
+/* ---- copied data ---- */
 
 static void append_copied(struct os_conn *c, const struct slice *parts, size_t count, size_t skip)
 {
@@ -185,7 +188,7 @@ static void send_copied(struct os_conn *c)
     if (copied_unsent(o) == 0) {
         o->copied_off = 0;
         if (o->copied.cap > COPY_BUFFER_KEEP_BYTES) {
-            buf_deinit(&o->copied); /* an idle connection is small again */
+            buf_deinit(&o->copied); /* keeps idle connections small */
         } else {
             buf_clear(&o->copied);
         }
@@ -195,7 +198,7 @@ static void send_copied(struct os_conn *c)
     }
 }
 
-/* ---- the face ---- */
+/* ---- interface ---- */
 
 void os_send_queue_init(struct os_send_queue *o)
 {

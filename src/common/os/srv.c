@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/srv: SRV records by the C library's resolver, in the order and with the texts of Go's.
+ * DNS SRV lookups through the C library's resolver, with the ordering and error texts of Go's
+ * resolver.
  *
- * An answer comes from the network: every record is parsed within its message, and a target that
- * cannot be the name of a host makes the whole answer bad, as in Go.
+ * Responses are untrusted, so every record is bounds-checked. As in Go, a target that is not a
+ * valid host name invalidates the whole response.
  */
 #include <arpa/nameser.h>
 #include <errno.h>
@@ -14,12 +15,12 @@
 #include "os/internal.h"
 
 enum {
-    RESPONSE_BYTES_MAX = 65536, /* of a message over TCP */
+    RESPONSE_BYTES_MAX = 65536, /* the largest DNS message over TCP */
     LABEL_BYTES_MAX = 63,
     SRV_FIXED_BYTES = 6, /* priority, weight, port */
 };
 
-/* ---- order ---- */
+/* ---- ordering ---- */
 
 static bool is_before(const struct os_srv *a, const struct os_srv *b)
 {
@@ -33,7 +34,7 @@ static void swap(struct os_srv *a, struct os_srv *b)
     *b = x;
 }
 
-/* RFC 2782: of those that are left, each comes next with the chance of its weight. */
+/* RFC 2782: each remaining record is chosen next with a probability proportional to its weight. */
 static void shuffle(struct os_srv *items, size_t count, struct prng *prng)
 {
     uint64_t sum = 0;
@@ -68,14 +69,14 @@ void os_srv_order(struct os_srv_list *l, uint64_t seed)
     }
 }
 
-/* ---- answers ---- */
+/* ---- parsing ---- */
 
 static bool is_letter(char c)
 {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' || c == '-';
 }
 
-/* Go's isDomainName, without the dot at the end: an IP is none. */
+/* Go's isDomainName, for a name without a trailing dot. An IP address does not qualify. */
 static bool is_host_name(const char *name)
 {
     size_t label = 0;
@@ -107,7 +108,7 @@ static int parse_one(const ns_msg *msg, const ns_rr *rr, struct os_srv *out)
                   sizeof(target)) != ns_rr_rdlen(*rr) - SRV_FIXED_BYTES) {
         return ERR_MALFORMED;
     }
-    /* The root says "not here": it is kept, and resolves to nothing. */
+    /* The root target means "service not available". It is kept and fails to resolve later. */
     if (strlen(target) + 1 >= sizeof(out->target) || (target[0] != '\0' && !is_host_name(target))) {
         return ERR_INVALID;
     }
@@ -132,7 +133,7 @@ int os_srv_parse(struct slice response, struct os_srv_list *out)
             return ERR_MALFORMED;
         }
         if (ns_rr_type(rr) != ns_t_srv || ns_rr_class(rr) != ns_c_in) {
-            continue; /* an alias on the way */
+            continue; /* for example a CNAME */
         }
         if (out->count == OS_SRV_MAX) {
             return ERR_LIMIT;
@@ -146,9 +147,9 @@ int os_srv_parse(struct slice response, struct os_srv_list *out)
     return out->count > 0 ? 0 : ERR_NOT_FOUND;
 }
 
-/* ---- asking ---- */
+/* ---- queries ---- */
 
-/* "lookup NAME on 127.0.0.1:53: WHY" */
+/* Appends "lookup NAME on 127.0.0.1:53: REASON". */
 static void append_lookup_error(struct buf *error, const char *name,
                                 const struct __res_state *state, const char *reason)
 {

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/stdin_reader: lines of standard input as events of the loop, beside everything else it waits for.
+ * Delivers lines of stdin as events of the loop.
  *
- * Design      A uv_poll watches the descriptor; a file, which the kernel does not poll, is always
- *             readable: deferred calls read it piece by piece.
- * Thread      main loop.
+ * uv_poll watches the descriptor. A regular file cannot be polled and is always readable, so it is
+ * read one chunk per iteration in deferred calls.
+ *
+ * Thread: main.
  */
 #include <errno.h>
 #include <string.h>
@@ -20,9 +21,9 @@ struct os_stdin_reader {
     bool is_polled;
     bool is_closed;
     bool is_deferred;
-    bool is_released; /* stopped while a turn is to come, which frees */
+    bool is_released; /* stopped while a deferred call is pending, which frees the reader */
     size_t max;
-    struct buf partial_line; /* of a line */
+    struct buf partial_line;
     void (*on_line)(void *arg, struct slice line);
     void (*on_end)(void *arg, int err);
     void *arg;
@@ -50,7 +51,7 @@ static void end(struct os_stdin_reader *l, int err)
     l->on_end(l->arg, err);
 }
 
-/* Whole lines of what has come. */
+/* Delivers the complete lines in `bytes` and buffers the remainder. */
 static void deliver_lines(struct os_stdin_reader *l, struct slice bytes)
 {
     while (bytes.len > 0 && !l->is_closed) {
@@ -70,7 +71,7 @@ static void deliver_lines(struct os_stdin_reader *l, struct slice bytes)
     }
 }
 
-/* One read; false when there is no more to come now. */
+/* Reads once. Returns false if no more data is available now. */
 static bool read_chunk(struct os_stdin_reader *l)
 {
     uint8_t chunk[READ_CHUNK_BYTES];

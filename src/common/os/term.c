@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/term: standard streams, the terminal, and child programs.
+ * Standard streams, the terminal and child processes.
  */
 #include <ctype.h>
 #include <errno.h>
@@ -34,7 +34,8 @@ bool os_tty_size(enum os_stream s, unsigned *out_columns, unsigned *out_lines)
     return true;
 }
 
-/* Waits until fd is ready when somebody made it non-blocking. */
+/* Returns whether a failed call should be retried. After EAGAIN it first waits for `fd`, which
+ * another process may have made non-blocking. */
 static bool wait_ready(int fd, short events)
 {
     struct pollfd p = {.fd = fd, .events = events};
@@ -53,7 +54,7 @@ int os_write(enum os_stream s, struct slice bytes)
     return 0;
 }
 
-/* Bytes read, 0 at the end, -1 with errno. */
+/* Returns the number of bytes read, 0 at the end of the input, or -1 with errno set. */
 static ssize_t read_retrying(int fd, void *dst, size_t len)
 {
     ssize_t n;
@@ -126,7 +127,7 @@ int os_read_password(const char *prompt, struct buf *out, size_t max)
     return err != 0 ? err : err2;
 }
 
-/* ---- programs ---- */
+/* ---- child processes ---- */
 
 static size_t strings_count(const char *const *strings)
 {
@@ -143,7 +144,8 @@ static bool has_same_name(const char *a, const char *b)
     return strncmp(a, b, n + 1) == 0 && a[n] == '=';
 }
 
-/* The environment with extra over it: an array of borrowed strings, NULL-ended. */
+/* Returns the environment overridden by `extra`, as an allocated, NULL-terminated array of borrowed
+ * strings. */
 static char **environ_with(const char *const extra[])
 {
     size_t base = strings_count((const char *const *)environ), more = strings_count(extra), n = 0;
@@ -171,7 +173,8 @@ int os_spawn(char *const argv[], const char *const env_extra[], int *out_pid)
     sigset_t none, defaults;
     sigemptyset(&none);
     sigemptyset(&defaults);
-    sigaddset(&defaults, SIGPIPE); /* we ignore it, a program of the user must not */
+    /* this process ignores SIGPIPE, but the child must not inherit that */
+    sigaddset(&defaults, SIGPIPE);
     posix_spawnattr_init(&attr);
     posix_spawnattr_setsigmask(&attr, &none);
     posix_spawnattr_setsigdefault(&attr, &defaults);

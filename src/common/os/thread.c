@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/thread: a loop in a thread of its own: an env without lanes (gofail's port); when the kernel
- * lets a thread run.
+ * Thread creation, scheduler time slices, and an event loop on its own thread (used for gofail's
+ * port).
  *
- * Thread      start and join: one thread, the same for both. setup and teardown run on the new one.
- *             What setup wrote is seen by the starter, what the starter wrote before, by setup.
+ * os_thread_start and os_thread_join must be called on the same thread. `setup` sees everything
+ * that the starter wrote before the call, and the starter afterward sees everything that `setup`
+ * wrote.
  */
 #include <assert.h>
 #include <sched.h>
@@ -20,7 +21,7 @@ struct os_thread {
     pthread_t id;
     pthread_mutex_t mutex;
     pthread_cond_t started;
-    bool is_started; /* setup has returned; err and env are set */
+    bool is_started; /* setup has returned, and `err` and `env` are set */
     int err;
     struct env *env;
 };
@@ -56,14 +57,14 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
-/* sched_setattr(2), first version: C libraries have no name for it, or a new one. */
+/* The first version of struct sched_attr (sched_setattr(2)). Only recent C libraries declare it. */
 struct sched_attr_v0 {
     uint32_t size;
     uint32_t policy;
     uint64_t flags;
     int32_t niceness;
     uint32_t priority;
-    uint64_t slice_ns; /* 0: the kernel's */
+    uint64_t slice_ns; /* 0 selects the kernel's default */
     uint64_t deadline_ns;
     uint64_t period_ns;
 };

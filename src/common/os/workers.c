@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/workers: the threads behind env_exec.submit.
+ * The job queues and threads behind env_exec_ops.submit.
  *
- * Design      A lane is a list under a mutex; LOG and BACKEND have one thread, so their order is
- *             the order of submission. A thread takes one job, runs it and gives it back; the loop
- *             is woken once for all that is finished and not yet fetched. BACKUP is for shares and
- *             the like, which may hang for ever: it is waited for OS_BACKUP_STOP_MS at the end,
- *             then its thread is left behind, with the env's memory.
- * Thread      os_worker_submit: main loop.  job.run: the lane.  No lock is held while a job runs.
+ * Each queue is a list protected by a mutex. A queue with one thread runs its jobs in submission
+ * order. No lock is held while a job runs. Finished jobs go to one completion list, and the loop is
+ * woken only when that list becomes nonempty.
+ *
+ * Backup jobs may hang indefinitely, for example on a network file system. Shutdown waits
+ * OS_BACKUP_STOP_MS for the backup thread, then abandons it and leaks the environment's memory.
  */
 #include <assert.h>
 #include <unistd.h>
@@ -31,11 +31,12 @@ static void done_push(struct os_env *env, struct list_node *node)
     pthread_mutex_unlock(&done->mutex);
     if (was_empty) {
         const uint64_t one = 1;
-        (void)!write(env->exec.done_fd, &one, sizeof(one)); /* cannot be full: read before each */
+        /* cannot overflow: the loop resets it for each batch */
+        (void)!write(env->exec.done_fd, &one, sizeof(one));
     }
 }
 
-/* The next job, or NULL when the lane stops and nothing is left. */
+/* Waits for the next job. Returns NULL if the queue is stopping and empty, or abandoned. */
 static struct list_node *queue_pop(struct os_job_queue *queue)
 {
     pthread_mutex_lock(&queue->mutex);
@@ -67,12 +68,14 @@ static void *worker_main(void *arg)
     return NULL;
 }
 
-/* The same for a lane that may be left: its loop may be gone when a job comes back. */
+/* Like worker_main for the backup thread. If it was abandoned, the loop may no longer exist when a
+ * job finishes. */
 static void *backup_main(void *arg)
 {
     struct os_job_queue *queue = arg;
     thread_role_set(1U << ENV_THREAD_BACKUP);
-    int is_nice = nice(BACKUP_NICE); /* of this thread alone, on Linux; no harm if it cannot */
+    /* on Linux this affects only this thread; failure is harmless */
+    int is_nice = nice(BACKUP_NICE);
     (void)is_nice;
     for (struct list_node *node; (node = queue_pop(queue)) != NULL;) {
         struct env_job *job = LIST_ENTRY(node, struct env_job, node);
@@ -113,7 +116,7 @@ int os_workers_start(struct os_env *env, unsigned work_threads)
             queue->thread_count++;
         }
     }
-    os_thread_slice_set(OS_SLICE_SHORT_NS); /* the loop's own */
+    os_thread_slice_set(OS_SLICE_SHORT_NS); /* for the main thread */
     return 0;
 }
 
@@ -125,7 +128,8 @@ static void queue_stop(struct os_job_queue *queue)
     pthread_mutex_unlock(&queue->mutex);
 }
 
-/* False: a job hangs.  Its thread ends if that ever does, and touches nothing but the lane. */
+/* Returns false if a job hangs. If that job ever finishes, its thread touches only the queue and
+ * exits. */
 static bool backup_join(struct os_job_queue *queue)
 {
     for (int ms = 0; ms < OS_BACKUP_STOP_MS; ms++) {

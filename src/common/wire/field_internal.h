@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wire/field_internal: what the decoders of this folder do with one scanned field.  Private to
- * src/common/wire.
+ * Reads, sizes and writes single protobuf fields. Private to src/common/wire.
  *
- * A known field that comes with another wire type is an unknown field (Go's rule), so each taker
- * looks at the type and leaves the target alone when it does not fit.
+ * In Go, a known field with an unexpected wire type counts as unknown. The wire_read_* functions
+ * therefore leave *out unchanged if the type does not match. The wire_put_* functions write at `p`
+ * and return the position after the field.
  */
 #ifndef WIRE_FIELD_INTERNAL_H
 #define WIRE_FIELD_INTERNAL_H
 
 #include "wire/kv.h"
 
+/* Reads a bytes or string field. */
 static inline void wire_read_bytes(const struct wire_scan *s, struct slice *out)
 {
     if (s->type == WIRE_LEN) {
@@ -18,6 +19,7 @@ static inline void wire_read_bytes(const struct wire_scan *s, struct slice *out)
     }
 }
 
+/* Reads an int64 field. */
 static inline void wire_read_i64(const struct wire_scan *s, int64_t *out)
 {
     if (s->type == WIRE_VARINT) {
@@ -25,6 +27,7 @@ static inline void wire_read_i64(const struct wire_scan *s, int64_t *out)
     }
 }
 
+/* Reads a uint64 field. */
 static inline void wire_read_u64(const struct wire_scan *s, uint64_t *out)
 {
     if (s->type == WIRE_VARINT) {
@@ -32,7 +35,7 @@ static inline void wire_read_u64(const struct wire_scan *s, uint64_t *out)
     }
 }
 
-/* Enums are open and cut to 32 bits. */
+/* Reads an enum field. Enums are open and truncated to 32 bits. */
 static inline void wire_read_enum(const struct wire_scan *s, int32_t *out)
 {
     if (s->type == WIRE_VARINT) {
@@ -40,6 +43,7 @@ static inline void wire_read_enum(const struct wire_scan *s, int32_t *out)
     }
 }
 
+/* Reads a bool field. */
 static inline void wire_read_bool(const struct wire_scan *s, bool *out)
 {
     if (s->type == WIRE_VARINT) {
@@ -47,33 +51,37 @@ static inline void wire_read_bool(const struct wire_scan *s, bool *out)
     }
 }
 
-/* Sizes and writers of one field; a zero or empty value takes no bytes. */
+/* Returns the size of a field's tag. */
 static inline size_t wire_tag_size(uint32_t field)
 {
     return varint_len((uint64_t)field << 3);
 }
 
+/* Returns the size of a varint field, or 0 if `v` is 0. */
 static inline size_t wire_u64_size(uint32_t field, uint64_t v)
 {
     return v == 0 ? 0 : wire_tag_size(field) + varint_len(v);
 }
 
-/* An enum's shortest form: a negative number may come in 32 bits. */
+/* Returns the minimal size of an enum field. A negative value may arrive in 32 bits. */
 static inline size_t wire_enum_size(uint32_t field, int32_t v)
 {
     return wire_u64_size(field, (uint32_t)v);
 }
 
+/* Returns the size of a sub-message field with `len` bytes of content. */
 static inline size_t wire_message_size(uint32_t field, size_t len)
 {
     return wire_tag_size(field) + varint_len(len) + len;
 }
 
+/* Returns the size of a bytes field, or 0 if it is empty. */
 static inline size_t wire_bytes_size(uint32_t field, size_t len)
 {
     return len == 0 ? 0 : wire_message_size(field, len);
 }
 
+/* Writes a varint field, unless `v` is 0. */
 static inline uint8_t *wire_put_u64(uint8_t *p, uint32_t field, uint64_t v)
 {
     if (v != 0) {
@@ -83,12 +91,14 @@ static inline uint8_t *wire_put_u64(uint8_t *p, uint32_t field, uint64_t v)
     return p;
 }
 
+/* Writes the tag and length of a sub-message. */
 static inline uint8_t *wire_put_message_head(uint8_t *p, uint32_t field, size_t len)
 {
     p += varint_put(p, (uint64_t)field << 3 | WIRE_LEN);
     return p + varint_put(p, len);
 }
 
+/* Writes a sub-message, even if it is empty. */
 static inline uint8_t *wire_put_message(uint8_t *p, uint32_t field, struct slice s)
 {
     p = wire_put_message_head(p, field, s.len);
@@ -98,12 +108,13 @@ static inline uint8_t *wire_put_message(uint8_t *p, uint32_t field, struct slice
     return p + s.len;
 }
 
+/* Writes a bytes field, unless it is empty. */
 static inline uint8_t *wire_put_bytes(uint8_t *p, uint32_t field, struct slice s)
 {
     return s.len == 0 ? p : wire_put_message(p, field, s);
 }
 
-/* Requests inside a Txn. */
+/* Like wire_put_req_size_min, for a RangeRequest inside a Txn. */
 size_t wire_range_req_size_min(const struct wire_range_req *r);
 
 #endif

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wire/kv: KeyValue, ResponseHeader and the four plain requests.
+ * Codec for KeyValue, ResponseHeader and the Range, Put, DeleteRange and Compaction requests.
  *
- * The *_merge functions take one more piece of a message into what is there: protobuf's rule for a
- * sub-message that occurs twice, which txn.c needs.
+ * The *_merge functions implement protobuf's rule for a sub-message that occurs twice, which txn.c
+ * needs.
  */
 #include "base/bytes.h"
 #include "wire/merge_internal.h"
@@ -155,7 +155,7 @@ static int compaction_req_merge(struct slice in, struct wire_compaction_req *r)
     return s.err;
 }
 
-/* A decode is a merge into an empty message that reaches the caller only when it succeeded. */
+/* A decoder merges into an empty message and copies it to *out only on success. */
 #define WIRE_DECODE_DEFINE(name, type, merge)                                                      \
     int name(struct slice in, type *out)                                                           \
     {                                                                                              \

@@ -1,16 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wire/kv: scanning codec for the hot messages: KeyValue, Range, Put, DeleteRange, Txn, Compaction
- * and the InternalRaftRequest around them.
+ * Zero-copy protobuf codec for the hot messages: KeyValue, Range, Put, DeleteRange, Txn, Compaction
+ * and InternalRaftRequest.
  *
- * Problem     protobuf-c allocates every field; a put must cost no malloc.
- * Design      Decoding validates the whole message (nesting, lengths, wire types) and leaves slices
- *             into the input; unknown fields are skipped, the last of a repeated scalar wins, as
- *             protobuf says.  Encoding writes ascending field numbers, minimal varints, zero and
- *             empty fields left out: those bytes enter HashKV (storage-formats 2.2).
- * Ownership   Decoded slices live as long as the input.  Txn arrays live in the arena.
- * Thread      any.  Failure ERR_MALFORMED / ERR_TRUNCATED, ERR_LIMIT for nesting.
- * See         client-api 1.2; peer-protocol 4.3; test/unit/wire/kv_test.c.
+ * protobuf-c allocates every field, but a put must not allocate at all. These decoders validate the
+ * whole message and return slices into the input, which must outlive the result. As protobuf
+ * specifies, unknown fields are skipped and the last value of a scalar wins.
+ *
+ * Encoders write ascending field numbers and minimal varints, and omit zero and empty fields. The
+ * exact bytes matter, because HashKV covers them (storage-formats 2.2).
+ *
+ * Decoders return 0, ERR_MALFORMED, ERR_TRUNCATED, or ERR_LIMIT for excessive nesting, and leave
+ * *out unchanged on failure. Struct fields are named as in etcd's API.
+ *
+ * Thread: any. See client-api 1.2; peer-protocol 4.3; test/unit/wire/kv_test.c.
  */
 #ifndef WIRE_KV_H
 #define WIRE_KV_H
@@ -22,14 +25,16 @@
 #include "base/buf.h"
 #include "base/slice.h"
 
-/* The end of the range of all keys that begin with prefix, into to (prefix.len bytes): the last
- * byte that is not 0xff raised by one.  "\0", the open end, when there is none. */
+/* Returns the range_end that selects all keys with `prefix`: the prefix up to its last byte below
+ * 0xff, with that byte incremented. The result is stored in `to`, which needs prefix.len bytes. If
+ * there is no such byte, returns "\0" (no upper bound). */
 struct slice wire_prefix_end(struct slice prefix, uint8_t *to);
 
 enum {
-    WIRE_TXN_DEPTH_MAX = 256,      /* twice what --max-txn-ops 128 lets through; see README */
-    WIRE_TXN_ARENA_MAX = 64 << 20, /* memory of one decoded Txn: its smallest op takes 2 bytes here,
-                                      150 there */
+    /* twice the nesting that --max-txn-ops 128 allows; see README.md */
+    WIRE_TXN_DEPTH_MAX = 256,
+    /* memory per decoded Txn; a 2-byte operation expands to 150 bytes */
+    WIRE_TXN_ARENA_MAX = 64 << 20,
 };
 
 struct wire_kv {
@@ -41,9 +46,11 @@ struct wire_kv {
     int64_t lease;
 };
 
+/* Returns the encoded size of a KeyValue. */
 size_t wire_kv_size(const struct wire_kv *kv);
-/* Writes exactly wire_kv_size bytes. */
+/* Encodes a KeyValue into exactly wire_kv_size bytes at `out`. */
 void wire_kv_encode(const struct wire_kv *kv, uint8_t *out);
+/* Decodes a KeyValue. */
 MUST_USE int wire_kv_decode(struct slice in, struct wire_kv *out);
 
 enum wire_sort_order { WIRE_SORT_NONE, WIRE_SORT_ASCEND, WIRE_SORT_DESCEND };
@@ -57,10 +64,10 @@ enum wire_sort_target {
 
 struct wire_range_req {
     struct slice key;
-    struct slice range_end; /* data != NULL also when it came empty (wire_is_present_but_empty) */
+    struct slice range_end; /* data != NULL if the field was present, even if empty */
     int64_t limit;
     int64_t revision;
-    int32_t sort_order; /* as received: may be unknown */
+    int32_t sort_order; /* not validated; may be an unknown value */
     int32_t sort_target;
     bool serializable;
     bool keys_only;
@@ -101,12 +108,12 @@ enum wire_compare_target {
 };
 
 struct wire_compare {
-    int32_t result; /* as received: may be unknown */
+    int32_t result; /* not validated; may be an unknown value */
     int32_t target;
     struct slice key;
     struct slice range_end;
-    /* The member of the union that was set last (field number 4-8), 0 = none. number holds the
-     * integer operands, value the bytes. */
+    /* Field number (4 to 8) of the oneof member that was set last, or 0 for none. An integer
+     * operand is in `number`, and a bytes operand in `value`. */
     uint32_t operand_field;
     int64_t number;
     struct slice value;
@@ -117,7 +124,7 @@ enum wire_op_kind { WIRE_OP_NONE, WIRE_OP_RANGE, WIRE_OP_PUT, WIRE_OP_DELETE, WI
 struct wire_txn_req;
 
 struct wire_op {
-    enum wire_op_kind kind; /* the oneof member that came last */
+    enum wire_op_kind kind; /* the oneof member that was set last */
     union {
         struct wire_range_req range;
         struct wire_put_req put;
@@ -135,33 +142,45 @@ struct wire_txn_req {
     size_t failure_count;
 };
 
+/* Decodes a RangeRequest. */
 MUST_USE int wire_range_req_decode(struct slice in, struct wire_range_req *out);
+/* Decodes a PutRequest. */
 MUST_USE int wire_put_req_decode(struct slice in, struct wire_put_req *out);
+/* Decodes a DeleteRangeRequest. */
 MUST_USE int wire_delete_req_decode(struct slice in, struct wire_delete_req *out);
+/* Decodes a CompactionRequest. */
 MUST_USE int wire_compaction_req_decode(struct slice in, struct wire_compaction_req *out);
-/* Also ERR_LIMIT above WIRE_TXN_ARENA_MAX and ERR_NOMEM; what was taken from a stays there. */
+/* Decodes a TxnRequest, allocating its arrays in `a`. Also returns ERR_LIMIT above
+ * WIRE_TXN_ARENA_MAX, and ERR_NOMEM. Allocations stay in the arena on failure. */
 MUST_USE int wire_txn_req_decode(struct slice in, struct arena *a, struct wire_txn_req *out);
 
-/* A bytes field that was there with no bytes in it: etcd before 3.7 tells it from one that was not.
- */
+/* Returns whether a bytes field was present with length 0. etcd before 3.7 distinguishes that from
+ * an absent field. */
 static inline bool wire_is_present_but_empty(struct slice s)
 {
     return s.len == 0 && s.data != NULL;
 }
 
-/* Encoders (append to out): of the client library, and of requests that came in another form than
- * etcd writes them. */
+/* Appends an encoded RangeRequest. The request encoders serve the client library, and normalize
+ * requests that were not encoded as etcd encodes them. */
 void wire_range_req_encode(struct buf *out, const struct wire_range_req *r);
+/* Appends an encoded PutRequest. */
 void wire_put_req_encode(struct buf *out, const struct wire_put_req *r);
+/* Appends an encoded DeleteRangeRequest. */
 void wire_delete_req_encode(struct buf *out, const struct wire_delete_req *r);
+/* Appends an encoded CompactionRequest. */
 void wire_compaction_req_encode(struct buf *out, const struct wire_compaction_req *r);
+/* Appends an encoded TxnRequest. */
 void wire_txn_req_encode(struct buf *out, const struct wire_txn_req *r);
 
-/* The least bytes that mean this request.  A message that it was decoded from has as many only if
- * every field is there once and in its shortest form: nothing empty, repeated or unknown. */
+/* Returns the size of the request's shortest encoding. A received message has this size only if
+ * each field occurs once and in its shortest form, with no empty or unknown fields. */
 size_t wire_put_req_size_min(const struct wire_put_req *r);
+/* Like wire_put_req_size_min, for a DeleteRangeRequest. */
 size_t wire_delete_req_size_min(const struct wire_delete_req *r);
+/* Like wire_put_req_size_min, for a CompactionRequest. */
 size_t wire_compaction_req_size_min(const struct wire_compaction_req *r);
+/* Like wire_put_req_size_min, for a TxnRequest. */
 size_t wire_txn_req_size_min(const struct wire_txn_req *r);
 
 struct wire_header {
@@ -171,25 +190,32 @@ struct wire_header {
     uint64_t raft_term;
 };
 
+/* Returns the encoded size of a ResponseHeader. */
 size_t wire_header_size(const struct wire_header *h);
+/* Encodes a ResponseHeader into exactly wire_header_size bytes at `out`. */
 void wire_header_encode(const struct wire_header *h, uint8_t *out);
+/* Decodes a ResponseHeader. */
 MUST_USE int wire_header_decode(struct slice in, struct wire_header *out);
 
-/* The first fields of every response that has a header: tag 0x0a, length, header. Appends. */
+/* Appends a ResponseHeader as field 1, with which every response that has a header starts. */
 void wire_append_header(struct buf *out, const struct wire_header *h);
-/* tag + varint, left out when v is 0. */
+/* Appends a varint field, unless `v` is 0. */
 void wire_append_u64(struct buf *out, uint32_t field, uint64_t v);
-/* tag + length + bytes, left out when empty. */
+/* Appends a length-delimited field, unless `s` is empty. */
 void wire_append_bytes(struct buf *out, uint32_t field, struct slice s);
-/* tag + length + bytes, always there (sub-messages). */
+/* Appends a length-delimited field even if `s` is empty, as sub-messages require. */
 void wire_append_message(struct buf *out, uint32_t field, struct slice s);
-/* tag + length of a sub-message whose len bytes the caller appends next. */
+/* Appends the tag and length of a sub-message. The caller appends its `len` bytes next. */
 void wire_append_message_head(struct buf *out, uint32_t field, size_t len);
-/* Makes what was appended since out->len was start a sub-message: moves it behind its head. */
+/* Turns the bytes of `out` from offset `start` onward into a sub-message, by inserting a tag and
+ * length before them. */
 void wire_close_message(struct buf *out, size_t start, uint32_t field);
 
-/* Generic scanner: for (wire_scan_init(&s, in); wire_scan_next(&s);) { s.field, s.type ... }
- * then s.err tells whether the message was well formed to its end. */
+/* Generic field scanner:
+ *
+ *     for (wire_scan_init(&s, in); wire_scan_next(&s);) { ... s.field, s.type ... }
+ *
+ * After the loop, s.err is 0 if the whole message was well formed. */
 enum wire_type { WIRE_VARINT = 0, WIRE_I64 = 1, WIRE_LEN = 2, WIRE_I32 = 5 };
 
 struct wire_scan {
@@ -197,19 +223,21 @@ struct wire_scan {
     const uint8_t *end;
     uint32_t field;
     enum wire_type type;
-    uint64_t number;    /* VARINT, I64, I32 */
-    struct slice bytes; /* LEN */
+    uint64_t number;    /* value of a VARINT, I64 or I32 field */
+    struct slice bytes; /* value of a LEN field */
     int err;
 };
 
+/* Starts scanning the message `in`, which is borrowed. */
 static inline void wire_scan_init(struct wire_scan *s, struct slice in)
 {
     *s = (struct wire_scan){.p = in.data, .end = in.len == 0 ? in.data : in.data + in.len};
 }
 
+/* Advances to the next field, skipping groups. Returns false at the end or on an error. */
 bool wire_scan_next(struct wire_scan *s);
 
-/* InternalRaftRequest (peer-protocol 4.3). which = field number of the request inside, 0 = none. */
+/* Field numbers of InternalRaftRequest (peer-protocol 4.3). */
 enum wire_internal_field {
     WIRE_INTERNAL_V2 = 2,
     WIRE_INTERNAL_RANGE = 3,
@@ -246,20 +274,23 @@ enum wire_internal_field {
 };
 
 struct wire_internal {
-    uint64_t id;        /* header.ID, or the old field 1 */
-    bool has_legacy_id; /* field 1 was there, which every v2 Request begins with */
+    uint64_t id;        /* header.ID, or the legacy field 1 */
+    bool has_legacy_id; /* field 1 was present, as in every v2 Request */
     struct slice username;
     uint64_t auth_revision;
-    uint32_t which;    /* enum wire_internal_field, or 0 */
-    struct slice body; /* the request's own bytes */
+    uint32_t which;    /* the request's enum wire_internal_field, or 0 for none */
+    struct slice body; /* the encoded request, not yet validated */
 };
 
+/* Decodes an InternalRaftRequest. More than one request field is ERR_MALFORMED. */
 MUST_USE int wire_internal_decode(struct slice in, struct wire_internal *out);
+/* Returns the encoded size of an InternalRaftRequest. */
 size_t wire_internal_size(const struct wire_internal *r);
-/* Field-number order: requests below 100, then the header, then those above. */
+/* Encodes an InternalRaftRequest into exactly wire_internal_size bytes. Fields are in numeric
+ * order, so the header (100) may precede or follow the request. */
 void wire_internal_encode(const struct wire_internal *r, uint8_t *out);
 
-/* Legacy v2 Request of 3.5 (storage-formats 3.11). */
+/* The legacy v2 Request that etcd 3.5 writes (storage-formats 3.11). */
 struct wire_v2_request {
     uint64_t id;
     struct slice method;
@@ -267,7 +298,8 @@ struct wire_v2_request {
     struct slice val;
 };
 
-/* True and *out filled when the entry data is a v2 Request, by the rule of storage-formats 3.11. */
+/* Returns true and fills *out if the entry data is a v2 Request by the rule of storage-formats
+ * 3.11. */
 bool wire_v2_request_decode(struct slice in, struct wire_v2_request *out);
 
 #endif

@@ -1,5 +1,5 @@
-# Structs generated from api/*.proto (names and numbers of the client API): C by protoc-c, compiled
-# without our warnings.  Include them as "wire/<name>.pb-c.h".
+# protoc-c generates structs from api/*.proto, the client API. They are compiled without our warning flags. Include
+# them as "wire/<name>.pb-c.h".
 protoc_c = find_program('protoc-c')
 proto_sources = []
 proto_headers = []

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wire/pb: unpacking by descriptor.
+ * Descriptor-driven protobuf unpacker. See pb.h.
  *
- * Repeated fields grow by doubling, so that a message in many pieces stays linear; the capacity is
- * not stored but follows from the count (4, 8, 16 ...).
+ * Repeated fields grow by doubling, so a message with many fragments is decoded in linear time. The
+ * capacity is not stored, because it follows from the count (4, 8, 16, ...).
  */
 #include "wire/pb.h"
 
@@ -41,7 +41,7 @@ static int alloc_within_budget(struct pb_unpacker *u, size_t size, void *out_ptr
     return 0;
 }
 
-/* The types that api/ uses. */
+/* Supports only the field types that api/ uses. */
 static size_t element_size(const ProtobufCFieldDescriptor *f)
 {
     switch ((int)f->type) {
@@ -120,7 +120,7 @@ static int store_message(struct pb_unpacker *u, const ProtobufCMessageDescriptor
     return merge_message(u, s, *dst);
 }
 
-/* dst holds the former value (a message merges into it) or zero. */
+/* `dst` holds zero or the previous value, into which a message is merged. */
 static int store_delimited(struct pb_unpacker *u, const ProtobufCFieldDescriptor *f, struct slice s,
                            void *dst)
 {
@@ -133,7 +133,7 @@ static int store_delimited(struct pb_unpacker *u, const ProtobufCFieldDescriptor
     return store_message(u, f->descriptor, s, dst);
 }
 
-/* One more, zeroed, element at the end of a repeated field. */
+/* Appends a zeroed element to a repeated field. */
 static int append_element(struct pb_unpacker *u, const ProtobufCFieldDescriptor *f,
                           ProtobufCMessage *m, void **out_element)
 {
@@ -199,7 +199,7 @@ static int merge_repeated(struct pb_unpacker *u, const ProtobufCFieldDescriptor 
     return 0;
 }
 
-/* Makes f the member that its oneof holds; another member's value is forgotten. */
+/* Makes `f` the active member of its oneof, discarding the value of any other member. */
 static void select_oneof(const ProtobufCFieldDescriptor *f, ProtobufCMessage *m)
 {
     uint32_t *which = at(m, f->quantifier_offset);

@@ -1,21 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wire/pb: the generated structs (api/<name>.proto -> wire/<name>.pb-c.h) packed into a buf and
- * unpacked into an arena.
+ * Packs and unpacks the structs that protoc-c generates (api/<name>.proto -> wire/<name>.pb-c.h).
  *
- * Problem     protobuf-c's own unpacker allocates every field, refuses groups and a field of
- *             another wire type, checks no UTF-8 and has no bound; etcd's (Go) decoder differs in
- *             all four.
- * Design      wire/scan under protobuf-c's descriptors: unknown fields and groups are dropped, the
- *             last of a scalar wins, sub-messages that come twice merge, oneof members replace each
- *             other, packed and unpacked are both taken.
- * Ownership   The unpacked message copies all it needs into the arena; the input may go.  Never
- *             call protobuf-c's free_unpacked on it.
- * Thread      any.
- * Failure     ERR_MALFORMED / ERR_TRUNCATED (also a string that is not UTF-8, or that has a NUL in
- *             it: a C string could not show it), ERR_LIMIT (depth WIRE_TXN_DEPTH_MAX, memory
- *             WIRE_PB_ARENA_MAX), ERR_NOMEM.
- * See         client-api part 1; test/unit/wire/pb_test.c.  Users link proto_dep.
+ * Unlike etcd's Go decoder, protobuf-c's unpacker rejects groups and unexpected wire types and does
+ * not validate UTF-8. It also allocates every field separately and has no memory limit. This
+ * unpacker uses protobuf-c's descriptors with Go's rules: unknown fields and groups are dropped,
+ * the last value of a scalar wins, repeated sub-messages merge, oneof members replace each other,
+ * and repeated scalars may be packed or not.
+ *
+ * Thread: any. Link with proto_dep. See client-api part 1; test/unit/wire/pb_test.c.
  */
 #ifndef WIRE_PB_H
 #define WIRE_PB_H
@@ -28,20 +21,31 @@
 
 enum { WIRE_PB_ARENA_MAX = 64 << 20 };
 
-/* out is the caller's struct of that descriptor:
+/* Decodes `in` into the caller's struct, which must have the type that `desc` describes:
+ *
  *     Etcdserverpb__AlarmRequest req;
- *     err = wire_pb_unpack(&etcdserverpb__alarm_request__descriptor, in, a, &req.base); */
+ *     err = wire_pb_unpack(&etcdserverpb__alarm_request__descriptor, in, a, &req.base);
+ *
+ * All data is copied into `a`, so `in` may be freed afterward. Never call protobuf-c's
+ * free_unpacked on the result.
+ *
+ * Returns ERR_MALFORMED (also for a string with invalid UTF-8 or a NUL), ERR_TRUNCATED, ERR_LIMIT
+ * (beyond WIRE_TXN_DEPTH_MAX or WIRE_PB_ARENA_MAX) or ERR_NOMEM. */
 MUST_USE int wire_pb_unpack(const ProtobufCMessageDescriptor *desc, struct slice in,
                             struct arena *a, ProtobufCMessage *out);
 
+/* Returns the encoded size of `m`. */
 size_t wire_pb_size(const ProtobufCMessage *m);
+/* Appends the encoding of `m` to `out`. */
 void wire_pb_append(struct buf *out, const ProtobufCMessage *m);
 
+/* Converts a slice to a protobuf-c bytes field without copying. */
 static inline ProtobufCBinaryData wire_pb_bytes(struct slice s)
 {
     return (ProtobufCBinaryData){.len = s.len, .data = (uint8_t *)(uintptr_t)s.data};
 }
 
+/* Converts a protobuf-c bytes field to a slice without copying. */
 static inline struct slice wire_pb_slice(ProtobufCBinaryData b)
 {
     return slice_make(b.data, b.len);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wire/raft_request: InternalRaftRequest, the payload of a normal log entry, and the v2 Request
- * that 3.5 wrote in its place.
+ * Codec for InternalRaftRequest, the payload of a normal Raft log entry, and for the v2 Request
+ * that etcd 3.5 also writes there.
  *
- * The request's own bytes are embedded as they came from the client; their decoder validates them.
- * etcd's proposers set exactly one request field, so a second one is malformed here (Go would apply
- * the first in its dispatch order; no proposer can make it).
+ * The request is embedded as opaque bytes, which its own decoder validates. etcd always sets
+ * exactly one request field, so a second one is malformed here. Go would apply the first in its
+ * dispatch order.
  */
 #include "base/bytes.h"
 #include "base/err.h"
@@ -76,7 +76,7 @@ int wire_internal_decode(struct slice in, struct wire_internal *out)
     }
     err = err != 0 ? err : s.err;
     if (err == 0) {
-        r.id = legacy_id != 0 ? legacy_id : r.id; /* etcd's order */
+        r.id = legacy_id != 0 ? legacy_id : r.id; /* the legacy ID takes precedence, as in etcd */
         *out = r;
     }
     return err;

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wire/response: responses of the KV service as structs, for whoever has them whole: the client
- * library, Txn results, tests.  (A server's plain range is a plan that copies stored bytes and uses
- * only the wire_append_* of kv.h.)
+ * Codec for complete responses of the KV service.
  *
- * Ownership   Decoded byte fields are slices into the input; arrays live in the arena, whose growth
- *             is bounded by the input's length times the struct sizes (a range may be large on
- *             purpose).
- * Thread      any. Failure as in kv.h, and ERR_NOMEM. In a ResponseOp the last member wins whole:
- *             no server sends one in pieces.
- * See         client-api 1.2; test/unit/wire/response_test.c.
+ * It is used by the client library, for Txn results and in tests. The server streams a plain Range
+ * response from stored bytes instead, with the wire_append_* functions of kv.h.
+ *
+ * Decoded byte fields are slices into the input, and arrays are allocated in the arena. A range may
+ * legitimately be large, so only the input length bounds the allocation. In a ResponseOp the last
+ * member replaces earlier ones without merging, since no server splits one. Errors are as in kv.h,
+ * plus ERR_NOMEM.
+ *
+ * Thread: any. See client-api 1.2; test/unit/wire/response_test.c.
  */
 #ifndef WIRE_RESPONSE_H
 #define WIRE_RESPONSE_H
@@ -65,22 +66,30 @@ struct wire_compaction_resp {
     struct wire_header header;
 };
 
+/* Decodes a RangeResponse. */
 MUST_USE int wire_range_resp_decode(struct slice in, struct arena *a, struct wire_range_resp *out);
-/* RangeStreamResponse (3.7): the RangeResponse inside. */
+/* Decodes the RangeResponse inside a RangeStreamResponse (etcd 3.7). */
 MUST_USE int wire_range_stream_resp_decode(struct slice in, struct arena *a,
                                            struct wire_range_resp *out);
+/* Decodes a PutResponse. */
 MUST_USE int wire_put_resp_decode(struct slice in, struct wire_put_resp *out);
+/* Decodes a DeleteRangeResponse. */
 MUST_USE int wire_delete_resp_decode(struct slice in, struct arena *a,
                                      struct wire_delete_resp *out);
+/* Decodes a TxnResponse, including nested transactions. */
 MUST_USE int wire_txn_resp_decode(struct slice in, struct arena *a, struct wire_txn_resp *out);
+/* Decodes a CompactionResponse. */
 MUST_USE int wire_compaction_resp_decode(struct slice in, struct wire_compaction_resp *out);
 
-/* These append to out. */
+/* Appends an encoded RangeResponse. */
 void wire_range_resp_encode(struct buf *out, const struct wire_range_resp *r);
+/* Appends an encoded PutResponse. */
 void wire_put_resp_encode(struct buf *out, const struct wire_put_resp *r);
+/* Appends an encoded DeleteRangeResponse. */
 void wire_delete_resp_encode(struct buf *out, const struct wire_delete_resp *r);
+/* Appends an encoded TxnResponse. */
 void wire_txn_resp_encode(struct buf *out, const struct wire_txn_resp *r);
-/* A KeyValue as sub-message of that field; kv NULL appends nothing. */
+/* Appends `kv` as the sub-message `field`. Appends nothing if `kv` is NULL. */
 void wire_append_kv(struct buf *out, uint32_t field, const struct wire_kv *kv);
 
 #endif

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wire/scan: the field scanner under every decoder, and the appenders of single fields.
+ * The protobuf field scanner that all decoders use, and appenders for single fields.
  *
- * A step checks one field whole: tag, wire type, length inside the input.  Groups are skipped
- * without recursion, as the unknown fields that they always are.
+ * Each step validates one whole field: its tag, its wire type, and that its length lies within the
+ * input. Groups are always unknown fields and are skipped without recursion.
  */
 #include "base/bytes.h"
 #include "base/err.h"
@@ -28,7 +28,7 @@ static bool scan_long_varint(struct wire_scan *s, uint64_t *out)
     return true;
 }
 
-/* Tags and most lengths are one byte. */
+/* Fast path: most tags and lengths are one byte. */
 static inline bool scan_varint(struct wire_scan *s, uint64_t *out)
 {
     if (s->p != s->end && *s->p < 0x80) {
@@ -87,7 +87,7 @@ static inline bool scan_value(struct wire_scan *s, uint32_t type)
     }
 }
 
-/* Behind a start-group tag of field: on to behind its end-group tag. */
+/* Skips from after the start-group tag of `field` to after the matching end-group tag. */
 static bool scan_skip_group(struct wire_scan *s, uint32_t field)
 {
     uint32_t open[WIRE_TXN_DEPTH_MAX];

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wire/txn: TxnRequest with its compares and operations.
+ * Codec for TxnRequest, with its compares and operations.
  *
- * Problem     A Txn nests Txns, and protobuf lets every sub-message come in pieces that merge.
- * Design      Each message is scanned twice: count, take the arrays from the arena, fill.  In a
- *             RequestOp the same member again merges (repeated fields append), another member
- *             replaces what was there (but had to be well formed).  So that pieces cannot make the
- *             arrays be copied again and again, the first piece of a run of request_txn counts for
- *             the whole run.
- * Invariants  I1 a count never passes the number that the arrays were made for (asserted).
- * Limits      WIRE_TXN_DEPTH_MAX, WIRE_TXN_ARENA_MAX.
+ * Transactions nest, and protobuf allows any sub-message to arrive in several fragments that must
+ * be merged. Each message is scanned twice: once to count the elements and allocate the arrays, and
+ * once to fill them.
+ *
+ * Within a RequestOp, a repeated member is merged. A different member replaces the earlier one,
+ * which must still be well formed. Consecutive request_txn fragments are counted together at the
+ * first one, so arrays never need to be reallocated.
+ *
+ * Invariant I1: an element count never exceeds the capacity of its array (asserted).
  */
 #include "base/bytes.h"
 #include "base/err.h"
@@ -82,7 +83,7 @@ static int decode_compare(struct slice in, struct wire_compare *c)
     return s.err;
 }
 
-/* Adds what one piece of a Txn holds. */
+/* Adds the elements of one Txn fragment to the counts. */
 static int count_txn(struct slice in, struct txn_counts *n)
 {
     struct wire_scan s;
@@ -97,8 +98,8 @@ static int count_txn(struct slice in, struct txn_counts *n)
     return s.err;
 }
 
-/* s stands behind the first request_txn of a run: counts that piece and all that follow before
- * another member comes.  A later piece that is malformed is found when it is filled in. */
+/* Counts the request_txn fragment that `s` has just scanned, and all that follow before a different
+ * member. Errors in the later fragments are detected when they are decoded. */
 static int count_run(const struct wire_scan *s, struct txn_counts *n)
 {
     struct wire_scan ahead = *s;
@@ -130,7 +131,7 @@ static int make_arrays(struct txn_decoder *d, const struct txn_counts *n, struct
     return err;
 }
 
-/* One op's room for a nested Txn: the struct, its arrays, and how much they hold. */
+/* A nested Txn and the capacity of its arrays. */
 struct nested_txn {
     struct wire_txn_req *txn;
     struct txn_counts capacity;

@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wire/watch: the hot part of a WatchResponse, its events; the control messages are wire/pb's.
+ * Codec for WatchResponse and its events. Watch control messages use wire/pb.h.
  *
- * Ownership   Decoded byte fields are slices into the input; the array lives in the arena.
- * Thread      any.  Failure as in kv.h.
- * See         client-api 1.3; test/unit/wire/response_test.c.
+ * Thread: any. See client-api 1.3; test/unit/wire/response_test.c.
  */
 #ifndef WIRE_WATCH_H
 #define WIRE_WATCH_H
@@ -16,7 +14,7 @@ enum wire_event_type { WIRE_EVENT_PUT, WIRE_EVENT_DELETE };
 enum { WIRE_WATCH_EVENTS = 11 }; /* field number in WatchResponse */
 
 struct wire_event {
-    int32_t type; /* as received: may be unknown */
+    int32_t type; /* not validated; may be an unknown value */
     bool has_kv;
     bool has_prev_kv;
     struct wire_kv kv;
@@ -36,15 +34,18 @@ struct wire_watch_resp {
     size_t event_count;
 };
 
-/* An Event out of KeyValues that are encoded already (as stored).  prev NULL: no prev_kv. */
+/* Returns the size of an Event built from KeyValues that are already encoded, as they are stored.
+ * `prev` is NULL if there is no prev_kv. */
 size_t wire_event_size(enum wire_event_type type, size_t kv_len, const struct slice *prev);
-/* Writes exactly that many bytes. */
+/* Encodes such an Event into exactly wire_event_size bytes at `out`. */
 void wire_event_encode(enum wire_event_type type, struct slice kv, const struct slice *prev,
                        uint8_t *out);
 
-/* Everything but the events: fields 1-7.  The events follow as wire_append_message(out, 11, ...).
- */
+/* Appends fields 1 to 7, which is everything except the events. Append each event afterward as the
+ * sub-message WIRE_WATCH_EVENTS. */
 void wire_watch_resp_encode_head(struct buf *out, const struct wire_watch_resp *r);
+/* Decodes a WatchResponse. Byte fields are slices into `in`, and the event array is allocated in
+ * `a`. Errors are as in kv.h, plus ERR_NOMEM. */
 MUST_USE int wire_watch_resp_decode(struct slice in, struct arena *a, struct wire_watch_resp *out);
 
 #endif

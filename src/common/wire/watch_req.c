@@ -8,7 +8,8 @@ enum { FILTER_NOPUT = 0, FILTER_NODELETE = 1 };
 
 static void add_filter(struct wire_watch_req *r, uint64_t filter)
 {
-    int32_t f = (int32_t)(uint32_t)filter; /* enums are cut to 32 bits; unknown ones say nothing */
+    /* enums are truncated to 32 bits; unknown filters are ignored */
+    int32_t f = (int32_t)(uint32_t)filter;
     r->no_put = r->no_put || f == FILTER_NOPUT;
     r->no_delete = r->no_delete || f == FILTER_NODELETE;
 }
@@ -69,7 +70,7 @@ static int decode_cancel(struct wire_watch_req *r, struct slice in)
     return s.err;
 }
 
-/* The last member of the oneof counts; one that comes twice is merged. */
+/* The last member of the oneof wins. A member that occurs twice is merged. */
 static int decode_oneof_member(struct wire_watch_req *r, enum wire_watch_kind kind, struct slice in)
 {
     if (r->kind != kind) {

@@ -1,11 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wire/watch_req: a WatchRequest, decoded.
+ * Decoder for WatchRequest.
  *
- * Ownership   Byte fields are slices into the message.
- * Failure     ERR_MALFORMED, ERR_TRUNCATED; out untouched.
- * Thread      any.
- * See         client-api 1.3, 2.2; test/unit/wire/watch_req_test.c.
+ * Thread: any. See client-api 1.3, 2.2; test/unit/wire/watch_req_test.c.
  */
 #ifndef WIRE_WATCH_REQ_H
 #define WIRE_WATCH_REQ_H
@@ -16,7 +13,7 @@ enum wire_watch_kind { WIRE_WATCH_NONE, WIRE_WATCH_CREATE, WIRE_WATCH_CANCEL, WI
 
 struct wire_watch_req {
     enum wire_watch_kind kind;
-    int64_t watch_id; /* CREATE: 0 = to be chosen; CANCEL */
+    int64_t watch_id; /* for CANCEL and CREATE; in CREATE, 0 lets the server choose */
     struct slice key;
     struct slice range_end;
     int64_t start_rev;
@@ -27,6 +24,8 @@ struct wire_watch_req {
     bool fragment;
 };
 
+/* Decodes a WatchRequest. Byte fields are slices into `msg`. Errors are as in kv.h, and leave *out
+ * unchanged. */
 MUST_USE int wire_watch_req_decode(struct slice msg, struct wire_watch_req *out);
 
 #endif

@@ -25,6 +25,7 @@ enum raft_changer_error raft_changer_simple(struct raft_changer *c,
     enum raft_changer_error err = apply_all(c, changes, count);
     if (err == RAFT_CHANGER_OK &&
         raft_ids_difference_count(&before, &c->members->conf.voters) > 1) {
+        /* Thesis 4.1: old and new majorities must overlap, so only one voter may change. */
         err = RAFT_CHANGER_MANY_VOTERS;
     }
     return err;
@@ -75,7 +76,7 @@ enum raft_changer_error raft_changer_leave_joint(struct raft_changer *c)
     return RAFT_CHANGER_OK;
 }
 
-/* Each id on its own, as a simple change. */
+/* Applies one simple change of `type` for each ID. */
 static enum raft_changer_error restore_each(struct raft_changer *c, const struct raft_ids *ids,
                                             enum raft_conf_change_type type)
 {
@@ -98,7 +99,7 @@ static uint32_t add_changes(struct raft_conf_single *out, uint32_t n, const stru
     return n;
 }
 
-/* The outgoing voters first, then one joint change that removes them and adds what is incoming. */
+/* Adds the outgoing voters, then replaces them with the incoming members in one joint change. */
 static enum raft_changer_error restore_joint(struct raft_changer *c,
                                              const struct raft_conf_state *conf)
 {
@@ -164,7 +165,7 @@ static enum raft_changer_error apply_all(struct raft_changer *c,
                                          const struct raft_conf_single *changes, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        /* Id 0 marks a change that the member refused while applying. */
+        /* ID 0 marks a change that the state machine rejected. */
         if (changes[i].node_id != 0 && !apply_one(c, &changes[i])) {
             return RAFT_CHANGER_TOO_MANY_MEMBERS;
         }
@@ -201,10 +202,8 @@ static bool make_voter(struct raft_changer *c, uint64_t id)
     return raft_ids_add(&conf->voters, id);
 }
 
-/*
- * A voter of the outgoing half cannot be a learner at the same time (I2): it is noted in
- * learners_next and becomes one when the joint configuration is left.
- */
+/* An outgoing voter cannot also be a learner (tracker.h, I2). It goes into learners_next and
+ * becomes a learner when the joint configuration is left. */
 static bool make_learner(struct raft_changer *c, uint64_t id)
 {
     struct raft_conf_state *conf = &c->members->conf;
@@ -248,8 +247,9 @@ static bool init_progress(struct raft_changer *c, uint64_t id, bool is_learner)
     if (pr == NULL) {
         return false;
     }
-    /* Probing starts at our end: a joiner rejects it with what it has.  It counts as active, or
-     * the next quorum check could depose us before it had a chance to speak. */
+    /* Probing starts at the end of the log; the new member's rejection reports what it has. The
+     * member starts as active, or the next quorum check could depose the leader before the member
+     * has responded. */
     pr->next = c->last_index > 1 ? c->last_index : 1;
     pr->is_learner = is_learner;
     pr->recent_active = true;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/confcodec: the data of conf-change entries (raftpb.ConfChange and ConfChangeV2).
+ * Encodes and decodes the payload of conf change entries (raftpb.ConfChange and ConfChangeV2).
  *
- * They are the only entry data that raft itself reads: a leader must know whether a forwarded
- * change is empty (leaves a joint configuration).  Written as etcd 3.5/3.6 write them: every
- * scalar, zero included (peer-protocol 3.2).  Unknown fields are skipped.
+ * These are the only payloads that raft reads: a leader must know whether a proposed change is
+ * empty, which means leaving a joint configuration. Encoders write every scalar, including zeros,
+ * as etcd 3.5 and 3.6 do (peer-protocol 3.2). Decoders skip unknown fields.
  */
 #include "base/bytes.h"
 #include "raft/raft.h"
@@ -34,7 +34,7 @@ static bool skip_bytes(struct slice *in, size_t n)
     return true;
 }
 
-/* One field off the front; in->len > 0. */
+/* Consumes one field of the non-empty `in`. Returns false if it is malformed. */
 static bool read_field(struct slice *in, struct field *f)
 {
     uint64_t key;

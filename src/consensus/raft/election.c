@@ -1,9 +1,28 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Leader election: timers, role changes, campaigns and voting (Raft paper 5.2).
+ *
+ *   follower --timeout--> pre-candidate --quorum--> candidate --quorum--> leader
+ *
+ * Any role returns to follower when it sees a higher term. A candidate also does so when it loses
+ * or hears from a leader, and a leader when it fails the quorum check.
+ *
+ * With config.pre_vote, a member first checks that it could win, without changing its term or vote
+ * (thesis 9.6). A member that returns from a partition therefore does not disrupt the cluster. A
+ * leadership transfer skips this phase.
+ *
+ * A candidate sends its own vote to itself as a response that waits for the storage write. The vote
+ * therefore counts only when it is durable.
+ *
+ * This file maintains S1, S3 and S4 of internal.h. reset() is the only function here that changes
+ * the term, and it clears all role-specific state.
+ */
 #include "raft/internal.h"
 
 #include <string.h>
 
-static const char transfer_context[] = "CampaignTransfer"; /* on the wire: without the NUL */
+/* Marks the vote requests of a leadership transfer. Sent without the terminating NUL. */
+static const char transfer_context[] = "CampaignTransfer";
 enum { TRANSFER_CONTEXT_BYTES = sizeof(transfer_context) - 1 };
 
 static void reset(struct raft *r, raft_term term);
@@ -23,6 +42,7 @@ void raft_tick(struct raft *r)
         return;
     }
     r->election_elapsed++;
+    /* Raft paper 5.2: start an election when the election timeout expires. */
     if (raft_is_promotable(r) && r->election_elapsed >= r->election_timeout) {
         r->election_elapsed = 0;
         r->is_fast_election = false;
@@ -61,8 +81,9 @@ void raft_set_election_timeout(struct raft *r, uint32_t ticks)
     r->election_timeout = ticks;
 }
 
-/* A change that is committed but not applied could make us campaign in a configuration that is
- * two changes old. */
+/* A conf change takes effect when it is applied. Campaigning with a committed but unapplied one
+ * could use a configuration that is two changes old, whose majority need not overlap the current
+ * one (thesis 4.1). */
 static bool has_unapplied_conf_change(const struct raft *r)
 {
     ensure(r->log.applied <= r->log.committed);
@@ -89,7 +110,8 @@ void raft_maybe_campaign(struct raft *r, enum raft_campaign kind)
     }
 }
 
-/* Raft 5.4.1: only a log that is at least as complete as ours gets our vote. */
+/* A member votes for at most one candidate per term (Raft paper 5.2), and only if the candidate's
+ * log is at least as up to date as its own (Raft paper 5.4.1). */
 static bool can_grant_vote(const struct raft *r, const struct raft_message *m)
 {
     bool is_repeat = r->vote == m->from;
@@ -100,11 +122,9 @@ static bool can_grant_vote(const struct raft *r, const struct raft_message *m)
            raft_log_is_up_to_date(&r->log, last);
 }
 
-/*
- * Vote and PreVote.  Learners vote too: one may have been promoted by a change that it has not
- * applied yet, and the quorum of its leader may need it.  A grant carries the term of the request
- * (a pre-vote asks for a term ahead of ours), a refusal our own.
- */
+/* Learners vote too: a learner may have been promoted by a change that it has not applied yet, and
+ * the candidate may need its vote. A grant carries the request's term, which for a pre-vote is a
+ * future term. A rejection carries the local term. */
 int raft_on_vote(struct raft *r, const struct raft_message *m)
 {
     struct raft_entry_id last = raft_log_last_id(&r->log);
@@ -113,7 +133,7 @@ int raft_on_vote(struct raft *r, const struct raft_message *m)
     RAFT_TRACE(&r->tracer, grant ? RAFT_TRACE_VOTE_CAST : RAFT_TRACE_VOTE_REJECTED, r->config.id,
                last.term, last.index, r->vote, m->type, m->from, m->log_term, m->index, r->term);
     if (!grant && r->term == 0) {
-        return 0; /* a refusal names our term, and there is none yet */
+        return 0; /* a rejection must carry a nonzero term */
     }
     raft_send(r, &(struct raft_message){.type = is_real_vote ? RAFT_MSG_VOTE_RESP
                                                              : RAFT_MSG_PRE_VOTE_RESP,
@@ -123,6 +143,8 @@ int raft_on_vote(struct raft *r, const struct raft_message *m)
     if (!grant && !is_real_vote) {
         raft_fast_election_on_rejected(r, m);
     }
+    /* Raft paper 5.2: record the vote and restart the election timer. Pre-votes are not recorded
+     * (thesis 9.6). */
     if (grant && is_real_vote) {
         r->election_elapsed = 0;
         ensure(m->term == r->term);
@@ -135,7 +157,7 @@ int raft_on_vote(struct raft *r, const struct raft_message *m)
 int raft_on_vote_resp(struct raft *r, const struct raft_message *m)
 {
     ensure(m->term == r->term || m->type == RAFT_MSG_PRE_VOTE_RESP);
-    /* Answers to a candidacy that is over are of no interest. */
+    /* Ignore responses to a campaign that has ended. */
     if (!(r->role == RAFT_CANDIDATE && m->type == RAFT_MSG_VOTE_RESP) &&
         !(r->role == RAFT_PRE_CANDIDATE && m->type == RAFT_MSG_PRE_VOTE_RESP)) {
         return 0;
@@ -150,9 +172,11 @@ int raft_on_vote_resp(struct raft *r, const struct raft_message *m)
     if (tally.result == QUORUM_LOST) {
         campaign_lost(r);
     } else if (tally.result == QUORUM_WON && r->role == RAFT_PRE_CANDIDATE) {
+        /* Thesis 9.6: increment the term only after a quorum has granted the pre-vote. */
         campaign(r, RAFT_CAMPAIGN_ELECTION);
     } else if (tally.result == QUORUM_WON) {
         become_leader(r);
+        /* Raft paper 5.2: a candidate with a majority leads and announces it at once. */
         raft_broadcast_append(r);
     }
     return 0;
@@ -163,7 +187,7 @@ int raft_on_timeout_now(struct raft *r, const struct raft_message *m)
     ensure(m->term == r->term);
     if (r->role == RAFT_FOLLOWER) {
         RAFT_TRACE(&r->tracer, RAFT_TRACE_TIMEOUT_NOW, r->config.id, r->term, m->from);
-        /* The leader itself asks, so it is no partition that ends: no pre-vote. */
+        /* Thesis 3.10: the leader requested this election, so no pre-vote is needed. */
         raft_maybe_campaign(r, RAFT_CAMPAIGN_TRANSFER);
     } else if (r->role != RAFT_LEADER) {
         RAFT_TRACE(&r->tracer, RAFT_TRACE_TIMEOUT_NOW_IGNORED, r->config.id, r->term, r->role,
@@ -172,6 +196,8 @@ int raft_on_timeout_now(struct raft *r, const struct raft_message *m)
     return 0;
 }
 
+/* Enters `term` and clears all role-specific state. Draws a new random election timeout, which
+ * makes split votes rare (Raft paper 5.2). */
 static void reset(struct raft *r, raft_term term)
 {
     struct raft_members *m = &r->tracker.members;
@@ -192,6 +218,7 @@ static void reset(struct raft *r, raft_term term)
     r->transferee = 0;
     raft_tracker_reset_votes(&r->tracker);
     for (uint32_t i = 0; i < m->count; i++) {
+        /* Raft paper 5.3: nextIndex starts just after the last entry of the local log. */
         bool is_self = m->list[i].id == r->config.id;
         raft_progress_reset(&m->list[i], is_self ? last : 0, last + 1);
     }
@@ -203,13 +230,14 @@ static void reset(struct raft *r, raft_term term)
 static void become_candidate(struct raft *r)
 {
     ensure(r->role != RAFT_LEADER);
+    /* Raft paper 5.2: a candidate increments its term and votes for itself. */
     reset(r, r->term + 1);
     r->vote = r->config.id;
     r->role = RAFT_CANDIDATE;
     RAFT_TRACE(&r->tracer, RAFT_TRACE_BECAME_CANDIDATE, r->config.id, r->term);
 }
 
-/* Neither term nor vote change: nothing is promised yet. */
+/* A pre-candidate changes neither its term nor its vote (thesis 9.6). */
 static void become_pre_candidate(struct raft *r)
 {
     ensure(r->role != RAFT_LEADER);
@@ -233,9 +261,11 @@ static void become_leader(struct raft *r)
         raft_progress_become_replicate(pr);
         pr->recent_active = true;
     }
-    /* There may be a conf change in the tail; waiting for all of it is cheaper than to look. */
+    /* The log may end with an unapplied conf change. Waiting until all of it is applied is cheaper
+     * than scanning it. */
     r->pending_conf_index = raft_log_last(&r->log);
-    /* Raft 5.4.2: entries of older terms are committed only through one of this term. */
+    /* Raft paper 5.4.2 and 8: append a no-op entry, because entries of earlier terms can be
+     * committed only together with one of this term. */
     bool appended = raft_append_entries(r, &empty, 1);
     ensure(appended);
     RAFT_TRACE(&r->tracer, RAFT_TRACE_BECAME_LEADER, r->config.id, r->term);
@@ -255,7 +285,7 @@ static void campaign(struct raft *r, enum raft_campaign kind)
     const struct raft_members *members = &r->tracker.members;
     bool is_pre_vote = kind == RAFT_CAMPAIGN_PRE_ELECTION;
     ensure(r->role != RAFT_LEADER);
-    ensure(!r->log.has_snapshot); /* or it would stand for a log that it does not have yet */
+    ensure(!r->log.has_snapshot); /* the snapshot is not durable yet */
     if (is_pre_vote) {
         become_pre_candidate(r);
     } else {
@@ -279,7 +309,7 @@ static void campaign(struct raft *r, enum raft_campaign kind)
             send_vote_request(r, id, &m);
             continue;
         }
-        /* Our own vote counts when it is durable, so it goes the way of an answer. */
+        /* The member's own vote is sent as a response, so it counts only once it is durable. */
         raft_send(r, &(struct raft_message){.type = is_pre_vote ? RAFT_MSG_PRE_VOTE_RESP
                                                                 : RAFT_MSG_VOTE_RESP,
                                             .to = id,
@@ -287,7 +317,8 @@ static void campaign(struct raft *r, enum raft_campaign kind)
     }
 }
 
-/* Who has asked before his time waits no longer for it: his own time-out runs on. */
+/* Returns to follower. A lost early pre-vote keeps the running election timer, so it does not delay
+ * the regular election (fast_election.c, G3). */
 static void campaign_lost(struct raft *r)
 {
     bool is_fast_election = r->is_fast_election;
@@ -310,7 +341,7 @@ static void tick_leader(struct raft *r)
         if (r->config.check_quorum) {
             check_quorum(r);
         }
-        r->transferee = 0; /* it had its time */
+        r->transferee = 0; /* thesis 3.10: abort a transfer after one election timeout */
     }
     if (r->role == RAFT_LEADER && r->heartbeat_elapsed >= r->config.heartbeat_ticks) {
         r->heartbeat_elapsed = 0;
@@ -322,6 +353,7 @@ static void check_quorum(struct raft *r)
 {
     struct raft_members *m = &r->tracker.members;
     ensure(r->role == RAFT_LEADER);
+    /* Thesis 6.2: step down if no quorum responded within an election timeout. */
     if (!raft_tracker_quorum_is_active(&r->tracker)) {
         RAFT_TRACE(&r->tracer, RAFT_TRACE_QUORUM_LOST, r->config.id);
         raft_become_follower(r, r->term, 0);

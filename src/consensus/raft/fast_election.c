@@ -1,30 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/fast_election: a leader whose process has ended: the next one is elected before the time-out.
+ * Fast failover: starts an election before the timeout when the leader's process has exited.
  *
- * Problem     A process that dies closes its connections at once, and the others would still wait
- *             for an election time-out.  But the sign may be false (a firewall refuses for a living
- *             leader), late, or seen by one member alone.
- * Design      It is neither a vote nor a proof.  The member forgets its leader, as etcd's
- *             ForgetLeader: now it may grant pre-votes. And it asks for one itself, once, an
- *             ordinary one: who still hears the leader refuses it. So a leader that a quorum hears
- *             stays, and its next heartbeat makes us follow again.
- *             Members that see the sign together would split the votes. The first by id begins with
- *             the next tick, each further one STAGGER_TICKS later; but who refuses because his
- *             own log is longer is the next.
- * Invariants  G1 a sign changes neither term nor vote. G2 one pre-vote a sign at most. G3 nobody
- *             waits longer for having seen one: the own time-out runs on.
- * See         docs/architecture.md, Among others; sim/failover.c.
+ * A process that exits closes its connections immediately, and the transport reports that as
+ * RAFT_EV_PEER_DOWN. The report is only a hint. It may be wrong (a firewall rejects connections to
+ * a live leader), late, or seen by one member only.
+ *
+ * The follower therefore only forgets its leader, like etcd's ForgetLeader, which lets it grant
+ * pre-votes. It then starts one ordinary pre-vote (thesis 9.6). Members that still hear from the
+ * leader reject it. A leader with a quorum keeps its role, and its next heartbeat restores the
+ * follower.
+ *
+ * To avoid split votes, the voter with the lowest ID starts at the next tick, and each further
+ * voter STAGGER_TICKS later. A member that rejects a pre-vote because its own log is newer starts
+ * at its next tick.
+ *
+ * Invariants:
+ * G1  A report changes neither the term nor the vote.
+ * G2  A report causes at most one pre-vote.
+ * G3  A report never delays the regular election timeout.
+ *
+ * See docs/architecture.md, Among others; sim/failover.c.
  */
 #include "raft/internal.h"
 
-enum { STAGGER_TICKS = 2 }; /* more than two members' ticks are apart */
+enum { STAGGER_TICKS = 2 }; /* exceeds the phase difference of two members' ticks */
 
 void raft_forget_leader(struct raft *r)
 {
     if (r->role != RAFT_FOLLOWER) {
         return;
     }
+    /* Thesis 6.4.1: lease reads are safe only if followers wait for the full timeout. */
     if (r->config.read_mode == RAFT_READ_LEASE_BASED) {
         RAFT_TRACE(&r->tracer, RAFT_TRACE_FORGET_LEASE, 0);
         return;
@@ -35,7 +42,7 @@ void raft_forget_leader(struct raft *r)
     }
 }
 
-/* Voters before this one that may have seen the same. */
+/* Returns the number of voters with a lower ID, not counting the failed leader. */
 static uint32_t campaign_rank(const struct raft *r, uint64_t down_id)
 {
     const struct raft_members *m = &r->tracker.members;
@@ -50,7 +57,7 @@ void raft_on_peer_down(struct raft *r, uint64_t member)
 {
     ensure(member != 0);
     if (r->role != RAFT_FOLLOWER || r->leader != member) {
-        return; /* late: there is another one, or none */
+        return; /* stale report: the leader has changed or is unknown */
     }
     raft_forget_leader(r);
     if (r->leader == 0) {

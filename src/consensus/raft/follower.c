@@ -1,18 +1,35 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The follower's side of log replication: MsgApp, MsgHeartbeat and MsgSnap (Raft paper 5.3 and 7).
+ *
+ * A follower accepts entries only if its log contains the entry that precedes them. Otherwise it
+ * rejects them with a hint that lets the leader skip whole terms. Every MsgAppResp waits for the
+ * storage write, so only durable entries are acknowledged.
+ *
+ * Unlike etcd, the follower also compares the leader's entries with its own committed entries. Raft
+ * guarantees that they match (Leader Completeness, Raft paper 5.4). A mismatch means that disks
+ * were rolled back, and the handlers return ERR_CORRUPT.
+ *
+ * Invariants:
+ * - Committed entries are never truncated.
+ * - An acknowledgement never exceeds the last index of the local log.
+ * - A MsgApp is acknowledged at most up to its own last entry.
+ */
 #include "raft/internal.h"
 
 static int handle_append(struct raft *r, const struct raft_message *m);
 static int handle_heartbeat(struct raft *r, const struct raft_message *m);
 static int handle_snapshot(struct raft *r, const struct raft_message *m);
 
-/* A message of this term's leader: a candidate has lost, a follower knows now.  False on a leader
- * (there is no other one in its term). */
+/* Accepts the sender as the leader of this term and restarts the election timer. Returns false on a
+ * leader, because a term has only one. */
 static bool accept_leader(struct raft *r, const struct raft_message *m)
 {
     ensure(m->term == r->term);
     if (r->role == RAFT_LEADER) {
         return false;
     }
+    /* Raft paper 5.2: a candidate that hears from the leader of its term steps down. */
     if (r->role != RAFT_FOLLOWER) {
         raft_become_follower(r, m->term, m->from);
     }
@@ -39,15 +56,13 @@ int raft_on_snapshot(struct raft *r, const struct raft_message *m)
 
 static void acknowledge(struct raft *r, uint64_t to, raft_index index)
 {
-    ensure(index <= raft_log_last(&r->log)); /* never what we do not have */
+    ensure(index <= raft_log_last(&r->log));
     raft_send(r, &(struct raft_message){.type = RAFT_MSG_APP_RESP, .to = to, .index = index});
 }
 
-/*
- * The hint is our best guess where the logs part: the last entry at or before the leader's one
- * whose term is not above its term.  So a long divergent tail costs a round a term, not one an
- * entry.
- */
+/* The hint is the last local entry at or before the leader's previous index whose term is not above
+ * the leader's previous term. A long divergent suffix then costs one round trip per term instead of
+ * one per entry (a variant of the optimization at the end of Raft paper 5.3). */
 static void reject_append(struct raft *r, const struct raft_message *m)
 {
     raft_index last = raft_log_last(&r->log);
@@ -73,12 +88,12 @@ static int report_conflict(struct raft *r, uint64_t from, struct raft_entry_id l
     return ERR_CORRUPT;
 }
 
-/*
- * A leader has everything that was ever committed, and never changes what it has.  So what it shows
- * us at or before our commit index is what we have, or one of us stands on a disk from the past: a
- * majority came back with older copies, and has committed other entries since.  Whoever went on
- * here would show two truths, and count towards commits with entries that it does not have.
- */
+/* Returns ERR_CORRUPT if the message conflicts with a locally committed entry.
+ *
+ * A leader has every committed entry (Raft paper 5.4) and never changes its own entries. A conflict
+ * therefore means that a majority was restored from older disks and has committed different entries
+ * since. Continuing would expose two histories to clients and count this member toward commits of
+ * entries that it does not have. */
 static int check_committed_prefix(struct raft *r, const struct raft_message *m)
 {
     struct raft_entry_id id = {m->log_term, m->index};
@@ -98,28 +113,31 @@ static int handle_append(struct raft *r, const struct raft_message *m)
         return ERR_CORRUPT;
     }
     if (m->index < l->committed) {
-        /* No more than it has shown: behind that its log may be another one. */
+        /* Acknowledge only what the leader sent. Its log may differ after that. */
         raft_index last_sent = m->index + m->entry_count;
         r->leader_log_verified = r->leader_log_verified || last_sent >= l->committed;
         acknowledge(r, m->from, last_sent < l->committed ? last_sent : l->committed);
         return 0;
     }
+    /* Raft paper 5.3: the consistency check. The previous entry must match. */
     if (!raft_log_matches(l, (struct raft_entry_id){m->log_term, m->index})) {
         reject_append(r, m);
         return 0;
     }
     raft_index conflict = raft_log_find_conflict(l, m->entries, m->entry_count);
     if (conflict != 0) {
-        if (conflict <= l->committed) { /* an entry without a term */
+        if (conflict <= l->committed) { /* possible only if a term is 0 */
             return report_conflict(r, m->from, (struct raft_entry_id){0, conflict});
         }
         size_t present_count = (size_t)(conflict - m->index - 1);
         ensure(conflict > m->index);
         ensure(present_count < m->entry_count);
+        /* Raft paper 5.3: delete a conflicting entry and all that follow, then append. */
         raft_log_append(l, m->entries + present_count, m->entry_count - present_count);
     }
     raft_index last_new = m->index + m->entry_count;
     r->leader_log_verified = true;
+    /* Raft paper, figure 2: commitIndex = min(leaderCommit, index of last new entry). */
     raft_log_commit_to(l, m->commit < last_new ? m->commit : last_new);
     acknowledge(r, m->from, last_new);
     return 0;
@@ -127,9 +145,9 @@ static int handle_append(struct raft *r, const struct raft_message *m)
 
 static int handle_heartbeat(struct raft *r, const struct raft_message *m)
 {
-    ensure(m->commit <= raft_log_last(&r->log)); /* or message_validate refused it */
-    r->leader_log_verified =
-        r->leader_log_verified || m->commit >= r->log.committed; /* we have acknowledged that */
+    ensure(m->commit <= raft_log_last(&r->log)); /* checked by message_validate */
+    /* A heartbeat's commit index never exceeds what this member acknowledged to that leader. */
+    r->leader_log_verified = r->leader_log_verified || m->commit >= r->log.committed;
     raft_log_commit_to(&r->log, m->commit);
     raft_send(r, &(struct raft_message){
                      .type = RAFT_MSG_HEARTBEAT_RESP, .to = m->from, .context = m->context});
@@ -143,7 +161,8 @@ static bool conf_contains(const struct raft_conf_state *cs, uint64_t id)
            raft_ids_contains(&cs->voters_outgoing, id);
 }
 
-/* Replaces log and configuration by the snapshot's; false when it is not wanted. */
+/* Replaces the log and the configuration with the snapshot's. Returns false if the snapshot is not
+ * needed or its configuration is unusable. */
 static bool restore(struct raft *r, const struct raft_snapshot *s)
 {
     struct raft_members members;
@@ -164,12 +183,14 @@ static bool restore(struct raft *r, const struct raft_snapshot *s)
     if (raft_log_matches(&r->log, id)) {
         ensure(id.index > r->log.committed);
         ensure(id.index <= last.index);
-        /* We have all of it: only the commit index is news. */
+        /* Raft paper 7: the log already contains the snapshot's last entry, so keep it and only
+         * advance the commit index. */
         RAFT_TRACE(&r->tracer, RAFT_TRACE_SNAPSHOT_FAST_FORWARD, r->config.id, r->log.committed,
                    last.index, last.term, id.index, id.term);
         raft_log_commit_to(&r->log, id.index);
         return false;
     }
+    /* Raft paper 7: otherwise the snapshot supersedes the entire log. */
     raft_log_restore(&r->log, s);
     ensure(raft_log_last(&r->log) == id.index);
     ensure(r->log.committed == id.index);

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-/* First position whose id is not smaller. */
+/* Returns the position of the first ID that is >= `id`. */
 static uint32_t lower_bound(const struct raft_ids *s, uint64_t id)
 {
     uint32_t i = 0;

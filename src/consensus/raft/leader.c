@@ -1,4 +1,24 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The leader's side of log replication: sending entries, heartbeats and snapshots, handling the
+ * responses, and advancing the commit index (Raft paper 5.3, 5.4.2 and 7).
+ *
+ * Each follower has a struct raft_progress. The leader probes until it finds the last common entry,
+ * then pipelines batches up to the in-flight limit (thesis 10.2.2). What it sends depends on where
+ * the follower's next entry is:
+ *
+ *   in memory   MsgApp
+ *   evicted     a log read request, then MsgApp when RAFT_EV_ENTRIES_READ arrives
+ *   compacted   MsgSnap
+ *
+ * The leader writes its own log in parallel with replication (thesis 10.2.1). It counts toward a
+ * quorum through a MsgAppResp to itself, which arrives when the write is durable.
+ *
+ * Invariants:
+ * - Only an entry of the current term is committed by counting replicas.
+ * - No `match` exceeds the leader's last index.
+ * - While `is_reading` is set, no MsgApp is sent to that follower.
+ */
 #include "raft/internal.h"
 
 static bool maybe_send_snapshot(struct raft *r, struct raft_progress *pr);
@@ -37,7 +57,7 @@ bool raft_maybe_send_append(struct raft *r, struct raft_progress *pr, bool send_
         return false;
     }
     if (!raft_log_term_at(l, pr->next - 1, &prev_term)) {
-        return maybe_send_snapshot(r, pr); /* compacted away */
+        return maybe_send_snapshot(r, pr); /* Raft paper 7: the entries were compacted */
     }
     raft_index last = raft_log_last(l);
     bool window_is_open =
@@ -76,7 +96,7 @@ void raft_broadcast_heartbeat(struct raft *r)
         if (pr->id == r->config.id) {
             continue;
         }
-        /* Never beyond what it is known to have: it may hold other entries there. */
+        /* Cap the commit index at `match`, because the follower's log may differ after it. */
         raft_index commit = pr->match < r->log.committed ? pr->match : r->log.committed;
         raft_send(
             r, &(struct raft_message){
@@ -85,12 +105,13 @@ void raft_broadcast_heartbeat(struct raft *r)
     }
 }
 
-/* Raft 5.4.2: counting replicas commits only entries of the current term. */
+/* Raft paper 5.3: an entry is committed once a majority has stored it. */
 bool raft_maybe_commit(struct raft *r)
 {
     raft_index index = raft_tracker_committed(&r->tracker);
     struct raft_entry_id id = {r->term, index};
     ensure(r->role == RAFT_LEADER);
+    /* Raft paper 5.4.2: counting replicas commits only entries of the current term. */
     if (index <= r->log.committed || !raft_log_matches(&r->log, id)) {
         return false;
     }
@@ -109,10 +130,10 @@ int raft_on_append_resp(struct raft *r, const struct raft_message *m)
         return 0;
     }
     if (!m->reject && m->index > raft_log_last(&r->log)) {
-        return ERR_MALFORMED; /* acknowledges what was never sent */
+        return ERR_MALFORMED; /* acknowledges entries that were never sent */
     }
     if (m->reject && m->from == r->config.id) {
-        return ERR_MALFORMED; /* we take what we append */
+        return ERR_MALFORMED; /* a leader never rejects its own entries */
     }
     pr->recent_active = true;
     if (m->reject) {
@@ -135,11 +156,13 @@ int raft_on_heartbeat_resp(struct raft *r, const struct raft_message *m)
     }
     pr->recent_active = true;
     pr->flow_paused = false;
-    /* Also with a full window (all of it may have been lost) and to a probed member that has
-     * everything (its answer makes it REPLICATE): then the append is empty. */
+    /* Send even if the window is full, because all of it may have been lost. Also send to a probed
+     * follower that is up to date, whose response moves it to REPLICATE. In both cases the MsgApp
+     * is empty. */
     if (pr->match < raft_log_last(&r->log) || pr->state == RAFT_PROGRESS_PROBE) {
         send_append(r, pr);
     }
+    /* Thesis 6.4: heartbeat responses confirm leadership for pending reads. */
     raft_reads_confirm(r, m->from, &m->context);
     return 0;
 }
@@ -150,7 +173,7 @@ void raft_on_unreachable(struct raft *r, uint64_t member)
     if (pr == NULL) {
         return;
     }
-    /* What was sent optimistically is probably lost. */
+    /* The pipelined messages were probably lost. */
     if (pr->state == RAFT_PROGRESS_REPLICATE) {
         raft_progress_become_probe(pr);
     }
@@ -165,17 +188,17 @@ void raft_on_snapshot_status(struct raft *r, uint64_t member, bool failed)
     }
     ensure(pr->id != r->config.id);
     if (failed) {
-        pr->pending_snapshot = 0; /* or probing would go on from what never arrived */
+        pr->pending_snapshot = 0; /* do not probe from a snapshot that never arrived */
     }
     raft_progress_become_probe(pr);
     RAFT_TRACE_WITH_SUBJECT(&r->tracer,
                             failed ? RAFT_TRACE_SNAPSHOT_FAILED : RAFT_TRACE_SNAPSHOT_SUCCEEDED, pr,
                             r->config.id, member);
-    /* Success: its MsgAppResp comes; failure: the next heartbeat is soon enough. */
+    /* After success, wait for the MsgAppResp. After failure, wait for the next heartbeat. */
     pr->flow_paused = true;
 }
 
-/* Entries read back from the WAL must be those that the log remembers the terms of. */
+/* Returns true if the entries read from the WAL have the indexes and terms that the log expects. */
 static bool read_is_valid(const struct raft *r, const struct raft_event *ev)
 {
     for (size_t i = 0; i < ev->entry_count; i++) {
@@ -194,11 +217,11 @@ int raft_on_entries_read(struct raft *r, const struct raft_event *ev)
     struct raft_progress *pr = raft_members_find(&r->tracker.members, ev->read.to);
     ensure(ev->read.lo < ev->read.hi);
     if (r->role != RAFT_LEADER || r->term != ev->read.term || pr == NULL || !pr->is_reading) {
-        return 0; /* somebody else's term */
+        return 0; /* stale result */
     }
     pr->is_reading = false;
     if (pr->next != ev->read.lo || raft_progress_is_paused(pr)) {
-        send_append(r, pr); /* it went elsewhere meanwhile */
+        send_append(r, pr); /* the progress changed during the read */
         return 0;
     }
     if (!raft_log_term_at(&r->log, pr->next - 1, &prev_term) || ev->entry_count == 0) {
@@ -271,12 +294,12 @@ static void request_log_read(struct raft *r, struct raft_progress *pr)
     raft_outbox_push_log_read(&r->outbox, &read);
 }
 
-/*
- * The follower's log parts from ours somewhere at or before its hint.  An entry of ours in a term
- * above the hint's cannot be in its log (terms never fall), so the next probe goes to our last
- * entry whose term is not above it.  With the same rule on the follower's side a search costs at
- * most one round for each term.
- */
+/* Raft paper 5.3: after a rejection, decrease nextIndex and retry.
+ *
+ * The logs diverge at or before the follower's hint. Terms never decrease along a log, so the
+ * follower cannot have an entry there with a term above the hint's term. The next probe therefore
+ * uses the leader's last entry whose term is not above it. The follower applies the same rule, so
+ * the search takes at most one round trip per term. */
 static void handle_rejection(struct raft *r, struct raft_progress *pr, const struct raft_message *m)
 {
     raft_index hint = m->reject_hint;
@@ -297,8 +320,8 @@ static void handle_rejection(struct raft *r, struct raft_progress *pr, const str
     send_append(r, pr);
 }
 
-/* The member's log reaches where ours begins: it needs no snapshot any more.  At which index it was
- * restored does not matter. */
+/* Returns true if the follower has caught up to the start of the leader's log and needs no
+ * snapshot. It does not matter which snapshot it restored. */
 static bool has_recovered(const struct raft *r, const struct raft_progress *pr)
 {
     ensure(pr->state == RAFT_PROGRESS_SNAPSHOT);
@@ -336,11 +359,12 @@ static void handle_acceptance(struct raft *r, struct raft_progress *pr,
         raft_release_deferred_reads(r);
         raft_broadcast_append(r);
     } else if (!is_self && raft_progress_can_bump_commit(pr, r->log.committed)) {
-        send_append(r, pr); /* sooner than the next heartbeat */
+        send_append(r, pr); /* send the commit index before the next heartbeat */
     }
-    /* The window has room now, perhaps for several messages. */
+    /* The acknowledgement may have freed the window for several messages. */
     while (!is_self && raft_maybe_send_append(r, pr, false)) {
     }
+    /* Thesis 3.10: send MsgTimeoutNow once the transferee has caught up. */
     if (m->from == r->transferee && pr->match == raft_log_last(&r->log)) {
         RAFT_TRACE(&r->tracer, RAFT_TRACE_TRANSFER_CAUGHT_UP, r->config.id, m->from);
         raft_send_timeout_now(r, m->from);

@@ -96,7 +96,8 @@ bool raft_log_conflicts_with_committed(const struct raft_log *l, struct raft_ent
     if (raft_log_term_at(l, id.index, &local)) {
         return local != 0 && local != id.term;
     }
-    return l->base.term != 0 && id.term > l->base.term; /* terms never fall along a log */
+    /* terms never decrease along a log */
+    return l->base.term != 0 && id.term > l->base.term;
 }
 
 bool raft_log_is_up_to_date(const struct raft_log *l, struct raft_entry_id last)
@@ -117,7 +118,7 @@ raft_index raft_log_find_by_term(const struct raft_log *l, raft_index index, raf
 {
     *out_term = 0;
     if (index > raft_log_last(l) || index < l->base.index) {
-        return index; /* unknown there, so it may match */
+        return index; /* the term is unknown, so it may match */
     }
     while (index > l->base.index) {
         const struct raft_term_run *run = &l->runs[run_at(l, index)];
@@ -166,7 +167,7 @@ struct raft_entry *raft_log_reserve(struct raft_log *l, size_t count)
 
 void raft_log_publish(struct raft_log *l, size_t count)
 {
-    ensure(count <= l->cap - l->head - l->len); /* reserved before */
+    ensure(count <= l->cap - l->head - l->len); /* the slots were reserved */
     for (size_t i = 0; i < count; i++) {
         const struct raft_entry *e = &l->array[l->head + l->len];
         ensure(e->index == raft_log_last(l) + 1);
@@ -231,7 +232,8 @@ void raft_log_restore(struct raft_log *l, const struct raft_snapshot *snapshot)
     l->mem_first = l->base.index + 1;
     l->run_count = 0;
     l->committed = l->base.index;
-    /* What was handed out before is acknowledged without a size: it is not in memory any more. */
+    /* Entries that are being applied have left memory, so their size can no longer be subtracted
+     * later. */
     l->applying_bytes = 0;
     l->applying_paused = false;
     l->unstable_first = l->mem_first;
@@ -265,7 +267,7 @@ const struct raft_entry *raft_log_next_committed(const struct raft_log *l, bool 
 bool raft_log_has_next_committed(const struct raft_log *l, bool allow_unstable)
 {
     ensure(l->applying <= l->committed);
-    /* With a snapshot to install it would not be clear what comes first. */
+    /* A pending snapshot must be installed before any entry is applied. */
     return !l->applying_paused && !l->has_snapshot &&
            l->applying < max_appliable(l, allow_unstable);
 }
@@ -278,7 +280,7 @@ void raft_log_accept_applying(struct raft_log *l, raft_index index, bool allow_u
         l->applying_bytes += raft_entry_encoded_size(raft_log_at(l, i));
     }
     l->applying = index;
-    /* Stopping short of what may be applied means that the next entry did not fit. */
+    /* If the batch stopped early, the next entry did not fit into the limit. */
     l->applying_paused =
         l->applying_bytes >= l->applying_bytes_max || index < max_appliable(l, allow_unstable);
 }
@@ -325,7 +327,7 @@ void raft_log_stable_to(struct raft_log *l, struct raft_entry_id id)
     raft_term term = raft_log_at(l, id.index)->term;
     if (term != id.term) {
         RAFT_TRACE(l->tracer, RAFT_TRACE_STABLE_MISMATCH, id.index, id.term, term);
-        return; /* replaced while it was being written */
+        return; /* the entry was replaced during the write */
     }
     l->unstable_first = id.index + 1;
     if (l->unwritten_first < l->unstable_first) {
@@ -416,7 +418,7 @@ uint64_t raft_entry_encoded_size(const struct raft_entry *e)
     return e->data.data == NULL ? size : size + 1 + varint_len(e->data.len) + e->data.len;
 }
 
-/* Room for count entries behind the last one. */
+/* Ensures capacity for `count` more entries after the last one. */
 static void reserve_capacity(struct raft_log *l, size_t count)
 {
     size_t needed = l->len + count;
@@ -489,7 +491,8 @@ static raft_index max_appliable(const struct raft_log *l, bool allow_unstable)
     return l->unstable_first - 1;
 }
 
-/* The run of an entry in (base, last]; searched from the end, where the questions are. */
+/* Returns the run that contains `index`, which must be in (base, last]. Searches backward, because
+ * most lookups are near the end. */
 static size_t run_at(const struct raft_log *l, raft_index index)
 {
     size_t i = l->run_count;

@@ -1,32 +1,35 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/log: the log in memory, and where it stands between proposed, durable, committed and
- * applied.
+ * The in-memory Raft log, with its stable, committed and applied positions.
  *
  *          base     mem_first        applied   applying   committed      last
  *   ........|..........|.................|.........|..........|............|
  *   compacted  evicted    <- in memory, contiguous in one array ->
- *                                   stable: [.., unstable_first) is durable,
- *                                   [unstable_first, unwritten_first) is being written,
- *                                   [unwritten_first, last] is not handed out yet
  *
- * Problem     etcd keeps the log in a Storage and a separate unstable tail. Here one array holds
- *             both, so that appending and committing a batch copies no entry twice; but memory must
- *             be bounded, and every decision needs terms of entries that are not in memory.
- * Design      Entries are in one growing array with free room at both ends (slid to the front when
- *             the end is reached, which costs less than one move an entry), so any range is one
- *             pointer. Terms are kept for the whole log as runs (first index, term): terms never
- *             fall along a log, so there are as many runs as elections. Entries that are applied
- *             and durable are evicted when the bytes exceed the bound.
- * Invariants  L1 base.index <= applied <= applying <= committed <= last, but while a snapshot waits
- *             to be installed applied and applying may be below base. L2 mem_first - 1 <= applied
- *             (or <= base while a snapshot waits): what is to be applied is in memory. L3
- *             unstable_first <= unwritten_first <= last + 1; mem_first <= unstable_first. L4
- *             indexes are contiguous; runs agree with entries; bytes is the sum.
- * Ownership   One rcbuf reference for neighbours with the same owner, as most are: counting is a locked
- *             instruction.  What leaves the log while messages may still point to
- *             its data is handed to the graveyard (outbox.h) instead of being released.
- * See         log_unstable.go and log.go of etcd's raft, which this joins into one.
+ *   [.., unstable_first)               durable
+ *   [unstable_first, unwritten_first)  being written
+ *   [unwritten_first, last]            not yet returned in a Ready
+ *
+ * This file combines log.go and log_unstable.go of etcd's raft. One array holds both stable and
+ * unstable entries, so any range is one pointer and a batch is never copied twice. When the array's
+ * end is reached, the entries move to its front, at an amortized cost of less than one move per
+ * entry.
+ *
+ * Applied, durable entries are evicted when the log exceeds `bytes_max`. Their terms remain known:
+ * terms never decrease along a log, so they are stored as runs of (first index, term), at most one
+ * per election.
+ *
+ * Adjacent entries with the same owner share one rcbuf reference, because reference counting is an
+ * atomic operation. When an entry leaves the log, its reference goes to
+ * raft_outbox_defer_release(), since a queued message may still point to its payload.
+ *
+ * Invariants:
+ * L1  base.index <= applied <= applying <= committed <= last. While a snapshot is pending, applied
+ *     and applying may be below base.index.
+ * L2  mem_first - 1 <= applied (<= base.index while a snapshot is pending), so all unapplied
+ *     entries are in memory.
+ * L3  mem_first <= unstable_first <= unwritten_first <= last + 1.
+ * L4  Indexes are contiguous, the runs match the entries, and `bytes` is their total size.
  */
 #ifndef RAFT_LOG_H
 #define RAFT_LOG_H
@@ -35,19 +38,20 @@
 
 struct raft_outbox;
 
+/* Consecutive entries of one term, from index `first` to the start of the next run. */
 struct raft_term_run {
     raft_index first;
     raft_term term;
 };
 
 struct raft_log {
-    struct raft_entry *array; /* array[head] has index mem_first */
+    struct raft_entry *array; /* array[head] is the entry at mem_first */
     size_t cap;
     size_t head;
     size_t len;
     raft_index mem_first;
     struct raft_entry_id base; /* last compacted entry */
-    size_t bytes;              /* raft_entry_memory() over what is in memory */
+    size_t bytes;              /* sum of raft_entry_memory() over the array */
     size_t bytes_max;
 
     struct raft_term_run *runs; /* runs[0].first <= base.index + 1 */
@@ -55,84 +59,109 @@ struct raft_log {
     size_t run_cap;
 
     raft_index committed;
-    raft_index applying; /* handed out to be applied */
+    raft_index applying; /* last index returned in a Ready for applying */
     raft_index applied;
     uint64_t applying_bytes; /* encoded size of (applied, applying] */
     uint64_t applying_bytes_max;
-    bool applying_paused; /* until an acknowledgement makes room */
+    bool applying_paused; /* true until more entries are reported applied */
 
     raft_index unstable_first;
     raft_index unwritten_first;
-    bool has_snapshot;        /* received, not yet installed */
-    bool snapshot_is_written; /* handed out */
+    bool has_snapshot;        /* a received snapshot is not installed yet */
+    bool snapshot_is_written; /* it was already returned in a Ready */
     struct raft_snapshot snapshot;
 
-    struct raft_outbox *outbox; /* graveyard of references */
+    struct raft_outbox *outbox; /* receives the references of removed entries */
     const struct raft_tracer *tracer;
 };
 
+/* Initializes an empty log that starts after `base`. `applying_bytes_max` must be positive. The
+ * caller sets `outbox` and `tracer` afterwards. */
 void raft_log_init(struct raft_log *l, struct raft_entry_id base, size_t bytes_max,
                    uint64_t applying_bytes_max);
+/* Releases all entries and frees the arrays. */
 void raft_log_deinit(struct raft_log *l);
 
-/* Queries. */
+/* ---- queries ---- */
+/* Returns the last index, which is base.index if the log is empty. */
 raft_index raft_log_last(const struct raft_log *l);
+/* Returns the term and index of the last entry. */
 struct raft_entry_id raft_log_last_id(const struct raft_log *l);
-/* False outside [base, last]. */
+/* Looks up the term of entry `index`. Returns false outside [base.index, last]. */
 bool raft_log_term_at(const struct raft_log *l, raft_index index, raft_term *out_term);
+/* Returns the term of entry `index`, or 0 if it is unknown. */
 raft_term raft_log_term_or_zero(const struct raft_log *l, raft_index index);
+/* Returns true if the log has an entry with this index and term. */
 bool raft_log_matches(const struct raft_log *l, struct raft_entry_id id);
-/* Can the log of this term's leader have that entry, when ours is right?  False for certain only up
- * to the commit index: there another term, or one above that of what follows, is another history.
- * Of compacted entries only the second is known; term 0 is "not known" too (etcd 3.5). */
+/* Returns true if entry `id` of the current leader provably conflicts with the locally committed
+ * log, which means that the two histories have diverged. For a compacted index, only a term above
+ * base.term proves that. A term of 0 means "unknown" (etcd 3.5 sends it) and never conflicts. */
 bool raft_log_conflicts_with_committed(const struct raft_log *l, struct raft_entry_id id);
-/* Would a voter with this log vote for a candidate whose log ends there? */
+/* Returns true if a log that ends at `last` is at least as up to date as this one (Raft paper
+ * 5.4.1). */
 bool raft_log_is_up_to_date(const struct raft_log *l, struct raft_entry_id last);
-/* Pointer to an entry in memory. */
+/* Returns the entry at `index`, which must be in memory. */
 struct raft_entry *raft_log_at(const struct raft_log *l, raft_index index);
-/* Largest index <= `index` whose term is <= `term`, or unknown (*out_term = 0). */
+/* Returns the largest index <= `index` whose term is <= `term` or unknown. Sets `*out_term` to that
+ * term, or to 0 if it is unknown. Matches etcd's findConflictByTerm. */
 raft_index raft_log_find_by_term(const struct raft_log *l, raft_index index, raft_term term,
                                  raft_term *out_term);
-/* How many entries of [lo, hi) fit in bytes_max of encoded size; at least one if there is one. */
+/* Returns how many entries of [lo, hi) fit into `bytes_max` encoded bytes; at least one unless the
+ * range is empty. */
 size_t raft_log_limit(const struct raft_log *l, raft_index lo, raft_index hi, uint64_t bytes_max);
+/* Returns true if some entries are not durable yet. */
 bool raft_log_has_unstable(const struct raft_log *l);
 
-/* Growth.  Slots behind last, filled by the caller (index, term), then published, which takes references. */
+/* Returns `count` slots after the last entry. The caller fills them, including index and term, and
+ * calls raft_log_publish(). Invalidates earlier entry pointers. */
 struct raft_entry *raft_log_reserve(struct raft_log *l, size_t count);
+/* Adds `count` reserved slots to the log and takes references to their payloads. */
 void raft_log_publish(struct raft_log *l, size_t count);
-/* Entries of a leader, after checks: cuts the log at entries[0].index if needed, takes references.
- */
+/* Appends validated entries, first truncating the log at entries[0].index, which must be above the
+ * commit index. Takes references to the payloads. */
 void raft_log_append(struct raft_log *l, const struct raft_entry *entries, size_t count);
-/* First index where the entries differ from the log; 0 = they are all there. */
+/* Returns the index of the first of `entries` that is missing or has a different term in the log,
+ * or 0 if all are present. */
 raft_index raft_log_find_conflict(const struct raft_log *l, const struct raft_entry *entries,
                                   size_t count);
-/* Replaces everything by a snapshot that is to be installed. */
+/* Discards the whole log and makes `snapshot` the pending snapshot. Its index must be above the
+ * commit index. */
 void raft_log_restore(struct raft_log *l, const struct raft_snapshot *snapshot);
 
-/* Progress. */
+/* Advances the commit index to `index`. A lower index is ignored. */
 void raft_log_commit_to(struct raft_log *l, raft_index index);
-/* Entries that may be handed out for applying now; *out_count 0 = none. */
+/* Returns the next committed entries to apply, within applying_bytes_max. Returns NULL and a count
+ * of 0 if there are none. `allow_unstable` includes entries that are not durable locally. */
 const struct raft_entry *raft_log_next_committed(const struct raft_log *l, bool allow_unstable,
                                                  size_t *out_count);
+/* Returns true if raft_log_next_committed() would return entries. */
 bool raft_log_has_next_committed(const struct raft_log *l, bool allow_unstable);
+/* Records that the entries up to `index` were returned for applying. */
 void raft_log_accept_applying(struct raft_log *l, raft_index index, bool allow_unstable);
-/* Payload bytes of the newly applied entries are returned. */
+/* Advances the applied index. Returns the payload bytes of the newly applied entries. */
 uint64_t raft_log_applied_to(struct raft_log *l, raft_index index);
+/* Records that all unstable entries and the pending snapshot were passed to storage. */
 void raft_log_accept_unstable(struct raft_log *l);
+/* Marks the entries up to `id` as durable. Does nothing if that entry was replaced in the
+ * meantime. */
 void raft_log_stable_to(struct raft_log *l, struct raft_entry_id id);
+/* Clears the pending snapshot if its index is `index`. */
 void raft_log_snapshot_installed(struct raft_log *l, raft_index index);
 
-/* Shrinking. */
+/* Discards the entries up to `index`, including their terms. They must be applied and durable. */
 void raft_log_compact_to(struct raft_log *l, raft_index index);
+/* Evicts applied, durable entries, oldest first, while the log exceeds bytes_max. */
 void raft_log_maybe_evict(struct raft_log *l);
 
-/* L1 to L3, a few comparisons: raft_ready does it each time.  The other walks the entries. */
+/* Asserts L1 to L3 in constant time. Runs for every Ready. */
 void raft_log_check_order(const struct raft_log *l);
+/* Asserts L1 to L4. Visits every entry in memory. */
 void raft_log_check(const struct raft_log *l);
 
-/* Encoded size (raftpb.Entry, all scalars written). */
+/* Returns the size of `e` as a raftpb.Entry with all scalar fields present. */
 uint64_t raft_entry_encoded_size(const struct raft_entry *e);
-/* Memory: the array is up to twice as long as what is in it. */
+/* Returns the memory charged to `e`. The struct counts twice because the array may be half
+ * empty. */
 static inline size_t raft_entry_memory(const struct raft_entry *e)
 {
     return 2 * sizeof(*e) + e->data.len;

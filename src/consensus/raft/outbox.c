@@ -93,7 +93,7 @@ void raft_outbox_defer_release(struct raft_outbox *o, struct rcbuf *owner)
         return;
     }
     if (o == NULL || o->entries.len == 0) {
-        rcbuf_unref(owner); /* no message points anywhere */
+        rcbuf_unref(owner); /* no queued message has entries */
         return;
     }
     RAFT_VEC_PUSH(&o->deferred_refs, owner);

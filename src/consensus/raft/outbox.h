@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/outbox: what accumulates between two raft_ready(): messages, reads, and references that must
- * outlive them.
+ * Output that accumulates between two raft_ready() calls: messages, read states and WAL read
+ * requests.
  *
- * Problem     One update carries what many events caused, and its entries may be cut from the log
- *             or evicted before it is taken. Copying data, or a reference an entry and message,
- *             would cost more than the append.
- * Design      Arrays that are emptied and reused, so a warm outbox costs no malloc. Messages refer
- *             to their entries and snapshots by position while the arrays may still move;
- *             raft_outbox_resolve() turns positions into pointers when the update is taken.
- *             Entries of messages are copies of the structs, without references of their own: an
- *             entry that leaves the log meanwhile gives its reference to the graveyard, which is
- *             emptied when the update dies.
- * Invariants  O1 nothing is added while an update is out (is_taken): every change begins with
- *             recycle. O2 what waits for the write (synced) has no pointers. O3 each message has
- *             its positions beside it.
- * Ownership   raft owns it; an update borrows from it until the next mutating call.
+ * The arrays are emptied and reused, so the outbox does not allocate in steady state. They may move
+ * while they grow. Messages therefore refer to their entries and snapshots by offset until
+ * raft_outbox_resolve() converts the offsets to pointers.
+ *
+ * Messages copy entry structs but take no payload references, which would cost more than the append
+ * itself. If an entry is truncated or evicted while messages are queued, its reference moves to
+ * `deferred_refs` and is released when the Ready expires. A Ready borrows from the outbox until the
+ * next mutating call.
+ *
+ * Invariants:
+ * O1  Nothing is added while `is_borrowed` is set. Every mutating call recycles first.
+ * O2  Messages in `synced` contain no pointers.
+ * O3  refs[i] holds the offsets of messages[i].
  */
 #ifndef RAFT_OUTBOX_H
 #define RAFT_OUTBOX_H
@@ -23,7 +23,7 @@
 #include "base/array.h"
 #include "raft/raft.h"
 
-/* A growing array of one type. */
+/* Declares a growable array of `type`. */
 #define RAFT_VEC(type)                                                                             \
     struct {                                                                                       \
         type *data;                                                                                \
@@ -31,7 +31,7 @@
         size_t cap;                                                                                \
     }
 
-struct raft_message_refs { /* beside each message */
+struct raft_message_refs { /* offsets into `entries` and `snapshots` */
     size_t entry_offset;
     size_t snapshot_offset;
 };
@@ -39,35 +39,40 @@ struct raft_message_refs { /* beside each message */
 struct raft_outbox {
     RAFT_VEC(struct raft_message) messages;
     RAFT_VEC(struct raft_message_refs) refs;
-    RAFT_VEC(struct raft_message) synced; /* without pointers */
-    RAFT_VEC(struct raft_entry) entries;  /* of messages */
+    RAFT_VEC(struct raft_message) synced; /* sent after the storage write */
+    RAFT_VEC(struct raft_entry) entries;  /* entries of `messages` */
     RAFT_VEC(struct raft_snapshot) snapshots;
     RAFT_VEC(struct raft_read_state) reads;
     RAFT_VEC(struct raft_log_read) log_reads;
     RAFT_VEC(struct rcbuf *) deferred_refs;
-    bool is_borrowed; /* an update points here */
+    bool is_borrowed; /* a Ready points into the arrays */
 };
 
+/* Releases the deferred references and frees the arrays. */
 void raft_outbox_deinit(struct raft_outbox *o);
-/* Before anything is changed: ends the life of the update that was taken. */
+/* Empties the outbox if a Ready borrows it, which invalidates that Ready. Call before any state
+ * change. */
 void raft_outbox_recycle(struct raft_outbox *o);
+/* Returns true if there is no output for the next Ready. */
 bool raft_outbox_is_empty(const struct raft_outbox *o);
 
-/* A message that may leave at once, with a copy of its entries and snapshot. */
+/* Queues a message that may be sent immediately. Copies its entry structs and snapshot. */
 void raft_outbox_push(struct raft_outbox *o, const struct raft_message *m);
-/* A message that waits for the write. */
+/* Queues a message that must wait until the storage write is durable. */
 void raft_outbox_push_synced(struct raft_outbox *o, const struct raft_message *m);
+/* Queues the result of a local ReadIndex request. */
 void raft_outbox_push_read(struct raft_outbox *o, raft_index index,
                            const struct raft_context *context);
+/* Queues a request to read evicted entries from the WAL. */
 void raft_outbox_push_log_read(struct raft_outbox *o, const struct raft_log_read *read);
-/* Keeps data of a borrowed entry alive until the update dies. */
+/* Takes a new reference to `owner` (may be NULL) and holds it until the next Ready expires. */
 void raft_outbox_retain(struct raft_outbox *o, struct rcbuf *owner);
-/* Takes over a reference: released when no message can need it any more. */
+/* Takes over a reference to `owner` and releases it once no queued message can point into it. */
 void raft_outbox_defer_release(struct raft_outbox *o, struct rcbuf *owner);
-/* Fills the message and read parts of an update. */
+/* Fills the messages, reads and log reads of `out` and marks the outbox as borrowed. */
 void raft_outbox_resolve(struct raft_outbox *o, struct raft_ready *out);
 
-/* For RAFT_VEC. */
+/* Appends `value` to a RAFT_VEC. */
 #define RAFT_VEC_PUSH(vec, value)                                                                  \
     do {                                                                                           \
         ARRAY_RESERVE((vec)->data, (vec)->len, (vec)->cap, 8);                                     \

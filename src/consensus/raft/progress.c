@@ -23,7 +23,7 @@ static void enter_state(struct raft_progress *pr, enum raft_progress_state state
 void raft_progress_become_probe(struct raft_progress *pr)
 {
     ensure(pr->state == RAFT_PROGRESS_SNAPSHOT || pr->pending_snapshot == 0);
-    /* A snapshot that was sent successfully is the place to go on from. */
+    /* After a snapshot was delivered, probing resumes at its index. */
     raft_index from = pr->state == RAFT_PROGRESS_SNAPSHOT ? pr->pending_snapshot : 0;
     enter_state(pr, RAFT_PROGRESS_PROBE);
     pr->next = max_index(pr->match, from) + 1;
@@ -41,7 +41,7 @@ void raft_progress_become_snapshot(struct raft_progress *pr, raft_index snapshot
     ensure(snapshot_index > 0);
     enter_state(pr, RAFT_PROGRESS_SNAPSHOT);
     pr->pending_snapshot = snapshot_index;
-    /* Behind match when old entries could not be read back for a member that has most of them. */
+    /* The snapshot can be older than `match` if reading evicted entries from the WAL failed. */
     pr->next = max_index(snapshot_index, pr->match) + 1;
     pr->sent_commit = snapshot_index;
 }
@@ -58,7 +58,7 @@ void raft_progress_sent_entries(struct raft_progress *pr, size_t count, uint64_t
         pr->next += count;
         raft_inflights_add(&pr->inflights, pr->next - 1, bytes);
     }
-    /* A message with the window full (now or before) is a probe: one, then wait. */
+    /* With a full window the message acts as a probe, so wait for a response. */
     pr->flow_paused = raft_inflights_is_full(&pr->inflights);
 }
 
@@ -85,14 +85,14 @@ bool raft_progress_maybe_decrease(struct raft_progress *pr, raft_index rejected,
     ensure(pr->match < pr->next);
     if (pr->state == RAFT_PROGRESS_REPLICATE) {
         if (rejected <= pr->match) {
-            return false; /* overtaken by an acknowledgement */
+            return false; /* stale: a later acknowledgement arrived first */
         }
         pr->next = pr->match + 1;
         pr->sent_commit = min_index(pr->sent_commit, pr->next - 1);
         return true;
     }
     if (pr->next - 1 != rejected) {
-        return false; /* not the probe that is out */
+        return false; /* stale: not a response to the current probe */
     }
     pr->next = max_index(min_index(rejected, hint + 1), pr->match + 1);
     pr->sent_commit = min_index(pr->sent_commit, pr->next - 1);

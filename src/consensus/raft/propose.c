@@ -1,4 +1,8 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Proposals: a leader appends them to its log (Raft paper 5.3), and a follower forwards them to the
+ * leader (thesis 6.2).
+ */
 #include "raft/internal.h"
 
 static int propose_as_leader(struct raft *r, const struct raft_message *m);
@@ -23,7 +27,7 @@ int raft_on_propose(struct raft *r, const struct raft_message *m)
     return 0;
 }
 
-/* Fills log slots behind the last entry with entries of this term. */
+/* Copies `entries` into reserved slots and assigns the current term and the next indexes. */
 static void fill_slots(const struct raft *r, struct raft_entry *slots,
                        const struct raft_entry *entries, size_t count)
 {
@@ -36,11 +40,9 @@ static void fill_slots(const struct raft *r, struct raft_entry *slots,
     }
 }
 
-/*
- * Publishes filled slots, unless they would exceed the limit on the uncommitted tail.  An empty
- * tail takes a batch of any size, and entries without payload (a new leader's, an automatic leave)
- * are never refused.
- */
+/* Adds the filled slots to the log unless they would exceed uncommitted_bytes_max. A batch of any
+ * size is accepted if nothing is outstanding. Entries without a payload (a new leader's no-op, an
+ * automatic leave) are always accepted. */
 static bool publish_slots(struct raft *r, const struct raft_entry *slots, size_t count)
 {
     uint64_t payload = 0;
@@ -56,7 +58,7 @@ static bool publish_slots(struct raft *r, const struct raft_entry *slots, size_t
     }
     r->uncommitted_bytes += payload;
     raft_log_publish(&r->log, count);
-    /* Our own acknowledgement, due when the entries are durable. */
+    /* Thesis 10.2.1: the leader acknowledges its own entries once they are durable. */
     raft_send(r, &(struct raft_message){.type = RAFT_MSG_APP_RESP,
                                         .to = r->config.id,
                                         .index = raft_log_last(&r->log)});
@@ -71,7 +73,8 @@ bool raft_append_entries(struct raft *r, const struct raft_entry *entries, size_
     return publish_slots(r, slots, count);
 }
 
-/* Conf changes that cannot be now become empty entries: the index of the others must not move. */
+/* Replaces conf changes that are not allowed now with empty entries, so that the other entries keep
+ * their indexes. */
 static int check_conf_changes(struct raft *r, struct raft_entry *slots, size_t count)
 {
     ensure(r->role == RAFT_LEADER);
@@ -97,6 +100,7 @@ static int propose_as_leader(struct raft *r, const struct raft_message *m)
     if (raft_members_get(&r->tracker.members, r->config.id) == NULL) {
         return raft_drop(r, RAFT_DROP_NOT_A_MEMBER);
     }
+    /* Thesis 3.10: the leader accepts no proposals during a leadership transfer. */
     if (r->transferee != 0) {
         RAFT_TRACE(&r->tracer, RAFT_TRACE_DROP_TRANSFERRING, r->config.id, r->term, r->transferee);
         return raft_drop(r, RAFT_DROP_TRANSFERRING);

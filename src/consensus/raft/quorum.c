@@ -18,7 +18,7 @@ raft_index quorum_majority_committed(const struct raft_ids *voters, quorum_acked
         }
         sorted[at] = index;
     }
-    /* n/2 + 1 voters hold at least this one: they are the right end of the ascending list. */
+    /* The n/2 + 1 voters from this position on have all acknowledged at least this index. */
     return sorted[n - (n / 2 + 1)];
 }
 
@@ -60,6 +60,7 @@ enum quorum_result quorum_joint_vote(const struct raft_ids *incoming,
     if (a == b) {
         return a;
     }
-    /* One lost half loses; a won half waits for a pending one. */
+    /* The results differ. A loss in either set loses the vote; otherwise one set is still
+     * pending. */
     return a == QUORUM_LOST || b == QUORUM_LOST ? QUORUM_LOST : QUORUM_PENDING;
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/quorum: what a majority, or both majorities of a joint configuration, agree on.
+ * Commit index and vote results for majority and joint quorums. All functions are pure.
  *
- * An empty majority agrees with everything: commit index RAFT_INDEX_MAX, vote won.  So a joint
- * configuration with one empty half behaves like the other half.
+ * An empty voter set agrees with everything: its commit index is RAFT_INDEX_MAX and it wins every
+ * vote. A joint configuration with one empty half therefore behaves like the other half.
  */
 #ifndef RAFT_QUORUM_H
 #define RAFT_QUORUM_H
@@ -18,7 +18,7 @@ enum quorum_result {
     QUORUM_WON,
 };
 
-/* What voter id is known to hold; 0 when nothing is known. */
+/* Returns the highest index that voter `id` has acknowledged, or 0 if unknown. */
 typedef raft_index (*quorum_acked_fn)(const void *arg, uint64_t id);
 
 enum quorum_vote {
@@ -26,16 +26,22 @@ enum quorum_vote {
     QUORUM_VOTE_NO,
     QUORUM_VOTE_YES,
 };
+/* Returns the vote of voter `id`. */
 typedef enum quorum_vote (*quorum_vote_fn)(const void *arg, uint64_t id);
 
-/* Largest index that a majority holds. */
+/* Returns the highest index that a majority of `voters` has acknowledged (Raft paper 5.3). */
 raft_index quorum_majority_committed(const struct raft_ids *voters, quorum_acked_fn acked,
                                      const void *arg);
+/* Returns the highest index acknowledged by a majority of both sets (Raft paper 6). */
 raft_index quorum_joint_committed(const struct raft_ids *incoming, const struct raft_ids *outgoing,
                                   quorum_acked_fn acked, const void *arg);
 
+/* Returns WON if a majority voted yes, LOST if that is no longer possible, and PENDING
+ * otherwise. */
 enum quorum_result quorum_majority_vote(const struct raft_ids *voters, quorum_vote_fn vote,
                                         const void *arg);
+/* Returns WON if the vote is won in both sets, LOST if it is lost in either, and PENDING
+ * otherwise. */
 enum quorum_result quorum_joint_vote(const struct raft_ids *incoming,
                                      const struct raft_ids *outgoing, quorum_vote_fn vote,
                                      const void *arg);

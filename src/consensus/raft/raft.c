@@ -1,11 +1,15 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Entry points of the Raft state machine: creation, event dispatch, message validation, the term
+ * rules (Raft paper 5.1) and building a Ready.
+ */
 #include "raft/internal.h"
 
 #include "base/thread_role.h"
 #include "base/limits.h"
 
-/* No cluster gets to such a term or index; from a peer or a file that names a greater one, sums
- * could come out as small numbers. */
+/* No real cluster reaches this term or index. Larger values from a peer or a file are rejected, so
+ * that additions cannot overflow. */
 #define TERM_INDEX_MAX (UINT64_MAX / 2)
 
 static int config_validate(const struct raft_config *c);
@@ -33,7 +37,7 @@ static void init(struct raft *r, const struct raft_config *config, const struct 
     r->config = *config;
     struct raft_config *c = &r->config;
     c->applying_bytes_max = c->applying_bytes_max == 0 ? c->msg_bytes_max : c->applying_bytes_max;
-    /* Room for at least one entry, which is handed out however large it is. */
+    /* Any positive limit admits one entry, however large it is. */
     c->applying_bytes_max = c->applying_bytes_max == 0 ? 1 : c->applying_bytes_max;
     c->uncommitted_bytes_max =
         c->uncommitted_bytes_max == 0 ? UINT64_MAX : c->uncommitted_bytes_max;
@@ -58,15 +62,15 @@ static void load_log(struct raft *r, const struct raft_boot *boot)
     r->term = boot->hard.term;
     r->vote = boot->hard.vote;
     if (l->len > 0 && raft_log_last_id(l).term > r->term) {
-        /* A power cut took the hard state behind the first entries of a term.  A vote in that term
-         * would have been durable before them: there was none. */
+        /* A power failure lost the hard state that followed the first entries of this term. A vote
+         * in that term would have been durable before those entries, so there was none. */
         r->term = raft_log_last_id(l).term;
         r->vote = 0;
     }
-    /* The commit index is saved lazily: what is applied was committed. */
+    /* The commit index is saved lazily, but every applied entry was committed. */
     raft_log_commit_to(l, boot->hard.commit);
     raft_log_commit_to(l, boot->applied);
-    ensure(l->unstable_first == raft_log_last(l) + 1); /* what storage held is durable */
+    ensure(l->unstable_first == raft_log_last(l) + 1); /* loaded entries are durable */
     if (boot->applied > 0) {
         raft_log_applied_to(l, boot->applied);
     }
@@ -141,7 +145,8 @@ int raft_bootstrap(struct raft *r, const struct raft_entry *entries, size_t coun
     raft_log_publish(&r->log, count);
     ensure(raft_log_last(&r->log) == count);
     raft_log_commit_to(&r->log, count);
-    /* In force at once, so that a campaign is possible; applying the entries repeats it. */
+    /* Activate the configuration now, so that the member can campaign. Applying the entries later
+     * repeats the changes harmlessly. */
     for (size_t i = 0; i < count; i++) {
         int rv = raft_conf_change_decode(entries[i].type, entries[i].data, &cc);
         ensure(rv == 0);
@@ -259,14 +264,14 @@ void raft_send(struct raft *r, const struct raft_message *message)
                    m.type == RAFT_MSG_PRE_VOTE || m.type == RAFT_MSG_PRE_VOTE_RESP;
     ensure(m.to != 0);
     m.from = m.from == 0 ? r->config.id : m.from;
-    /* Only votes speak of another term than ours; proposals and reads of none. */
+    /* Callers set the term only for vote messages. Proposals and reads are sent without a term. */
     ensure(is_vote ? m.term != 0 : m.term == 0);
     if (!is_vote && m.type != RAFT_MSG_PROP && m.type != RAFT_MSG_READ_INDEX) {
         m.term = r->term;
     }
-    /* These promise something that must be durable first: log entries, a vote, a term.  Asking for
-     * votes does, too: the others can elect without our own, and whoever forgets that it has led
-     * this term would lead it a second time, with other entries. */
+    /* Thesis 3.8: these messages depend on entries, a vote or a term that must be durable first.
+     * That includes MsgVote. A candidate can win without its own vote, and if it then lost the term
+     * in a crash, it could lead the same term again with different entries. */
     if (m.type == RAFT_MSG_APP_RESP || m.type == RAFT_MSG_VOTE_RESP ||
         m.type == RAFT_MSG_PRE_VOTE_RESP ||
         (m.type == RAFT_MSG_VOTE && !r->config.unsafe_early_vote_requests)) {
@@ -339,7 +344,7 @@ static int step_message(struct raft *r, const struct raft_message *m)
 {
     int rv = message_validate(r, m);
     if (rv != 0) {
-        if (rv == ERR_CORRUPT) { /* a heartbeat */
+        if (rv == ERR_CORRUPT) { /* only heartbeats cause this */
             r->conflict = (struct raft_log_conflict){.from = m->from, .index = m->commit};
         }
         return rv;
@@ -351,6 +356,7 @@ static int step_message(struct raft *r, const struct raft_message *m)
     if (m->term > r->term && !handle_higher_term(r, m)) {
         return 0;
     }
+    /* Raft paper 5.1: reject messages with a stale term. */
     if (m->term != 0 && m->term < r->term) {
         handle_lower_term(r, m);
         return 0;
@@ -359,7 +365,8 @@ static int step_message(struct raft *r, const struct raft_message *m)
     return message_handlers[m->type](r, m);
 }
 
-/* Entries follow the one before them without a gap, and terms do not fall (I: a correct log). */
+/* Returns true if the indexes are contiguous and the terms neither decrease nor exceed the
+ * message's term. */
 static bool entries_are_valid(const struct raft_message *m)
 {
     struct raft_entry_id prev = {m->log_term, m->index};
@@ -373,7 +380,8 @@ static bool entries_are_valid(const struct raft_message *m)
     return prev.term <= m->term;
 }
 
-/* Our own acknowledgements, and what another member relays to us in its leader's name. */
+/* A member receives its own acknowledgements and votes, and its own requests when another member
+ * forwards them back. */
 static bool may_come_from_self(enum raft_message_type type)
 {
     return type == RAFT_MSG_APP_RESP || type == RAFT_MSG_VOTE_RESP ||
@@ -381,7 +389,8 @@ static bool may_come_from_self(enum raft_message_type type)
            type == RAFT_MSG_TRANSFER_LEADER;
 }
 
-/* Our own name does not make a term true: it may come over the network, too. */
+/* A message with the local ID as sender may have come from the network, so its term is checked
+ * too. */
 static bool term_is_possible(const struct raft *r, const struct raft_message *m)
 {
     return m->term <= (m->from == r->config.id ? r->term + 1 : TERM_INDEX_MAX);
@@ -399,7 +408,7 @@ static int message_validate(const struct raft *r, const struct raft_message *m)
     switch (m->type) {
     case RAFT_MSG_PROP: return m->entry_count > 0 ? 0 : ERR_MALFORMED;
     case RAFT_MSG_READ_INDEX:
-    case RAFT_MSG_TRANSFER_LEADER: return 0; /* may be without a term */
+    case RAFT_MSG_TRANSFER_LEADER: return 0; /* the term may be 0 */
     case RAFT_MSG_APP: return m->term != 0 && entries_are_valid(m) ? 0 : ERR_MALFORMED;
     case RAFT_MSG_SNAP:
         return m->term != 0 && m->snapshot != NULL && m->snapshot->meta.index != 0 &&
@@ -408,7 +417,7 @@ static int message_validate(const struct raft *r, const struct raft_message *m)
                    ? 0
                    : ERR_MALFORMED;
     case RAFT_MSG_HEARTBEAT:
-        /* We acknowledged entries that we do not have any more. */
+        /* The local log has lost entries that this member acknowledged. */
         if (m->term >= r->term && m->commit > raft_log_last(&r->log)) {
             return ERR_CORRUPT;
         }
@@ -426,8 +435,8 @@ static int message_validate(const struct raft *r, const struct raft_message *m)
     return ERR_MALFORMED;
 }
 
-/* Somebody heard a leader within an election timeout: votes cannot be wanted from us, unless the
- * leader itself hands over. */
+/* Thesis 4.2.3: a member ignores vote requests within the minimum election timeout of hearing from
+ * a leader. Requests that are part of a leadership transfer are exempt. */
 static bool is_in_leader_lease(const struct raft *r, const struct raft_message *m)
 {
     ensure(m->term > r->term);
@@ -435,7 +444,7 @@ static bool is_in_leader_lease(const struct raft *r, const struct raft_message *
            r->election_elapsed < r->config.election_ticks && !raft_message_is_transfer_vote(m);
 }
 
-/* False when the message ends here. */
+/* Returns false if the message must be dropped. */
 static bool handle_higher_term(struct raft *r, const struct raft_message *m)
 {
     bool is_vote = m->type == RAFT_MSG_VOTE || m->type == RAFT_MSG_PRE_VOTE;
@@ -447,7 +456,7 @@ static bool handle_higher_term(struct raft *r, const struct raft_message *m)
                    r->config.election_ticks - r->election_elapsed);
         return false;
     }
-    /* A pre-vote asks about a term that nobody has entered yet, and so does its grant. */
+    /* Thesis 9.6: a pre-vote and its grant carry a future term, which must not be adopted. */
     if (m->type == RAFT_MSG_PRE_VOTE || (m->type == RAFT_MSG_PRE_VOTE_RESP && !m->reject)) {
         return true;
     }
@@ -455,6 +464,7 @@ static bool handle_higher_term(struct raft *r, const struct raft_message *m)
         m->type == RAFT_MSG_APP || m->type == RAFT_MSG_HEARTBEAT || m->type == RAFT_MSG_SNAP;
     RAFT_TRACE(&r->tracer, RAFT_TRACE_HIGHER_TERM, r->config.id, r->term, m->type, m->from,
                m->term);
+    /* Raft paper 5.1: adopt a higher term and become a follower. */
     raft_become_follower(r, m->term, from_leader ? m->from : 0);
     return true;
 }
@@ -464,14 +474,12 @@ static void handle_lower_term(struct raft *r, const struct raft_message *m)
     bool from_leader = m->type == RAFT_MSG_HEARTBEAT || m->type == RAFT_MSG_APP;
     ensure(m->term < r->term);
     if ((r->config.check_quorum || r->config.pre_vote) && from_leader) {
-        /*
-         * With these options a higher term does not spread by vote requests, so a member that was
-         * cut off at a higher term could neither win nor rejoin: tell the leader our term, which
-         * makes it step down.
-         */
+        /* With these options, vote requests do not spread a higher term. A member that reached a
+         * higher term during a partition could then neither win nor rejoin. This response carries
+         * its term and makes the leader step down. */
         raft_send(r, &(struct raft_message){.type = RAFT_MSG_APP_RESP, .to = m->from});
     } else if (m->type == RAFT_MSG_PRE_VOTE) {
-        /* Silence could dead-lock a cluster that is switching pre-vote on. */
+        /* Ignoring the request could deadlock a cluster while pre-vote is being enabled. */
         struct raft_entry_id last = raft_log_last_id(&r->log);
         RAFT_TRACE(&r->tracer, RAFT_TRACE_VOTE_REJECTED, r->config.id, last.term, last.index,
                    r->vote, m->type, m->from, m->log_term, m->index, r->term);
@@ -484,11 +492,11 @@ static void handle_lower_term(struct raft *r, const struct raft_message *m)
     }
 }
 
-/*
- * The write of an earlier update is durable.  In an older term its entries prove nothing: a later
- * write may be about to overwrite them (append, overwrite, append again: ABA).  Each change of term
- * causes a write of its own, whose acknowledgement covers all that is then in the log.
- */
+/* Handles the completion of an earlier Ready's storage write.
+ *
+ * An acknowledgement from an older term is ignored for entries, because a later write may be about
+ * to overwrite them (the ABA problem: append, overwrite, append again). Every term change causes
+ * its own write, whose acknowledgement covers the whole log at that time. */
 static void handle_appended(struct raft *r, const struct raft_append_ack *ack)
 {
     ensure(ack->term <= r->term);
@@ -501,7 +509,8 @@ static void handle_appended(struct raft *r, const struct raft_append_ack *ack)
         }
     }
     if (ack->snapshot_index != 0) {
-        /* A snapshot holds committed state: its term does not matter. */
+        /* A snapshot contains only committed state, so the term of the acknowledgement is
+         * irrelevant. */
         raft_log_snapshot_installed(&r->log, ack->snapshot_index);
         handle_applied(r, ack->snapshot_index);
     }
@@ -516,7 +525,7 @@ static void handle_applied(struct raft *r, raft_index index)
     r->uncommitted_bytes -= payload < r->uncommitted_bytes ? payload : r->uncommitted_bytes;
 }
 
-/* What is to be written, and what the write will be acknowledged with. */
+/* Fills in what the caller must persist and the acknowledgement for that write. */
 static void fill_storage_write(struct raft *r, struct raft_ready *out)
 {
     struct raft_log *l = &r->log;
@@ -524,7 +533,7 @@ static void fill_storage_write(struct raft *r, struct raft_ready *out)
     raft_index last = raft_log_last(l);
     ensure(hard.term >= r->prev_hard.term);
     ensure(hard.commit >= r->prev_hard.commit);
-    /* One vote a term: what was promised to one is never given to another. */
+    /* Raft paper 5.2: a vote never changes within a term. */
     out->hard_changed = !hard_states_equal(&hard, &r->prev_hard);
     ensure(hard.term > r->prev_hard.term || r->prev_hard.vote == 0 ||
            hard.vote == r->prev_hard.vote);
@@ -541,8 +550,8 @@ static void fill_storage_write(struct raft *r, struct raft_ready *out)
     out->has_append = out->entry_count > 0 || out->hard_changed || out->snapshot != NULL ||
                       out->messages_synced_count > 0;
     out->ack.term = r->term;
-    /* Also without new entries: the acknowledgement of their write may have been void (see
-     * handle_appended), then this one stands for them. */
+    /* Set even without new entries. The acknowledgement of their own write may be ignored as stale
+     * (see handle_appended), and this one then replaces it. */
     if (raft_log_has_unstable(l)) {
         out->ack.last = raft_log_last_id(l);
         ensure(out->ack.last.term <= r->term);

@@ -1,46 +1,38 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/raft: consensus as a pure state machine, equal in behaviour to etcd's raft.
+ * The Raft consensus algorithm as a pure state machine, compatible with etcd 3.5 to 3.7 members.
  *
- * Problem     A member needs elections, replication, membership changes and linearizable reads
- *             that interoperate with etcd 3.5-3.7 members, and that a simulator can replay from a
- *             seed.
- * Design      raft_step() feeds one event; what is to be done accumulates inside. raft_ready() then
- *             hands out everything at once as a struct raft_ready, so that a batch of events
- *             costs one append and one round of messages. Storage is asynchronous: the caller
- *             persists update.entries / hard / snapshot in the order in which updates were taken,
- *             and after that write (and all earlier ones) is durable
- *             1. delivers update.messages_synced: those to another member go to the network,
- *                those to this member come back as RAFT_EV_MESSAGE, and then
- *             2. steps RAFT_EV_APPENDED with update.ack when update.needs_ack.
- *             update.messages may leave at once, before the write.  Committed entries are handed
- *             out only when they are locally durable; RAFT_EV_APPLIED acknowledges them in order.
- *             There is no clock (ticks are events), no I/O and no randomness but the seeded prng
- *             that draws election timeouts.
- * The log     lives in memory, bounded in bytes: entries that are applied and durable are evicted,
- *             oldest first, and read back on demand (update.log_reads -> RAFT_EV_ENTRIES_READ).
- *             raft_log_compact() forgets them for good; who needs them gets a snapshot.
- * Invariants  Of what is handed out: term and commit index never fall; a term has one vote;
- *             nothing is acknowledged that is not in the log; committed entries follow each other
- *             without a gap. All hold whatever other members send: their messages are checked
- *             (Failure), only our own state is asserted. S1-S5 in internal.h.
- * Ownership   Entry data belong to rcbufs. raft takes its own references on what it keeps; events
- *             and everything they point to are borrowed for the call. Everything that an update
- *             points to lives until the next call of a function that takes a non-const raft; only
- *             update.committed also survives raft_apply_conf_change(). Messages of messages_synced
- *             hold no pointers and may be copied by value.
- * Thread      main loop (asserted).
- * Limits      LIMIT_RAFT_LOG_BYTES, RAFT_MEMBERS_MAX, RAFT_CONTEXT_BYTES_MAX,
- *             RAFT_PENDING_READS_MAX, config.inflight_max.
- * Failure     raft_step returns 0 or
- *               ERR_DROPPED    a proposal or read was refused; raft_drop_reason() says why
- *               ERR_NOT_FOUND  a response from a member that is not in the configuration
- *               ERR_MALFORMED  a message that no correct member sends: close the connection
- *               ERR_CORRUPT    this member's log contradicts the leader's where both are committed:
- *                              a disk was put back to an older state, or lost its end.  The member
- *                              must stop; raft_log_conflict() says where
- *             Every other wrong state aborts (ensure).
- * See         peer-protocol.md 5; test/unit/raft; golden scripts in ../shared/golden/raft.
+ * raft_step() processes one event and accumulates the resulting work. raft_ready() returns all of
+ * it at once, like etcd's Ready, so a batch of events costs one storage write and one round of
+ * messages. There is no I/O and no clock; ticks are events. Election timeouts come from a seeded
+ * PRNG, so the simulator can replay any run.
+ *
+ * Storage writes are asynchronous. `messages` may be sent before the write. The caller persists
+ * `snapshot`, `entries` and `hard` of each Ready in order. When that write and all earlier ones are
+ * durable, the caller:
+ * 1. delivers `messages_synced`. Messages addressed to this member are stepped as RAFT_EV_MESSAGE.
+ * 2. steps RAFT_EV_APPENDED with `ack`, if `needs_ack` is set.
+ * Committed entries are returned only once they are durable locally. The caller applies them in
+ * order and steps RAFT_EV_APPLIED.
+ *
+ * The in-memory log is bounded in bytes. Applied, durable entries are evicted oldest first and read
+ * back on demand (`log_reads`, RAFT_EV_ENTRIES_READ). After raft_log_compact(), followers that need
+ * them receive a snapshot.
+ *
+ * Invariants: the term and the commit index never decrease. A member votes once per term. It
+ * acknowledges only entries in its log. Committed entries are returned without gaps. These hold
+ * whatever peers send, because messages are validated and only local state is asserted. See also
+ * S1-S5 in internal.h.
+ *
+ * Ownership: entry payloads live in rcbufs, and raft takes its own references to those it keeps.
+ * Events are borrowed for the call. Everything a Ready points to is valid until the next call that
+ * takes a non-const raft; `committed` also survives raft_apply_conf_change(). `messages_synced`
+ * contains no pointers and may be copied by value.
+ *
+ * Limits: LIMIT_RAFT_LOG_BYTES, RAFT_MEMBERS_MAX, RAFT_CONTEXT_BYTES_MAX, RAFT_PENDING_READS_MAX,
+ * config.inflight_max.
+ * Thread: main.
+ * See peer-protocol 5, test/unit/raft and the golden scripts in ../shared/golden/raft.
  */
 #ifndef RAFT_RAFT_H
 #define RAFT_RAFT_H
@@ -61,80 +53,84 @@ enum raft_role {
 };
 
 enum raft_read_mode {
-    RAFT_READ_SAFE,        /* a quorum confirms the leader for each round of reads */
-    RAFT_READ_LEASE_BASED, /* trusts clocks; needs check_quorum */
+    RAFT_READ_SAFE,        /* a heartbeat quorum confirms leadership (thesis 6.4) */
+    RAFT_READ_LEASE_BASED, /* relies on clocks (thesis 6.4.1); requires check_quorum */
 };
 
-/* Sizes: 0 means what is said beside the field. */
+/* Configuration for raft_create(). It is copied. */
 struct raft_config {
     uint64_t id;
-    uint32_t election_ticks; /* > heartbeat_ticks */
+    uint32_t election_ticks; /* election timeout E; must exceed heartbeat_ticks */
     uint32_t heartbeat_ticks;
-    uint64_t seed;          /* election jitter, uniform in [E, 2E) */
-    uint64_t msg_bytes_max; /* encoded entries in a MsgApp; 0 = one entry */
-    uint64_t
-        applying_bytes_max; /* encoded entries handed out, not yet applied; 0 = msg_bytes_max */
-    uint64_t
-        uncommitted_bytes_max;   /* payload bytes in the leader's uncommitted tail; 0 = no limit */
-    uint64_t log_bytes_max;      /* in memory; 0 = LIMIT_RAFT_LOG_BYTES */
-    uint32_t inflight_max;       /* MsgApp in flight per follower; > 0 */
-    uint64_t inflight_bytes_max; /* 0 = no limit; else >= msg_bytes_max */
+    uint64_t seed;          /* for election timeouts, which are uniform in [E, 2E) */
+    uint64_t msg_bytes_max; /* encoded entry bytes per MsgApp; 0 = one entry */
+    /* Encoded bytes returned for applying but not yet applied; 0 = msg_bytes_max. */
+    uint64_t applying_bytes_max;
+    /* Payload bytes that a leader has appended but not yet applied; 0 = unlimited. */
+    uint64_t uncommitted_bytes_max;
+    uint64_t log_bytes_max;      /* memory for the log; 0 = LIMIT_RAFT_LOG_BYTES */
+    uint32_t inflight_max;       /* MsgApp in flight per follower; must be positive */
+    uint64_t inflight_bytes_max; /* 0 = unlimited, otherwise >= msg_bytes_max */
     bool check_quorum;
     bool pre_vote;
     enum raft_read_mode read_mode;
-    bool no_conf_validation; /* accept conf changes that the current configuration contradicts */
+    bool no_conf_validation; /* accept conf changes that are invalid in the current state */
     bool step_down_on_removal;
-    bool apply_unstable; /* hand out committed entries before they are locally durable: only for
-                            callers that write before they apply (the golden scripts' sync form) */
-    bool
-        unsafe_early_vote_requests; /* ask for votes before the term is durable.  Unsafe: etcd's raft does it
-                            with asynchronous writes, and its golden scripts show it */
-    /* Called with each decision, for log lines and golden scripts (trace.h); may be NULL. */
+    /* Return committed entries before they are durable locally. Only for callers that write before
+     * they apply, such as the synchronous golden scripts. */
+    bool apply_unstable;
+    /* Send MsgVote before the new term is durable. This is unsafe. It exists because etcd's raft
+     * does so with asynchronous writes, and its golden scripts expect it. */
+    bool unsafe_early_vote_requests;
+    /* Receives every trace event (trace.h), for logging and golden scripts. May be NULL. */
     void (*trace)(void *arg, const struct raft *r, const struct raft_trace_line *line);
     void *trace_arg;
 };
 
-/* What storage held at start. */
+/* Persistent state loaded at startup. */
 struct raft_boot {
     struct raft_hard_state hard;
-    struct raft_conf_state conf; /* of the applied state, not of the log's end */
-    struct raft_entry_id base;   /* last entry that is compacted away; {0, 0} for a whole log */
-    const struct raft_entry *entries; /* base.index + 1 ...; referenced, not consumed */
+    struct raft_conf_state conf; /* configuration at the applied index */
+    struct raft_entry_id base;   /* last compacted entry; {0, 0} if there is none */
+    /* from base.index + 1; raft takes its own references */
+    const struct raft_entry *entries;
     size_t entry_count;
-    raft_index applied;            /* >= base.index, or 0 = base.index */
-    struct raft_snapshot snapshot; /* newest that can be sent; index 0 = none yet */
+    raft_index applied;            /* >= base.index; 0 means base.index */
+    struct raft_snapshot snapshot; /* newest snapshot to send; index 0 = none */
 };
 
-/* What the storage write of one update is to be acknowledged with. */
+/* Identifies the storage write of one Ready. Passed back in RAFT_EV_APPENDED. */
 struct raft_append_ack {
-    raft_term term;            /* at the time of the update */
-    struct raft_entry_id last; /* index 0: no entries are acknowledged */
-    raft_index snapshot_index; /* 0: no snapshot */
+    raft_term term;            /* term when the Ready was created */
+    struct raft_entry_id last; /* last entry written; index 0 = none */
+    raft_index snapshot_index; /* 0 = no snapshot */
 };
 
+/* The comments name the fields of struct raft_event that each type uses. */
 enum raft_event_type {
     RAFT_EV_TICK,
     RAFT_EV_MESSAGE,         /* message */
-    RAFT_EV_PROPOSE,         /* entries: type and data count, term and index are set by raft */
-    RAFT_EV_CAMPAIGN,        /* start an election now */
-    RAFT_EV_READ_INDEX,      /* context comes back in update.reads */
+    RAFT_EV_PROPOSE,         /* entries (type and data); raft assigns term and index */
+    RAFT_EV_CAMPAIGN,        /* starts an election now */
+    RAFT_EV_READ_INDEX,      /* context; returned in raft_ready.reads */
     RAFT_EV_APPENDED,        /* ack */
     RAFT_EV_APPLIED,         /* index */
-    RAFT_EV_ENTRIES_READ,    /* read, entries; entry_count 0: gone, send a snapshot instead */
+    RAFT_EV_ENTRIES_READ,    /* read, entries; with no entries, raft sends a snapshot */
     RAFT_EV_UNREACHABLE,     /* member */
     RAFT_EV_SNAPSHOT_STATUS, /* member, failed */
     RAFT_EV_TRANSFER_LEADER, /* member = the transferee */
     RAFT_EV_FORGET_LEADER,
-    RAFT_EV_PEER_DOWN, /* member: its process has ended, as far as can be seen from here (fast_election.c) */
+    RAFT_EV_PEER_DOWN, /* member; its process appears to have exited (fast_election.c) */
 };
 
-/* "Read entries [lo, hi) back from the WAL for member to, at least one, up to bytes_max." */
+/* Request to read evicted entries [lo, hi) from the WAL for follower `to`. The caller reads at
+ * least one entry and stops at `bytes_max`. */
 struct raft_log_read {
     uint64_t to;
     raft_index lo;
     raft_index hi;
-    uint64_t bytes_max; /* encoded size; may be 0 = one entry */
-    raft_term term;     /* of this raft, to recognise a stale answer */
+    uint64_t bytes_max; /* encoded size; 0 = one entry */
+    raft_term term;     /* current term, to detect a stale result */
 };
 
 struct raft_event {
@@ -144,7 +140,7 @@ struct raft_event {
         struct {
             const struct raft_entry *entries;
             size_t entry_count;
-            struct raft_log_read read; /* ENTRIES_READ: the request, as it was given */
+            struct raft_log_read read; /* ENTRIES_READ: the original request */
         };
         struct raft_context context;
         struct raft_append_ack ack;
@@ -159,49 +155,54 @@ struct raft_event {
 enum raft_drop_reason {
     RAFT_DROP_NONE,
     RAFT_DROP_NO_LEADER,
-    RAFT_DROP_NOT_A_MEMBER,    /* this leader was removed */
-    RAFT_DROP_TRANSFERRING,    /* leadership is being handed over */
-    RAFT_DROP_UNCOMMITTED,     /* uncommitted_bytes_max */
-    RAFT_DROP_BAD_CONF_CHANGE, /* entry data cannot be read */
-    RAFT_DROP_TOO_MANY_READS,  /* RAFT_PENDING_READS_MAX */
+    RAFT_DROP_NOT_A_MEMBER,    /* this leader was removed from the cluster */
+    RAFT_DROP_TRANSFERRING,    /* a leadership transfer is in progress */
+    RAFT_DROP_UNCOMMITTED,     /* uncommitted_bytes_max would be exceeded */
+    RAFT_DROP_BAD_CONF_CHANGE, /* the conf change cannot be decoded */
+    RAFT_DROP_TOO_MANY_READS,  /* RAFT_PENDING_READS_MAX is reached */
 };
 
-/* What a leader has shown, or counts on, that this member's log does not have. */
+/* An entry on which the leader's log and this member's committed or acknowledged log disagree. */
 struct raft_log_conflict {
-    uint64_t from;         /* the leader; 0: there was none */
-    raft_index index;      /* of the entry */
-    raft_term local_term;  /* 0: we have none there, or do not know its term any more */
-    raft_term leader_term; /* 0: not told */
+    uint64_t from;         /* the leader's ID; 0 = no conflict has occurred */
+    raft_index index;      /* index of the entry */
+    raft_term local_term;  /* 0 if the entry is missing or compacted */
+    raft_term leader_term; /* 0 if the message did not include it */
 };
 
+/* Result of a ReadIndex request. */
 struct raft_read_state {
-    raft_index index; /* serve when applied >= index */
+    raft_index index; /* serve the read once applied >= index */
     struct raft_context context;
 };
 
+/* The work that has accumulated since the previous raft_ready() call. */
 struct raft_ready {
+    /* True if `role` or `leader` differs from the previous Ready. */
     bool soft_changed;
     enum raft_role role;
     uint64_t leader; /* 0 = none */
 
-    /* One storage write.  Without has_append there is nothing to write or to wait for. */
+    /* The following fields describe one storage write. If `has_append` is false, there is nothing
+     * to write or wait for. */
     bool has_append;
-    bool must_sync; /* false (only the commit index moved, or only messages wait their turn): the
-                       write needs no sync; messages_synced and ack wait for earlier writes only */
+    /* False if only the commit index changed or only messages are queued. The write then needs no
+     * fsync, and `messages_synced` and `ack` wait only for earlier writes. */
+    bool must_sync;
     bool hard_changed;
     struct raft_hard_state hard;
-    const struct raft_entry *entries; /* the log is cut at entries[0].index, then these follow */
+    const struct raft_entry *entries; /* replace the log from entries[0].index on */
     size_t entry_count;
-    const struct raft_snapshot *snapshot; /* to install before entries are appended; NULL = none */
-    const struct raft_message *messages_synced; /* MsgVote; answers to MsgApp and votes */
+    const struct raft_snapshot *snapshot;       /* install before the entries; NULL = none */
+    const struct raft_message *messages_synced; /* MsgVote, MsgAppResp and vote responses */
     size_t messages_synced_count;
     bool needs_ack;
     struct raft_append_ack ack;
 
-    const struct raft_message *messages; /* may overtake the write */
+    const struct raft_message *messages; /* may be sent before the write */
     size_t message_count;
 
-    const struct raft_entry *committed; /* to apply, in order */
+    const struct raft_entry *committed; /* entries to apply, in order */
     size_t committed_count;
 
     const struct raft_read_state *reads;
@@ -210,44 +211,75 @@ struct raft_ready {
     size_t log_read_count;
 };
 
-/* ERR_INVALID for a wrong config, ERR_CORRUPT when boot contradicts itself. */
+/* Creates a follower from the persistent state in `boot`. Free it with raft_destroy().
+ *
+ * Returns ERR_INVALID for an invalid config and ERR_CORRUPT if `boot` is inconsistent. */
 MUST_USE int raft_create(const struct raft_config *config, const struct raft_boot *boot,
                          struct raft **out_raft);
+/* Frees `r` and releases its entries. Accepts NULL. */
 void raft_destroy(struct raft *r);
 
-/* First start of a cluster: RAFT_ENTRY_CONF_CHANGE entries that add the members, committed at once
- * at term 1 (peer-protocol 5.1).  The log must be empty. */
+/* Initializes a new cluster. `entries` are RAFT_ENTRY_CONF_CHANGE entries that add the initial
+ * members. They are committed immediately at term 1 (peer-protocol 5.1).
+ *
+ * Returns ERR_INVALID if the log is not empty or the entries are missing or invalid. */
 MUST_USE int raft_bootstrap(struct raft *r, const struct raft_entry *entries, size_t count);
 
+/* Processes one event. Returns 0 or:
+ *   ERR_DROPPED    A proposal or read was rejected; see raft_drop_reason().
+ *   ERR_NOT_FOUND  The message is a response from a member outside the configuration.
+ *   ERR_MALFORMED  No correct member sends this message. Close the connection.
+ *   ERR_CORRUPT    The local log conflicts with the leader's committed log, because a disk was
+ *                  rolled back or lost data; see raft_log_conflict(). Also returned if entries read
+ *                  from the WAL do not match the log. The member must stop. */
 MUST_USE int raft_step(struct raft *r, const struct raft_event *ev);
-enum raft_drop_reason raft_drop_reason(const struct raft *r);     /* of the last ERR_DROPPED */
-struct raft_log_conflict raft_log_conflict(const struct raft *r); /* of the last ERR_CORRUPT */
+/* Returns the reason for the last ERR_DROPPED. */
+enum raft_drop_reason raft_drop_reason(const struct raft *r);
+/* Returns the conflict that caused the last ERR_CORRUPT from a message. */
+struct raft_log_conflict raft_log_conflict(const struct raft *r);
+/* Returns true if raft_ready() would return any work. */
 bool raft_has_ready(const struct raft *r);
+/* Returns the accumulated work and invalidates the previous Ready. The caller must process all of
+ * it. */
 void raft_ready(struct raft *r, struct raft_ready *out_ready);
 
-/* A committed conf-change entry is being applied.  A refused change is passed with node_id 0.
- * ERR_INVALID: the change is impossible in this configuration; nothing was changed. */
+/* Applies a committed membership change and stores the new configuration in `out_conf`. If the
+ * state machine rejected the change, pass it with node_id 0.
+ *
+ * Returns ERR_INVALID, and changes nothing, if the change is impossible in the current
+ * configuration. */
 MUST_USE int raft_apply_conf_change(struct raft *r, const struct raft_conf_change_v2 *cc,
                                     struct raft_conf_state *out_conf);
-/* The snapshot that followers below the log get from now on. */
+/* Sets the snapshot that is sent to followers that need compacted entries. Its index must be
+ * committed. */
 void raft_set_snapshot(struct raft *r, const struct raft_snapshot *snapshot);
-/* Forgets entries <= index; index <= applied.  Call only when they are in a snapshot. */
+/* Discards the entries up to `index`. They must be applied and covered by a snapshot (Raft paper
+ * 7). */
 void raft_log_compact(struct raft *r, raft_index index);
 
-/* Entry data of a conf change (raftpb bytes).  decode: ERR_MALFORMED, ERR_LIMIT. */
+/* Decodes the payload of a conf change entry of either version. `out_cc->context` points into
+ * `data`.
+ *
+ * Returns ERR_MALFORMED, ERR_LIMIT (too many changes) or ERR_INVALID (`type` is not a conf
+ * change). */
 MUST_USE int raft_conf_change_decode(enum raft_entry_type type, struct slice data,
                                      struct raft_conf_change_v2 *out_cc);
-/* V1 with its id; for type RAFT_ENTRY_CONF_CHANGE. */
+/* Decodes a RAFT_ENTRY_CONF_CHANGE payload, including its request ID. Returns 0 or
+ * ERR_MALFORMED. */
 MUST_USE int raft_conf_change_v1_decode(struct slice data, struct raft_conf_change *out_cc);
+/* Appends `cc` to `out` as a raftpb.ConfChange. */
 void raft_conf_change_v1_encode(const struct raft_conf_change *cc, struct buf *out);
+/* Appends `cc` to `out` as a raftpb.ConfChangeV2. */
 void raft_conf_change_v2_encode(const struct raft_conf_change_v2 *cc, struct buf *out);
 
-/* Log queries.  Bounds: compacted < first <= last. */
-raft_index raft_log_first_index(const struct raft *r); /* first that is not compacted */
+/* Returns the first index that is not compacted. */
+raft_index raft_log_first_index(const struct raft *r);
+/* Returns the last index, which is first - 1 if the log is empty. */
 raft_index raft_log_last_index(const struct raft *r);
-/* ERR_NOT_FOUND outside [first - 1, last]. */
+/* Looks up the term of entry `index`. Returns ERR_NOT_FOUND outside [first - 1, last]. */
 MUST_USE int raft_log_term(const struct raft *r, raft_index index, raft_term *out_term);
-/* Entries [lo, hi) when all are in memory, else NULL; every entry above applied is. */
+/* Returns entries [lo, hi), or NULL if the range is empty or not entirely in memory. Unapplied
+ * entries are always in memory. The pointer is valid until the next mutating call. */
 const struct raft_entry *raft_log_entries(const struct raft *r, raft_index lo, raft_index hi);
 
 enum raft_progress_state {
@@ -256,6 +288,7 @@ enum raft_progress_state {
     RAFT_PROGRESS_SNAPSHOT,
 };
 
+/* The leader's view of one member. The fields are described in progress.h. */
 struct raft_member_status {
     uint64_t id;
     enum raft_progress_state state;
@@ -273,21 +306,23 @@ struct raft_status {
     struct raft_hard_state hard;
     enum raft_role role;
     uint64_t leader;
-    uint64_t transferee; /* 0 = none */
+    uint64_t transferee; /* target of a leadership transfer; 0 = none */
     raft_index applied;
     raft_index last_index;
     bool is_learner;
-    size_t log_bytes; /* in memory */
+    size_t log_bytes; /* memory used by the log */
     size_t pending_reads;
 };
 
+/* Fills `out_status` with the current state. */
 void raft_status(const struct raft *r, struct raft_status *out_status);
+/* Copies the active configuration to `out_conf`. */
 void raft_conf_state(const struct raft *r, struct raft_conf_state *out_conf);
-/* Members by ascending id; meaningful on the leader.  Returns how many there are; writes at most
- * max. */
+/* Writes the status of up to `max` members, sorted by ID, and returns the total number of members.
+ * The replication fields are meaningful only on the leader. */
 size_t raft_member_statuses(const struct raft *r, struct raft_member_status *out, size_t max);
 
-/* Walks every invariant; aborts on a broken one.  For tests and the simulator. */
+/* Asserts all invariants. For tests and the simulator. */
 void raft_check(const struct raft *r);
 
 #endif

@@ -1,12 +1,9 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * raft/raftpb: see raftpb.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "raft/raftpb.h"
 
 #include "raft/scan.h"
 
-/* One byte each: field numbers are below 16. */
+/* Field numbers are below 16, so each tag is one byte. */
 #define TAG_VARINT(field) ((uint8_t)((field) << 3))
 #define TAG_LEN(field) ((uint8_t)((field) << 3 | 2))
 
@@ -127,7 +124,7 @@ void raftpb_conf_state_encode(struct buf *out, const struct raft_conf_state *cs,
                               enum raftpb_encoding encoding)
 {
     ensure(cs->voters.count <= RAFT_MEMBERS_MAX);
-    (void)encoding; /* raft sets auto_leave in every version */
+    (void)encoding; /* every etcd version writes auto_leave */
     put_ids(out, 1, &cs->voters);
     put_ids(out, 2, &cs->learners);
     put_ids(out, 3, &cs->voters_outgoing);
@@ -154,7 +151,7 @@ static int ids_add(struct raft_ids *ids, uint64_t id)
     return 0;
 }
 
-/* A list field comes one id at a time or packed. */
+/* Accepts both the packed and the unpacked form of a repeated field. */
 static int ids_scan(struct scan *s, struct raft_ids *ids)
 {
     if (s->type == SCAN_VARINT) {
@@ -204,7 +201,7 @@ int raftpb_conf_state_decode(struct slice in, struct raft_conf_state *out)
 
 /* ---- Snapshot ---- */
 
-/* Appends a sub-message: its length is not known before it is written. */
+/* Encodes into a temporary buffer first, because the length precedes the nested message. */
 static void put_conf_state(struct buf *out, unsigned field, const struct raft_conf_state *cs,
                            enum raftpb_encoding encoding)
 {

@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/raftpb: the bytes of raft's persistent values: Entry, HardState, ConfState, Snapshot,
- * ConfChange, and of walpb's Snapshot and the WAL metadata.
+ * Protobuf encoding of Raft's persistent values (Entry, HardState, ConfState, Snapshot, ConfChange)
+ * and of the WAL's snapshot and metadata records.
  *
- * Problem     3.5/3.6 write every scalar, zero included; 3.7 writes only what was set. Every reader
- *             takes both, but a member at a level should write what that level writes.
- * Design      Scanning decoders: every field optional, default 0, unknown fields skipped, the last
- *             of a repeated scalar wins, packed lists taken. Encoders append to a buf and take the
- *             emission as an argument.
- * Ownership   Decoded slices live as long as the input.
- * Thread      any.
- * Failure     ERR_MALFORMED (wire format, unknown enum value), ERR_LIMIT (more than
- *             RAFT_MEMBERS_MAX ids in a list).  Out values untouched on failure.
- * See         storage-formats 3.4, 4.1; peer-protocol 3.1-3.4; test/unit/raft/raftpb_test.c.
+ * etcd 3.5 and 3.6 write every scalar field, including zeros. etcd 3.7 writes only fields that were
+ * set. Every version reads both forms. Encoders take the form as an argument, so that a member
+ * writes the same bytes as the etcd version it emulates. They append to `out`.
+ *
+ * Decoders treat every field as optional with default 0, skip unknown fields, keep the last value
+ * of a duplicated scalar and accept packed lists. Decoded slices point into the input. Decoders
+ * return ERR_MALFORMED (invalid wire format or enum value) or ERR_LIMIT (more than RAFT_MEMBERS_MAX
+ * IDs in a list) and then leave `out` unchanged.
+ *
+ * Thread: any.
+ * See storage-formats 3.4, 4.1; peer-protocol 3.1-3.4; test/unit/raft/raftpb_test.c.
  */
 #ifndef RAFT_RAFTPB_H
 #define RAFT_RAFTPB_H
@@ -21,32 +22,37 @@
 #include "raft/types.h"
 
 enum raftpb_encoding {
-    RAFTPB_ZEROS,  /* 3.5, 3.6: scalars equal to 0 are written */
-    RAFTPB_SPARSE, /* 3.7: Entry.Type of a normal entry and a ConfChange.id of 0 are left out */
+    RAFTPB_ZEROS,  /* 3.5 and 3.6: write scalars that are 0 */
+    RAFTPB_SPARSE, /* 3.7: omit Entry.Type and ConfChange.id when they are 0 */
 };
 
 enum { RAFTPB_ENTRY_HEAD_MAX = 40 };
 
 /* ---- Entry ---- */
 
-/* Everything before the data bytes (tag and length of data included); returns the length. */
+/* Encodes everything before the payload, including the payload's tag and length. Returns the number
+ * of bytes written. */
 size_t raftpb_entry_head(const struct raft_entry *e, enum raftpb_encoding encoding,
                          uint8_t out[RAFTPB_ENTRY_HEAD_MAX]);
+/* Encodes a raftpb.Entry. */
 void raftpb_entry_encode(struct buf *out, const struct raft_entry *e,
                          enum raftpb_encoding encoding);
-/* out->data borrows from in; out->owner is NULL. */
+/* Decodes a raftpb.Entry. `out->data` points into `in`, and `out->owner` is NULL. */
 MUST_USE int raftpb_entry_decode(struct slice in, struct raft_entry *out);
 
 /* ---- HardState ---- */
 
+/* Encodes a raftpb.HardState. */
 void raftpb_hard_state_encode(struct buf *out, const struct raft_hard_state *hs);
+/* Decodes a raftpb.HardState. */
 MUST_USE int raftpb_hard_state_decode(struct slice in, struct raft_hard_state *out);
 
 /* ---- ConfState ---- */
 
+/* Encodes a raftpb.ConfState. Both encodings give the same bytes. */
 void raftpb_conf_state_encode(struct buf *out, const struct raft_conf_state *cs,
                               enum raftpb_encoding encoding);
-/* Lists come out ascending and unique, whatever the order in the input. */
+/* Decodes a raftpb.ConfState. The ID lists are sorted and deduplicated. */
 MUST_USE int raftpb_conf_state_decode(struct slice in, struct raft_conf_state *out);
 
 /* ---- Snapshot (the `.snap` file, MsgSnap) ---- */
@@ -56,22 +62,29 @@ struct raftpb_snapshot {
     struct raft_snapshot_meta meta;
 };
 
+/* Encodes a raftpb.SnapshotMetadata. */
 void raftpb_snapshot_meta_encode(struct buf *out, const struct raft_snapshot_meta *m,
                                  enum raftpb_encoding encoding);
+/* Decodes a raftpb.SnapshotMetadata. */
 MUST_USE int raftpb_snapshot_meta_decode(struct slice in, struct raft_snapshot_meta *out);
+/* Encodes a raftpb.Snapshot. Empty `data` is omitted. */
 void raftpb_snapshot_encode(struct buf *out, struct slice data, const struct raft_snapshot_meta *m,
                             enum raftpb_encoding encoding);
+/* Decodes a raftpb.Snapshot. */
 MUST_USE int raftpb_snapshot_decode(struct slice in, struct raftpb_snapshot *out);
 
 /* ---- ConfChange ---- */
 
+/* Encodes a raftpb.ConfChange. */
 void raftpb_conf_change_encode(struct buf *out, const struct raft_conf_change *cc,
                                enum raftpb_encoding encoding);
+/* Decodes a raftpb.ConfChange. */
 MUST_USE int raftpb_conf_change_decode(struct slice in, struct raft_conf_change *out);
 
 enum { RAFTPB_CHANGES_MAX = RAFT_MEMBERS_MAX };
 
-/* Never written by etcd; read so that a foreign log is refused with a reason. */
+/* etcd never writes a ConfChangeV2. It is decoded so that a log from another program can be
+ * rejected with a clear error. */
 struct raftpb_conf_change_v2 {
     uint32_t transition;
     uint32_t count;
@@ -82,13 +95,16 @@ struct raftpb_conf_change_v2 {
     struct slice context;
 };
 
+/* Decodes a raftpb.ConfChangeV2. */
 MUST_USE int raftpb_conf_change_v2_decode(struct slice in, struct raftpb_conf_change_v2 *out);
 
 /* ---- walpb.Snapshot and Metadata ---- */
 
-/* conf_state is written for index > 0 (mandatory there, storage-formats 4.2). */
+/* Encodes a walpb.Snapshot. The conf state is written if index > 0, where it is mandatory
+ * (storage-formats 4.2). */
 void raftpb_wal_snapshot_encode(struct buf *out, const struct raft_snapshot_meta *m,
                                 enum raftpb_encoding encoding);
+/* Decodes a walpb.Snapshot. */
 MUST_USE int raftpb_wal_snapshot_decode(struct slice in, struct raft_snapshot_meta *out);
 
 struct wal_metadata {
@@ -96,7 +112,9 @@ struct wal_metadata {
     uint64_t cluster_id;
 };
 
+/* Encodes the WAL's metadata record. */
 void raftpb_metadata_encode(struct buf *out, const struct wal_metadata *m);
+/* Decodes the WAL's metadata record. */
 MUST_USE int raftpb_metadata_decode(struct slice in, struct wal_metadata *out);
 
 #endif

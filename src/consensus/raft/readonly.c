@@ -89,7 +89,7 @@ void raft_readonly_ack(struct raft_readonly *ro, uint64_t from, const struct raf
     }
     uint64_t seq = load_le64(context->bytes);
     if (seq > ro->confirmed + waiting_count(ro)) {
-        return; /* never asked */
+        return; /* R2: this number was never sent */
     }
     for (uint32_t i = 0; i < ro->ack_count; i++) {
         if (ro->acks[i].id == from) {

@@ -1,20 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/readonly: reads at a leader that wait for proof that it still leads.
+ * The leader's queue of ReadIndex requests that wait for a quorum to confirm its leadership.
  *
- * Problem     A leader that was deposed without knowing it would answer with old state; a round of
- *             heartbeats for each read would cost more than a write.
- * Design      Requests are numbered in arrival order. A heartbeat carries, as its context, the
- *             number of the newest waiting request (8 bytes, little-endian); its echo confirms
- *             that request and all before it. When a quorum of voters has echoed n, requests <= n
- *             may be answered with the commit index that held when they arrived. Requests that
- *             come before the leader committed an entry of its own term wait in `early`: until
- *             then the commit index may be behind what was acknowledged elsewhere.
- * Invariants  R1 numbers leave in order, each once. R2 an echo above the newest number was never
- *             asked for and is ignored. R3 a new term or role forgets all numbers, so an old echo
- *             proves nothing.
- * Limits      RAFT_PENDING_READS_MAX over both lists.
- * See         peer-protocol 5.7; Ongaro's dissertation, 6.4.
+ * A deposed leader that has not noticed yet would serve stale data, so every read needs a round of
+ * heartbeats (thesis 6.4). One round can confirm many reads. Requests get sequence numbers in
+ * arrival order. A heartbeat carries the newest number as its context (8 bytes, little-endian), and
+ * the response echoes it. When a quorum has echoed n, all requests up to n are released, each with
+ * the commit index at the time it was queued.
+ *
+ * Until the leader has committed an entry of its own term, its commit index may be too low.
+ * Requests wait in `before_first_commit` during that time. RAFT_PENDING_READS_MAX limits both lists
+ * together. See peer-protocol 5.7.
+ *
+ * Invariants:
+ * R1  Requests are released in order, each once.
+ * R2  An echo above the newest sequence number is ignored.
+ * R3  A change of term or role discards all sequence numbers and echoes.
  */
 #ifndef RAFT_READONLY_H
 #define RAFT_READONLY_H
@@ -23,11 +24,12 @@
 #include "raft/tracker.h"
 
 struct raft_read_request {
-    uint64_t from; /* the member that asked; our own id for local reads */
+    uint64_t from; /* requesting member; 0 or the local ID for a local read */
     raft_index index;
     struct raft_context context;
 };
 
+/* The highest sequence number that member `id` has echoed. */
 struct raft_read_ack {
     uint64_t id;
     uint64_t seq;
@@ -35,28 +37,37 @@ struct raft_read_ack {
 
 struct raft_readonly {
     RAFT_VEC(struct raft_read_request) waiting;
-    size_t waiting_head; /* requests before it are answered */
+    size_t waiting_head; /* first request that is not released yet */
     RAFT_VEC(struct raft_read_request) before_first_commit;
-    uint64_t confirmed; /* number of the last request that left `waiting` */
+    uint64_t confirmed; /* sequence number of the last released request */
     uint32_t ack_count;
     struct raft_read_ack acks[RAFT_PROGRESS_MAX];
 };
 
+/* Frees both lists. */
 void raft_readonly_deinit(struct raft_readonly *ro);
-/* Forgets all requests and acknowledgements (new term or role). */
+/* Discards the waiting requests and all echoes. Keeps `before_first_commit`, whose requests have no
+ * index or sequence number yet. */
 void raft_readonly_reset(struct raft_readonly *ro);
+/* Returns the number of requests in both lists. */
 size_t raft_readonly_count(const struct raft_readonly *ro);
+/* Returns true if RAFT_PENDING_READS_MAX is reached. */
 bool raft_readonly_is_full(const struct raft_readonly *ro);
+/* Stores a request until the first commit of the term. The queue must not be full. */
 void raft_readonly_defer(struct raft_readonly *ro, const struct raft_read_request *req);
+/* Queues a request under the next sequence number. The queue must not be full. */
 void raft_readonly_add(struct raft_readonly *ro, const struct raft_read_request *req);
-/* Context of heartbeats; empty when nothing waits. */
+/* Returns the context for the next heartbeat. It is empty if no request is waiting. */
 struct raft_context raft_readonly_context(const struct raft_readonly *ro);
-/* An echo of a member.  Contexts that are not ours are ignored. */
+/* Records the context that member `from` echoed. Ignores contexts that this queue cannot have
+ * issued. */
 void raft_readonly_ack(struct raft_readonly *ro, uint64_t from, const struct raft_context *context);
-/* Requests that are confirmed now; *out_count of them, borrowed until the next add. */
+/* Removes and returns the `*out_count` requests that a quorum of `conf` has confirmed. They are
+ * valid until the next raft_readonly_add(). */
 const struct raft_read_request *raft_readonly_advance(struct raft_readonly *ro,
                                                       const struct raft_conf_state *conf,
                                                       size_t *out_count);
+/* Asserts the size limit and R2. */
 void raft_readonly_check(const struct raft_readonly *ro);
 
 #endif

@@ -1,4 +1,11 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Membership changes: validates proposed conf changes and activates applied ones (thesis chapter
+ * 4).
+ *
+ * As in etcd, a configuration takes effect when its entry is applied. In the thesis it takes effect
+ * when the entry is appended.
+ */
 #include "base/thread_role.h"
 #include "raft/internal.h"
 
@@ -46,7 +53,7 @@ void raft_conf_state(const struct raft *r, struct raft_conf_state *out_conf)
     *out_conf = r->tracker.members.conf;
 }
 
-/* Alone, nobody is ever sent an old entry: memory only holds what is not applied. */
+/* A single-member cluster never sends old entries, so it needs less memory for the log. */
 static void update_log_limit(struct raft *r)
 {
     const struct raft_members *m = &r->tracker.members;
@@ -66,8 +73,8 @@ void raft_switch_config(struct raft *r, const struct raft_members *members)
         return;
     }
     if (self == NULL || r->is_learner) {
-        /* Removed or demoted: it may go on leading a group that it is not part of, until the
-         * change is known there (Raft 6). */
+        /* The leader was removed or demoted (Raft paper 6, thesis 4.2.2). Without
+         * step_down_on_removal it continues to lead a cluster in which it has no vote. */
         if (r->config.step_down_on_removal) {
             raft_become_follower(r, r->term, 0);
         }
@@ -78,7 +85,8 @@ void raft_switch_config(struct raft *r, const struct raft_members *members)
     }
 }
 
-/* The new configuration may commit more, and new members are probed without waiting. */
+/* The new quorum may commit more entries. New members are probed without waiting for a
+ * heartbeat. */
 static void catch_up_members(struct raft *r)
 {
     struct raft_members *m = &r->tracker.members;
@@ -106,6 +114,7 @@ int raft_conf_proposal_check(struct raft *r, const struct raft_entry *e, raft_in
     if (raft_conf_change_decode(e->type, e->data, &cc) != 0) {
         return raft_drop(r, RAFT_DROP_BAD_CONF_CHANGE);
     }
+    /* Thesis 4.1: only one configuration change may be in progress at a time. */
     bool is_pending = r->pending_conf_index > r->log.applied;
     bool is_joint = r->tracker.members.conf.voters_outgoing.count > 0;
     bool wants_leave = cc.count == 0;
@@ -124,7 +133,7 @@ int raft_conf_proposal_check(struct raft *r, const struct raft_entry *e, raft_in
     return 0;
 }
 
-/* All that led into the joint configuration is applied: leave it, by an empty V2 change. */
+/* Raft paper 6: the second phase of joint consensus, proposed as an empty ConfChangeV2. */
 void raft_maybe_auto_leave(struct raft *r)
 {
     struct raft_entry leave = {.type = RAFT_ENTRY_CONF_CHANGE_V2};

@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/scan: walks the fields of one protobuf message of raft or of the log; for this folder and
+ * Strict, inline protobuf field scanner for Raft messages and WAL records. Also used by
  * member/peer.
  *
- * Problem     There is wire/scan already, and two scanners are one too many. But raftpb's and
- *             walpb's decoders refuse a known field of another wire type, where the client API's
- *             take it for an unknown one (Go's generated code differs so, too): a record that is
- *             damaged or foreign must be told. And every record of a log at a start, and every
- *             entry of a MsgApp, passes here: by way of wire/scan a record with its entry took 260
- *             instructions more, a quarter more time.
- * Design      Inline, no groups (no etcd writes any into these), the first error ends the walk.
- * Failure     ERR_MALFORMED in err.
+ * It is separate from wire/scan for two reasons. First, it rejects a known field with the wrong
+ * wire type, as etcd's raftpb and walpb decoders do, which detects corrupt or foreign records. The
+ * client API treats such a field as unknown. Second, it is on the hot path of WAL replay and MsgApp
+ * decoding: wire/scan cost 260 more instructions (25 % more time) per record.
+ *
+ * Groups are not supported, because etcd never writes them here. The first error ends the scan and
+ * sets `err` to ERR_MALFORMED.
  */
 #ifndef RAFT_SCAN_H
 #define RAFT_SCAN_H
@@ -26,22 +25,25 @@ struct scan {
     const uint8_t *end;
     uint32_t field;
     unsigned type;
-    uint64_t number;    /* VARINT */
-    struct slice bytes; /* LEN */
+    uint64_t number;    /* value of a SCAN_VARINT field */
+    struct slice bytes; /* value of a SCAN_LEN field; points into the input */
     int err;
 };
 
+/* Starts scanning the message `in`. */
 static inline void scan_init(struct scan *s, struct slice in)
 {
     *s = (struct scan){.p = in.data, .end = in.len == 0 ? in.data : in.data + in.len};
 }
 
+/* Records ERR_MALFORMED and returns false. */
 static inline bool scan_fail(struct scan *s)
 {
     s->err = ERR_MALFORMED;
     return false;
 }
 
+/* Consumes one varint. Returns false if it is truncated or invalid. */
 static inline bool scan_varint(struct scan *s, uint64_t *out)
 {
     size_t n = s->p == s->end ? 0 : varint_get(s->p, (size_t)(s->end - s->p), out);
@@ -49,6 +51,7 @@ static inline bool scan_varint(struct scan *s, uint64_t *out)
     return n != 0;
 }
 
+/* Skips `len` bytes. Fails the scan if fewer remain. */
 static inline bool scan_fixed(struct scan *s, size_t len)
 {
     if ((size_t)(s->end - s->p) < len) {
@@ -58,7 +61,8 @@ static inline bool scan_fixed(struct scan *s, size_t len)
     return true;
 }
 
-/* False at the end of the message and on an error (s->err). */
+/* Advances to the next field. Returns false at the end of the message or on an error (see
+ * `s->err`). */
 static inline bool scan_next(struct scan *s)
 {
     uint64_t tag = 0;
@@ -86,7 +90,7 @@ static inline bool scan_next(struct scan *s)
     }
 }
 
-/* The number of the current field, which must be a varint. */
+/* Stores the current field in `*out`. Fails the scan if it is not a varint. */
 static inline void scan_u64(struct scan *s, uint64_t *out)
 {
     if (s->type != SCAN_VARINT) {
@@ -97,6 +101,7 @@ static inline void scan_u64(struct scan *s, uint64_t *out)
     *out = s->number;
 }
 
+/* Stores the current field in `*out`. Fails the scan if it is not length-delimited. */
 static inline void scan_bytes(struct scan *s, struct slice *out)
 {
     if (s->type != SCAN_LEN) {

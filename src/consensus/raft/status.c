@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/status: invariants (internal.h, log.h, tracker.h, progress.h), and what others may ask about.
+ * Status and log queries, and the invariant checks of raft_check().
  */
 #include "raft/internal.h"
 
@@ -34,7 +34,7 @@ static void check_members(const struct raft *r)
 void raft_check(const struct raft *r)
 {
     raft_log_check(&r->log);
-    /* A snapshot that the log starts from may be of a later term than we ever saw. */
+    /* The log may start from a snapshot whose term is above the current term. */
     ensure(r->log.len == 0 || raft_log_last_id(&r->log).term <= r->term);
     ensure(r->prev_hard.term <= r->term);
     ensure(r->prev_hard.commit <= r->log.committed);

@@ -7,8 +7,9 @@
 
 struct trace_text {
     enum log_level level;
-    /* %x %d next value; %m message type; %r role; %P subject as progress; %V subject as conf
-     * change; %C configuration, %L log, %E voters of the raft. */
+    /* Directives: %x and %d print the next value in hex or decimal, %m as a message type and %r as
+     * a role. %P and %V print the subject as a progress or a conf change. %C, %L and %E print the
+     * raft's configuration, log and voters. */
     const char *format;
 };
 
@@ -273,8 +274,8 @@ static void text_directive(struct buf *out, char d, const struct raft *r,
 {
     switch (d) {
     case 'x': buf_printf(out, "%" PRIx64, line->v[(*next)++]); break;
-    case 'y': buf_printf(out, "%" PRIx64, line->v[*next - 1]); break; /* the last one again */
-    case 'z': buf_printf(out, "%" PRIu64, line->v[0]); break;         /* the first one again */
+    case 'y': buf_printf(out, "%" PRIx64, line->v[*next - 1]); break; /* repeat previous */
+    case 'z': buf_printf(out, "%" PRIu64, line->v[0]); break;         /* repeat first */
     case 'd': buf_printf(out, "%" PRIu64, line->v[(*next)++]); break;
     case 'm': buf_append_cstr(out, raft_text_message_type((unsigned)line->v[(*next)++])); break;
     case 'r': buf_append_cstr(out, raft_text_role((enum raft_role)line->v[(*next)++])); break;

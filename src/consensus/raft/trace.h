@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/trace: what raft decided, as values; texts are made by whoever listens.
+ * Structured trace events for Raft's decisions. text.h formats them.
  *
- * Each kind names the numbers in v, in order, and the subject pointer if there is one.  They follow
- * the log lines of etcd's raft one by one, so that a listener can print the same words (the golden
- * scripts' driver does).  Without a listener a trace costs one test of a pointer.
+ * Each kind corresponds to one log line of etcd's raft, so a listener can print the same text. The
+ * comment on a kind lists the values in `v`, in order, and the type of `subject` if there is one.
+ * Without a listener, an event costs one pointer test.
  */
 #ifndef RAFT_TRACE_H
 #define RAFT_TRACE_H
@@ -14,9 +14,9 @@
 enum { RAFT_TRACE_VALUES_MAX = 10 };
 
 enum raft_trace_kind {
-    /* life */
+    /* lifecycle */
     RAFT_TRACE_CREATED,              /* id, term, commit, applied, last index, last term */
-    RAFT_TRACE_CONFIG,               /* id; the configuration is in force now */
+    RAFT_TRACE_CONFIG,               /* id; a new configuration is active */
     RAFT_TRACE_BECAME_FOLLOWER,      /* id, term */
     RAFT_TRACE_BECAME_CANDIDATE,     /* id, term */
     RAFT_TRACE_BECAME_PRE_CANDIDATE, /* id, term */
@@ -30,7 +30,7 @@ enum raft_trace_kind {
     RAFT_TRACE_VOTE_RECEIVED,           /* id, message type, from, term */
     RAFT_TRACE_VOTE_REJECTION_RECEIVED, /* id, message type, from, term */
     RAFT_TRACE_VOTE_COUNT,              /* id, granted, message type, rejected */
-    /* id, last term, last index, vote, type, from, its last term and index, term, ticks of lease */
+    /* id, last term, last index, vote, type, from, its last term and index, term, lease ticks */
     RAFT_TRACE_VOTE_LEASE,
     /* id, last term, last index, vote, type, from, its last term and index, term */
     RAFT_TRACE_VOTE_CAST,
@@ -49,8 +49,8 @@ enum raft_trace_kind {
     RAFT_TRACE_CONF_PENDING, /* id, pending index, applied; subject struct raft_conf_change_v2 */
     RAFT_TRACE_CONF_JOINT,   /* id; subject struct raft_conf_change_v2 */
     RAFT_TRACE_CONF_EMPTY,   /* id; subject struct raft_conf_change_v2 */
-    RAFT_TRACE_AUTO_LEAVE,   /* - */
-    RAFT_TRACE_AUTO_LEAVE_DROPPED, /* - */
+    RAFT_TRACE_AUTO_LEAVE,   /* no values */
+    RAFT_TRACE_AUTO_LEAVE_DROPPED, /* no values */
     /* replication */
     RAFT_TRACE_APPEND_REJECTED,    /* id, our term there, index, log term, index, from */
     RAFT_TRACE_REJECTION,          /* id, hint, log term, from, index */
@@ -80,7 +80,7 @@ enum raft_trace_kind {
     RAFT_TRACE_TRANSFER_IMMEDIATE, /* id, member */
     RAFT_TRACE_TRANSFER_CAUGHT_UP, /* id, member */
     RAFT_TRACE_TRANSFER_NO_LEADER, /* id, term */
-    RAFT_TRACE_FORGET_LEASE,       /* - */
+    RAFT_TRACE_FORGET_LEASE,       /* no values */
     RAFT_TRACE_FORGET,             /* id, leader, term */
     RAFT_TRACE_READ_NO_LEADER,     /* id, term */
     /* log */
@@ -105,6 +105,7 @@ struct raft_tracer {
     const struct raft *raft;
 };
 
+/* Emits an event of kind `what`, with subject `about` and the given values. */
 #define RAFT_TRACE_WITH_SUBJECT(tracer, what, about, ...)                                          \
     do {                                                                                           \
         const struct raft_tracer *t_ = (tracer);                                                   \
@@ -115,6 +116,7 @@ struct raft_tracer {
         }                                                                                          \
     } while (0)
 
+/* Emits an event without a subject. */
 #define RAFT_TRACE(tracer, what, ...) RAFT_TRACE_WITH_SUBJECT(tracer, what, NULL, __VA_ARGS__)
 
 #endif

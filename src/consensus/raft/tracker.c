@@ -82,7 +82,7 @@ void raft_tracker_deinit(struct raft_tracker *t)
 void raft_tracker_replace(struct raft_tracker *t, const struct raft_members *changed)
 {
     ensure(changed != &t->members);
-    /* Copies share the windows' memory: free those that no copy carried on. */
+    /* Copies share the in-flight rings. Free those that the new configuration does not use. */
     for (uint32_t i = 0; i < t->members.count; i++) {
         struct raft_progress *old = &t->members.list[i];
         const struct raft_progress *kept = raft_members_get(changed, old->id);

@@ -1,10 +1,16 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Leadership transfer (thesis 3.10).
+ *
+ * The leader stops accepting proposals, brings the transferee's log up to date and sends it
+ * MsgTimeoutNow. The transferee then starts an election immediately.
+ */
 #include "raft/internal.h"
 
 static void transfer_as_leader(struct raft *r, uint64_t to);
 static void start_transfer(struct raft *r, struct raft_progress *pr);
 
-/* m->from is the transferee. */
+/* `m->from` is the transferee, not the sender. */
 int raft_on_transfer_leader(struct raft *r, const struct raft_message *m)
 {
     if (r->role == RAFT_LEADER) {
@@ -52,7 +58,7 @@ static void transfer_as_leader(struct raft *r, uint64_t to)
     start_transfer(r, pr);
 }
 
-/* It must be done in one election timeout, hence the clock starts anew. */
+/* Restarts the election timer, because the transfer is aborted after one election timeout. */
 static void start_transfer(struct raft *r, struct raft_progress *pr)
 {
     ensure(pr->id != r->config.id);
@@ -60,6 +66,7 @@ static void start_transfer(struct raft *r, struct raft_progress *pr)
     RAFT_TRACE(&r->tracer, RAFT_TRACE_TRANSFER_STARTED, r->config.id, r->term, pr->id);
     r->election_elapsed = 0;
     r->transferee = pr->id;
+    /* Thesis 3.10: the transferee needs the complete log before it can campaign. */
     if (pr->match == raft_log_last(&r->log)) {
         raft_send_timeout_now(r, pr->id);
         RAFT_TRACE(&r->tracer, RAFT_TRACE_TRANSFER_IMMEDIATE, r->config.id, pr->id);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/types: the plain values of consensus: entries, hard state, configuration, snapshot metadata.
+ * Value types of Raft: entries, hard state, configurations, snapshots and messages.
  *
- * raft sees base only; wal and peer translate these to raftpb bytes (peer-protocol 3).
- * Entry data is borrowed from an rcbuf that many entries of one batch share: an entry that is kept
- * holds a reference to its owner.
+ * raftpb.h and member/peer convert them to and from protobuf (peer-protocol 3). Entry payloads live
+ * in an rcbuf that is shared by a batch of entries. Code that keeps an entry must hold a reference
+ * to its `owner`.
  */
 #ifndef RAFT_TYPES_H
 #define RAFT_TYPES_H
@@ -17,7 +17,7 @@
 typedef uint64_t raft_index;
 typedef uint64_t raft_term;
 
-enum { RAFT_MEMBERS_MAX = 64 }; /* voters, outgoing voters and learners: each list */
+enum { RAFT_MEMBERS_MAX = 64 }; /* limit for each list of voters or learners */
 
 struct raft_entry_id {
     raft_term term;
@@ -34,27 +34,31 @@ struct raft_entry {
     raft_term term;
     raft_index index;
     enum raft_entry_type type;
-    struct slice data;   /* inside owner, or static, or empty */
-    struct rcbuf *owner; /* one reference belongs to this entry; NULL when data is empty/static */
+    struct slice data;   /* payload; inside `owner`, static or empty */
+    struct rcbuf *owner; /* holds `data`; NULL if it is static or empty */
 };
 
+/* State that must survive a restart (thesis 3.8). `vote` is 0 if none was cast in `term`. */
 struct raft_hard_state {
     raft_term term;
     uint64_t vote;
     raft_index commit;
 };
 
+/* Returns true if all fields are 0. */
 static inline bool raft_hard_state_is_empty(const struct raft_hard_state *hs)
 {
     return hs->term == 0 && hs->vote == 0 && hs->commit == 0;
 }
 
-/* Member ids, ascending, unique. */
+/* A set of member IDs, sorted in ascending order. */
 struct raft_ids {
     uint32_t count;
     uint64_t ids[RAFT_MEMBERS_MAX];
 };
 
+/* A cluster configuration. It is joint if `voters_outgoing` is not empty. `learners_next` are
+ * outgoing voters that become learners when the joint configuration is left. */
 struct raft_conf_state {
     struct raft_ids voters;
     struct raft_ids learners;
@@ -77,25 +81,26 @@ enum raft_conf_change_type {
 };
 
 struct raft_conf_change {
-    uint64_t id; /* of the request, for the waiter */
+    uint64_t id; /* request ID, to find the waiting client */
     enum raft_conf_change_type type;
     uint64_t node_id;
     struct slice context; /* borrowed */
 };
 
-/* One operation of a change of either version. */
+/* One operation of a ConfChange or ConfChangeV2. */
 struct raft_conf_single {
     enum raft_conf_change_type type;
-    uint64_t node_id; /* 0: refused by the member while applying; nothing happens */
+    uint64_t node_id; /* 0 = rejected by the state machine; has no effect */
 };
 
 enum raft_conf_transition {
-    RAFT_TRANSITION_AUTO = 0, /* simple if there is one operation, else joint + auto leave */
+    RAFT_TRANSITION_AUTO = 0,           /* simple for one operation, otherwise JOINT_IMPLICIT */
     RAFT_TRANSITION_JOINT_IMPLICIT = 1, /* joint, left automatically */
-    RAFT_TRANSITION_JOINT_EXPLICIT = 2, /* joint until an empty change */
+    RAFT_TRANSITION_JOINT_EXPLICIT = 2, /* joint until an empty change is proposed */
 };
 
-/* The general form; a V1 change is read into it too (one operation, AUTO). */
+/* General form of a membership change. A V1 change decodes to one operation with
+ * RAFT_TRANSITION_AUTO. */
 struct raft_conf_change_v2 {
     enum raft_conf_transition transition;
     uint32_t count;
@@ -103,13 +108,13 @@ struct raft_conf_change_v2 {
     struct slice context; /* borrowed */
 };
 
-/* The position, the members at it, and a handle that raft passes on without looking at it. */
+/* Snapshot metadata and an opaque handle, which raft passes through unchanged. */
 struct raft_snapshot {
     struct raft_snapshot_meta meta;
     void *handle;
 };
 
-/* Network messages; the numbers are raftpb's (peer-protocol 3.1).  Local message types of etcd are
+/* Network message types, with raftpb's numbers (peer-protocol 3.1). etcd's local message types are
  * events here (raft.h). */
 enum raft_message_type {
     RAFT_MSG_PROP = 2,
@@ -136,11 +141,11 @@ struct raft_context {
     uint8_t bytes[RAFT_CONTEXT_BYTES_MAX];
 };
 
-/*
- * Which fields a type uses: peer-protocol 3.3.  Two things differ from the wire: for READ_INDEX and
- * READ_INDEX_RESP the data of the message's single entry is in context and entries is empty (the
- * translator drops a wire message with another number of entries); snapshot is a pointer.
- */
+/* A message between members. peer-protocol 3.3 lists the fields that each type uses.
+ *
+ * It differs from the wire format in two ways. `snapshot` is a pointer. For READ_INDEX and
+ * READ_INDEX_RESP, the payload of the single entry is in `context` and `entries` is empty; the
+ * decoder drops such a message unless it has exactly one entry. */
 struct raft_message {
     enum raft_message_type type;
     uint64_t to;

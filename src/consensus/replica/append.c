@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * replica/append: what raft wants written, in order, and what had to wait for it.
+ * Queue of storage writes, and of the messages that must wait for them.
  *
- * Problem     Votes and acknowledgements speak of what is durable, and the write ends later.
- * Design      Each update becomes an append: entries, hard state, and the messages that wait for
- *             them. The log lane writes them; behind its sync they come back, and the messages go:
- *             to ourselves at once, to others with the next work. Appends are used again.
- * Invariants  A1 entries are synced before they are spoken about. A2 what a step has given out
- *             (synced) is not touched before the next one. A3 an append is in one list at most,
- *             and in none while it is written.
+ * Votes and acknowledgements may be sent only when the state they refer to is durable. Each Ready
+ * therefore becomes an append that holds entries, hard state and those messages. The WAL thread
+ * writes and syncs it. On completion, messages to this member are stepped immediately, and messages
+ * to peers are returned with the next work. Append objects are pooled.
+ *
+ * Invariants:
+ * A1  Entries are synced before they are acknowledged.
+ * A2  The `synced` array returned in one step is not modified until the next step.
+ * A3  An append is in at most one list, and in none while it is being written.
  */
 #include "base/array.h"
 #include "replica/internal.h"
@@ -87,14 +89,14 @@ static struct replica_append *append_new(struct replica_appends *appends)
 
 static void append_recycle(struct replica_appends *appends, struct replica_append *a)
 {
-    ensure(!list_node_is_linked(&a->node)); /* whoever wrote it has let it go */
+    ensure(!list_node_is_linked(&a->node)); /* A3 */
     if (appends->free_count >= REPLICA_FREE_APPENDS_MAX) {
         append_free(a);
         return;
     }
     entries_drop(a);
     a->message_count = 0;
-    if (a->install != NULL) { /* it could not be written */
+    if (a->install != NULL) { /* the write failed */
         replica_install_free(a->install);
         a->install = NULL;
     }
@@ -151,7 +153,7 @@ void replica_append_probe(struct replica *r, uint64_t idle_ms)
 {
     struct replica_appends *appends = &r->appends;
     if (appends->progress_ms == 0) {
-        appends->progress_ms = r->now_ms; /* the first look */
+        appends->progress_ms = r->now_ms; /* first call: start the idle timer */
     } else if (appends->in_flight == 0 && !r->is_stopping &&
                r->now_ms >= appends->progress_ms + idle_ms) {
         struct replica_append *a = append_new(appends);
@@ -165,7 +167,7 @@ void replica_append_probe(struct replica *r, uint64_t idle_ms)
 
 void replica_appends_take(struct replica *r, struct replica_work *out)
 {
-    ensure(!r->appends.synced_taken); /* once a step */
+    ensure(!r->appends.synced_taken); /* once per step */
     list_init(&out->appends);
     list_splice_back(&out->appends, &r->appends.queued);
     out->synced = r->appends.synced;
@@ -173,7 +175,7 @@ void replica_appends_take(struct replica *r, struct replica_work *out)
     r->appends.synced_taken = true;
 }
 
-/* What had to wait for the write: to ourselves now, to others with the next work. */
+/* Delivers a message whose write is durable. */
 static void deliver(struct replica *r, const struct raft_message *m)
 {
     struct replica_appends *appends = &r->appends;
@@ -183,7 +185,7 @@ static void deliver(struct replica *r, const struct raft_message *m)
         ensure(step == 0 || step == ERR_DROPPED || step == ERR_NOT_FOUND);
         return;
     }
-    ensure(!appends->synced_taken); /* somebody reads it */
+    ensure(!appends->synced_taken); /* A2 */
     ARRAY_RESERVE(appends->synced, appends->synced_count, appends->synced_cap, 16);
     appends->synced[appends->synced_count++] = *m;
 }

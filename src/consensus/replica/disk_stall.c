@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * replica/disk_stall: does the own disk still take writes? (architecture.md, When things go wrong)
+ * Disk stall detection (architecture.md, When things go wrong).
  *
- * Problem     A write that hangs is no error, so nobody is told of it; and a leader with such a
- *             disk keeps all members waiting.
- * Design      What tells is that nothing became durable for two election time-outs although
- *             something waits: long enough for a slow disk, and clients do not give up yet. Where
- *             nothing is written for LIMIT_DISK_IDLE_MS an append without entries finds out: the
- *             log lane writes zeros over zeros and syncs. A member whose disk hangs says so (log,
- *             health pages, metric), and hands its leadership over.
- * Invariants  Who stood still himself (a stopped process, a machine that was moved) cannot say how
- *             long the disk took: time without ticks does not count.
+ * A write that hangs returns no error, and a leader with a stalled disk blocks the whole cluster.
+ * The disk counts as stalled when writes are pending and none has completed for two election
+ * timeouts. That tolerates a slow disk and is still shorter than typical client timeouts. After
+ * LIMIT_DISK_IDLE_MS without writes, an empty append probes the disk: the WAL thread overwrites
+ * zeros with zeros and syncs.
+ *
+ * A stalled member reports the stall in its log, health endpoints and metrics, and transfers
+ * leadership.
+ *
+ * Time without ticks does not count, because a suspended process or migrated VM cannot measure how
+ * long its disk took.
  */
 #include "base/limits.h"
 #include "base/log.h"
@@ -53,7 +55,7 @@ uint64_t replica_detect_pause_ms(struct replica *r)
 
 void replica_disk_tick(struct replica *r, uint64_t db_pending_since_ms)
 {
-    ensure(r->disk.last_tick_ms == r->now_ms); /* replica_detect_pause_ms was first */
+    ensure(r->disk.last_tick_ms == r->now_ms); /* call replica_detect_pause_ms() first */
     uint64_t threshold_ms = 2 * replica_election_timeout_ms(r);
     uint64_t log_since_ms = replica_appends_since_ms(r);
     uint64_t since = log_since_ms < db_pending_since_ms ? log_since_ms : db_pending_since_ms;

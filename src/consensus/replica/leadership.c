@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * replica/leadership: who leads, and leadership handed over: because a client asked for it, at an
- * orderly stop, and when the own disk stands still or is full (architecture.md, When things go
- * wrong).
+ * Tracks the current leader and transfers leadership: on a client's request, at shutdown, and when
+ * the local disk is stalled or full (architecture.md, When things go wrong).
  *
- * Problem     Without a leader nobody writes for an election time-out; whoever knows that he goes
- *             can spare the others that.
- * Design      The voter that has most of the log, at a stop the one that is connected for longest,
- *             is told to stand for election at once. At a stop it is offered twice, then it is
- *             enough.
- * Invariants  L1 the role is what the last news said; raft may be further (replica_raft_is_leader). L2
- *             a stop waits for an heir until step_down_deadline_ms at most.
+ * Losing a leader blocks writes for an election timeout, and a transfer avoids that. At shutdown
+ * the target is the voter that has been connected longest, with at most two attempts. For disk
+ * problems it is the voter with the longest matching log.
+ *
+ * Invariants:
+ * L1  `role` and `leader` are those of the last Ready. raft may be ahead (see
+ *     replica_raft_is_leader).
+ * L2  Shutdown waits for a new leader until step_down_deadline_ms at most.
  */
 #include "base/log.h"
 #include "replica/internal.h"
 
-/* The first is lost on a member that stops too, or asks for pre-votes just then. */
+/* The first attempt fails if the target is also stopping or is in a pre-vote. */
 enum { TRANSFER_ATTEMPTS_MAX = 2 };
 
 void replica_leader_unknown_since(struct replica *r, uint64_t now_ms)
@@ -116,7 +116,7 @@ uint64_t replica_election_timeout_ms(const struct replica *r)
     return (uint64_t)r->config.election_ticks * r->config.heartbeat_ms;
 }
 
-/* ---- handing over ---- */
+/* ---- leadership transfer ---- */
 
 uint64_t replica_transferee(const struct replica *r)
 {
@@ -144,7 +144,7 @@ void replica_log_transfer_finished(const struct replica *r)
              LOG_HEX("new-leader-member-id", r->leadership.leader));
 }
 
-/* The voter that has most of the log and is heard. */
+/* Returns the recently active voter with the highest match index, or 0. */
 static uint64_t best_voter(const struct replica *r)
 {
     struct raft_member_status st[2 * RAFT_MEMBERS_MAX];
@@ -174,7 +174,7 @@ void replica_transfer_to_best_voter(struct replica *r, const char *reason)
     }
 }
 
-/* ---- before a stop ---- */
+/* ---- transfer at shutdown ---- */
 
 static void log_transfer_skipped(const struct replica *r)
 {
@@ -192,12 +192,13 @@ static void log_transfer_skipped(const struct replica *r)
     }
 }
 
-/* To another than the one who did not take it, if there is one.  False: enough was tried. */
+/* Retries the transfer, with a different target if there is one. Returns false if no further
+ * attempt is possible. */
 static bool retry_transfer(struct replica *r)
 {
     struct replica_leadership *l = &r->leadership;
     ensure(l->step_down_deadline_ms != 0);
-    ensure(l->transfer_attempts > 0); /* the first by replica_step_down_begin */
+    ensure(l->transfer_attempts > 0); /* replica_step_down_begin() made the first */
     uint64_t target = replica_longest_connected(r, l->transferee);
     target = target != 0 ? target : replica_longest_connected(r, 0);
     if (l->role != RAFT_LEADER || target == 0 || l->transfer_attempts >= TRANSFER_ATTEMPTS_MAX) {
@@ -211,7 +212,7 @@ static bool retry_transfer(struct replica *r)
 
 void replica_step_down_begin(struct replica *r, uint64_t timeout_ms)
 {
-    ensure(r->leadership.step_down_deadline_ms == 0); /* once */
+    ensure(r->leadership.step_down_deadline_ms == 0); /* called only once */
     r->leadership.has_resigned = true;
     uint64_t to = replica_longest_connected(r, 0);
     if (!replica_is_leader(r) || r->is_stopping || to == 0) {
@@ -240,7 +241,8 @@ bool replica_step_down_poll(struct replica *r)
     if (is_done) {
         replica_log_transfer_finished(r);
     }
-    /* Without a quorum raft would not even give it up. */
+    /* The attempt has failed if the target disconnected or raft aborted it. Without a quorum,
+     * waiting for raft to abort it is not enough. */
     bool has_failed = replica_active_since_ms(r, l->transferee) == 0 ||
                       (l->role == RAFT_LEADER && replica_transferee(r) != l->transferee);
     if (has_failed && !is_done && retry_transfer(r)) {

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * replica/logging: elections and who leads, in the log, with the lines of etcd's raft.
+ * Logs elections and leader changes with the text and log levels of etcd's raft.
  *
- * Problem     Whoever looks at a log after a bad night asks who led, since when, and why no longer.
- * Design      raft's own decisions in etcd's words, at etcd's levels.  What it says of each single
- *             request or write is for level debug: it would be all that the log holds.
+ * Events that can occur for every request or write are lowered to debug level, so that they do not
+ * flood the log.
  */
 #include <inttypes.h>
 

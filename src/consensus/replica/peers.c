@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * replica/peers: who of the others can be reached, and since when.
+ * Tracks which peers are connected and since when.
  *
- * Problem     Guards of membership changes and the words of a time-out ask how long a quorum has
- *             been there, which raft does not keep.
- * Design      The transport tells each change; a short list, a member once, with the time of it.
- * Invariants  Who is not in the list cannot be reached. This member is never in it.
+ * Safety checks for membership changes, and the choice of timeout error, depend on how long a
+ * quorum has been connected. raft does not record that. The transport reports every change.
+ *
+ * Invariant: the list contains each connected peer once, and never this member.
  */
 #include "base/log.h"
 #include "replica/internal.h"
@@ -51,7 +51,7 @@ void replica_peer_down(struct replica *r, uint64_t id)
                  LOG_HEX("local-member-id", r->config.member_id), LOG_HEX("leader-member-id", id));
     }
     if (r->is_stopping || replica_has_resigned(r)) {
-        return; /* the others do it */
+        return; /* leave the election to the other members */
     }
     struct raft_event ev = {.type = RAFT_EV_PEER_DOWN, .member = id};
     int err = raft_step(r->raft, &ev);

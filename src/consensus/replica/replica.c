@@ -54,7 +54,7 @@ void replica_destroy(struct replica *r)
 
 int replica_bootstrap(struct replica *r, const struct raft_entry *entries, size_t count)
 {
-    ensure(r->started_ms == 0); /* nothing has happened yet */
+    ensure(r->started_ms == 0); /* before the first step */
     ensure(count > 0);
     return raft_bootstrap(r->raft, entries, count);
 }
@@ -62,7 +62,7 @@ int replica_bootstrap(struct replica *r, const struct raft_entry *entries, size_
 void replica_begin_step(struct replica *r, uint64_t now_ms)
 {
     assert_thread(THREAD_MAIN);
-    now_ms = now_ms > r->now_ms ? now_ms : r->now_ms; /* a clock of a bad host may step back */
+    now_ms = now_ms > r->now_ms ? now_ms : r->now_ms; /* tolerate a clock that steps back */
     r->now_ms = now_ms;
     r->messages = NULL;
     r->message_count = 0;
@@ -78,7 +78,7 @@ void replica_stop(struct replica *r)
     r->is_stopping = true;
 }
 
-/* ---- to raft ---- */
+/* ---- input to raft ---- */
 
 void replica_tick(struct replica *r)
 {
@@ -88,7 +88,8 @@ void replica_tick(struct replica *r)
     ensure(err == 0 || err == ERR_DROPPED);
 }
 
-/* Peers answer: the first election need not wait for its whole time (peer-protocol 5.1). */
+/* Once peers are connected, fast-forwards the election timer to shorten the first election
+ * (peer-protocol 5.1). */
 static void advance_ticks(struct replica *r)
 {
     bool is_in_window = r->now_ms < r->started_ms + REPLICA_ADVANCE_WINDOW_MS;
@@ -110,10 +111,11 @@ void replica_peer_active(struct replica *r, uint64_t id, bool is_active)
     }
 }
 
-/* An election, or leadership that is being handed over: waited for, not told to clients. */
+/* Maps drops caused by an election or a leadership transfer to ERR_AGAIN, so that the caller
+ * retries instead of failing the request. */
 static int proposal_result(const struct replica *r, int err)
 {
-    ensure(err != ERR_AGAIN); /* has a meaning here, none in raft */
+    ensure(err != ERR_AGAIN); /* raft never returns it */
     enum raft_drop_reason reason = raft_drop_reason(r->raft);
     bool is_transient = reason == RAFT_DROP_NO_LEADER || reason == RAFT_DROP_TRANSFERRING;
     return err == ERR_DROPPED && is_transient ? ERR_AGAIN : err;
@@ -124,10 +126,10 @@ int replica_message(struct replica *r, const struct raft_message *m)
     ensure(!replica_has_messages(r));
     struct raft_event ev = {.type = RAFT_EV_MESSAGE, .message = m};
     if (m->type == RAFT_MSG_SNAP) {
-        return ERR_MALFORMED; /* comes with its database only */
+        return ERR_MALFORMED; /* a snapshot must arrive with its database */
     }
     if (m->type == RAFT_MSG_TIMEOUT_NOW && (r->is_stopping || replica_has_resigned(r))) {
-        return 0; /* who hands over to a member that stops as well offers it to the next one */
+        return 0; /* this member is stopping too; the leader will try another */
     }
     replica_note_leader_contact(r, m);
     int err = raft_step(r->raft, &ev);
@@ -180,7 +182,7 @@ int replica_entries_read(struct replica *r, const struct raft_log_read *read,
     return raft_step(r->raft, &ev) == ERR_CORRUPT ? ERR_CORRUPT : 0;
 }
 
-/* ---- from raft ---- */
+/* ---- output from raft ---- */
 
 bool replica_has_ready(const struct replica *r)
 {
@@ -189,13 +191,14 @@ bool replica_has_ready(const struct replica *r)
 
 bool replica_ready(struct replica *r, struct replica_ready *out)
 {
-    ensure(!replica_has_messages(r)); /* or they are lost */
+    ensure(!replica_has_messages(r)); /* a new Ready would discard them */
     if (!raft_has_ready(r->raft)) {
         return false;
     }
     struct raft_ready ready;
     raft_ready(r->raft, &ready);
-    ensure(ready.snapshot == NULL || ready.committed_count == 0); /* else: which comes first? */
+    /* their order would be ambiguous */
+    ensure(ready.snapshot == NULL || ready.committed_count == 0);
     *out = (struct replica_ready){
         .committed = ready.committed,
         .committed_count = ready.committed_count,

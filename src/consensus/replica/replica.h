@@ -1,25 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * replica/replica: this member's part in the replicated log, whatever the entries mean: raft, what
- * is to be written for it and in which order, raft snapshots, who can be reached, who leads.
+ * Drives Raft for one member: write ordering, Raft snapshots, peer connectivity and leadership
+ * transfer. It does not interpret entries and performs no I/O.
  *
- * Problem     raft says what must be durable before what; a disk that hangs, peers that come and go
- *             and a stop want leadership elsewhere.  None of it depends on keys.
- * Design      A pure function of its events like raft itself: calls bring in what happened,
- *             replica_ready() says what raft has decided, replica_take_work() what is to be done.
- *             Somebody else applies what is committed (state_machine/state_machine.h) and says how far he is.
+ * Each step starts with replica_begin_step(). The caller then reports events, collects Raft's
+ * results with replica_ready(), and gets the writes and messages to perform from
+ * replica_take_work(). The state machine (state_machine/state_machine.h) applies committed entries.
  *
- *               propose -> append (write, sync) -> appended -> news.committed -> applied
+ *   replica_propose -> append (write, fsync) -> replica_appended
+ *                   -> replica_ready.committed -> replica_applied
  *
- * Invariants  I1 appends are durable in the order in which they were given out. I2 a raft snapshot
- *             at i is written only when the state's own file holds i; the log is cut behind it
- *             only. I3 what speaks of durable state leaves when it is durable.
- * Ownership   What replica_take_work gives out comes back by replica_appended and replica_saved.
- *             news and messages are raft's: borrowed until the next call that is not a query.
- * Thread      core.
- * Failure     ERR_CORRUPT: the own log contradicts what the cluster committed; the member must
- *             stop.
- * See         architecture.md, Among others; peer-protocol 5; storage-formats 4; test/unit/replica.
+ * Invariants:
+ * I1  Appends become durable in the order in which they were returned.
+ * I2  A Raft snapshot at index i is written only after the database file contains i. The log is
+ *     compacted only after that.
+ * I3  A message that depends on durable state is sent only when that state is durable.
+ *
+ * Ownership: the caller returns each append with replica_appended() or replica_append_failed(), and
+ * each save with replica_saved(). The arrays in a Ready and outgoing messages are borrowed until
+ * the next call that is not a query.
+ *
+ * ERR_CORRUPT means that the local log conflicts with what the cluster committed. The member must
+ * stop. Times ending in _ms use the monotonic clock.
+ * Thread: main.
+ * See architecture.md, Among others; peer-protocol 5; storage-formats 4; test/unit/replica.
  */
 #ifndef REPLICA_REPLICA_H
 #define REPLICA_REPLICA_H
@@ -32,220 +36,273 @@ struct replica;
 
 struct replica_config {
     uint64_t member_id;
-    uint32_t heartbeat_ms; /* one tick */
+    uint32_t heartbeat_ms; /* duration of one tick */
     uint32_t election_ticks;
-    uint64_t snapshot_count;    /* entries between two raft snapshots */
-    uint64_t snapshot_catchup;  /* entries that stay behind one */
-    uint64_t raft_seed;         /* of this start */
-    size_t log_bytes_max;       /* of the log in memory; 0 = LIMIT_RAFT_LOG_BYTES */
-    uint64_t message_bytes_max; /* of entries in a raft message; 0 = REPLICA_MESSAGE_BYTES */
+    uint64_t snapshot_count;    /* applied entries between Raft snapshots */
+    uint64_t snapshot_catchup;  /* entries kept before a snapshot for slow followers */
+    uint64_t raft_seed;         /* seeds the election timeouts of this run */
+    size_t log_bytes_max;       /* memory for the log; 0 = LIMIT_RAFT_LOG_BYTES */
+    uint64_t message_bytes_max; /* entry bytes per MsgApp; 0 = REPLICA_MESSAGE_BYTES */
     bool advance_ticks;         /* --initial-election-tick-advance */
     bool pre_vote;
 };
 
 enum { REPLICA_MESSAGE_BYTES = 1 << 20 };
 
-/* ---- what is to be written ---- */
+/* ---- work for the caller ---- */
 
-/* A snapshot of the leader (MsgSnap); its database is in place as snap/%016x.snap.db.  To be
- * written: `.snap`, then the WAL record. */
+/* A snapshot received from the leader (MsgSnap). Its database is already stored as
+ * snap/%016x.snap.db. The caller writes the `.snap` file, then the WAL record. */
 struct replica_install {
     struct list_node node;
     struct raft_snapshot_meta meta;
     struct buf v2_json;
 };
 
+/* Frees an install that replica_appended() returned. */
 void replica_install_free(struct replica_install *install);
 
-/* One storage write: entries, hard state, messages that wait for it. */
+/* One storage write, and the messages that wait for it. */
 struct replica_append {
     struct list_node node;
-    struct raft_entry *entries; /* neighbours with the same owner share a reference */
+    struct raft_entry *entries; /* adjacent entries with one owner share a reference */
     size_t entry_count;
     size_t entry_cap;
     struct raft_hard_state hard;
     bool has_hard;
     bool must_sync;
-    bool is_probe; /* nothing to write: does the disk take a write and a sync? (wal_touch) */
+    bool is_probe; /* empty write that tests the disk (wal_touch) */
     bool needs_ack;
     struct raft_append_ack ack;
-    struct replica_install *install; /* before the entries; or NULL */
-    struct raft_message *messages;   /* to be sent (or stepped, to ourselves) once durable */
+    struct replica_install *install; /* written before the entries; may be NULL */
+    struct raft_message *messages;   /* delivered by replica_appended() */
     size_t message_count;
     size_t message_cap;
 };
 
-/* A raft snapshot to save: `.snap`, then the WAL record (storage-formats 4.2). */
+/* A local Raft snapshot to save. The caller writes the `.snap` file, then the WAL record
+ * (storage-formats 4.2). */
 struct replica_save {
     struct raft_snapshot_meta meta;
     struct buf v2_json;
 };
 
 struct replica_work {
-    struct list appends;                 /* replica_append.node: to the log lane, in order */
-    struct replica_save *save;           /* to the log lane, or NULL */
-    const struct raft_message *messages; /* to peers, at once */
+    struct list appends;                 /* of replica_append; submit to the WAL thread in order */
+    struct replica_save *save;           /* submit to the WAL thread; may be NULL */
+    const struct raft_message *messages; /* send to peers now */
     size_t message_count;
-    const struct raft_message *synced; /* to peers: what they speak of is durable now */
+    const struct raft_message *synced; /* send to peers now; their write is durable */
     size_t synced_count;
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
-/* snapshot_index: of the newest raft snapshot. */
+/* Creates a replica from the persistent state in `boot`. `snapshot_index` is the index of the
+ * newest Raft snapshot. Returns the errors of raft_create(). */
 MUST_USE int replica_create(const struct replica_config *config, const struct raft_boot *boot,
                             raft_index snapshot_index, struct replica **out);
+/* Frees the replica and any work that the caller has not taken. */
 void replica_destroy(struct replica *r);
-/* First start of a cluster: the ConfChange entries of all members (peer-protocol 6.1). */
+/* Initializes a new cluster with the ConfChange entries of all members (peer-protocol 6.1). Call
+ * before the first step. Returns the errors of raft_bootstrap(). */
 MUST_USE int replica_bootstrap(struct replica *r, const struct raft_entry *entries, size_t count);
-/* Before anything else that happens at now_ms.  What was given out last is dead. */
+/* Starts a step at `now_ms`. Call before reporting any event. Invalidates the messages of the
+ * previous step. */
 void replica_begin_step(struct replica *r, uint64_t now_ms);
-/* The member ends: no more snapshots, and nobody is asked to lead. */
+/* Marks the member as stopping. It takes and accepts no more snapshots and takes part in no
+ * leadership transfer for shutdown. */
 void replica_stop(struct replica *r);
+/* Asserts the invariants of the replica and of raft. */
 void replica_check(const struct replica *r);
 
-/* ---- to and from raft ---- */
+/* ---- Raft input and output ---- */
 
+/* Advances Raft's timers. Call every heartbeat_ms. */
 void replica_tick(struct replica *r);
-/* 0, or as raft_step; ERR_AGAIN: proposals of another member that nobody can take now. */
+/* Steps a message from a peer. Returns the result of raft_step(), or ERR_AGAIN for a forwarded
+ * proposal during an election or leadership transfer. MsgSnap returns ERR_MALFORMED; use
+ * replica_snapshot_received(). */
 int replica_message(struct replica *r, const struct raft_message *m);
-/* Of the last ERR_CORRUPT of a message or a received snapshot. */
+/* Returns the conflict that caused the last ERR_CORRUPT from a message or snapshot. */
 struct raft_log_conflict replica_log_conflict(const struct replica *r);
-/* 0; ERR_AGAIN: keep them, there is an election or leadership is being handed over; ERR_DROPPED. */
+/* Proposes `count` > 0 entries. Returns ERR_AGAIN during an election or leadership transfer; the
+ * caller keeps the entries and retries. Returns ERR_DROPPED if raft rejects them for another
+ * reason. */
 MUST_USE int replica_propose(struct replica *r, const struct raft_entry *entries, size_t count);
-/* The context comes back in news.reads; ERR_DROPPED. */
+/* Starts a ReadIndex request. The non-empty `context` is returned in replica_ready.reads. Returns
+ * ERR_DROPPED if there is no leader or too many reads are pending. */
 MUST_USE int replica_read_index(struct replica *r, const struct raft_context *context);
-/* The state holds everything up to index. */
+/* Reports that the state machine has applied all entries up to `index`. */
 void replica_applied(struct replica *r, raft_index index);
-/* A committed membership change, as raft_apply_conf_change. */
+/* Applies a committed membership change. See raft_apply_conf_change(). */
 MUST_USE int replica_change_members(struct replica *r, const struct raft_conf_change_v2 *cc);
-/* Nobody else can vote: do not wait for the election time-out.  Everything is applied. */
+/* Starts an election without waiting for the timeout if this member is the only voter and has no
+ * leader. Has an effect at most once. Call when all committed entries are applied. */
 void replica_campaign_if_sole_voter(struct replica *r);
 
-/* What raft has decided. */
+/* The parts of Raft's Ready that the caller handles directly. */
 struct replica_ready {
-    const struct raft_entry *committed; /* to apply, in order */
+    const struct raft_entry *committed; /* entries to apply, in order */
     size_t committed_count;
     const struct raft_read_state *reads;
     size_t read_count;
-    const struct raft_log_read *log_reads; /* old entries; replica_entries_read */
+    const struct raft_log_read *log_reads; /* complete with replica_entries_read() */
     size_t log_read_count;
-    /* Raft has taken a snapshot: nothing below it is to be applied any more; until replica_appended
-     * gives it back. */
+    /* Set if raft accepted a snapshot. Entries before it must no longer be applied. Valid until
+     * replica_appended() returns it. */
     const struct replica_install *install;
-    const struct raft_message *messages; /* also in the work; MsgSnap among them want a database */
+    /* Also returned by replica_take_work(). The caller attaches a database to each MsgSnap. */
+    const struct raft_message *messages;
     size_t message_count;
-    bool soft_changed;   /* the next three count */
-    bool has_new_leader; /* another one than the last that was known */
-    bool was_leader;     /* this member, until now */
+    bool soft_changed;   /* the role or leader changed; the next two are valid */
+    bool has_new_leader; /* a leader is known and differs from the previous Ready */
+    bool was_leader;     /* this member was the leader before the change */
 };
 
+/* Returns true if replica_ready() would return true. */
 bool replica_has_ready(const struct replica *r);
-/* False: nothing. */
+/* Collects Raft's Ready into `out` and queues its storage write. Returns false if there is none. */
 bool replica_ready(struct replica *r, struct replica_ready *out);
-/* Messages are to leave before the next call, which would end them. */
+/* Returns true if the last Ready has outgoing messages. Until they are sent and the next step
+ * begins, the caller must not call anything that steps raft. */
 bool replica_has_messages(const struct replica *r);
+/* Returns the writes and messages to perform. Call once per step. */
 void replica_take_work(struct replica *r, struct replica_work *out);
 
-/* ---- durable (append.c) ---- */
+/* ---- write completion (append.c) ---- */
 
-/* Durable; the install that went with it is the caller's, or NULL. */
+/* Reports that `a` is durable, delivers its messages and takes it back. Returns its snapshot, which
+ * the caller must install and free, or NULL. */
 MUST_USE struct replica_install *replica_appended(struct replica *r, struct replica_append *a);
-/* It failed: the member must stop. */
+/* Takes back an append that could not be written. The member must stop. */
 void replica_append_failed(struct replica *r, struct replica_append *a);
+/* Returns the last index that is durable in the local WAL. */
 raft_index replica_durable_index(const struct replica *r);
+/* Returns the number of appends that are queued or being written. */
 size_t replica_appends_in_flight(const struct replica *r);
 
 /* ---- snapshots (snapshot.c) ---- */
 
-/* Enough was applied since the last one. */
+/* Returns true if a snapshot is due at index `applied` and none is being saved or installed. */
 bool replica_should_save(const struct replica *r, raft_index applied);
-/* The next one is due at once; is_whole: with it nothing of the log stays. */
+/* Makes the next snapshot due regardless of snapshot_count. With `compact_all`, no catch-up entries
+ * are kept after it. */
 void replica_force_save(struct replica *r, bool compact_all);
-/* v2_json is taken over. */
+/* Starts a snapshot at (`applied`, `term`). Takes over the contents of `v2_json`. Requires
+ * replica_should_save(). */
 void replica_save_begin(struct replica *r, raft_index applied, raft_term term, struct buf *v2_json);
-/* It waits for the file, which holds everything up to in_file. */
+/* Reports that the database file contains all entries up to `db_index`. Releases a waiting snapshot
+ * for writing once its index is reached. */
 void replica_save_step(struct replica *r, raft_index db_index);
+/* Returns true while a snapshot waits for the database commit. */
 bool replica_save_is_waiting(const struct replica *r);
+/* Returns true while a snapshot is being written. */
 bool replica_save_is_writing(const struct replica *r);
+/* Completes and frees `save`. If `err` is 0 and no newer snapshot has arrived, compacts the log. */
 void replica_saved(struct replica *r, struct replica_save *save, int err);
+/* Returns the index of the newest Raft snapshot. */
 raft_index replica_snapshot_index(const struct replica *r);
 
-/* A MsgSnap whose database is there.  As raft_step; ERR_DROPPED also while another is under way. */
+/* Steps a MsgSnap whose database is stored on disk. Copies `v2_json`. Returns the result of
+ * raft_step(), ERR_MALFORMED for an invalid message, or ERR_DROPPED while another snapshot is being
+ * installed or the member is stopping. */
 int replica_snapshot_received(struct replica *r, const struct raft_message *m,
                               struct slice v2_json);
-/* The state is that of the snapshot now. */
+/* Reports that the state machine now has the state of the received snapshot. */
 void replica_installed(struct replica *r, const struct raft_snapshot_meta *meta);
-/* What became of a MsgSnap that this member was to send. */
+/* Reports the outcome of sending a MsgSnap to member `to`. */
 void replica_snapshot_status(struct replica *r, uint64_t to, bool has_failed);
-/* Old entries that raft asked for; none: they are gone.  ERR_CORRUPT. */
+/* Completes a request from replica_ready.log_reads. `count` is 0 if the entries are no longer in
+ * the WAL. Returns ERR_CORRUPT if they do not match the log. */
 MUST_USE int replica_entries_read(struct replica *r, const struct raft_log_read *read,
                                   const struct raft_entry *entries, size_t count);
 
-/* ---- the others (peers.c) ---- */
+/* ---- peers (peers.c) ---- */
 
+/* Reports that peer `id` connected or disconnected. May fast-forward the first election timer
+ * (advance_ticks). */
 void replica_peer_active(struct replica *r, uint64_t id, bool is_active);
+/* Reports that a message to peer `id` could not be sent. */
 void replica_unreachable(struct replica *r, uint64_t id);
-/* Its process has ended, as far as can be seen from here: it has closed all connections and takes
- * no new one.  Of the leader: another one is elected before the time-out (raft/fast_election.c). */
+/* Reports that the process of peer `id` appears to have exited: it closed all connections and
+ * refuses new ones. If it was the leader, an election starts before the timeout
+ * (raft/fast_election.c). */
 void replica_peer_down(struct replica *r, uint64_t id);
 /* True when a proposal should be sent now. False without a leader, and while the connection to the
  * leader is broken: a proposal that has not left this member can still go to the next leader. That
  * wait ends after one election timeout, because a half-broken link may still carry messages. */
 bool replica_can_reach_leader(const struct replica *r);
-/* When the peer could be reached last without a break until now; 0: it cannot be. */
+/* Returns since when peer `id` has been continuously connected, or 0 if it is disconnected. */
 uint64_t replica_active_since_ms(const struct replica *r, uint64_t id);
-/* Voters that were connected before since_ms; this one counts. */
+/* Returns the number of voters that have been connected since before `since_ms`, including this
+ * member if it is a voter. */
 size_t replica_connected_voters(const struct replica *r, uint64_t since_ms);
 
 /* ---- leadership (leadership.c) ---- */
 
-/* True while no leader is known but the previous one was heard, or began a leadership transfer,
- * less than one election timeout ago. After a crash etcd still reports that leader for so long. */
+/* Returns true while no leader is known, but the previous one was heard from, or began a leadership
+ * transfer, less than one election timeout ago. After a crash, etcd keeps reporting the old leader
+ * for that long. */
 bool replica_is_replacing_leader(const struct replica *r);
-/* 0: none is known. */
+/* Returns the leader's ID as of the last Ready, or 0 if none is known. */
 uint64_t replica_leader(const struct replica *r);
-/* As the last news said; raft itself may be further. */
+/* Returns true if this member was the leader as of the last Ready. */
 bool replica_is_leader(const struct replica *r);
+/* Returns true if raft is the leader now, including changes since the last Ready. */
 bool replica_raft_is_leader(const struct replica *r);
+/* Returns the number of leader changes seen since startup. */
 uint64_t replica_leader_changes(const struct replica *r);
-/* When this member became the leader; 0: never. */
+/* Returns when this member last became the leader, or 0 if it never did. */
 uint64_t replica_elected_ms(const struct replica *r);
-/* When there was no leader any more, or the start. */
+/* Returns when the leader was last lost, or the startup time. */
 uint64_t replica_leader_lost_ms(const struct replica *r);
+/* Returns the minimum election timeout. */
 uint64_t replica_election_timeout_ms(const struct replica *r);
 
+/* Starts a leadership transfer to member `to`. */
 void replica_transfer_leadership(struct replica *r, uint64_t to);
-/* 0: leadership is not being handed over. */
+/* Returns the target of the leadership transfer in progress, or 0. */
 uint64_t replica_transferee(const struct replica *r);
+/* Logs etcd's "leadership transfer finished" line. */
 void replica_log_transfer_finished(const struct replica *r);
-/* To whoever has most of the log, if anybody.  why: a log line. */
+/* Logs `reason` and transfers leadership to the active voter with the longest matching log. Does
+ * nothing if this member is not the leader, is already transferring, or has no such voter. */
 void replica_transfer_to_best_voter(struct replica *r, const char *reason);
-/* Before a stop: this member takes no office any more, and hands over if it leads and somebody can
- * take it. */
+/* Prepares for shutdown. From now on the member ignores MsgTimeoutNow and starts no fast election.
+ * If it is the leader and another voter is connected, it starts a transfer that may take up to
+ * `timeout_ms`. */
 void replica_step_down_begin(struct replica *r, uint64_t timeout_ms);
-/* Between begin and the end of it, which is when step is false. */
+/* Returns true while the transfer for shutdown is in progress. */
 bool replica_is_stepping_down(const struct replica *r);
+/* Checks the transfer for shutdown and retries it once if it failed. Returns false when it has
+ * finished, failed or timed out. */
 bool replica_step_down_poll(struct replica *r);
+/* Stops waiting for the transfer for shutdown. */
 void replica_step_down_cancel(struct replica *r);
 
-/* ---- the own disk (disk_stall.c) ---- */
+/* ---- disk stall detection (disk_stall.c) ---- */
 
-/* Time in which this member itself stood still says nothing about its disk: what others are waited
- * for since moves by it.  Each tick, before replica_disk_tick; mostly 0. */
+/* Detects that this process was suspended and returns for how long, usually 0. That time does not
+ * count as a disk stall, so the caller adds it to its own wait timestamps. Call on every tick,
+ * before replica_disk_tick(). */
 uint64_t replica_detect_pause_ms(struct replica *r);
-/* db_pending_since_ms: since when the state's file is waited for too long; UINT64_MAX: it is not. */
+/* Checks for a disk stall, transfers leadership during one, and probes an idle disk.
+ * `db_pending_since_ms` is since when an overdue database write has been pending, or UINT64_MAX if
+ * none is. */
 void replica_disk_tick(struct replica *r, uint64_t db_pending_since_ms);
-/* For how long nothing has become durable that should have; 0: the disk works. */
+/* Returns the duration of the current disk stall, or 0 if there is none. */
 uint64_t replica_disk_stall_ms(const struct replica *r);
 
 /* ---- queries ---- */
 
+/* See raft_status(). */
 void replica_status(const struct replica *r, struct raft_status *out);
+/* See raft_member_statuses(). */
 size_t replica_progress(const struct replica *r, struct raft_member_status *out, size_t max);
-/* Of what is applied. */
+/* Returns the configuration at the applied index. */
 const struct raft_conf_state *replica_conf(const struct replica *r);
-/* For who compares logs (the simulator). */
+/* Returns the underlying raft, so that the simulator can compare logs. */
 const struct raft *replica_raft(const struct replica *r);
 
 #endif

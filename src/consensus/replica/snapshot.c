@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * replica/snapshot: raft snapshots: the own ones that let the log be cut, and the leader's that
- * take the place of what is here (storage-formats 4.2, 4.4; peer-protocol 5.11).
+ * Raft snapshots: local ones that allow log compaction, and those received from the leader
+ * (storage-formats 4.2, 4.4; peer-protocol 5.11).
  *
- * Problem     The log must end somewhere behind, and nothing may be missing from what is left: the
- *             state's file, the `.snap` and the log are three files that a power cut parts.
- * Design      Order of an own one: the state's file holds index i, then the `.snap` of i is
- *             written, then the WAL's record of i; only then the log is cut. One at a time:
+ * The database, the `.snap` file and the WAL are separate files, and a power failure can occur
+ * between any two writes. A local snapshot at index i therefore follows a fixed order: commit the
+ * database up to i, write the `.snap` file, write the WAL record, compact the log. Only one is in
+ * progress at a time:
  *
- *               NONE -> WAITS (for the file) -> RUNS (the log lane has it) -> NONE
+ *   NONE -> WAITING (for the database commit) -> WRITING (on the WAL thread) -> NONE
  *
- *             One of the leader is given to raft with its database in place; what raft takes is
- *             written with the next append, and the state changes when it is durable.
- * Invariants  S1 the index of the newest only rises. S2 while one is installed none is begun.
+ * A received snapshot is passed to raft once its database is on disk. If raft accepts it, it is
+ * written with the next append and installed when that is durable.
+ *
+ * Invariants:
+ * S1  The index of the newest snapshot only increases.
+ * S2  No local snapshot starts while a received one is being installed.
  */
 #include "replica/internal.h"
 
@@ -48,7 +51,7 @@ raft_index replica_snapshot_index(const struct replica *r)
     return r->snapshots.index;
 }
 
-/* ---- the own ones ---- */
+/* ---- local snapshots ---- */
 
 bool replica_should_save(const struct replica *r, raft_index applied)
 {
@@ -121,7 +124,8 @@ struct replica_save *replica_save_take(struct replica *r)
     return save;
 }
 
-/* What followers may still need stays; all goes when something in it would end them. */
+/* Keeps snapshot_catchup entries for slow followers. With compact_all it keeps none, because the
+ * log contains entries that would crash a follower. */
 static void compact_log(struct replica *r)
 {
     ensure(!r->snapshots.is_installing);
@@ -138,7 +142,7 @@ void replica_saved(struct replica *r, struct replica_save *save, int err)
     struct replica_snapshots *s = &r->snapshots;
     ensure(s->stage == REPLICA_SAVE_WRITING);
     ensure(!replica_has_messages(r));
-    ensure(s->save == NULL); /* it was given out */
+    ensure(s->save == NULL); /* the caller took it */
     s->stage = REPLICA_SAVE_NONE;
     if (err == 0 && !s->is_installing && save->meta.index > s->index) {
         struct raft_snapshot snapshot = {.meta = save->meta};
@@ -149,7 +153,7 @@ void replica_saved(struct replica *r, struct replica_save *save, int err)
     save_free(save);
 }
 
-/* ---- the leader's ---- */
+/* ---- snapshots from the leader ---- */
 
 void replica_received_clear(struct replica *r)
 {
@@ -166,7 +170,7 @@ int replica_snapshot_received(struct replica *r, const struct raft_message *m, s
         return ERR_MALFORMED;
     }
     if (r->snapshots.is_installing || r->is_stopping) {
-        return ERR_DROPPED; /* one at a time */
+        return ERR_DROPPED; /* only one installation at a time */
     }
     ensure(!replica_has_messages(r));
     struct replica_install *install = mem_zalloc(sizeof(*install));

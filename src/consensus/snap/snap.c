@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * snap/snap: see snap.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "snap/snap.h"
 
 #include <assert.h>
@@ -15,7 +12,7 @@
 
 enum { HEX_DIGITS = 16 };
 
-/* ---- names in a directory ---- */
+/* ---- directory listing ---- */
 
 struct name_list {
     struct buf text; /* NUL-separated */
@@ -35,8 +32,7 @@ static bool starts_with(const char *s, const char *start)
     return strncmp(s, start, strlen(start)) == 0;
 }
 
-/* What is not named as an etcd names its files is somebody else's: it is neither read nor moved nor
- * removed. */
+/* Names are matched strictly, so that unrelated files are never touched (P2). */
 static bool is_hex16(const char *s)
 {
     return strspn(s, "0123456789abcdef") == HEX_DIGITS;
@@ -53,8 +49,8 @@ static bool is_db_name(const char *name)
     return is_hex16(name) && strcmp(name + HEX_DIGITS, ".snap.db") == 0;
 }
 
-/* tmp123: a database under way; tmp.x.snap: a `.snap`; db.tmp.x: a defragmentation;
- * tmp.image, tmp.check: copies for the backup. */
+/* Matches tmp<digits> (a database being received), tmp.*.snap (a snapshot being saved), db.tmp.*
+ * (defragmentation), and tmp.image and tmp.check (copies made for backup). */
 static bool is_tmp_name(const char *name)
 {
     const char *rest = name + strlen("tmp");
@@ -75,7 +71,7 @@ static int name_add(void *arg, const char *name)
     return 0;
 }
 
-/* Ascending. */
+/* Lists the names that pass `filter`, in ascending order. */
 static int names_list(struct env_disk *disk, const char *dir, bool (*filter)(const char *name),
                       struct name_list *l)
 {
@@ -87,7 +83,7 @@ static int names_list(struct env_disk *disk, const char *dir, bool (*filter)(con
     return err;
 }
 
-/* The i-th name; linear, the lists are short. */
+/* Returns name `i`. A linear scan is enough for these short lists. */
 static const char *name_at(const struct name_list *l, size_t i)
 {
     const char *name = (const char *)l->text.data;
@@ -106,7 +102,7 @@ static int unlink_in(struct env_disk *disk, const char *dir, const char *name)
     return err == ERR_NOT_FOUND ? 0 : err;
 }
 
-/* ---- bytes ---- */
+/* ---- encoding ---- */
 
 void snap_file_init(struct snap_file *s)
 {
@@ -138,7 +134,7 @@ void snap_encode(struct buf *out, struct slice data, const struct raft_snapshot_
     buf_deinit(&inner);
 }
 
-/* The two fields of the outer message, in any order. */
+/* Decodes the outer snappb.Snapshot message: the CRC and the data, in any order. */
 static int outer_decode(struct slice in, uint32_t *out_crc, struct slice *out_data)
 {
     ensure(out_data->len == 0);
@@ -201,7 +197,7 @@ int snap_decode(struct slice in, struct snap_file *out)
 
 /* ---- files ---- */
 
-/* Any leftover named tmp* is deleted by every etcd at start. */
+/* Writes and syncs the temporary file. */
 static int write_tmp(struct env_disk *disk, const char *tmp, struct slice bytes)
 {
     struct env_file *f;
@@ -287,8 +283,8 @@ static bool matches_wal(const struct snap_file *s, const struct raft_snapshot_me
     return wal_snaps == NULL;
 }
 
-/* True when the file is the one.  Only content that is bad condemns a file: a disk that cannot be
- * read now, or memory that ends, does not. */
+/* Reads one file and sets `*out_found` if it matches the WAL. Transient errors (I/O, memory, file
+ * descriptors) are returned. Any other error marks the file as broken. */
 static int try_file(struct env_disk *disk, const char *path,
                     const struct raft_snapshot_meta *wal_snaps, size_t count, struct snap_file *out,
                     bool *out_found)
@@ -321,7 +317,7 @@ int snap_load_newest(struct env_disk *disk, const char *dir,
     return err != 0 ? err : found ? 0 : ERR_NOT_FOUND;
 }
 
-/* ---- leftovers ---- */
+/* ---- cleanup ---- */
 
 int snap_clean(struct env_disk *disk, const char *dir)
 {
@@ -400,7 +396,7 @@ int snap_db_install(struct env_disk *disk, const char *dir, raft_index index)
     return err;
 }
 
-/* For whoever looks into the file; bbolt calls it an invalid database. */
+/* The text is for an administrator who opens the file. bbolt rejects it as an invalid database. */
 static const char placeholder_text[] =
     "A `snapshot restore` into this directory has not come to its end.\n"
     "If none is running any more: remove what is in the data directory and in\n"

@@ -1,23 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * snap/snap: the directory member/snap: `.snap` files, received databases, leftovers.
+ * Manages the member/snap directory: Raft snapshot files (`.snap`), received databases and files
+ * left by a crash.
  *
- * Problem     A `.snap` file that 3.5/3.6 need at start must be whole or absent, and what a crash
- *             leaves in the directory must neither be trusted nor pile up.
- * Design      A file is written under a temporary name that every etcd deletes at start, synced,
- *             renamed, and the directory is synced. The data inside (v2 store JSON) is opaque
- *             here; membership/v2store makes and reads it.
- * Invariants  P1 a file with a final name is whole and durable. P2 a name that no etcd gives is
- *             neither read, moved nor removed. P3 only content condemns a file, never a disk that
- *             cannot be read now.
- * Ownership   struct snap_file owns its data; struct snap_db_writer its file until commit or
- *             abort.
- * Thread      any but the main loop (asserted).
- * Limits      SNAP_FILE_BYTES_MAX.
- * Failure     ERR_NOT_FOUND no usable snapshot, ERR_CHECKSUM, ERR_MALFORMED, ERR_TRUNCATED
- *             (empty), or the disk's error. A broken file is renamed to *.broken and the next one
- *             is tried.
- * See         storage-formats 4, 8; test/unit/snap/snap_test.c.
+ * etcd 3.5 and 3.6 need the `.snap` file at startup, so it must be complete or absent. Each file is
+ * written under a temporary name that every etcd deletes at startup. It is then synced and renamed,
+ * and the directory is synced. The payload (v2 store JSON) is opaque here; see membership/v2store.
+ *
+ * Invariants:
+ * P1  A file with a final name is complete and durable.
+ * P2  Files with unrecognized names are never read, renamed or removed.
+ * P3  A file is marked as broken because of its content, not because of an I/O error.
+ *
+ * Functions that access the disk block and may return its error.
+ * Thread: any except the main thread.
+ * See storage-formats 4, 8; test/unit/snap/snap_test.c.
  */
 #ifndef SNAP_SNAP_H
 #define SNAP_SNAP_H
@@ -28,53 +25,65 @@
 
 #define SNAP_FILE_BYTES_MAX (512u << 20)
 
+/* A decoded `.snap` file. It owns `data`, the v2 store JSON. */
 struct snap_file {
     struct raft_snapshot_meta meta;
     struct buf data;
 };
 
+/* Initializes an empty snapshot. */
 void snap_file_init(struct snap_file *s);
+/* Frees the payload. */
 void snap_file_deinit(struct snap_file *s);
 
-/* %016x-%016x.snap, term first. */
+/* Appends the file name of a snapshot, "<term>-<index>.snap", with 16 hex digits each. */
 void snap_name(struct buf *out, raft_term term, raft_index index);
-/* The bytes of a `.snap` file and back. */
+/* Appends the contents of a `.snap` file: a CRC-32C and a raftpb.Snapshot. */
 void snap_encode(struct buf *out, struct slice data, const struct raft_snapshot_meta *meta,
                  enum raftpb_encoding encoding);
+/* Decodes a `.snap` file into the initialized `out`, copying the payload. Returns ERR_TRUNCATED
+ * (empty snapshot), ERR_CHECKSUM, ERR_MALFORMED or ERR_LIMIT. */
 MUST_USE int snap_decode(struct slice in, struct snap_file *out);
 
+/* Atomically and durably writes the `.snap` file for `meta` into `dir`. */
 MUST_USE int snap_save(struct env_disk *disk, const char *dir, struct slice data,
                        const struct raft_snapshot_meta *meta, enum raftpb_encoding encoding);
+/* Reads and decodes the file at `path`, which may have at most SNAP_FILE_BYTES_MAX bytes. */
 MUST_USE int snap_read(struct env_disk *disk, const char *path, struct snap_file *out);
-/* The newest readable file whose (term, index) is among wal_snaps (all when wal_snaps is NULL). */
+/* Loads the newest snapshot whose term and index match one of the `count` records in `wal_snaps`.
+ * If `wal_snaps` is NULL, any snapshot matches. Corrupt files are renamed to *.broken and skipped.
+ * Returns ERR_NOT_FOUND if there is no usable snapshot. */
 MUST_USE int snap_load_newest(struct env_disk *disk, const char *dir,
                               const struct raft_snapshot_meta *wal_snaps, size_t count,
                               struct snap_file *out);
 
-/* ---- keeping the directory clean ---- */
+/* ---- cleanup ---- */
 
-/* Start-up: removes what a crash left under names that an etcd gives to temporary files. */
+/* Removes temporary files left by a crash. Call at startup. */
 MUST_USE int snap_clean(struct env_disk *disk, const char *dir);
-/* Removes received databases of an index below this one. */
+/* Removes the received databases whose index is below `index`. */
 MUST_USE int snap_release_dbs(struct env_disk *disk, const char *dir, raft_index index);
-/* Deletes the oldest `.snap` files beyond max (0 = never). */
+/* Removes the oldest `.snap` files until at most `max` remain. 0 keeps all. */
 MUST_USE int snap_purge(struct env_disk *disk, const char *dir, unsigned max);
 
-/* ---- a database from the leader (4.4) ---- */
+/* ---- databases received from the leader (storage-formats 4.4) ---- */
 
-/* <dir>/%016x.snap.db, freed by the caller. */
+/* Returns "<dir>/%016x.snap.db" for `index`. The caller frees it. */
 char *snap_db_path(const char *dir, raft_index index);
-/* Puts the received database of index in place of <dir>/db and syncs the directory; ERR_NOT_FOUND
- * when there is none.  Nobody may have `db` open for writing. */
+/* Renames the received database for `index` to <dir>/db and syncs the directory. `db` must not be
+ * open for writing. Returns ERR_NOT_FOUND if there is no such database. */
 MUST_USE int snap_db_install(struct env_disk *disk, const char *dir, raft_index index);
 
 enum { SNAP_PLACEHOLDER_BYTES_MAX = 256 };
 
-/* A restore keeps the place of the database with a file that says so, on which no etcd starts,
- * until the database is renamed over it.  Path: of that file, which must not be there. */
+/* Creates a placeholder file at the database path `path`, which must not exist. It marks a restore
+ * in progress: neither etcd nor Cairn starts on it. The restore ends by renaming the database over
+ * it. */
 MUST_USE int snap_create_placeholder(struct env_disk *disk, const char *path);
+/* Returns true if the file at `path` is a restore placeholder. */
 bool snap_is_placeholder(struct env_disk *disk, const char *path);
 
+/* Writes a received database to a temporary file. End with snap_db_commit() or snap_db_abort(). */
 struct snap_db_writer {
     struct env_disk *disk;
     struct env_file *file;
@@ -84,13 +93,15 @@ struct snap_db_writer {
     int err;
 };
 
-/* random: makes the temporary name (tmp<random>). */
+/* Creates the temporary file <dir>/tmp<random> and initializes `w`. */
 MUST_USE int snap_db_begin(struct snap_db_writer *w, struct env_disk *disk, const char *dir,
                            uint64_t random);
+/* Appends `bytes`. After a failure, every further call returns the same error. */
 MUST_USE int snap_db_write(struct snap_db_writer *w, struct slice bytes);
-/* Syncs and renames; a database of this index that is already there stays and the new one goes. The
- * writer is closed in any case. */
+/* Syncs the file and renames it to the path for `index`. If that path exists, keeps it and removes
+ * the new file. Always closes the writer. */
 MUST_USE int snap_db_commit(struct snap_db_writer *w, raft_index index);
+/* Removes the temporary file and closes the writer. Does nothing if it is already closed. */
 void snap_db_abort(struct snap_db_writer *w);
 
 #endif

@@ -1,25 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wal/cut: from one segment to the next, and the spare that makes it cheap.
+ * Segment rotation ("cut") and preallocation of the next segment (storage-formats 3.7).
  *
- * Problem     Allocating and zeroing 64 MB takes longer than a sync, and each sync into blocks
- *             never written costs a commit of the file system's journal (twice the time for 30 KB
- *             batches).
- * Design      storage-formats 3.7: the tail is cut to its contents and synced, the spare gets crc,
- *             metadata and state, is synced, renamed to its name, and the directory is synced. The
- *             lock belongs to the open file, so the rename keeps it and nothing is reopened. The
- *             spare is made on a work thread (begin / run / end). A tail that is not zeroed (the
- *             first segment, and the one found at a start) is left early, as soon as there is a
- *             spare that is.
- *             A spare is made of the segment that would be purged next, if there is one: to free blocks
- *             and take others stops some disks for a second (discard), to write them again does not.
- * Invariants  C1 the old segment is durable before the new one has a name. C2 one spare is there
- *             or under way, never both. C3 old records never stand under a spare's name: an etcd
- *             would begin its next segment over them.
- * Failure     If the disk is full there is no spare: the segment in use, which has its blocks, is
- *             the reserve in which writing stops in order: first what needs space, then what
- *             gives it back. A cut that finds neither spare nor space is put off, and the segment
- *             grows past its size.
+ * A cut truncates and syncs the active segment. It then writes the CRC, metadata and hard state
+ * records to the preallocated file, syncs it, renames it and syncs the directory. The lock belongs
+ * to the open file, so it survives the rename.
+ *
+ * Allocating and zeroing 64 MB takes longer than a sync, so it runs in the worker pool. Zeroing
+ * matters because a sync into unwritten blocks also commits the file system journal, which doubles
+ * the latency of 30 KB batches. For that reason a segment that was not zeroed (the first one, or
+ * the one found at startup) is cut early once a zeroed one is ready.
+ *
+ * If a segment is due for purging, it is recycled. Freeing blocks stalls some disks for 1 s
+ * (discard), but overwriting them does not.
+ *
+ * On a full disk, the allocated blocks of the active segment are the reserve for an orderly stop:
+ * writes that consume space stop first, and those that free space stop last. A cut without a next
+ * segment is postponed, and the active segment grows beyond its nominal size.
+ *
+ * Invariants:
+ * C1  The old segment is durable before the new one gets its name.
+ * C2  A preallocated segment never exists while a preallocation is in flight.
+ * C3  A recycled segment is zeroed before it is named 0.tmp or 1.tmp. etcd would otherwise start
+ *     its next segment on top of old records.
  */
 #include <inttypes.h>
 #include <stdatomic.h>
@@ -31,16 +34,16 @@
 
 enum {
     ZERO_BYTES = IO_PRIORITY_CHUNK_MAX,
-    DISK_RESERVE_DIVISOR = 64,   /* with less of a segment free on the disk, all writes stop */
-    SEGMENT_RESERVE_DIVISOR = 4, /* so much of a segment is kept for the log's own needs */
+    DISK_RESERVE_DIVISOR = 64,   /* all writes stop below 1/64 segment of free disk space */
+    SEGMENT_RESERVE_DIVISOR = 4, /* the last quarter of a segment is reserved for the WAL itself */
 };
 
-#define REUSED_NAME "reused.tmp" /* an old segment while it is zeroed */
+#define REUSED_NAME "reused.tmp" /* a recycled segment while it is being zeroed */
 
 static int header_write(struct wal *w, struct env_file *f);
 static int publish(struct wal *w, struct wal_name name);
 
-/* ---- spare ---- */
+/* ---- preallocation ---- */
 
 void wal_keep_free_set(struct wal *w, uint64_t bytes)
 {
@@ -55,7 +58,8 @@ bool wal_prealloc_begin(struct wal *w, struct wal_prealloc_job *job)
         w->mode != WAL_MODE_APPEND) {
         return false;
     }
-    /* Two names in turn: the one published last may still be in use under its old name. */
+    /* Alternate between two names, because the previous file may still be in use under its old
+     * name. */
     const char *name = w->prealloc_count % 2 == 0 ? "0.tmp" : "1.tmp";
     *job = (struct wal_prealloc_job){
         .disk = w->disk,
@@ -65,7 +69,8 @@ bool wal_prealloc_begin(struct wal *w, struct wal_prealloc_job *job)
         .keep_free_bytes = w->keep_free_bytes,
         .zero = w->zero_segments,
         .is_closing = &w->is_closing,
-        /* Not the first: the snapshot record that a start has found may not be durable yet. */
+        /* Do not recycle the first time: the snapshot record found at startup may not be durable
+         * yet. */
         .max_segments = w->zero_segments && w->prealloc_count > 0 ? w->max_segments : 0,
     };
     w->prealloc_in_flight = true;
@@ -77,8 +82,8 @@ void wal_prepare_close(struct wal *w)
     atomic_store(&w->is_closing, true);
 }
 
-/* Zeros at [off, end), a step and a sync at a time: one large sync would stand in the way of the
- * appends of that time. ERR_CLOSED: interrupted by wal_prepare_close. */
+/* Zeroes [off, end) in small chunks and syncs each, because one large sync would delay concurrent
+ * appends. Returns ERR_CLOSED if interrupted by wal_prepare_close(). */
 static int zero_range(const struct wal_prealloc_job *job, struct env_file *f, const uint8_t *zeros,
                       uint64_t off, uint64_t end)
 {
@@ -97,8 +102,8 @@ static int zero_range(const struct wal_prealloc_job *job, struct env_file *f, co
     return err;
 }
 
-/* Past the page cache, which these zeros would only fill (and copying them there costs as much as
- * the log's own writes); what is not a multiple of the alignment goes through f. */
+/* Uses direct I/O, because the zeros would pollute the page cache and copying them would cost as
+ * much as the WAL's own writes. The unaligned remainder is written through `f`. */
 static int zero_fill(const struct wal_prealloc_job *job, const char *path, struct env_file *f)
 {
     struct env_file *direct;
@@ -123,11 +128,13 @@ static int zero_fill(const struct wal_prealloc_job *job, const char *path, struc
 static int zero_recycled(const struct wal_prealloc_job *job, const char *path, struct env_file *f)
 {
     int err = f->ops->truncate(f, job->bytes);
-    err = err != 0 ? err : f->ops->preallocate(f, job->bytes); /* it may have been left early */
+    /* it may have been cut early */
+    err = err != 0 ? err : f->ops->preallocate(f, job->bytes);
     return err != 0 ? err : zero_fill(job, path, f);
 }
 
-/* Whatever goes wrong here, a new file will tell if it matters. */
+/* Returns a recycled, zeroed segment or NULL. Errors are ignored, because the caller then creates a
+ * new file, which reports any that persist. */
 static struct env_file *recycle_oldest(const struct wal_prealloc_job *job)
 {
     struct env_disk *disk = job->disk;
@@ -144,7 +151,8 @@ static struct env_file *recycle_oldest(const struct wal_prealloc_job *job)
     return f;
 }
 
-/* The free space is checked first: a failing fallocate briefly takes all of it from the database. */
+/* Checks the free space first, because a failing fallocate briefly takes all of it from the
+ * database. */
 static int allocate_blocks(struct wal_prealloc_job *job, struct env_file *f)
 {
     const struct env_disk_ops *ops = job->disk->ops;
@@ -170,18 +178,19 @@ static void create_segment_file(struct wal_prealloc_job *job)
     }
     err = f->ops->lock(f, ENV_LOCK_OFD);
     if (err == 0) {
-        err = f->ops->truncate(f, 0); /* a crash may have left records of a cut in it */
+        err = f->ops->truncate(f, 0); /* a crash during a cut may have left records */
     }
     if (err == 0) {
         err = allocate_blocks(job, f);
     }
     if (err == 0 && job->zero) {
         err = zero_fill(job, job->path, f);
-        err = err == ERR_CLOSED ? 0 : err; /* unlike a reused segment, a new file reads as zeros */
+        /* unlike a recycled segment, a new file reads as zeros */
+        err = err == ERR_CLOSED ? 0 : err;
     }
     if (err != 0) {
         if (err != ERR_LOCKED) {
-            (void)job->disk->ops->unlink(job->disk, job->path); /* give the blocks back */
+            (void)job->disk->ops->unlink(job->disk, job->path); /* free its blocks */
         }
         f->ops->close(f);
         f = NULL;
@@ -221,7 +230,7 @@ int wal_prealloc_end(struct wal *w, struct wal_prealloc_job *job)
             w->is_out_of_space = job->is_out_of_space;
         }
     }
-    if (err != 0 && err != w->prealloc_err) { /* it is retried every second */
+    if (err != 0 && err != w->prealloc_err) { /* log once; it is retried every second */
         log_error("failed to preallocate space when creating a new WAL",
                   LOG_U64("size", w->segment_bytes), LOG_ERR(err));
     }
@@ -249,8 +258,8 @@ void wal_prealloc_discard(struct wal *w)
         return;
     }
     ensure(w->prealloc_path != NULL);
-    if (!wal_is_unlinked(w->prealloc_file, w->prealloc_path,
-                         NULL)) { /* else the name is another file's */
+    /* otherwise the name belongs to another file */
+    if (!wal_is_unlinked(w->prealloc_file, w->prealloc_path, NULL)) {
         (void)w->disk->ops->unlink(w->disk, w->prealloc_path);
     }
     w->prealloc_file->ops->close(w->prealloc_file);
@@ -261,7 +270,8 @@ void wal_prealloc_discard(struct wal *w)
 
 /* ---- cut ---- */
 
-/* A spare now, whatever it costs. */
+/* Preallocates the next segment synchronously if there is none. Returns ERR_BUSY if a job is in
+ * flight. */
 static int ensure_preallocated(struct wal *w)
 {
     struct wal_prealloc_job job;
@@ -272,7 +282,7 @@ static int ensure_preallocated(struct wal *w)
     if (w->prealloc_file != NULL || !wal_prealloc_begin(w, &job)) {
         return w->prealloc_file != NULL ? 0 : ERR_BUSY;
     }
-    io_priority_on_wal_idle(&w->disk->io_priority); /* it is the log that waits for it */
+    io_priority_on_wal_idle(&w->disk->io_priority); /* the WAL thread must not yield to itself */
     wal_prealloc_run(&job);
     return wal_prealloc_end(w, &job);
 }
@@ -281,13 +291,13 @@ int wal_cut(struct wal *w)
 {
     ensure(w->failed == 0);
     ensure(w->mode == WAL_MODE_APPEND);
-    int err = wal_verify_active(w); /* after the cut it would go unnoticed */
+    int err = wal_verify_active(w); /* the cut would hide the problem */
     if (err != 0) {
         return wal_fail(w, err, "the active segment was removed or replaced");
     }
     err = ensure_preallocated(w);
     if (err == ERR_NO_SPACE || err == ERR_BUSY) {
-        return 0; /* put off: the next append tries again */
+        return 0; /* postponed; the next write retries */
     }
     if (err != 0) {
         return wal_fail(w, err, "no next segment");
@@ -303,7 +313,7 @@ int wal_cut(struct wal *w)
     if (err != 0) {
         return err;
     }
-    ensure(!w->is_dirty); /* nothing of the old segment may be lost behind the new one */
+    ensure(!w->is_dirty); /* C1 */
     struct wal_name name = {tail->name.seq + 1, w->last_index + 1};
     err = header_write(w, w->prealloc_file);
     return err != 0 ? err : publish(w, name);
@@ -331,7 +341,7 @@ static int header_write(struct wal *w, struct env_file *f)
     return err;
 }
 
-/* The spare, header durable, becomes the tail. */
+/* Renames the preallocated segment, whose header is durable, and makes it the active one. */
 static int publish(struct wal *w, struct wal_name name)
 {
     ensure(w->prealloc_file != NULL);

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * wal/decoder: see decoder.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "wal/decoder.h"
 
 #include <inttypes.h>
@@ -66,7 +63,7 @@ int wal_decoder_next(struct wal_decoder *d, struct wal_record *out)
     return 0;
 }
 
-/* private */
+/* ---- helpers ---- */
 
 static const char *source_name(const struct wal_decoder *d, char out[WAL_NAME_MAX])
 {
@@ -83,8 +80,8 @@ static int torn_error(struct wal_decoder *d, const char *what)
     return ERR_TRUNCATED;
 }
 
-/* Every etcd since 3.0 pads to 8; nothing else covers the frame, so this is where its damage shows.
- */
+/* etcd has padded records to 8 bytes since 3.0. The CRC does not cover the length field, so this
+ * check is what detects its corruption. */
 static int misaligned_error(struct wal_decoder *d)
 {
     char name[WAL_NAME_MAX];
@@ -93,8 +90,8 @@ static int misaligned_error(struct wal_decoder *d)
     return ERR_MALFORMED;
 }
 
-/* Makes need bytes from valid_off on present at chunk[begin].  A chunk that an entry holds is left
- * as it is: what remains of it moves to a new one. */
+/* Ensures that `need` bytes from valid_off on are available at chunk[begin]. If entries refer to
+ * the current chunk, its unread bytes are copied to a new one (D2). */
 static int fill(struct wal_decoder *d, size_t need)
 {
     ensure(d->chunk == NULL || d->begin <= d->chunk->len);
@@ -147,12 +144,13 @@ static bool next_source(struct wal_decoder *d)
     d->source_index++;
     d->valid_off = 0;
     if (d->chunk != NULL) {
-        d->begin = d->chunk->len; /* nothing of it belongs to the new file */
+        d->begin = d->chunk->len; /* discard the rest of the previous segment */
     }
     return true;
 }
 
-/* The length field at valid_off, checked against what the file can hold. */
+/* Reads the length field at valid_off and checks it against the file size. A zero field ends a
+ * segment. */
 static int frame_read(struct wal_decoder *d, uint64_t *out_len, uint64_t *out_pad)
 {
     for (;;) {
@@ -187,7 +185,7 @@ static int frame_read(struct wal_decoder *d, uint64_t *out_len, uint64_t *out_pa
     }
 }
 
-/* Checksum and chain.  Only in the last file can damage be a torn write. */
+/* Verifies the rolling CRC. Only a record in the last segment can be a torn write. */
 static int record_check(struct wal_decoder *d, struct slice framed, struct wal_record *rec,
                         int parse_err)
 {

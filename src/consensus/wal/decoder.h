@@ -1,22 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wal/decoder: records out of a row of segments, in order, each checked against the chain; private
- * to this folder.
+ * Reads records from consecutive WAL segments and verifies their rolling CRC. Private to wal.
  *
- * Problem     A start reads hundreds of megabytes: an allocation and a copy an entry would be most
- *             of its time. And a write that the power cut off must be told from a record that the
- *             disk has damaged: one is repaired, the other never.
- * Design      Bytes are read in chunks (counted buffers); a record's data is a slice into the
- *             current chunk, so an entry that is kept takes a reference to it instead of a copy. A
- *             record that crosses the end of a chunk moves to the next one. A bad checksum counts
- *             as torn only in the last file, and with a sector of zeros in the record.
- * Invariants  D1 valid_off is behind the last whole record and a multiple of 8; chunk[begin] is
- *             its byte. D2 a chunk that somebody else refers to is not written any more. D3 no
- *             length from the file is used before it was held against the file's size.
- * Ownership   The caller owns the files. Slices of a record live until the next call, or as long
- *             as a reference to d->chunk is held.
- * Failure     ERR_END behind the last record, ERR_TRUNCATED where etcd says "unexpected EOF",
- *             ERR_CHECKSUM, ERR_MALFORMED, ERR_NOMEM, the disk's error. See storage-formats 3.10.
+ * Startup reads hundreds of megabytes, so entries are not copied. The decoder reads
+ * reference-counted chunks, and a record's data points into the current one. The data is valid
+ * until the next call, or for as long as the caller holds a reference to `d->chunk`. A record that
+ * crosses the end of a chunk is moved to the next chunk.
+ *
+ * A torn write can be repaired, but corruption cannot. A bad record counts as torn only if it is in
+ * the last segment and its part of some sector is all zeros (storage-formats 3.10).
+ *
+ * Invariants:
+ * D1  valid_off is the end of the last complete record and a multiple of 8.
+ * D2  A chunk with outside references is never modified.
+ * D3  Every length from the file is checked against the file size before use.
  */
 #ifndef WAL_DECODER_H
 #define WAL_DECODER_H
@@ -24,11 +21,11 @@
 #include "wal/name.h"
 #include "wal/record.h"
 
-/* One open segment. */
+/* An open segment. */
 struct wal_source {
     struct env_file *file;
     struct wal_name name;
-    uint64_t size; /* when it was opened */
+    uint64_t size; /* bytes, at the time of opening */
 };
 
 enum { WAL_CHUNK_BYTES = 1 << 20 };
@@ -36,25 +33,31 @@ enum { WAL_CHUNK_BYTES = 1 << 20 };
 struct wal_decoder {
     const struct wal_source *sources;
     size_t count;
-    size_t source_index; /* source being read */
-    uint64_t valid_off;  /* in it, behind the last whole record */
+    size_t source_index; /* segment being read */
+    uint64_t valid_off;  /* end of the last complete record in that segment */
     uint32_t crc;
     struct rcbuf *chunk;
     size_t begin; /* chunk[begin] is the byte at valid_off */
     struct wal_error_text *detail;
 };
 
+/* Starts at the beginning of `sources`, which the caller owns. `detail` may be NULL. */
 void wal_decoder_init(struct wal_decoder *d, const struct wal_source *sources, size_t count,
                       struct wal_error_text *detail);
-/* Goes on at an offset of the first source, where the chain is known. */
+/* Starts at offset `off` of the first segment instead. `crc` is the rolling CRC there. */
 void wal_decoder_seek(struct wal_decoder *d, uint64_t off, uint32_t crc);
+/* Releases the current chunk. */
 void wal_decoder_deinit(struct wal_decoder *d);
+/* Reads the next record. Returns ERR_END after the last one, ERR_TRUNCATED where etcd reports
+ * "unexpected EOF", ERR_CHECKSUM, ERR_MALFORMED, ERR_NOMEM or a disk error. */
 MUST_USE int wal_decoder_next(struct wal_decoder *d, struct wal_record *out);
 
-/* Opens names[first..] into a new array; write: read-write and locked. */
+/* Opens the segments from names->items[first] on and returns a new array. With `write`, they are
+ * opened read-write and locked. */
 MUST_USE int wal_sources_open(struct env_disk *disk, const char *dir, const struct wal_names *names,
                               size_t first, bool write, struct wal_source **out, size_t *out_count,
                               struct wal_error_text *detail);
+/* Closes the segments and frees the array. */
 void wal_sources_close(struct wal_source *sources, size_t count);
 
 #endif

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wal/internal: struct wal itself, shared by the files of this folder only.
+ * Private state of the WAL.
  *
- * Problem     An append, a cut and a spare that arrives from another thread meet in the same few
- *             fields; one of them wrong, and the next start reads a log that ends too early.
- * Design      `mode` says what may be done: READ and REPLAY decode, APPEND writes. offset, chain
- *             and last_index are those behind the last record that was written, not synced;
- *             is_dirty and needs_sync say what a power cut could still take. `failed` is set once
- *             and stops all writing.
- * Invariants  I1 to I4 of wal.h; needs_sync implies is_dirty; a spare has a path, and none is
- *             there while one is under way.
- * Thread      log lane; a spare's job holds copies of all that may change.
+ * `mode` selects what is allowed: READ and REPLAY decode, and APPEND writes. `offset` covers the
+ * records written to the file, whether synced or not. `crc` and `last_index` also cover buffered
+ * records. `is_dirty` means that a power failure could lose something, and `needs_sync` that this
+ * includes entries, a term or a vote.
+ *
+ * Invariants, in addition to I1-I4 of wal.h:
+ * - needs_sync implies is_dirty.
+ * - A preallocated segment has a path, and none exists while a preallocation is in flight.
+ *
+ * Thread: WAL thread. A preallocation job has its own copy of every field that may change.
  */
 #ifndef WAL_INTERNAL_H
 #define WAL_INTERNAL_H
@@ -21,7 +22,7 @@
 
 enum wal_mode {
     WAL_MODE_READ,   /* opened read-only */
-    WAL_MODE_REPLAY, /* opened for writing, not yet read to its end */
+    WAL_MODE_REPLAY, /* opened for writing, but not yet read to the end */
     WAL_MODE_APPEND,
 };
 
@@ -34,61 +35,69 @@ struct wal {
     bool no_sync;
     bool zero_segments;
     unsigned max_segments;
-    int failed; /* first error of a write or sync; nothing is written after it */
+    int failed; /* first write or sync error (I4) */
 
-    struct wal_source *segments; /* ascending; the last is the tail */
+    struct wal_source *segments; /* oldest first; the last one is active */
     size_t segment_count;
     size_t segment_cap;
-    struct raft_entry_id start; /* where it was opened */
+    struct raft_entry_id start; /* snapshot at which the WAL was opened */
 
-    struct buf metadata; /* the record's bytes, repeated at every cut */
+    struct buf metadata; /* encoded metadata record, repeated in every segment */
     struct raft_hard_state hard_state;
     raft_index last_index;
-    uint64_t offset;     /* behind the last record that was written to the tail */
-    uint64_t padded_to;  /* pages of the tail up to here were written, the last one to its end */
-    bool tail_is_zeroed; /* all its blocks were written once */
+    uint64_t offset;     /* end of the last record written to the active segment */
+    uint64_t padded_to;  /* end of the last page that was padded with zeros */
+    bool tail_is_zeroed; /* every block of the active segment was written before */
     uint32_t crc;
-    struct buf write_buf; /* records that wait for a write; kept warm */
+    struct buf write_buf; /* encoded records that are not written yet; reused */
     bool is_dirty;
     bool needs_sync;
     struct {
         uint64_t offset;
-        uint8_t bytes[24]; /* length, type and checksum of its first record */
-        size_t len;        /* 0: nothing was written since the WAL was opened */
+        uint8_t bytes[24]; /* length, type and CRC of its first record */
+        size_t len;        /* 0 = nothing written since the WAL was opened */
     } last_write;
 
     struct env_file *prealloc_file;
     char *prealloc_path;
-    unsigned prealloc_count; /* of files made so far: names alternate */
+    unsigned prealloc_count; /* segments preallocated so far; selects the file name */
     bool prealloc_in_flight;
     _Atomic bool is_closing;
-    int prealloc_err;         /* of the last attempt */
-    uint64_t keep_free_bytes; /* wal_keep_free_set */
+    int prealloc_err;         /* result of the last attempt */
+    uint64_t keep_free_bytes; /* see wal_keep_free_set() */
     bool is_short_of_space;
-    bool is_out_of_space; /* implies it */
+    bool is_out_of_space; /* implies is_short_of_space */
 
     uint64_t bytes_written;
     uint64_t sync_count;
     struct wal_error_text detail;
 };
 
+/* Allocates a WAL without segments. */
 struct wal *wal_new(const struct wal_options *opts, enum wal_mode mode);
-/* Closes the files without another word to the disk. */
+/* Closes the files and frees `w` without writing or syncing. */
 void wal_free(struct wal *w);
-/* w->out goes into f at offset, which moves behind it. */
+/* Writes the buffered records to `f` at `offset` and advances `offset`. */
 MUST_USE int wal_write_buffer(struct wal *w, struct env_file *f);
+/* Marks the WAL as permanently failed, unless it already is. Returns `err`. */
 MUST_USE COLD int wal_fail(struct wal *w, int err, const char *what);
+/* Adds `s` as the new active segment. */
 void wal_segment_push(struct wal *w, struct wal_source s);
+/* Buffers a snapshot record. */
 void wal_put_snapshot(struct wal *w, const struct raft_snapshot_meta *snap);
+/* Switches to the next segment. Returns 0 without switching if none is available yet. */
 MUST_USE int wal_cut(struct wal *w);
-/* True if `path` no longer names the open file; *out_err (may be NULL) is then as of check_path. */
+/* Returns true if `path` no longer names the open file. It then stores the result of check_path in
+ * `*out_err`, which may be NULL. */
 bool wal_is_unlinked(struct env_file *f, const char *path, int *out_err);
+/* Closes and removes the preallocated segment, if there is one. */
 void wal_prealloc_discard(struct wal *w);
-/* The segment that wal_purge would remove first is named `to` instead, durably: locked, and the
- * caller's to write and to close.  NULL: there is none, or it cannot be had. */
+/* Durably renames the segment that wal_purge() would remove first to `to`. Returns it locked and
+ * writable, and the caller closes it. Returns NULL if no segment can be recycled. */
 struct env_file *wal_claim_oldest(struct env_disk *disk, const char *dir, unsigned max_segments,
                                   const char *to);
 
+/* Returns the active segment. */
 static inline struct wal_source *wal_tail(const struct wal *w)
 {
     ensure(w->segment_count > 0);

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * wal/name: see name.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "wal/name.h"
 
 #include <inttypes.h>
@@ -65,8 +62,8 @@ void wal_names_deinit(struct wal_names *n)
     *n = (struct wal_names){NULL, 0, 0};
 }
 
-/* What may lie beside segments, and in the place of a log to come: spares, the write test, and what
- * a file system has in its root. */
+/* Returns true for files that may exist in a WAL directory: preallocated segments, the writability
+ * test file and lost+found. */
 static bool is_ignorable(const char *text)
 {
     size_t len = strlen(text);
@@ -84,7 +81,8 @@ static int names_add(void *arg, const char *text)
         }
         return 0;
     }
-    ensure(n->count == 0 || n->items[n->count - 1].seq <= name.seq); /* the disk lists in order */
+    /* the listing is sorted */
+    ensure(n->count == 0 || n->items[n->count - 1].seq <= name.seq);
     ARRAY_RESERVE(n->items, n->count, n->cap, 16);
     n->items[n->count++] = name;
     return 0;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wal/name: names of segments, and which of them a reader needs; private to this folder.
+ * Segment file names, "<sequence>-<index>.wal", and directory listings. Private to wal.
  */
 #ifndef WAL_NAME_H
 #define WAL_NAME_H
@@ -13,13 +13,14 @@ enum { WAL_NAME_MAX = 40 };
 
 struct wal_name {
     uint64_t seq;
-    raft_index index; /* of the first entry that can be in it */
+    raft_index index; /* index of the next entry when the segment was created */
 };
 
+/* Formats the file name of a segment. */
 void wal_name_format(char out[WAL_NAME_MAX], struct wal_name name);
-/* Freed by the caller. */
+/* Returns the path of a segment in `dir`. The caller frees it. */
 char *wal_name_path(const char *dir, struct wal_name name);
-/* False for anything but 16 hex digits, '-', 16 hex digits, ".wal". */
+/* Parses 16 hex digits, '-', 16 hex digits and ".wal". Returns false for anything else. */
 bool wal_name_parse(const char *text, struct wal_name *out);
 
 struct wal_names {
@@ -28,18 +29,21 @@ struct wal_names {
     size_t cap;
 };
 
+/* Frees the list. */
 void wal_names_deinit(struct wal_names *n);
-/* Ascending. Names that do not parse are ignored with a warning; ERR_NOT_FOUND when none is left.
- */
+/* Lists the segments of `dir` in ascending order and warns about unrecognized files. Returns
+ * ERR_NOT_FOUND if there are no segments. */
 MUST_USE int wal_names_list(struct env_disk *disk, const char *dir, struct wal_names *out,
                             struct wal_error_text *detail);
-/* ERR_NOT_EMPTY, and the first of them in out, when there are names that are neither a log's nor a
- * file system's. */
+/* Checks that `dir` is empty except for *.tmp, .touch and lost+found. Otherwise returns
+ * ERR_NOT_EMPTY and stores the first other name in `out`. */
 MUST_USE int wal_find_foreign_file(struct env_disk *disk, const char *dir, char *out, size_t size);
-/* Position of the last name with index <= at; from there on the sequence must be gapless. */
+/* Finds the last segment whose start index is <= `index`. Returns ERR_NOT_FOUND if there is none,
+ * or ERR_GAP if a later segment is missing. */
 MUST_USE int wal_names_select(const struct wal_names *n, raft_index index, size_t *out_first,
                               struct wal_error_text *detail);
 
+/* Formats an error message into `d`, which may be NULL. */
 PRINTF_LIKE(2, 3) void wal_detail_set(struct wal_error_text *d, const char *fmt, ...);
 
 #endif

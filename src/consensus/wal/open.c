@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wal/open: a new log, and an old one read to its end (storage-formats 3.5, 3.10).
+ * Creates a WAL, or opens and replays an existing one (storage-formats 3.5, 3.10).
  *
- * Problem     A log that exists must be whole from its first byte on, and what a crash left behind
- *             the last record must not be taken for records once new ones stand before it.
- * Design      The first segment is made under a name that every etcd passes over, and renamed when
- *             it is durable. At a start records are played in order, later entries replacing what
- *             they overlap; then the end of the tail is zeroed.
- * Invariants  O1 entries[k] has index start.index + 1 + k. O2 nothing is appended before the end
- *             was read (mode).
+ * The first segment is written under a name that every etcd ignores and is renamed once it is
+ * durable, so a WAL is either complete or absent. Replay processes the records in order, and later
+ * entries overwrite earlier ones with the same or a higher index. The rest of the last segment is
+ * then zeroed.
+ *
+ * Invariants:
+ * O1  entries[k] has index start.index + 1 + k.
+ * O2  Nothing is appended before the WAL has been read to its end.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -59,7 +60,7 @@ void wal_contents_deinit(struct wal_contents *c)
 
 /* ---- create ---- */
 
-/* A file in the way must not be written through: it may be a link. */
+/* Removes an existing file first instead of overwriting it, because it may be a link. */
 static int create_segment_file(struct wal *w, const char *path)
 {
     struct env_disk *disk = w->disk;
@@ -100,7 +101,7 @@ static int write_first_segment(struct wal *w, const char *path, const struct wal
     return err != 0 ? err : wal_sync(w);
 }
 
-/* The segment's name and the directory's own. */
+/* Makes the directory entries of the segment and of the WAL directory durable. */
 static int sync_names(struct wal *w)
 {
     ensure(w->failed == 0);
@@ -108,8 +109,8 @@ static int sync_names(struct wal *w)
     return err == 0 && !w->no_sync ? env_sync_parent(w->disk, w->dir) : err;
 }
 
-/* Under a name that every etcd passes over, then renamed: there is a log when its first segment is
- * whole.  The directory stays what it is, be it a link or the root of a volume. */
+/* Writes the first segment as 0.tmp and renames it. etcd renames a temporary directory instead,
+ * which would not work for a symbolic link or a mount point. */
 static int create_in(struct wal *w, const struct wal_metadata *metadata)
 {
     ensure(w->segment_count == 0);
@@ -134,7 +135,7 @@ static int create_in(struct wal *w, const struct wal_metadata *metadata)
     return err;
 }
 
-/* The directory is there and holds nothing of somebody else's. */
+/* Creates the directory if needed and checks that it contains no unrelated files. */
 static int prepare_dir(struct env_disk *disk, const char *dir, struct wal_error_text *detail)
 {
     char foreign[WAL_DETAIL_MAX / 2] = "";
@@ -216,7 +217,7 @@ int wal_open(const struct wal_options *opts, struct raft_entry_id snapshot, bool
     return 0;
 }
 
-/* ---- read all ---- */
+/* ---- replay ---- */
 
 int wal_read_all(struct wal *w, struct wal_contents *out)
 {
@@ -257,7 +258,7 @@ int wal_read_all(struct wal *w, struct wal_contents *out)
     return 0;
 }
 
-/* Later records replace what they overlap: a leader of a newer term wrote them. */
+/* An entry truncates the log at its index, because a leader of a later term overwrote it. */
 static int replay_entry(struct wal *w, struct wal_decoder *d, const struct wal_record *rec,
                         struct wal_contents *c)
 {
@@ -281,7 +282,7 @@ static int replay_entry(struct wal *w, struct wal_decoder *d, const struct wal_r
         return ERR_GAP;
     }
     wal_contents_truncate(c, (size_t)k);
-    ensure(c->count == k); /* entries[k] is start.index + 1 + k */
+    ensure(c->count == k); /* O1 */
     ARRAY_RESERVE(c->entries, c->count, c->cap, 256);
     e.owner = e.data.len > 0 ? rcbuf_ref(d->chunk) : NULL;
     c->entries[c->count++] = e;
@@ -339,7 +340,7 @@ static int replay_record(struct wal *w, struct wal_decoder *d, const struct wal_
     case WAL_RECORD_ENTRY: return replay_entry(w, d, rec, c);
     case WAL_RECORD_STATE: return raftpb_hard_state_decode(rec->data, &c->hard_state);
     case WAL_RECORD_METADATA: return replay_metadata(w, rec, c);
-    case WAL_RECORD_CRC: return 0; /* the decoder has checked and taken it */
+    case WAL_RECORD_CRC: return 0; /* already verified by the decoder */
     case WAL_RECORD_SNAPSHOT: return replay_snapshot(w, rec, c);
     default:
         wal_detail_set(&w->detail, "unexpected block type %" PRIu64, rec->type);
@@ -347,8 +348,8 @@ static int replay_record(struct wal *w, struct wal_decoder *d, const struct wal_
     }
 }
 
-/* What lies behind the last record was never acknowledged, but it could be taken for records once
- * new ones stand before it: zero it. */
+/* Data after the last record was never acknowledged. It is zeroed so that it cannot be mistaken for
+ * records after new ones have been appended before it. */
 static int zero_to_end(struct wal *w, struct wal_source *tail)
 {
     ensure(w->offset <= tail->size);
@@ -378,6 +379,6 @@ static int replay_end(struct wal *w, struct wal_decoder *d, int end)
     ensure(d->valid_off % 8 == 0);
     w->offset = d->valid_off;
     w->crc = d->crc;
-    w->is_dirty = true; /* the first sync also covers what was read but perhaps never synced */
+    w->is_dirty = true; /* the replayed records may never have been synced */
     return zero_to_end(w, wal_tail(w));
 }

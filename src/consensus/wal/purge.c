@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wal/purge: the oldest segments leave the log: removed, or taken for a spare.
+ * Deletes or recycles the oldest WAL segments.
  *
- * Problem     A power cut that brought an older segment back without a newer one would leave a hole
- *             in the chain; and a purge and the making of a spare may run at the same time.
- * Design      Who wants a segment takes its lock, and syncs the directory before its name goes (the
- *             other one may have taken the one before it) and after.
- * Invariants  P1 the tail never goes, nor what stands behind a segment that somebody holds. P2 no
- *             byte of a segment changes while a power cut could bring its name back, nor while it has
- *             another name: a hard link is somebody's copy.
- * Thread      work lane, or the log's.
+ * A purge and a preallocation may run concurrently, so each locks a segment before taking it. The
+ * directory is synced before and after each removal. Otherwise a power failure could restore an
+ * older segment without a newer one and leave a gap.
+ *
+ * Invariants:
+ * P1  The active segment is never removed, nor is any segment after a locked one.
+ * P2  A segment is not modified while a power failure could restore its name, or while it has
+ *     another hard link, which may be an administrator's copy.
+ *
+ * Thread: worker pool or WAL thread.
  */
 #include "base/thread_role.h"
 #include "base/log.h"
@@ -33,7 +35,7 @@ static int listing_add(void *arg, const char *name)
     return 0;
 }
 
-/* *out_count: so many of the first of them are more than kept. */
+/* Lists all segments, oldest first. `*out_count` is how many exceed `max_segments`. */
 static int list_surplus(struct env_disk *disk, const char *dir, unsigned max_segments,
                         struct strv *paths, size_t *out_count)
 {
@@ -43,7 +45,8 @@ static int list_surplus(struct env_disk *disk, const char *dir, unsigned max_seg
     return err;
 }
 
-/* Its name becomes `to`, or none.  ERR_LOCKED: somebody still needs it. */
+/* Durably renames the segment to `to`, or unlinks it if `to` is NULL. Returns ERR_LOCKED if it is
+ * still in use. */
 static int retire_segment(struct env_disk *disk, const char *dir, struct env_file *f,
                           const char *path, const char *to)
 {
@@ -81,7 +84,7 @@ int wal_purge(struct env_disk *disk, const char *dir, unsigned max)
         if (err == ERR_LOCKED) {
             log_debug("failed to lock file", LOG_STR("path", paths.items[i]), LOG_ERR(err));
         }
-        err = err == ERR_NOT_FOUND ? 0 : err; /* it is the spare now */
+        err = err == ERR_NOT_FOUND ? 0 : err; /* it was recycled concurrently */
     }
     strv_deinit(&paths);
     return err == ERR_LOCKED ? 0 : err;
@@ -95,7 +98,7 @@ static struct env_file *claim_segment(struct env_disk *disk, const char *dir, co
     if (disk->ops->open(disk, path, ENV_OPEN_READ | ENV_OPEN_WRITE, 0600, &f) != 0) {
         return NULL;
     }
-    /* P2. Only now: as long as it has its name, somebody may still give it another. */
+    /* P2. Check for other links after the rename, because one could be created until then. */
     if (retire_segment(disk, dir, f, path, to) != 0 || disk->ops->stat(disk, to, &st) != 0 ||
         st.is_aliased) {
         (void)disk->ops->unlink(disk, to);

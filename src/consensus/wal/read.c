@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wal/read: readers that stand beside the log lane: the newest snapshot record at start, old
- * entries for slow followers.
+ * Readers that run concurrently with the WAL thread: the newest snapshot record at startup, and
+ * evicted entries for slow followers.
  *
- * Problem     A follower may need entries that left memory long ago, while the log lane appends to
- *             the same files; and a log holds entries that a later leader has replaced.
- * Design      Files are opened anew, without locks, and read as far as they are whole. Entries are
- *             candidates until a hard state behind them commits them, or the log ends; a later
- *             record of the same index drops them. A cursor keeps where a read ended, with the
- *             chain there.
- * Invariants  R1 candidates are contiguous from lo on. R2 what is returned is final: no replaced
- *             entry.
- * Thread      work lane; at a start the program's only one.
+ * They open the segments separately, without locks, and read up to the last complete record. The
+ * WAL may contain entries that a later leader overwrote. An entry is therefore only a candidate
+ * until a later hard state commits it or the WAL ends. A later entry with the same or a lower index
+ * discards it.
+ *
+ * Invariants:
+ * R1  The candidates are contiguous from `lo`.
+ * R2  An overwritten entry is never returned.
+ *
+ * Thread: worker pool, or the only thread at startup.
  */
 #include <inttypes.h>
 
@@ -19,15 +20,15 @@
 #include "base/thread_role.h"
 #include "wal/internal.h"
 
-/* ---- the newest snapshot ---- */
+/* ---- newest snapshot record ---- */
 
 struct snap_search {
-    struct raft_snapshot_meta *items; /* all records seen */
+    struct raft_snapshot_meta *items; /* snapshot records found so far */
     size_t count;
     size_t cap;
-    raft_index commit;      /* of the log's last hard state */
-    bool commit_is_final;   /* it stands in a newer segment */
-    bool commit_in_segment; /* or in this one */
+    raft_index commit;      /* from the last hard state in the WAL */
+    bool commit_is_final;   /* `commit` is from a segment that was read completely */
+    bool commit_in_segment; /* a hard state was found */
 };
 
 static int search_record(struct snap_search *s, const struct wal_record *rec)
@@ -76,7 +77,8 @@ static int search_segment(struct snap_search *s, const struct wal_options *opts,
     return err == ERR_END || err == ERR_TRUNCATED ? 0 : err;
 }
 
-/* A record above the commit index was written just before a crash: its state is not there yet. */
+/* Selects the newest committed record. A record above the commit index was written just before a
+ * crash, and its state may be missing. */
 static bool search_best(const struct snap_search *s, struct raft_snapshot_meta *out)
 {
     bool is_found = false;
@@ -103,7 +105,7 @@ int wal_newest_snapshot(const struct wal_options *opts, struct raft_snapshot_met
     for (size_t i = names.count; err == 0 && i > 0 && !is_done; i--) {
         const struct wal_names one = {.items = &names.items[i - 1], .count = 1};
         err = search_segment(&s, opts, &one);
-        /* Whatever index was recorded before this segment was begun is below that in its name. */
+        /* Records in older segments have an index below the one in this segment's name. */
         is_done = search_best(&s, out) && out->index + 1 >= names.items[i - 1].index;
     }
     if (err != 0) {
@@ -114,10 +116,9 @@ int wal_newest_snapshot(const struct wal_options *opts, struct raft_snapshot_met
     return err;
 }
 
-/* ---- range ---- */
+/* ---- entry ranges ---- */
 
-/* Candidates are out->entries[base..]: entries lo, lo + 1, ... as the log had them when the scan
- * passed by.  They are final when a hard state behind them commits them, or the log ends. */
+/* State of one wal_read_range() call. The candidates are out->entries[base..]. */
 struct range {
     raft_index lo;
     raft_index hi;
@@ -125,7 +126,7 @@ struct range {
     size_t bytes;
     size_t base;
     struct wal_contents *out;
-    struct wal_cursor cursor; /* behind the last candidate */
+    struct wal_cursor cursor; /* position after the last candidate */
     bool is_full;
     bool is_final;
 };
@@ -170,7 +171,7 @@ static int range_entry(struct range *r, const struct wal_decoder *d, struct slic
         return err;
     }
     if (e.index < r->lo) {
-        range_drop(r, 0); /* a newer leader replaced the log from before lo on */
+        range_drop(r, 0); /* a later leader overwrote the log from before `lo` */
         return 0;
     }
     if (e.index < range_next(r)) {
@@ -199,7 +200,7 @@ static int range_record(struct range *r, const struct wal_decoder *d, const stru
     return err;
 }
 
-/* Position of the segment to start in; *out_seek when the cursor says where in it. */
+/* Finds the segment to start in. Sets `*out_seek` if the cursor gives the offset. */
 static int range_start(const struct wal_names *names, raft_index lo,
                        const struct wal_cursor *cursor, size_t *out_first, bool *out_seek,
                        struct wal_error_text *detail)
@@ -229,7 +230,8 @@ static int range_scan(struct range *r, struct wal_decoder *d)
             err = range_record(r, d, &rec);
         }
     }
-    /* The log lane may be in the middle of a record behind what is durable. */
+    /* The WAL thread may be writing a record right now, so a bad record in the last segment counts
+     * as the end. */
     bool is_tail = d->source_index + 1 == d->count;
     bool is_end =
         err == ERR_END ||
@@ -243,7 +245,8 @@ static int range_scan(struct range *r, struct wal_decoder *d)
     return 0;
 }
 
-/* A segment loses its name before any byte of it changes, and the oldest first (wal/purge). */
+/* Detects recycling during a read. Segments are renamed before they are modified, oldest first
+ * (purge.c). */
 static bool is_purged(const struct wal_options *opts, struct wal_name name)
 {
     char *path = wal_name_path(opts->dir, name);

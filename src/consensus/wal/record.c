@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * wal/record: see record.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "wal/record.h"
 
 #include <assert.h>
@@ -28,14 +25,14 @@ uint64_t wal_frame_encode(size_t len)
     return pad == 0 ? len : len | (0x80 | pad) << 56;
 }
 
-/* 08 type 10 crc [1a len]: at most 2 + 1 + 5 + 1 + 10 bytes. */
+/* The header "08 type 10 crc [1a len]" needs at most 2 + 1 + 5 + 1 + 10 bytes. */
 enum { HEAD_MAX = 24 };
 
 static size_t record_head(enum wal_record_type type, uint32_t crc, size_t data_len,
                           uint8_t out[HEAD_MAX])
 {
     size_t n = 0;
-    ensure(type > 0 && type < 0x80); /* one byte */
+    ensure(type > 0 && type < 0x80); /* fits a one-byte varint */
     out[n++] = 0x08;
     out[n++] = (uint8_t)type;
     out[n++] = 0x10;

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wal/record: one record of the log, framed and chained; private to this folder.
+ * Framing and checksum of one WAL record (storage-formats 3.2-3.3). Private to wal.
  *
- *     0        8                          8+n      8+n+pad (multiple of 8)
+ *     0        8                           8+n     8+n+pad (multiple of 8)
  *     | length | 08 type 10 crc 1a len data | zeros |
  *
- * length, LE: low 56 bits n; top byte 0x80 | pad when n is not a multiple of 8.  crc is the chain:
- * crc32c of all data of the log so far, continued over this record's data
- * (storage-formats 3.2-3.3).
+ * `length` is little-endian. Its low 56 bits are n. Its top byte is 0x80 | pad if n is not a
+ * multiple of 8. `crc` is a rolling CRC-32C over the data of all records up to and including this
+ * one.
  */
 #ifndef WAL_RECORD_H
 #define WAL_RECORD_H
@@ -30,20 +30,23 @@ struct wal_record {
     struct slice data;
 };
 
-/* Length field apart: bytes of the record and of the padding. */
+/* Splits a length field into the record size and the padding, in bytes. */
 void wal_frame_decode(uint64_t field, uint64_t *out_len, uint64_t *out_pad);
+/* Returns the length field for a record of `len` bytes. */
 uint64_t wal_frame_encode(size_t len);
 
-/* Appends one record whose data is head and tail one behind the other; moves the chain. */
+/* Appends a record whose data is `head` followed by `tail`, and updates `*rolling_crc`. */
 void wal_record_put(struct buf *out, enum wal_record_type type, struct slice head,
                     struct slice tail, uint32_t *rolling_crc);
-/* The crc record that starts a segment. */
+/* Appends the CRC record that starts a segment. */
 void wal_record_put_crc(struct buf *out, uint32_t rolling_crc);
 
+/* Decodes a walpb.Record without its frame. `out->data` points into `in`. Returns 0 or
+ * ERR_MALFORMED. */
 MUST_USE int wal_record_parse(struct slice in, struct wal_record *out);
 
-/* True when a piece of data (which starts at file offset off), cut at sector boundaries, is all
- * zero: a write that reached the disk only in part. */
+/* Returns true if the part of `data` in any one sector is all zeros, which indicates a torn write.
+ * `off` is the file offset of `data`. */
 bool wal_record_is_torn(struct slice data, uint64_t off);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wal/repair: a torn tail is copied aside and cut off, once (storage-formats 3.10).
+ * Repairs a torn tail by saving a copy of the last segment and truncating it (storage-formats
+ * 3.10).
  */
 #include "base/thread_role.h"
 #include "base/log.h"
@@ -8,7 +9,7 @@
 
 enum { COPY_BYTES = 1 << 20 };
 
-/* Decodes one segment alone; *out_valid_end = end of its last good record. */
+/* Decodes one segment. `*out_valid_end` is the end of its last valid record. */
 static int scan_one(struct wal_source *src, struct wal_error_text *detail, uint64_t *out_valid_end)
 {
     struct wal_decoder d;
@@ -76,7 +77,7 @@ static int repair_file(const struct wal_options *opts, struct wal_source *src, c
         log_warn("failed to repair", LOG_STR("path", path), LOG_ERR(err));
         return err;
     }
-    ensure(valid_end < src->size); /* what is cut off is there */
+    ensure(valid_end < src->size);
     err = save_broken_copy(opts->disk, src, path);
     if (err == 0) {
         err = src->file->ops->truncate(src->file, valid_end);

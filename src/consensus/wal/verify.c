@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wal/verify: checks that the open segments are still the files that a restart would read.
+ * Checks that the open segments are still the files that a restart would read.
  */
 #include "base/thread_role.h"
 #include "wal/internal.h"
@@ -8,7 +8,8 @@
 bool wal_is_unlinked(struct env_file *f, const char *path, int *out_err)
 {
     int err = f->ops->check_path != NULL ? f->ops->check_path(f, path) : 0;
-    bool is_unlinked = err == ERR_NOT_FOUND || err == ERR_EXISTS; /* others prove nothing */
+    /* other errors are inconclusive */
+    bool is_unlinked = err == ERR_NOT_FOUND || err == ERR_EXISTS;
     if (is_unlinked && out_err != NULL) {
         *out_err = err;
     }
@@ -24,7 +25,7 @@ static int segment_verify(const struct wal *w, const struct wal_source *s)
     return err;
 }
 
-/* `cp` and `>` keep the inode, so only the contents show that they have happened. */
+/* `cp` and shell redirection keep the inode, so only the contents reveal an overwrite. */
 static int last_write_verify(const struct wal *w, struct env_file *f)
 {
     uint8_t bytes[sizeof(w->last_write.bytes)];

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wal/wal: the hot path: a batch becomes one write; plus sync, close and what can be asked.
+ * The WAL's hot path: encodes a batch of records and writes it with one call. Also implements sync,
+ * close and the queries.
  */
 #include "wal/wal.h"
 
@@ -14,11 +15,11 @@
 #include "wal/internal.h"
 
 enum {
-    WRITE_BUF_FLUSH_BYTES = 1 << 20, /* records that wait for a write */
-    WRITE_BUF_KEEP_BYTES = 8 << 20,  /* a buffer above this is given back after it */
+    WRITE_BUF_FLUSH_BYTES = 1 << 20, /* write when the buffer exceeds this size */
+    WRITE_BUF_KEEP_BYTES = 8 << 20,  /* free a larger buffer after the write */
 };
 
-/* A tail that is not zeroed is left after the first of these, given that a spare is ready. */
+/* A segment that was not zeroed is cut at 1/64 of its size if a zeroed one is ready. */
 enum { EARLY_CUT_DIVISOR = 64 };
 
 enum { PAGE_BYTES = 4096 };
@@ -26,7 +27,7 @@ enum { PAGE_BYTES = 4096 };
 static void put_entry(struct wal *w, const struct raft_entry *e);
 static void put_hard_state(struct wal *w, const struct raft_hard_state *hs);
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct wal *wal_new(const struct wal_options *opts, enum wal_mode mode)
 {
@@ -99,14 +100,13 @@ int wal_fail(struct wal *w, int err, const char *what)
     return err;
 }
 
-/* The first begin of a page from off on. */
 static uint64_t round_up_to_page(uint64_t off)
 {
     return (off + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
 }
 
-/* Of a page that is not in memory and is written in part the kernel reads the rest first, from the disk.
- * So the last one is written whole: zeros over zeros. */
+/* Returns how many zeros to append so that a write ending at `end` fills its last page. A partial
+ * write to an uncached page would make the kernel read that page from disk first. */
 static size_t page_padding(struct wal *w, uint64_t end)
 {
     uint64_t whole = round_up_to_page(end);
@@ -124,7 +124,7 @@ int wal_write_buffer(struct wal *w, struct env_file *f)
     ensure(len % 8 == 0);
     ensure(w->offset % 8 == 0);
     ensure(w->failed == 0);
-    ensure(len > 0); /* I4 */
+    ensure(len > 0);
     struct slice parts[2] = {buf_slice(&w->write_buf), {zeros, page_padding(w, w->offset + len)}};
     int err = f->ops->write_at(f, parts, 2, w->offset);
     if (err != 0) {
@@ -192,7 +192,7 @@ static void put_entry(struct wal *w, const struct raft_entry *e)
 static void put_hard_state(struct wal *w, const struct raft_hard_state *hs)
 {
     ensure(hs->term >= w->hard_state.term);
-    /* Scratch behind the records would move them: three varints fit on the stack. */
+    /* Encodes on the stack instead of calling raftpb_hard_state_encode(), which needs a buf. */
     uint8_t bytes[3 * (1 + VARINT_BYTES_MAX)];
     size_t n = 0;
     const uint64_t fields[3] = {hs->term, hs->vote, hs->commit};
@@ -212,7 +212,7 @@ int wal_touch(struct wal *w)
     static const uint8_t zeros[8];
     const struct slice part = {zeros, sizeof(zeros)};
     int err = wal_write(w);
-    uint64_t at = round_up_to_page(w->offset); /* without a record: theirs are not written again */
+    uint64_t at = round_up_to_page(w->offset); /* a page without records, so none is rewritten */
     ensure(at >= w->offset);                   /* I2 */
     if (err != 0 || at + sizeof(zeros) > w->segment_bytes) {
         return err;
@@ -263,13 +263,13 @@ void wal_put_snapshot(struct wal *w, const struct raft_snapshot_meta *snap)
     wal_record_put(&w->write_buf, WAL_RECORD_SNAPSHOT, buf_slice(&bytes), SLICE_NULL, &w->crc);
     buf_deinit(&bytes);
     if (snap->index > w->last_index) {
-        w->last_index = snap->index; /* a follower's log starts again behind it */
+        w->last_index = snap->index; /* a follower's log resumes after the snapshot */
     }
 }
 
-/* A start passes over snapshots that no hard state commits (etcd's does, too).  What the file of a
- * restarted member has applied may be ahead of the last commit index written, and the files behind
- * the snapshot go next. */
+/* Raises the saved commit index to the snapshot's. Like etcd, startup ignores snapshots above the
+ * commit index. After a restart the database may be ahead of the saved commit index, and the
+ * segments before the snapshot are about to be released. */
 static void commit_snapshot_index(struct wal *w, const struct raft_snapshot_meta *snap)
 {
     struct raft_hard_state hs = w->hard_state;
@@ -284,7 +284,7 @@ int wal_append_snapshot(struct wal *w, const struct raft_snapshot_meta *snap)
 {
     ensure(w->mode == WAL_MODE_APPEND);
     assert_thread(THREAD_WAL);
-    /* 3.5+ refuse to write one without a configuration. */
+    /* etcd 3.5 and later require a conf state in the record. */
     ensure(snap->index == 0 || snap->conf.voters.count > 0);
     if (w->failed != 0) {
         return w->failed;
@@ -316,7 +316,7 @@ void wal_release_to(struct wal *w, raft_index index)
     for (size_t i = 0; i < n; i++) {
         w->segments[i].file->ops->close(w->segments[i].file);
     }
-    ensure(n == 0 || n < w->segment_count); /* the tail stays: I3 */
+    ensure(n == 0 || n < w->segment_count); /* I3: the active segment stays open */
     w->segment_count -= n;
     memmove(w->segments, w->segments + n, w->segment_count * sizeof(w->segments[0]));
 }

@@ -1,30 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wal/wal: etcd's write-ahead log: a directory of segments that each side can open.
+ * The write-ahead log (WAL), in the on-disk format of etcd 3.5, 3.6 and 3.7.
  *
- * Problem     An acknowledged entry must survive a power cut; a torn tail must be told from damage;
- *             and every byte must be what etcd 3.5, 3.6 and 3.7 read and write.
- * Design      Records (frame, type, chained crc) of a whole batch are encoded into one buffer and
- *             leave in one write; the caller follows with one wal_sync.  Segments are preallocated;
- *             the next one (the spare) is made ahead on another thread.
+ * The WAL is a directory of segment files. Each contains framed records with a rolling CRC. A batch
+ * of records is encoded into one buffer, written with one call and made durable with one wal_sync()
+ * (group commit). The next segment is preallocated on another thread.
  *
- *                 0..0-0..0.wal        0..1-0..46.wal       0.tmp
- *                 crc meta snap e e e  crc meta state e e.. (spare: preallocated, locked)
- *                                                   ^ offset
+ *   0..0-0..0.wal        0..1-0..46.wal (active)    0.tmp
+ *   crc meta snap e e e  crc meta state e e ...     (preallocated, locked)
+ *                                           ^ offset
  *
- * Invariants  I1  offset is behind the last whole record and a multiple of 8.
- *             I2  what lies behind offset in the tail is zero.
- *             I3  every open segment is locked (OFD); the last of them is the tail.
- *             I4  after a failed write or sync nothing is written any more.
- * Ownership   wal_contents owns its entries (each holds a reference to a shared chunk).
- * Thread      A struct wal belongs to the log lane.  wal_prealloc_run, wal_read_range, wal_purge,
- *             wal_newest_snapshot: any thread.
- * Limits      LIMIT_WAL_SEGMENT_BYTES; a batch is bounded by its caller.
- * Failure     ERR_TRUNCATED torn tail (repairable), ERR_CHECKSUM, ERR_MALFORMED, ERR_GAP,
- *             ERR_MISMATCH, ERR_NOT_FOUND, ERR_LOCKED, or the disk's error; the text with file and
- *             offset is in the detail.  A failed write or sync fails the wal for ever: the same
- *             error comes back from every later call.
- * See         storage-formats 3; test/unit/wal/.
+ * Invariants:
+ * I1  `offset` is the end of the last complete record and a multiple of 8.
+ * I2  The active segment contains only zeros after `offset`.
+ * I3  Every segment of a writable WAL holds an OFD lock. The last one is active.
+ * I4  Nothing is written after a failed write or sync; later writes return the same error.
+ *
+ * Errors: ERR_TRUNCATED (torn tail, repairable); ERR_CHECKSUM and ERR_MALFORMED (corruption);
+ * ERR_GAP (missing segment or entries); ERR_MISMATCH (conflicting snapshot or metadata);
+ * ERR_NOT_FOUND; ERR_LOCKED; or a disk error. The message, with file and offset, is in wal_error()
+ * or `opts->detail`.
+ *
+ * Limits: LIMIT_WAL_SEGMENT_BYTES. The caller bounds the size of a batch.
+ * Thread: a struct wal belongs to the WAL thread. Exceptions are noted per function.
+ * See storage-formats 3; test/unit/wal/.
  */
 #ifndef WAL_WAL_H
 #define WAL_WAL_H
@@ -37,179 +36,207 @@ struct wal;
 
 enum { WAL_DETAIL_MAX = 384 };
 
-/* Text of the last failure: what, which file, which offset.  Empty when nothing is known. */
+/* Message for the last failure, with file and offset. Empty if there is none. */
 struct wal_error_text {
     char text[WAL_DETAIL_MAX];
 };
 
 struct wal_options {
     struct env_disk *disk;
-    const char *dir;        /* holds the segments directly; copied */
+    const char *dir;        /* directory that contains the segments; copied */
     uint64_t segment_bytes; /* 0 = LIMIT_WAL_SEGMENT_BYTES */
     enum raftpb_encoding encoding;
     bool no_sync;       /* --unsafe-no-fsync */
-    bool zero_segments; /* write zeros into spares, not only fallocate (faster syncs later) */
-    /* With zero_segments: beyond so many, the oldest segment is the next spare; 0 = never. */
+    bool zero_segments; /* also zero-fill new segments, which speeds up later syncs */
+    /* With zero_segments, recycle the oldest segment if there are more than this; 0 = never. */
     unsigned max_segments;
-    struct wal_error_text *detail; /* filled on failure when there is no struct wal; may be NULL */
+    struct wal_error_text *detail; /* receives errors when there is no struct wal; may be NULL */
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
-/* The directory of a member's log, freed by the caller.  given: --wal-dir; NULL or "": the usual one. */
+/* Returns the WAL directory: `wal_dir_flag` (--wal-dir), or <data_dir>/member/wal if that is NULL
+ * or empty. The caller frees it. Any thread. */
 char *wal_dir_of(const char *data_dir, const char *wal_dir_flag);
 
-/* True when the directory holds a name that ends in ".wal". */
+/* Returns true if `dir` contains a name that ends in ".wal". */
 bool wal_exists(struct env_disk *disk, const char *dir);
 
-/* The path of the segment that wal_create makes, freed by the caller. */
+/* Returns the path of the segment that wal_create() creates. The caller frees it. Any thread. */
 char *wal_first_path(const char *dir);
 
-/* Makes the directory if it is missing; one that is there may be a link or the root of a volume,
- * and nothing in it is removed: ERR_EXISTS when there is a WAL, ERR_NOT_EMPTY when there are other
- * files.  The result is open for appending. */
+/* Creates a WAL and opens it for appending. Creates the directory if needed. An existing directory
+ * may be a symbolic link or a mount point.
+ *
+ * Returns ERR_EXISTS if it contains a WAL and ERR_NOT_EMPTY if it contains unrelated files. */
 MUST_USE int wal_create(const struct wal_options *opts, const struct wal_metadata *metadata,
                         struct wal **out);
 
+/* Records read from a WAL. Each entry with a payload holds a reference to a shared chunk. */
 struct wal_contents {
     struct wal_metadata metadata;
     struct raft_hard_state hard_state;
-    struct raft_entry *entries; /* gapless from the start snapshot's index + 1 */
+    struct raft_entry *entries; /* contiguous, starting after the snapshot */
     size_t count;
     size_t cap;
     bool has_metadata;
-    bool has_snapshot; /* a record of the start snapshot was seen */
+    bool has_snapshot; /* the record of the starting snapshot was found */
 };
 
+/* Initializes empty contents. */
 void wal_contents_init(struct wal_contents *c);
+/* Releases the entries and leaves `c` empty. */
 void wal_contents_deinit(struct wal_contents *c);
-/* Drops entries from position n on. */
+/* Keeps the first `n` entries and releases the rest. */
 void wal_contents_truncate(struct wal_contents *c, size_t n);
-/* Behind a snapshot that was received the log may still hold what an earlier leader had sent and
- * nobody committed: terms do not fall along a log.  Drops that.  term: of the snapshot.  The first
- * index that went; 0: none. */
+/* Truncates the entries where the term first decreases, starting from the snapshot's `term`. After
+ * a snapshot was received, the WAL may still contain uncommitted entries from an earlier leader.
+ * Returns the first removed index, or 0. */
 raft_index wal_contents_drop_stale(struct wal_contents *c, raft_term term);
 
-/* Segments from the one that holds `at` on; write also locks them (ERR_LOCKED). wal_read_all must
- * follow before anything is appended. */
+/* Opens the segments from the one that contains `snapshot` on. With `write`, also locks them
+ * (ERR_LOCKED). Call wal_read_all() before appending. */
 MUST_USE int wal_open(const struct wal_options *opts, struct raft_entry_id snapshot, bool write,
                       struct wal **out);
-/* For writing: reads to the end, zeroes what lies behind it and is then ready to append. A torn
- * tail is ERR_TRUNCATED (see wal_repair).  Read-only: a torn tail is the end; a missing snapshot
- * record is ERR_NOT_FOUND, with *out filled all the same. */
+/* Replays the WAL into `out`, which the caller releases with wal_contents_deinit().
+ *
+ * A writable WAL is then zeroed after its last record and is ready for appending. A torn tail
+ * returns ERR_TRUNCATED (see wal_repair).
+ *
+ * In a read-only WAL a torn tail counts as the end. A missing snapshot record returns
+ * ERR_NOT_FOUND, but `out` is still filled. */
 MUST_USE int wal_read_all(struct wal *w, struct wal_contents *out);
-/* Cuts the torn tail of the last segment (copy in <name>.broken). */
+/* Truncates a torn tail of the last segment, after copying the segment to <name>.broken. Other
+ * corruption is returned as an error. */
 MUST_USE int wal_repair(const struct wal_options *opts);
-/* wal_open for writing, wal_read_all, and one repair in between if the tail is torn. */
+/* Opens the WAL for writing and replays it into `contents`. If the tail is torn, repairs it and
+ * retries once. */
 MUST_USE int wal_recover(const struct wal_options *opts, struct raft_entry_id snapshot,
                          struct wal **out, struct wal_contents *contents);
-/* Announces that wal_close follows soon. Spares are no longer filled with zeros, which takes
- * seconds on a busy disk and only makes later syncs faster. Appending still works. Any thread. */
+/* Announces that wal_close() follows soon. This stops the zero-filling of preallocated segments,
+ * which can take seconds on a busy disk. Appending still works. Any thread. */
 void wal_prepare_close(struct wal *w);
-/* Syncs, removes the spare, unlocks.  An error is the sync's; the wal is gone all the same. */
+/* Syncs, removes the preallocated segment, unlocks and frees `w`, even on failure. Returns the sync
+ * error or an earlier failure. No preallocation may be in flight. Accepts NULL. */
 int wal_close(struct wal *w);
 
-/* ---- append (log lane) ---- */
+/* ---- appending ---- */
 
-/* Entries in order, then hs unless NULL or all zero.  They wait in memory for the next wal_write; much
- * is written at once. */
+/* Buffers `entries`, followed by `hs` unless it is NULL or empty. Calls wal_write() if the buffer
+ * exceeds 1 MiB. */
 MUST_USE int wal_append(struct wal *w, const struct raft_entry *entries, size_t count,
                         const struct raft_hard_state *hs);
-/* One write for all that was appended.  Cuts when the segment is full.  Not durable before wal_sync
- * returns 0. */
+/* Writes all buffered records with one call and starts a new segment if the active one is full. The
+ * records are not durable until wal_sync() succeeds. */
 MUST_USE int wal_write(struct wal *w);
-/* Writes zeros over zeros, behind the last record: nothing changes, but the next wal_sync asks the
- * disk.  A disk that is full is none that hangs: 0. */
+/* Overwrites a few zeros after the last record with zeros, so that the next wal_sync() reaches the
+ * disk. Used to detect disk stalls. A full disk is not a stall and returns 0. */
 MUST_USE int wal_touch(struct wal *w);
-/* wal_write, then one fdatasync, if anything was written since the last one. */
+/* Calls wal_write(), then fdatasync if anything was written since the last sync. */
 MUST_USE int wal_sync(struct wal *w);
-/* True when something is unsynced that must be durable before it is spoken about: entries, term or
- * vote.  A moved commit alone need not be (storage-formats 3.6). */
+/* Returns true if entries, a term or a vote are not synced yet. A change of the commit index alone
+ * needs no sync (storage-formats 3.6). */
 bool wal_needs_sync(const struct wal *w);
-/* Written and synced at once.  The `.snap` and the backend come first (storage-formats 4.2). */
+/* Writes and syncs a snapshot record. The backend and the `.snap` file must already be durable
+ * (storage-formats 4.2). */
 MUST_USE int wal_append_snapshot(struct wal *w, const struct raft_snapshot_meta *snap);
-/* Records appended from now on (the level rose). */
+/* Sets the encoding of future records, after the compatibility version has changed. */
 void wal_set_encoding(struct wal *w, enum raftpb_encoding encoding);
 
-/* Checks that a restart would find the active segment. Costs two stat calls and one small read. Log lane.
- * Returns 0, ERR_NOT_FOUND (removed or renamed), ERR_EXISTS (replaced by another file) or ERR_MISMATCH
- * (truncated or overwritten in place). An I/O error during the check returns 0. */
+/* Checks that a restart would find the active segment. Costs two stat calls and one small read.
+ *
+ * Returns 0, ERR_NOT_FOUND (removed or renamed), ERR_EXISTS (replaced by another file) or
+ * ERR_MISMATCH (truncated or overwritten in place). An I/O error during the check returns 0. */
 MUST_USE int wal_verify_active(struct wal *w);
-/* True if an older segment that a restart still needs was removed or replaced. Log lane. */
+/* Returns true if an older segment that a restart still needs was removed or replaced. */
 bool wal_has_lost_segment(const struct wal *w);
 
-/* ---- the spare: next segment, made ahead ---- */
+/* ---- preallocation of the next segment ---- */
 
+/* State of one preallocation, passed through wal_prealloc_begin(), _run() and _end(). */
 struct wal_prealloc_job {
     struct env_disk *disk;
-    const char *dir; /* the wal's */
+    const char *dir; /* borrowed from the WAL */
     char *path;
     uint64_t bytes;
     uint64_t keep_free_bytes;
     bool zero;
-    const _Atomic bool *is_closing; /* the wal's; see wal_prepare_close */
+    const _Atomic bool *is_closing; /* set by wal_prepare_close() */
     unsigned max_segments;
     struct env_file *file;
     int err;
-    bool is_out_of_space; /* out: nor was there room for a part of it */
+    bool is_out_of_space; /* result: not even a fraction of a segment is free */
 };
 
-/* A new spare must leave this many bytes free on the disk, or it fails with ERR_NO_SPACE. Log lane. */
+/* Makes preallocation fail with ERR_NO_SPACE unless it leaves `bytes` free on the disk. */
 void wal_keep_free_set(struct wal *w, uint64_t bytes);
-/* Log lane: false when a spare is there or under way, or the wal failed. */
+/* Initializes `job`. Returns false if a segment is already preallocated or in flight, or if the WAL
+ * is not writable. */
 bool wal_prealloc_begin(struct wal *w, struct wal_prealloc_job *job);
-/* Any thread: takes an old segment or makes a file; locks, preallocates (and zeroes) it. */
+/* Recycles an old segment or creates a file, then locks, allocates and optionally zero-fills it.
+ * Blocks. Thread: worker pool or WAL thread. */
 void wal_prealloc_run(struct wal_prealloc_job *job);
-/* Log lane, always after begin: takes the file.  Returns the job's error; ERR_NO_SPACE means: the
- * segment in use is the last one, stop taking writes (architecture.md, When things go wrong). The
- * wal itself stays good. */
+/* Completes `job` and takes its file. Must follow every successful wal_prealloc_begin().
+ *
+ * Returns the job's error, which does not fail the WAL. ERR_NO_SPACE means that the active segment
+ * is the last one and the member must stop accepting writes (architecture.md, When things go
+ * wrong). */
 int wal_prealloc_end(struct wal *w, struct wal_prealloc_job *job);
-/* True after a spare could not be made for want of space, until one could. */
+/* Returns true from a preallocation that failed with ERR_NO_SPACE until one succeeds. */
 bool wal_is_short_of_space(const struct wal *w);
-/* And there is not even room for a few small records: neither on the disk nor in the segment. */
+/* Returns true if the WAL is short of space and either the disk or the active segment is nearly
+ * full, so that even small writes must stop. */
 bool wal_is_out_of_space(const struct wal *w);
 
 /* ---- old segments ---- */
 
-/* Unlocks segments that a snapshot at index makes unnecessary (log lane). */
+/* Closes and unlocks the segments that a snapshot at `index` makes unnecessary. */
 void wal_release_to(struct wal *w, raft_index index);
-/* Deletes unlocked segments, oldest first, while there are more than max (0 = never). */
+/* Deletes the oldest segments until `max` remain or a locked one is reached. 0 keeps all. Thread:
+ * worker pool or WAL thread. */
 MUST_USE int wal_purge(struct env_disk *disk, const char *dir, unsigned max);
 
-/* ---- reading beside the log lane ---- */
+/* ---- concurrent readers ---- */
 
-/* The snapshot record of the highest index that the last hard state commits; index 0: none. Looked
- * for from the newest segment on, and no further back than it can be. */
+/* Finds the newest snapshot record that the last hard state commits. `out->index` is 0 if there is
+ * none. Reads segments from the newest backward, only as far as needed. Thread: worker pool or WAL
+ * thread. */
 MUST_USE int wal_newest_snapshot(const struct wal_options *opts, struct raft_snapshot_meta *out);
 
-/* Where a read ended, so that the next one need not scan the segment again. Zero it first. */
+/* Position where a read ended, so that the next read need not rescan the segment. Initialize with
+ * zeros. */
 struct wal_cursor {
     uint64_t seq;
     uint64_t offset;
     uint32_t crc;
-    raft_index next_index; /* 0 = nothing known */
+    raft_index next_index; /* 0 = position unknown */
 };
 
-/* Entries [lo, hi), at least one, then until max_bytes of data; appended to *out. Only for indexes
- * that are durable and still current: records are taken until a hard state behind them commits them
- * (or the log ends), so that a replaced entry is never returned.  ERR_NOT_FOUND: lo is not in the
- * log (any more). cursor may be NULL. */
+/* Appends entries [lo, hi) to `out`. Reads at least one and stops once their payloads reach
+ * `max_bytes`. `cursor` may be NULL.
+ *
+ * The entries must be durable and part of the current log. The scan continues until a hard state
+ * commits them or the WAL ends, so an overwritten entry is never returned.
+ *
+ * Returns ERR_NOT_FOUND if `lo` is not in the WAL. Thread: worker pool. */
 MUST_USE int wal_read_range(const struct wal_options *opts, raft_index lo, raft_index hi,
                             size_t max_bytes, struct wal_cursor *cursor, struct wal_contents *out);
 
 /* ---- queries ---- */
 
-/* Text of the failure, "" if none. */
+/* Returns the message for the last failure, or "". */
 const char *wal_error(const struct wal *w);
-/* Offset behind the last record in the tail segment, and its sequence number. */
+/* Returns the end offset of the last record written to the active segment. */
 uint64_t wal_offset(const struct wal *w);
+/* Returns the sequence number of the active segment. */
 uint64_t wal_seq(const struct wal *w);
-/* Segments held locked. */
+/* Returns the number of open segments. */
 size_t wal_segment_count(const struct wal *w);
-/* Bytes written and fdatasyncs so far (metrics). */
+/* Returns the record bytes written since the WAL was opened. */
 uint64_t wal_bytes_written(const struct wal *w);
+/* Returns the number of syncs since the WAL was opened. */
 uint64_t wal_sync_count(const struct wal *w);
-/* Walks the invariants; aborts when one is broken. */
+/* Asserts the invariants that can be checked in memory. */
 void wal_check(const struct wal *w);
 
 #endif

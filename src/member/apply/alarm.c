@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * apply/alarm: the replicated table of alarms (client-api 2.5.1).
+ * The replicated alarm table (client-api 2.5.1).
  *
- * A member takes its NOSPACE back when it has room again; people set the same alarm by hand to stop
- * all writes, and that must stay.  So each row says whose it is (schema_alarm.is_by_quota).  What
- * the table does to requests is etcd's, and the same on every member.
+ * A member clears its own NOSPACE alarm when it has space again. Operators set the same alarm
+ * manually to stop all writes, and that one must stay. Each row therefore records its origin
+ * (schema_alarm.is_by_quota). The effect of alarms on requests is the same as in etcd, and the same
+ * on every member.
  */
 #include "apply/internal.h"
 
@@ -55,7 +56,7 @@ static void append_row(struct buf *body, struct schema_alarm alarm)
         return;
     }
     struct buf row = BUF_INIT;
-    schema_alarm_encode(&row, alarm); /* the row in the bucket is an AlarmMember too */
+    schema_alarm_encode(&row, alarm); /* a stored row is an encoded AlarmMember */
     wire_append_message(body, FIELD_ALARMS, buf_slice(&row));
     buf_deinit(&row);
 }
@@ -77,12 +78,13 @@ static void activate(struct apply *a, struct schema_alarm alarm, struct buf *bod
     }
     size_t i = alarm_find(a, alarm);
     if (i < a->alarm_count && a->alarms[i].is_by_quota && !alarm.is_by_quota) {
-        schema_put_alarm(a->o.backend, alarm); /* a person wants it now */
+        schema_put_alarm(a->o.backend, alarm); /* it becomes a manual alarm */
         a->alarms[i].is_by_quota = false;
     } else if (i == a->alarm_count) {
         if (a->alarm_count == APPLY_ALARMS_MAX) {
-            return; /* what would not be remembered is not stored: a start must be able to read it
-                     */
+            /* an alarm beyond the limit is not stored either, because startup must be able to load
+             * all rows */
+            return;
         }
         schema_put_alarm(a->o.backend, alarm);
         apply_alarm_load(a, alarm);
@@ -97,7 +99,7 @@ static void deactivate(struct apply *a, struct schema_alarm alarm, struct buf *b
     if (i == a->alarm_count) {
         return;
     }
-    /* An etcd takes it away, so everybody does. */
+    /* An etcd member would remove a manual alarm here too, so every member must. */
     out->cleared_manual_alarm =
         alarm.member_id == a->o.member_id && alarm.is_by_quota && !a->alarms[i].is_by_quota;
     ensure(a->alarm_count > 0);

@@ -23,14 +23,14 @@ void apply_destroy(struct apply *a)
     mem_free(a);
 }
 
-/* ---- cost, as the quota counts it ---- */
+/* ---- quota costs ---- */
 
 uint64_t apply_put_cost(const struct wire_put_req *put)
 {
     return COST_PUT_BYTES + put->key.len + put->value.len;
 }
 
-/* Under NOSPACE each member must refuse the same ones: nested puts count too, as in etcd's newest
+/* Under NOSPACE all members must reject the same requests. Nested puts count, as in etcd's latest
  * patch releases. */
 static uint64_t branch_cost(const struct wire_op *ops, size_t count)
 {
@@ -53,7 +53,7 @@ uint64_t apply_txn_cost(const struct wire_txn_req *txn)
     return success > failure ? success : failure;
 }
 
-/* ---- begin: decode ---- */
+/* ---- decoding ---- */
 
 static int decode_body(struct apply *a)
 {
@@ -63,11 +63,11 @@ static int decode_body(struct apply *a)
     case WIRE_INTERNAL_DELETE_RANGE: return wire_delete_req_decode(a->req.body, &a->del);
     case WIRE_INTERNAL_TXN: return wire_txn_req_decode(a->req.body, &a->arena, &a->txn);
     case WIRE_INTERNAL_COMPACTION: return wire_compaction_req_decode(a->req.body, &a->compaction);
-    default: return 0; /* decoded where it is used */
+    default: return 0; /* other requests are decoded by their handlers */
     }
 }
 
-/* The first message or string with this number; empty: none. */
+/* Returns the first length-delimited field with this number, or an empty slice. */
 static struct slice first_field(struct slice in, uint32_t field)
 {
     struct wire_scan s;
@@ -90,8 +90,8 @@ struct slice apply_first_key(struct slice data)
     switch (s.field) {
     case WIRE_INTERNAL_PUT:
     case WIRE_INTERNAL_DELETE_RANGE: return first_field(s.bytes, 1);
-    case WIRE_INTERNAL_TXN:
-        return first_field(first_field(s.bytes, 1), 3); /* of its first compare */
+    /* the key of the first compare */
+    case WIRE_INTERNAL_TXN: return first_field(first_field(s.bytes, 1), 3);
     default: return SLICE_NULL;
     }
 }
@@ -115,7 +115,7 @@ int apply_begin(struct apply *a, struct slice data, uint64_t *out_id)
     return err;
 }
 
-/* ---- gates ---- */
+/* ---- checks ---- */
 
 static bool is_store_request(uint32_t which)
 {
@@ -133,7 +133,8 @@ static uint64_t request_cost(const struct apply *a)
     }
 }
 
-/* What the active alarms refuse: peer-protocol 4.9, CORRUPT first. */
+/* Returns the error with which an active alarm rejects the entry. CORRUPT takes precedence
+ * (peer-protocol 4.9). */
 static int check_alarms(const struct apply *a)
 {
     ensure(a->alarm_count <= APPLY_ALARMS_MAX);
@@ -149,7 +150,7 @@ static int check_alarms(const struct apply *a)
     return 0;
 }
 
-/* All that refuses an entry as a whole. */
+/* Runs all checks that can reject the entry as a whole. */
 static int check_entry(struct apply *a)
 {
     int err = check_alarms(a);
@@ -172,7 +173,7 @@ int apply_prefetch(struct apply *a, bool has_waiter, struct mvcc_values *v)
     }
 }
 
-/* ---- run ---- */
+/* ---- running ---- */
 
 static int run_compaction(struct apply *a, struct apply_result *out)
 {
@@ -202,14 +203,14 @@ static int run_store(struct apply *a, struct mvcc_values *v, const struct apply_
     case WIRE_INTERNAL_CLUSTER_VERSION_SET:
     case WIRE_INTERNAL_MEMBER_ATTR_SET:
     case WIRE_INTERNAL_DOWNGRADE_INFO_SET: return apply_cluster_request(a, out);
-    case WIRE_INTERNAL_RANGE: /* never proposed by any release that we mix with: no effect */
+    case WIRE_INTERNAL_RANGE: /* no compatible release proposes these; they have no effect */
     case WIRE_INTERNAL_DOWNGRADE_VERSION_TEST:
     default: return 0;
     }
 }
 
-/* I1, and one entry is one revision at most.  An answer that is too long is found when its effect
- * is there. */
+/* Asserts I1, and that an entry adds at most one revision. An oversized response is detected only
+ * after the changes are made. */
 static void assert_revision(const struct apply *a, int err, int64_t before)
 {
     int64_t after = mvcc_rev(a->o.store);

@@ -1,25 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * apply/apply: a committed entry becomes state and a result.
+ * Applies committed Raft entries to the store and produces their results.
  *
- * Problem     Every member must reach the same state from the same entries, whatever its own load,
- *             time or number of waiting clients.
- * Design      A chain as in etcd, outermost gate first: CORRUPT alarm, NOSPACE alarm, auth, quota,
- *             store. One entry at a time: begin decodes, prefetch collects the values that it
- *             needs (ERR_COLD: read them on a work thread, then call it again), run has all the
- *             effects. quota refuses nothing here, so that files of different size never make
- *             members differ: the write is done, and this member is to raise NOSPACE (client-api
- *             2.5.1). etcd tells whoever asked for it that it was refused; here "refused" means
- *             not done.
- * Invariants  I1 run changes nothing when its result is an error (the revision is asserted), but
- *             for an answer that is too long. I2 the same entries give the same records on every
- *             member.
- * Ownership   The entry's bytes are borrowed from begin to run.
- * Thread      main loop (asserted).
- * Limits      APPLY_ALARMS_MAX.
- * Failure     Client errors are in the result; ERR_CORRUPT etc. from prefetch or run mean that the
- *             member must stop.
- * See         peer-protocol 4.6-4.11; client-api 2.5.1; test/unit/apply.
+ * Every member must reach the same state from the same entries, regardless of its load, its clock
+ * or waiting clients. Entries are applied one at a time: apply_begin decodes, apply_prefetch
+ * collects the values needed, and apply_run makes all changes.
+ *
+ * The checks run in etcd's order: CORRUPT alarm, NOSPACE alarm, authorization, quota, store. The
+ * quota rejects nothing here, because members whose files differ in size would diverge. The write
+ * is applied and this member raises NOSPACE (client-api 2.5.1). etcd then reports an error for a
+ * write that it has applied; Cairn reports success.
+ *
+ * Invariants:
+ * - I1: A request that results in an error changes nothing (asserted for the revision). The
+ *   exception is a response that is too large.
+ * - I2: The same entries produce the same records on every member.
+ *
+ * Ownership: the entry's bytes are borrowed from apply_begin until apply_run returns.
+ * Thread: main (asserted).
+ * Errors: errors for the client are in apply_result.err. Errors that are returned, such as
+ * ERR_CORRUPT, must stop the member, except for ERR_COLD and ERR_AGAIN.
+ * See peer-protocol 4.6-4.11; client-api 2.5.1; test/unit/apply.
  */
 #ifndef APPLY_APPLY_H
 #define APPLY_APPLY_H
@@ -44,111 +45,132 @@ struct apply_options {
     struct auth_store *auth;
     struct membership *members;
     uint64_t member_id;
-    const struct compat_state *compat_version; /* outlives it */
-    bool
-        ignore_unknown_members; /* attributes of who never was a member; for no member of a cluster */
-    bool has_persisted_checkpoints; /* LeaseCheckpointPersist */
+    const struct compat_state *compat_version; /* must outlive the applier */
+    /* ignore attributes of IDs that were never members; not for a member of a live cluster */
+    bool ignore_unknown_members;
+    bool has_persisted_checkpoints; /* feature gate LeaseCheckpointPersist */
 };
 
+/* Creates an applier. Everything that `opts` points to must outlive it. */
 struct apply *apply_create(const struct apply_options *opts);
+/* Frees the applier. */
 void apply_destroy(struct apply *a);
-/* One row of the alarm bucket, at start. */
+/* Loads one row of the alarm bucket at startup. */
 void apply_alarm_load(struct apply *a, struct schema_alarm alarm);
-/* What the cluster bucket held, at start. */
+/* Loads the stored cluster and storage versions at startup. */
 void apply_versions_load(struct apply *a, struct semver cluster, struct semver storage);
+/* Loads the stored downgrade state at startup. */
 void apply_downgrade_load(struct apply *a, const struct schema_downgrade *d);
 
-/* ---- one entry ---- */
+/* ---- applying an entry ---- */
 
 struct apply_result {
-    int err;                   /* for the waiting client */
-    uint32_t which;            /* WIRE_INTERNAL_*: the request */
-    int64_t rev;               /* header revision */
-    bool is_over_quota;        /* this member must raise NOSPACE */
-    bool cleared_manual_alarm; /* it took back its own NOSPACE, and a person had set it meanwhile */
-    bool is_compaction;        /* accepted: compact_rev */
+    int err;            /* 0, or the ERR_RPC_* for the client */
+    uint32_t which;     /* request type, WIRE_INTERNAL_* */
+    int64_t rev;        /* revision for the response header */
+    bool is_over_quota; /* this member must raise NOSPACE */
+    /* this member's automatic NOSPACE deactivation removed an alarm that an operator had set
+     * meanwhile */
+    bool cleared_manual_alarm;
+    bool is_compaction; /* a compaction to compact_rev was accepted */
     int64_t compact_rev;
-    bool is_v2; /* a request of the v2 store: an etcd 3.5 is among the members */
+    bool is_v2; /* a v2 request, which means that the cluster has an etcd 3.5 member */
     bool version_changed;
-    bool version_decided;   /* the first one that counts (semver_is_undecided) */
-    bool version_from_v2;   /* the log of before may hold v2 requests, which end a 3.7 member */
-    bool version_lowered;   /* a raft snapshot must be taken (peer-protocol 4.8) */
-    bool downgrade_changed; /* enabled, or not any more */
-    bool published;         /* attributes of this member were set */
+    /* the cluster version is decided for the first time (semver_is_undecided) */
+    bool version_decided;
+    /* the previous version was below 3.6, so the log may hold v2 requests, which crash etcd 3.7 */
+    bool version_from_v2;
+    bool version_lowered;   /* a Raft snapshot must be taken (peer-protocol 4.8) */
+    bool downgrade_changed; /* a downgrade was enabled or canceled */
+    bool published;         /* this member's own attributes were set */
     bool lease_granted;
     bool lease_removed;
-    bool has_txn_succeeded; /* an applied txn took its success branch */
+    bool has_txn_succeeded; /* the txn took its success branch */
 };
 
-/* The first key that the entry names, without a look at the rest: a guess. */
+/* Returns the first key that an encoded entry names, or an empty slice, without decoding the rest.
+ * Only a hint for prefetching. */
 struct slice apply_first_key(struct slice data);
-/* Normal entries with data only. *out_id: of the request, 0 = none.  ERR_MALFORMED: no etcd wrote
- * this; the member must stop. */
+/* Decodes a normal, non-empty entry. Sets *out_id to its request ID, or 0 if it has none.
+ * ERR_MALFORMED means that no etcd version writes such an entry, and the member must stop. */
 MUST_USE int apply_begin(struct apply *a, struct slice data, uint64_t *out_id);
+/* Collects in `v` the stored values that the entry needs. `has_waiter` includes those that only the
+ * response needs. On ERR_COLD, read the missing values on a worker thread and call again. */
 MUST_USE int apply_prefetch(struct apply *a, bool has_waiter, struct mvcc_values *v);
 
-/* Where an entry is applied. */
+/* Local inputs for applying an entry. */
 struct apply_context {
     uint64_t index;      /* of the entry */
-    uint64_t now_ms;     /* for the ends of leases and tokens: this member's own */
+    uint64_t now_ms;     /* this member's clock, for lease and token expiry */
     uint64_t used_bytes; /* backend_used_bytes, for the quota */
-    int64_t quota_bytes; /* <= 0: none */
+    int64_t quota_bytes; /* <= 0: no quota */
 };
-/* body NULL: nobody waits. */
+/* Applies the entry with the values from apply_prefetch and fills `out`. Appends the response
+ * fields to `body`, which is NULL if no client is waiting. Returns 0 even if the request is
+ * rejected. ERR_AGAIN means that a large entry is partly applied and the call must be repeated. */
 MUST_USE int apply_run(struct apply *a, struct mvcc_values *v, const struct apply_context *ctx,
                        struct buf *body, struct apply_result *out);
 
-/* ---- may he?  The same checks for who reads here and for entries (client-api 2.6.4) ---- */
+/* ---- authorization, for entries and local reads (client-api 2.6.4) ---- */
 
+/* Checks the compares and both branches of `txn`, including nested transactions. Returns 0 or the
+ * first auth error. */
 MUST_USE int apply_authorize_txn(struct apply *a, const struct auth_info *identity,
                                  const struct wire_txn_req *txn);
 /* Checks a request before it is proposed, against the users and roles that this member has applied.
- * The check at apply time is the same and decides. In addition, anonymous callers are rejected even
- * if the request names no key.
+ * The same check runs at apply time and is authoritative. In addition, anonymous callers are
+ * rejected even if the request names no key.
  *
  * which, body  the request as it would appear in the log entry; body is well-formed.
  * txn          the decoded body if `which` is WIRE_INTERNAL_TXN; otherwise unused.
  *
- * Returns 0 or the error that applying the entry would give. Thread: main loop. */
+ * Returns 0 or the error that applying the entry would give. */
 MUST_USE int apply_authorize_request(struct apply *a, const struct auth_info *identity,
                                      uint32_t which, struct slice body,
                                      const struct wire_txn_req *txn);
-/* Returns true if `txn` puts or deletes a key that the caller may not read. Thread: main loop. */
+/* Returns true if `txn` puts or deletes a key that the caller may not read. */
 bool apply_writes_unreadable(struct apply *a, const struct auth_info *identity,
                              const struct wire_txn_req *txn);
-/* Every key of the lease: to write it, to read it. An unknown lease has none. */
+/* Checks that the caller may write every key attached to lease `id`. An unknown lease passes. */
 MUST_USE int apply_authorize_lease_write(struct apply *a, const struct auth_info *identity,
                                          int64_t id);
+/* Like apply_authorize_lease_write, for reading. */
 MUST_USE int apply_authorize_lease_read(struct apply *a, const struct auth_info *identity,
                                         int64_t id);
 
 /* ---- alarms ---- */
 
-/* AlarmRequest: a member raises its own NOSPACE because of its quota, or takes it back.  Both say so
- * in a field that no etcd knows: what is told to others stays the same.  Clients cannot send it
- * (service/maintenance encodes anew). */
+/* Appends an AlarmRequest with which a member activates or deactivates its own NOSPACE alarm
+ * because of its quota. The request is marked by a field that etcd ignores. Clients cannot set that
+ * field, because service/maintenance.c encodes their requests again. */
 void apply_encode_quota_alarm(struct buf *body, uint64_t member_id, bool is_active);
-/* The same as a person does it. */
+/* Appends an AlarmRequest without that mark, as an operator would send it. */
 void apply_encode_manual_alarm(struct buf *body, struct schema_alarm alarm, bool is_active);
 
-/* ---- state ---- */
+/* ---- replicated state ---- */
 
+/* Returns the number of active alarms, at most APPLY_ALARMS_MAX. */
 size_t apply_alarm_count(const struct apply *a);
+/* Returns active alarm `i`. */
 struct schema_alarm apply_alarm_at(const struct apply *a, size_t i);
+/* Returns true if any member has an active alarm of this type. */
 bool apply_has_alarm(const struct apply *a, int32_t type);
-/* An entry that raises or disarms one was applied since apply_create. */
+/* Returns true if an alarm activation or deactivation was applied since apply_create. */
 bool apply_has_changed_alarms(const struct apply *a);
-/* none while not set. */
+/* Returns the cluster version. It is none (semver_is_none) until it is set. */
 struct semver apply_cluster_version(const struct apply *a);
+/* Returns the storage version, or none. */
 struct semver apply_storage_version(const struct apply *a);
-/* Not enabled while none is under way. */
+/* Returns the downgrade state. `enabled` is false if no downgrade is in progress. */
 struct schema_downgrade apply_downgrade(const struct apply *a);
-/* Moves the storage version one step towards the cluster version (storage-formats 2.6): on each
+/* Migrates the storage version towards the cluster version (storage-formats 2.6). Called on each
  * change of the cluster version and every few seconds. */
 void apply_storage_version_step(struct apply *a);
-/* quota cost of a request as the API and the chain count it. */
-enum { APPLY_GRANT_COST = 64 }; /* of a lease */
+/* ---- quota costs in bytes, used before proposing and at apply time ---- */
+enum { APPLY_GRANT_COST = 64 }; /* of a lease grant */
+/* Returns the key and value sizes plus a fixed overhead. */
 uint64_t apply_put_cost(const struct wire_put_req *put);
+/* Returns the cost of the puts in the more expensive branch, including nested ones. */
 uint64_t apply_txn_cost(const struct wire_txn_req *txn);
 
 #endif

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * apply/auth: requests about users, roles and logins (client-api 2.6.2, peer-protocol 4.8).
+ * Applies requests about users, roles and authentication (client-api 2.6.2, peer-protocol 4.8).
  */
 #include "apply/internal.h"
 
 enum { FIELDS_MAX = 5 };
 
-/* The fields of all these requests: texts, and messages of one level. */
+/* The length-delimited fields (strings and nested messages) of any auth request. */
 struct auth_req {
-    struct slice field[FIELDS_MAX]; /* by field number; data NULL: it did not come */
+    /* indexed by field number; data is NULL if the field is absent */
+    struct slice field[FIELDS_MAX];
 };
 
 static int req_decode(struct slice in, struct auth_req *out)
@@ -17,7 +18,7 @@ static int req_decode(struct slice in, struct auth_req *out)
     struct wire_scan s;
     for (wire_scan_init(&s, in); wire_scan_next(&s);) {
         if (s.type == WIRE_LEN && s.field < FIELDS_MAX) {
-            /* Present, also when it is empty. */
+            /* An empty field still counts as present. */
             r.field[s.field] = s.bytes.data != NULL ? s.bytes : SLICE_LIT("");
         }
     }
@@ -57,7 +58,8 @@ static int login(struct apply *a, const struct auth_req *r, const struct apply_c
 {
     ensure(ctx->index > 0);
     struct buf token = BUF_INIT;
-    /* The text ends in the index before this entry, as the consistent index stands in etcd. */
+    /* The token ends with the previous entry's index, which is etcd's consistent index at this
+     * point. */
     int err = auth_login(a->o.auth, r->field[1], r->field[3], ctx->index - 1, ctx->now_ms, &token);
     if (err == 0 && body != NULL) {
         wire_append_bytes(body, 2, buf_slice(&token));

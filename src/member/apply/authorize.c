@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * apply/authorize: what a whole request needs, operation by operation (client-api 2.6.4): the first
- * that is not permitted decides, in etcd's order.
+ * Authorizes whole requests, operation by operation (client-api 2.6.4). The checks run in etcd's
+ * order, and the first failure is returned.
  */
 #include "apply/internal.h"
 #include "base/thread_role.h"
@@ -9,11 +9,9 @@
 typedef int (*permission_check)(struct auth_store *s, const struct auth_info *identity,
                                 struct slice key, struct slice end);
 
-/*
- * Of every key of the lease, which may have a million, with each put under it: whoever may have all
- * that lies between the first and the last has them; else it is looked for in both halves.  So what
- * counts are his permissions and not the keys.
- */
+/* Checks the lease's keys [lo, hi). This runs for every put with a lease, which may have a million
+ * keys. Permission for the range from the first to the last key covers all of them; otherwise both
+ * halves are checked. The cost therefore depends on the number of permissions, not of keys. */
 static int authorize_key_span(struct apply *a, const struct auth_info *identity, int64_t id,
                               permission_check check, size_t lo, size_t hi)
 {
@@ -55,7 +53,7 @@ int apply_authorize_lease_read(struct apply *a, const struct auth_info *identity
     return authorize_lease_keys(a, identity, id, auth_check_read);
 }
 
-/* Who puts a key under a lease could not revoke it otherwise. */
+/* Attaching a key to a lease requires the same permission as revoking the lease. */
 static int authorize_put(struct apply *a, const struct auth_info *identity,
                          const struct wire_put_req *put)
 {
@@ -81,7 +79,7 @@ static int authorize_delete(struct apply *a, const struct auth_info *identity,
     return err;
 }
 
-/* Inside a txn the reading is asked for first. */
+/* Inside a txn, the read permission is checked first. */
 static int authorize_op_delete(struct apply *a, const struct auth_info *identity,
                                const struct wire_delete_req *del)
 {

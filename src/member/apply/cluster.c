@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * apply/cluster: what the log says about the cluster itself: versions, attributes, downgrade jobs;
- * in the form of 3.6/3.7 and in the v2 form that 3.5 proposes (storage-formats 3.11).
+ * Applies entries about the cluster itself: versions, member attributes and downgrades. Handles the
+ * form of etcd 3.6 and 3.7, and the v2 form that 3.5 proposes (storage-formats 3.11).
  */
 #include "apply/internal.h"
 #include "base/thread_role.h"
@@ -41,14 +41,15 @@ void apply_storage_version_step(struct apply *a)
     }
     const struct semver none = {0};
     struct compat_storage_step step;
-    /* A new file has no version yet: it starts as what 3.5 would write. */
+    /* A new file has no storage version, which is the format of 3.5. */
     struct semver from = a->storage_version;
     if (semver_is_none(from)) {
         from = compat_rules(COMPAT_3_5)->version;
     }
     while (compat_storage_next(from, a->cluster_version, none, &step) == 0 &&
            step.action != COMPAT_STORAGE_KEEP) {
-        ensure(semver_compare(step.version, from) != 0); /* each step moves: the loop ends */
+        /* each step makes progress, so the loop ends */
+        ensure(semver_compare(step.version, from) != 0);
         schema_storage_step(a->o.backend, &step);
         from = a->storage_version = step.version;
     }
@@ -62,7 +63,7 @@ static int set_cluster_version(struct apply *a, struct slice text, struct apply_
     }
     v.patch = 0;
     if (semver_compare(v, compat_rules(COMPAT_3_7)->version) > 0) {
-        return ERR_VERSION; /* a cluster beyond what this release knows */
+        return ERR_VERSION; /* newer than this release supports */
     }
     out->version_lowered = semver_compare(v, a->cluster_version) < 0;
     out->version_changed = semver_compare(v, a->cluster_version) != 0;
@@ -71,7 +72,7 @@ static int set_cluster_version(struct apply *a, struct slice text, struct apply_
         !semver_is_none(a->cluster_version) && !out->version_lowered &&
         semver_compare(a->cluster_version, compat_rules(COMPAT_3_6)->version) < 0;
     a->cluster_version = v;
-    ensure(v.major <= 3); /* or it is beyond what this release knows */
+    ensure(v.major <= 3);
     schema_put_cluster_version(a->o.backend, v);
     apply_storage_version_step(a);
     return 0;
@@ -90,7 +91,8 @@ static int cluster_version_set(struct apply *a, struct apply_result *out)
     return s.err != 0 ? s.err : set_cluster_version(a, text, out);
 }
 
-/* A removed member's late word is ignored; one that never was ends the member, as in etcd. */
+/* Attributes of a removed member are ignored. Attributes of an ID that was never a member are
+ * fatal, as in etcd. */
 static int set_attributes(struct apply *a, uint64_t id, const char *name, const struct strv *urls,
                           struct apply_result *out)
 {
@@ -104,7 +106,7 @@ static int set_attributes(struct apply *a, uint64_t id, const char *name, const 
     return 0;
 }
 
-/* Attributes{1: name, 2: client urls} */
+/* Decodes Attributes{1: name, 2: client URLs}. */
 static int decode_and_set_attributes(struct apply *a, uint64_t id, struct slice attr,
                                      struct apply_result *out)
 {
@@ -177,7 +179,7 @@ int apply_cluster_request(struct apply *a, struct apply_result *out)
     }
 }
 
-/* "/0/members/<hex>/attributes" */
+/* Parses "/0/members/<hex>/attributes". */
 static bool parse_attributes_path(struct slice path, uint64_t *out_id)
 {
     struct slice head = SLICE_LIT("/0/members/"), tail = SLICE_LIT("/attributes");
@@ -195,7 +197,7 @@ int apply_v2_request(struct apply *a, struct apply_result *out)
     out->rev = mvcc_rev(a->o.store);
     out->is_v2 = true;
     if (!slice_equal_cstr(a->v2.method, "PUT")) {
-        return 0; /* SYNC and the rest of the v2 store: nothing but the index moves */
+        return 0; /* SYNC and other v2 requests only advance the index */
     }
     if (slice_equal_cstr(a->v2.path, "/0/version")) {
         return set_cluster_version(a, a->v2.val, out);
@@ -211,5 +213,6 @@ int apply_v2_request(struct apply *a, struct apply_result *out)
         err = set_attributes(a, id, m.name, &m.client_urls, out);
     }
     member_deinit(&m);
-    return err == ERR_MALFORMED ? 0 : err; /* no etcd wrote that; 3.5 ignores it too */
+    /* etcd never writes malformed attributes, and 3.5 ignores them too */
+    return err == ERR_MALFORMED ? 0 : err;
 }

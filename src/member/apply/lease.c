@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * apply/lease: grant, revoke and checkpoint of leases (peer-protocol 4.8).
+ * Applies lease grants, revocations and checkpoints (peer-protocol 4.8).
  */
 #include "apply/internal.h"
 
-/* Numbers of a small message: field 1 and 2 as varints. */
+/* Decodes the varint fields 1 and 2 of a message. */
 static int decode_two_varints(struct slice body, int64_t *field1, int64_t *field2)
 {
     struct wire_scan s;
@@ -42,7 +42,8 @@ static int revoke(struct apply *a)
     return err != 0 ? err : mvcc_apply_lease_revoke(a->o.store, id);
 }
 
-/* Persisted from cluster version 3.6 on; before, with the flag only. */
+/* Checkpoints are persisted from cluster version 3.6 on, and before that only with
+ * LeaseCheckpointPersist. */
 static int checkpoint(struct apply *a, uint64_t now_ms)
 {
     bool is_persisted = a->o.has_persisted_checkpoints || a->cluster_version.minor >= COMPAT_3_6;

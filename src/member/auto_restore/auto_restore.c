@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auto_restore/auto_restore: the initial decision, the wait for the peers, and the start.  See auto_restore.h.
+ * The startup decision, the wait for the peers, and the activation of the restored member.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -17,7 +17,8 @@ enum {
     LIST_PERIOD_MS = 5000,    /* between two listings of the repository */
     REPORT_PERIOD_MS = 10000, /* between two progress messages */
     FIRST_CALL_MS = 15000,    /* timeout of the first listing: a network file system may hang */
-    PUBLISH_MS = 3000,        /* for a cluster that has just elected its first leader to serve */
+    /* time for a cluster that has just elected its first leader to start serving */
+    PUBLISH_MS = 3000,
     /* A running cluster uploads at least every 3 intervals. */
     QUIET_INTERVALS = 8,
     QUIET_MAX_MS = 600000,
@@ -35,7 +36,8 @@ static void settings_describe(struct auto_restore *ar)
                o->start_revision, ar->member->initial_cluster);
 }
 
-/* none, ask, latest, 2:latest, a revision, a time. */
+/* Parses --restore: "none", "ask", or a target ("latest", a revision or a time) with an optional
+ * timeline prefix, as in "2:latest". */
 static int mode_parse(struct auto_restore *ar)
 {
     if (ar->options.restore[0] == '\0' || strcmp(ar->options.restore, "ask") == 0) {
@@ -104,7 +106,8 @@ static uint64_t flags_cluster_id(const struct auto_restore *ar)
     return id;
 }
 
-/* Fills `newest` for RESTORE_REPO_HAS_BACKUP, and `detail` as restore_startup.repo_detail. */
+/* Fills `newest` for RESTORE_REPO_HAS_BACKUP, and `detail` as described for
+ * restore_startup.repo_detail. */
 static enum restore_repo_state repository_inspect(struct auto_restore *ar, struct buf *newest,
                                                   struct buf *detail)
 {
@@ -264,7 +267,8 @@ static bool is_outdated(struct auto_restore *ar)
     buf_deinit(&why);
     const struct backup_timeline_info *e = old_cluster_end(ar);
     if (e == NULL) {
-        /* Probably unmounted.  An empty directory does not show that the old cluster has stopped. */
+        /* The repository is probably unmounted. An empty directory does not show that the old
+         * cluster has stopped. */
         log_warn("the restored timeline is missing from the repository; the restore waits for it",
                  LOG_STR("store", ar->fetch.store->url), LOG_U64("timeline", ar->staged.timeline));
         ar->last_end_ms = ar->listed_ms;
@@ -282,7 +286,7 @@ static bool is_outdated(struct auto_restore *ar)
                : ar->timeline == 0;
 }
 
-/* The result points into `others` and into the last poll. */
+/* Collects the inputs of the barrier. The result points into `peers` and into the last poll. */
 static struct restore_barrier barrier_of(const struct auto_restore *ar,
                                          struct restore_barrier_peer peers[BARRIER_MEMBERS_MAX])
 {
@@ -332,7 +336,8 @@ static int reserve(struct auto_restore *ar, struct buf *reason)
     return err == 0 || err == ERR_EXISTS ? err : ERR_AGAIN;
 }
 
-/* The staged member is of no use.  A running peer usually gives the better advice. */
+/* Discards the staged member and refuses to start. The startup decision usually gives better advice
+ * than `reason`. */
 static int refuse(struct auto_restore *ar, struct buf *reason)
 {
     auto_restore_discard(ar);
@@ -342,7 +347,7 @@ static int refuse(struct auto_restore *ar, struct buf *reason)
     return ERR_EXISTS;
 }
 
-/* Returns ERR_AGAIN when the new plan is staged. */
+/* Restores again. Returns ERR_AGAIN when the new plan is staged. */
 static int rebuild(struct auto_restore *ar, struct buf *reason, struct backup_target target)
 {
     log_warn("restoring again", LOG_STR("reason", buf_cstr(reason)));

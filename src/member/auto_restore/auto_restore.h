@@ -1,23 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auto_restore/auto_restore: automatic restore (disaster recovery).  Before a machine without data becomes a
- * member, this decides whether it starts normally, restores a backup, or must not start.
+ * Automatic restore (disaster recovery): decides whether a machine without data starts normally,
+ * restores a backup, or must not start.
  *
- * Problem     After a disaster all machines start empty, in any order, without an operator.  On
- *             every other day the same settings must do no harm.
- * Design      auto_restore.c       the decision; then restore, wait for the peers, reserve, and start
- *             stage.c  reads the repository and builds a staged data directory
- *             poll.c   polls the peers: /cairn/restore, /members
- *             handlers.c  serves /cairn/restore, /livez and /readyz in the meantime
+ * After a disaster all machines start empty, in any order, without an operator. On every other day
+ * the same settings must do no harm. Call auto_restore_is_needed before opening the member, and
+ * auto_restore_run if it returns true. The decisions are in backup/restore_barrier.h, and the
+ * staging directory is in restore/staging.h.
  *
- *             The decisions are in backup/restore_barrier.h, the staging in restore/staging.h.  The server
- *             and the simulator both call auto_restore_run, which drives the loop while it blocks.
- * Invariants  I1 with a restore requested, no new cluster is created.
- *             I2 the staged directory is activated only after its reservation is written
- *             (backup/reservation.h), unless the operator chose the first revision.  A restore that
- *             fails or still waits reserves nothing.
- * See         test/e2e/auto_restore_test.py, test/e2e/restore_guard_test.py, sim/disaster_recovery.c;
- *             docs/restore.md
+ * Invariants:
+ * - I1: If a restore is requested, no new empty cluster is created.
+ * - I2: The staged directory is activated only after its reservation is written
+ *   (backup/reservation.h), unless the operator chose the start revision. A restore that fails or
+ *   is still waiting reserves nothing.
+ *
+ * See docs/restore.md; test/e2e/auto_restore_test.py, test/e2e/restore_guard_test.py,
+ * sim/disaster_recovery.c.
  */
 #ifndef AUTO_RESTORE_AUTO_RESTORE_H
 #define AUTO_RESTORE_AUTO_RESTORE_H
@@ -33,8 +31,9 @@ struct auto_restore_options {
     bool is_existing;                 /* --initial-cluster-state=existing */
     struct restore_staging staging;   /* the member's directories */
 
-    /* How to read the repository to restore from; store is NULL if none is configured.  wait must
-     * have all three functions.  auto_restore_run sets key, on_progress and arg in its own copy. */
+    /* How to read the repository to restore from; `store` is NULL if none is configured. `wait`
+     * must have all three functions. auto_restore_run sets key, on_progress and arg in its own
+     * copy. */
     struct backup_fetch source;
     bool has_restore_from; /* the new members are those of --initial-cluster */
     bool is_clone;         /* the source is not --backup-to, and its cluster may be running */
@@ -54,22 +53,24 @@ struct auto_restore_options {
 };
 
 struct auto_restore_result {
-    bool is_restored; /* false: start as a new or joining member; the rest is 0 */
+    bool is_restored; /* false: start as a new or joining member; the other fields are 0 */
     uint64_t cluster_id;
     int64_t revision;       /* of the recovery point */
     int64_t start_revision; /* first revision of the restored cluster */
 };
 
-/* Returns true if the member has no data, so that auto_restore_run must be called.  Otherwise removes
- * what an earlier restore left in the data directory.  Blocks on the disk. */
+/* Returns true if the member has no data, so that auto_restore_run must be called. Otherwise
+ * removes what an earlier restore left in the data directory. Blocks on the disk. */
 bool auto_restore_is_needed(const struct restore_staging *b);
 
-/* Runs the automatic restore.  Blocks until all peers agree, which has no time limit.
+/* Runs the automatic restore. Blocks until all peers agree, without a time limit.
  *
- * Returns 0 if the member may start.  Otherwise it must not: ERR_EXISTS for a refusal, ERR_CLOSED
- * if canceled, or the error of the repository or disk; why says what to do.  A failed download or
- * build leaves nothing in the data directory.
- * Thread: that of the loop, not from inside an event; the directory is built on a worker. */
+ * Returns 0 if the member may start. Otherwise it must not: ERR_EXISTS for a refusal, ERR_CLOSED if
+ * canceled, ERR_INVALID for a bad setting, or the error of the repository or disk. `why` describes
+ * the remedy. A failed download or build leaves nothing in the data directory.
+ *
+ * Thread: main, outside any callback. The call runs the event loop, and builds the directory on the
+ * worker pool. */
 MUST_USE int auto_restore_run(const struct auto_restore_options *options,
                               struct auto_restore_result *out, struct buf *why);
 

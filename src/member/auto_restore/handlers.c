@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auto_restore/handlers: the endpoints of a machine while it restores.  /cairn/restore is for members
- * only (peer/access.h).
+ * The HTTP and gRPC handlers of a machine while it restores. Only members may read /cairn/restore
+ * (peer/access.h).
  */
 #include <string.h>
 
@@ -82,7 +82,8 @@ static void on_health(void *arg, struct net_http_req *req)
             SLICE_LIT("{\"health\":\"false\",\"reason\":\"RESTORING\"}"));
 }
 
-/* Clients try again, or elsewhere.  The first thing that is waited for; /readyz has all. */
+/* Fails every gRPC call with UNAVAILABLE, so that clients retry or use another endpoint. The
+ * message has the first reason for waiting; /readyz has all of them. */
 static void on_call(void *arg, struct grpc_error *e)
 {
     struct auto_restore *ar = arg;
@@ -134,6 +135,6 @@ void auto_restore_stop_listening(struct auto_restore *ar)
         net_server_destroy(ar->net);
         grpc_server_destroy(ar->grpc);
         ar->net = NULL;
-        auto_restore_pause(ar, 1); /* the listeners close in the loop */
+        auto_restore_pause(ar, 1); /* the listeners close in the next loop iteration */
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auto_restore/internal: the state of one automatic restore, shared by the revive*.c files.
+ * The state of one automatic restore, shared by the files of this module.
  */
 #ifndef AUTO_RESTORE_INTERNAL_H
 #define AUTO_RESTORE_INTERNAL_H
@@ -13,6 +13,7 @@
 
 enum { AUTO_RESTORE_HEALTH_HANDLERS = 3 };
 
+/* Another machine, and the result of its last poll. */
 struct auto_restore_peer {
     struct auto_restore *owner;
     struct net_request_handle *request;
@@ -20,7 +21,7 @@ struct auto_restore_peer {
     struct strv urls;
     bool is_excluded;
     enum restore_barrier_peer_state state;
-    struct buf body; /* of his page */
+    struct buf body; /* its /cairn/restore response; `status` borrows from it */
     struct restore_barrier_status status;
     struct restore_live_peer live;
 };
@@ -35,7 +36,7 @@ struct auto_restore {
     /* The parsed --restore. */
     enum restore_mode mode;
     struct backup_target target;
-    uint32_t timeline;   /* 0: the newest */
+    uint32_t timeline;   /* from --restore; 0: the newest */
     struct buf settings; /* all settings that the plan depends on */
 
     /* The repositories. */
@@ -47,72 +48,82 @@ struct auto_restore {
     int64_t min_start_revision;                  /* above all timelines and reservations */
     uint32_t destination_timeline;               /* highest number in the destination; 0: none */
     bool is_writable;                            /* the write probe has succeeded */
-    struct backup_timeline_info end_at_download; /* the end of the timeline when it was read */
-    struct backup_timeline_info last_end;        /* its end now, unchanged since last_end_ms */
+    struct backup_timeline_info end_at_download; /* at the start of the download */
+    struct backup_timeline_info last_end;        /* its current end, unchanged since last_end_ms */
     uint64_t last_end_ms;
     uint64_t listed_ms;
 
-    /* What waits beside its place. */
+    /* The staged member and its plan. */
     bool is_staged;
     struct buf plan;
-    struct restore_barrier_status staged; /* into plan */
+    struct restore_barrier_status staged; /* borrows from `plan` */
 
     struct auto_restore_peer peers[BARRIER_MEMBERS_MAX];
     size_t peer_count;
     size_t requests_in_flight;
 
-    struct net_server *net;   /* NULL: closed */
-    struct grpc_server *grpc; /* without a service: who speaks HTTP/2 reaches the checks by it */
+    struct net_server *net; /* NULL: not listening */
+    /* has no services; lets HTTP/2 clients reach the health handlers */
+    struct grpc_server *grpc;
     bool is_net_stopped;
     struct net_http_handler peer_handler;
     struct peer_access access;
     struct net_http_handler health_handlers[AUTO_RESTORE_HEALTH_HANDLERS];
-    struct buf status; /* for who asks whether we are ready */
+    struct buf status; /* progress text for /readyz and gRPC errors */
     uint64_t reported_ms;
-    uint64_t objects_done; /* objects read, of so many */
+    uint64_t objects_done; /* download progress */
     uint64_t objects_total;
 };
 
-/* Runs the loop until auto_restore_wake, or less: callers check their condition again. */
+/* Runs the loop until auto_restore_wake. May return earlier, so callers check their condition
+ * again. */
 static inline void auto_restore_wait(struct auto_restore *ar)
 {
     ar->fetch.wait.run(ar->fetch.wait.arg);
 }
 
+/* Makes auto_restore_wait return. */
 static inline void auto_restore_wake(struct auto_restore *ar)
 {
     ar->fetch.wait.stop(ar->fetch.wait.arg);
 }
 
+/* Runs the loop for `ms` milliseconds. */
 static inline void auto_restore_pause(struct auto_restore *ar, uint64_t ms)
 {
     ar->fetch.wait.pause(ar->fetch.wait.arg, ms);
 }
 
-/* The repository that holds the reservations: the one that the next restore will read. */
+/* Returns the repository that holds the reservations, which is the one that the next restore will
+ * read. */
 static inline struct backup_fetch *auto_restore_reservation_repo(struct auto_restore *ar)
 {
     return ar->destination.store != NULL ? &ar->destination : &ar->fetch;
 }
 
 /* stage.c */
-/* Lists the repositories: updates ends, min_start_revision and destination_timeline. */
+/* Lists the repositories, and updates timelines, min_start_revision and destination_timeline. */
 MUST_USE int auto_restore_list(struct auto_restore *ar, struct buf *why);
-/* Downloads the target and stages the member; sets is_made.  On failure nothing stays staged, and
- * v->why has the reason. */
+/* Downloads the target, stages the member and sets is_staged. On failure nothing stays staged, and
+ * ar->why has the reason. */
 MUST_USE int auto_restore_stage(struct auto_restore *ar, struct backup_target target);
 /* Removes the staged directory, and the data directory if this start created it. */
 void auto_restore_discard(struct auto_restore *ar);
 
 /* poll.c */
-/* Everybody that the flags or the plan name; waits for the answers. */
+/* Polls every machine that --initial-cluster or the plan names, and waits for all responses. */
 void auto_restore_poll_peers(struct auto_restore *ar);
-/* The first who lives; one that knows this machine before others.  url NULL: nobody. */
+/* Returns a running peer in *out, preferring one that has this machine as a member. out->url is
+ * NULL if none is running. */
 void auto_restore_find_live_peer(const struct auto_restore *ar, struct restore_live_peer *out);
+/* Frees the results of the last poll. */
 void auto_restore_peers_free(struct auto_restore *ar);
 
 /* handlers.c */
+/* Opens the member's listeners with the handlers of a restore. Call auto_restore_stop_listening
+ * even on failure. */
 MUST_USE int auto_restore_listen(struct auto_restore *ar);
+/* Closes the listeners and waits until their ports are free. */
 void auto_restore_stop_listening(struct auto_restore *ar);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auto_restore/poll: what the others say: the page of one that restores, else /members of one that
- * lives, else nothing.
+ * Polls the other machines. A restoring machine responds at /cairn/restore, and a running member at
+ * /members.
  */
 #include "auto_restore/internal.h"
 #include "membership/initial_cluster.h"
@@ -9,7 +9,7 @@
 
 enum { POLL_TIMEOUT_MS = 2000 };
 
-/* ---- who they are ---- */
+/* ---- the peer list ---- */
 
 void auto_restore_peers_free(struct auto_restore *ar)
 {
@@ -48,7 +48,7 @@ static void peers_add(struct auto_restore *ar, const char *cluster, bool is_excl
     initial_cluster_deinit(&ic);
 }
 
-/* ---- asking ---- */
+/* ---- polling ---- */
 
 static void request_start(struct auto_restore_peer *peer, const char *path,
                           void (*on_response)(void *arg, const struct net_response *a))
@@ -107,7 +107,8 @@ static void on_members(void *arg, const struct net_response *a)
     poll_done(peer);
 }
 
-/* Only the one who was meant: an address may lead back to this machine. */
+/* Accepts a status only with the expected name, because an address may lead back to this
+ * machine. */
 static void on_status(void *arg, const struct net_response *a)
 {
     struct auto_restore_peer *peer = arg;

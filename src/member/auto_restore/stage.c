@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auto_restore/stage: turns a recovery point into a staged data directory and its plan.
+ * Turns a recovery point into a staged data directory and its plan.
  */
 #include <inttypes.h>
 
@@ -11,7 +11,7 @@
 
 /* ---- listing the repositories ---- */
 
-/* Raises *fence above the destination's timelines. */
+/* Raises *start_revision above the destination's timelines. */
 static int destination_list(struct auto_restore *ar, int64_t *start_revision, struct buf *why)
 {
     struct backup_timeline_info *timelines;
@@ -60,7 +60,7 @@ static uint64_t random_u64(const struct auto_restore *ar)
     return n;
 }
 
-/* ---- the directory, on a thread: it copies and syncs the whole database ---- */
+/* ---- building the directory on the worker pool ---- */
 
 struct stage_job {
     struct env_job job;
@@ -78,7 +78,7 @@ static void stage_run(struct env_job *job)
     struct stage_job *m = container_of(job, struct stage_job, job);
     const struct restore_staging *b = &m->ar->options.staging;
     char *staged_dir = restore_staging_data_dir(b);
-    unsigned before = thread_role_set(THREAD_ALL); /* nobody else has these files yet */
+    unsigned before = thread_role_set(THREAD_ALL); /* no other thread uses these files yet */
     m->err = restore_staging_build(b, m->conf, &m->why);
     if (m->err == 0 && (m->err = backup_origin_save(b->disk, staged_dir, &m->origin)) != 0) {
         buf_printf(&m->why, "cannot write %s/member/" BACKUP_ORIGIN_NAME ": %s", staged_dir,
@@ -116,7 +116,8 @@ static int directory_build(struct auto_restore *ar, const struct restore_conf *c
 
 /* ---- the plan ---- */
 
-/* --initial-cluster is often as old as the cluster, so it counts only with --restore-from. */
+/* --initial-cluster is often as old as the cluster, so it defines the members only with
+ * --restore-from. */
 static int members_find(struct auto_restore *ar, const char *file, struct buf *out)
 {
     const char *given = ar->member->initial_cluster;
@@ -203,7 +204,7 @@ static int member_stage(struct auto_restore *ar, const char *file, const struct 
 
 /* ---- checks ---- */
 
-/* Only whoever restores needs it to be there. */
+/* Loads the decryption key. It is loaded late, because only a restore needs the file to exist. */
 static int key_open(struct auto_restore *ar)
 {
     if (ar->key != NULL || ar->options.key_file[0] == '\0') {

@@ -1,14 +1,11 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/base_backup: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/base_backup.h"
 
 #include "base/err.h"
 
 enum { ZSTD_LEVEL = 3, FILE_MODE = 0600, PAGE_BYTES = 4096 };
 
-/* ---- making ---- */
+/* ---- splitting ---- */
 
 int backup_base_writer_begin(struct backup_base_writer *m, struct backend_view *view)
 {
@@ -81,7 +78,7 @@ static int file_read(struct backup_base_writer *m, uint64_t at, size_t len)
     return err != 0 ? err : got == len ? 0 : ERR_IO;
 }
 
-/* The piece's part of file and checksum, into room. */
+/* Reads the piece at offset `at` into m->buffer. The last piece ends with the checksum. */
 static int piece_read(struct backup_base_writer *m, uint64_t at, size_t *len)
 {
     uint64_t left = m->file_bytes - at;
@@ -94,7 +91,7 @@ static int piece_read(struct backup_base_writer *m, uint64_t at, size_t *len)
         sha256_update(m->sha, m->buffer, n);
     }
     if (at + n == m->file_bytes && n < m->piece_bytes) {
-        /* There is room for all of it: the file ends with a page, and so do pieces. */
+        /* The checksum fits, because the file size and the piece size are multiples of a page. */
         sha256_finish(m->sha, m->buffer + n);
         m->sha = NULL;
         n += SHA256_BYTES;
@@ -139,7 +136,7 @@ static int join_write(struct backup_base_join *j, struct slice bytes)
     return err;
 }
 
-/* The last SHA256_BYTES of all that came are kept back. */
+/* Writes all but the last SHA256_BYTES received so far. */
 static int join_bytes(void *arg, struct slice bytes)
 {
     struct backup_base_join *j = arg;

@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/base_backup: the database file of a pinned view in pieces, and whole again.
+ * Splits the database of a pinned read transaction into the pieces of a base backup, and joins
+ * pieces into a file.
  *
- * Design      The pieces behind each other are what `snapshot save` writes: the file and its
- *             SHA-256.  So `cat PIECES | zstd -d > snapshot.db` is a snapshot that any etcdutl
- *             takes.
- * Ownership   The view is borrowed until backup_base_writer_end.
- * Thread      any, one at a time.
- * Limits      a piece in memory.
- * Failure     ERR_CHECKSUM: the pieces are not the file that was sent; others as object_format.h.
- * See         docs/backup-format.md; test/unit/backup/db_builder_test.c
+ * The concatenated pieces decompress to what `snapshot save` writes: the database file and its
+ * SHA-256. `cat PIECES | zstd -d > snapshot.db` therefore yields a snapshot that etcdutl accepts.
+ * One piece is in memory at a time.
+ *
+ * Thread: any, one at a time. Blocks on the disk.
+ * See docs/backup-format.md; test/unit/backup/db_builder_test.c.
  */
 #ifndef BACKUP_BASE_BACKUP_H
 #define BACKUP_BASE_BACKUP_H
@@ -19,46 +18,56 @@
 #include "backup/object_format.h"
 #include "base/hash.h"
 
+/* Produces the pieces. The caller zeroes it and sets header, name and piece_bytes. */
 struct backup_base_writer {
     struct backend_view *view;
-    struct backup_header header; /* ids and revision by the caller */
+    struct backup_header header; /* the caller sets the IDs and the revision */
     struct backup_base name;
-    uint32_t piece_bytes;       /* whole pages; 0: BACKUP_PIECE_BYTES, the most */
+    uint32_t piece_bytes;       /* whole pages, at most BACKUP_PIECE_BYTES; 0 selects that */
     struct bolt_scrub verified; /* a base backup with a corrupt page is never completed */
     struct sha256 *sha;
     uint64_t file_bytes;
     uint8_t *buffer;
-    struct env_file *copy; /* backup_base_writer_copy; the caller's to close and remove */
+    struct env_file *copy; /* temporary copy; the caller closes and removes it */
     uint64_t copied;
-    bool is_copied; /* and read from there */
+    bool is_copied; /* the copy is complete, and pieces are read from it */
 };
 
-/* ERR_TOO_LARGE: more than BACKUP_PIECES_MAX. */
+/* Starts a base backup of `view`, which is borrowed until backup_base_writer_end or until the copy
+ * is complete. Returns ERR_TOO_LARGE if it needs more than BACKUP_PIECES_MAX pieces. */
 MUST_USE int backup_base_writer_begin(struct backup_base_writer *m, struct backend_view *view);
-/* For a store that is slow: the next part of the file goes to path, which is made anew, and where
- * as much again must be free.  ERR_END: all of it is there, and the view may go. */
+/* Copies the next piece_bytes of the database to `path`, so that a slow upload does not keep the
+ * view pinned. The first call creates the file and requires free space of twice the database size.
+ *
+ * Returns 0 if more remains, ERR_END when the copy is complete and the view may be unpinned, or an
+ * error of the disk or database. */
 MUST_USE int backup_base_writer_copy(struct backup_base_writer *m, struct env_disk *disk,
                                      const char *path);
-/* The next piece, which name.piece then names; a reference for the caller.  ERR_END: that was all.
- */
+/* Reads and compresses the next piece, and advances name.piece to it. The caller owns *out. Returns
+ * ERR_END after the last piece, or an error of the disk or database. */
 MUST_USE int backup_base_writer_next(struct backup_base_writer *m, struct rcbuf **out);
+/* Frees the writer's buffers. Does not unpin the view or close the copy. */
 void backup_base_writer_end(struct backup_base_writer *m);
 
-/* Pieces in order back into a file, without its checksum. */
+/* Joins pieces, in order, into a database file without the trailing checksum. */
 struct backup_base_join {
-    struct env_file *file; /* the caller's */
+    struct env_file *file; /* borrowed */
     struct sha256 *sha;
-    uint64_t offset; /* written */
-    uint32_t piece;  /* the last that came */
+    uint64_t offset; /* bytes written */
+    uint32_t piece;  /* last piece added */
     uint32_t piece_count;
-    uint8_t tail[SHA256_BYTES]; /* what came last may be the checksum */
+    uint8_t tail[SHA256_BYTES]; /* held back, because it may be the checksum */
     size_t tail_len;
 };
 
+/* Starts writing at offset 0 of `file`. */
 void backup_base_join_begin(struct backup_base_join *j, struct env_file *file);
+/* Decompresses the next piece, a plaintext object, into the file. Errors: ERR_CORRUPT if it is out
+ * of order or contradicts `name`, those of backup/object_format.h, or the disk's. */
 MUST_USE int backup_base_join_add(struct backup_base_join *j, struct slice object,
                                   const struct backup_base *name);
-/* Behind the last piece: is it the file that was sent?  Also to be called when it is given up. */
+/* Frees the hash state, so it must also be called after a failure. Returns ERR_CHECKSUM unless all
+ * pieces were added and their SHA-256 matches. */
 MUST_USE int backup_base_join_end(struct backup_base_join *j);
 
 #endif

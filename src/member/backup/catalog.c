@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/catalog: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/catalog.h"
 
 #include <stdio.h>

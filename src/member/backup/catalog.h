@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/catalog: lists the timelines of a repository with their origins and ends.
+ * Lists the timelines of a repository asynchronously, with their origins and their first and last
+ * revisions.
  *
- * Thread      main loop.
- * Limits      BACKUP_CATALOG_MAX timelines.
+ * More than BACKUP_CATALOG_MAX timelines fail with ERR_LIMIT.
+ * Thread: main.
  */
 #ifndef BACKUP_CATALOG_H
 #define BACKUP_CATALOG_H

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/chain: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/chain.h"
 
 #include <inttypes.h>
@@ -77,14 +74,14 @@ struct walk {
     size_t *path;
 };
 
-/* The base backup already contains everything that this object holds. */
+/* Returns true if the base backup already contains everything in this segment. */
 static bool is_in_base(const struct backup_chain *c, int64_t to, uint64_t raft_index)
 {
     return to < c->base.revision ||
            (to == c->base.revision && (c->base_index == 0 || raft_index <= c->base_index));
 }
 
-/* An unchained object follows whichever earlier object reaches its first revision. */
+/* An unchained segment follows any earlier valid segment that reaches its first revision. */
 static const struct backup_chain_entry *unchained_previous(const struct backup_chain *c,
                                                            const struct backup_chain_entry *e)
 {
@@ -116,7 +113,7 @@ step(const struct backup_chain *c, const struct backup_chain_entry *e, enum stat
     return p != NULL && p->hash == e->previous_hash ? p : NULL;
 }
 
-/* Results are remembered, so all walks together take linear time. */
+/* Follows the links from `e`. Results are memoized, so all walks together take linear time. */
 static enum status status_of(struct walk *w, const struct backup_chain_entry *e)
 {
     const struct backup_chain_entry *first = w->chain->entries;
@@ -153,7 +150,7 @@ static void successors_mark(struct backup_chain *c)
     }
 }
 
-/* Clocks only break ties: the links and the raft index decide first. */
+/* Clocks only break ties. The links and the Raft index decide first. */
 static bool is_newer(const struct backup_chain_entry *a, const struct backup_chain_entry *b)
 {
     if (b == NULL || a->name.to != b->name.to) {
@@ -168,7 +165,7 @@ static bool is_newer(const struct backup_chain_entry *a, const struct backup_cha
     return a->name.time_s >= b->name.time_s;
 }
 
-/* The newest object with a complete chain, or NULL. */
+/* Returns the newest segment with a complete chain, or NULL. */
 static const struct backup_chain_entry *tip_find(struct walk *w)
 {
     const struct backup_chain_entry *tip = NULL;
@@ -181,8 +178,8 @@ static const struct backup_chain_entry *tip_find(struct walk *w)
     return tip;
 }
 
-/* Could this unusable object hold something newer than the point?  An object at the same revision
- * may hold changes to users or roles. */
+/* Returns true if this unusable segment may hold something newer than the point. A segment at the
+ * same revision may hold changes to users or roles. */
 static bool is_after(const struct backup_chain *c, const struct backup_chain_entry *e,
                      const struct backup_chain_entry *tip, const struct backup_chain_point *point)
 {
@@ -212,7 +209,7 @@ static void gap_describe(const struct backup_chain *c, const struct backup_plan 
     }
 }
 
-/* The first unusable object that stands between the point and the target, or NULL. */
+/* Returns the first unusable segment between the point and the target, or NULL. */
 static const struct backup_chain_entry *obstacle_find(struct walk *w, const struct backup_plan *p,
                                                       const struct backup_chain_entry *tip,
                                                       const struct backup_chain_point *point)

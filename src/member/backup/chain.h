@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/chain: decides whether the change log after a base backup is complete.
+ * Decides whether the change log after a base backup is complete.
  *
- * Design      The caller verifies the log objects of a plan one by one and adds each result.  Every
- *             object names its predecessor.  Two uploaders make the log a tree, so a target is
- *             restorable if the chain from one object that reaches it leads back to the base backup:
+ * The caller verifies the segments of a plan one by one and adds each result. Every segment names
+ * its predecessor. Two concurrent uploaders make the log a tree, so a target is restorable if the
+ * chain from one segment that reaches it leads back to the base backup:
  *
- *                 base 100 <- (90,120] <- (120,150] <- (150,150] <- (150,180]
- *                                      <- (120,140]                 a second uploader
+ *     base 100 <- (90,120] <- (120,150] <- (150,150] <- (150,180]
+ *                          <- (120,140]                 a second uploader
  *
- *             Revision ranges alone would miss a deleted (150,150], which may hold a user change.
- *             Restores and the members' periodic audit share this code, so they agree.
- * Thread      any.  No I/O.
- * See         docs/backup-format.md; test/unit/backup/model_test.c
+ * Revision ranges alone would miss a deleted (150,150], which may hold a change to users. Restores
+ * and the presence check share this code, so they agree.
+ *
+ * Thread: any. No I/O.
+ * See docs/backup-format.md; test/unit/backup/model_test.c.
  */
 #ifndef BACKUP_CHAIN_H
 #define BACKUP_CHAIN_H
@@ -20,6 +21,7 @@
 #include "backup/plan.h"
 #include "backup/seal.h"
 
+/* One listed segment and the link in its seal (backup/seal.h). */
 struct backup_chain_entry {
     struct backup_segment name;
     bool is_valid;
@@ -35,14 +37,16 @@ struct backup_chain_entry {
 
 struct backup_chain {
     struct backup_base base;
-    uint64_t base_index;                /* its raft index; 0: unknown */
+    uint64_t base_index;                /* Raft index of the base backup; 0: unknown */
     struct backup_chain_entry *entries; /* in name order */
     size_t count;
     size_t cap;
     int64_t revision; /* valid objects cover every revision up to this one */
 };
 
+/* Starts an empty chain at `base`, whose Raft index is `base_index`. */
 void backup_chain_init(struct backup_chain *c, const struct backup_base *base, uint64_t base_index);
+/* Frees the entries. Safe on a zeroed struct. */
 void backup_chain_deinit(struct backup_chain *c);
 
 /* Builds the entry of a verified object.  `seal` NULL: the object is missing or rejected. */
@@ -61,8 +65,8 @@ struct backup_chain_point {
     bool is_chained; /* false: it needs an object without a seal */
 };
 
-/* Checks that `p`, whose parts have all been added, can be restored exactly.
- * On ERR_NOT_FOUND `why` has the gap, and *out is the newest point before it. */
+/* Checks that `p`, whose segments have all been added, can be restored exactly. On ERR_NOT_FOUND,
+ * `why` describes the gap and *out is the newest recovery point before it. */
 MUST_USE int backup_chain_verify(struct backup_chain *c, const struct backup_plan *p,
                                  struct backup_chain_point *out, struct buf *why);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/change_log: see the header.  The content is a protobuf message of repeated fields, so that it is
- * written and read one by one, however many they are.
+ * Encodes and decodes segments. The content is a protobuf message of repeated fields, so it can be
+ * streamed one field at a time.
  */
 #include "backup/change_log.h"
 
@@ -16,7 +16,7 @@ enum { ZSTD_LEVEL = 1, FIELD_HEADER_BYTES = 2 * VARINT_BYTES_MAX };
 enum { F_RECORD = 1, F_ROW = 2 };
 enum { RECORD_REV = 1, RECORD_VALUE };
 enum { ROW_BUCKET = 1, ROW_KEY, ROW_VALUE };
-enum { SCAN_STOP = 1 }; /* the object ends here */
+enum { SCAN_STOP = 1 }; /* a callback result that ends the scan */
 
 static const unsigned state_buckets[] = {SCHEMA_AUTH, SCHEMA_AUTH_USERS, SCHEMA_AUTH_ROLES,
                                          SCHEMA_MEMBERS, SCHEMA_CLUSTER};
@@ -94,7 +94,7 @@ int backup_auth_version_read(struct bolt_tx *tx, uint64_t *out)
 struct encoder {
     struct backup_segment_writer *m;
     struct backup_packer *pack;
-    struct buf field; /* a field */
+    struct buf field; /* the field being encoded */
     int64_t *leases;
     size_t lease_count;
     size_t lease_cap;
@@ -161,7 +161,8 @@ static void row_append(struct buf *out, unsigned bucket, struct slice key, struc
     wire_close_message(out, start, F_ROW);
 }
 
-/* One that is gone had its keys deleted in the same revision, which may come in the next object. */
+/* Appends the leases that the records use. A missing lease is skipped: its keys were deleted when
+ * it was revoked, which may be in the next segment. */
 static int add_leases(struct encoder *k)
 {
     int err = 0;
@@ -235,7 +236,7 @@ static int add_state(struct encoder *k)
     return err;
 }
 
-/* Drops the marks after the object's last revision.  Returns a time at which that revision had been
+/* Drops the marks after the segment's last revision. Returns a time at which that revision had been
  * reached. */
 static int64_t marks_truncate(struct backup_header *h, int64_t now_s)
 {
@@ -259,7 +260,8 @@ static int segment_encode(struct encoder *k)
     err = err != 0 ? err : backup_auth_version_read(backend_view_tx(m->view), &h->auth_version);
     err = err != 0 ? err : backend_view_scan(m->view, h->from + 1, on_record, k);
     if (err == ERR_END) {
-        h->to = m->newest > h->to ? m->newest : h->to; /* the last may have no record */
+        /* the last revision may have no record */
+        h->to = m->newest > h->to ? m->newest : h->to;
         err = 0;
     }
     err = err == SCAN_STOP ? 0 : err;
@@ -318,7 +320,7 @@ int backup_fingerprint(struct backend_view *view, int64_t rev, uint32_t *out)
 struct decoder {
     const struct backup_header *header;
     const struct backup_segment_reader *r;
-    struct buf pending; /* the beginning of a field */
+    struct buf pending; /* input that does not form a complete field yet */
     struct backend_rev last;
 };
 
@@ -379,7 +381,7 @@ static int read_row(struct decoder *x, struct slice field)
                : x->r->on_row(x->r->arg, bucket, part[ROW_KEY], part[ROW_VALUE]);
 }
 
-/* 0: *used bytes were a field; ERR_AGAIN: its end is not there yet. */
+/* Decodes one field and sets *used to its size. Returns ERR_AGAIN if the field is incomplete. */
 static int read_field(struct decoder *x, struct slice in, size_t *used)
 {
     uint64_t tag;

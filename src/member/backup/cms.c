@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/cms: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/cms.h"
 
 #include <openssl/cms.h>
@@ -33,9 +30,9 @@ struct cms_key {
     char *file;
 };
 
-/* ---- what both need ---- */
+/* ---- helpers ---- */
 
-/* OpenSSL's reason for the last failure, whose queue is empty then. */
+/* Returns OpenSSL's reason for the last failure and clears its error queue. */
 static const char *ssl_error_text(void)
 {
     unsigned long code = ERR_peek_last_error();
@@ -68,7 +65,7 @@ static void checksum_compute(struct slice data, uint8_t out[CHECKSUM_BYTES])
     sha256_finish(s, out + 2);
 }
 
-/* Behind what `openssl cms` reads: so damage is seen without a key. */
+/* Appends the checksum after the CMS structure, where `openssl cms` ignores it. */
 static bool checksum_append(BIO *out)
 {
     uint8_t sum[CHECKSUM_BYTES];
@@ -78,7 +75,7 @@ static bool checksum_append(BIO *out)
     return BIO_write(out, sum, CHECKSUM_BYTES) == CHECKSUM_BYTES;
 }
 
-/* False: it was changed, or cut. */
+/* Removes the trailing checksum from *object. Returns false if it does not match. */
 static bool checksum_strip(struct slice *object)
 {
     uint8_t sum[CHECKSUM_BYTES];
@@ -142,7 +139,7 @@ static int certs_add(struct cms_recipients *r, const char *file, struct slice pe
         r->certs[r->count++] = cert;
     }
     BIO_free(in);
-    ERR_clear_error(); /* that there is no further one */
+    ERR_clear_error(); /* the loop ends with a "no start line" error */
     if (r->count == CMS_READERS_MAX) {
         buf_printf(why, "%s: more than %d certificates", file, CMS_READERS_MAX - 1);
         return ERR_LIMIT;
@@ -172,7 +169,7 @@ static int file_add(struct cms_recipients *r, struct env_disk *disk, const char 
     return err;
 }
 
-/* What cannot be encrypted to is told now, not on the first object. */
+/* Reports an unusable certificate at startup instead of at the first upload. */
 static int recipients_check(const struct cms_recipients *r, struct buf *why)
 {
     for (size_t i = 0; i < r->count; i++) {
@@ -214,7 +211,7 @@ int cms_recipients_load(struct env_disk *disk, const char *files, struct cms_rec
     return 0;
 }
 
-/* ---- writing ---- */
+/* ---- encryption ---- */
 
 static bool recipient_add(CMS_ContentInfo *cms, X509 *cert)
 {
@@ -224,7 +221,7 @@ static bool recipient_add(CMS_ContentInfo *cms, X509 *cert)
     }
     EVP_PKEY_CTX *ctx = CMS_RecipientInfo_get0_pkey_ctx(info);
     bool is_rsa = EVP_PKEY_is_a(X509_get0_pubkey(cert), "RSA") == 1;
-    /* OAEP: with the older padding a wrong key cannot be told from damage. */
+    /* Use OAEP. With PKCS #1 v1.5 padding, a wrong key cannot be distinguished from corruption. */
     return !is_rsa ||
            (ctx != NULL && EVP_PKEY_CTX_set_rsa_padding(ctx, RSA_PKCS1_OAEP_PADDING) > 0);
 }
@@ -256,7 +253,7 @@ int cms_encrypt(const struct cms_recipients *r, struct rcbuf **object)
     return is_ok ? 0 : ERR_IO;
 }
 
-/* ---- the key ---- */
+/* ---- the private key ---- */
 
 void cms_key_free(struct cms_key *k)
 {
@@ -321,7 +318,7 @@ int cms_key_load(struct env_disk *disk, const char *file, struct cms_key **out, 
     return 0;
 }
 
-/* ---- reading ---- */
+/* ---- parsing ---- */
 
 /* AlgorithmIdentifier { aes256-GCM, GCMParameters { nonce, length of the tag } } */
 static bool is_our_cipher(struct slice algorithm)
@@ -495,8 +492,8 @@ int cms_seal_find(struct slice object, struct slice *out_seal)
 static int decrypt_with_key(const struct cms_key *k, CMS_ContentInfo *cms, struct rcbuf **object,
                             struct buf *why)
 {
-    /* For debugging, as OpenSSL calls it: it says whether the key was the right one.  Nobody who
-     * could learn from that asks here. */
+    /* CMS_DEBUG_DECRYPT makes OpenSSL report a wrong key. It hides that by default to prevent
+     * padding oracle attacks, but no attacker can query this code. */
     (void)CMS_decrypt(cms, NULL, NULL, NULL, NULL, CMS_DEBUG_DECRYPT);
     if (CMS_decrypt_set1_pkey(cms, k->key, NULL) != 1) {
         buf_printf(why, "it is encrypted, and not to the key in %s", k->file);

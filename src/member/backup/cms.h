@@ -1,22 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/cms: objects that only the holder of a key can read.
+ * Public-key encryption of backup objects.
  *
- * Problem     Whoever reads a store of backups reads every key, Secrets of Kubernetes among them.
- *             And a member that is broken into must not give away what was written before.
- * Design      Each object is one CMS AuthEnvelopedData (RFC 5083), AES-256-GCM, to one or more
- *             certificates.  Members have only those: they write what they cannot read, and the
- *             keys lie in a safe.  `openssl cms -decrypt` reads it on any machine.  A SHA-256
- *             behind it tells whoever has no key whether it is still what was written.
- * Invariants  Only the form that is written here goes to OpenSSL: a nonce of 12 bytes, a tag of 16.
- *             Both lengths come from whoever can write the store; long nonces have run over a
- *             buffer in OpenSSL (CVE-2025-15467), short tags can be guessed.
- * Thread      load: any, reads files; encrypt, decrypt: any, several at once.
- * Limits      CMS_FILE_BYTES_MAX, CMS_READERS_MAX.
- * Failure     ERR_*, and *why in words that name the file and the next step.
- *             decrypt: ERR_ACCESS   no key, or not the one that it was encrypted to: it is whole
- *                      ERR_CORRUPT  damaged
- * See         docs/backup-format.md; test/unit/backup/cms_test.c, test/fuzz/backup_cms_fuzz.c
+ * A backup contains every key, including Kubernetes Secrets. Each object is one CMS
+ * AuthEnvelopedData (RFC 5083) with AES-256-GCM, encrypted to one or more certificates. Members
+ * hold only the certificates, so a compromised member cannot read earlier backups. `openssl cms
+ * -decrypt` reads an object on any machine. A trailing SHA-256 exposes corruption without a key.
+ *
+ * Invariant: only the exact form that this file writes is passed to OpenSSL, with a 12-byte nonce
+ * and a 16-byte tag. Anyone who can write to the repository controls both lengths. Long nonces have
+ * overflowed a buffer in OpenSSL (CVE-2025-15467), and short tags can be guessed.
+ *
+ * On error, `why` names the file and the next step.
+ * Thread: any. Loading blocks on the disk. Encryption and decryption may run concurrently.
+ * See docs/backup-format.md; test/unit/backup/cms_test.c, test/fuzz/backup_cms_fuzz.c.
  */
 #ifndef BACKUP_CMS_H
 #define BACKUP_CMS_H
@@ -26,21 +23,25 @@
 
 enum { CMS_FILE_BYTES_MAX = 1 << 20, CMS_READERS_MAX = 16, CMS_CHECKSUM_BYTES = 34 };
 
-/* Judges by the first byte only. */
+/* Returns true if the first byte is that of an encrypted object. */
 bool cms_is_encrypted(struct slice object);
 
-/* ---- writing ---- */
+/* ---- encryption ---- */
 
-struct cms_recipients; /* who can read: their certificates */
+struct cms_recipients; /* the certificates that objects are encrypted to */
 
-/* files: PEM, comma separated; each may hold several.  They have encrypted something once. */
+/* Loads certificates from `files`, a comma-separated list of PEM files with one or more each, and
+ * tests each with a trial encryption. Free *out with cms_recipients_free.
+ * Errors: ERR_INVALID (no certificate, or an unsuitable key), ERR_LIMIT (CMS_READERS_MAX or more
+ * certificates), or the disk's. */
 MUST_USE int cms_recipients_load(struct env_disk *disk, const char *files,
                                  struct cms_recipients **out, struct buf *why);
-/* Identifies the set of public keys.  1 if r is NULL; never 0. */
+/* Returns a hash of the set of public keys. It is 1 if `r` is NULL, and never 0. */
 uint64_t cms_recipients_id(const struct cms_recipients *r);
-/* NULL is fine. */
+/* Frees `r`, which may be NULL. */
 void cms_recipients_free(struct cms_recipients *r);
-/* *object becomes another one, with a reference for the caller; r NULL: it stays as it is. */
+/* Replaces *object with its encrypted form; the caller's reference moves to the new buffer. Does
+ * nothing if `r` is NULL. Returns ERR_IO if OpenSSL fails. */
 MUST_USE int cms_encrypt(const struct cms_recipients *r, struct rcbuf **object);
 
 /* Replaces *object, a result of cms_encrypt, with a copy that carries `seal` unencrypted.  Returns
@@ -48,9 +49,10 @@ MUST_USE int cms_encrypt(const struct cms_recipients *r, struct rcbuf **object);
  * Source: RFC 5652 section 6.2.5.  The seal is an OtherRecipientInfo, the only extension that both
  * OpenSSL and version 0.2.0 skip. */
 size_t cms_seal_insert(struct rcbuf **object, struct slice seal);
+/* Recomputes the trailing SHA-256 of an encrypted object in place. */
 void cms_checksum_update(struct rcbuf *object);
 
-/* ---- reading ---- */
+/* ---- decryption ---- */
 
 /* Verifies the checksum and structure of an encrypted object without a key.  *out_seal borrows from
  * `object` and is empty if there is no seal.  Error: ERR_CORRUPT. */
@@ -58,13 +60,15 @@ MUST_USE int cms_seal_find(struct slice object, struct slice *out_seal);
 
 struct cms_key;
 
-/* A private key in PEM, without a passphrase. */
+/* Loads a private key in PEM without a passphrase. Free *out with cms_key_free. Errors:
+ * ERR_INVALID, or the disk's. */
 MUST_USE int cms_key_load(struct env_disk *disk, const char *file, struct cms_key **out,
                           struct buf *why);
-/* NULL is fine. */
+/* Frees `k`, which may be NULL. */
 void cms_key_free(struct cms_key *k);
-/* *object becomes what was encrypted, with a reference for the caller; one that is not encrypted
- * stays as it is.  k may be NULL. */
+/* Replaces *object with its plaintext; the caller's reference moves to the new buffer. Does nothing
+ * if the object is not encrypted. `k` may be NULL.
+ * Errors: ERR_ACCESS (the object is intact, but the key is missing or wrong), ERR_CORRUPT. */
 MUST_USE int cms_decrypt(const struct cms_key *k, struct rcbuf **object, struct buf *why);
 
 #endif

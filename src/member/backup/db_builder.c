@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/db_builder: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/db_builder.h"
 
 #include <inttypes.h>
@@ -17,13 +14,13 @@
 enum { BUILD_TX_BYTES = 16 << 20, BUILD_CACHE_BYTES = 64 << 20 };
 enum { PAGE_BYTES = 4096, ARENA_BYTES = 64 << 10 };
 
-/* A key that the log has changed. */
+/* A key that the change log has modified. */
 struct changed_key {
-    struct changed_key *next;     /* another key with this hash */
-    struct changed_key *previous; /* changed before */
+    struct changed_key *next;     /* hash chain */
+    struct changed_key *previous; /* list of all changed keys */
     struct slice key;
-    struct backend_rev rev; /* its record at or below keep_from that is in the file; main 0: none */
-    bool is_replaced;       /* what the image has of it goes */
+    struct backend_rev rev; /* its stored record at or below history_from; main 0: none */
+    bool is_replaced;       /* its records in the base backup must be removed */
     bool is_live;
     int64_t lease; /* of the newest version */
 };
@@ -37,15 +34,15 @@ struct backup_builder {
     struct map keys;
     struct arena arena;
     struct changed_key *newest;
-    uint64_t state_index; /* the highest raft index of users and roles so far */
+    uint64_t state_index; /* highest Raft index of users and roles so far */
     int64_t state_time_s;
     bool has_replaced;
-    struct map digests; /* revision -> hash of its records, where objects overlap */
-    int64_t forked_at;  /* two objects differ at this revision; 0: none */
-    /* The part that is read. */
+    struct map digests; /* revision -> hash of its records, where segments overlap */
+    int64_t forked_at;  /* two segments differ at this revision; 0: none */
+    /* The segment that is being read. */
     int64_t after;
     int64_t overlap_after;
-    int64_t digest_revision; /* whose records are being read */
+    int64_t digest_revision; /* the revision that `digest` is being computed for */
     uint64_t digest;
     bool has_state;
 };
@@ -95,7 +92,7 @@ static int fail(struct backup_builder *b, int err, const char *what, struct buf 
     return err;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 int backup_builder_open(const struct backup_builder_options *o, struct backup_builder **out,
                         struct buf *why)
@@ -146,7 +143,7 @@ void backup_builder_close(struct backup_builder *b)
 
 /* ---- keys ---- */
 
-/* Whoever may write keys must not be able to make them meet. */
+/* Uses SHA-1 so that clients cannot choose keys that collide in the map. */
 static uint64_t key_hash(struct slice key)
 {
     uint8_t sum[SHA1_BYTES];
@@ -178,7 +175,7 @@ static struct changed_key *changed_key_get_or_add(struct backup_builder *b, stru
     return c;
 }
 
-/* ---- a part ---- */
+/* ---- applying a segment ---- */
 
 static int record_remove(struct backup_builder *b, struct backend_rev rev)
 {
@@ -193,7 +190,8 @@ static int record_put(struct backup_builder *b, struct backend_rev rev, struct s
     return err != 0 ? err : tx_account(b, value.len + BACKEND_TOMBSTONE_BYTES);
 }
 
-/* Two uploaders of one history write equal records.  Anything else is two clusters in one timeline. */
+/* Compares the revision just read with an earlier copy of it. Two uploaders of one history write
+ * equal records, so a difference means that two clusters wrote to one timeline. */
 static int overlap_check(struct backup_builder *b)
 {
     int64_t revision = b->digest_revision;
@@ -258,7 +256,7 @@ static int on_row(void *arg, unsigned bucket, struct slice key, struct slice val
     return err != 0 ? err : tx_account(b, key.len + value.len);
 }
 
-/* What this object has of users, roles, members and versions takes the place of all there is. */
+/* Removes all users, roles, members and versions, which the current segment replaces. */
 static int state_clear(struct backup_builder *b)
 {
     int err = 0;
@@ -271,8 +269,8 @@ static int state_clear(struct backup_builder *b)
     return err != 0 ? err : schema_tx_put_storage_version(b->tx, (struct semver){0});
 }
 
-/* The raft index orders the objects of one cluster.  Version 0.2.0 also continued a timeline after
- * a snapshot restore, which resets the index; there a clearly later time decides. */
+/* The Raft index orders the segments of one cluster. Version 0.2.0 also continued a timeline after
+ * a snapshot restore, which resets the index. For its segments, a clearly later time decides. */
 static bool state_is_newer(const struct backup_builder *b, const struct backup_header *header,
                            int64_t time_s)
 {
@@ -322,9 +320,10 @@ int backup_builder_add(struct backup_builder *b, const struct backup_plan_segmen
     return err == 0 ? 0 : fail(b, err, "cannot apply its changes", why);
 }
 
-/* ---- the end ---- */
+/* ---- finishing ---- */
 
-/* Old records of the keys that came anew, from *at on; ERR_AGAIN: enough for one transaction. */
+/* Removes the base backup's records of replaced keys, starting at *at. Returns ERR_AGAIN when the
+ * transaction is full, and ERR_END when done. */
 static int base_cleanup_batch(struct backup_builder *b, struct backend_rev *at)
 {
     uint8_t key[BACKEND_TOMBSTONE_BYTES];
@@ -394,7 +393,7 @@ static int leases_complete(struct backup_builder *b)
     return err;
 }
 
-/* What expires or shuts out, as the options say. */
+/* Adds missing leases, and applies the overrides. */
 static int leases_and_auth_finish(struct backup_builder *b)
 {
     int err = b->o.overrides.no_leases ? schema_tx_clear_leases(b->tx) : leases_complete(b);

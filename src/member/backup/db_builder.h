@@ -1,23 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/db_builder: an image and the log behind it become the database file of one revision.
+ * Builds the database file of one revision from a base backup and the segments after it.
  *
- * Problem     A day of node leases is 26 GB of versions of 5,000 keys.  And a file that has some
- *             versions of a key and not others is read wrongly: etcd counts versions by the records
- *             it finds.
- * Design      Above keep_from every record enters, below it only the newest of a key, alone: what
- *             the image had of that key goes.  That is what a compaction at keep_from leaves, and
- *             the file says that there was one.  Users, roles, members and versions come whole,
- *             from the object with the highest raft index.  A lease that a living key names and
- *             nobody knows gets a minute.  Alarms go: they are of members that there are no more.
+ * Keeping every version is often too expensive: a day of Kubernetes node leases is 26 GB of
+ * versions of 5,000 keys. Keeping an arbitrary subset is wrong, because etcd counts a key's
+ * versions by the records that it finds. The builder therefore produces what a compaction at
+ * `history_from` would leave:
  *
- *                 open -> add, each part in the order of the plan -> finish
+ * - Above history_from, every record is stored.
+ * - At or below it, only the newest record of a changed key is stored, and the key's records in the
+ *   base backup are removed. The file then records a scheduled compaction.
+ * - Users, roles, members and versions are replaced as a whole from the segment with the highest
+ *   Raft index.
+ * - A lease that a live key uses and no object contains gets BACKUP_LEASE_TTL_S.
+ * - Alarms are removed, because they refer to members of the old cluster.
  *
- * Ownership   Options are borrowed for the call of open, but for the disk.
- * Thread      any, one at a time (blocking disk calls).
- * Limits      BUILD_TX_BYTES a transaction; a map of the keys in the log.
- * Failure     ERR_*, the text in why; the file is then good for nothing.
- * See         docs/backup-format.md; test/unit/backup/db_builder_test.c
+ * Call backup_builder_open, backup_builder_add for each segment in plan order, then
+ * backup_builder_finish. On error the reason is appended to `why`, and the file is unusable.
+ *
+ * Memory: 16 MiB per transaction, a page cache, and a map of all keys in the change log.
+ * Thread: any, one at a time. Blocks on the disk.
+ * See docs/backup-format.md; test/unit/backup/db_builder_test.c.
  */
 #ifndef BACKUP_DB_BUILDER_H
 #define BACKUP_DB_BUILDER_H
@@ -29,34 +32,38 @@ enum { BACKUP_LEASE_TTL_S = 60 };
 
 struct backup_builder;
 
-/* Of a point that is only looked at. */
+/* Changes to a restored database that is only inspected. */
 struct backup_overrides {
-    bool no_leases; /* nothing expires */
-    bool no_auth;   /* nobody has to log in */
+    bool no_leases; /* remove all leases, so that no key expires */
+    bool no_auth;   /* disable authentication */
 };
 
 struct backup_builder_options {
     struct env_disk *disk;
-    const char *path; /* the image's database, without its checksum; changed in place */
+    const char *path; /* the base backup without its checksum; modified in place */
+    /* Revision, Raft index and time of the base backup. */
     int64_t base_revision;
     uint64_t base_index;
     int64_t base_time_s;
     int64_t revision;     /* of the result */
-    int64_t history_from; /* history from there on; revision: none */
+    int64_t history_from; /* keep all versions above this; equal to `revision` for no history */
     struct backup_overrides overrides;
 };
 
+/* Opens the database at o->path. The options are copied, but o->disk must outlive the builder.
+ * Returns 0 or an error of the database or disk. */
 MUST_USE int backup_builder_open(const struct backup_builder_options *o,
                                  struct backup_builder **out, struct buf *why);
-/* Applies a verified, decrypted log object.  ERR_CORRUPT also if it contradicts an earlier one. */
+/* Applies a verified, decrypted segment. Returns ERR_CORRUPT if it is invalid or contradicts an
+ * earlier segment, and ERR_VERSION if its format is too new. */
 MUST_USE int backup_builder_add(struct backup_builder *b, const struct backup_plan_segment *part,
                                 struct slice object, struct buf *why);
 /* Sets *out to the backup_auth_version of the users and roles that the file has now. */
 MUST_USE int backup_builder_auth_version(struct backup_builder *b, uint64_t *out, struct buf *why);
-/* Nothing is synced: who wants to keep the file does it.  out_last: main revision of the newest
- * record that is left. */
+/* Completes and commits the database, then frees `b`, also on error. Does not sync the file.
+ * *out_last is the main revision of the newest remaining record. */
 MUST_USE int backup_builder_finish(struct backup_builder *b, int64_t *out_last, struct buf *why);
-/* Also in place of finish. */
+/* Abandons the build and frees `b`. Call it instead of backup_builder_finish. */
 void backup_builder_close(struct backup_builder *b);
 
 #endif

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/fetch: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/fetch.h"
 
 #include "backup/catalog.h"
@@ -15,7 +12,7 @@ void backup_fetch_deinit(struct backup_fetch *f)
     objstore_call_deinit(&f->call);
 }
 
-/* ---- calls that look synchronous ---- */
+/* ---- blocking requests ---- */
 
 static void wake(struct backup_fetch *f)
 {
@@ -50,7 +47,8 @@ static void call_begin(struct backup_fetch *f)
     f->call.arg = f;
 }
 
-/* One lost answer must not cost a restore of thousands of objects. */
+/* Waits and returns true after a transient error. One lost response must not fail a restore of
+ * thousands of objects. */
 static bool should_retry(struct backup_fetch *f, unsigned tries)
 {
     if ((f->call.err != ERR_NET && f->call.err != ERR_IO) || tries == TRIES_MAX) {
@@ -147,7 +145,7 @@ int backup_fetch_put(struct backup_fetch *f, const char *name, struct slice byte
     return call_result(f, why);
 }
 
-/* ---- what is there ---- */
+/* ---- listings ---- */
 
 static void on_listed(struct backup_lister *l)
 {

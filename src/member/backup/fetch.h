@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/fetch: reads a store for somebody who waits: what is there, and a point of it as a file.
+ * Blocking access to a backup repository: lists it, and restores a recovery point to a database
+ * file.
  *
- * Ownership   struct backup_fetch and what it points to are the caller's.
- * Thread      that of the loop, which wait drives; not from inside an event.
- * Failure     ERR_*, the text in why: what is wrong, with which object.  What may be over in a
- *             moment is tried five times.  ERR_NO_SPACE: the disk is too small, and nothing was
- *             read.
+ * The caller zeroes a struct backup_fetch, sets its inputs and owns everything that they point to.
+ * Reads that fail with ERR_NET or ERR_IO are tried up to five times. On error, `why` names the
+ * object and the problem.
+ *
+ * Thread: the one that owns the event loop, outside any callback. The calls run the loop through
+ * `wait` until they complete.
  */
 #ifndef BACKUP_FETCH_H
 #define BACKUP_FETCH_H
@@ -27,32 +29,34 @@ struct backup_setting_names {
 struct backup_fetch {
     struct env_disk *disk;
     struct objstore *store;
-    const struct cms_key *key; /* of encrypted objects; NULL: none */
-    const char *key_setting;   /* where one is given, for the text that wants it */
+    const struct cms_key *key; /* decryption key; NULL: none */
+    const char *key_setting;   /* name of the setting for `key`, for error messages */
     bool allows_plaintext;     /* with `key`: objects that are not encrypted are accepted too */
     struct backup_trust trust;
     const struct backup_setting_names *setting_names; /* may be NULL */
-    struct env_wait wait;                             /* for the store's answers */
-    /* done of count objects are here; called for each.  May be NULL. */
+    struct env_wait wait; /* runs the loop while a request is in flight */
+    /* Called after each object: `done` of `count` are downloaded. May be NULL. */
     void (*on_progress)(void *arg, size_t done, size_t count);
     void *arg;
-    bool is_verifying; /* a damaged image is an error; else the one before it is taken */
-    /* What was written behind keep_from is in the file with all its versions. */
+    bool is_verifying; /* a corrupt base backup is an error, with no fallback to an older one */
+    /* If set, the file keeps all versions above history_from. */
     bool has_history;
     int64_t history_from;
     struct backup_overrides overrides;
-    /* Bytes free beside path; the database must fit there before anything is read.  May be NULL. */
+    /* Returns the free space of the file system at `path`. May be NULL, which skips the check
+     * before a download. */
     int (*disk_free)(const char *path, uint64_t *out_bytes);
-    /* Private; call.bytes is the object of the last get. */
+    /* Private. call.bytes holds the last object that was downloaded. */
     struct objstore_call call;
     bool is_done;
 };
 
-/* What is in the store; *out_timelines by their numbers, freed by the caller. */
+/* Lists the timelines in name order. The caller frees *out_timelines with mem_free. */
 MUST_USE int backup_fetch_timelines(struct backup_fetch *f,
                                     struct backup_timeline_info **out_timelines, size_t *out_count,
                                     struct buf *why);
-/* The images of a life, and the log that the target needs. */
+/* Lists all base backups of a timeline, and the segments that `target` needs. On success the caller
+ * frees *out with backup_list_deinit. */
 MUST_USE int backup_fetch_list(struct backup_fetch *f, struct backup_timeline timeline,
                                struct backup_target target, struct backup_list *out,
                                struct buf *why);
@@ -60,34 +64,38 @@ MUST_USE int backup_fetch_list(struct backup_fetch *f, struct backup_timeline ti
 /* Sets *out to the ID of a timeline, or to 0 if its origin object is missing or corrupt. */
 MUST_USE int backup_fetch_timeline_id(struct backup_fetch *f, struct backup_timeline timeline,
                                       uint64_t *out, struct buf *why);
-/* Downloads a piece or log object into call.bytes and verifies its seal.  A chained object must
- * belong to *timeline_id; if that is 0, the object sets it.
+/* Downloads a piece or segment into call.bytes and verifies its seal. A chained object must belong
+ * to *timeline_id; if that is 0, the object sets it.
  * Errors: ERR_NOT_FOUND, those of backup_seal_verify, or the repository's. */
 MUST_USE int backup_fetch_object(struct backup_fetch *f, const char *name, uint64_t *timeline_id,
                                  struct backup_seal *out, struct buf *why);
 /* Decrypts call.bytes in place if it is encrypted.  Errors: those of cms_decrypt. */
 MUST_USE int backup_fetch_decrypt(struct backup_fetch *f, const char *name, struct buf *why);
-/* Writes one: what a check has found. */
+/* Uploads one object, without retries. Returns 0 or the repository's error. */
 MUST_USE int backup_fetch_put(struct backup_fetch *f, const char *name, struct slice bytes,
                               struct buf *why);
 
+/* A recovery point that was restored to a file. */
 struct backup_point {
     int64_t revision;
     int64_t time_s;
     int64_t last_record; /* main revision of the newest record in the file */
-    int64_t base;        /* revision of the image: with has_history each behind it can be read */
+    /* revision of the base backup; with has_history, all later ones are readable */
+    int64_t base;
     struct backup_timeline timeline;
     uint64_t timeline_id;
     bool is_chained; /* false: it uses objects of version 0.2.0, whose order cannot be verified */
 };
 
-/* Builds and syncs the database file of exactly `target` at `path`, which must not exist.  On
- * failure the file is removed, and `why` names the nearest recovery points.
- * Errors: ERR_NOT_FOUND (the point is not in the backup), ERR_CORRUPT (an object that it needs is
- * rejected), ERR_ACCESS (a key is missing), or those of the disk and the repository. */
+/* Builds and syncs the database file of exactly `target` at `path`. On failure the file is removed,
+ * and `why` names the nearest recovery points.
+ * Errors: ERR_EXISTS (`path` exists), ERR_NOT_FOUND (the point is not in the backup), ERR_CORRUPT
+ * (a required object is rejected), ERR_ACCESS (a key is missing), ERR_NO_SPACE, or those of the
+ * disk and the repository. */
 MUST_USE int backup_fetch_point(struct backup_fetch *f, struct backup_timeline timeline,
                                 struct backup_target target, const char *path,
                                 struct backup_point *out, struct buf *why);
+/* Frees the last response. Does not close the repository. */
 void backup_fetch_deinit(struct backup_fetch *f);
 
 #endif

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/fingerprints: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/fingerprints.h"
 
 #include "backup/change_log.h"

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/fingerprints: keeps the evidence that a restored snapshot came from a backup's timeline.
+ * Saves the evidence that a restored snapshot came from one of a backup's timelines.
  *
- * Design      `snapshot restore --mark-compacted` makes the new cluster drop its history at the first
- *             start.  Its uploader could then not recognize the timeline that it descends from.  The
- *             restore therefore saves the fingerprints (backup_fingerprint) of the snapshot's last
- *             revisions in member/backup-fingerprints: the first revision in 8 bytes, then 4 bytes for
- *             each revision, big-endian.
- * Thread      any; saving and loading block on the disk.
- * Limits      BACKUP_FINGERPRINTS_MAX revisions: several upload intervals of a busy cluster.
+ * `snapshot restore --mark-compacted` makes the new cluster drop its history at the first start.
+ * Its uploader could then not recognize the parent timeline. The restore therefore saves the
+ * fingerprints (backup_fingerprint) of the snapshot's last revisions in member/backup-fingerprints:
+ * the first revision in 8 bytes, then 4 bytes for each revision, big-endian.
+ * BACKUP_FINGERPRINTS_MAX revisions cover several upload intervals of a busy cluster.
+ *
+ * Thread: any. Saving and loading block on the disk.
  */
 #ifndef BACKUP_FINGERPRINTS_H
 #define BACKUP_FINGERPRINTS_H

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/key_history: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/key_history.h"
 
 #include <inttypes.h>
@@ -19,8 +16,8 @@ struct history_scan {
     int (*callback)(void *arg, const struct backup_key_version *v);
     void *arg;
     struct buf *why;
-    int64_t below; /* what is at or above it has been told */
-    /* Of the object that is read. */
+    int64_t below; /* revisions from here on have been reported */
+    /* Versions in the current segment. */
     struct arena arena;
     struct backup_key_version *versions;
     size_t count;
@@ -41,7 +38,7 @@ static int on_record(void *arg, struct backend_rev rev, struct slice value)
     return err;
 }
 
-/* The first mark at or above a revision says when it was there. */
+/* Returns the time of the first mark at or above `rev`, or `end_s` if there is none. */
 static int64_t time_of(const struct backup_header *header, int64_t rev, int64_t end_s)
 {
     for (size_t i = 0; i < header->mark_count; i++) {
@@ -99,7 +96,8 @@ static int gap_report(struct history_scan *l, const struct backup_segment *befor
     return ERR_NOT_FOUND;
 }
 
-/* The log behind the image that the target is built upon; its revision 0: there is none. */
+/* Reports the segments after the base backup that `t` selects. *out_base is that base backup; its
+ * revision is 0 if there is none. */
 static int interval_report(struct history_scan *l, struct backup_target t,
                            struct backup_base *out_base)
 {

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/lister: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/lister.h"
 
 #include <stdio.h>
@@ -26,7 +23,7 @@ void backup_call_copy(struct objstore_call *to, const struct objstore_call *from
     memcpy(to->error, from->error, sizeof(to->error));
 }
 
-/* Without a base backup the whole log is listed: it shows that the timeline had data. */
+/* Without a base backup the whole log is listed, because it shows that the timeline had data. */
 static void log_list_start(struct backup_lister *l)
 {
     const struct backup_listed_base *base = backup_list_base(&l->list, l->target);
@@ -82,7 +79,8 @@ static void base_verify(struct backup_lister *l)
 
 static bool has_passed_target(const struct backup_lister *l)
 {
-    /* Objects that overlap the target follow closely, so a page that starts after it is the last. */
+    /* Segments that overlap the target follow it closely, so the listing can stop at a page that
+     * starts after the target. */
     return l->is_in_log && !l->lists_whole_log && l->target.kind == BACKUP_TO_REVISION &&
            l->list.segment_count > LIMIT_OBJECT_NAMES &&
            l->list.segments[l->list.segment_count - LIMIT_OBJECT_NAMES].from > l->target.at;

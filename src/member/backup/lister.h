@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/lister: lists one timeline: all base backups, and the change log after the base backup that
+ * Lists one timeline asynchronously: all base backups, and the segments after the base backup that
  * a target is built on.
  *
- * Design      With `repo` set, the last piece of that base backup is verified first.  Its header has
- *             the size of all other pieces, so one read exposes forged, empty and truncated base
- *             backups.  A rejected one is marked in the list, and the next older one is tried.
- * Ownership   The caller's struct, zeroed, with the inputs set.  backup_lister_deinit frees the list.
- * Thread      main loop.
- * Limits      BACKUP_LIST_MAX names.
- * Failure     call.err and call.why.
+ * With `repo` set, the last piece of that base backup is verified first. Its seal has the size of
+ * all other pieces, so one read exposes forged, empty and truncated base backups. A rejected one is
+ * marked in the list, and the next older one is tried.
+ *
+ * The caller zeroes the struct and sets the inputs. Errors are in call.err and call.why. A list
+ * holds at most BACKUP_LIST_MAX names of each kind.
+ * Thread: main.
  */
 #ifndef BACKUP_LISTER_H
 #define BACKUP_LISTER_H
@@ -39,10 +39,11 @@ struct backup_lister {
     char after[BACKUP_NAME_BYTES];
 };
 
-/* on_done is called once, later. */
+/* Starts the listing. on_done is called once, never from inside this call. */
 void backup_lister_start(struct backup_lister *l);
 /* Suppresses on_done.  Safe on a zeroed struct. */
 void backup_lister_cancel(struct backup_lister *l);
+/* Frees the list and the last response. No request may be in flight. */
 void backup_lister_deinit(struct backup_lister *l);
 
 /* Copies the error, its text and the repository's clock from one finished call to another. */

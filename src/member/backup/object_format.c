@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/object_format: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/object_format.h"
 
 #include <zstd.h>
@@ -14,12 +11,13 @@
 #include "wire/kv.h"
 
 enum { MAGIC = 0x184D2A50, MAGIC_BYTES = 4, FRAME_HEADER_BYTES = 8 };
-/* A block of zstd's: of its own 128 KiB it makes one in most of a millisecond, without a pause. */
+/* The compressor flushes and yields after this much input. One of zstd's own 128 KiB blocks takes
+ * almost a millisecond without a chance to yield. */
 enum { FLUSH_BYTES = 32 << 10 };
 
 enum field {
-    F_FORMAT = 1, /* that it was written in */
-    F_MIN_FORMAT, /* that a reader must know */
+    F_FORMAT = 1, /* the format version that was written */
+    F_MIN_FORMAT, /* the format version that a reader must support */
     F_KIND,
     F_CLUSTER,
     F_MEMBER,
@@ -31,7 +29,7 @@ enum field {
     F_PIECE_COUNT,
     F_HAS_STATE,
     F_MARK,
-    F_PROGRAM, /* for people */
+    F_PROGRAM, /* informational */
     F_QUORUM_HASH,
     F_SEAL,
     F_AUTH_VERSION,

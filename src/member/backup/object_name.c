@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/object_name: see the header.  Reading is writing: what was scanned is written again and compared.
+ * Object names. A parser scans a name, formats the result again and requires both to be equal.
  */
 #include "backup/object_name.h"
 
@@ -46,7 +46,7 @@ bool backup_time_from_parts(const int64_t n[6], int64_t *out_s)
     if (t < 0 || t > TIME_MAX_S || gmtime_r(&t, &normalized) == NULL ||
         normalized.tm_mon != (int)n[1] - 1 || normalized.tm_mday != n[2] ||
         normalized.tm_hour != n[3] || normalized.tm_min != n[4] || normalized.tm_sec != n[5]) {
-        return false; /* the 31st of June is another day */
+        return false; /* timegm normalizes dates such as June 31 */
     }
     *out_s = t;
     return true;
@@ -126,9 +126,9 @@ void backup_segment_list_start(const struct backup_timeline *timeline, int64_t r
                timeline->cluster_id, rev);
 }
 
-/* ---- reading ---- */
+/* ---- parsing ---- */
 
-/* Digits only, exactly that many. */
+/* Consumes exactly `digits` digits. */
 static bool parse_number(const char **at, int digits, unsigned base, uint64_t *out)
 {
     uint64_t n = 0;

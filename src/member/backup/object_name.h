@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/object_name: how the objects of a backup are called, and reading that back.
+ * Formats and parses the names of the objects in a backup repository.
  *
- * Problem     A listing is all that planning, going on and `backup ls` have; and whoever can write
- *             to the store can put any name there.
- * Design      Numbers of fixed width, so that the order of the names is the order of revisions:
+ * Planning a restore, resuming uploads and `backup ls` work from listings alone. Numbers have a
+ * fixed width, so names sort by revision:
  *
- *             0001-9f2c41d07be6a855/image/0000000000047900112-20261219T180000Z-77aa01bc/
- *                                                                          00017-of-00512.zst
- *             0001-9f2c41d07be6a855/log/0000000000048211934-0000000000048209871-
- *                                                             20261219T224403Z-5be0a1c2.zst
+ *     0001-9f2c41d07be6a855/image/0000000000047900112-20261219T180000Z-77aa01bc/
+ *                                                                  00017-of-00512.zst
+ *     0001-9f2c41d07be6a855/log/0000000000048211934-0000000000048209871-
+ *                                                     20261219T224403Z-5be0a1c2.zst
  *
- *             A name is taken only when it is byte for byte the one that would be written.
- * Thread      any.
- * Limits      BACKUP_REV_MAX: a higher revision is nobody's, and would push those of a restored
- *             cluster out of reach.
- * See         docs/backup-format.md; test/unit/backup, test/fuzz/backup_name_fuzz.c
+ * Anyone with write access can create any name, so a parser accepts a name only if it is byte for
+ * byte what the formatter would write. All names are relative to the repository's root. Times are
+ * Unix seconds by the repository's clock.
+ *
+ * Thread: any.
+ * See docs/backup-format.md; test/unit/backup, test/fuzz/backup_name_fuzz.c.
  */
 #ifndef BACKUP_OBJECT_NAME_H
 #define BACKUP_OBJECT_NAME_H
@@ -23,87 +23,99 @@
 #include "base/buf.h"
 
 enum {
-    BACKUP_NAME_BYTES = 160, /* with its NUL */
+    BACKUP_NAME_BYTES = 160, /* including the NUL */
     BACKUP_TIMELINES_MAX = 9999,
     BACKUP_PIECES_MAX = 99999,
     BACKUP_TIME_BYTES = 17,    /* 20261219T180000Z and a NUL */
     BACKUP_RFC3339_BYTES = 21, /* 2026-12-19T18:00:00Z and a NUL */
 };
+/* Highest revision accepted in a name. A forged higher one would push the start revision of a
+ * restored cluster out of range. */
 #define BACKUP_REV_MAX (INT64_C(1) << 53)
 
-/* The history of one cluster: a folder.  A cluster that went back in time begins the next. */
+/* Names a timeline: one history of one cluster, stored in one directory. A cluster that goes back
+ * in time starts the next one. */
 struct backup_timeline {
-    uint32_t number; /* from 1 */
+    uint32_t number; /* starts at 1 */
     uint64_t cluster_id;
 };
 
+/* Returns true if both name the same directory. */
 static inline bool backup_timeline_is_same(struct backup_timeline a, struct backup_timeline b)
 {
     return a.number == b.number && a.cluster_id == b.cluster_id;
 }
 
-/* All changes of the revisions (from, to]. */
+/* Names a segment of the change log: all changes of the revisions (from, to]. */
 struct backup_segment {
     int64_t to;
     int64_t from;
-    int64_t time_s;       /* by the store's clock: the revision was at least `to` then */
-    uint32_t fingerprint; /* backup_fingerprint of the records of `to` */
+    int64_t time_s;       /* the cluster's revision was at least `to` at this time */
+    uint32_t fingerprint; /* backup_fingerprint of revision `to` */
     uint32_t bytes;       /* stored size according to a listing; not part of the name */
 };
 
-/* Orders like the names: negative, 0 or positive. */
+/* Compares two segments in name order. Returns a negative number, 0 or a positive number. */
 int backup_segment_compare(const struct backup_segment *a, const struct backup_segment *b);
 
-/* The database as it was at a revision, in pieces. */
+/* Names one piece of a base backup, which is the database at one revision. */
 struct backup_base {
     int64_t revision;
     int64_t time_s;
-    uint32_t random; /* pieces of two members never mix */
-    uint32_t piece;  /* from 1 */
+    uint32_t random; /* keeps the pieces of two uploaders apart */
+    uint32_t piece;  /* starts at 1 */
     uint32_t piece_count;
 };
 
 enum backup_verify_outcome {
-    BACKUP_DIFFERS, /* or is damaged */
-    BACKUP_EQUAL,   /* it is what a majority of the members had */
-    BACKUP_INTACT,  /* encrypted: all objects are there, and as they were written */
+    BACKUP_DIFFERS, /* the hash differs, or an object is corrupt or missing */
+    BACKUP_EQUAL,   /* the hash equals that of a majority of the members */
+    BACKUP_INTACT,  /* not decrypted, but all objects are present and unchanged */
 };
 
-/* What a check has found, in an object without content. */
+/* Names the object that records the result of a verification. */
 struct backup_verify_record {
-    int64_t revision; /* that was compared, or up to which the log was read */
+    int64_t revision; /* the compared revision, or else the end of the checked log */
     int64_t time_s;
     enum backup_verify_outcome outcome;
 };
 
-/* Names from the root of the store on. */
+/* Writes the name of a timeline's directory, without a trailing slash. */
 void backup_timeline_name(const struct backup_timeline *timeline, char out[BACKUP_NAME_BYTES]);
-/* Its folder and something in it: "image", "log", "check", "origin". */
+/* Writes the name of `child` in a timeline's directory: "image", "log", "check" or "origin". */
 void backup_timeline_path(const struct backup_timeline *timeline, const char *child,
                           char out[BACKUP_NAME_BYTES]);
+/* Writes the name of a segment. */
 void backup_segment_name(const struct backup_timeline *timeline,
                          const struct backup_segment *segment, char out[BACKUP_NAME_BYTES]);
+/* Writes the name of piece base->piece. */
 void backup_base_name(const struct backup_timeline *timeline, const struct backup_base *base,
                       char out[BACKUP_NAME_BYTES]);
+/* Writes the name of a verification record. */
 void backup_verify_record_name(const struct backup_timeline *timeline,
                                const struct backup_verify_record *r, char out[BACKUP_NAME_BYTES]);
-/* What stands before the first log object that ends at rev or above: for a list behind it. */
+/* Writes the start-after key for listing the segments that end at `rev` or above. */
 void backup_segment_list_start(const struct backup_timeline *timeline, int64_t rev,
                                char out[BACKUP_NAME_BYTES]);
 
-/* False: not one of ours.  A life with the '/' of a folder. */
+/* Parses the name of a timeline's directory, including its trailing slash. Returns false for any
+ * other name. */
 bool backup_timeline_parse(const char *name, struct backup_timeline *out);
+/* Parses the name of a segment. Returns false for any other name. */
 bool backup_segment_parse(const char *name, struct backup_timeline *timeline,
                           struct backup_segment *out);
+/* Parses the name of a piece. Returns false for any other name. */
 bool backup_base_parse(const char *name, struct backup_timeline *timeline, struct backup_base *out);
+/* Parses the name of a verification record. Returns false for any other name. */
 bool backup_verify_record_parse(const char *name, struct backup_timeline *timeline,
                                 struct backup_verify_record *out);
 
-/* Year, month, day, hour, minute, second; false: there is no such date from 1970 to 9999. */
+/* Converts {year, month, day, hour, minute, second} in UTC to Unix seconds. Returns false unless it
+ * is a valid time in the years 1970 to 9999. */
 bool backup_time_from_parts(const int64_t n[6], int64_t *out_s);
-/* "20261219T180000Z", as in names.  Years 1970 to 9999. */
+/* Formats a time as in object names: "20261219T180000Z". Clamps it to the years 1970 to 9999. */
 void backup_time_compact(int64_t time_s, char out[BACKUP_TIME_BYTES]);
-/* "2026-12-19T18:00:00Z", for people: as they give it back with --to. */
+/* Formats a time for display, in a form that --to accepts: "2026-12-19T18:00:00Z". */
 void backup_time_rfc3339(int64_t time_s, char out[BACKUP_RFC3339_BYTES]);
 
 #endif

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/plan: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/plan.h"
 
 #include <inttypes.h>
@@ -71,7 +68,7 @@ int backup_list_add(struct backup_list *l, const char *name, uint64_t bytes)
     }
     if (l->segment_count > 0 &&
         backup_segment_compare(&l->segments[l->segment_count - 1], &segment) >= 0) {
-        return 0; /* a listing that repeats a name */
+        return 0; /* the listing repeats a name */
     }
     segment.bytes = bytes < UINT32_MAX ? (uint32_t)bytes : UINT32_MAX;
     int err = grow((void **)&l->segments, l->segment_count, &l->segment_cap, sizeof(*l->segments));
@@ -101,7 +98,7 @@ static const char *parse_separator(const char *at, char c, bool is_short)
     return at == NULL || is_short ? at : *at == c ? at + 1 : NULL;
 }
 
-/* Z, or +hh:mm; as seconds to the east. */
+/* Parses "Z" or "+hh:mm" into seconds east of UTC. */
 static const char *parse_zone(const char *at, int64_t *out)
 {
     int64_t hours;
@@ -164,7 +161,7 @@ int backup_target_parse(const char *text, struct backup_target *out, struct buf 
 
 /* ---- planning ---- */
 
-/* As their names are ordered: two may be of one revision. */
+/* Compares in name order. Two base backups may have the same revision. */
 static bool is_before(const struct backup_base *a, const struct backup_base *b)
 {
     return a->revision != b->revision ? a->revision < b->revision
@@ -237,7 +234,7 @@ static int fail_before_start(const struct backup_list *l, struct backup_target t
     return ERR_NOT_FOUND;
 }
 
-/* The highest revision that a log object or a complete base backup claims, valid or not. */
+/* Returns the highest revision that a segment or a complete base backup claims, valid or not. */
 static int64_t highest_revision(const struct backup_list *l)
 {
     int64_t highest = l->segment_count == 0 ? 0 : l->segments[l->segment_count - 1].to;
@@ -259,7 +256,7 @@ static int64_t gap_end(const struct backup_list *l, int64_t reached, int64_t hig
     return end;
 }
 
-/* The log ends at p->revision, before the target. */
+/* Describes a change log that ends at p->revision, before the target. */
 static int fail_after_end(const struct backup_list *l, struct backup_target t,
                           const struct backup_plan *p, struct buf *why)
 {

@@ -1,21 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/plan: selects the objects that a restore reads, from their names.
+ * Selects the objects that a restore reads, from their names alone.
  *
- * Design      The newest complete base backup at or before the target, and all log objects between
- *             the two:
+ * A plan is the newest complete base backup at or before the target, and all segments between the
+ * two:
  *
- *                 base 100   (90,120] (120,150] (150,180]        target 160: (100..160]
- *                                                ^ in part
+ *     base 100   (90,120] (120,150] (150,180]        target 160: (100..160]
+ *                                    ^ in part
  *
- *             Names are only an index.  A plan rejects what is certainly missing before anything
- *             is downloaded; backup/seal and backup/chain verify the rest.  `latest` means the
- *             highest revision that any name claims, so a gap is an error and not an earlier point.
- * Ownership   Lists and plans own their arrays.
- * Thread      any.  No I/O.
- * Limits      BACKUP_LIST_MAX names of a kind.
- * Failure     ERR_NOT_FOUND: there is no such point, and *why says what there is.
- * See         docs/backup-format.md; test/unit/backup/plan_test.c
+ * Names are only an index. A plan rejects what is certainly missing before anything is downloaded;
+ * backup/seal and backup/chain verify the rest. `latest` means the highest revision that any name
+ * claims, so a gap is an error and does not select an earlier point.
+ *
+ * Lists and plans own their arrays.
+ * Thread: any. No I/O.
+ * See docs/backup-format.md; test/unit/backup/plan_test.c.
  */
 #ifndef BACKUP_PLAN_H
 #define BACKUP_PLAN_H
@@ -25,26 +24,27 @@
 
 enum { BACKUP_LIST_MAX = 1 << 20 };
 
-/* ---- what is in the store ---- */
+/* ---- listings ---- */
 
 struct backup_listed_base {
-    struct backup_base name; /* piece: how many of them are there */
-    int64_t bytes;           /* compressed */
+    struct backup_base name; /* name.piece is the number of listed pieces */
+    int64_t bytes;           /* stored size of the listed pieces */
     bool is_rejected;        /* it failed verification */
 };
 
-/* An image: all its pieces are there. */
+/* Returns true if all pieces are listed. */
 static inline bool backup_is_complete(const struct backup_listed_base *base)
 {
     return base->name.piece == base->name.piece_count;
 }
 
+/* Returns true if the base backup is complete and was not rejected. */
 static inline bool backup_is_usable(const struct backup_listed_base *base)
 {
     return backup_is_complete(base) && !base->is_rejected;
 }
 
-/* True if no recovery point from `image` on needs the log object. */
+/* Returns true if no recovery point from `base` on needs the segment. */
 static inline bool backup_segment_precedes(const struct backup_segment *segment,
                                            const struct backup_base *base)
 {
@@ -52,68 +52,75 @@ static inline bool backup_segment_precedes(const struct backup_segment *segment,
            (segment->to == base->revision && segment->time_s <= base->time_s);
 }
 
-/* Of one life. */
+/* The base backups and segments of one timeline. */
 struct backup_list {
     struct backup_timeline timeline;
-    struct backup_listed_base *bases; /* by revision, time, random part */
+    struct backup_listed_base *bases; /* sorted by revision, time and random part */
     size_t base_count;
     size_t base_cap;
-    struct backup_segment *segments; /* by their end, beginning, time */
+    struct backup_segment *segments; /* sorted by `to`, `from` and time */
     size_t segment_count;
     size_t segment_cap;
-    uint64_t log_bytes; /* compressed */
+    uint64_t log_bytes; /* stored size of all segments */
 };
 
+/* Initializes an empty list. */
 void backup_list_init(struct backup_list *l, struct backup_timeline timeline);
+/* Frees the arrays and leaves an empty list. */
 void backup_list_deinit(struct backup_list *l);
-/* In the order of names, each once.  What is not ours, or of another life, is passed over. */
+/* Adds an object of stored size `bytes`. Names must be added in order, each once. Unknown names and
+ * those of other timelines are skipped. Returns ERR_LIMIT beyond BACKUP_LIST_MAX of a kind. */
 MUST_USE int backup_list_add(struct backup_list *l, const char *name, uint64_t bytes);
 
-/* ---- what is wanted ---- */
+/* ---- recovery targets ---- */
 
 enum backup_target_kind { BACKUP_LATEST, BACKUP_TO_REVISION, BACKUP_TO_TIME };
 
 struct backup_target {
     enum backup_target_kind kind;
     int64_t at; /* revision, or seconds since the epoch */
-    /* Not built upon this image or one behind it: it is damaged; revision 0: any. */
+    /* Use only base backups older than this one, usually because it is corrupt. Revision 0: no
+     * restriction. */
     struct backup_base before_base;
-    /* A time is planned after backup/time_marks has resolved it. */
+    /* For a time target, the caller sets these from backup/time_marks.h before planning. */
     int64_t revision; /* at that time */
-    struct backup_segment
-        mark_object; /* that records it; to 0: a base backup has exactly that time */
+    /* segment with the mark; `to` 0: a base backup has exactly that time */
+    struct backup_segment mark_object;
 };
 
-/* "latest", a revision, or an absolute time as 2026-12-19T22:44:03Z (also with an offset, or the
- * short form of object names). */
+/* Parses "latest", a revision, or an absolute time such as 2026-12-19T22:44:03Z. A time may have an
+ * offset or the compact form of object names. Returns ERR_INVALID with the reason in `why`. */
 MUST_USE int backup_target_parse(const char *text, struct backup_target *out, struct buf *why);
 
-/* The image that the target is built upon; NULL: none. */
+/* Returns the usable base backup that a restore of `t` starts from, or NULL. */
 const struct backup_listed_base *backup_list_base(const struct backup_list *l,
                                                   struct backup_target t);
 
+/* A segment of a plan, and which part of it is applied. */
 struct backup_plan_segment {
     struct backup_segment name;
     int64_t after;         /* its records above this revision are applied; INT64_MAX: none */
-    int64_t overlap_after; /* later parts repeat only revisions above this one */
+    int64_t overlap_after; /* later segments repeat only revisions above this one */
     bool skips_state;      /* its users, roles and members are newer than the target */
 };
 
 struct backup_plan {
     enum backup_target_kind kind;
     struct backup_timeline timeline;
-    struct backup_base base;           /* piece 0 */
+    struct backup_base base;           /* base.piece is 0 */
     struct backup_plan_segment *parts; /* in name order */
     size_t part_count;
     int64_t revision; /* of the restored state */
-    int64_t time_s;   /* when it was so, at the latest */
+    int64_t time_s;   /* a time at which that state had been reached */
     bool has_mark_object;
     struct backup_segment mark_object; /* of a time target */
 };
 
-/* Free a plan with backup_plan_deinit.  ERR_NOT_FOUND: `why` names the nearest recovery points. */
+/* Plans the restore of `t`. Free *out with backup_plan_deinit. Returns ERR_NOT_FOUND if the point
+ * is not in the list; `why` then names the nearest recovery points. */
 MUST_USE int backup_plan_make(const struct backup_list *l, struct backup_target t,
                               struct backup_plan *out, struct buf *why);
+/* Frees the plan's segments. Safe on a zeroed struct. */
 void backup_plan_deinit(struct backup_plan *p);
 
 /* Appends "revision 6 of 2026-12-19T22:44:03Z". */

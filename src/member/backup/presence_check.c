@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/presence_check: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/presence_check.h"
 
 #include <inttypes.h>
@@ -45,7 +42,8 @@ static void run_abort(struct backup_presence_check *a)
     a->next_ms = now_ms(a) + PRESENCE_CHECK_SETTLE_MS;
 }
 
-/* `damage` "": none.  `is_repairable`: a new base backup would help. */
+/* Ends a run. `corruption` is the problem found, or "". `is_repairable` means that a new base
+ * backup would fix it. */
 static void run_end(struct backup_presence_check *a, const char *corruption, bool is_repairable)
 {
     struct presence_check_run *r = &a->run;
@@ -71,7 +69,7 @@ static void run_end(struct backup_presence_check *a, const char *corruption, boo
 
 /* ---- the chain ---- */
 
-/* A branch that this uploader did not write comes from a second uploader, or a second cluster. */
+/* Returns true if the log has a new branch. It comes from a second uploader or a second cluster. */
 static bool has_new_branch(const struct backup_presence_check *a)
 {
     const struct backup_chain *c = &a->run.chain;
@@ -266,7 +264,8 @@ static void on_listed(struct backup_lister *lister)
 
 /* ---- the timelines ---- */
 
-/* Another member of this cluster could not prove the head and started a child. */
+/* Restarts the uploader and returns true if another member of this cluster could not prove the head
+ * and started a child timeline. */
 static bool follow_child_timeline(struct backup_presence_check *a,
                                   const struct backup_timeline_info *own)
 {
@@ -336,7 +335,7 @@ static void run_start(struct backup_presence_check *a,
 
 /* ---- scheduling ---- */
 
-/* The results are now for another member to report. */
+/* Clears all results, because another member reports them now. */
 static void results_reset(struct backup_presence_check *a)
 {
     a->conflict[0] = a->corruption[0] = a->rejected[0] = '\0';

@@ -1,22 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/presence_check: the uploader's periodic check that `latest` can be restored.
+ * The uploader's periodic check that the recovery point `latest` can be restored.
  *
- * Design      People and lifecycle rules remove objects, and other clusters add them.  An audit runs
- *             the decisions of a restore without building a database:
+ * Operators and lifecycle rules remove objects, and other clusters add them. A check runs the
+ * decisions of a restore without building a database:
  *
- *                 choose the default timeline -> verify the base backup -> verify the chain
- *                 -> read the results of verifications (presence_check_results.c)
+ *     choose the default timeline -> verify the base backup -> verify the chain
+ *     -> read the verification records (presence_check_results.c)
  *
- *             It runs after a takeover, a new base backup or a new timeline, and every PRESENCE_CHECK_PERIOD_MS.
- *             A log object is read again only if its size changed, unless the whole backup is small.
- *             Other corruption at rest is left to the daily verification.
+ * It runs after a takeover, a new base backup or a new timeline, and every
+ * PRESENCE_CHECK_PERIOD_MS. A segment is read again only if its size changed, unless the whole
+ * backup is small. Other corruption at rest is left to the daily verification. Listings may lag, so
+ * an object counts as missing only PRESENCE_CHECK_SETTLE_MS after its upload.
  *
- *             Listings may lag, so absence counts only for what was uploaded PRESENCE_CHECK_SETTLE_MS before.
- * Ownership   Repository, survey and uploader are the caller's; call backup_presence_check_stop before they go.
- * Thread      main loop.
- * Failure     Damage starts a new base backup.  If the repository fails, the audit is repeated.
- * See         docs/operations.md, Backup; test/unit/backup/verify_test.c, model_test.c
+ * Corruption starts a new base backup. If a request to the repository fails, the check is repeated.
+ *
+ * Ownership: the repository, probe and uploader are borrowed until backup_presence_check_stop.
+ * Thread: main.
+ * See docs/operations.md, Backup; test/unit/backup/verify_test.c, model_test.c.
  */
 #ifndef BACKUP_PRESENCE_CHECK_H
 #define BACKUP_PRESENCE_CHECK_H
@@ -27,10 +28,10 @@
 #include "backup/repo_probe.h"
 
 enum {
-    PRESENCE_CHECK_PERIOD_MS =
-        480000, /* with two settling periods, missing objects show within ten minutes */
+    /* With two settling periods, a missing object is detected within ten minutes. */
+    PRESENCE_CHECK_PERIOD_MS = 480000,
     PRESENCE_CHECK_SETTLE_MS = 30000,
-    PRESENCE_CHECK_RESULTS_MAX = 16, /* the newest verification results that are authenticated */
+    PRESENCE_CHECK_RESULTS_MAX = 16, /* newest verification records that are authenticated */
 };
 
 /* The state of one run. */
@@ -41,8 +42,10 @@ struct presence_check_run {
     struct backup_plan plan;
     struct backup_chain chain;
     struct backup_read read;
+    /* The backup is small, so every object is read. */
     bool reads_all;
-    uint32_t piece; /* the last one that was read */
+    uint32_t piece; /* last piece that was read */
+    /* Why the first invalid object was rejected, or "". */
     char rejected[OBJSTORE_ERROR_BYTES];
 };
 
@@ -56,12 +59,12 @@ struct backup_presence_check {
     char corruption[OBJSTORE_ERROR_BYTES]; /* why its newest recovery point cannot be restored */
     char rejected[OBJSTORE_ERROR_BYTES];   /* an invalid object that no restore needs */
     uint64_t runs;                         /* that completed */
-    /* Out: of the verifications. */
-    int64_t equal_s;  /* when one found it equal; 0: none yet */
-    int64_t intact_s; /* or that all of it is there and unchanged: without a key no more is known */
+    /* Out: results of verifications. Times are by the repository's clock. */
+    int64_t equal_s;  /* last BACKUP_EQUAL result; 0: none yet */
+    int64_t intact_s; /* last BACKUP_EQUAL or BACKUP_INTACT result */
     struct backup_verify_record newest;
-    bool has_failed;  /* the newest one did not */
-    bool has_results; /* they were listed since this member became the uploader */
+    bool has_failed;  /* the newest result is BACKUP_DIFFERS */
+    bool has_results; /* records were listed since this member became the uploader */
     /* Private. */
     struct env_timer timer;
     bool is_busy;
@@ -72,23 +75,25 @@ struct backup_presence_check {
     struct backup_uploader_position settled; /* at least PRESENCE_CHECK_SETTLE_MS old */
     struct backup_uploader_position recent;
     uint64_t recent_ms;
-    uint64_t timelines_hash;    /* of the survey, at the previous run */
-    uint32_t followed_timeline; /* the newest timeline that made the uploader restart */
-    int64_t last_result_s;      /* time of the newest result that was judged */
-    struct objstore_call call;  /* the results */
+    uint64_t timelines_hash;    /* of the probe's timelines at the previous run */
+    uint32_t followed_timeline; /* newest timeline that made the uploader restart */
+    int64_t last_result_s;      /* time of the newest record that was processed */
+    struct objstore_call call;  /* lists and reads the records */
     struct backup_verify_record results[PRESENCE_CHECK_RESULTS_MAX]; /* newest first */
     size_t result_count;
     size_t result_at;
-    struct backup_verify_record accepted; /* the newest one so far */
+    struct backup_verify_record accepted; /* newest accepted record so far */
 };
 
-/* a: zeroed, with what is marked as In. */
+/* Starts the periodic check. `a` must be zeroed, with the inputs set. */
 void backup_presence_check_start(struct backup_presence_check *a);
-/* There may be a new verification result. */
+/* Reads the verification records again at the next tick, because there may be a new one. */
 void backup_presence_check_refresh(struct backup_presence_check *a);
+/* Cancels the timer and all requests, and frees the state. */
 void backup_presence_check_stop(struct backup_presence_check *a);
 
-/* For presence_check.c: reads the results of a->run.claim's timeline, then clears a->is_busy. */
+/* Private to presence_check.c. Reads the verification records of the current timeline, then clears
+ * a->is_busy. */
 void presence_check_results_start(struct backup_presence_check *a);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/presence_check_results: reads what verifications have recorded, whichever machine ran them.  With an
- * authentication key, only results that carry a valid HMAC count.
+ * Reads the records that verifications have left in the repository, whichever machine ran them.
+ * With an authentication key, only records with a valid HMAC count.
  */
 #include <stdio.h>
 
@@ -34,7 +34,8 @@ static void results_end(struct backup_presence_check *a)
         log_error(
             "a verification found the backup damaged; run `cairnctl backup check` for details",
             LOG_STR("store", a->repo->store->url), LOG_I64("revision", r->revision));
-        if (r->time_s >= a->run.position.base_s) { /* else there is a newer image already */
+        /* otherwise a newer base backup already exists */
+        if (r->time_s >= a->run.position.base_s) {
             backup_uploader_force_base(a->uploader);
         }
     }
@@ -73,7 +74,7 @@ static void authenticate_next(struct backup_presence_check *a)
     objstore_get(a->repo->store, name, &a->call);
 }
 
-/* Names are ordered by revision; this keeps the newest ones by time. */
+/* Keeps the newest records by time. The listing is ordered by revision. */
 static void result_insert(struct backup_presence_check *a, const struct backup_verify_record *r)
 {
     size_t at = 0;

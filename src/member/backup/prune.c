@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/prune: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/prune.h"
 
 #include <stdio.h>
@@ -54,7 +51,7 @@ static bool segment_is_expired(const struct backup_prune *s, const struct backup
            (segment->to == s->log_to && segment->time_s < s->log_before_s);
 }
 
-/* The next name to delete; false: this timeline is done. */
+/* Writes the next name to delete. Returns false when this timeline is done. */
 static bool next_name(struct backup_prune *s, char name[BACKUP_NAME_BYTES])
 {
     struct backup_list *l = &s->lister.list;
@@ -159,7 +156,8 @@ static bool is_own(const struct backup_prune *s)
     return s->current->id == s->own_id;
 }
 
-/* The first base backup that must be read before anything is deleted; the count if none. */
+/* Returns the index of the first base backup that must be verified before anything is deleted, or
+ * base_count. */
 static size_t unverified_find(const struct backup_prune *s, bool deletes_here)
 {
     const struct backup_list *l = &s->lister.list;
@@ -187,7 +185,7 @@ static size_t unverified_find(const struct backup_prune *s, bool deletes_here)
     return l->base_count;
 }
 
-/* ---- judging ---- */
+/* ---- applying the policy ---- */
 
 /* Returns the oldest of the newest BACKUP_RETAINED_BASES_MIN usable base backups, or NULL. */
 static const struct backup_listed_base *newest_kept(const struct backup_list *l)

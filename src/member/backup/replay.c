@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/replay: builds the database file of a recovery point (backup_fetch_point).
+ * Builds the database file of a recovery point (backup_fetch_point).
  *
- * Design      resolve a time -> plan -> download the base backup -> apply the change log -> verify
- *             the chain -> sync
+ *     resolve a time -> plan -> download the base backup -> apply the change log
+ *     -> verify the chain -> sync
  *
- *             An invalid base backup is replaced by the one before it.  An invalid log object is
- *             skipped, and the chain decides at the end whether it was needed.
- * Invariants  The result has exactly the planned revision, or the file is removed.
+ * An invalid base backup is replaced by the one before it. An invalid segment is skipped, and the
+ * chain decides at the end whether it was needed.
+ *
+ * Invariant: the result has exactly the planned revision, or the file is removed.
  */
 #include <inttypes.h>
 
@@ -29,13 +30,13 @@ struct replay {
     struct backup_header *header; /* of the object in f->call.bytes */
     uint64_t timeline_id;         /* 0: not known yet */
     uint64_t auth_version;        /* at a time target; 0: not recorded */
-    struct buf rejected;          /* why the first rejected object was rejected */
+    struct buf rejected;          /* the reason for the first rejected object */
     /* One attempt. */
     struct backup_plan plan;
     struct backup_chain chain;
     uint64_t base_index;
     bool is_chained;
-    int64_t covered_s; /* time of the last object that was applied */
+    int64_t covered_s; /* time of the last segment that was applied */
     size_t done;
 };
 
@@ -81,7 +82,7 @@ static int object_load(struct replay *r, const char *name, struct backup_seal *s
     return err;
 }
 
-/* As object_load for a log object, but a rejected one only sets *out_is_valid to false. */
+/* Like object_load for a segment, but a rejected one only sets *out_is_valid to false. */
 static int segment_load(struct replay *r, const struct backup_segment *segment,
                         struct backup_seal *seal, bool *out_is_valid)
 {
@@ -90,7 +91,7 @@ static int segment_load(struct replay *r, const struct backup_segment *segment,
     backup_segment_name(&r->timeline, segment, name);
     int err = object_load(r, name, seal, &text);
     *out_is_valid = err == 0;
-    /* An object for another key may be from before the base backup.  The chain decides. */
+    /* A segment encrypted to another key may precede the base backup. The chain decides. */
     if (is_rejection(err) || (err == ERR_ACCESS && r->f->call.err == 0)) {
         log_warn("a change log object is rejected", LOG_STR("error", buf_cstr(&text)));
         buf_append_slice(&r->rejected, r->rejected.len == 0 ? buf_slice(&text) : SLICE_NULL);
@@ -102,9 +103,10 @@ static int segment_load(struct replay *r, const struct backup_segment *segment,
     return err;
 }
 
-/* ---- a time ---- */
+/* ---- resolving a time ---- */
 
-/* `backup ls` prints these times, and old base backups have no change log beside them. */
+/* Accepts the exact time of a base backup. `backup ls` prints these times, and old base backups no
+ * longer have a change log. */
 static bool time_matches_base(struct replay *r, const struct backup_list *l)
 {
     const struct backup_base *found = NULL;
@@ -139,7 +141,7 @@ static int time_resolve(struct replay *r, const struct backup_list *l)
     }
     int err = backup_time_search_finish(&search, l, &found, r->why);
     const struct backup_target marked = {BACKUP_TO_REVISION, found.mark.revision};
-    /* The mark may be older than the first base backup, which has this very time. */
+    /* The mark may be older than the first base backup, which has exactly this time. */
     if ((err != 0 || backup_list_base(l, marked) == NULL) && search.conflict == 0 &&
         time_matches_base(r, l)) {
         buf_clear(r->why);
@@ -213,7 +215,7 @@ static int base_download(struct replay *r)
 
 /* ---- the change log ---- */
 
-/* The last mark at or before a revision target in the object that contains the target. */
+/* Returns the last mark at or before the target in the current segment. */
 static struct backup_mark mark_at_target(const struct replay *r,
                                          const struct backup_segment *segment)
 {
@@ -228,8 +230,8 @@ static struct backup_mark mark_at_target(const struct replay *r,
     return h->mark_count == 0 ? (struct backup_mark){0, segment->to, h->auth_version} : h->marks[i];
 }
 
-/* An object holds users and roles as of its end.  If it ends after the target, the marks show
- * whether they changed before the target or after it. */
+/* Decides whether to apply a segment's users and roles, which are as of its end. If it ends after
+ * the target, the marks show whether they changed before the target or after it. */
 static int state_decide(struct replay *r, struct backup_builder *b,
                         const struct backup_segment *segment, bool *out_applies_state)
 {
@@ -355,7 +357,7 @@ static int log_apply(struct replay *r, int64_t *out_last)
     return backup_builder_finish(b, out_last, r->why);
 }
 
-/* ---- the whole point ---- */
+/* ---- the recovery point ---- */
 
 static int file_sync(struct replay *r)
 {
@@ -369,7 +371,7 @@ static int file_sync(struct replay *r)
     return err == 0 ? 0 : fail_disk(r, err, "cannot sync");
 }
 
-/* The names give the size, except for the last piece. */
+/* Estimates the database size from the piece count, without the last piece. */
 static int free_space_check(struct replay *r)
 {
     const struct backup_fetch *f = r->f;
@@ -389,7 +391,7 @@ static int free_space_check(struct replay *r)
     return err;
 }
 
-/* Returns ERR_AGAIN after excluding `image`, whose rejection is in `reason`. */
+/* Excludes `base` from the target and returns ERR_AGAIN. `reason` says why it was rejected. */
 static int base_exclude(struct replay *r, const struct backup_base *base, struct buf *reason)
 {
     log_warn("a base backup is rejected; trying the one before it",
@@ -399,7 +401,8 @@ static int base_exclude(struct replay *r, const struct backup_base *base, struct
     return ERR_AGAIN;
 }
 
-/* A refusal names the nearest recovery point, which must not rest on a forged base backup. */
+/* The error message names the nearest recovery point, which must not depend on a forged base
+ * backup. */
 static int nearest_point_confirm(struct replay *r, const struct backup_list *l)
 {
     const struct backup_listed_base *base = backup_list_base(l, r->target);
@@ -439,7 +442,7 @@ static int plan_make(struct replay *r)
     return err;
 }
 
-/* ERR_AGAIN: the base backup is invalid, and r->target now excludes it. */
+/* Returns ERR_AGAIN if the base backup is invalid. r->target then excludes it. */
 static int attempt(struct replay *r, struct backup_point *out)
 {
     int err = plan_make(r);

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/repo: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/repo.h"
 
 #include <stdio.h>

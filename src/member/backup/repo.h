@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/repo: reads objects from a repository and verifies them without blocking the main loop.
+ * Reads objects from a repository and verifies them without blocking the main thread.
  *
- * Design      A read is a GET followed by backup_seal_verify on a worker thread.  A canceled read
- *             leaves its job running, so the owner drains the repository before freeing it.
- * Thread      main loop.
- * Limits      one object in memory per read.
+ * A read is a GET followed by backup_seal_verify on the worker pool. It holds one object in memory.
+ * A canceled read leaves its job running, so the owner must call backup_repo_drain before it frees
+ * the struct backup_repo.
+ *
+ * Thread: main.
  */
 #ifndef BACKUP_REPO_H
 #define BACKUP_REPO_H
@@ -43,7 +44,8 @@ struct backup_read {
     struct backup_read_job *job;
 };
 
-/* Starts reading a piece or log object.  `r` begins zeroed; on_done is called once, later. */
+/* Starts reading a piece or segment. `r` begins zeroed, with the inputs set. on_done is called
+ * once, later. */
 void backup_read_start(struct backup_read *r, const char *name);
 /* Suppresses on_done and frees the result.  Safe when no read is in flight. */
 void backup_read_cancel(struct backup_read *r);

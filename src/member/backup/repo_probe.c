@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/repo_probe: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/repo_probe.h"
 
 #include "base/err.h"
@@ -22,7 +19,7 @@ static void call_prepare(struct backup_probe *s, void (*on_done)(struct objstore
     s->call.timeout_ms = BACKUP_PROBE_RETRY_MS;
 }
 
-/* ---- relations ---- */
+/* ---- other clusters ---- */
 
 struct backup_timeline backup_probe_own_timeline(const struct backup_probe *s)
 {
@@ -51,7 +48,7 @@ static void foreign_timeline_log(const struct backup_probe *s, const struct back
     }
 }
 
-/* Who came later than this cluster is either made of it, or a stranger.  Told once. */
+/* A timeline after this cluster's is either restored from it or unrelated. Each is logged once. */
 static void timelines_evaluate(struct backup_probe *s)
 {
     struct backup_timeline own = backup_probe_own_timeline(s);
@@ -70,7 +67,7 @@ static void timelines_evaluate(struct backup_probe *s)
     }
 }
 
-/* ---- one look ---- */
+/* ---- one probe ---- */
 
 static void finish(struct backup_probe *s, bool is_failing)
 {
@@ -100,7 +97,8 @@ static void on_write_test(struct objstore_call *c)
     finish(s, c->err != 0 && c->err != ERR_EXISTS);
 }
 
-/* A repository checks permissions before it finds that the name is taken. */
+/* A repository checks permissions before it finds that the name exists, so ERR_EXISTS also proves
+ * write access. */
 static void write_test(struct backup_probe *s)
 {
     struct rcbuf *empty = rcbuf_from(SLICE_LIT(""));
@@ -111,7 +109,7 @@ static void write_test(struct backup_probe *s)
 
 static void on_origin(struct objstore_call *c);
 
-/* Objects never change: from the last look. */
+/* Origins are immutable, so the result of the previous probe is reused. */
 static bool origin_from_cache(const struct backup_probe *s, struct backup_lineage *b)
 {
     for (size_t i = 0; i < s->lineage_count; i++) {
@@ -152,13 +150,14 @@ static void on_origin(struct objstore_call *c)
         return;
     }
     if (c->err == 0 && backup_origin_parse(rcbuf_slice(c->bytes), &b->origin) != 0) {
-        b->origin = (struct backup_origin){0}; /* whoever wrote that: it says nothing */
+        /* treat an invalid origin as having no parent */
+        b->origin = (struct backup_origin){0};
     }
     s->read_count++;
     origins_read(s);
 }
 
-/* Names come in order; the oldest gives way. */
+/* Names arrive in order, so a full array drops the oldest timeline. */
 static void lineage_add(struct backup_probe *s, struct backup_timeline timeline)
 {
     if (s->next_count == BACKUP_PROBE_TIMELINES_MAX) {
@@ -206,7 +205,7 @@ static void on_about_put(struct objstore_call *c)
     if (c->err != 0 && c->err != ERR_EXISTS) {
         finish_failed(s);
     } else {
-        about_get(s); /* of two at once the first counts */
+        about_get(s); /* if two members race, the first write wins */
     }
 }
 
@@ -227,7 +226,7 @@ static void repo_id_update(struct backup_probe *s, struct slice about)
 {
     uint64_t old = s->repo_id;
     if (backup_about_parse(about, &s->repo_id) != 0) {
-        s->repo_id = 1; /* there is something, the same for everybody */
+        s->repo_id = 1; /* unparsable: all members use the same placeholder */
     }
     if (old != 0 && old != s->repo_id) {
         s->swaps++;
@@ -258,7 +257,7 @@ static void about_get(struct backup_probe *s)
     objstore_get(s->store, BACKUP_ABOUT_NAME, &s->call);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void on_timer(struct env_timer *t)
 {

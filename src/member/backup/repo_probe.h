@@ -1,21 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/repo_probe: what a member sees of the store, whether it ships or not: which place it is, if it
- * answers, and whose histories lie in it.
+ * Every member's periodic check of the repository: its identity, write access, and the timelines in
+ * it.
  *
- * Problem     Whoever may have to go on must know before that its own route works; three local
- *             folders look like one share; and a cluster that was restored elsewhere while it still
- *             lives must hear of it.
- * Design      Once a minute, one call at a time:
+ * The probe runs on standby members too, so that a broken route is known before a failover. It also
+ * detects members that use separate local directories instead of one network file system, and a
+ * restored copy of this cluster that writes to the same repository. Once per minute it makes these
+ * requests, one at a time:
  *
- *                 about (made if there is none) -> the lives -> the origin of each new one
- *                 -> put BACKUP_PROBE_NAME, which proves write access -> rest
+ *     read `about` (create it if missing) -> list the timelines
+ *     -> read the origin of each new one -> write BACKUP_PROBE_NAME
  *
- * Ownership   The store is the caller's; backup_survey_destroy comes before it is closed.
- * Thread      main loop.
- * Limits      BACKUP_PROBE_TIMELINES_MAX, the newest ones.
- * Failure     Sets is_failing and error, logs the first failure, and retries after BACKUP_PROBE_RETRY_MS.
- * See         docs/operations.md, Backup; test/unit/backup/prune_test.c
+ * A failure sets is_failing and error, is logged once, and is retried after BACKUP_PROBE_RETRY_MS.
+ * Only the newest BACKUP_PROBE_TIMELINES_MAX timelines are tracked.
+ *
+ * Ownership: the object store is borrowed until backup_probe_stop.
+ * Thread: main.
+ * See docs/operations.md, Backup; test/unit/backup/prune_test.c.
  */
 #ifndef BACKUP_REPO_PROBE_H
 #define BACKUP_REPO_PROBE_H
@@ -37,44 +38,46 @@ struct backup_probe {
     struct objstore *store;
     uint64_t cluster_id;
     /* Out. */
-    uint64_t repo_id; /* 0: not seen yet */
-    uint32_t swaps;   /* how often repo_id changed: something was mounted, unmounted or emptied */
-    uint64_t swap_ms; /* when it last did; monotonic */
-    bool is_failing;  /* the last look did not succeed */
-    char error[OBJSTORE_ERROR_BYTES]; /* why, in the repository's words */
-    unsigned probes_stored; /* in a row; more than one: the repository overwrites objects */
-    bool has_listed;        /* once, to the end */
-    bool is_superseded;     /* this cluster was restored, and that one writes a backup */
-    struct backup_lineage lineages[BACKUP_PROBE_TIMELINES_MAX]; /* by number */
+    uint64_t repo_id; /* from `about`; 0: not read yet */
+    uint32_t swaps;   /* changes of repo_id, caused by a mount, an unmount or deletion */
+    uint64_t swap_ms; /* monotonic time of the last change */
+    bool is_failing;  /* the last probe failed */
+    char error[OBJSTORE_ERROR_BYTES]; /* the repository's error text */
+    /* consecutive successful writes; above 1, the repository overwrites objects */
+    unsigned probes_stored;
+    bool has_listed;    /* `lineages` has been filled at least once */
+    bool is_superseded; /* a cluster restored from this one writes to the repository */
+    struct backup_lineage lineages[BACKUP_PROBE_TIMELINES_MAX]; /* in name order */
     size_t lineage_count;
-    int64_t repo_clock_ms; /* its clock when it answered last; 0: not told */
+    int64_t repo_clock_ms; /* the repository's clock in the last read of `about`; 0: unknown */
     /* Private. */
     struct env_timer timer;
     struct objstore_call call;
     bool is_busy;
-    bool has_result;    /* a check, with any result */
-    uint64_t start_ms;  /* the newest check */
-    uint64_t result_ms; /* when the last completed check began */
-    bool has_put_about; /* about, in this look */
-    struct backup_lineage next[BACKUP_PROBE_TIMELINES_MAX]; /* of this look */
+    bool has_result;    /* a probe has completed, with any result */
+    uint64_t start_ms;  /* start of the newest probe */
+    uint64_t result_ms; /* start of the last completed probe */
+    bool has_put_about; /* in the current probe */
+    struct backup_lineage next[BACKUP_PROBE_TIMELINES_MAX]; /* timelines of the current probe */
     size_t next_count;
-    size_t read_count;        /* of them: their origins are known */
-    uint32_t logged_timeline; /* the highest life that was complained about */
+    size_t read_count;        /* entries of `next` whose origin is known */
+    uint32_t logged_timeline; /* highest foreign timeline that was logged */
     struct buf after;
 };
 
-/* s: zeroed, with what is marked as In. */
+/* Starts the periodic probe. `s` must be zeroed, with the inputs set. */
 void backup_probe_start(struct backup_probe *s);
-/* The store has failed somebody: is it so here? */
+/* Starts a probe now, unless one is running. Used when the repository has failed elsewhere. */
 void backup_probe_trigger(struct backup_probe *s);
-/* The same for a client's request: ignored within a second after a check began. */
+/* Like backup_probe_trigger, for a client's request. Ignored within a second after a probe
+ * began. */
 void backup_probe_refresh(struct backup_probe *s);
-/* Milliseconds since the last completed check began; UINT64_MAX before the first. */
+/* Returns the time since the last completed probe began, or UINT64_MAX before the first. */
 uint64_t backup_probe_age_ms(const struct backup_probe *s);
-/* No call is open behind it. */
+/* Cancels the timer and any request in flight. */
 void backup_probe_stop(struct backup_probe *s);
 
-/* The newest life of this cluster; number 0: none yet. */
+/* Returns the newest timeline with this cluster's ID. Its number is 0 if there is none. */
 struct backup_timeline backup_probe_own_timeline(const struct backup_probe *s);
 
 #endif

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/reservation: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/reservation.h"
 
 #include <inttypes.h>

@@ -1,28 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/reservation: records in the repository which revisions and member IDs a restore has used.
+ * Records in the repository which revisions and member IDs a restore has used.
  *
- * Problem     A restored cluster may never upload anything, for example because its credentials
- *             are wrong.  Without a record, the next restore would see the same repository and hand
- *             out the same revisions and the same cluster ID again.
- * Design      Before a restored member can start, the restore creates two objects:
+ * A restored cluster may never upload anything, for example because its credentials are wrong.
+ * Without a record, the next restore would see the same repository and reuse the same revisions and
+ * cluster ID. Before a restored member can start, the restore therefore creates two objects:
  *
- *                 restore-0000000002000000000                   the cluster ID that owns the
- *                                                               revisions from there on
- *                 restore-0000000002000000000-08a9a207b54f3c13  one member of that cluster (hash of
- *                                                               its name); holds a random number
+ *     restore-0000000002000000000                   the cluster ID that owns the
+ *                                                   revisions from there on
+ *     restore-0000000002000000000-08a9a207b54f3c13  one member of that cluster (hash of
+ *                                                   its name); holds a random number
  *
- *             Objects are never overwritten, so the first writer wins.  The random number lets a
- *             writer recognize its own object after a lost response or a restart.  The objects are
- *             in the repository's root because a directory created by a manual restore as root
- *             would not be writable for the service user.  They are not authenticated: a forged one
- *             can raise the first revision of a restore, but cannot change its data.
- * Invariants  I1 a first revision belongs to at most one cluster ID.
- *             I2 each member of that cluster is restored at most once.
- * Thread      that of the loop, which f->wait drives; not from inside an event.
- * Failure     The errors of objstore/objstore.h, with the text appended to why.  ERR_NET and ERR_IO are
- *             retried a few times first.
- * See         docs/backup-format.md; test/e2e/restore_guard_test.py; sim/disaster_recovery.c
+ * Objects are never overwritten, so the first writer wins. The random number lets a writer
+ * recognize its own object after a lost response or a restart. The objects are in the repository's
+ * root, because a directory that root creates in a manual restore would not be writable for the
+ * service user. They are not authenticated: a forged one can raise the start revision of a restore,
+ * but cannot change its data.
+ *
+ * Invariants:
+ * - I1: A start revision belongs to at most one cluster ID.
+ * - I2: Each member of that cluster is restored at most once.
+ *
+ * Errors: those of objstore/objstore.h, with the text appended to `why`. ERR_NET and ERR_IO are
+ * tried up to five times.
+ * Thread: as in backup/fetch.h; the calls block.
+ * See docs/backup-format.md; test/e2e/restore_guard_test.py; sim/disaster_recovery.c.
  */
 #ifndef BACKUP_RESERVATION_H
 #define BACKUP_RESERVATION_H
@@ -38,10 +40,11 @@ struct backup_reservation {
     uint64_t attempt;       /* random; differs for each data directory that is built */
 };
 
-/* Writes the name of the object that reserves the revisions from `fence` on. */
+/* Writes the name of the object that reserves the revisions from `start_revision` on. */
 void backup_reservation_name(int64_t start_revision, char out[BACKUP_NAME_BYTES]);
 
-/* Sets *out_start_revision to the highest reserved first revision, or 0 if there is no reservation. */
+/* Sets *out_start_revision to the highest reserved start revision, or 0 if there is no
+ * reservation. */
 MUST_USE int backup_reservation_highest(const struct backup_fetch *f, int64_t *out_start_revision,
                                         struct buf *why);
 
@@ -49,8 +52,9 @@ MUST_USE int backup_reservation_highest(const struct backup_fetch *f, int64_t *o
 MUST_USE int backup_reservation_probe(const struct backup_fetch *f, uint64_t random,
                                       struct buf *why);
 
-/* Reserves r->fence for r->cluster_id, and r->member in that cluster for r->attempt.  Idempotent.
- * Returns ERR_EXISTS if another cluster has the revision or another attempt has the member. */
+/* Reserves r->start_revision for r->cluster_id, and r->member in that cluster for r->attempt.
+ * Idempotent. Returns ERR_EXISTS if another cluster has the revision or another attempt has the
+ * member. */
 MUST_USE int backup_reservation_claim(const struct backup_fetch *f,
                                       const struct backup_reservation *r, struct buf *why);
 
@@ -58,8 +62,8 @@ MUST_USE int backup_reservation_claim(const struct backup_fetch *f,
  * retry joins the same cluster.  Best effort: without it, the retry creates a new cluster ID. */
 void backup_reservation_release(const struct backup_fetch *f, const struct backup_reservation *r);
 
-/* Appends to out_name the first object that shows that the repository is in use, valid or not.
- * Appends nothing if it holds only what members write before their cluster has a quorum. */
+/* Appends to out_name the first object, valid or not, that shows that the repository is in use.
+ * Ignores `about` and `probe`, which members write before their cluster has a quorum. */
 MUST_USE int backup_repository_first_object(const struct backup_fetch *f, struct buf *out_name,
                                             struct buf *why);
 

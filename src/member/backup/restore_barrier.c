@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/restore_barrier: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/restore_barrier.h"
 
 #include <inttypes.h>
@@ -10,7 +7,7 @@
 #include "base/gocompat.h"
 #include "base/hex.h"
 
-/* ---- the first question ---- */
+/* ---- the startup decision ---- */
 
 static void disk_lost_describe(const struct restore_startup *s, struct buf *why)
 {
@@ -34,15 +31,14 @@ static void disk_lost_describe(const struct restore_startup *s, struct buf *why)
                          "docs/operations.md");
 }
 
-/* Somebody lives: is it a start that he waits for? */
+/* A peer is running. Allows the start only if its cluster expects this machine to be empty. */
 static enum restore_action decide_with_live_peer(const struct restore_startup *s, struct buf *why)
 {
     const struct restore_live_peer *l = &s->live_peer;
     bool is_known = l->member_id != 0;
     bool is_added = is_known && !l->is_started;
     bool is_bootstrapping = is_known && !l->is_published && l->cluster_id == s->cluster_id;
-    bool is_unknown_joiner =
-        !is_known && s->is_existing; /* the checks of a join have better words */
+    bool is_unknown_joiner = !is_known && s->is_existing; /* the join reports a clearer error */
     if (is_added || is_unknown_joiner || (is_bootstrapping && l->is_serving)) {
         return RESTORE_ACTION_START;
     }
@@ -120,7 +116,7 @@ enum restore_action restore_startup_decide(const struct restore_startup *s, stru
     return RESTORE_ACTION_RESTORE;
 }
 
-/* ---- the roll call ---- */
+/* ---- the barrier ---- */
 
 static void peer_describe(const struct restore_barrier_peer *o, struct buf *reason)
 {
@@ -228,7 +224,8 @@ bool restore_barrier_is_outdated(const struct restore_barrier_plan *p,
                                  const struct backup_timeline_info *end)
 {
     const struct backup_timeline_info planned = {.revision = p->revision, .time_s = p->time_s};
-    /* In place of a damaged image the one before it counts, whose time is another one. */
+    /* If a corrupt base backup was replaced by the previous one, the plan's time differs from the
+     * timeline's end. */
     bool is_complete =
         p->revision == end_at_download->revision && backup_timeline_same_end(end, end_at_download);
     return !is_complete && !backup_timeline_same_end(end, &planned);
@@ -265,7 +262,7 @@ const struct restore_barrier_plan *restore_barrier_newer_plan(const struct resto
     return newest == &r->plan ? NULL : newest;
 }
 
-/* ---- the page: a key and its value a line ---- */
+/* ---- the status document ---- */
 
 static void line_add(struct buf *out, const char *key, struct slice value)
 {

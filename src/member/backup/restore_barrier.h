@@ -1,28 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/restore_barrier: empty machines of a lost cluster agree, without a leader, on one new cluster.
+ * The decisions by which the empty machines of a lost cluster agree on one restored cluster,
+ * without a leader.
  *
- * Problem     Who comes up without data may be new, may have lost only its own disk, or may be one
- *             of a cluster that is gone.  Taken for the wrong one it begins a second history beside
- *             a living one, forgets votes that it gave, or starts empty beside a backup.
- * Design      Two questions, each answered by a function of what was seen.
+ * A machine that starts without data may be new, may have lost only its own disk, or may belong to
+ * a cluster that is gone. A wrong guess starts a second history next to a running cluster, forgets
+ * Raft votes, or starts empty although a backup exists. Two pure functions decide from what the
+ * machine has observed:
  *
- *             restore_startup_decide, before anything is touched: an ordinary first start, a restore, or
- *             neither.  Whoever lives decides; the store only where nobody does.
+ * - restore_startup_decide runs before anything is changed. It chooses a normal start, a restore,
+ *   or an exit. A running peer takes precedence over the repository's content.
+ * - restore_barrier_evaluate runs while the restored data directory is staged. The member may start
+ *   when every other machine waits with the same plan. It may also start as soon as one peer runs
+ *   in the restored cluster, because that peer has seen all machines wait.
  *
- *             restore_barrier_evaluate, with the restored member waiting beside its place: go, when every
- *             other machine waits for the same cluster or lives in it.  One that has gone is
- *             followed at once: it has seen all of us wait.
+ * Each machine publishes its plan at the endpoint /cairn/restore.
  *
- *                 page /cairn/restore of each machine: what it waits for
+ * Invariants:
+ * - I1: A plan is on disk before it is published, and is removed when the member is activated. A
+ *   machine that has no plan while the new cluster runs, or that has already served in it, has lost
+ *   its disk again. A Raft ID therefore starts only once.
+ * - I2: No machine starts while a member of another cluster responds, or while the old cluster may
+ *   still upload.
  *
- * Invariants  I1 a plan is on the disk before it is on the page, and is gone when the member is in
- *             its place: who has none while the new cluster lives, or has served there, has lost
- *             his disk again.  So a raft id begins once.
- *             I2 nobody goes while a member with other data answers, or the old cluster may ship.
- * Thread      any.  No I/O.
- * Limits      BARRIER_STATUS_BYTES_MAX, BARRIER_MEMBERS_MAX.
- * See         test/unit/backup/restore_barrier_test.c, test/fuzz/restore_barrier_fuzz.c
+ * Thread: any. No I/O.
+ * See test/unit/backup/restore_barrier_test.c, test/fuzz/restore_barrier_fuzz.c.
  */
 #ifndef BACKUP_RESTORE_BARRIER_H
 #define BACKUP_RESTORE_BARRIER_H
@@ -31,8 +33,10 @@
 
 enum { BARRIER_STATUS_BYTES_MAX = 64 << 10, BARRIER_MEMBERS_MAX = 64 };
 
-/* ---- the first question ---- */
+/* ---- the startup decision ---- */
 
+/* The value of --restore: `ask` (refuse to start next to a backup), `none`, or a recovery
+ * target. */
 enum restore_mode { RESTORE_MODE_REFUSE, RESTORE_MODE_NONE, RESTORE_MODE_RESTORE };
 
 enum restore_repo_state {
@@ -42,43 +46,45 @@ enum restore_repo_state {
     RESTORE_REPO_UNUSABLE,    /* has objects, but no recovery point */
 };
 
-/* What a living member says of the cluster and of this machine. */
+/* What a running member reports about its cluster and about this machine. */
 struct restore_live_peer {
-    const char *url;     /* who answered; NULL: nobody lives */
-    uint64_t cluster_id; /* its own */
-    uint64_t member_id;  /* who has our peer URLs there; 0: nobody */
-    bool is_started;     /* he has a name: was in it from the beginning, or has been started */
-    bool is_published;   /* he has client URLs: has served */
+    const char *url;     /* of the responding member; NULL: none is running */
+    uint64_t cluster_id; /* of the responding member */
+    uint64_t member_id;  /* its member with our peer URLs; 0: none */
+    bool is_started;     /* that member has a name: it is an initial member or has started */
+    bool is_published;   /* that member has client URLs, so it has served */
     bool is_serving;     /* some member has client URLs, so the cluster has had a quorum */
 };
 
+/* The inputs of the startup decision. All pointers are borrowed. */
 struct restore_startup {
     enum restore_mode mode;
     enum restore_repo_state repo_state;
     const char *repo_url;
-    const char *repo_detail; /* AWAY: the error; UNUSABLE: the name of an object */
-    const char *newest;      /* FULL: its newest point, in words */
+    const char *repo_detail; /* UNREACHABLE: the error; UNUSABLE: the name of an object */
+    const char *newest;      /* HAS_BACKUP: description of the newest recovery point */
     struct restore_live_peer live_peer;
     const char *restoring_url; /* of a peer that is restoring; NULL: none */
-    uint64_t cluster_id;       /* that the flags make */
+    uint64_t cluster_id;       /* derived from this machine's flags */
     bool is_existing;          /* --initial-cluster-state=existing */
     const char *name;
-    const char *peer_urls; /* with commas */
+    const char *peer_urls; /* comma-separated */
 };
 
 enum restore_action { RESTORE_ACTION_START, RESTORE_ACTION_RESTORE, RESTORE_ACTION_EXIT };
 
-/* STOP: *why says what is wrong and what to do. */
+/* Decides how a machine without data starts. For RESTORE_ACTION_EXIT, the problem and its remedy
+ * are appended to `why`. */
 enum restore_action restore_startup_decide(const struct restore_startup *s, struct buf *why);
 
-/* ---- the roll call ---- */
+/* ---- the barrier ---- */
 
-/* What a machine waits for. */
+/* The cluster that a machine has staged and waits for. */
 struct restore_barrier_plan {
     uint64_t cluster_id; /* of the new cluster; 0: not known yet */
     int64_t revision;
     int64_t time_s;
-    struct slice members; /* as --initial-cluster has them */
+    struct slice members; /* in the format of --initial-cluster */
     /* restore_state_hash, or 0.  If set, it is compared instead of time_s, which keeps advancing
      * while the source of a clone is idle. */
     uint64_t state_hash;
@@ -86,43 +92,46 @@ struct restore_barrier_plan {
 
 enum restore_barrier_peer_state {
     BARRIER_PEER_UNREACHABLE,
-    BARRIER_PEER_FORBIDDEN, /* restores, but does not take us for a member */
-    BARRIER_PEER_WAITING,   /* restores, or has restored, and is not a member yet */
-    BARRIER_PEER_RUNNING,   /* is a member: plan.cluster_id */
+    BARRIER_PEER_FORBIDDEN, /* is restoring, but does not accept this machine as a member */
+    BARRIER_PEER_WAITING,   /* is restoring or has staged its plan, and has not started */
+    BARRIER_PEER_RUNNING,   /* is a running member of plan.cluster_id */
 };
 
 struct restore_barrier_peer {
     const char *name;
     const char *url;
-    bool is_excluded; /* --restore-without names it */
+    bool is_excluded; /* listed in --restore-without */
     enum restore_barrier_peer_state state;
-    bool has_seen_us_serve; /* LIVES: this machine has been a member there already */
+    bool has_seen_us_serve; /* RUNNING: this machine has already served in that cluster */
     struct restore_barrier_plan plan;
-    uint64_t objects_done; /* objects read, of so many */
+    uint64_t objects_done; /* download progress */
     uint64_t objects_total;
 };
 
 struct restore_barrier {
-    struct restore_barrier_plan plan; /* ours, on the disk */
+    struct restore_barrier_plan plan; /* the local plan, which is on disk */
     const struct restore_barrier_peer *peers;
     size_t count;
-    uint64_t quiet_ms; /* nothing new came into the old cluster's life for so long */
+    uint64_t quiet_ms; /* time for which the old cluster has uploaded nothing */
+    /* Required quiet_ms before the member may start. */
     uint64_t quiet_min_ms;
 };
 
 enum restore_barrier_decision { BARRIER_WAIT, BARRIER_PROCEED, BARRIER_REFUSE };
 
-/* WAIT, REFUSE: *say is the sentence, with whom it is about and what ends it. */
+/* Decides whether the staged member may start. `reason` must be empty. For BARRIER_WAIT and
+ * BARRIER_REFUSE it receives the peers concerned and the remedy. */
 enum restore_barrier_decision restore_barrier_evaluate(const struct restore_barrier *r,
                                                        struct buf *reason);
 
-/* The newest point was wanted, and the old cluster has written since, or the store showed less than
- * it had: it must be made anew.  made_from, end: of that life, before it was read and now. */
+/* Returns true if a plan for `latest` must be rebuilt, because the old cluster has uploaded since
+ * or the listing was incomplete. `end_at_download` and `end` describe the timeline before the
+ * download and now. */
 bool restore_barrier_is_outdated(const struct restore_barrier_plan *p,
                                  const struct backup_timeline_info *end_at_download,
                                  const struct backup_timeline_info *end);
 
-/* Returns true if every machine that is not left out has a plan, and the plans differ.  No machine
+/* Returns true if every machine that is not excluded has a plan, and the plans differ. No machine
  * can start in that state, so it is safe to replace the local plan. */
 bool restore_barrier_is_split(const struct restore_barrier *r);
 
@@ -130,12 +139,12 @@ bool restore_barrier_is_split(const struct restore_barrier *r);
  * newer than the local plan. */
 const struct restore_barrier_plan *restore_barrier_newer_plan(const struct restore_barrier *r);
 
-/* ---- the page ---- */
+/* ---- the status document ---- */
 
-/* Also the file in which a plan outlives a start. */
+/* The body of /cairn/restore. The same text is the plan file, which survives a restart. */
 struct restore_barrier_status {
     struct slice name;
-    struct slice settings; /* the settings that it comes from */
+    struct slice settings; /* the settings that the plan was derived from */
     uint32_t timeline;
     struct restore_barrier_plan plan;
     uint64_t objects_done;
@@ -144,11 +153,14 @@ struct restore_barrier_status {
     uint64_t attempt;        /* for the reservation (backup/reservation.h) */
 };
 
+/* Appends the status as lines of the form "key value". */
 void restore_barrier_status_encode(const struct restore_barrier_status *p, struct buf *out);
-/* Slices into text.  ERR_MALFORMED. */
+/* Parses a status and skips unknown keys. The slices of *out borrow from `text`. Returns 0 or
+ * ERR_MALFORMED. */
 MUST_USE int restore_barrier_status_decode(struct slice text, struct restore_barrier_status *out);
 
-/* What the ids of the restored cluster are made of: the same by hand and by itself. */
+/* Appends the text from which the restored cluster's IDs are derived. Manual and automatic restores
+ * use the same text. */
 void restore_barrier_id_seed(struct backup_timeline timeline, int64_t revision,
                              int64_t start_revision, struct buf *out);
 

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/restored_cluster: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/restored_cluster.h"
 
 #include <inttypes.h>
@@ -194,7 +191,7 @@ struct restore_conf backup_restored_conf(struct backup_restored_cluster *h, cons
         .initial_advertise_peer_urls = buf_cstr(&h->cluster.urls),
         .bump_revision = h->bump,
         .is_mark_compacted = true,
-        .is_skip_hash_check = true, /* its pieces had one */
+        .is_skip_hash_check = true, /* verified when the pieces were joined */
         .moves_file = true,
     };
 }

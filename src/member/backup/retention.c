@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/retention: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/retention.h"
 
 #include <stdlib.h>
@@ -11,13 +8,13 @@
 enum {
     DAY_S = 24 * 3600,
     MONTH_DAYS = 31,
-    EPOCH_WEEKDAY = 3,  /* days before the epoch, a Thursday */
+    EPOCH_WEEKDAY = 3,  /* 1970-01-01 was a Thursday; weeks start on Monday */
     COUNT_MAX = 100000, /* of days, weeks or months */
 };
 
-/* ---- the rule ---- */
+/* ---- parsing ---- */
 
-/* "30d" at *at, and the comma behind it. */
+/* Consumes a count such as "30d" and the comma after it. */
 static bool count_parse(const char **at, char unit, uint32_t *out)
 {
     char *end;
@@ -61,11 +58,11 @@ int backup_retention_parse(const char *text, struct backup_retention *out, struc
     return 0;
 }
 
-/* ---- what goes ---- */
+/* ---- expiry ---- */
 
 enum calendar { BY_DAY, BY_WEEK, BY_MONTH };
 
-/* The same for two times of one day, week or month. */
+/* Returns a number that identifies the day, week or month of `time_s`. */
 static int64_t period_of(int64_t time_s, enum calendar by)
 {
     char text[BACKUP_TIME_BYTES];
@@ -78,7 +75,7 @@ static int64_t period_of(int64_t time_s, enum calendar by)
     return strtol(text, NULL, 10);
 }
 
-/* The complete image that follows i; the count: none. */
+/* Returns the index of the next usable base backup after `i`, or base_count. */
 static size_t next_usable(const struct backup_list *l, size_t i)
 {
     do {
@@ -87,7 +84,7 @@ static size_t next_usable(const struct backup_list *l, size_t i)
     return i;
 }
 
-/* The last image of a day, week or month that still counts. */
+/* Returns true if base backup `i` is the last of a day, week or month that is still retained. */
 static bool is_period_keeper(const struct backup_retention *k, const struct backup_list *l,
                              size_t i, int64_t now_s)
 {
@@ -110,12 +107,13 @@ static bool is_period_keeper(const struct backup_retention *k, const struct back
     return false;
 }
 
-/* The image that the oldest point is built upon; the count: all of them are needed. */
+/* Returns the index of the base backup that the oldest point of the window needs, or base_count if
+ * all are needed. */
 static size_t window_base(const struct backup_list *l, int64_t begin_s, bool is_newest_timeline)
 {
     size_t newer = 0;
     size_t first_recent = 0;
-    /* A base backup after a young one is young too, whatever its clock claimed. */
+    /* A base backup after a recent one counts as recent too, whatever its timestamp. */
     while (first_recent < l->base_count && (!backup_is_usable(&l->bases[first_recent]) ||
                                             l->bases[first_recent].name.time_s <= begin_s)) {
         first_recent++;
@@ -142,11 +140,12 @@ void backup_retention_apply(const struct backup_retention *k, const struct backu
     for (size_t i = 0; i < l->base_count; i++) {
         const struct backup_listed_base *s = &l->bases[i];
         bool is_old = base < l->base_count && i < base;
-        /* What a life that has ended leaves behind its window is an image like others. */
+        /* The last base backup of an ended timeline expires like any other once it leaves the
+         * window. */
         bool is_end = i == base && !is_newest_timeline && next_usable(l, i) == l->base_count;
-        if (s->is_rejected) { /* it may not be ours */
+        if (s->is_rejected) { /* it may not be ours, so leave it */
             out_expired[i] = false;
-        } else if (!backup_is_complete(s)) { /* begun, and given up */
+        } else if (!backup_is_complete(s)) { /* an abandoned upload expires after a day */
             out_expired[i] = k->points_s != 0 && s->name.time_s < now_s - DAY_S;
         } else {
             out_expired[i] = (is_old || is_end) && !is_period_keeper(k, l, i, now_s);
@@ -154,6 +153,6 @@ void backup_retention_apply(const struct backup_retention *k, const struct backu
         has_any = has_any || (backup_is_complete(s) && !out_expired[i]);
     }
     if (!is_newest_timeline && !has_any && k->points_s != 0 && l->base_count > 0) {
-        *out_log_to = INT64_MAX; /* nothing is left that it could go on from */
+        *out_log_to = INT64_MAX; /* no base backup remains for the log to apply to */
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/seal: see the header.  The byte layout is in docs/backup-format.md.
+ * Writes and verifies seals. The byte layout is in docs/backup-format.md.
  */
 #include "backup/seal.h"
 
@@ -249,7 +249,8 @@ static bool seal_decode(struct slice in, struct backup_seal *out, struct slice *
     return true;
 }
 
-/* Two uploaders may write different bytes under one log name, so a log link uses the digest. */
+/* Two uploaders may write different bytes under one segment name, so a link to a segment uses the
+ * digest. */
 static uint64_t link_hash(const char *name, const struct backup_seal *s, struct slice tag)
 {
     struct backup_timeline timeline;
@@ -308,7 +309,7 @@ static int discard(void *arg, struct slice bytes)
     return 0;
 }
 
-/* A plaintext object of 0.2.0 has only its header and zstd's checksum to offer. */
+/* A plaintext object of version 0.2.0 can be checked only by its header and zstd's checksum. */
 static int unchained_verify(const char *name, const struct backup_header *header,
                             struct slice content, struct buf *why)
 {

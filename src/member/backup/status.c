@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/status: evaluates reports and words the findings.  status_wire.c has the messages.
+ * Evaluates the members' reports and formats the findings. status_wire.c has the protobuf messages.
  */
 #include "backup/status.h"
 

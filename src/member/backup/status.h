@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/status: the backup status of a cluster, derived from one report per member.
+ * The backup status of a cluster, derived from one report per member.
  *
- * Design      Each member describes its own part in a report: its election state (backup/uploader_election.h),
- *             its access to the repository and, on the uploader, the state of base backups, the
- *             change log and verification.  backup_status_evaluate turns the reports into findings.
- *             `backup status`, `doctor`, the console, metrics and alerts all show its result, so
- *             they cannot disagree.  problems.def lists the possible findings.
- * Ownership   Reports borrow their texts.  A status borrows its reports.
- * Thread      any.  No I/O.
- * Limits      BACKUP_DETAIL_BYTES per text, BACKUP_FINDINGS_MAX findings (the least severe are
- *             dropped).
- * See         api/backup.proto; test/unit/backup/status_test.c, test/fuzz/backup_status_fuzz.c
+ * Each member describes its own part in a report: its election state (backup/uploader_election.h),
+ * its access to the repository and, on the uploader, the state of base backups, the change log and
+ * verification. backup_status_evaluate turns the reports into findings. `backup status`, `doctor`,
+ * the console, metrics and alerts all show its result, so they cannot disagree. problems.def lists
+ * the possible findings. Beyond BACKUP_FINDINGS_MAX, the least severe are dropped.
+ *
+ * Ownership: reports borrow their texts, and a status borrows its reports.
+ * Thread: any. No I/O.
+ * See api/backup.proto; test/unit/backup/status_test.c, test/fuzz/backup_status_fuzz.c.
  */
 #ifndef BACKUP_STATUS_H
 #define BACKUP_STATUS_H
@@ -47,7 +46,7 @@ struct backup_problem {
 
 extern const struct backup_problem backup_problems[BACKUP_PROBLEM_COUNT];
 
-/* "ok", "note", "warning" or "critical". */
+/* Returns "ok", "note", "warning" or "critical". */
 const char *backup_severity_name(enum backup_severity severity);
 
 /* Bits of a status request.  A member acts on each at most once per second. */
@@ -74,6 +73,7 @@ struct backup_report {
  * empty, and is cut to BACKUP_DETAIL_BYTES. */
 void backup_report_add(struct backup_report *r, enum backup_problem_id id, struct slice detail);
 
+/* Returns true if the report contains this problem. */
 static inline bool backup_report_has(const struct backup_report *r, enum backup_problem_id id)
 {
     return (r->problems >> id & 1) != 0;
@@ -93,7 +93,8 @@ struct backup_finding {
 };
 
 struct backup_status {
-    const struct backup_report *reports; /* the first is from the member that was asked */
+    /* the first is from the member that received the request */
+    const struct backup_report *reports;
     size_t report_count;
     const struct backup_report *uploader; /* NULL: none is known */
     enum backup_severity severity;        /* of the worst finding */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/status_wire: reports and the status as protobuf messages (api/backup.proto).
+ * Encodes and decodes reports and the backup status as protobuf messages (api/backup.proto).
  */
 #include "backup/status.h"
 

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/time_marks: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/time_marks.h"
 
 #include <inttypes.h>
@@ -10,9 +7,10 @@
 #include "base/err.h"
 
 enum {
-    NEIGHBORS = 3,         /* objects read on each side: two uploaders interleave their names */
-    DISPUTE_SLACK_S = 8,   /* the object that holds the requested time ends after it */
-    UNCHAINED_IDLE_S = 20, /* version 0.2.0 wrote an object every 12 s when idle */
+    /* segments read on each side, because two uploaders interleave their names */
+    NEIGHBORS = 3,
+    DISPUTE_SLACK_S = 8,   /* the segment that holds the requested time ends after it */
+    UNCHAINED_IDLE_S = 20, /* version 0.2.0 wrote a segment every 12 s when idle */
 };
 
 /* ---- recording ---- */
@@ -46,7 +44,8 @@ void backup_marks_deinit(struct backup_mark_history *h)
     *h = (struct backup_mark_history){0};
 }
 
-/* The last sample that the repository already covers, both by time and by revision. */
+/* Returns the index of the last sample that the repository already covers, both by time and by
+ * revision. */
 static size_t first_sample(const struct backup_mark_history *h, uint64_t sent_ms, int64_t from)
 {
     size_t i = h->count;
@@ -103,7 +102,7 @@ static bool is_close(const struct backup_mark *before, int64_t time_s)
     return time_s - before->time_s <= BACKUP_TIME_PRECISION_S;
 }
 
-/* Nothing changed between two marks, however far apart they are. */
+/* Returns true if nothing changed between two marks, however far apart they are. */
 static bool is_unchanged(const struct backup_mark *a, const struct backup_mark *b)
 {
     return a->revision == b->revision &&
@@ -160,9 +159,10 @@ static bool is_overtaken(const struct backup_list *l, int64_t revision, int64_t 
     return false;
 }
 
-/* A lower revision is recorded for a later time, so a clock went back before `revision`.  Either the
- * earlier or the later objects have the wrong time.  The later ones are trusted only if clearly more
- * of them were written in the disputed period. */
+/* Returns true if a lower revision is recorded for a later time and the objects up to `revision`
+ * cannot be trusted. A clock went backward, so either the earlier or the later segments have the
+ * wrong time. The later ones are trusted only if clearly more of them were written in the disputed
+ * period. */
 static bool is_outvoted(const struct backup_time_search *s, const struct backup_list *l,
                         int64_t revision)
 {
@@ -185,7 +185,8 @@ static bool is_outvoted(const struct backup_time_search *s, const struct backup_
     return later < 2 * earlier + 1;
 }
 
-/* The neighbors come from different objects: a restart, the end of the log, or version 0.2.0. */
+/* Decides without a bracket. The neighbors then come from different segments, because of a restart,
+ * the end of the log, or version 0.2.0. */
 static bool neighbors_are_usable(const struct backup_time_search *s, const struct backup_list *l)
 {
     const struct backup_mark *before = &s->before.mark;

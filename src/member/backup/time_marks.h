@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/time_marks: maps times to revisions for point-in-time recovery.
+ * Time marks map times to revisions for point-in-time recovery.
  *
- * Design      Every member, not only the uploader, records a mark each second after a linearizable
- *             read.  A paused or partitioned member therefore records nothing wrong, and a member
- *             that takes over has the marks that the previous uploader did not store.
+ * Every member, not only the uploader, records a mark each second after a linearizable read. A
+ * paused or partitioned member therefore records nothing wrong, and a member that takes over has
+ * the marks that the previous uploader did not store.
  *
- *             Marks use the monotonic clock until they are uploaded.  One object converts all of its
- *             marks with one offset and starts with the last mark of its predecessor.  Two adjacent
- *             marks in one object are thus comparable even if a wall clock jumped.
- * Invariants  Neither time nor revision decreases in the history.
- * Thread      any, one at a time.  No I/O.
- * Limits      BACKUP_MARK_HISTORY_MAX: over two hours of continuous writes.  Older marks are lost.
- * See         docs/backup-format.md; test/unit/backup/time_marks_test.c
+ * Marks use the monotonic clock until they are uploaded. One segment converts all of its marks with
+ * one offset and starts with the last mark of its predecessor. Two adjacent marks in one segment
+ * are thus comparable even if a wall clock jumped.
+ *
+ * Invariant: neither time nor revision decreases in the history.
+ *
+ * BACKUP_MARK_HISTORY_MAX covers over two hours of continuous writes. Older marks are dropped.
+ * Thread: any, one at a time. No I/O.
+ * See docs/backup-format.md; test/unit/backup/time_marks_test.c.
  */
 #ifndef BACKUP_TIME_MARKS_H
 #define BACKUP_TIME_MARKS_H
@@ -26,6 +28,7 @@ enum {
 
 /* ---- recording ---- */
 
+/* A mark that has not been converted to the repository's clock yet. */
 struct backup_sample {
     uint64_t mono_ms;
     int64_t revision;
@@ -38,8 +41,9 @@ struct backup_mark_history {
     size_t cap;
 };
 
-/* Of a run of equal samples only the first and the last are kept. */
+/* Appends a sample. Of a run of samples with equal state, only the first and the last are kept. */
 void backup_marks_add(struct backup_mark_history *h, struct backup_sample sample);
+/* Frees the samples and leaves an empty history. */
 void backup_marks_deinit(struct backup_mark_history *h);
 
 /* Fills head->marks for the object that follows head->from.
@@ -62,6 +66,8 @@ struct backup_located_mark {
     bool is_set;
 };
 
+/* The state of a search for the revision at time_s. A bracket is a pair of adjacent marks in one
+ * segment that encloses that time. */
 struct backup_time_search {
     int64_t time_s;
     struct backup_located_mark before;  /* the latest mark at or before time_s */
@@ -72,7 +78,7 @@ struct backup_time_search {
     int64_t conflict;     /* another bracket has this revision: a clock was wrong; 0: none */
 };
 
-/* Returns true if the marks of l->logs[i] may bear on `time_s`. */
+/* Returns true if the marks of l->segments[i] may be relevant to `time_s`. */
 bool backup_time_is_near(const struct backup_list *l, size_t i, int64_t time_s);
 /* Adds the marks of a verified object.  The search begins zeroed, with time_s set. */
 void backup_time_search_add(struct backup_time_search *s, const struct backup_segment *object,

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/timeline: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/timeline.h"
 
 #include <inttypes.h>
@@ -96,8 +93,8 @@ static const struct backup_timeline_info *root_of(const struct backup_timeline_i
 
 /* ---- choosing ---- */
 
-/* Did `other` receive objects after `newest` began?  A child records the end of its parent, so that
- * case needs no agreement between two clocks. */
+/* Returns true if `other` received objects after `newest` began. A child records the end of its
+ * parent, so that case does not depend on two clocks agreeing. */
 static bool was_written_after(const struct backup_timeline_info *other,
                               const struct backup_timeline_info *newest)
 {

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/timeline: chooses the timeline that a restore uses.
+ * Chooses the timeline that a restore uses, and the revision at which a restored cluster starts.
  *
- * Design      Timelines are ordered by ancestry and by the order of their creation, never by the
- *             time of their newest object.  The newest timeline is the default only if every other
- *             one is related to it and had ended when it began.  Otherwise the operator chooses.
- * Thread      any.  No I/O.
- * See         docs/backup-format.md; test/unit/backup/plan_test.c
+ * Timelines are ordered by ancestry and by the order of their creation, never by the time of their
+ * newest object. The newest timeline is the default only if every other one is related to it and
+ * had ended when it began. Otherwise the operator must choose.
+ *
+ * Thread: any. No I/O.
+ * See docs/backup-format.md; test/unit/backup/plan_test.c.
  */
 #ifndef BACKUP_TIMELINE_H
 #define BACKUP_TIMELINE_H
@@ -27,30 +28,32 @@ struct backup_timeline_info {
     int64_t first_time_s;
 };
 
+/* Returns true if both end at the same revision and time. */
 static inline bool backup_timeline_same_end(const struct backup_timeline_info *a,
                                             const struct backup_timeline_info *b)
 {
     return a->revision == b->revision && a->time_s == b->time_s;
 }
 
-/* Verifies and parses the origin object of end->life.  A corrupt one leaves has_origin false. */
+/* Verifies and parses the origin object of info->timeline. A corrupt one leaves has_origin
+ * false. */
 void backup_timeline_set_origin(struct backup_timeline_info *info, const struct backup_trust *trust,
                                 struct slice object);
-/* Sets the revisions and times of `end` from a listing of its timeline. */
+/* Sets the first and last revision and time of `info` from a listing of its timeline. */
 void backup_timeline_set_bounds(struct backup_timeline_info *info, const struct backup_list *l);
 
-/* Returns the parent of `end` among `ends`, or NULL if it has none in this repository. */
+/* Returns the parent of `info` among `timelines`, or NULL if it has none in this repository. */
 const struct backup_timeline_info *
 backup_timeline_parent(const struct backup_timeline_info *timelines, size_t count,
                        const struct backup_timeline_info *info);
-/* True if `end` is `ancestor` or descends from it. */
+/* Returns true if `info` is `ancestor` or descends from it. Both point into `timelines`. */
 bool backup_timeline_descends(const struct backup_timeline_info *timelines, size_t count,
                               const struct backup_timeline_info *info,
                               const struct backup_timeline_info *ancestor);
 
 /* Sets *out to the index of timeline `number`, or of the default timeline if `number` is 0.
- * `ends` are in name order.
- * Errors: ERR_NOT_FOUND (no such timeline with data), ERR_INVALID (there is no safe default).  `why`
+ * `timelines` is in name order.
+ * Errors: ERR_NOT_FOUND (no such timeline with data), ERR_INVALID (the choice is ambiguous). `why`
  * lists the timelines. */
 MUST_USE int backup_timeline_choose(const struct backup_timeline_info *timelines, size_t count,
                                     uint32_t number, size_t *out, struct buf *why);
@@ -61,8 +64,11 @@ MUST_USE int backup_timeline_for_target(const struct backup_timeline_info *timel
                                         struct backup_target target, size_t *chosen,
                                         struct buf *why);
 
-/* The first revision of a restored cluster: above any that a client can have seen. */
+/* Returns the start revision of a restored cluster: the second multiple of 1,000,000,000 above
+ * `highest`. The margin covers revisions that clients saw but that were never uploaded. Source:
+ * etcdutl's --bump-revision. */
 int64_t backup_bump_revision(int64_t highest);
+/* Returns backup_bump_revision of the highest revision of all timelines. */
 int64_t backup_bump_above_timelines(const struct backup_timeline_info *timelines, size_t count);
 
 #endif

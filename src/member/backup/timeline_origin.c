@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/timeline_origin: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/timeline_origin.h"
 
 #include <inttypes.h>
@@ -89,7 +86,7 @@ static void parse_timeline(struct json_reader *j, struct buf *text, struct backu
     if (!json_string(j, text)) {
         return;
     }
-    buf_append_byte(text, '/'); /* as a folder in a listing */
+    buf_append_byte(text, '/'); /* backup_timeline_parse expects a directory name */
     if (!backup_timeline_parse(buf_cstr(text), out)) {
         (void)json_fail(j, ERR_MALFORMED);
     }
@@ -169,7 +166,7 @@ int backup_about_parse(struct slice in, uint64_t *out_repo_id)
     return err != 0 ? err : id != 0 ? 0 : ERR_MALFORMED;
 }
 
-/* ---- the file of a restored member ---- */
+/* ---- member/origin ---- */
 
 enum { FILE_MODE = 0600 };
 #define MEMBER_ORIGIN "member/" BACKUP_ORIGIN_NAME
@@ -196,12 +193,13 @@ int backup_origin_load(struct env_disk *disk, const char *data_dir, struct backu
     return err;
 }
 
-/* ---- relations ---- */
+/* ---- ancestry ---- */
 
 bool backup_lineage_descends(const struct backup_lineage *all, size_t count,
                              struct backup_timeline timeline, struct backup_timeline from)
 {
-    for (size_t steps = 0; steps <= count; steps++) { /* forged ones may go round */
+    /* bounded, because forged origins may form a cycle */
+    for (size_t steps = 0; steps <= count; steps++) {
         if (timeline.cluster_id == from.cluster_id) {
             return timeline.number > from.number;
         }

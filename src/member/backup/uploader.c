@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/uploader: the turn of the timer, the log, failures, the end.  Taking over is in uploader_search.c,
- * images are in uploader_base.c.
+ * The uploader's state machine: timer, requests, change log uploads and shutdown. uploader_search.c
+ * chooses the timeline, and uploader_base.c uploads base backups. See backup/uploader.h for the
+ * design.
  */
 #include "backup/internal.h"
 
@@ -16,7 +17,7 @@ uint64_t uploader_now_ms(const struct backup_uploader *s)
     return env_mono_ms(s->options.env);
 }
 
-/* ---- what is held ---- */
+/* ---- pins and views ---- */
 
 static void pin_move(struct backup_uploader *s)
 {
@@ -53,14 +54,14 @@ static void state_reset(struct backup_uploader *s)
     s->must_restart = s->wants_restart = false;
     s->lacks_key = false;
     s->quorum_hash = (struct backup_quorum_hash){0};
-    s->abandoned.piece = 0; /* backup/retention.h: it is old in a day */
+    s->abandoned.piece = 0; /* retention deletes them after a day (backup/retention.h) */
     s->is_full = false;
     s->next_base_ms = s->base_backoff_ms = 0;
     s->has_log = false;
     s->has_base = false;
 }
 
-/* ---- calls and jobs ---- */
+/* ---- requests and jobs ---- */
 
 static void job_done(struct env_job *job)
 {
@@ -80,7 +81,8 @@ void uploader_submit_job(struct backup_uploader *s, void (*run)(struct env_job *
     s->options.env->exec->ops->submit(s->options.env->exec, ENV_THREAD_WORKER, &s->job);
 }
 
-/* A route that swallows everything must be noticed in time for another member to go on. */
+/* The timeout must detect a route that drops all packets early enough for another member to take
+ * over. */
 void uploader_call_prepare(struct backup_uploader *s, void (*on_done)(struct objstore_call *c),
                            size_t bytes)
 {
@@ -178,7 +180,7 @@ bool uploader_call_finish(struct backup_uploader *s)
     return false;
 }
 
-/* ---- the log ---- */
+/* ---- the change log ---- */
 
 static void gap_record(struct backup_uploader *s)
 {
@@ -203,7 +205,7 @@ static void head_advance(struct backup_uploader *s)
     uploader_known_advance(s, s->timeline_id, s->rev);
 }
 
-/* If the upload revealed that the clock was wrong, the next object repeats the marks. */
+/* If the upload revealed that the clock was wrong, the next segment repeats the marks. */
 static void marks_advance(struct backup_uploader *s)
 {
     int64_t error_ms = uploader_clock_offset_ms(s) - s->log_offset_ms;
@@ -219,26 +221,28 @@ static void on_segment_put(struct objstore_call *c)
     size_t bytes = m->object->len;
     rcbuf_unref(m->object);
     m->object = NULL;
-    /* The one that is there may be another's: it has the same records, not our users. */
+    /* An existing segment may be from another uploader. It has the same records, but possibly not
+     * the same users. */
     bool already_exists = c->err == ERR_EXISTS;
     c->err = already_exists ? 0 : c->err;
     if (uploader_call_finish(s)) {
         bool is_partial = s->is_segment_partial || m->name.to < m->newest;
         head_advance(s);
-        s->log_ms = is_partial ? 0 : s->job_start_ms; /* 0: the next one at once */
+        s->log_ms = is_partial ? 0 : s->job_start_ms; /* 0: the next one is due at once */
         s->point_ms = s->has_base ? s->job_start_ms : s->point_ms;
         s->log_bytes += bytes;
         s->log_segments++;
         s->stats.bytes += bytes;
         s->stats.objects++;
         if (!already_exists) {
-            /* A partial object's users are newer than its records, so the next one repeats them. */
+            /* A partial segment's users are newer than its records, so the next one repeats
+             * them. */
             if (!is_partial) {
                 memcpy(s->sent_state_hash, m->state_hash, sizeof(s->sent_state_hash));
             }
             marks_advance(s);
             s->stats.quorum_hashes += m->header.quorum_hash.revision != 0 ? 1 : 0;
-            /* A proof that arrived during the upload goes with the next object. */
+            /* A quorum hash that arrived during the upload goes into the next segment. */
             if (m->header.quorum_hash.revision == s->quorum_hash.revision) {
                 s->quorum_hash = (struct backup_quorum_hash){0};
             }
@@ -288,8 +292,8 @@ static void segment_done(struct env_job *job)
     uploader_step(s);
 }
 
-/* The first object of a chain also covers some revisions of the base backup in its digest, so that
- * the next uploader has something to compare even if nothing is written. */
+/* The digest of a chain's first segment also covers some revisions of the base backup, so that the
+ * next uploader has something to compare even if nothing is written. */
 static void digest_prepare(const struct backup_uploader *s, struct backup_segment_writer *m)
 {
     int64_t from = s->rev > UPLOADER_DIGEST_REVISIONS ? s->rev - UPLOADER_DIGEST_REVISIONS : 0;
@@ -309,26 +313,27 @@ static void times_prepare(struct backup_uploader *s, struct backup_segment_write
     s->is_segment_partial = m->newest < newest;
     m->now_s = s->is_segment_partial ? m->header.marks[m->header.mark_count - 1].time_s
                                      : uploader_repo_time_s(s);
-    /* Two objects without records would have the same name within one second. */
+    /* Two segments without records would have the same name within one second. */
     if (m->newest == s->rev && m->now_s <= s->point_s &&
         m->now_s >= s->point_s - BACKUP_TIME_PRECISION_S) {
         m->now_s = s->point_s + 1;
     }
 }
 
-/* False: there is nothing to send. */
+/* Starts building the next segment. Returns false if there is nothing to upload. */
 static bool segment_start(struct backup_uploader *s)
 {
     struct backup_segment_writer *m = &s->segment;
     int64_t newest;
     struct backend_view *view = uploader_pin_view(s, &newest);
     bool is_idle = newest == s->rev;
-    if (mvcc_history_rev(s->mvcc) > s->rev) { /* R1, behind the pinning */
+    if (mvcc_history_rev(s->mvcc) > s->rev) { /* R1: checked after the view is pinned */
         backend_view_unpin(view);
         gap_record(s);
         return false;
     }
-    /* Idle: not while something waits for the file, and once at the end: users may have changed. */
+    /* Skip an empty segment while writes wait for the next commit. At shutdown, upload one at most,
+     * because users may have changed. */
     bool has_final_segment =
         s->is_stopping && s->job_start_ms + UPLOADER_STOP_TIMEOUT_MS >= s->stop_ms;
     if (newest < s->rev || (is_idle && (has_final_segment || mvcc_rev(s->mvcc) > s->rev))) {
@@ -365,13 +370,13 @@ static bool segment_is_due(const struct backup_uploader *s)
            age >= s->options.interval_ms * (is_idle ? UPLOADER_IDLE_INTERVALS : 1);
 }
 
-/* ---- turns ---- */
+/* ---- the state machine ---- */
 
 static void stop_now(struct backup_uploader *s)
 {
     state_reset(s);
     if (s->old_copy != NULL || s->is_read_in_flight) {
-        return; /* once more behind it */
+        return; /* uploader_step runs again when that completes */
     }
     s->options.env->exec->ops->timer_stop(s->options.env->exec, &s->mark_timer);
     s->options.env->exec->ops->timer_stop(s->options.env->exec, &s->tick);
@@ -379,7 +384,8 @@ static void stop_now(struct backup_uploader *s)
     s->on_stopped(s->stopped_arg);
 }
 
-/* It is our turn as long as turn and store stay the same. */
+/* Resets the uploader if its election term or the member's MVCC store has changed, or a restart was
+ * requested. */
 static void role_update(struct backup_uploader *s)
 {
     const struct backup_source *source = &s->options.source;
@@ -445,7 +451,8 @@ void uploader_step(struct backup_uploader *s)
     }
 }
 
-/* A share that hangs must not hold up the end; nor may its answer come behind it. */
+/* A hanging network file system must not delay shutdown, and its response must not arrive
+ * afterward. */
 static void calls_cancel(struct backup_uploader *s)
 {
     if (s->is_busy && !s->is_in_job) {
@@ -489,7 +496,7 @@ static void on_tick(struct env_timer *t)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct backup_uploader *backup_uploader_create(const struct backup_uploader_options *o)
 {
@@ -553,7 +560,8 @@ void backup_uploader_stats(const struct backup_uploader *s, struct backup_upload
     out->has_point = uploader_has_point(s);
     out->revision = s->rev;
     out->failing_ms = s->failing_ms == 0 ? 0 : uploader_now_ms(s) - s->failing_ms;
-    out->point_s = s->point_s > 0 ? s->point_s : s->base_s; /* no log object behind it yet */
+    /* no segment has been uploaded yet */
+    out->point_s = s->point_s > 0 ? s->point_s : s->base_s;
     out->base_s = s->base_s;
     out->log_error = s->failures[UPLOADER_CALL_LOG].why;
     out->log_error =

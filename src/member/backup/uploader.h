@@ -1,37 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/uploader: brings everything that a cluster writes into a store, a few seconds later.
+ * The uploader copies every committed change to the backup repository within seconds.
  *
- * Problem     A backup must go on across leaders, restarts and a store that is away, without a
- *             state of its own that could be wrong, and the write path must not know of it.
- * Design      All that a shipper has is S, the revision up to which the store has everything; and S
- *             is a name in the store.  Whose turn it is (backup/uploader_election.h) lists the newest names and
- *             goes on:
+ * Uploads must continue across leader changes, restarts and repository outages, and must not
+ * involve the write path. The uploader's only position is S, the revision up to which the
+ * repository is complete, and S is part of an object name. The elected member
+ * (backup/uploader_election.h) lists the newest names and resumes from there:
  *
- *                 find the timeline and prove its head (uploader_search.c) -> log, log, image, log ...
+ *     find the timeline and prove its head (uploader_search.c)
+ *     -> segment, segment, base backup, segment ...
  *
- *             One thing at a time, a job or a call.  Nothing is queued: what could not be sent is
- *             read from the database again, and the next object covers more.  A new image when the
- *             log has grown long, and where the log has a hole.
- * Invariants  R1 an object from S is made only while no record above S was ever removed
- *             (mvcc_history_rev), looked at behind the pinning of the view: else keys that were
- *             deleted would live again.  Otherwise: a hole, and an image.
- *             R2 no view is held for longer than UPLOADER_BASE_TIMEOUT_MS (what takes longer is copied
- *             first), no compaction for longer than a turn of the timer while the store answers,
- *             and UPLOADER_PIN_MS when it does not.
- *             R3 all times are the store's: a clock of a member may jump by years.
- *             R4 an image for which there is no room takes none from the log: what is there of it
- *             goes at once.
- *             R5 the timeline's origin object is read before every upload.  A repository that was
- *             swapped, as by a late mount, gets no object of the wrong timeline.
- * Ownership   The repository belongs to the caller.  Drain it before backup_uploader_destroy.
- * Thread      main loop.  Files are read on ENV_THREAD_WORKER, a piece at a time: the lane of the store
- *             may hang, and a view that waits there would keep the file from being cleaned.
- * Limits      one object in memory, and the piece that it is made of.
- * Failure     Tried again after 1 s, doubling to 30 s, for ever.  The first failure of the change
- *             log and of a base backup is logged at once, then every five minutes.
- * See         docs/operations.md, Backup; docs/backup-format.md; test/unit/backup/uploader_test.c;
- *             sim/backup_checker.c, sim/backup_faults.c
+ * One job or request is in flight at a time, and one object is in memory. Nothing is queued: after
+ * a failure the changes are read from the database again, and the next segment covers more. A new
+ * base backup starts daily, when the change log has grown long, and after a gap.
+ *
+ * Invariants:
+ * - R1: A segment from S is built only if no record above S was compacted (mvcc_history_rev,
+ *   checked after the view is pinned). Otherwise deleted keys would reappear in a restore, so the
+ *   uploader records a gap and starts a base backup.
+ * - R2: A view is held for at most UPLOADER_BASE_TIMEOUT_MS; a slower base backup is copied to a
+ *   file first. A compaction is delayed by at most one tick while the repository responds, and by
+ *   UPLOADER_PIN_MS when it does not.
+ * - R3: All stored times use the repository's clock, because a member's clock may jump by years.
+ * - R4: A base backup that does not fit never takes space from the change log. Its pieces are
+ *   deleted at once.
+ * - R5: The timeline's origin object is read before every upload. A repository that was swapped,
+ *   for example by a late mount, gets no object of the wrong timeline.
+ *
+ * Failed requests are retried forever, with a backoff from 1 s to 30 s. The first failure of the
+ * change log and of a base backup is logged at once, then every five minutes.
+ *
+ * Thread: main. The database is read on the worker pool, one piece at a time. The repository's own
+ * thread may hang, and a view waiting there would keep free pages from being reused.
+ * See docs/operations.md, Backup; docs/backup-format.md; test/unit/backup/uploader_test.c;
+ * sim/backup_checker.c, sim/backup_faults.c.
  */
 #ifndef BACKUP_UPLOADER_H
 #define BACKUP_UPLOADER_H
@@ -49,14 +51,15 @@ struct backup_applied_state {
     uint64_t auth_version; /* backup_auth_version */
 };
 
-/* What a shipper asks of its member. */
+/* The uploader's access to its member. */
 struct backup_source {
-    /* Not 0 while this member is the one that ships; another number when it was not in between. */
+    /* Returns nonzero while this member is the elected uploader. The value changes each time it is
+     * elected again. */
     uint64_t (*term)(void *arg);
     struct mvcc_store *(*store)(void *arg);
     struct backend *(*backend)(void *arg);
-    /* Starts a linearizable read and calls `done` once, later.  Returns false instead if the member
-     * knows no leader.  Never called while another one is in flight. */
+    /* Starts a linearizable read and calls `done` once, later. Returns false instead if the member
+     * knows no leader. Never called while another read is in flight. */
     bool (*linearizable_read)(void *arg,
                               void (*done)(void *user, int err,
                                            const struct backup_applied_state *at),
@@ -70,15 +73,16 @@ struct backup_uploader_options {
     struct backup_source source;
     uint64_t cluster_id;
     uint64_t member_id;
-    bool is_new; /* the member has no data yet, neither in its database nor in its raft log */
+    bool is_new; /* the member has no data yet, in its database or in its Raft log */
+    /* Time between two segments. An idle cluster uploads every third interval. */
     uint64_t interval_ms;
-    struct backup_origin origin; /* of this cluster, if a restore has left one */
-    int64_t base_max_age_s;      /* a new image at least so often; 0: each day */
-    uint32_t piece_bytes;        /* as backup_base_writer has it */
-    const char *snap_dir;        /* the member's; borrowed */
+    struct backup_origin origin; /* of this cluster, if it was restored */
+    int64_t base_max_age_s;      /* maximum time between base backups; 0: one day */
+    uint32_t piece_bytes;        /* as in struct backup_base_writer */
+    const char *snap_dir;        /* the member's snap directory; borrowed */
     uint64_t copy_above_bytes;   /* a larger file is always copied first; 0: never */
-    /* Room is wanted: an image is complete, or there was none for one.  The time is the store's;
-     * may be NULL. */
+    /* Called to apply retention when a base backup is complete or the repository is full. now_s is
+     * the repository's time. May be NULL. */
     void (*prune)(void *arg, uint64_t timeline_id, int64_t now_s);
     void *arg;
     const struct cms_recipients *recipients; /* NULL: objects are not encrypted */
@@ -86,18 +90,18 @@ struct backup_uploader_options {
 
 struct backup_uploader_stats {
     bool is_uploading;
-    uint32_t timeline;   /* its number; 0: not found yet */
-    bool has_point;      /* revision can be restored */
-    int64_t revision;    /* up to it the store has everything */
-    int64_t point_s;     /* time of that, by the store's clock; 0: none yet */
-    int64_t base_s;      /* of the newest complete image; 0: none */
-    uint64_t lag_ms;     /* how old the newest point is; 0 when another ships */
-    uint64_t bytes;      /* sent */
-    uint64_t objects;    /* sent */
-    uint64_t failures;   /* of calls to the store */
-    uint64_t failing_ms; /* for so long none has worked; 0: the last one did */
-    /* Why uploads fail, in the repository's words; "": they work.  Borrowed from the shipper.  They
-     * remain after a handover, until this member uploads again. */
+    uint32_t timeline;   /* timeline number; 0: not chosen yet */
+    bool has_point;      /* `revision` can be restored */
+    int64_t revision;    /* the repository is complete up to here */
+    int64_t point_s;     /* time of `revision`; 0: none yet */
+    int64_t base_s;      /* time of the newest complete base backup; 0: none */
+    uint64_t lag_ms;     /* age of the newest recovery point; 0 unless uploading */
+    uint64_t bytes;      /* uploaded */
+    uint64_t objects;    /* uploaded */
+    uint64_t failures;   /* failed requests */
+    uint64_t failing_ms; /* time since requests began to fail; 0: the last one succeeded */
+    /* The repository's error text, or "" while uploads succeed. Borrowed from the uploader. The
+     * texts remain after a handover, until this member uploads again. */
     const char *log_error;
     const char *base_error;
     uint64_t uploading_ms;     /* since this member became the uploader */
@@ -108,53 +112,63 @@ struct backup_uploader_stats {
     uint64_t known_id;         /* for other members: see backup_uploader_learn_timeline */
     int64_t known_revision;
     uint64_t gaps;
-    uint64_t bases;         /* complete ones, sent */
-    uint64_t quorum_hashes; /* sent */
-    /* The image under way, while nothing can be restored without it; of 0: there is none such. */
-    uint32_t pieces; /* sent */
+    uint64_t bases;         /* complete base backups uploaded */
+    uint64_t quorum_hashes; /* uploaded */
+    /* Progress of a base backup without which the current state cannot be restored. pieces_total is
+     * 0 if there is none. */
+    uint32_t pieces; /* uploaded */
     uint32_t pieces_total;
 };
 
 struct backup_uploader;
 
+/* Creates an uploader and reads the member's list of known timelines from disk. Copies `o`,
+ * whose pointers must outlive the uploader. Every member has one, because all members record
+ * time marks. */
 struct backup_uploader *backup_uploader_create(const struct backup_uploader_options *o);
+/* Starts the timers. Uploads begin once source.term returns nonzero. */
 void backup_uploader_start(struct backup_uploader *s);
-/* The member is about to stop: this one goes on as if it had its turn, to the end. */
+/* Announces that the member is shutting down. The uploader keeps its current role until it stops,
+ * regardless of the election. */
 void backup_uploader_prepare_stop(struct backup_uploader *s);
-/* Sends what there is, for UPLOADER_STOP_TIMEOUT_MS at most, and gives everything back: then on_stopped, later.
- * Before the driver is closed. */
+/* Uploads pending changes for at most UPLOADER_STOP_TIMEOUT_MS, releases all views and pins, and
+ * then calls on_stopped, never from inside this call. Call it before the driver is closed. */
 void backup_uploader_stop(struct backup_uploader *s, void (*on_stopped)(void *arg), void *arg);
-/* Never started, or behind on_stopped. */
+/* Frees `s`, which may be NULL. It must not have been started, or on_stopped must have been called.
+ * Drain the repository first (backup_repo_drain). */
 void backup_uploader_destroy(struct backup_uploader *s);
+/* Returns the current statistics. */
 void backup_uploader_stats(const struct backup_uploader *s, struct backup_uploader_stats *out);
 
-/* ---- for who looks after it (uploader_control.c) ---- */
+/* ---- monitoring and control ---- */
 
-/* What must be in the store by now. */
+/* What the uploader has stored, and the repository must therefore contain. */
 struct backup_uploader_position {
     struct backup_timeline timeline;
-    int64_t revision; /* it can be restored */
+    int64_t revision; /* newest recovery point */
     int64_t point_s;
-    int64_t base_s; /* time of the newest image */
+    int64_t base_s; /* time of the newest base backup */
     int64_t base_revision;
     uint64_t timeline_id;
     bool is_encrypted;
 };
 
-/* False: another one ships, or nothing can be restored yet. */
+/* Sets *out and returns true if this member is the uploader and has a recovery point. */
 bool backup_uploader_get_position(const struct backup_uploader *s,
                                   struct backup_uploader_position *out);
 /* Uploads the change log without waiting for the interval, but at most once per second. */
 void backup_uploader_flush(struct backup_uploader *s);
-/* Goes with the next object of the log. */
+/* Stores `quorum_hash` in the header of the next segment. */
 void backup_uploader_set_quorum_hash(struct backup_uploader *s,
                                      const struct backup_quorum_hash *quorum_hash);
-/* Another member reports that this cluster wrote the timeline with this ID, up to `revision`. */
+/* Records another member's report that this cluster wrote the timeline with this ID, up to
+ * `revision`. */
 void backup_uploader_learn_timeline(struct backup_uploader *s, uint64_t timeline_id,
                                     int64_t revision, bool is_from_uploader);
 /* Chooses the timeline and proves its head again, as after a takeover. */
 void backup_uploader_restart(struct backup_uploader *s);
-/* What is in the store is good for nothing: a new image, from which the log goes on. */
+/* Marks the current recovery point as unusable and schedules a new base backup. The change log
+ * continues. */
 void backup_uploader_force_base(struct backup_uploader *s);
 
 #endif

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/uploader_base: the image under way, piece by piece, between the objects of the log.
+ * Uploads a base backup piece by piece, interleaved with the segments of the change log.
  *
- * Design      An image that follows others has all day, and takes a fifth of a core.  Without the
- *             first one, or behind a hole, nothing new can be restored: that one takes half.
+ * A routine base backup is throttled to a fifth of a core. The first one, and one after a gap, uses
+ * half a core, because nothing new can be restored until it completes.
  *
- * Invariants  I1 the view goes when the image takes longer than UPLOADER_BASE_TIMEOUT_MS, or when the store
- *             has not taken anything for UPLOADER_PIN_MS: pages that it holds make the file grow.  The
- *             next one is copied first, and may take as long as it likes.
+ * Invariant I1: pages that the view holds make the database file grow. The base backup is therefore
+ * abandoned if it holds the view for longer than UPLOADER_BASE_TIMEOUT_MS, or if uploads have
+ * failed for UPLOADER_PIN_MS. After a timeout, the next one copies the database to a file first and
+ * has no time limit.
  */
 #include "backup/internal.h"
 #include "base/err.h"
@@ -18,7 +19,8 @@ static struct bolt_corruption corruption_stats(const struct backup_uploader *s)
     return backend_corruption(s->options.source.backend(s->options.source.arg));
 }
 
-/* What the disk had damaged when it was made is in it, and was not known then. */
+/* Returns true if corruption was found after the last base backup began and has been repaired
+ * since. That base backup may contain it. */
 static bool base_may_be_corrupt(const struct backup_uploader *s)
 {
     const struct bolt_corruption d = corruption_stats(s);
@@ -37,9 +39,10 @@ bool uploader_base_is_due(const struct backup_uploader *s)
     return is_wanted && uploader_now_ms(s) >= s->next_base_ms;
 }
 
-/* ---- the copy ---- */
+/* ---- the temporary copy ---- */
 
-/* Freeing gigabytes takes a while: only the next copy and the end wait for it. */
+/* Deleting gigabytes is slow, so it has its own job. Only the next copy and shutdown wait for
+ * it. */
 static void cleanup_run(struct env_job *job)
 {
     struct backup_uploader *s = container_of(job, struct backup_uploader, cleanup_job);
@@ -91,7 +94,7 @@ static void copy_done(struct env_job *job)
     uploader_step(s);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void uploader_base_release(struct backup_uploader *s)
 {
@@ -137,11 +140,11 @@ static void base_start(struct backup_uploader *s)
     }
     bool is_large = s->options.copy_above_bytes != 0 && m->file_bytes > s->options.copy_above_bytes;
     i->is_copying = s->must_copy || is_large;
-    if (!s->has_log) { /* the log begins anew with it */
+    if (!s->has_log) { /* the change log restarts at this base backup */
         s->has_log = true;
         s->rev = rev;
         s->gapless_from = rev;
-        s->log_ms = 0; /* at once: a takeover needs a head to compare with */
+        s->log_ms = 0; /* due at once: a takeover needs a head to compare with */
         s->wants_pin = true;
         s->head = (struct backup_link){0};
         s->marks_sent_ms = i->start_ms;
@@ -155,7 +158,7 @@ static void base_start(struct backup_uploader *s)
 
 static void prune_request(struct backup_uploader *s)
 {
-    if (s->options.prune != NULL && !s->is_stopping) { /* who looks after it has stopped already */
+    if (s->options.prune != NULL && !s->is_stopping) { /* pruning has already stopped */
         s->options.prune(s->options.arg, s->timeline_id, uploader_repo_time_s(s));
     }
 }
@@ -183,7 +186,7 @@ static void base_complete(struct backup_uploader *s)
     prune_request(s);
 }
 
-/* Nobody would look for its pieces before tomorrow. */
+/* Schedules the uploaded pieces for deletion. Retention would delete them only after a day. */
 static void base_abandon(struct backup_uploader *s)
 {
     s->abandoned = s->base.writer.name;
@@ -221,7 +224,7 @@ void uploader_on_no_space(struct backup_uploader *s)
 static void on_abandoned_deleted(struct objstore_call *c)
 {
     struct backup_uploader *s = c->arg;
-    if (c->err == ERR_ACCESS) { /* who may only add: others clean up */
+    if (c->err == ERR_ACCESS) { /* append-only repository: skip the remaining pieces */
         c->err = 0;
         s->abandoned.piece = 1;
     }
@@ -239,8 +242,8 @@ void uploader_delete_abandoned(struct backup_uploader *s)
     objstore_remove(s->options.repo->store, name, &s->call);
 }
 
-/* Successful log uploads reset the shared backoff, so pieces have their own: they wait as long as
- * they have been failing. */
+/* Successful segment uploads reset the shared backoff, so pieces have their own. They wait as long
+ * as they have been failing. */
 static void piece_record(struct backup_uploader *s, bool is_stored)
 {
     const struct backup_base *name = &s->base.writer.name;
@@ -261,7 +264,7 @@ static void on_piece_put(struct objstore_call *c)
     struct backup_uploader *s = c->arg;
     struct uploader_base *i = &s->base;
     uint64_t now = uploader_now_ms(s);
-    c->err = c->err == ERR_EXISTS ? 0 : c->err; /* the try before had worked */
+    c->err = c->err == ERR_EXISTS ? 0 : c->err; /* an earlier attempt succeeded */
     piece_record(s, c->err == 0);
     if (uploader_call_finish(s)) {
         s->stats.bytes += i->piece->len;
@@ -302,7 +305,7 @@ static void piece_run(struct env_job *job)
     }
 }
 
-/* Somebody waits for the first one. */
+/* Logs progress only while there is no recovery point, when an operator may be waiting. */
 static void progress_log(struct backup_uploader *s, uint64_t now)
 {
     struct uploader_base *i = &s->base;
@@ -357,6 +360,6 @@ void uploader_base_step(struct backup_uploader *s)
         s->job_start_ms = now;
         uploader_submit_job(s, piece_run, piece_done);
     } else {
-        uploader_schedule_tick(s); /* when the pause is over, not a second later */
+        uploader_schedule_tick(s); /* resume when the pause ends, not at the next tick */
     }
 }

@@ -1,23 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/uploader_compare: compares this member's history with a timeline, without decrypting anything.
+ * Compares this member's history with a timeline, without decrypting anything.
  *
- * Design      Everything in the repository was committed before it was listed.  After a linearizable
- *             read this member has all of it, unless the histories differ.  Two things are compared:
+ * Everything in the repository was committed before it was listed. After a linearizable read this
+ * member has all of it, unless the histories differ. Two things are compared:
  *
- *             - the fingerprint in each log object's name, which covers its last revision;
- *             - the head's digest, which covers every record since the anchor.
+ * - The fingerprint in each segment's name, which covers its last revision. This costs one lookup
+ *   per listed segment.
+ * - The head's digest, which covers every record since the anchor, at most
+ *   UPLOADER_COMPARE_REVISIONS.
  *
- *             A compaction removes records, so a mismatch counts only above the compacted revision.
- * Thread      main loop; the comparison runs on a worker.
- * Limits      UPLOADER_COMPARE_REVISIONS for the digest; one lookup per listed log object.
+ * A compaction removes records, so a mismatch counts only above the compacted revision.
+ *
+ * Thread: main. The comparison itself runs on the worker pool.
  */
 #include "backup/fingerprints.h"
 #include "backup/internal.h"
 #include "base/err.h"
 #include "base/log.h"
 
-/* Compares the records of the object's last revision with this member's. */
+/* Compares the records of the segment's last revision with this member's. */
 static int fingerprint_compare(struct uploader_comparison *c, const struct backup_segment *segment)
 {
     uint32_t own;
@@ -28,7 +30,8 @@ static int fingerprint_compare(struct uploader_comparison *c, const struct backu
     if (matches && own != BACKUP_FINGERPRINT_EMPTY) {
         c->shared_revision = segment->to;
     }
-    /* The uploader had compacted that revision itself when it wrote an object without records. */
+    /* The uploader may have compacted that revision itself before it wrote a segment without
+     * records. */
     bool is_binding = segment->from < segment->to || c->matched_revision != segment->to;
     c->has_mismatch = err == 0 && own != segment->fingerprint && is_complete && is_binding &&
                       segment->fingerprint != BACKUP_FINGERPRINT_EMPTY;
@@ -107,10 +110,10 @@ void uploader_compare(struct backup_uploader *s)
     int64_t newest;
     struct backend_view *view = uploader_pin_view(s, &newest);
     if (newest < (head < own ? head : own)) {
-        backend_view_unpin(view); /* not in the file yet; try again at the next tick */
+        backend_view_unpin(view); /* not committed to the file yet; retry at the next tick */
         return;
     }
-    /* A lower raft index means a new raft log.  Users and roles are ordered by that index. */
+    /* A lower Raft index means a new Raft log. Users and roles are ordered by that index. */
     bool is_before_head = f->has_head && (own < head || s->applied_index < f->head.raft_index);
     f->comparison = (struct uploader_comparison){.view = view,
                                                  .newest = newest,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/uploader_control: what a shipper says to those who look after its work, and hears from them.
+ * The uploader's interface for monitoring and control, and its failure state.
  */
 #include "backup/internal.h"
 
@@ -43,7 +43,7 @@ void backup_uploader_restart(struct backup_uploader *s)
     s->wants_restart = true;
 }
 
-/* Also when an image is under way: it may be of a revision that the log does not go on from. */
+/* A base backup in progress counts only if it is at or after the current revision. */
 void backup_uploader_force_base(struct backup_uploader *s)
 {
     if (s->state == UPLOADER_ACTIVE) {

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/uploader_election: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/uploader_election.h"
 
 #include "base/err.h"
@@ -32,7 +29,7 @@ enum state_field {
     F_COUNT,
 };
 
-/* ---- on its way ---- */
+/* ---- encoding ---- */
 
 void backup_member_state_encode(const struct backup_member_state *w, struct buf *out)
 {
@@ -109,9 +106,9 @@ int backup_member_state_decode(struct slice in, struct backup_member_state *out)
     return 0;
 }
 
-/* ---- whose turn ---- */
+/* ---- election ---- */
 
-/* The end of the log, as far as anybody knows. */
+/* Returns the highest uploaded revision that any member knows in the newest timeline. */
 static int64_t end_of_log(const struct backup_member_state *states, size_t count)
 {
     const struct backup_member_state *best = &states[0];
@@ -125,7 +122,7 @@ static int64_t end_of_log(const struct backup_member_state *states, size_t count
     return best->revision;
 }
 
-/* The lowest is first; what stands before counts more. */
+/* The lowest rank wins. A higher bit is a more important criterion. */
 static unsigned rank(const struct backup_member_state *w, int64_t end)
 {
     bool has_gap = end > 0 && w->history_rev > end;

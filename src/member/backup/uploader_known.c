@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/uploader_known: remembers which timelines this cluster wrote.
+ * Remembers which timelines this cluster wrote.
  *
- * Design      The IDs are kept in member/backup-timelines and exchanged with the other members.
- *             They establish ancestry when a compaction has removed all other evidence.  They never
- *             prove that a timeline can be continued, because a disk rollback keeps the file.  The
- *             revision does prove it, so it is kept in memory only.
+ * The IDs are kept in member/backup-timelines and exchanged with the other members. They establish
+ * ancestry when a compaction has removed all other evidence. They never prove that a timeline can
+ * be continued, because a disk rollback keeps the file. The uploaded revision does prove it, so it
+ * is kept in memory only.
  *
- *             The file also records that the member started without data.  Such a cluster is not a
- *             restored copy of any timeline, even if its clients repeat the same first writes.
- * Failure     Without the file the member relies on its peers and on comparing records.
+ * The file also records that the member started without data. Such a cluster is not a restored copy
+ * of any timeline, even if its clients repeat the same first writes.
+ *
+ * Without the file, the member relies on its peers and on comparing records.
  */
 #include <inttypes.h>
 

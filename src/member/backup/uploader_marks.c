@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/uploader_marks: the repository's clock, and the linearizable read behind each time mark
- * (backup/time_marks.h).  Runs on every member.
+ * Tracks the repository's clock, and performs the linearizable read for each time mark
+ * (backup/time_marks.h). Runs on every member.
  */
 #include "backup/internal.h"
 
 enum {
     CLOCK_TOLERANCE_MS = 2000, /* S3 reports whole seconds */
-    READ_MS_MAX = 1000,        /* a slower read does not tell when the revision was reached */
+    READ_MS_MAX = 1000,        /* a slower read does not show when the revision was reached */
 };
 
 int64_t uploader_clock_offset_ms(const struct backup_uploader *s)

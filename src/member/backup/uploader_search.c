@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/uploader_search: decides which timeline a new uploader writes to.
+ * Decides which timeline a new uploader writes to.
  *
- * Design      Equal cluster IDs prove nothing: an empty start, a snapshot restore and a disk
- *             rollback all keep the ID.  The uploader tries the timelines with its ID, newest first:
+ * Equal cluster IDs prove nothing: an empty start, a snapshot restore and a disk rollback all keep
+ * the ID. The uploader tries the timelines with its ID, newest first:
  *
- *                 list -> verify the head -> linearizable read -> compare (uploader_compare.c)
+ *     list -> verify the head -> linearizable read -> compare (uploader_compare.c)
  *
- *             It continues a timeline only if its own history provably extends the head.  Otherwise
- *             it starts a new one.  The new timeline has a parent if this cluster is known to have
- *             written that one, was restored from it, or shares records with it.
+ * It continues a timeline only if its own history provably extends the head, which is the newest
+ * valid segment. Otherwise it starts a new timeline. That timeline has a parent if this cluster is
+ * known to have written the parent, was restored from it, or shares records with it.
  *
- *             A member that is not the uploader and knows no timeline runs the same steps without
- *             writing.  It then knows the parent even if a compaction later removes the proof.
- * Invariants  Nothing is written before the origin object was read back.
+ * A standby member that knows no timeline runs the same steps without writing. It then knows the
+ * parent even if a compaction later removes the evidence.
+ *
+ * Invariant: nothing is written to a new timeline before its origin object was read back.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -148,7 +149,8 @@ static bool is_restored_from(const struct backup_uploader *s, const struct backu
            (o->parent_id == 0 || !e->has_origin || o->parent_id == e->id);
 }
 
-/* `reason` NULL: the cluster was restored from the candidate. */
+/* Starts a child of the candidate. `reason` is NULL if the cluster was restored from the
+ * candidate. */
 static void child_begin(struct backup_uploader *s, const char *reason, bool is_same_cluster)
 {
     struct uploader_search *f = &s->search;
@@ -176,7 +178,7 @@ static void child_begin(struct backup_uploader *s, const char *reason, bool is_s
 
 /* ---- candidates ---- */
 
-/* This cluster wrote `e` or one of its ancestors with the same cluster ID. */
+/* Returns true if this cluster wrote `e` or one of its ancestors with the same cluster ID. */
 static bool is_related(const struct backup_uploader *s, const struct backup_timeline_info *e)
 {
     const struct backup_catalog *c = &s->search.catalog;
@@ -364,7 +366,7 @@ static void on_head(struct backup_read *r)
     uploader_step(s);
 }
 
-/* The head is the newest valid log object.  Anything after it is forged or corrupt. */
+/* The head is the newest valid segment. Anything after it is forged or corrupt. */
 static void head_read(struct backup_uploader *s)
 {
     struct uploader_search *f = &s->search;
@@ -466,7 +468,7 @@ static void head_adopt(struct backup_uploader *s)
         age_ms + UPLOADER_MARK_SLACK_MS < now ? now - age_ms - UPLOADER_MARK_SLACK_MS : 0;
     s->point_ms -= age_ms < s->point_ms ? age_ms : 0;
     s->has_log = true;
-    s->log_ms = 0; /* at once */
+    s->log_ms = 0; /* the next segment is due at once */
     s->wants_pin = true;
     base_adopt(s);
     uploader_known_advance(s, s->timeline_id, s->rev);
@@ -491,7 +493,8 @@ static void timeline_continue(struct backup_uploader *s)
 
 /* ---- the decision ---- */
 
-/* The uploader that created the timeline stopped before it stored anything. */
+/* Returns true for an empty timeline whose creator, a member of this cluster, stopped before it
+ * stored anything. */
 static bool is_adoptable(const struct backup_uploader *s,
                          const struct backup_timeline_info *measured)
 {
@@ -541,7 +544,8 @@ static const char *unproven_reason(const struct backup_uploader *s)
 }
 
 /* After an upgrade no member knows a timeline yet, and a compaction may have removed the records to
- * compare.  Version 0.2.0 would have continued the timeline; a child is the careful equivalent. */
+ * compare. Version 0.2.0 would have continued the timeline. Starting a child is the safe
+ * equivalent. */
 static bool is_upgraded_from(const struct backup_uploader *s)
 {
     const struct uploader_search *f = &s->search;
@@ -580,7 +584,7 @@ void uploader_search_decide(struct backup_uploader *s)
     } else if (is_related_now && !uploader_is_known(s, f->candidate->id) && f->remaining > 0) {
         candidate_next(s); /* a copy of this cluster branched off; its parent may still be ours */
     } else if (!f->lists_whole_log) {
-        f->lists_whole_log = true; /* to find where the two histories part */
+        f->lists_whole_log = true; /* to find where the two histories diverge */
         s->state = UPLOADER_LIST_CANDIDATE;
     } else if (is_related_now || shares_history(s)) {
         child_begin(s, unproven_reason(s), false);

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * backup/verify: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/verify.h"
 
 #include <inttypes.h>
@@ -25,14 +22,15 @@ struct verifier {
     bool is_opaque; /* an object is encrypted, and there is no decryption key */
 };
 
-/* What is there is not what was written. */
+/* Returns true for errors that mean that the backup differs from what was written. */
 static bool is_corruption(int err)
 {
     return err == ERR_CORRUPT || err == ERR_CHECKSUM || err == ERR_MALFORMED ||
            err == ERR_TRUNCATED || err == ERR_NOT_FOUND || err == ERR_RPC_FUTURE_REV;
 }
 
-/* Leaves the plaintext in f->call.bytes, unless *out_is_opaque. */
+/* Downloads and verifies an object. Leaves the plaintext in f->call.bytes, unless *out_is_opaque is
+ * set. */
 static int object_read(struct verifier *c, const char *name, struct backup_seal *seal,
                        bool *out_is_opaque)
 {
@@ -48,7 +46,7 @@ static void progress(struct verifier *c, size_t done, size_t count)
     }
 }
 
-/* ---- the log ---- */
+/* ---- the change log ---- */
 
 static int on_record(void *arg, struct backend_rev rev, struct slice value)
 {
@@ -100,7 +98,8 @@ static int segment_read(struct verifier *c, const struct backup_plan *p,
     return err;
 }
 
-/* Reads the whole change log of the plan and keeps the last proof that its base backup can show. */
+/* Reads the plan's whole change log, and keeps the last quorum hash that is restorable from its
+ * base backup. */
 static int log_read(struct verifier *c, const struct backup_plan *p)
 {
     struct backup_header *header = mem_alloc(sizeof(*header));
@@ -146,7 +145,7 @@ static int pieces_read(struct verifier *c, const struct backup_plan *p, uint32_t
     return err;
 }
 
-/* ---- the file ---- */
+/* ---- the restored database ---- */
 
 static void on_problem(void *arg, const char *text)
 {
@@ -167,7 +166,8 @@ static int file_compare(struct verifier *c, struct bolt_tx *tx)
     }
     err = mvcc_hash_file(tx, p->revision, p->compact_revision, &actual, &newest);
     if (err == 0 && actual.compact_rev != p->compact_revision) {
-        return ERR_RPC_COMPACTED; /* the image has lost what the members had then */
+        /* the base backup was compacted further than the hash allows */
+        return ERR_RPC_COMPACTED;
     }
     if (err == 0 && actual.hash != p->hash) {
         buf_printf(c->why,
@@ -213,9 +213,10 @@ static int restore_and_compare(struct verifier *c, const struct backup_base *bef
     return err;
 }
 
-/* ---- all of it ---- */
+/* ---- choosing the base backup ---- */
 
-/* Pieces are written one after the other, so either a member is at it or some are gone. */
+/* Describes an incomplete newest base backup. Pieces are uploaded in order, so either the upload is
+ * in progress or pieces were deleted. */
 static void incomplete_describe(const struct backup_list *l, struct buf *why)
 {
     const struct backup_base *last = l->base_count == 0 ? NULL : &l->bases[l->base_count - 1].name;
@@ -228,7 +229,8 @@ static void incomplete_describe(const struct backup_list *l, struct buf *why)
     }
 }
 
-/* ERR_END: there is nothing to verify yet.  ERR_CORRUPT: the change log has a gap. */
+/* Returns ERR_END if there is nothing to verify yet, and ERR_CORRUPT if the change log has a
+ * gap. */
 static int plan_find(struct verifier *c, const struct backup_target *t, struct backup_plan *p)
 {
     struct backup_list l;
@@ -262,7 +264,8 @@ static int plan_find(struct verifier *c, const struct backup_target *t, struct b
     return err;
 }
 
-/* ERR_AGAIN: there is no proof behind this image, or one from before its last compaction. */
+/* Verifies from the base backup that `t` selects. Returns ERR_AGAIN, with `t` moved to the previous
+ * base backup, if no quorum hash follows this one or the hash predates its last compaction. */
 static int base_verify(struct verifier *c, struct backup_target *t)
 {
     struct backup_plan p;
@@ -279,7 +282,7 @@ static int base_verify(struct verifier *c, struct backup_target *t)
         err =
             c->out->quorum_hash.revision == 0 ? ERR_AGAIN : restore_and_compare(c, &t->before_base);
     }
-    /* The newest base backup passed.  An older one only serves to find a proof. */
+    /* The newest base backup passed. An older one only serves to find a quorum hash. */
     if (t->before_base.revision != 0 && c->out->quorum_hash.revision == 0 &&
         (is_corruption(err) || err == ERR_ACCESS)) {
         buf_clear(c->why);

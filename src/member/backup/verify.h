@@ -1,21 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/verify: does the backup hold what the cluster had?
+ * Verifies a backup by a trial restore that is compared with the cluster's own hash.
  *
- * Problem     A backup that was never restored is a hope.
- * Design      The newest image and all of the log behind it are read; the last proof in there says
- *             what a majority of the members had at its revision.  That revision is built with the
- *             code of restoring, with the history that the members had, its HashKV is computed and
- *             the file is walked.  The result is an empty object whose name says everything, so
- *             whoever lists the store knows it.
+ * Verification reads the newest base backup and the whole change log after it. The last quorum hash
+ * in that log (backup/quorum_hash.h) is the HashKV that a majority of the members had at one
+ * revision. That revision is restored with the same history, the file's structure is checked, and
+ * its HashKV is compared.
  *
- *             Without the key of an encrypted backup only this can be said: all objects are there,
- *             and as they were written.
- * Ownership   as of fetch.h; the file at path is made and removed.
- * Thread      as of fetch.h.
- * Failure     0: it was judged, *out says how, and why has what is wrong when it differs.
- *             ERR_NOT_FOUND: there is no proof yet.  Others: it could not be judged.
- * See         docs/backup-format.md; test/unit/backup/verify_test.c, test/e2e/backup_verify_test.py
+ * Without the decryption key of an encrypted backup, verification can only show that all objects
+ * are present and unchanged.
+ *
+ * Thread: as in backup/fetch.h; the calls block.
+ * See docs/backup-format.md; test/unit/backup/verify_test.c, test/e2e/backup_verify_test.py.
  */
 #ifndef BACKUP_VERIFY_H
 #define BACKUP_VERIFY_H
@@ -24,13 +20,21 @@
 
 struct backup_verify_result {
     enum backup_verify_outcome outcome;
-    struct backup_quorum_hash quorum_hash; /* revision 0: none was read */
-    int64_t revision;                      /* the log was read up to there */
+    struct backup_quorum_hash quorum_hash; /* revision 0: none was found */
+    int64_t revision;                      /* end of the change log that was checked */
 };
 
+/* Verifies `timeline`. A temporary database is created at `path`, which must not exist, and removed
+ * again.
+ *
+ * Returns 0 if there is a result in *out. For BACKUP_DIFFERS, `why` describes the corruption.
+ * Returns ERR_NOT_FOUND if there is no base backup or quorum hash yet. Any other error means that
+ * verification could not run. */
 MUST_USE int backup_verify(struct backup_fetch *f, struct backup_timeline timeline,
                            const char *path, struct backup_verify_result *out, struct buf *why);
-/* Into the store; now_s when that does not tell the time. */
+/* Records the result in the repository, where the members read it. The object's name holds the
+ * outcome. `now_s` is used if the repository does not report its time. Returns 0 or the
+ * repository's error. */
 MUST_USE int backup_verify_publish(struct backup_fetch *f, struct backup_timeline timeline,
                                    const struct backup_verify_result *v, int64_t now_s,
                                    struct buf *why);

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/accessors: what the two halves of a member say, for who knows only core.h.
- *
- * What points into the state is for the main loop only: that is asserted.
+ * Accessors that expose the replica and the state machine through core.h. Those that return
+ * pointers into the database state assert the main thread.
  */
 #include "base/thread_role.h"
 #include "core/internal.h"

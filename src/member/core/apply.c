@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/apply: committed entries go through the state machine, and their results to who waits.
+ * Applies committed entries to the state machine and delivers the results to their waiters.
  *
- * Problem     Many entries may be there at once, and everybody else waits while they are applied.
- * Design      One take applies at most CORE_APPLY_BURST entries and seals them as one segment.
- *             Applying stops (raft goes on) when the tail is full, or while a work job reads
- *             values that the next entry needs. One that deletes very many keys takes several takes.
- * Invariants  I1 and I2 of core.h; who waits for an entry is in no list when he is answered.
+ * Applying blocks the main thread, so one Ready applies at most CORE_APPLY_BURST entries and seals
+ * them as one segment of the write buffer. Applying pauses while the write buffer is full, or while
+ * a worker fetches values that the next entry needs. Raft continues meanwhile. An entry that
+ * deletes very many keys spans several Readys.
+ *
+ * Invariants: I1 and I2 of core.h. A waiter is in no list when it completes.
  */
 #include "base/failpoint.h"
 #include "core/internal.h"
 #include "core/v2_data.h"
 #include "membership/v2store.h"
 
-/* A compaction is answered when its records are gone, if the client asked for that. */
+/* Completes the waiter of an applied entry. A physical compaction first waits until its records are
+ * removed. */
 static void reply_applied(struct core *c, struct core_request *r, const struct apply_result *res,
                           raft_index index)
 {
@@ -34,7 +36,7 @@ static void reply_applied(struct core *c, struct core_request *r, const struct a
 static void count_applied(struct core *c, const struct apply_result *res)
 {
     ensure(c->apply_stats.len <= CORE_KINDS_MAX);
-    for (size_t i = c->apply_stats.len; i-- > 0;) { /* mostly the last one */
+    for (size_t i = c->apply_stats.len; i-- > 0;) { /* usually the last one matches */
         if (c->apply_stats.counts[i].which == res->which &&
             c->apply_stats.counts[i].is_ok == (res->err == 0)) {
             c->apply_stats.counts[i].count++;
@@ -112,7 +114,8 @@ static int apply_entry(struct core *c, const struct raft_entry *e)
     }
     FAILPOINT(beforeApplyOneEntryNormal);
     if (e->data.len == 0) {
-        core_term_started(c); /* or a membership change that the leader refused: no harm */
+        /* a membership change that the leader dropped is empty too, which is harmless */
+        core_term_started(c);
         core_proposals_settle(c, e->term);
         return 0;
     }
@@ -140,7 +143,7 @@ bool core_apply_some(struct core *c)
     if (count > 0) {
         ensure(state_machine_applied(c->machine) <=
                replica_durable_index(c->replica)); /* I2 of core.h */
-#ifdef CAIRN_MUTANT_SEAL_PAST_DURABLE              /* test/crash proves that this is found */
+#ifdef CAIRN_MUTANT_SEAL_PAST_DURABLE              /* test/crash must detect this mutant */
         struct raft_status st;
         replica_status(c->replica, &st);
         backend_seal(state_machine_backend(c->machine), st.last_index,

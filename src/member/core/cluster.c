@@ -1,25 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/cluster: what the member says about itself through the log, and what changes its
- * membership.
+ * Publishes the member to the cluster, decides when it may serve, and applies membership changes.
  *
- * Problem     Clients may come when they see no less than they have seen, and a member does not
- *             know by itself how far the others are.
- * Design      At each start the member publishes its name and client URLs (peer-protocol 6.3).
- *             When that is applied, so is everything that was committed before the start: clients
- *             may come. A member that finds no leader serves what its own log says is committed: a
- *             survivor gives its data away. In both cases the cluster has a version (version.c).
- * Invariants  P1 one publication is under way at most, and none behind one that was applied. P2
- *             who is ready stays ready, and it is told once; so is a removal.
+ * A restarted member must not show clients older data than they have already seen. At each start it
+ * therefore proposes its name and client URLs (peer-protocol 6.3). Once that entry is applied, so
+ * is everything that was committed before the start. A member that finds no leader serves what its
+ * own log marks as committed, so that data can be read from the last survivor. In both cases the
+ * cluster version must be known (version.c).
+ *
+ * Invariants:
+ * - P1 At most one publication is in flight, and none after one was applied.
+ * - P2 A ready member stays ready. Readiness and removal are each reported once.
  */
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "core/internal.h"
 
-/* etcdutl leaves the alarms of the lost cluster in a restored database, and the new one would take
- * no writes, whatever its quota is.  Nobody raised them here: this leader takes them back through
- * the log, before anything else, so that every member, of whatever make, does it at the same entry.
- */
+/* Disarms the alarms that a restored database has inherited. etcdutl keeps them, so the new cluster
+ * would reject writes regardless of its quota. The leader disarms them through the log before
+ * anything else, so that Cairn and etcd members all do it at the same entry. */
 static void disarm_inherited(struct core *c)
 {
     ensure(replica_is_leader(c->replica));
@@ -55,9 +54,10 @@ void core_soft_state(struct core *c, const struct replica_ready *ready)
     core_cluster_tick(c);
 }
 
-/* Everything of the terms before is applied: from here on the leases are this leader's.  The one
- * before may renew some until it misses its quorum, which takes it up to two election time-outs, and
- * this one may have come at once (raft/fast_election.c): so long they live on. */
+/* All entries of earlier terms are applied, so a new leader takes over the leases. The previous
+ * leader may still renew leases for up to two election timeouts, until it notices the lost
+ * quorum, and a fast election (raft/fast_election.c) can finish sooner. Leases are extended by
+ * that time. */
 void core_term_started(struct core *c)
 {
     ensure(!state_machine_is_frozen(c->machine));
@@ -72,14 +72,14 @@ static void publication_done(struct core *c, uint32_t which, int err)
 {
     ensure(which == WIRE_INTERNAL_MEMBER_ATTR_SET);
     ensure(c->cluster.is_publishing);
-    (void)err; /* applied or not: the next tick looks */
+    (void)err; /* after a failure, the next tick retries */
     c->cluster.is_publishing = false;
 }
 
 /* ClusterMemberAttrSetRequest{1: member id, 2: Attributes{1: name, 2: client urls}} */
 static void publish(struct core *c)
 {
-    ensure(!c->cluster.is_publishing); /* one at a time */
+    ensure(!c->cluster.is_publishing); /* P1 */
     ensure(!c->cluster.is_published);
     struct buf attr = BUF_INIT, body = BUF_INIT;
     wire_append_bytes(&attr, 1, slice_cstr(c->name));
@@ -129,8 +129,8 @@ void core_cluster_tick(struct core *c)
     core_version_tick(c);
 }
 
-/* Only what this run has asked for counts as published: an entry of an earlier one that is applied
- * again may have other URLs, and more of the log behind it. */
+/* Only a publication from this run counts. A replayed entry from an earlier run may have other
+ * URLs, and more committed entries may follow it. */
 static bool is_own_publication(struct core_request *r, const struct apply_result *res)
 {
     return res->published && r != NULL && r->kind == CORE_INTERNAL &&
@@ -167,7 +167,8 @@ static const char *const change_names[] = {
     [RAFT_CONF_ADD_LEARNER] = "ConfChangeAddLearnerNode",
 };
 
-/* 0, or why the change is refused (client errors), or what must stop the member. */
+/* Applies the change to the member list. Returns 0, an RPC error if the change is rejected, or
+ * another error that is fatal. */
 static int change_members(struct core *c, const struct raft_conf_change *cc)
 {
     ensure(!state_machine_is_frozen(c->machine));
@@ -175,20 +176,22 @@ static int change_members(struct core *c, const struct raft_conf_change *cc)
     int err = state_machine_change_members(c->machine, cc, &effect);
     c->cluster.members_changed = c->cluster.members_changed || effect != MEMBER_EFFECT_NONE;
     if (effect == MEMBER_EFFECT_REMOVED && cc->node_id == c->member_id) {
-        c->cluster.removed_ms =
-            c->now_ms + CORE_REMOVED_MS; /* the others are to hear of it from here */
+        /* the delay lets the other members learn of the commit */
+        c->cluster.removed_ms = c->now_ms + CORE_REMOVED_MS;
     }
     return err;
 }
 
-/* peer-protocol 4.7: a refused change still clears raft's gate, with no node in it. */
+/* A rejected change is still applied to Raft, with node ID 0, so that Raft accepts the next one
+ * (peer-protocol 4.7). */
 void core_conf_change(struct core *c, const struct raft_entry *e)
 {
     ensure(e->type != RAFT_ENTRY_NORMAL);
     struct raft_conf_change_v2 change;
     struct raft_conf_change v1 = {0};
     int err = raft_conf_change_decode(e->type, e->data, &change);
-    int reject_err = ERR_RPC_INTERNAL; /* etcd never writes a V2 change: no members behind it */
+    /* etcd never writes a ConfChangeV2, so one is rejected */
+    int reject_err = ERR_RPC_INTERNAL;
     if (err == 0 && e->type == RAFT_ENTRY_CONF_CHANGE) {
         err = raft_conf_change_v1_decode(e->data, &v1);
         reject_err = err == 0 ? change_members(c, &v1) : err;
@@ -217,18 +220,18 @@ void core_conf_change(struct core *c, const struct raft_entry *e)
     }
 }
 
-/* ---- what the driver is told ---- */
+/* ---- startup and Ready ---- */
 
 void core_cluster_start(struct core *c, bool is_newly_restored, raft_index boot_commit)
 {
     ensure(state_machine_applied(c->machine) <= boot_commit);
     c->cluster.is_newly_restored = is_newly_restored;
     c->cluster.boot_commit = boot_commit;
-    /* It was told before, and started again. */
+    /* A member that was removed before this start stops at once. */
     c->cluster.removed_ms = membership_is_removed(core_members(c), c->member_id) ? 1 : 0;
 }
 
-/* A leader sent the database: its alarms are the cluster's. */
+/* The database came from a leader, so its alarms are the cluster's own and not inherited. */
 void core_cluster_replaced(struct core *c)
 {
     ensure(!state_machine_is_frozen(c->machine));

@@ -1,4 +1,8 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Creates the core, dispatches its events and assembles each Ready. core.h describes the design and
+ * the invariants.
+ */
 #include "core/core.h"
 
 #include <inttypes.h>
@@ -10,7 +14,7 @@
 #include "core/v2_data.h"
 #include "membership/v2store.h"
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void config_copy(struct core *c, const struct core_config *config)
 {
@@ -35,7 +39,7 @@ static void config_free(struct core *c)
 
 static void init_components(struct core *c)
 {
-    ensure(c->member_id != 0); /* raft has taken it */
+    ensure(c->member_id != 0); /* validated by replica_create */
     core_inflight_init(c);
     core_queue_init(c);
     core_proposals_init(c);
@@ -49,7 +53,7 @@ static void init_components(struct core *c)
     core_sends_init(c);
 }
 
-/* A restore writes one entry a member, of term 1, and a raft snapshot at the last of them. */
+/* A restore writes one entry of term 1 per member, and a Raft snapshot at the last of them. */
 static bool is_newly_restored(const struct core_boot *boot)
 {
     const struct raft_boot *r = boot->raft;
@@ -110,7 +114,7 @@ void core_destroy(struct core *c)
 
 int core_bootstrap(struct core *c, const struct raft_entry *entries, size_t count)
 {
-    ensure(c->now_ms == 0); /* nothing has happened yet */
+    ensure(c->now_ms == 0); /* no event was processed yet */
     ensure(state_machine_applied(c->machine) == 0);
     return replica_bootstrap(c->replica, entries, count);
 }
@@ -121,9 +125,10 @@ static void on_tick(struct core *c)
 {
     if (c->is_fenced) {
         core_parked_expire(c);
-        return; /* nothing else waits, and it must not hand over or probe the disk */
+        return; /* a fenced member must not transfer leadership or probe the disk */
     }
-    if (!c->is_stopping) { /* it ignores heartbeats by then, and must not start an election */
+    /* a stopping member ignores heartbeats and must not start an election */
+    if (!c->is_stopping) {
         replica_tick(c->replica);
     }
     core_proposals_expire(c);
@@ -137,7 +142,7 @@ static void on_tick(struct core *c)
     core_transfers_check(c, true);
     core_integrity_tick(c);
     state_machine_commit_deadline_extend(c->machine, replica_detect_pause_ms(c->replica));
-    /* A batch that waits for room does not hang. */
+    /* A commit that waits for disk space is not a disk stall. */
     replica_disk_tick(c->replica, c->is_short_of_space
                                       ? UINT64_MAX
                                       : state_machine_commit_deadline_ms(c->machine));
@@ -198,7 +203,7 @@ static void on_cancel(struct core *c, struct core_request *r)
     ensure(r->kind != CORE_INTERNAL);
     ensure(r->kind != CORE_FORWARDED);
     if (r->stage == CORE_STAGE_NONE) {
-        return; /* its reply is on the way */
+        return; /* its reply is already queued */
     }
     if (r->has_job) {
         r->is_canceled = true;
@@ -207,7 +212,7 @@ static void on_cancel(struct core *c, struct core_request *r)
     } else if (r->stage == CORE_STAGE_MAINTENANCE) {
         core_maintenance_cancel(c, r, ERR_RPC_CONTEXT_CANCELED);
     } else if (r->stage == CORE_STAGE_PROPOSED && r->entry.data.len >= LIMIT_LARGE_REQUEST_BYTES) {
-        return; /* raft has it, and it counts until it is applied */
+        return; /* a large entry counts against the limits until it is applied */
     } else {
         core_abort_request(c, r, ERR_RPC_CONTEXT_CANCELED);
     }
@@ -240,7 +245,8 @@ static void on_job_done(struct core *c, struct core_job *job)
     mem_free(job);
 }
 
-/* The leader and this member cannot both be right.  Nobody here can know who is: people can. */
+/* Stops the member because its log and the leader's disagree about committed entries. Only an
+ * operator can decide which history is right. */
 static int fail_log_conflict(struct core *c)
 {
     char what[CORE_TEXT_BYTES];
@@ -268,7 +274,7 @@ static int fail_log_conflict(struct core *c)
 static int on_message(struct core *c, const struct raft_message *m)
 {
     if (c->fatal != 0 || c->is_fenced) {
-        return ERR_DROPPED; /* it takes part in nothing any more */
+        return ERR_DROPPED; /* it no longer takes part in Raft */
     }
     /* A stop ends when the WAL and the database are idle, which new entries would prevent. Passing
      * a peer's proposal on to the leader writes nothing here. */
@@ -330,11 +336,11 @@ static void on_saved(struct core *c, struct replica_save *save, int err)
     replica_saved(c->replica, save, err);
 }
 
-/* Others may have room. */
+/* A leader whose disk fills transfers leadership, because other members may have space. */
 static void on_no_space(struct core *c, bool is_low, bool is_exhausted)
 {
-    ensure(is_low != c->is_short_of_space ||
-           is_exhausted != c->is_disk_exhausted); /* changes only */
+    /* the driver reports only changes */
+    ensure(is_low != c->is_short_of_space || is_exhausted != c->is_disk_exhausted);
     ensure(is_low || !is_exhausted);
     if (is_low && !core_disk_is_full(c)) {
         core_disk_filled(c);
@@ -343,7 +349,7 @@ static void on_no_space(struct core *c, bool is_low, bool is_exhausted)
     c->is_disk_exhausted = is_exhausted;
 }
 
-/* What the last take has handed out is dead. */
+/* Advances the clock. This invalidates the borrowed data of the last Ready. */
 static void begin_step(struct core *c, uint64_t now_ms)
 {
     assert_thread(THREAD_MAIN);
@@ -390,9 +396,9 @@ int core_step(struct core *c, const struct core_event *ev)
     return err;
 }
 
-/* ---- updates ---- */
+/* ---- ready ---- */
 
-/* Everything that raft has decided, into the core's own lists. */
+/* Moves one Ready of Raft into the core's lists. Returns false if Raft has none. */
 static bool process_raft_ready(struct core *c)
 {
     ensure(!replica_has_messages(c->replica));
@@ -419,7 +425,8 @@ static bool process_raft_ready(struct core *c)
     return true;
 }
 
-/* When something is due by time; what is due already waits for an event. */
+/* Returns the next timer deadline. Work that is already overdue is waiting for an event and needs
+ * no timer. */
 static uint64_t wake_ms(const struct core *c)
 {
     uint64_t wake = state_machine_wake_ms(c->machine), removed = core_removed_ms(c);
@@ -434,8 +441,9 @@ static bool has_raft_work(const struct core *c)
     return replica_has_ready(c->replica) || core_wants_round(c) || core_can_propose(c);
 }
 
-/* To and from raft, and applying, until there is nothing more or messages are to leave first: they
- * die with the next call of raft.  True when committed entries are left. */
+/* Alternates between Raft and applying until no work is left or Raft has messages. Those must be
+ * sent first, because the next call of Raft invalidates them. Returns true if committed entries
+ * remain. */
 static bool run_raft(struct core *c)
 {
     for (;;) {
@@ -458,15 +466,15 @@ static bool run_raft(struct core *c)
     }
 }
 
-/* True when there is more to do at once. */
+/* Runs all components once. Returns true if more work is possible now. */
 static bool run(struct core *c)
 {
     ensure(c->fatal == 0);
     bool is_apply_left = run_raft(c), has_messages = replica_has_messages(c->replica);
-    if (!has_messages) { /* it may step raft, as replica_step_down_poll */
+    if (!has_messages) { /* core_sends_run and core_stop_step may call Raft */
         core_sends_run(c);
     }
-    if (c->fatal == 0) { /* else they are answered when it stops */
+    if (c->fatal == 0) { /* otherwise the stop fails the reads */
         core_reads_serve(c);
     }
     bool has_leases = core_leases_run(c);
@@ -514,12 +522,12 @@ void core_ready(struct core *c, uint64_t now_ms, struct core_ready *out)
     core_cluster_collect(c, out);
     replica_take_work(c->replica, &out->log);
     out->is_stopped = is_stopped(c);
-    ensure(!out->is_stopped || !core_has_requests(c)); /* each has come back */
+    ensure(!out->is_stopped || !core_has_requests(c)); /* every request was returned */
     out->fatal = c->fatal;
     memcpy(out->fatal_text, c->fatal_text, sizeof(out->fatal_text));
 }
 
-/* ---- all parts ---- */
+/* ---- status and invariants ---- */
 
 void core_status(const struct core *c, struct core_status *out)
 {

@@ -1,29 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/core: one whole member without sockets, disks or clocks: its part in the log (replica), the
- * state that entries make (machine), and what waits on them.
+ * The deterministic core of a member: it joins the Raft log (replica) and the state machine, and
+ * tracks in-flight requests.
  *
- * Problem     The server and the simulator must run the same member, and every run must be a
- *             function of its inputs.
- * Design      core_step() takes one event (with the time in it); core_ready() then hands out, for
- *             all events since the last one, what is to be done: entries to append to the WAL, a
- *             batch for the file, values to read, a raft snapshot to save, replies. Nothing is done
- *             inside: no disk, no network, no lock, nobody is called back. What was done comes back
- *             as an event.
+ * The core performs no I/O, reads no clock and takes no lock. The server and the simulator
+ * therefore run the same code, and each run is a function of its inputs.
  *
- *               request -> propose -> [append, sync] -> APPENDED -> commit -> apply -> reply
- *                          read index ---------------------------> plan  -------------> reply
+ * core_step consumes one event, which carries the current time. core_ready then returns the work
+ * that all events since its last call have caused: WAL appends, a database batch, worker jobs, a
+ * Raft snapshot to save, and replies. The caller (driver/driver.h) performs that work and reports
+ * each completion as another event. This is the Ready pattern of etcd-io/raft.
  *
- * Invariants  I1 entries are applied in index order, each once. I2 a proposal is answered only
- *             after it was applied, and applied only when it is durable here (single voter) or
- *             committed. I3 no batch holds an index above durable_index (the own, synced WAL). I4 a
- *             raft snapshot at i is saved only after the file holds i.
- * Ownership   A request (core/request.h) comes back in update.replies, exactly once, also after a
- *             cancel.
- * Thread      core (the main loop).
- * Limits      LIMIT_PENDING_REQUESTS, LIMIT_APPLY_GAP, LIMIT_TAIL_*.
- * Failure     update.fatal: the member must stop (broken disk, corrupt file); the text says why.
- * See         architecture.md; client-api 2.0; peer-protocol 4.6; test/unit/core.
+ *     write: request -> propose -> [append, sync] -> APPENDED -> commit -> apply -> reply
+ *     read:  request -> ReadIndex -> wait for the applied index -> range plan ----> reply
+ *
+ * Invariants:
+ * - I1 Entries are applied in index order, each exactly once.
+ * - I2 A proposal succeeds only after it is applied. It is applied only when it is committed and
+ *   locally durable.
+ * - I3 No database batch contains an index above the synced end of the local WAL.
+ * - I4 A Raft snapshot at index i is saved only after the database file holds i.
+ *
+ * Every request (core/request.h) is returned exactly once in core_ready.replies, even after a
+ * cancellation. LIMIT_PENDING_REQUESTS, LIMIT_APPLY_GAP and LIMIT_TAIL_* bound the memory. After a
+ * disk failure or corruption, core_ready.fatal is set and the member must stop.
+ *
+ * Thread: main. See architecture.md; client-api 2.0; peer-protocol 4.6; test/unit/core.
  */
 #ifndef CORE_CORE_H
 #define CORE_CORE_H
@@ -34,42 +36,50 @@
 /* ---- configuration ---- */
 
 struct core_config {
-    struct replica_config replica; /* member_id is in here */
+    struct replica_config replica; /* includes the member ID */
     uint64_t cluster_id;
-    const char *name;               /* published at start; copied */
-    const char *const *client_urls; /* published at start; copied */
+    const char *name;               /* published at startup; copied */
+    const char *const *client_urls; /* published at startup; copied */
     size_t client_url_count;
-    struct compat_state *level; /* of the whole member; outlives the core, which alone changes it */
-    bool auto_upgrade;          /* as an etcd does when its program is replaced (architecture.md) */
+    /* the member's compatibility version; outlives the core, which is its only writer */
+    struct compat_state *level;
+    /* raise the compatibility version at startup, like an etcd whose binary was upgraded */
+    bool auto_upgrade;
     uint64_t request_bytes_max;
     uint32_t txn_ops_max;
-    int64_t quota_bytes;          /* <= 0: no quota; CORE_SET_QUOTA changes it */
-    uint64_t quota_floor_bytes;   /* a smaller one has no zones before its end (core/quota.c) */
-    uint32_t compaction_batch;    /* records of a batch; a large one goes in slices */
-    uint64_t compaction_sleep_ms; /* pause behind a batch; its slices share it */
-    bool compact_hash_check;      /* peers get cached hashes too (gate CompactHashCheck) */
-    uint64_t request_id_seed_ms;  /* wall clock at start: request ids (peer-protocol 4.1) */
+    int64_t quota_bytes; /* <= 0: no quota; CORE_SET_QUOTA changes it */
+    /* smaller quotas get no early rejection thresholds (quota.c) */
+    uint64_t quota_floor_bytes;
+    /* records per compaction batch; a large batch runs in slices */
+    uint32_t compaction_batch;
+    uint64_t compaction_sleep_ms; /* pause after a batch, divided among its slices */
+    bool compact_hash_check;      /* gate CompactHashCheck: peers also get cached hashes */
+    /* wall clock at startup; seeds request IDs (peer-protocol 4.1) */
+    uint64_t request_id_seed_ms;
     uint32_t max_learners;
     bool strict_reconfig_check;
-    bool fast_keep_alive;           /* FastLeaseKeepAlive: a known lease is renewed at once */
-    bool prioritize_revokes;        /* PriorityRequest: LIMIT_APPLY_GAP_REVOKE */
-    bool ignore_unknown_members;    /* apply_options */
-    bool has_persisted_checkpoints; /* LeaseCheckpointPersist: whatever the cluster version */
-    bool discards_v2_data;          /* instead of refusing to run (driver/v2_check.h) */
-    bool is_read_only;              /* what would change something is refused: ERR_RPC_READ_ONLY */
+    /* gate FastLeaseKeepAlive: renew a known lease without waiting for apply */
+    bool fast_keep_alive;
+    bool prioritize_revokes;     /* gate PriorityRequest: revocations use LIMIT_APPLY_GAP_REVOKE */
+    bool ignore_unknown_members; /* see apply_options */
+    /* gate LeaseCheckpointPersist: persist at any cluster version */
+    bool has_persisted_checkpoints;
+    bool discards_v2_data; /* discard v2 data instead of stopping (driver/v2_check.h) */
+    bool is_read_only;     /* reject writes with ERR_RPC_READ_ONLY */
 };
 
-/* What the data directory held; made by the driver (driver/boot.h). */
+/* The state recovered from the data directory (driver/boot.h). */
 struct core_boot {
-    struct db_generation *epoch; /* stays the driver's; changed by the core only */
+    /* the open database; the driver owns it, only the core modifies it */
+    struct db_generation *epoch;
     const struct raft_boot *raft;
-    uint64_t snapshot_index; /* newest raft snapshot */
+    uint64_t snapshot_index; /* of the newest Raft snapshot */
 };
 
 /* ---- snapshots between members (peer-protocol 2.9) ---- */
 
-/* A MsgSnap that is to be sent: the database is what the view shows, meta and v2_json are read out
- * of the same view.  From update.sends; the view's reference is the taker's. */
+/* An outgoing MsgSnap. `view` is the database to send, and `meta` and `v2_json` were read from that
+ * view. The caller of core_ready owns it, including the view's reference. */
 struct core_snapshot_send {
     struct list_node node;
     uint64_t to;
@@ -77,73 +87,81 @@ struct core_snapshot_send {
     struct raft_snapshot_meta meta;
     struct buf v2_json;
     struct backend_view *view;
-    bool is_for_resync;    /* asked for by who gets it, not by raft */
-    raft_index wait_index; /* private */
+    bool is_for_resync;    /* the receiver requested it; it does not come from Raft */
+    raft_index wait_index; /* private: the file must hold this index first */
     uint64_t start_ms;     /* private: end of the backoff */
 };
 
+/* Frees `s` and unpins its view, if it still has one. `s` must not be in a list. */
 void core_snapshot_send_free(struct core_snapshot_send *s);
 
 /* ---- events ---- */
 
 enum core_job_kind {
+    /* Reads the uncached values in `fetch`. */
     CORE_JOB_FETCH,
-    CORE_JOB_SORT, /* sort: of the request */
+    CORE_JOB_SORT, /* sorts the range plan `sort` */
+    /* Computes `hash`, for HashKV or a compaction. */
     CORE_JOB_HASH,
+    /* Hashes the whole database into `hash_all`. */
     CORE_JOB_HASH_ALL,
-    CORE_JOB_SNAPSHOT_META, /* send: meta and v2_json are read out of the view */
-    CORE_JOB_LOG_READ,      /* read -> entries, out of the WAL */
-    CORE_JOB_SAVE_QUOTA,    /* quota_bytes, for the next start */
-    CORE_JOB_INDEX_FILE,    /* index: the next part of the file */
+    CORE_JOB_SNAPSHOT_META, /* fills `send->meta` and `send->v2_json` from the view */
+    CORE_JOB_LOG_READ,      /* reads the range `read` from the WAL into `entries` */
+    CORE_JOB_SAVE_QUOTA,    /* persists `quota_bytes` for the next start */
+    CORE_JOB_INDEX_FILE,    /* writes the next part of the index file (`index`) */
 };
 
-/* Work that blocks, for the work or backend lane. Comes back with CORE_EV_JOB_DONE. */
+/* Blocking work for a background thread. The caller runs it, sets `err` and returns it with
+ * CORE_EV_JOB_DONE. */
 struct core_job {
     struct list_node node;
     enum core_job_kind kind;
     struct backend_view *view; /* pinned for the job */
     struct mvcc_plan *sort;
     struct mvcc_fetch *fetch;
-    struct mvcc_values *values; /* where the fetch goes */
+    struct mvcc_values *values; /* destination of the fetch */
     struct mvcc_hash *hash;
-    struct core_request *request; /* NULL: apply, or the compaction's hash */
+    struct core_request *request; /* the request that waits; NULL for an internal job */
     uint32_t hash_all;
     struct core_snapshot_send *send;
     struct state_machine_index_job *index;
     struct raft_log_read read;
-    struct raft_entry *entries; /* each with a reference; the core frees them */
+    struct raft_entry *entries; /* each holds a reference; the core frees them */
     size_t entry_count;
     int64_t quota_bytes;
     int err;
 };
 
+/* Each comment names the fields of struct core_event that the event uses. */
 enum core_event_type {
+    /* One heartbeat interval has passed. */
     CORE_EV_TICK,
-    CORE_EV_REQUEST,         /* request */
-    CORE_EV_CANCEL,          /* request: the client has gone; its reply still comes */
-    CORE_EV_APPENDED,        /* append, err: durable, or failed */
-    CORE_EV_COMMITTED,       /* batch, err */
-    CORE_EV_SNAPSHOT_SAVED,  /* save, err; ERR_AGAIN: no room for it, nothing has changed */
-    CORE_EV_JOB_DONE,        /* job */
-    CORE_EV_MESSAGE,         /* message: from a peer */
-    CORE_EV_NO_SPACE,        /* is_short: the WAL has no spare segment left (or has one again);
-                              * is_out: nor room for small requests */
+    CORE_EV_REQUEST,        /* request: a new request */
+    CORE_EV_CANCEL,         /* request: the client canceled; a reply still follows */
+    CORE_EV_APPENDED,       /* append, err: a WAL append is durable or has failed */
+    CORE_EV_COMMITTED,      /* batch, err: a database commit has finished */
+    CORE_EV_SNAPSHOT_SAVED, /* save, err; ERR_AGAIN: no disk space, nothing changed */
+    CORE_EV_JOB_DONE,       /* job: it has finished */
+    CORE_EV_MESSAGE,        /* message: received from a peer */
+    /* is_low_on_space: the WAL has no preallocated segment, or the database cannot grow.
+     * is_exhausted: not even small requests fit. Sent only on a change. */
+    CORE_EV_NO_SPACE,
     CORE_EV_DISK_SPACE,      /* disk: after each commit, and periodically */
     CORE_EV_FENCE,           /* the data files are lost: stop at once, but keep serving CORE_VIEW */
-    CORE_EV_PREPARE_STOP,    /* hand over leadership, and serve on; a stop follows */
-    CORE_EV_STOP,            /* nobody new comes: finish what was accepted, commit everything */
-    CORE_EV_SNAPSHOT,        /* message: a MsgSnap whose database is there; v2_json */
-    CORE_EV_INSTALLED,       /* installed, err: what stands in the received database */
-    CORE_EV_UNREACHABLE,     /* peer: something for it was dropped */
-    CORE_EV_SNAPSHOT_STATUS, /* peer, has_failed: what became of a core_snapshot_send */
-    CORE_EV_RESYNC_REQUEST,  /* peer, least: its database is damaged */
-    CORE_EV_PEER_ACTIVE,     /* peer, is_active: it can be reached, or cannot any more */
-    CORE_EV_PEER_DOWN,       /* peer: its process has ended, as far as can be seen from here */
+    CORE_EV_PREPARE_STOP,    /* transfer leadership and keep serving; CORE_EV_STOP follows */
+    CORE_EV_STOP,            /* finish the accepted requests, commit everything and stop */
+    CORE_EV_SNAPSHOT,        /* message, v2_json: a MsgSnap whose database is on disk */
+    CORE_EV_INSTALLED,       /* installed, err: the received database is open */
+    CORE_EV_UNREACHABLE,     /* peer: a message to it was dropped */
+    CORE_EV_SNAPSHOT_STATUS, /* peer, has_failed: result of a core_snapshot_send */
+    CORE_EV_RESYNC_REQUEST,  /* peer, min_index: it needs a copy of the database */
+    CORE_EV_PEER_ACTIVE,     /* peer, is_active: its connection came up or went down */
+    CORE_EV_PEER_DOWN,       /* peer: its process appears to have exited */
     CORE_EV_DIVERGED,        /* a majority holds other data than this member */
-    CORE_EV_VERSIONS,        /* versions, version_count: of the other members */
+    CORE_EV_VERSIONS,        /* versions, version_count: reported by the other members */
 };
 
-/* What a member says it is; none: it could not be asked. */
+/* The server version that a member reports. `version` is none if the member did not respond. */
 struct core_member_version {
     uint64_t member_id;
     struct semver version;
@@ -157,7 +175,7 @@ struct core_disk_report {
 
 struct core_event {
     enum core_event_type type;
-    uint64_t now_ms; /* env_mono_ms */
+    uint64_t now_ms; /* env_mono_ms; must not decrease between calls */
     union {
         struct core_request *request;
         struct replica_append *append;
@@ -188,40 +206,53 @@ struct core_event {
     int err;
 };
 
-/* ---- updates ---- */
+/* ---- ready ---- */
 
-enum { CORE_TEXT_BYTES = 512 }; /* why a member must stop */
+enum { CORE_TEXT_BYTES = 512 }; /* size of a fatal error's description */
 
+/* The work that the caller must perform. Raft messages in `log` are valid only until the next call
+ * of the core. */
 struct core_ready {
-    struct list replies;             /* core_request.node */
-    struct replica_work log;         /* to peers and to the log lane */
-    struct list jobs;                /* core_job.node */
-    struct backend_batch *batch;     /* to the backend lane, or NULL */
-    struct list snapshots;           /* core_snapshot_send.node: to the transport */
-    struct replica_install *install; /* put the database in place (driver/boot.h), or NULL */
-    uint64_t wake_ms;                /* take again then; UINT64_MAX = an event will tell */
-    bool has_more;                   /* more to do now: take again after handling this */
-    bool became_ready;               /* the member may serve (once): core/cluster.c says when */
-    bool members_changed;            /* core_members() is another list, or has other URLs */
-    bool db_replaced;                /* store, backend, lessor and apply are others than before */
-    bool wants_versions;             /* CORE_EV_VERSIONS, please */
-    bool is_removed;                 /* the cluster has removed this member: it must stop (once) */
-    bool is_stopped;                 /* after CORE_EV_STOP: nothing is under way any more */
+    struct list replies;             /* completed requests (core_request.node) */
+    struct replica_work log;         /* messages for peers and writes for the WAL thread */
+    struct list jobs;                /* for the worker pool (core_job.node) */
+    struct backend_batch *batch;     /* for the backend thread to commit, or NULL */
+    struct list snapshots;           /* for the transport (core_snapshot_send.node) */
+    struct replica_install *install; /* a received database to install, or NULL */
+    /* call core_ready again at this time; UINT64_MAX: after the next event */
+    uint64_t wake_ms;
+    bool has_more;        /* call core_ready again after handling this one */
+    bool became_ready;    /* set once, when the member may serve clients (cluster.c) */
+    bool members_changed; /* core_members() has different members or URLs */
+    bool db_replaced;     /* the store, backend, lessor and apply state were replaced */
+    bool wants_versions;  /* poll the other members, then send CORE_EV_VERSIONS */
+    bool is_removed;      /* set once: the member was removed from the cluster and must stop */
+    bool is_stopped;      /* after CORE_EV_STOP or CORE_EV_FENCE: nothing is in flight */
+    /* Nonzero: the member must stop, and fatal_text gives the reason. */
     int fatal;
     char fatal_text[CORE_TEXT_BYTES];
 };
 
+/* Creates a core from the recovered state. Returns 0, or the error of replica_create if the Raft
+ * state or configuration is invalid. Free it with core_destroy. */
 MUST_USE int core_create(const struct core_config *config, const struct core_boot *boot,
                          struct core **out);
-/* Nothing may be under way (update.is_stopped, or a simulated power cut). Closes nothing of boot
- * but what it took over. */
+/* Frees the core. Nothing may be in flight (core_ready.is_stopped), except after a simulated power
+ * failure. The database in core_boot stays open. */
 void core_destroy(struct core *c);
-/* 0, or why a message was not taken: ERR_MALFORMED (close its connection), ERR_NOT_FOUND (its
- * sender is no member), ERR_DROPPED. */
+/* Processes one event. Only events that come from a peer can fail:
+ * - ERR_MALFORMED: the message is invalid; close its connection.
+ * - ERR_NOT_FOUND: the sender is not a member.
+ * - ERR_DROPPED: the message was discarded.
+ * - ERR_CORRUPT, ERR_UNSUPPORTED: the logs conflict, or a snapshot has v2 data. Both are fatal.
+ *
+ * For CORE_EV_RESYNC_REQUEST, see driver_serve_resync. */
 int core_step(struct core *c, const struct core_event *ev);
-/* now_ms: as of events. */
+/* Advances Raft, applies committed entries, serves reads and fills `out` with the resulting work.
+ * `now_ms` uses the same clock as events. */
 void core_ready(struct core *c, uint64_t now_ms, struct core_ready *out);
-/* First start of a cluster: the ConfChange entries of all members (peer-protocol 6.1). */
+/* Bootstraps a new cluster with one ConfChange entry per member (peer-protocol 6.1). Call it before
+ * the first event. Returns 0 or Raft's error. */
 MUST_USE int core_bootstrap(struct core *c, const struct raft_entry *entries, size_t count);
 
 /* ---- queries ---- */
@@ -231,101 +262,133 @@ struct core_status {
     raft_index committed;
     raft_index applied;
     uint64_t leader;
-    bool is_replacing_leader; /* replica_is_replacing_leader */
+    bool is_replacing_leader; /* see replica_is_replacing_leader */
     int64_t rev;
     int64_t compact_rev;
     uint64_t db_size;
     uint64_t db_size_in_use;
-    uint64_t db_used; /* of the quota: what the contents take */
+    uint64_t db_used; /* bytes that count against the quota */
     int64_t quota;
     uint64_t pending_proposals;
     uint64_t proposals_failed;
     uint64_t leader_changes;
-    uint64_t slow_reads;     /* no answer of the leader in time */
-    uint64_t failed_reads;   /* the leader changed while they waited for it */
-    uint64_t leases_expired; /* revoked by this member as the leader */
+    uint64_t slow_reads;     /* ReadIndex requests that timed out */
+    uint64_t failed_reads;   /* ReadIndex requests that failed on a leader change */
+    uint64_t leases_expired; /* revoked by this member as leader */
     uint64_t leases_renewed;
-    uint64_t leases_granted; /* applied, as leases_revoked */
+    uint64_t leases_granted; /* applied grants; leases_revoked counts applied revocations */
     uint64_t leases_revoked;
     uint64_t snapshot_index;
     enum compat_version level;
 };
 
+/* Fills `out` with the current status. A fenced member reports itself as a follower without a
+ * leader. */
 void core_status(const struct core *c, struct core_status *out);
-/* True when a write of this cost would be refused for space now (client-api 2.5.1). */
+/* Returns true if a write of `cost` bytes would reach the quota (client-api 2.5.1). */
 bool core_is_over_quota(const struct core *c, uint64_t cost);
-/* True when a write is refused that makes the contents larger (core/quota.c). */
+/* Returns true if the database is so close to its quota that writes which add data are rejected
+ * (quota.c). */
 bool core_is_nearly_full(const struct core *c);
-/* That, or an alarm NOSPACE that will not go as things are. */
+/* Returns true if the database is nearly full, or if this member's NOSPACE alarm is raised and will
+ * not clear at the current size. */
 bool core_is_out_of_space(const struct core *c);
+/* Returns the bytes that count against the quota. Free pages do not count. */
 uint64_t core_used_bytes(const struct core *c);
-/* That of the quota; 0: there is none. */
+/* Returns the used percentage of the quota, at most 100. Returns 0 without a quota. */
 unsigned core_quota_percent(const struct core *c);
-/* Until the quota is reached, at the last hour's rate; UINT64_MAX: not at that, or it has no quota. */
+/* Estimates the time until the quota is reached, from the growth of the last hour. Returns
+ * UINT64_MAX if there is no quota or no measurable growth. */
 uint64_t core_time_to_quota_ms(const struct core *c);
-/* raft_member_statuses: meaningful on the leader. */
+/* Copies the replication progress of up to `max` members, as raft_member_statuses does. Meaningful
+ * only on the leader. */
 size_t core_raft_progress(const struct core *c, struct raft_member_status *out, size_t max);
+/* Returns this member's ID. */
 uint64_t core_member_id(const struct core *c);
+/* Returns true if this member is the leader and is not fenced. */
 bool core_is_leader(const struct core *c);
-/* For how long nothing has become durable that should have; 0: the disk works.  Never less than two
- * election time-outs; also known when nobody writes (LIMIT_DISK_IDLE_MS). */
+/* Returns how long the disk has been stalled, or 0 if it works. A stall is reported after two
+ * election timeouts at the earliest. An idle member detects it too (LIMIT_DISK_IDLE_MS). */
 uint64_t core_disk_stall_ms(const struct core *c);
-/* The WAL or the database cannot grow: writes that add data are rejected with ERR_RPC_DISK_FULL. */
+/* Returns true if the WAL or the database cannot grow. Writes that add data then fail with
+ * ERR_RPC_DISK_FULL. */
 bool core_disk_is_full(const struct core *c);
-/* The disk is so full that commits fail. Deleting and compacting cannot free space in this state. */
+/* Returns true if the disk is so full that commits fail. Deleting and compacting cannot free space
+ * in this state. */
 bool core_is_commit_blocked(const struct core *c);
-/* The free bytes that the database needs in order to delete and compact (disk_space.c). */
+/* Returns the free bytes that the database needs in order to delete and compact (disk_space.c). */
 uint64_t core_disk_reserve_bytes(const struct core *c);
-/* Returns true once a majority has contradicted this member's stored data. The member then serves no
- * keys and sends no snapshots until its database is replaced at a restart. */
+/* Returns true once a majority has contradicted this member's stored data. The member then serves
+ * no keys and sends no snapshots until its database is replaced at a restart. */
 bool core_is_diverged(const struct core *c);
 /* Returns true once committed entries could not be read back from the WAL. */
 bool core_is_wal_corrupt(const struct core *c);
-/* Memory is short: caches give way, a piece a call. */
+/* Releases a part of the caches under memory pressure. Each call releases more. */
 void core_shrink_caches(struct core *c);
+/* Returns the index of the last applied entry. */
 uint64_t core_applied_index(const struct core *c);
-/* How far the log is: there, durable here, committed as far as this member knows, applied. */
+/* The last index that is in the log, locally durable, known to be committed, and applied. */
 struct core_log_positions {
     uint64_t last, durable, committed, applied;
 };
+/* Returns the current log positions. */
 struct core_log_positions core_log_positions(const struct core *c);
-/* Requests of one kind and outcome that the last core_ready has applied. */
+/* The number of requests of one type and outcome that the last core_ready applied. */
 struct core_apply_count {
     uint32_t which; /* WIRE_INTERNAL_* */
     uint32_t count;
     bool is_ok;
 };
+/* Returns the `*out_count` counters of the last core_ready. They are valid until the next one. */
 const struct core_apply_count *core_apply_counts(const struct core *c, size_t *out_count);
+/* Returns the cluster ID. */
 uint64_t core_cluster_id(const struct core *c);
+/* Returns the current Raft term. */
 raft_term core_term(const struct core *c);
+/* Returns Raft's current configuration; borrowed. */
 const struct raft_conf_state *core_conf(const struct core *c);
+/* Returns the current store revision. */
 int64_t core_rev(const struct core *c);
+/* Returns the applied member list. This pointer and the five below are borrowed, and become invalid
+ * when a snapshot replaces the database (core_ready.db_replaced). */
 const struct membership *core_members(const struct core *c);
+/* Returns the apply state: alarms, versions and downgrade information. */
 struct apply *core_apply(struct core *c);
+/* Returns the MVCC store. */
 struct mvcc_store *core_store(struct core *c);
+/* Returns the database backend. */
 struct backend *core_backend(struct core *c);
+/* Returns the lessor. */
 struct lessor *core_lessor(struct core *c);
+/* Returns the auth store. */
 struct auth_store *core_auth(struct core *c);
-/* none while not decided, or (storage) below 3.6. */
+/* Returns the cluster version, or none while it is undecided. */
 struct semver core_cluster_version(const struct core *c);
+/* Returns the storage version, or none below 3.6. */
 struct semver core_storage_version(const struct core *c);
-/* What the member is at present: its reports, proposals and files. */
+/* Returns the current compatibility version, which determines what the member reports, proposes and
+ * writes. */
 enum compat_version core_compat_version(const struct core *c);
-/* enabled false: no downgrade is under way. */
+/* Returns the downgrade state. `enabled` is false unless a downgrade is in progress. */
 struct schema_downgrade core_downgrade(const struct core *c);
+/* Returns true if this member is a learner. */
 bool core_is_learner(const struct core *c);
-/* So many requests are under way: the rest of LIMIT_PENDING_REQUESTS is for clients that have few.
- */
+/* Above this number of in-flight requests, the rest of LIMIT_PENDING_REQUESTS is reserved for
+ * clients within their fair share. */
 enum { CORE_FAIR_SHARE_THRESHOLD = 49152 };
+/* Returns true if at least CORE_FAIR_SHARE_THRESHOLD requests are in flight. */
 bool core_is_overloaded(const struct core *c);
-/* A number that nobody else in the cluster has got: for ids that the server chooses. */
+/* Returns a new ID from the request ID generator, which is prefixed with the member ID
+ * (peer-protocol 4.1). */
 uint64_t core_new_id(struct core *c);
+/* Asserts the invariants of the core, the replica and the state machine. */
 void core_check(const struct core *c);
 
-/* Calls fn after each applied request or membership change, whether or not a client waits for it.  id
- * is core_request.id on the member that proposed it.  result is borrowed; for a membership change only
- * err and rev are set.  fn runs on the main loop inside the core, and must not call the core. */
+/* Called after each applied request or membership change, whether or not a client waits for it.
+ * `id` is core_request.id on the member that proposed it. `result` is borrowed; for a membership
+ * change only err and rev are set. The callback runs inside the core and must not call the core. */
 typedef void (*core_applied_fn)(void *arg, uint64_t id, const struct apply_result *result);
+/* Sets the only observer of applied requests. NULL removes it. */
 void core_observe_applied(struct core *c, core_applied_fn fn, void *arg);
 
 #endif

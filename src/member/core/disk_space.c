@@ -1,21 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/disk_space: keeps the database from filling its disk, so that deletes and compactions can still
- * free space.
+ * Keeps the database from filling its disk, so that deletes and compactions can still free space.
  *
- * Problem     The database is copy-on-write and commits in order. Once a commit fails with ENOSPC, the
- *             tombstones and the compaction that would free pages wait behind it forever.
- * Design      The capacity is the size of the database plus the free space of its disk. An eighth of it,
- *             at most RESERVE_MAX_BYTES, is a reserve. As with the quota, the contents count and free
- *             pages do not, so writes resume as soon as a compaction has removed enough.
+ * The database is copy-on-write and commits in order. Once a commit fails with ENOSPC, the
+ * tombstones and the compaction that would free pages are stuck after it.
  *
- *               free space < 2 reserves        the file shrinks at once, not after an hour
- *               contents reach the reserve     requests that add data are rejected
- *               a commit fails twice anyway    another program took the space: requests that need a
- *                                              commit (compact, defrag, hash, snapshot) fail at once
+ * The capacity is the size of the database plus the free space of its disk. An eighth of it, at
+ * most RESERVE_MAX_BYTES, is a reserve. As with the quota, free pages do not count as used, so
+ * writes resume as soon as a compaction has removed enough.
  *
- * Invariants  All of this happens at admission. Applying an entry never depends on the local disk.
- * See         quota.c; operations.md, "A full disk"; test/e2e/full_disk_test.py
+ *     free space < 2 reserves      the file shrinks at once, not after an hour
+ *     contents reach the reserve   requests that add data are rejected
+ *     a commit still fails twice   another program took the space; requests that need a
+ *                                  commit (compact, defrag, hash, snapshot) fail at once
+ *
+ * Invariant: requests are rejected only at admission. Applying an entry never depends on the local
+ * disk.
+ *
+ * See quota.c; operations.md, "A full disk"; test/e2e/full_disk_test.py.
  */
 #include "base/bytes.h"
 #include "base/log.h"
@@ -133,7 +135,8 @@ static bool has_space_to_delete(const struct core *c, struct slice body)
                available_bytes(c) / 4 * 3;
 }
 
-/* kube-apiserver writes one small key before every compaction, and does not compact if that fails. */
+/* kube-apiserver writes one small key before every compaction, and does not compact if that
+ * fails. */
 static bool starts_kube_compaction(const struct core *c, const struct core_proposal *p)
 {
     enum { TXN_BYTES_MAX = 256 };

@@ -1,16 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/inflight: where requests come in and go out: how many there are, replies and jobs of the next
- * take.
+ * Admission and accounting of in-flight requests, and the replies and jobs of the next Ready.
  *
- * Problem     A request passes through many parts and waits in many places; its owner must get it
- *             back exactly once, and a work thread may still use it when the client has gone.
- * Design      Everything comes in by core_admit and goes out by core_reply, which count. A job
- *             holds its request: what ends it meanwhile marks it, and the job's end answers it.
- *             Whoever has very many that take long must not lock out the others: above CORE_FAIR_SHARE_THRESHOLD
- *             only those are taken whose client has no more than his part, which the caller knows.
- * Invariants  D1 a request is in the core once, and in one list at most. D2 none is answered that
- *             has a job. D3 count and bytes are those of the requests that are inside.
+ * Every request enters through core_admit and leaves through core_reply, so its owner gets it back
+ * exactly once. A worker may still use a request after the client has gone. In that case the
+ * request is only marked as canceled, and completes when the job finishes.
+ *
+ * One client with many slow requests must not lock out the others. Above CORE_FAIR_SHARE_THRESHOLD,
+ * only clients within their fair share are admitted. The caller determines that
+ * (core_request.is_over_fair_share).
+ *
+ * Invariants:
+ * - D1 A request is in the core at most once, and in at most one list.
+ * - D2 A request with a running job is not completed.
+ * - D3 `count` and `bytes` cover exactly the in-flight requests.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -26,7 +29,8 @@ void core_inflight_init(struct core *c)
 {
     list_init(&c->inflight.replies);
     list_init(&c->inflight.jobs);
-    /* peer-protocol 4.1 */
+    /* Request IDs: 16 bits of the member ID, 40 bits of time and 8 counter bits (peer-protocol
+     * 4.1). */
     c->inflight.next_id = (c->member_id & 0xffff) << 48 |
                           (c->config.request_id_seed_ms & ((UINT64_C(1) << 40) - 1)) << 8;
 }

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/integrity: what is known to be wrong with this member's data, and the leadership transfer that follows.
+ * Tracks known corruption of this member's data, and transfers leadership away from an affected
+ * leader.
  *
- * Design      A leader with unrepaired pages, an unreadable WAL or a diverged database cannot bring followers up
- *             to date, so it transfers leadership. Transfers back off exponentially, across terms, because the
- *             other members may be in the same state. A leader whose disk fills (disk_space.c) does the same.
- * Invariants  is_diverged and is_wal_corrupt stay set until the process ends.
+ * A leader with unrepaired pages, an unreadable WAL or a diverged database cannot bring followers
+ * up to date. Transfers back off exponentially, across terms, because the other members may be in
+ * the same state. A leader whose disk fills (disk_space.c) uses the same mechanism.
+ *
+ * Invariant: is_diverged and is_wal_corrupt stay set until the process exits.
  */
 #include "base/backoff.h"
 #include "base/log.h"
@@ -43,7 +45,8 @@ void core_set_disputed(struct core *c, bool is_disputed)
     c->integrity.is_disputed = is_disputed;
 }
 
-/* Only entries up to the last Raft snapshot are ever purged. A zeroed sector looks like the end of the log. */
+/* Only entries up to the last Raft snapshot are ever purged, so a missing later entry means
+ * corruption. A zeroed sector looks like the end of the log. */
 static bool is_corruption(const struct core *c, const struct raft_log_read *read, int err)
 {
     if (err == ERR_NOT_FOUND) {
@@ -74,7 +77,7 @@ void core_integrity_log_unreadable(struct core *c, const struct raft_log_read *r
     c->integrity.has_wal_failure = true;
 }
 
-/* NULL: the member is fit to lead. */
+/* Returns the log message for a required transfer, or NULL if the member is fit to lead. */
 static const char *transfer_reason(const struct core *c)
 {
     if (c->integrity.is_diverged) {

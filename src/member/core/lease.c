@@ -1,21 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/lease: what a leader does with leases: revokes those that have expired, writes checkpoints,
- * renews (client-api 2.3).
+ * Lease handling on the leader: expiry, checkpoints and renewals (client-api 2.3).
  *
- * Problem     A lease ends by the leader's time, and a leader may have been replaced without
- *             knowing it: it would end what the next one has extended, or say that a lease is
- *             gone.
- * Design      Expiry and checkpoints are proposals of a leader, never decided where entries are
- *             applied. One that raft did not take while this member led is dropped, not forwarded
- *             to the next leader.
+ * Leases expire by the leader's clock, and a leader may have been deposed without knowing it. It
+ * could then revoke a lease that its successor has extended, or wrongly report one as missing.
+ * Revocations and checkpoints are therefore proposals of the leader, and are never decided while
+ * applying. One that Raft did not accept while this member was leader is dropped, not forwarded.
  *
- *     renew: [doubt, or lease unknown: read round] -> [catch up] -> renewed
- *                                      expired -> waits until the revocation is applied
- *                                      checkpointed -> the checkpoint is cleared through the log
+ *     renew: [leadership unconfirmed or lease unknown: ReadIndex] -> [catch up] -> renewed
+ *            expired:      waits until the revocation is applied
+ *            checkpointed: clears the checkpoint through the log first
  *
- * Invariants  E1 only who leads proposes them. E2 what is under way is bounded: a scan's
- *             revocations and CORE_CHECKPOINT_ENTRIES.
+ * Invariants:
+ * - E1 Only the leader proposes revocations and checkpoints.
+ * - E2 At most LEASE_EXPIRED_MAX + CORE_CHECKPOINT_ENTRIES of them are in flight.
  */
 #include "base/failpoint.h"
 #include "base/log.h"
@@ -50,7 +48,8 @@ static void proposal_done(struct core *c, uint32_t which, int err)
     }
     if (err == 0) {
         c->leases.expired++;
-    } else if (err != ERR_RPC_LEASE_NOT_FOUND) { /* listed again after LEASE_RETRY_MS */
+        /* the lessor returns it again after LEASE_RETRY_MS */
+    } else if (err != ERR_RPC_LEASE_NOT_FOUND) {
         log_warn("failed to revoke lease", LOG_ERR(err));
     }
 }
@@ -63,7 +62,7 @@ static void propose(struct core *c, uint32_t which, const struct buf *body)
     core_propose_internal(c, which, buf_slice(body), proposal_done);
 }
 
-/* True when more may be due. */
+/* Proposes to revoke expired leases. Returns true if more may be due. */
 static bool revoke_expired(struct core *c)
 {
     ensure(replica_is_leader(c->replica)); /* E1 */
@@ -81,7 +80,7 @@ static bool revoke_expired(struct core *c)
     return count == max;
 }
 
-/* LeaseCheckpoint{1: id, 2: remaining TTL} as field 1 of the request. */
+/* Appends LeaseCheckpoint{1: id, 2: remaining TTL} as field 1 of the request. */
 static void checkpoint_append(struct buf *body, int64_t id, int64_t remaining_s)
 {
     struct buf one = BUF_INIT;
@@ -112,8 +111,8 @@ static void write_checkpoints(struct core *c)
     mem_free(due);
 }
 
-/* A leader that stood still may have been replaced: for an election time-out its word on leases
- * needs a quorum. */
+/* A leader whose process stalled may have been deposed. For one election timeout, its renewals need
+ * confirmation by a quorum. */
 static void detect_stall(struct core *c)
 {
     uint64_t tick = c->config.replica.heartbeat_ms;
@@ -132,20 +131,20 @@ void core_leases_tick(struct core *c)
     if (!may_propose || c->now_ms < c->leases.scan_ms || c->leases.entries >= LEASE_EXPIRED_MAX) {
         return;
     }
-    /* Many at once: what is under way is bounded, so the next tick may go on. */
+    /* If the in-flight limit cut the scan short, the next tick continues it. */
     c->leases.scan_ms = revoke_expired(c) ? c->now_ms : c->now_ms + LEASE_SCAN_MS;
     write_checkpoints(c);
 }
 
 /* ---- renewal ---- */
 
-/* What this member may not do (any more): whoever leads is to be asked. */
+/* Maps the error for a local client, so that its renewal is forwarded to the leader. */
 static int as_not_leader(const struct core_renewal *renewal, int err)
 {
     return err == ERR_RPC_NOT_PRIMARY_LESSOR && !renewal->is_from_peer ? ERR_RPC_NOT_LEADER : err;
 }
 
-/* Through the log, in the name of the request. */
+/* Proposes to clear the lease's checkpoint. The renewal resumes when that entry is applied. */
 static void clear_checkpoint(struct core *c, struct core_renewal *renewal)
 {
     ensure(renewal->clears != 0);
@@ -179,7 +178,7 @@ static int authorize(struct core *c, struct core_renewal *renewal)
                     : err;
 }
 
-/* In no list, and everything that it may be about is applied. */
+/* `r` must be in no list, and all entries that may affect its lease must be applied. */
 void core_lease_renew_now(struct core *c, struct core_request *r)
 {
     ensure(!list_node_is_linked(&r->node));
@@ -211,12 +210,12 @@ static void renew_known(struct core *c, struct core_renewal *renewal)
     if (is_fast && lessor_has(state_machine_lessor(c->machine), renewal->lease_id)) {
         core_lease_renew_now(c, &renewal->req);
     } else {
-        core_catch_up(c, &renewal->req,
-                      core_lease_renew_now); /* it may be in what is not applied yet */
+        /* the grant may not be applied yet */
+        core_catch_up(c, &renewal->req, core_lease_renew_now);
     }
 }
 
-/* The read round has shown that this member led. */
+/* Continues a renewal after its ReadIndex round. */
 static void on_leadership_confirmed(struct core *c, struct core_request *r)
 {
     ensure(!list_node_is_linked(&r->node));
@@ -240,7 +239,8 @@ void core_lease_renew(struct core *c, struct core_request *r)
     } else if (is_confirmed && lessor_has(state_machine_lessor(c->machine), renewal->lease_id)) {
         renew_known(c, renewal);
     } else {
-        /* A client drops what it hears is not there: a leader that was replaced may not say it. */
+        /* A client abandons a lease that is reported as missing, so a deposed leader must not
+         * report that. */
         core_read_index(c, r, on_leadership_confirmed);
     }
 }

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/maintenance: who needs the file as a whole: hashes, views, defragmentation, another quota; and who
- * waits until a compaction is in it.
+ * Requests that work on the whole database file: hashes, snapshot views, defragmentation, quota
+ * changes and physical compactions.
  *
- * Problem     The newest state is partly in memory, and a work thread reads the file only.
- * Design      A task waits until the file holds everything that was applied when it began (a
- *             commit is forced), then pins the newest view; a work thread reads through it while
- *             everything goes on.  A hash looks at every key, here and on the work lane, which others
- *             wait for: so however many are asked for, there is one at a time.
- * Invariants  K1 a task stays in its list until it is answered, also while a job has it. K2 its
- *             position is one of the database of now.
+ * The newest state is partly in the write buffer, but workers read only the file. A request
+ * therefore forces a commit and waits until the file holds everything that was applied when it
+ * started. It then pins the newest view, which a worker reads while the member continues. A hash
+ * visits every key on the main thread and on a shared worker, so only one runs at a time.
+ *
+ * Invariants:
+ * - K1 A request stays in its list until it completes, even while its job runs.
+ * - K2 Its file position refers to the current database.
  */
 #include "core/conditions.h"
 #include "core/internal.h"
@@ -21,7 +22,7 @@ void core_maintenance_init(struct core *c)
     list_init(&c->maintenance.physical);
 }
 
-/* ---- hashes of the keys ---- */
+/* ---- hashes ---- */
 
 static bool is_hash(const struct core_request *r)
 {
@@ -30,8 +31,9 @@ static bool is_hash(const struct core_request *r)
 
 static void finish_request(struct core *c, struct core_request *r, int err);
 
-/* Clients get the hash that a compaction cached, as from etcd. Comparisons between members and
- * backup proofs need the hash of what is stored now, unless CompactHashCheck asks for the cache. */
+/* Clients get the hash that a compaction cached, as from etcd. Comparisons between members and the
+ * backup's quorum hashes need the hash of the currently stored records, unless CompactHashCheck is
+ * set. */
 static void start_hash_kv(struct core *c, struct core_hash *h)
 {
     ensure(h->run == NULL);
@@ -82,8 +84,8 @@ static void finish_request(struct core *c, struct core_request *r, int err)
     core_reply(c, r, err);
 }
 
-/* A client that asks right after a compaction waits for that compaction's hash. After half of the
- * request timeout it gets the hash of the stored records, as from an etcd that is still compacting. */
+/* A request right after a compaction waits for that compaction's hash. After half of the request
+ * timeout it gets the hash of the stored records, as from an etcd that is still compacting. */
 static bool waits_for_compaction(const struct core *c, struct core_request *r)
 {
     const struct core_hash *h = core_hash_of(r);
@@ -111,7 +113,7 @@ static void hashes_next(struct core *c)
     }
 }
 
-/* ---- all of them ---- */
+/* ---- all request kinds ---- */
 
 void core_maintenance_start(struct core *c, struct core_request *r)
 {
@@ -125,7 +127,7 @@ void core_maintenance_start(struct core *c, struct core_request *r)
     }
 }
 
-/* The machine's batches do the work; who cancels ends the waiting, not that. */
+/* Ordinary commits perform the defragmentation. A cancellation ends only the wait. */
 static void run_defrag(struct core *c, struct core_defrag *d)
 {
     if (d->ticket == 0) {
@@ -258,7 +260,7 @@ void core_wait_physical(struct core *c, struct core_proposal *p, int err)
     list_push_back(&c->maintenance.physical, &p->req.node);
 }
 
-/* physical=true: answered when the removal is in the file. */
+/* Completes compactions with physical=true whose removals are committed to the file. */
 static void finish_physical_compactions(struct core *c)
 {
     if (core_is_commit_blocked(c)) {
@@ -297,7 +299,7 @@ bool core_maintenance_run(struct core *c)
     return c->maintenance.has_more || next_hash(c) != NULL;
 }
 
-/* ---- jobs that came back ---- */
+/* ---- job completion ---- */
 
 void core_maintenance_job_done(struct core *c, struct core_job *job)
 {
@@ -316,7 +318,8 @@ void core_maintenance_job_done(struct core *c, struct core_job *job)
         struct core_hash *h = core_hash_of(r);
         h->hash = mvcc_hash_result(h->run);
         hash_end(h, err == 0);
-        err = err == ERR_CLOSED ? ERR_RPC_STOPPED : err; /* mvcc_hash_cancel */
+        /* ERR_CLOSED comes from mvcc_hash_cancel */
+        err = err == ERR_CLOSED ? ERR_RPC_STOPPED : err;
     } else if (job->kind == CORE_JOB_HASH_ALL) {
         core_hash_of(r)->hash.hash = job->hash_all;
     } else if (job->kind == CORE_JOB_SAVE_QUOTA) {

@@ -1,23 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/proposal_queue: proposals that raft does not have yet, and whose turn it is.
+ * A fair queue for proposals that Raft has not accepted yet.
  *
- * Problem     A client that writes more than the disk takes has hundreds of megabytes under way, and
- *             whoever comes next would wait behind all of it.
- * Design      Raft gets no more than it works on (propose.c), the rest waits here.  There is one line
- *             for all, in order of arrival.  What is large while much is under way goes to a line of
- *             its client's own, and all that this client asks for behind it does, too.  Each second
- *             batch comes from these, of one after the other.
- * Invariants  U1 requests of one client leave in the order in which they came. U2 a client's line has
- *             somebody in it.
- * See         test/unit/core/proposal_queue_test.c
+ * A client that writes faster than the disk can have hundreds of megabytes in flight, and a single
+ * FIFO would make every other client wait for them. Raft gets only a bounded amount (propose.c),
+ * and the rest waits here.
+ *
+ * Proposals normally enter one shared FIFO. Under backpressure, a large proposal opens a queue for
+ * its client, and all later proposals of that client follow it there. Batches alternate between the
+ * shared queue and the client queues, which are served round-robin.
+ *
+ * Invariants:
+ * - U1 The requests of one client leave in arrival order.
+ * - U2 A client queue is never empty.
+ *
+ * See test/unit/core/proposal_queue_test.c.
  */
 #include "core/internal.h"
 
 struct core_client_queue {
-    struct list_node node; /* lines */
+    struct list_node node; /* in core_queue.client_queues */
     uint64_t client;
-    uint64_t after_sequence; /* who stands in the line for all up to this number goes first */
+    uint64_t after_sequence; /* shared requests up to this sequence number go first (U1) */
     struct list waiting;
 };
 
@@ -33,7 +37,7 @@ static struct core_client_queue *queue_of_node(struct list_node *n)
     return LIST_ENTRY(n, struct core_client_queue, node);
 }
 
-/* Of a member whose power was cut, too. */
+/* Client queues remain only after a simulated power failure. */
 void core_queue_deinit(struct core *c)
 {
     LIST_FOREACH (&c->queue.client_queues, n) {
@@ -42,7 +46,7 @@ void core_queue_deinit(struct core *c)
     map_deinit(&c->queue.by_client);
 }
 
-/* ---- in and out ---- */
+/* ---- enqueue and remove ---- */
 
 static struct core_client_queue *client_queue_create(struct core_queue *q, uint64_t client)
 {
@@ -56,7 +60,7 @@ static struct core_client_queue *client_queue_create(struct core_queue *q, uint6
     return l;
 }
 
-/* NULL: the line for all. */
+/* Returns the client queue for `r`, creating it if necessary, or NULL for the shared queue. */
 static struct core_client_queue *client_queue_for(struct core *c, const struct core_request *r)
 {
     struct core_queue *q = &c->queue;
@@ -95,14 +99,15 @@ void core_queue_remove(struct core *c, struct core_request *r)
     }
 }
 
-/* ---- whose turn it is ---- */
+/* ---- scheduling ---- */
 
 bool core_queue_is_empty(const struct core *c)
 {
     return list_is_empty(&c->queue.shared) && list_is_empty(&c->queue.client_queues);
 }
 
-/* Of one client after the other; NULL: all have to wait for who came before them. */
+/* Returns the next client queue in round-robin order, or NULL if all must wait for older requests
+ * in the shared queue. */
 static struct core_client_queue *next_client_queue(struct core_queue *q)
 {
     const struct list_node *first = list_first(&q->shared);
@@ -129,7 +134,7 @@ const struct list *core_queue_select(struct core *c)
     return l != NULL ? &l->waiting : &q->shared;
 }
 
-/* ---- all of them ---- */
+/* ---- iteration ---- */
 
 const struct list *core_queue_next(const struct core *c, const struct list *l)
 {

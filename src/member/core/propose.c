@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/propose: from a request to an entry, and from the applied entry back to who waits for it.
+ * Turns requests into Raft entries, and matches applied entries to their waiters.
  *
- * Problem     Thousands of writes a turn: neither an allocation nor a step of raft for each; and
- *             between leaders nobody takes them.
- * Design      The entry is InternalRaftRequest around the client's own bytes (architecture.md,
- *             Life of a put): one allocation holds many entries (the slab below). What waits goes
- *             to raft in one step when there is a leader, as long as raft has less than
- *             CORE_PROPOSED_BYTES_MAX to work on: all that it has stands before whoever comes next, and
- *             stays in memory, whether its client is there or not.
+ * One loop iteration can carry thousands of writes, so a write costs neither its own allocation nor
+ * its own Raft step. An entry is an InternalRaftRequest around the client's bytes (architecture.md,
+ * Life of a put), and many entries share one slab.
  *
- *               queue (WAITING) -> raft has it: pending, by_id (PROPOSED) -> applied
+ * Queued proposals go to Raft in batches while a leader is reachable and less than
+ * CORE_PROPOSED_BYTES_MAX is outstanding. The limit provides backpressure: an accepted entry delays
+ * all later ones and stays in memory even if its client has gone.
  *
- * Invariants  Q1 who is in by_id is in pending or conf_pending, and the other way round. Q2 an id
- *             is given once. Q3 entries of one client are proposed in the order in which they came.
+ *     queue (QUEUED) -> accepted by Raft: pending, by_id (PROPOSED) -> applied
+ *
+ * Invariants:
+ * - Q1 A request is in by_id if and only if it is in pending or conf_pending.
+ * - Q2 Each request ID is used once.
+ * - Q3 The entries of one client are proposed in arrival order.
  */
 #include "base/bytes.h"
 #include "base/limits.h"
@@ -40,7 +42,8 @@ static uint64_t apply_gap_max(const struct core *c, uint32_t which)
     return has_priority ? LIMIT_APPLY_GAP_REVOKE : LIMIT_APPLY_GAP;
 }
 
-/* client-api 2.0.1 step 3 and 2.0.3. */
+/* Checks a proposal in etcd's order (client-api 2.0.1 step 3 and 2.0.3). Returns 0 or the RPC
+ * error. */
 static int admit(const struct core *c, const struct core_proposal *p, size_t entry_bytes)
 {
     ensure(state_machine_applied(c->machine) <= state_machine_committed(c->machine));
@@ -53,7 +56,7 @@ static int admit(const struct core *c, const struct core_proposal *p, size_t ent
     if (core_is_growth_rejected(c, p)) {
         return ERR_RPC_NO_SPACE;
     }
-    /* As with the quota, deletes and compactions go on, as long as there is room for themselves. */
+    /* As with the quota, deletes and compactions are admitted as long as they fit themselves. */
     int err = core_disk_admit(c, p);
     if (err != 0) {
         return err;
@@ -70,7 +73,8 @@ static int admit(const struct core *c, const struct core_proposal *p, size_t ent
 
 /* ---- entries ---- */
 
-/* The reference is the slab's. */
+/* Allocates from the current slab without taking a reference. Returns NULL if memory is
+ * exhausted. */
 static uint8_t *slab_alloc(struct core_proposals *all, size_t bytes)
 {
     if (all->slab == NULL || all->slab->cap - all->slab->len < bytes) {
@@ -99,7 +103,7 @@ static uint8_t *entry_alloc(struct core *c, struct core_request *r, size_t bytes
     return data;
 }
 
-/* The request around its body, into the slab: the body is the caller's for this call only. */
+/* Encodes the request into the slab, which copies the borrowed body, and queues it. */
 static int encode_and_enqueue(struct core *c, struct core_request *r,
                               const struct wire_internal *in, size_t bytes)
 {
@@ -143,7 +147,7 @@ int core_propose_change(struct core *c, struct core_request *r, struct slice cha
 void core_propose_internal(struct core *c, uint32_t which, struct slice body,
                            void (*on_done)(struct core *c, uint32_t which, int err))
 {
-    ensure(!c->is_stopping); /* nobody would end it */
+    ensure(!c->is_stopping); /* nothing would complete it */
     struct core_internal *o = mem_alloc(sizeof(*o));
     core_request_init(&o->req, CORE_INTERNAL);
     core_internal_admit(c, o);
@@ -153,7 +157,8 @@ void core_propose_internal(struct core *c, uint32_t which, struct slice body,
     struct wire_internal in = {.id = o->req.id, .which = which, .body = body};
     const struct auth_store *auth = state_machine_auth(c->machine);
     if (which == WIRE_INTERNAL_LEASE_REVOKE && auth_is_enabled(auth)) {
-        in.username = SLICE_LIT(AUTH_ROOT); /* an expired lease goes whoever has its keys */
+        /* root may delete any keys attached to the lease */
+        in.username = SLICE_LIT(AUTH_ROOT);
         in.auth_revision = auth_revision(auth);
     }
     int err = encode_and_enqueue(c, &o->req, &in, wire_internal_size(&in));
@@ -191,9 +196,10 @@ static void forwarded_free(struct core *c, struct core_request *r)
     mem_free(r);
 }
 
-/* ---- to raft ---- */
+/* ---- passing proposals to Raft ---- */
 
-/* The front of the list as entries of one proposal; raft takes references of its own. */
+/* Fills `entries` from the front of the list and returns their number. Raft takes its own
+ * references. */
 static size_t batch_fill(const struct list *from, struct raft_entry *entries)
 {
     size_t count = 0, bytes = 0;
@@ -213,7 +219,8 @@ static size_t batch_fill(const struct list *from, struct raft_entry *entries)
     return count;
 }
 
-/* Nobody waits for it any more before he gives raft something. */
+/* Starts a new backpressure window. Earlier proposals may be lost, so they must not block new
+ * ones. */
 static void start_new_window(struct core_proposals *all)
 {
     all->window++;
@@ -244,14 +251,15 @@ static void mark_proposed(struct core *c, struct core_request *r, const struct r
     list_push_back(r->kind == CORE_CONF_CHANGE ? &all->conf_pending : &all->pending, &r->node);
     all->pending_count++;
     if (r->proposed_term != all->window_term) {
-        all->window_term = r->proposed_term; /* what an older leader got holds up nobody */
+        /* proposals sent to an older leader no longer count */
+        all->window_term = r->proposed_term;
         start_new_window(all);
     }
     r->wait = all->window;
     all->proposed_bytes += r->entry.data.len;
 }
 
-/* Raft refuses it for good. */
+/* Fails a proposal that Raft has rejected permanently. */
 static void fail_dropped(struct core *c, struct core_request *r, int err)
 {
     ensure(err != 0);
@@ -268,7 +276,7 @@ static void batch_end(struct core *c, const struct list *from, size_t count, int
 {
     struct raft_status st;
     replica_status(c->replica, &st);
-    for (size_t i = 0; i < count; i++) { /* with the last one the list may go */
+    for (size_t i = 0; i < count; i++) { /* removing the last request may free the list */
         struct list_node *n = list_first(from);
         ensure(n != NULL);
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
@@ -281,7 +289,7 @@ static void batch_end(struct core *c, const struct list *from, size_t count, int
     }
 }
 
-/* Raft has a leader, and not enough to do. */
+/* Returns true if a leader is reachable and the backpressure limit is not reached. */
 static bool raft_wants_more(const struct core *c)
 {
     const struct core_proposals *all = &c->proposals;
@@ -313,7 +321,8 @@ bool core_can_propose(const struct core *c)
 
 void core_internal_withdraw(struct core *c, bool (*matches)(uint32_t which))
 {
-    const struct list *queue = core_queue_next(c, NULL); /* the member has no line of its own */
+    /* internal proposals are always in the shared queue */
+    const struct list *queue = core_queue_next(c, NULL);
     LIST_FOREACH (queue, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
         ensure(r->stage == CORE_STAGE_QUEUED);
@@ -340,7 +349,7 @@ void core_internal_abandon(struct core *c)
     }
 }
 
-/* ---- what became of it ---- */
+/* ---- leader changes ---- */
 
 /*
  * Called when an entry of `term` is applied. A client's write fails before its timeout only if it
@@ -359,7 +368,7 @@ static void settle(struct core *c, struct list *l, raft_term term)
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
         ensure(r->stage == CORE_STAGE_PROPOSED);
         if (r->proposed_term >= term) {
-            return; /* as all behind it */
+            return; /* all later requests are at least as new */
         }
         if (r->proposed_to == c->member_id || r->kind == CORE_INTERNAL) {
             c->proposals.failed++;
@@ -376,7 +385,7 @@ void core_proposals_settle(struct core *c, raft_term term)
     settle(c, &c->proposals.conf_pending, term);
 }
 
-/* ---- who waits ---- */
+/* ---- waiters ---- */
 
 struct core_request *core_waiter(const struct core *c, uint64_t id)
 {
@@ -391,7 +400,7 @@ struct core_request *core_waiter_remove(struct core *c, uint64_t id)
     if (r != NULL) {
         struct core_proposals *all = &c->proposals;
         ensure(all->pending_count > 0);
-        bytes_prefetch(r->node.next, sizeof(*r)); /* most often the next one to be applied */
+        bytes_prefetch(r->node.next, sizeof(*r)); /* usually the next one to be applied */
         list_remove(&r->node);
         all->pending_count--;
         if (r->wait == all->window) {
@@ -480,7 +489,7 @@ void core_proposals_stop(struct core *c)
     ensure(c->proposals.forwarded_count == 0);
 }
 
-/* ---- time-outs ---- */
+/* ---- timeouts ---- */
 
 struct core_request *core_first_expired(const struct core *c, const struct list *l)
 {
@@ -493,7 +502,7 @@ struct core_request *core_first_expired(const struct core *c, const struct list 
     return NULL;
 }
 
-/* Why an answer did not come in time, as etcd tells it (client-api 2.0.4). */
+/* Chooses the timeout error as etcd does (client-api 2.0.4). */
 static int timeout_reason(const struct core *c, const struct core_request *r)
 {
     ensure(r->deadline_ms != UINT64_MAX);

@@ -1,40 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/quota: the database may become so large; what is refused before, and the NOSPACE alarm.
+ * Enforces the space quota, and raises and clears the NOSPACE alarm.
  *
- * Problem     The alarm is in the log: while it stands every member refuses each put, also those
- *             with which Kubernetes begins the compaction that would make room. So nobody may come
- *             there who could have been stopped before; and whoever is told that there is no space
- *             looks for the alarm in the list, as with etcd.
- * Design      What counts is what the contents take: free pages come back by themselves. All that is
- *             kinder than etcd happens at admission, which is this member's own:
+ * The alarm is replicated. While it is raised, every member rejects every put, including the one
+ * with which Kubernetes starts the compaction that would free space. This file therefore rejects
+ * growth early, so that the alarm is rarely reached. Only used bytes count, not free pages. Every
+ * difference from etcd is at admission, which is local to the member:
  *
- *               15/16 of the quota   growth is refused (new keys, values much longer than before);
- *                                    what makes room, or changes what is there, goes on. But a
- *                                    change is a version more until the next compaction, so it may
- *                                    take a part of what is left only: large ones end long before
- *                                    heartbeats do
- *               63/64                nothing is changed but the key with which Kubernetes begins a
- *                                    compaction
- *               the quota            as etcd: the member that refuses proposes the alarm, and whom
- *                                    it refused waits until it is raised
- *               below 7/8, 10 s      the member takes its own alarm back
+ *     15/16 of the quota   Growth is rejected: new keys and much longer values. Deletes and
+ *                          updates continue. An update adds a version until the next
+ *                          compaction, so it may use only a fraction of the remaining
+ *                          space. Large updates thus stop long before heartbeats do.
+ *     63/64                Only the key that starts a Kubernetes compaction may change.
+ *     the quota            As in etcd, the rejecting member proposes the alarm. The reply
+ *                          waits for it, so the client finds it in `alarm list`.
+ *     below 7/8 for 10 s   The member disarms its own alarm.
  *
- *             A small quota (config.quota_floor_bytes) has none of it but the alarm. What fails is
- *             tried again with the next tick.
- * Invariants  U1 one alarm is proposed at a time; who waits here was never given to raft. U2 only
- *             an alarm that was raised because of a quota is taken back, by its member, or by the
- *             leader when that was removed.
- * See         apply/alarm.c; client-api 2.5; operations.md, Space
+ * A quota below config.quota_floor_bytes has only the alarm. A failed alarm proposal is retried on
+ * the next tick.
+ *
+ * Invariants:
+ * - U1 At most one alarm proposal is in flight. Requests that wait here never reached Raft.
+ * - U2 Only an alarm that a quota raised is disarmed automatically: by its member, or by the leader
+ *   if that member was removed.
+ *
+ * See apply/alarm.c; client-api 2.5; operations.md, Space.
  */
 #include "base/limits.h"
 #include "base/log.h"
 #include "core/internal.h"
 
 enum {
-    DISARM_DELAY_MS = 10000,  /* so long there must be room before the alarm goes */
-    VALUE_GROWTH_BYTES = 512, /* a changed value may be so much longer than the one before */
-    UPDATE_DIVISOR = 64,      /* of what is left, that one change may take */
+    DISARM_DELAY_MS = 10000,  /* usage must stay low this long before the alarm is disarmed */
+    VALUE_GROWTH_BYTES = 512, /* an update may lengthen a value by this much */
+    UPDATE_DIVISOR = 64,      /* one update may use 1/64 of the remaining space */
 };
 
 void core_quota_init(struct core *c)
@@ -42,7 +41,7 @@ void core_quota_init(struct core *c)
     list_init(&c->quota.rejected);
 }
 
-/* ---- how much there is ---- */
+/* ---- usage ---- */
 
 uint64_t core_used_bytes(const struct core *c)
 {
@@ -62,14 +61,14 @@ bool core_is_over_quota(const struct core *c, uint64_t cost)
            core_used_bytes(c) + cost >= (uint64_t)c->config.quota_bytes;
 }
 
-/* A quota of some pages is a test's, and means etcd's rules. */
+/* Only tests use a quota of a few pages, and they expect exactly etcd's behavior. */
 static bool has_thresholds(const struct core *c)
 {
     return c->config.quota_bytes > 0 &&
            (uint64_t)c->config.quota_bytes >= c->config.quota_floor_bytes;
 }
 
-/* What is under way counts, too: else a burst would pass the zone in one go. */
+/* In-flight proposals count, or a burst would cross all thresholds at once. */
 bool core_is_nearly_full(const struct core *c)
 {
     uint64_t quota = has_thresholds(c) ? (uint64_t)c->config.quota_bytes : UINT64_MAX;
@@ -79,7 +78,8 @@ bool core_is_nearly_full(const struct core *c)
 
 /* ---- admission ---- */
 
-/* How much longer a value may get; below 0: it may not even be written again. */
+/* Returns how many bytes a value may grow. MVCC_ANY_PUT_GROWS (negative) forbids even rewriting
+ * it. */
 static int64_t allowed_growth(const struct core *c, const struct core_proposal *p)
 {
     uint64_t quota = (uint64_t)c->config.quota_bytes, end = quota - quota / 64;
@@ -128,21 +128,23 @@ bool core_is_growth_rejected(const struct core *c, const struct core_proposal *p
     switch (p->which) {
     case WIRE_INTERNAL_PUT: return put_grows(c, p);
     case WIRE_INTERNAL_TXN: return txn_grows(c, p);
-    default: return false; /* leases: who has one may need the next */
+    /* lease grants are admitted, because clients depend on replacing their leases */
+    default: return false;
     }
 }
 
 /* ---- the alarm ---- */
 
-/* Of whom nobody else will take the alarm back: this member's own, and for the leader those that
- * removed members have left. */
+/* Returns true if this member must disarm the alarm of member `id`: its own, or as leader that of a
+ * removed member. */
 static bool is_responsible_for(const struct core *c, uint64_t id)
 {
     return id == c->member_id || (replica_is_leader(c->replica) &&
                                   membership_find(state_machine_members(c->machine), id) == NULL);
 }
 
-/* False: there is none of them.  only: that member's; 0: of all that are mine. */
+/* Finds the NOSPACE alarm of member `only`. With `only` 0, finds any that this member may disarm.
+ * Returns false if there is none. */
 static bool find_alarm(const struct core *c, uint64_t only, struct schema_alarm *out)
 {
     const struct apply *state = state_machine_applier(c->machine);
@@ -175,7 +177,7 @@ static void propose(struct core *c, uint64_t id, bool is_on,
     buf_deinit(&body);
 }
 
-/* err: it could not be raised, and is tried again with the next tick. */
+/* After an error, the next tick proposes the alarm again. */
 static void on_alarm_raised(struct core *c, uint32_t which, int err)
 {
     ensure(which == WIRE_INTERNAL_ALARM);
@@ -196,12 +198,13 @@ void core_raise_nospace(struct core *c)
 {
     ensure(list_is_empty(&c->quota.rejected) || !c->is_stopping);
     if (c->is_stopping || c->fatal != 0 || c->quota.is_proposed || has_nospace(c)) {
-        return; /* stopping: nobody would answer it; the next write over the quota raises it */
+        /* a stopping member could not complete it; the next write over the quota raises it */
+        return;
     }
     propose(c, c->member_id, true, on_alarm_raised);
 }
 
-/* Near the quota there is no alarm that would tell of it. */
+/* Logs the first rejection, because no alarm reports those below the quota. */
 static void count_rejection(struct core *c)
 {
     if (c->quota.rejections++ == 0) {
@@ -217,7 +220,8 @@ void core_reject_no_space(struct core *c, struct core_request *r)
     ensure(!list_node_is_linked(&r->node));
     count_rejection(c);
     if (has_nospace(c) || !core_is_over_quota(c, core_proposal_of(r)->quota_cost)) {
-        core_reply(c, r, ERR_RPC_NO_SPACE); /* the latter: only nearly full */
+        /* the alarm is already raised, or the database is only nearly full */
+        core_reply(c, r, ERR_RPC_NO_SPACE);
         return;
     }
     r->stage = CORE_STAGE_WAIT_ALARM;
@@ -225,7 +229,7 @@ void core_reject_no_space(struct core *c, struct core_request *r)
     core_raise_nospace(c);
 }
 
-/* ---- there is room again ---- */
+/* ---- disarming ---- */
 
 static void on_alarm_disarmed(struct core *c, uint32_t which, int err)
 {
@@ -270,7 +274,7 @@ static void maybe_disarm(struct core *c)
     }
 }
 
-/* A person had set it in the moment in which it went. */
+/* An operator raised the alarm just as it was disarmed automatically. */
 void core_restore_manual_alarm(struct core *c)
 {
     struct buf body = BUF_INIT;
@@ -284,12 +288,12 @@ void core_restore_manual_alarm(struct core *c)
     buf_deinit(&body);
 }
 
-/* ---- another quota, while it runs ---- */
+/* ---- changing the quota at run time ---- */
 
 void core_quota_change(struct core *c, struct core_quota_set *q)
 {
     if (c->quota.is_saving) {
-        return; /* one after the other, or the older one may be what is kept */
+        return; /* changes are serialized, or an older value could be persisted last */
     }
     c->quota.is_saving = true;
     core_job_push(c, CORE_JOB_SAVE_QUOTA, &q->req)->quota_bytes = q->bytes;
@@ -307,7 +311,7 @@ void core_quota_changed(struct core *c, struct core_quota_set *q, int err)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void core_quota_tick(struct core *c)
 {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/quota_forecast: says in time that the database comes near its quota: when it will be there, and who
- * fills it.
+ * Estimates when the database will reach its quota, and warns in advance.
  *
- * Design      What is used is looked at every SAMPLE_INTERVAL_MS and remembered for an hour; that gives the
- *             rate. From four fifths of the quota on one line an hour tells it.
+ * The used size is sampled every SAMPLE_INTERVAL_MS, and the samples of the last hour give the
+ * growth rate. From 80 % of the quota, one warning per hour logs the estimate and the largest key
+ * prefixes.
  */
 #include "base/gocompat.h"
 #include "base/log.h"
@@ -13,7 +13,7 @@
 enum {
     SAMPLE_INTERVAL_MS = 300000,
     WARN_INTERVAL_MS = 3600000,
-    RATE_WINDOW_MIN_MS = 60000, /* a shorter time says nothing of the next hours */
+    RATE_WINDOW_MIN_MS = 60000, /* a shorter window cannot predict hours */
     TOP_PREFIXES = 5,
 };
 
@@ -48,7 +48,7 @@ uint64_t core_time_to_quota_ms(const struct core *c)
     return ms < 1e15 ? (uint64_t)ms : UINT64_MAX;
 }
 
-/* "/registry/events/ 3.1 GB in 1204311 keys, ..." */
+/* Appends text such as "/registry/events/ 3.1 GB in 1204311 keys, ...". */
 static void format_largest_prefixes(const struct core *c, struct buf *out)
 {
     struct buf texts = BUF_INIT;
@@ -77,7 +77,7 @@ static void warn(const struct core *c, uint64_t used)
     } else {
         buf_printf(&when, "about %llu h", (unsigned long long)(left_ms / 3600000));
     }
-    /* What the newest values do not need is older revisions: a compaction gives it back. */
+    /* Used bytes beyond the newest values are old revisions, which a compaction frees. */
     log_warn("the database comes near its quota", LOG_U64("used-bytes", used),
              LOG_U64("quota-bytes", quota), LOG_U64("used-percent", used / (quota / 100 + 1)),
              LOG_STR("full-in", buf_cstr(&when)),

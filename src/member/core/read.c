@@ -1,21 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/read: linearizable points and what is read at them.
+ * Linearizable reads with ReadIndex (Raft thesis 6.4), and the stepwise execution of all reads.
  *
- * Problem     A read must see all that was answered before it was asked, which only a quorum
- *             knows; and one that is long must not keep the others waiting.
- * Design      All reads that arrive between two takes share one ReadIndex round (architecture.md,
- *             Life of a range). A round's context is its number, from the generator of request ids
- *             (other members' rounds have others), and a number of this start: if the clock went
- *             back before it, an answer to a round of the last life would seem newer than all that
- *             was asked in this one. An answer serves its round and all before it. A round that is
- *             not answered is asked again after CORE_READ_RETRY_TICKS under a new number.
+ * All reads that arrive between two Readys share one ReadIndex round (architecture.md, Life of a
+ * range). A response confirms its own round and all earlier ones. An unconfirmed round is sent
+ * again with a new ID after CORE_READ_RETRY_TICKS.
  *
- *               in_round -> answered -> building (in steps, or a job has it) -> reply
+ * A round's context has two parts. Its ID comes from the request ID generator, so it differs from
+ * those of other members. The second part is random for each start. Without it, after the wall
+ * clock was set back, a late response from before a restart would confirm all new rounds.
  *
- * Invariants  R1 nothing is read before the index of its round is applied. R2 a round is open,
- *             asked or refused, never two of them. R3 what is half read is of the database of now:
- *             another one has it start again.
+ * A long read runs in bounded steps, so that it does not block other requests.
+ *
+ *     in_round -> wait_applied -> executing (in steps or in a job) -> reply
+ *
+ * Invariants:
+ * - R1 Nothing is read before the read index is applied.
+ * - R2 A round is open, sent or dropped, and never two of these.
+ * - R3 A partially executed read uses the current database. It restarts if that is replaced.
  */
 #include "base/bytes.h"
 #include "core/internal.h"
@@ -23,8 +25,8 @@
 
 enum {
     ROUND_BYTES = 16,
-    STEPS_LONG_MAX = 2,  /* of reads under way, in one take */
-    STARTS_LONG_MAX = 4, /* with first steps of new ones */
+    STEPS_LONG_MAX = 2,  /* unfinished steps of running reads per Ready */
+    STARTS_LONG_MAX = 4, /* the same limit, including the first steps of new reads */
 };
 
 void core_reads_init(struct core *c)
@@ -35,7 +37,7 @@ void core_reads_init(struct core *c)
     list_init(&c->reads.catching_up);
 }
 
-/* ---- points ---- */
+/* ---- ReadIndex rounds ---- */
 
 void core_read_local(struct core *c, struct core_request *r)
 {
@@ -128,7 +130,7 @@ void core_reads_leader_changed(struct core *c)
         core_reply(c, r, ERR_RPC_LEADER_CHANGED);
     }
     if (c->reads.is_round_dropped) {
-        reopen_round(c); /* nobody knew of it: no reason to tell clients */
+        reopen_round(c); /* no leader saw this round, so its reads need not fail */
     }
 }
 
@@ -158,8 +160,8 @@ void core_reads_confirmed(struct core *c, const struct raft_read_state *reads, s
     }
 }
 
-/* Committed, also when it is not durable here yet: a follower may have applied it and told a
- * client. */
+/* Waits for the commit index even if it is not locally durable yet, because a follower may have
+ * applied it and replied to a client. */
 void core_catch_up(struct core *c, struct core_request *r,
                    void (*resume)(struct core *c, struct core_request *r))
 {
@@ -219,7 +221,7 @@ static struct mvcc_values *values_of(const struct core_read *q)
     return q->req.kind == CORE_TXN_READ ? mvcc_txn_read_values(q->txn_read) : q->values;
 }
 
-/* On a work thread, what would take long here or wait for the disk. */
+/* Moves a long sort or a disk read to the worker pool. */
 static void start_job(struct core *c, struct core_read *q)
 {
     ensure(q->req.kind != CORE_BARRIER);
@@ -260,7 +262,7 @@ static int txn_step(struct core *c, struct core_read *q)
     return err;
 }
 
-/* One step of a read whose point is reached; the request stands in no list. */
+/* Runs one step of a read whose read index is applied. The request must be in no list. */
 static void read_step(struct core *c, struct core_read *q)
 {
     ensure(q->req.stage == CORE_STAGE_READING);
@@ -311,7 +313,8 @@ static void start(struct core *c, struct core_request *r)
     }
     bool may_be_long = r->kind == CORE_TXN_READ || (r->kind == CORE_RANGE && !q->plan->is_built);
     if (may_be_long && c->reads.long_steps >= STARTS_LONG_MAX) {
-        list_push_front(&c->reads.executing, &r->node); /* most need one step, and no turn */
+        /* most reads need one step, so it goes first */
+        list_push_front(&c->reads.executing, &r->node);
         return;
     }
     read_step(c, q);
@@ -320,7 +323,7 @@ static void start(struct core *c, struct core_request *r)
 void core_reads_serve(struct core *c)
 {
     ensure(c->fatal == 0);
-    /* Those under way first: each gets a step a take, in turns where many are long. */
+    /* Running reads go first, round-robin, with at most one step each per Ready. */
     struct list runnable;
     list_init(&runnable);
     list_splice_back(&runnable, &c->reads.executing);
@@ -330,7 +333,8 @@ void core_reads_serve(struct core *c)
         list_remove(n);
         read_step(c, core_read_of(LIST_ENTRY(n, struct core_request, node)));
     }
-    list_splice_back(&runnable, &c->reads.executing); /* who has had none is the next */
+    /* reads that got no step go first next time */
+    list_splice_back(&runnable, &c->reads.executing);
     list_splice_back(&c->reads.executing, &runnable);
     LIST_FOREACH (&c->reads.wait_applied, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
@@ -347,7 +351,7 @@ bool core_has_partial_reads(const struct core *c)
     return !list_is_empty(&c->reads.executing);
 }
 
-/* What it had of the database is given back. */
+/* Releases the read's plan, values and partial response. */
 static void release_read(struct core_read *q)
 {
     ensure(!q->req.has_job);
@@ -359,7 +363,7 @@ static void release_read(struct core_read *q)
     core_values_release(q);
 }
 
-/* From the beginning, on the database of now. */
+/* Restarts a read on the current database. */
 static void restart_read(struct core *c, struct core_read *q)
 {
     release_read(q);
@@ -385,7 +389,7 @@ void core_read_job_done(struct core *c, struct core_job *job)
     if (job->kind == CORE_JOB_FETCH) {
         mvcc_fetch_finish(job->fetch, job->err == 0 ? values_of(q) : NULL);
     }
-    bool is_stopped = c->is_stopping || c->fatal != 0; /* no later take would serve it */
+    bool is_stopped = c->is_stopping || c->fatal != 0; /* no later Ready would serve it */
     if (!r->is_canceled && !is_stopped &&
         q->db_generation != state_machine_generation(c->machine)) {
         restart_read(c, q);

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/reconfig: a client wants other members: guards, then a ConfChange entry (peer-protocol 4.5,
+ * Checks a requested membership change and proposes it as a ConfChange entry (peer-protocol 4.5,
  * 6.6).
  *
- * The guards are the serving member's own opinion, as in etcd; what the list itself forbids is
- * decided where the entry is applied, on all members alike (cluster.c).
+ * As in etcd, the quorum safety checks use the local view of the member that received the request.
+ * Rules that depend only on the member list are checked by all members when the entry is applied
+ * (cluster.c).
  */
 #include "base/failpoint.h"
 #include "base/log.h"
@@ -60,7 +61,7 @@ static int check_remove(const struct core *c, const struct core_member_change *r
                       "rejecting member remove request; not enough healthy members");
     }
     if (r->member_id != c->member_id && replica_active_since_ms(c->replica, r->member_id) == 0) {
-        return 0; /* it is down: no part of the quorum that works */
+        return 0; /* a member that is down does not contribute to the quorum */
     }
     size_t left = 1 + (membership_voter_count(ms) - 1) / 2;
     if (replica_connected_voters(c->replica, healthy_since(c)) < left + 1) {
@@ -71,7 +72,7 @@ static int check_remove(const struct core *c, const struct core_member_change *r
     return 0;
 }
 
-/* Leader only: nobody else knows how far a learner is. */
+/* Runs only on the leader, because only it knows a learner's progress. */
 static int check_promote(const struct core *c, const struct core_member_change *r)
 {
     ensure(r->op == CORE_MEMBER_PROMOTE);
@@ -119,10 +120,10 @@ static int check_change(const struct core *c, const struct core_member_change *r
 
 /* ---- the entry ---- */
 
-/* The change's context, and the id of a new member. */
+/* Encodes the JSON context of the change. For an add, it also computes the new member's ID. */
 static void encode_context(struct core_member_change *r, struct buf *json)
 {
-    ensure(r->op != CORE_MEMBER_REMOVE); /* has none */
+    ensure(r->op != CORE_MEMBER_REMOVE); /* a removal has no context */
     struct member m;
     bool is_add = r->op == CORE_MEMBER_ADD || r->op == CORE_MEMBER_ADD_LEARNER;
     if (r->op == CORE_MEMBER_PROMOTE) {
@@ -179,7 +180,7 @@ static void propose(struct core *c, struct core_request *r)
     struct core_member_change *change = core_member_change_of(r);
     int err = check_change(c, change);
     if (err == 0) {
-        r->deadline_ms = UINT64_MAX; /* as in etcd: only the client gives up */
+        r->deadline_ms = UINT64_MAX; /* no timeout, as in etcd */
         err = entry_propose(c, change);
     }
     if (err != 0) {
@@ -190,7 +191,7 @@ static void propose(struct core *c, struct core_request *r)
 void core_conf_request(struct core *c, struct core_request *r)
 {
     if (core_member_change_of(r)->op == CORE_MEMBER_PROMOTE) {
-        core_catch_up(c, r, propose); /* its member may be in what is not applied yet */
+        core_catch_up(c, r, propose); /* the learner's addition may not be applied yet */
     } else {
         propose(c, r);
     }

@@ -30,7 +30,8 @@ void core_request_init(struct core_request *r, enum core_kind kind)
     list_node_init(&r->node);
 }
 
-/* What `alarm list` and `endpoint health` send; the action stands in field 1, and is left out. */
+/* Returns true for an AlarmRequest with action GET (field 1 is 0 or absent), as `alarm list` and
+ * `endpoint health` send it. */
 static bool is_alarm_list(struct slice body)
 {
     struct wire_scan s;

@@ -1,20 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/snapshot: raft snapshots: the own ones are saved when the file holds them, and a snapshot
- * of the leader takes the place of everything here (peer-protocol 5.11, storage-formats 4.4).
+ * Saves local Raft snapshots and installs snapshots from the leader (peer-protocol 5.11,
+ * storage-formats 4.4).
  *
- * Problem     Another database takes the place of the one that requests, jobs and the file's lane
- *             use.
- * Design      From the moment raft has taken it nothing is applied and no batch is made: what the
- *             log held below the snapshot is part of it. Reads go on with the old store until the
- *             new one is there; plans and views that are open then keep what they have, everything
- *             else starts again.
+ * An installation replaces the database that requests, jobs and the backend thread are using. Once
+ * Raft accepts the snapshot, nothing is applied or committed, because the snapshot includes all
+ * earlier entries. Reads continue on the old database until the new one is open. Open plans and
+ * views keep their old data, and other partially executed requests restart.
  *
- *     received -> raft takes it -> [`.snap`, WAL record, hard state, sync] -> what uses the file
- *              ends -> [rename over db, open, rebuild] -> the core goes on with the new epoch
+ *     received -> Raft accepts it -> [.snap, WAL record, hard state, sync]
+ *              -> the running commit and fetch finish -> [rename over db, open, rebuild]
+ *              -> the core continues with the new db generation
  *
- * Invariants  N1 one is installed at a time. N2 the machine is frozen from the first stage to the
- *             last. N3 the file is replaced when nobody writes it and the log has the snapshot.
+ * Invariants:
+ * - N1 At most one snapshot is being installed.
+ * - N2 The state machine is frozen during all stages.
+ * - N3 The file is replaced only when it has no writer and the WAL has recorded the snapshot.
  */
 #include "base/log.h"
 #include "core/internal.h"
@@ -79,8 +80,9 @@ void core_installed(struct core *c, struct db_generation *epoch, int err)
         return;
     }
     switch_database(c, epoch, &in->meta);
-    /* What the member itself has proposed may be in the snapshot: it is looked at, and proposed,
-     * anew.  Clients' requests wait for their time-out: nobody can tell what became of them. */
+    /* The snapshot may include pending proposals. Internal ones fail, and their owners check the
+     * state and propose again. Client requests wait for their timeout, because their outcome is
+     * unknown. */
     core_internal_abandon(c);
     replica_installed(c->replica, &in->meta);
     log_info("applied snapshot",
@@ -116,7 +118,7 @@ bool core_consume_db_replaced(struct core *c)
     return is_new;
 }
 
-/* ---- the own ones ---- */
+/* ---- local snapshots ---- */
 
 void core_snapshot_maybe(struct core *c)
 {

@@ -1,21 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/snapshot_send: what slow members need besides messages: snapshots for those that the log cannot
- * bring up to date, and old entries for those that it can.  And for those who ask, for their own
- * database is damaged (driver/db_replace).
+ * Prepares snapshots for lagging followers and for peers that resync a corrupt database
+ * (driver/db_replace.h), and reads old entries from the WAL.
  *
- * Problem     A snapshot must be one state, and the member applies on while it is read and sent.
- * Design      It is the database as the newest view shows it once everything is in there that was
- *             applied when it was asked for. Its index, term, members and v2 JSON are read out of
- *             the same view (on a work thread), so that they belong together whatever was applied
- *             meanwhile.
+ * A snapshot must show one consistent state while the member keeps applying. It is the newest view,
+ * pinned once the file holds everything that was applied at the time of the request. A worker reads
+ * the index, term, members and v2 JSON from that same view.
  *
- *               waiting (for the file) -> a job reads what belongs to it -> out -> the transport
+ *     waiting (for the commit) -> a job reads the metadata -> ready -> transport
  *
- * Invariants  T1 CORE_SENDS_MAX at most are behind waiting. T2 the log is not cut while one is
- *             under way, nor for CORE_SEND_HOLD_MS behind it: who got it must find what follows.
- *             T3 after a failure the next snapshot for that follower waits, with exponential backoff.
- *             T4 no snapshot is started while the data is diverged or disputed.
+ * Invariants:
+ * - T1 At most CORE_SENDS_MAX snapshots are past the waiting stage.
+ * - T2 The log is not compacted during a transfer or for CORE_SEND_HOLD_MS after it.
+ * - T3 After a failure, the next snapshot for that follower waits with exponential backoff.
+ * - T4 No snapshot is started while the data is diverged or disputed.
  */
 #include "base/backoff.h"
 #include "base/log.h"
@@ -110,7 +108,7 @@ int core_send_for_resync(struct core *c, uint64_t to, raft_index min_index)
         return ERR_GAP;
     }
     if (c->is_stopping || c->fatal != 0 || c->sends.running > 0 || core_wants_sends(c)) {
-        return ERR_BUSY; /* one at a time: there are others to ask */
+        return ERR_BUSY; /* one at a time; the peer can try another member */
     }
     send_add(c, to)->is_for_resync = true;
     return 0;
@@ -135,7 +133,7 @@ static void send_reject_disputed(struct core *c, struct core_snapshot_send *s)
     core_snapshot_send_free(s);
 }
 
-/* May step raft: not while an update of it is out. */
+/* May call Raft, so no Raft messages may be outstanding. */
 void core_sends_run(struct core *c)
 {
     ensure(!replica_has_messages(c->replica));
@@ -146,7 +144,7 @@ void core_sends_run(struct core *c)
         if (!is_obsolete && c->now_ms < s->start_ms) {
             continue;
         }
-        if (s->start_ms != 0) { /* the log may have been cut during the backoff */
+        if (s->start_ms != 0) { /* the log may have been compacted during the backoff */
             s->start_ms = 0;
             s->wait_index = state_machine_applied(c->machine);
         }
@@ -160,7 +158,8 @@ void core_sends_run(struct core *c)
             struct core_job *job = core_job_push(c, CORE_JOB_SNAPSHOT_META, NULL);
             ensure(s->view == NULL);
             s->view = state_machine_view(c->machine);
-            s->term = s->is_for_resync ? core_term(c) : s->term; /* no less than who committed it */
+            /* at least the term that committed it */
+            s->term = s->is_for_resync ? core_term(c) : s->term;
             job->send = s;
         }
     }
@@ -209,7 +208,7 @@ void core_sends_collect(struct core *c, struct core_ready *out)
     list_splice_back(&out->snapshots, &c->sends.ready);
 }
 
-/* Who was sent a snapshot must find the entries behind it. */
+/* The receiver of a snapshot needs the entries that follow it (T2). */
 bool core_is_log_held(const struct core *c)
 {
     return c->sends.running > 0 || core_wants_sends(c) || c->now_ms < c->sends.hold_ms;

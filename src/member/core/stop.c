@@ -1,23 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/stop: how a member ends its service: nobody who was let in is sent away.
+ * Graceful shutdown and fencing.
  *
- * Problem     A write that is under way at a stop may be done although its client hears an error;
- *             made again it is done twice.
- * Design      What was accepted is finished.  Leadership goes to another member first.  What raft
- *             had by then is committed by that one, and answered here when it is applied; what raft
- *             never took goes to the new leader now.
+ * A write that fails during a shutdown may still commit, and the client's retry would then apply it
+ * twice. The member therefore finishes the requests that it has accepted. It first transfers
+ * leadership. The new leader commits what Raft had accepted, and queued proposals are forwarded to
+ * it.
  *
- *               serves --LEAVE--> hands over, serves on --STOP--> finishes --> is_stopping
+ *     serving --PREPARE_STOP--> transferring, still serving --STOP--> draining --> is_stopping
  *
- *             Behind a hand-over the member stays for some ticks: others that do not know the new
- *             leader yet send it writes, which it sends on.
+ * After the transfer, the member lingers for LINGER_TICKS. It forwards proposals from peers that do
+ * not know the new leader yet.
  *
- *             A member whose data files are lost is fenced (files.c): it jumps to is_stopping, takes no
- *             further part in Raft and commits what it has applied to the open database file. It then
- *             serves views of that file, for `snapshot save`, until it is stopped.
- * Invariants  W1 it only goes forward. W2 it is over within a request's time-out, and at once when
- *             there is no quorum that could finish anything.
+ * A member whose data files are lost is fenced (driver/file_check.c). It goes straight to
+ * is_stopping, leaves Raft and commits what it has applied to the open database file. It then
+ * serves views of that file for `snapshot save` until it is stopped.
+ *
+ * Invariants:
+ * - W1 The state only moves forward.
+ * - W2 Draining ends within one request timeout, and does not wait for requests without a quorum.
  */
 #include "core/internal.h"
 
@@ -46,10 +47,10 @@ bool core_is_draining(const struct core *c)
     return c->stop.is_requested && !c->is_stopping;
 }
 
-/* What is left is answered; nothing new begins. */
+/* Fails all remaining requests and starts no new work. */
 static void stop_now(struct core *c)
 {
-    ensure(!c->is_stopping); /* once */
+    ensure(!c->is_stopping); /* W1 */
     c->is_stopping = true;
     replica_stop(c->replica);
     state_machine_shutdown(c->machine);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/transfer: leadership that a client hands over: asked for, waited for.
+ * Leadership transfers that clients request (Maintenance.MoveLeader; Raft thesis 3.10).
  *
- * Problem     raft hands over in an election time-out or gives up, and tells nobody.
- * Design      Who asked waits in a list, which is looked at when the leader changes and each tick.
- * Invariants  Only who led when he was asked has somebody waiting; all are answered when another
- *             leads or raft has given up.
+ * Raft completes or aborts a transfer within one election timeout, but reports neither. The waiting
+ * requests are therefore checked on each tick and each leader change.
+ *
+ * Invariant: only a member that was leader when a request arrived queues it.
  */
 #include "core/internal.h"
 
@@ -45,7 +45,8 @@ void core_transfers_check(struct core *c, bool is_tick)
             core_reply(c, r, 0);
         } else if (is_tick && replica_is_leader(c->replica) &&
                    replica_transferee(c->replica) != to) {
-            core_reply(c, r, ERR_RPC_TIMEOUT_LEADER_TRANSFER); /* raft has given it up */
+            /* Raft aborted the transfer */
+            core_reply(c, r, ERR_RPC_TIMEOUT_LEADER_TRANSFER);
         }
     }
 }

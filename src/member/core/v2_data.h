@@ -16,8 +16,8 @@
     "--v2-deprecation=write-only-skip-check"
 
 /* Handles v2 data in the committed entry or received snapshot at `index`. Returns true after
- * failing the core: the caller must not apply it. Returns false if it may be discarded.
- * Thread: main loop. */
+ * failing the core; the caller must not apply it. Returns false if it may be discarded. Thread:
+ * main. */
 MUST_USE bool v2_check_stop(struct core *c, raft_index index);
 
 #endif

@@ -1,22 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * core/version: the cluster's version, the file's, and this member's level.
+ * Maintains the cluster version, the storage version and this member's compatibility version.
  *
- * Problem     A cluster may only do what all its members can, and its members are replaced one by
- *             one.
- * Design      The leader asks all members what they are (the transport does), every 4 s and when
- *             its term has begun, and proposes what they all can (peer-protocol 6.4). A member is
- *             what its level says:
+ * Members are upgraded one at a time, and a cluster may use only what all of them support. The
+ * leader polls all members every 4 s and at the start of its term, and proposes the lowest version
+ * (peer-protocol 6.4). Each member reports its compatibility version, which changes as follows:
  *
- *     started (again)        the cluster's; one above with auto_upgrade
- *     core_raise_compat_version       one above
- *     the cluster rises      with it
- *     the cluster is told    nothing happens to who runs: whoever is started again is what the
- *     to go back (6.5)       cluster is then, as an etcd whose program was replaced; when all are,
- *                            it is done
+ *     startup                     the cluster version; one minor higher with auto_upgrade
+ *     core_raise_compat_version   one minor above the cluster version
+ *     the cluster version rises   it follows
+ *     a downgrade (6.5)           a running member keeps its version. A restarted one takes the
+ *                                 cluster's, like an etcd whose binary was replaced. The
+ *                                 downgrade ends when all members have restarted.
  *
- * Invariants  V1 the level is the cluster's version or one minor above it. V2 one version is
- *             proposed at a time.
+ * Invariants:
+ * - V1 The compatibility version is the cluster version or one minor above it.
+ * - V2 At most one version proposal is in flight.
  */
 #include <stdio.h>
 
@@ -24,9 +23,10 @@
 #include "base/log.h"
 #include "core/internal.h"
 
-static const struct semver CLUSTER_VERSION_MIN = {3, 0, 0}; /* nobody could be asked */
+/* used while some member's version is unknown */
+static const struct semver CLUSTER_VERSION_MIN = {3, 0, 0};
 
-/* "3.7", as etcd's log lines have it. */
+/* Formats a version as in etcd's logs: "3.7". */
 static void version_short(struct semver v, char out[SEMVER_TEXT_MAX])
 {
     (void)snprintf(out, SEMVER_TEXT_MAX, "%u.%u", v.major, v.minor);
@@ -45,7 +45,7 @@ static void version_done(struct core *c, uint32_t which, int err)
 {
     ensure(which == WIRE_INTERNAL_CLUSTER_VERSION_SET);
     ensure(c->versions.is_proposed);
-    (void)err; /* applied or not: the next look tells */
+    (void)err; /* after a failure, the next check retries */
     c->versions.is_proposed = false;
 }
 
@@ -82,9 +82,9 @@ static void propose_version(struct core *c, struct semver v)
     buf_deinit(&body);
 }
 
-/* ---- what the members are ---- */
+/* ---- cluster version ---- */
 
-/* Of a member, or none. */
+/* Returns the version of member `id`, or none if it is unknown. */
 static struct semver version_of(const struct core *c, uint64_t id,
                                 const struct core_member_version *versions, size_t count)
 {
@@ -99,7 +99,7 @@ static struct semver version_of(const struct core *c, uint64_t id,
     return (struct semver){0};
 }
 
-/* The lowest and the highest of all members; none when one could not be asked. */
+/* The lowest and highest version of all members. Both are none if any version is unknown. */
 struct version_range {
     struct semver low;
     struct semver high;
@@ -149,7 +149,7 @@ static bool all_members_at(const struct core *c, struct semver want,
     return true;
 }
 
-/* None: leave it as it is. */
+/* Returns the downgrade target to propose, or none to keep the cluster version. */
 static struct semver decide_downgrade(struct semver cluster, struct semver low,
                                       const struct schema_downgrade *d)
 {
@@ -165,7 +165,8 @@ static struct semver decide_downgrade(struct semver cluster, struct semver low,
     return target;
 }
 
-/* A directory of 3.4: that etcd may still take it back. */
+/* A data directory from etcd 3.4 keeps its cluster version, so that a rollback to 3.4 stays
+ * possible. */
 static bool is_held_at_3_4(const struct core *c, struct semver cluster, struct semver low)
 {
     struct semver oldest = compat_rules(COMPAT_3_5)->version;
@@ -194,7 +195,7 @@ static struct semver decide(const struct core *c, const struct version_range *al
     return semver_compare(cluster, low) < 0 ? low : none;
 }
 
-/* Everybody is what the cluster was told to go back to. */
+/* Ends the downgrade once all members report the target version. */
 static void maybe_finish_downgrade(struct core *c, const struct core_member_version *versions,
                                    size_t count)
 {
@@ -207,7 +208,7 @@ static void maybe_finish_downgrade(struct core *c, const struct core_member_vers
         return;
     }
     log_info("the cluster has been downgraded", LOG_STR("cluster-version", d.target));
-    struct buf body = BUF_INIT; /* enabled: false, without a version */
+    struct buf body = BUF_INIT; /* an empty message means enabled = false */
     c->versions.is_downgrade_proposed = true;
     core_propose_internal(c, WIRE_INTERNAL_DOWNGRADE_INFO_SET, buf_slice(&body), downgrade_done);
     buf_deinit(&body);
@@ -263,7 +264,7 @@ void core_versions_check_soon(struct core *c)
 
 void core_versions_published(struct core *c)
 {
-    ensure(!c->versions.is_published); /* once a start */
+    ensure(!c->versions.is_published); /* once per start */
     c->versions.is_published = true;
     c->versions.follows_downgrade = apply_downgrade(state_machine_applier(c->machine)).enabled;
 }
@@ -275,11 +276,11 @@ bool core_consume_wants_versions(struct core *c)
     return is_wanted;
 }
 
-/* ---- level ---- */
+/* ---- compatibility version ---- */
 
 static void set_compat_version(struct core *c, enum compat_version level)
 {
-    assert_thread(THREAD_MAIN); /* everybody else looks */
+    assert_thread(THREAD_MAIN); /* other modules only read it */
     const struct compat_rules *from = c->config.level->rules, *to = compat_rules(level);
     if (to == from) {
         return;
@@ -289,7 +290,8 @@ static void set_compat_version(struct core *c, enum compat_version level)
              LOG_STR("from", from->server_version), LOG_STR("to", to->server_version));
     c->config.level->rules = to;
     if (is_up && !to->accepts_v2_entries) {
-        replica_force_save(c->replica, true); /* nothing that such a member dies of stays */
+        /* drops v2 entries, which would crash an etcd of this version */
+        replica_force_save(c->replica, true);
     }
 }
 
@@ -301,7 +303,7 @@ void core_compat_follow_cluster(struct core *c, bool is_new)
     }
     enum compat_version lowest = compat_lowest(cluster), highest = compat_highest(cluster);
     enum compat_version now = core_compat_version(c);
-    /* Until it has published itself it applies what was before its start. */
+    /* Until its publication is applied, the member is replaying entries from before its start. */
     bool is_starting = is_new || !c->versions.is_published || c->versions.follows_downgrade;
     if (c->config.auto_upgrade) {
         set_compat_version(c, highest);
@@ -322,11 +324,11 @@ void core_version_applied(struct core *c, const struct apply_result *res)
 {
     struct semver v = apply_cluster_version(state_machine_applier(c->machine));
     if (res->is_v2 && semver_is_undecided(v)) {
-        set_compat_version(c, COMPAT_3_5); /* what the cluster will be, too */
+        set_compat_version(c, COMPAT_3_5); /* v2 entries mean that the cluster is 3.5 */
     }
     if (res->downgrade_changed) {
         c->versions.follows_downgrade = false;
-        c->versions.next_check_ms = c->now_ms; /* the leader does not let it wait */
+        c->versions.next_check_ms = c->now_ms; /* the leader reacts on the next tick */
     }
     if (!res->version_changed) {
         return;

@@ -19,7 +19,7 @@
 
 enum { DIR_MODE = 0700, FILE_MODE = 0600 };
 
-/* What is found on the way and not needed any more behind core_create. */
+/* Temporary state of the startup, not needed after core_create. */
 struct boot {
     struct driver *d;
     char *text;
@@ -44,7 +44,8 @@ PRINTF_LIKE(3, 4) static int boot_fail(struct boot *b, int err, const char *fmt,
     return err;
 }
 
-/* Of what opens or reads the file: what another member's would not have is told apart (driver/db_replace). */
+/* Maps corruption in the database file to ERR_DATABASE, which a resync can fix
+ * (driver/db_replace.h). */
 static int map_database_error(int err)
 {
     bool is_corruption = err == ERR_CORRUPT || err == ERR_CHECKSUM || err == ERR_TRUNCATED ||
@@ -54,7 +55,7 @@ static int map_database_error(int err)
 
 /* ---- directories ---- */
 
-/* storage-formats 7.2 */
+/* Checks that `dir` is writable by creating a `.touch` file (storage-formats 7.2). */
 static int check_writable(struct boot *b, const char *dir, const char *kind)
 {
     struct env_disk *disk = b->d->env->disk;
@@ -147,14 +148,14 @@ static int find_snapshot(struct boot *b)
     return err == 0 ? 0 : boot_fail(b, err, "cannot read the WAL: %s", detail.text);
 }
 
-/* The leader's database was received, and the crash came before it was put in place (F4). */
+/* Installs a received database if a crash interrupted its installation (F4). */
 static int catch_up_database(struct boot *b)
 {
     if (b->snap.index <= schema_of(b)->consistent_index) {
         return 0;
     }
     struct driver *d = b->d;
-    ensure(d->core == NULL); /* nobody uses the file yet */
+    ensure(d->core == NULL); /* the file is not in use yet */
     ensure(d->db->store == NULL);
     log_info("Recovering from snapshot backend", LOG_U64("snapshot-index", b->snap.index));
     raft_index db_index = schema_of(b)->consistent_index;
@@ -166,7 +167,7 @@ static int catch_up_database(struct boot *b)
     if (err == 0 && schema_of(b)->consistent_index >= b->snap.index) {
         return 0;
     }
-    /* etcd's words for a file that is not there are looked for by its users' scripts. */
+    /* The message for a missing file is etcd's, because scripts match it. */
     return boot_fail(b, err == 0 || err == ERR_NOT_FOUND ? ERR_DATABASE : map_database_error(err),
                      "database file (%s/db index %llu) does not match with snapshot (index %llu): "
                      "%s; " DB_GENERATION_RECOVERY_HINT,
@@ -216,9 +217,10 @@ static int read_wal(struct boot *b)
     return 0;
 }
 
-/* ---- level ---- */
+/* ---- compatibility version ---- */
 
-/* The v2 store in the newest `.snap`: false without one; else out->membership is the caller's. */
+/* Reads the v2 store from the newest `.snap` file. Returns false if there is none. Otherwise the
+ * caller must free out->membership. */
 static bool read_v2store(struct boot *b, struct v2store *out)
 {
     struct snap_file file;
@@ -265,7 +267,8 @@ static int detect_compat_version(struct boot *b)
     }
     enum compat_version level;
     int err = compat_detect(storage, schema_of(b)->cluster_version, v2, &level);
-    if (err == ERR_NOT_FOUND) { /* it stopped before: only what wrote the log tells */
+    /* no version was stored yet, so infer it from the WAL entries */
+    if (err == ERR_NOT_FOUND) {
         level = has_v2_entries(b) ? COMPAT_3_5 : COMPAT_LATEST;
         err = 0;
     }
@@ -287,8 +290,9 @@ static int make_store(struct boot *b)
     return map_database_error(db_generation_load(d->db, driver_random(d), b->text));
 }
 
-/* etcdctl 3.4's restore leaves the members of the lost cluster in the database and writes the new
- * ones into the `.snap` alone, which is where 3.4 and 3.5 read them. */
+/* Replaces the database's members with those from the `.snap` file. A restore by etcdctl 3.4 leaves
+ * the old cluster's members in the database. It writes the new ones only to the `.snap` file, where
+ * etcd 3.4 and 3.5 read them. */
 static void adopt_members(struct driver *d, struct membership *from_snap)
 {
     ensure(d->core == NULL);
@@ -331,7 +335,7 @@ static struct raft_hard_state hard_state(const struct boot *b)
 {
     struct raft_hard_state hard = b->contents.hard_state;
     if (hard.commit < schema_of(b)->consistent_index) {
-        hard.commit = schema_of(b)->consistent_index; /* applied, so committed (R2) */
+        hard.commit = schema_of(b)->consistent_index; /* applied implies committed (R2) */
     }
     if (hard.commit < b->snap.index) {
         hard.commit = b->snap.index;
@@ -424,9 +428,9 @@ static int make_core(struct boot *b)
                     : boot_fail(b, err, "cannot start raft from this directory: %s", err_text(err));
 }
 
-/* ---- the two ways ---- */
+/* ---- bootstrap and join ---- */
 
-/* Members with their ids, out of the flags; the text of what is wrong goes to b->text. */
+/* Computes the members and their IDs from the flags. Errors are described in b->text. */
 static int initial_members(struct boot *b, struct membership *out)
 {
     const struct driver_config *dc = &b->d->config;
@@ -453,7 +457,7 @@ static int initial_members(struct boot *b, struct membership *out)
     return err;
 }
 
-/* The first entries of a new cluster, from the flags; ids as the flags give them. */
+/* Builds the first entries of a new cluster, and the member and cluster IDs, from the flags. */
 static int first_entries(struct boot *b, struct member_bootstrap *mb, struct wal_metadata *ids)
 {
     ensure(mb->count == 0);
@@ -473,7 +477,7 @@ static int first_entries(struct boot *b, struct member_bootstrap *mb, struct wal
     return err;
 }
 
-/* Who this member is in a cluster that exists already: found by its peer URLs. */
+/* Finds this member's ID in an existing cluster by its peer URLs. */
 static int joining_ids(struct boot *b, struct wal_metadata *ids)
 {
     const struct driver_config *dc = &b->d->config;
@@ -508,7 +512,8 @@ static int joining_ids(struct boot *b, struct wal_metadata *ids)
     return err;
 }
 
-/* The first start ended behind the making of the WAL and before its first entry: go on with it. */
+/* Continues a first start that was interrupted after creating the WAL and before writing its first
+ * entry. */
 static int resume_bootstrap(struct boot *b)
 {
     ensure(b->d->core != NULL);
@@ -530,7 +535,8 @@ static int resume_bootstrap(struct boot *b)
     return err;
 }
 
-/* Nothing was ever in this log: the first start was interrupted, or it waits to be let in. */
+/* Returns true if the WAL never had an entry: the first start was interrupted, or the member is
+ * still joining. */
 static bool is_untouched(const struct boot *b)
 {
     return b->contents.count == 0 && b->snap.index == 0 && schema_of(b)->consistent_index == 0 &&
@@ -550,23 +556,25 @@ static void contents_push(struct wal_contents *c, const struct raft_entry *entri
     }
 }
 
-/* Members of the database besides those of the snapshot: a log alone can be short of some. */
+/* Returns the members of the snapshot and of the database, because the WAL alone may not name all
+ * of them. */
 static struct raft_conf_state known_members(const struct boot *b)
 {
     struct raft_conf_state conf = b->snap.conf;
     const struct membership *ms = &b->d->db->members;
     for (size_t i = 0; i < ms->count && conf.voters.count < RAFT_MEMBERS_MAX; i++) {
-        conf.voters.ids[conf.voters.count++] = ms->members[i].id; /* twice does no harm here */
+        /* duplicates are harmless here */
+        conf.voters.ids[conf.voters.count++] = ms->members[i].id;
     }
     return conf;
 }
 
-/* What is not committed goes, and so does everybody else: entries that say so, committed here and
- * now. */
+/* Discards the uncommitted entries, then appends and commits entries that remove all other
+ * members. */
 static int force_new_cluster(struct boot *b)
 {
     struct driver *d = b->d;
-    ensure(d->core == NULL); /* it begins with what is written here */
+    ensure(d->core == NULL); /* the core starts from what is written here */
     struct wal_contents *c = &b->contents;
     raft_index commit = schema_of(b)->consistent_index;
     commit = commit > c->hard_state.commit ? commit : c->hard_state.commit;
@@ -606,7 +614,7 @@ static int open_existing(struct boot *b)
         err = catch_up_database(b);
     }
     if (err == 0) {
-        d->compat.rules = compat_rules(COMPAT_LATEST); /* for reading; found below */
+        d->compat.rules = compat_rules(COMPAT_LATEST); /* only for reading; detected below */
         err = read_wal(b);
     }
     if (err == 0) {
@@ -645,8 +653,8 @@ static int open_existing(struct boot *b)
     return err;
 }
 
-/* WAL, store and core of a member that never ran.  Its first entries are committed at once; without
- * any it waits for the leader. */
+/* Creates the WAL, the store and the core of a new member. Its bootstrap entries are committed at
+ * once. Without any, it waits for the leader. */
 static int start_new(struct boot *b, const struct member_bootstrap *mb)
 {
     struct driver *d = b->d;
@@ -690,7 +698,7 @@ static int open_new(struct boot *b)
     if (d->config.is_join && d->config.existing == NULL) {
         return boot_fail(b, ERR_INVALID, "joining needs the members of the existing cluster");
     }
-    /* The database is empty, so a repair note is about an earlier member in this directory. */
+    /* The database is empty, so a resync marker belongs to an earlier member in this directory. */
     if (resync_marker_get(d->env->disk, d->config.data_dir) != RESYNC_MARKER_NONE) {
         int err = resync_marker_set(d->env->disk, d->config.data_dir, RESYNC_MARKER_NONE);
         if (err != 0) {
@@ -710,7 +718,8 @@ static int open_new(struct boot *b)
     return err;
 }
 
-/* A log that still has its first entry makes it again, but somebody has to know that it went. */
+/* A complete WAL rebuilds the database silently, but the operator should know that the file
+ * vanished. */
 static void warn_if_database_missing(const struct driver *d)
 {
     char *path = env_path_join(d->snap_dir, "db");
@@ -730,7 +739,7 @@ int boot_open(struct driver *d, char *text)
     wal_contents_init(&b.contents);
     d->db = mem_alloc(sizeof(*d->db));
     db_generation_init(d->db, &d->db_options);
-    d->compat.rules = compat_rules(COMPAT_LATEST); /* until it is known */
+    d->compat.rules = compat_rules(COMPAT_LATEST); /* until it is detected */
     int err = v2_check_directory(&d->config, text);
     if (err == 0) {
         err = make_dirs(&b);
@@ -772,7 +781,7 @@ void boot_close(struct driver *d)
     db_generation_close(d->db);
     mem_free(d->db);
     if (d->wal != NULL) {
-        (void)wal_close(d->wal); /* everything acknowledged is synced already */
+        (void)wal_close(d->wal); /* everything acknowledged is already synced */
     }
     buf_deinit(&d->conf_written);
     mem_free(d->snap_dir);

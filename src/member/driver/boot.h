@@ -1,24 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/boot: from a data directory (or none) to a running core; private to core but for the path
- * names.
+ * Opens a data directory, or creates one, and builds the core from it. Private to the driver.
  *
- * Order at a restart (storage-formats 4.5): leftovers, database, its schema, newest raft snapshot
- * that the WAL confirms, received database if the snapshot is ahead, WAL with repair, checks, key
- * index, raft.  Everything that contradicts itself is refused with words that say what to do.
+ * A restart proceeds in this order (storage-formats 4.5):
+ * 1. Remove leftover temporary files.
+ * 2. Open the database and read its schema.
+ * 3. Find the newest Raft snapshot that the WAL confirms.
+ * 4. Install the received database if that snapshot is ahead.
+ * 5. Read the WAL, repairing a torn tail, and check it against the database.
+ * 6. Build the key index and start Raft.
+ *
+ * An inconsistent directory is rejected with a message that explains what to do.
+ *
+ * Thread: main.
  */
 #ifndef DRIVER_BOOT_H
 #define DRIVER_BOOT_H
 
 #include "driver/internal.h"
 
-/* text: DRIVER_TEXT_BYTES. */
+/* Opens the database and the WAL and creates d->core. On failure, closes everything again and may
+ * describe the error in `text` (DRIVER_TEXT_BYTES). */
 MUST_USE int boot_open(struct driver *d, char *text);
-/* Closes what boot_open opened; nothing may be under way. */
+/* Closes what boot_open opened. Nothing may be in flight. */
 void boot_close(struct driver *d);
 
-/* boot_defrag.c: rewrites the database when boot_defrag_bytes of it or more are free.  Behind
- * backend_committed_index_init and before anything reads. */
+/* Defragments the database if at least boot_defrag_bytes of it are free. Call it after
+ * backend_committed_index_init and before any read. Blocks; returns 0 or the commit's error. */
 MUST_USE int boot_defrag(struct driver *d);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/boot_defrag: the database is made smaller before the member starts when enough of it is free
+ * Defragments the database at startup if enough of it is free
  * (--bootstrap-defrag-threshold-megabytes).
  */
 #include "base/gocompat.h"
@@ -26,7 +26,7 @@ static void log_skipped(uint64_t size, uint64_t in_use, uint64_t threshold)
 
 int boot_defrag(struct driver *d)
 {
-    ensure(d->core == NULL); /* nobody reads it yet */
+    ensure(d->core == NULL); /* there are no readers yet */
     ensure(d->db->store == NULL);
     struct backend *b = d->db->backend;
     uint64_t threshold = d->config.boot_defrag_bytes;
@@ -44,7 +44,7 @@ int boot_defrag(struct driver *d)
     int err = ERR_AGAIN;
     while (err == ERR_AGAIN) {
         struct backend_batch *batch = backend_batch_prepare_maintenance(b, env_mono_ms(d->env));
-        ensure(batch != NULL); /* nobody else has one, or waits for the disk */
+        ensure(batch != NULL); /* no other batch exists or waits for the disk */
         err = backend_batch_finish(b, batch, backend_batch_commit(batch));
         err = err == 0 ? backend_defrag_result(b, ticket) : err;
     }

@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/compaction_stats: tells of compactions.
+ * Logs and times compactions.
  *
- * Problem     One has no job of its own: its records leave through ordinary batches, in many
- *             turns.
- * Design      It is seen from outside, a look a turn: when one begins, when the revision that is
- *             done has moved.
- * Invariants  The counters of a store only rise; another database begins anew.
+ * A compaction has no job of its own. Ordinary batches remove its records over many loop
+ * iterations. This file therefore polls the store once per iteration, to detect when a compaction
+ * starts and when the finished revision advances.
+ *
+ * Invariant: a store's counters only increase. They are read again when the database is replaced.
  */
 #include "base/gocompat.h"
 #include "base/thread_role.h"
 #include "base/log.h"
 #include "driver/internal.h"
 
-/* 0: none was taken (state_machine/compact). */
+/* Returns the hash of the compaction at `rev`, or 0 if none was computed
+ * (state_machine/compact.c). */
 static uint32_t hash_of(const struct mvcc_store *store, int64_t rev)
 {
     struct mvcc_hash_value all[MVCC_HASHES_MAX];
@@ -40,7 +41,7 @@ static void log_finished(struct driver *d, int64_t rev, uint64_t took_ns, uint64
     buf_deinit(&in_use);
 }
 
-/* One that was interrupted goes on at once, and may be over before anybody looks. */
+/* An interrupted compaction resumes at once and may finish before the first poll. */
 void driver_compaction_opened(struct driver *d)
 {
     assert_thread(THREAD_MAIN);
@@ -55,7 +56,7 @@ void driver_compaction_opened(struct driver *d)
     }
 }
 
-/* A short one begins and ends between two looks: it took this turn at most. */
+/* A compaction that starts and ends between two polls is timed from the start of this iteration. */
 void driver_compaction_poll(struct driver *d, uint64_t iteration_ns)
 {
     struct compaction_stats *v = &d->compaction;

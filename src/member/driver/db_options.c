@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/db_options: how the driver's settings open a database, and what the file holds of the log.
+ * Derives the database options from the driver's configuration, and stores Raft's ConfState in
+ * database batches.
  */
 #include "driver/internal.h"
 
@@ -10,8 +11,8 @@ static void on_event(void *arg, const struct mvcc_event *event)
     watchable_on_event(d->watch.hub, event);
 }
 
-/* The members as raft has them, when they are others than in the batch before.  Of the epoch in use
- * only: batches of no other are taken. */
+/* Adds Raft's ConfState to the batch if it has changed. Only the current database creates
+ * batches. */
 static void on_batch(void *arg, struct backend_batch *batch)
 {
     struct driver *d = arg;
@@ -43,7 +44,8 @@ void driver_db_options_init(struct driver *d)
         .index_bytes_min = dc->index_bytes_min,
         .rate_limiter = &d->limiter,
         .no_sync = dc->no_sync,
-        .force_freelist_scan = dc->boot_defrag_bytes > 0, /* it begins with them */
+        /* defragmentation at startup needs the free pages */
+        .force_freelist_scan = dc->boot_defrag_bytes > 0,
         .tokens = dc->tokens,
         .compat_version = &d->compat,
         .range_refill_items = dc->range_refill_items,

@@ -11,7 +11,7 @@
 
 enum { DIR_MODE = 0700, FILE_MODE = 0600, MARKER_BYTES_MAX = 4096 };
 
-/* ---- what a database says of itself ---- */
+/* ---- database metadata ---- */
 
 struct db_info {
     raft_index index;
@@ -40,7 +40,7 @@ static int read_db_info(struct env_disk *disk, const char *path, struct db_info 
     return err;
 }
 
-/* ---- the log ---- */
+/* ---- the WAL ---- */
 
 static int read_wal(struct db_replace *l, const struct driver_config *dc,
                     struct raft_snapshot_meta *snap, char *text)
@@ -67,7 +67,8 @@ static int read_wal(struct db_replace *l, const struct driver_config *dc,
     return err;
 }
 
-/* Or has had: each member came with an entry, the first one too. */
+/* Also true if there once were others. Every member, including the first, was added by one
+ * entry. */
 static bool has_other_members(const struct db_replace *l, const struct raft_conf_state *conf)
 {
     size_t count = conf->voters.count + conf->learners.count;
@@ -77,7 +78,7 @@ static bool has_other_members(const struct db_replace *l, const struct raft_conf
     return count != 1;
 }
 
-/* R3, as far as the damaged file still tells. */
+/* Checks R3, if the corrupt file is still readable enough. */
 static int check_db_not_ahead(struct db_replace *l, char *text)
 {
     struct db_info corrupt = {.index = 0};
@@ -100,7 +101,7 @@ int db_replace_open(const struct driver_config *config, struct db_replace *out, 
 {
     struct db_replace l = {.disk = config->env->disk, .data_dir = config->data_dir};
     struct raft_snapshot_meta snap = {0};
-    unsigned before = thread_role_set(THREAD_ALL); /* nobody else has the directory */
+    unsigned before = thread_role_set(THREAD_ALL); /* no other thread uses the directory */
     l.snap_dir = env_path_join(config->data_dir, "member/snap");
     wal_contents_init(&l.contents);
     int err = read_wal(&l, config, &snap, text);
@@ -125,14 +126,14 @@ void db_replace_close(struct db_replace *l)
 {
     unsigned before = thread_role_set(THREAD_ALL);
     if (l->wal != NULL) {
-        (void)wal_close(l->wal); /* what counts is synced already */
+        (void)wal_close(l->wal); /* everything that matters is already synced */
     }
     (void)thread_role_set(before);
     wal_contents_deinit(&l->contents);
     mem_free(l->snap_dir);
 }
 
-/* ---- the other's database ---- */
+/* ---- the received database ---- */
 
 int db_replace_check(const struct db_replace *l, const struct raft_message *m)
 {
@@ -152,8 +153,9 @@ int db_replace_check(const struct db_replace *l, const struct raft_message *m)
     return ours == meta->term ? 0 : ERR_MISMATCH;
 }
 
-/* The sender's term first: a leader of before it must not hear that we have what he has not.  And no vote is left in
- * it (R4); one for the sender harms nobody. */
+/* Writes the sender's term before the snapshot record, so that a leader of an older term never sees
+ * entries here that it lacks. The vote in that term goes to the sender, which is harmless and
+ * prevents a second vote (R4). */
 static int record_in_wal(struct db_replace *l, const struct raft_message *m, struct slice v2_json,
                          enum raftpb_encoding emission)
 {
@@ -201,7 +203,7 @@ int db_replace_install(struct db_replace *l, const struct raft_message *m, struc
     return err != 0 ? err : snap_release_dbs(l->disk, l->snap_dir, meta->index);
 }
 
-/* ---- the note ---- */
+/* ---- the resync marker ---- */
 
 #define CORRUPT_TEXT                                                                               \
     "The database has lost pages. The next start asks the other members for theirs.\n"
@@ -249,8 +251,8 @@ enum resync_marker resync_marker_get(struct env_disk *disk, const char *data_dir
                       slice_equal_cstr(buf_slice(&text), CORRUPT_TEXT);
     mem_free(path);
     buf_deinit(&text);
-    return is_corrupt ? RESYNC_MARKER_CORRUPT
-                      : RESYNC_MARKER_DIVERGED; /* an unreadable note may be either */
+    /* an unreadable marker may be either */
+    return is_corrupt ? RESYNC_MARKER_CORRUPT : RESYNC_MARKER_DIVERGED;
 }
 
 bool db_replace_has_old_file(struct env_disk *disk, const char *data_dir)

@@ -1,23 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/db_replace: another member's database takes the place of one that is damaged, under a log that is whole.
+ * Replaces a corrupt database with a copy from another member, and keeps the intact WAL. This is
+ * the disk half of a database resync; node/db_resync.h is the network half.
  *
- * Problem     What a member has promised stands in its log; its database is only what committed entries have
- *             made, and the others have that, too. Yet one bad page made it a case for a person.
- * Design      The database comes as a MsgSnap brings it, and is written down as one: term, `.snap`, the log's
- *             record with its commit index, and only then the file. Entries behind it stay, so nothing
- *             that was acknowledged is forgotten. Any member may send it, also one that does not lead: it has
- *             applied only what is committed.
- *             A member that runs on a damaged file leaves a note for its next start, which may read too little to
- *             see it.
- * Invariants  R1 the log is locked from open to close. R2 behind a crash at any point the next start succeeds,
- *             or says ERR_DATABASE again. R3 a database that knew more than the log is not replaced: then
- *             the log has lost promises. R4 where the database cannot tell that any more, the log may have been
- *             cut by the same accident: only a database will do that has all which a quorum without this member
- *             calls committed, and no second vote is given in its term.
- * Ownership   open .. close; the damaged file is kept as DB_REPLACE_OLD_FILE, until there is a newer one.
- * Thread      one at a time, while no member runs on the directory; all of it blocks.
- * See         node/db_resync.h; storage-formats 4.4; sim/corruption.c; test/e2e/db_resync_test.py
+ * A member's votes and acknowledgments are in its WAL. Its database is only the result of committed
+ * entries, which the other members have too. Any of them may send it, not only the leader.
+ *
+ * The copy is recorded like a snapshot from the leader: the `.snap` file, the term, the WAL's
+ * snapshot record, and only then the database file. Later WAL entries are kept, so no acknowledged
+ * entry is lost. The corrupt file is kept as DB_REPLACE_OLD_FILE until the next resync.
+ *
+ * A running member that finds corruption writes a resync marker, because the next start may read
+ * too little of the file to notice.
+ *
+ * Invariants:
+ * - R1 The WAL is locked from open to close.
+ * - R2 After a crash at any point, the next start succeeds or returns ERR_DATABASE again.
+ * - R3 A database that is ahead of the WAL is not replaced, because the WAL has then lost
+ *   acknowledged entries.
+ * - R4 If the database is too corrupt to check R3, the same fault may have truncated the WAL. The
+ *   copy must then hold everything that a quorum without this member has committed, and this member
+ *   does not vote again in the sender's term.
+ *
+ * Thread: one at a time, while no member runs on the directory. All functions block. See
+ * storage-formats 4.4; sim/corruption.c; test/e2e/db_resync_test.py.
  */
 #ifndef DRIVER_DB_REPLACE_H
 #define DRIVER_DB_REPLACE_H
@@ -28,10 +34,10 @@
 #define DB_REPLACE_OLD_FILE "member/cairn/db.damaged"
 
 struct db_replace {
-    /* To be read. */
+    /* Read-only for the caller. */
     struct wal_metadata ids;
-    raft_index min_index;  /* the log does not go back to a database before that index */
-    bool is_wal_confirmed; /* by the damaged database; else R4 */
+    raft_index min_index;  /* the WAL cannot continue a database older than this */
+    bool is_wal_confirmed; /* R3 could be checked; otherwise R4 applies */
     char *snap_dir;
     /* Private. */
     struct env_disk *disk;
@@ -39,30 +45,38 @@ struct db_replace {
     struct wal *wal;
     struct wal_contents contents;
     raft_term min_term;
-    bool is_blank; /* the start has made the file, for there was none */
+    bool is_blank; /* the database was missing, and startup created an empty one */
 };
 
-/* text: DRIVER_TEXT_BYTES, why there is no such repair.  config outlives it. */
+/* Locks and reads the WAL. `config` must outlive `out`. On failure, `text` (DRIVER_TEXT_BYTES)
+ * explains why a resync is impossible: ERR_NOT_FOUND for a single member, ERR_CORRUPT for R3, or
+ * the WAL's error. */
 MUST_USE int db_replace_open(const struct driver_config *config, struct db_replace *out,
                              char *text);
-/* 0: the database of this MsgSnap will do.  ERR_GAP: it is too old; ERR_MISMATCH: of another history. */
+/* Returns 0 if the database of the MsgSnap `m` can be used. Returns ERR_GAP if it is too old,
+ * ERR_MISMATCH if it has a different history, or ERR_MALFORMED. */
 MUST_USE int db_replace_check(const struct db_replace *l, const struct raft_message *m);
-/* Once, with one that fits and is there as snap_db_commit leaves it.  Log lane. */
+/* Installs the database of `m`, which must have passed db_replace_check and been stored by
+ * snap_db_commit. Call it at most once. Returns 0 or the disk's error. Thread: WAL. */
 MUST_USE int db_replace_install(struct db_replace *l, const struct raft_message *m,
                                 struct slice v2_json);
+/* Closes the WAL and frees the contents of `l`. */
 void db_replace_close(struct db_replace *l);
 
-/* Why the next start must replace the database, although it may open. Version 0.2.0 reads any note as LOST. */
+/* Why the next start must replace the database, although it may open. Version 0.2.0 reads any
+ * marker as CORRUPT. */
 enum resync_marker {
     RESYNC_MARKER_NONE,
     RESYNC_MARKER_CORRUPT, /* corrupt pages; without a replacement the rest is served */
     RESYNC_MARKER_DIVERGED, /* a majority holds other data; without a replacement nothing is served */
 };
-/* Writes the note durably, or removes it. Returns the disk's error. Both calls block. */
+/* Writes the marker durably, or removes it for RESYNC_MARKER_NONE. Returns the disk's error. A
+ * running member may call it. */
 MUST_USE int resync_marker_set(struct env_disk *disk, const char *data_dir,
                                enum resync_marker marker);
+/* Returns the marker in `data_dir`. An empty or unreadable file counts as DIVERGED. */
 enum resync_marker resync_marker_get(struct env_disk *disk, const char *data_dir);
-/* There was a repair, and nobody has taken the old file away. */
+/* Returns true if the corrupt file of an earlier resync still exists. */
 bool db_replace_has_old_file(struct env_disk *disk, const char *data_dir);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/defrag_stats: tells when the database file was made smaller (backend/online_defrag).
+ * Logs and times the passes of online defragmentation (backend/online_defrag.c).
  */
 #include "base/thread_role.h"
 #include "base/log.h"
@@ -31,7 +31,8 @@ void driver_defrag_report(struct driver *d)
     ensure(t->moved_bytes >= d->defrag.moved_bytes);
     d->stats.moved_bytes += t->moved_bytes - d->defrag.moved_bytes;
     bool is_finished = t->count != d->defrag.count;
-    /* Lost pages end each sweep alike, and one is tried every few seconds. */
+    /* With unrepaired pages, a pass fails with the same error every few seconds. Log it only
+     * once. */
     bool should_log = t->err == 0 || t->err != d->defrag.err || t->was_requested;
     d->defrag = *t;
     if (is_finished && t->was_requested) {

@@ -1,4 +1,8 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The driver's lifecycle, and the execution of Readys in each loop iteration. driver.h describes
+ * the design.
+ */
 #include "driver/driver.h"
 
 #include <stdio.h>
@@ -13,9 +17,10 @@
 #include "snap/snap.h"
 
 enum {
-    READYS_MAX = 64,             /* in one turn, then the loop breathes */
-    READYS_MS = 2,               /* the same; the simulator's clock stands still meanwhile */
-    STARVATION_WINDOW_MS = 5000, /* a pause of the loop alone is none */
+    READYS_MAX = 64, /* per iteration, before yielding to the event loop */
+    /* time limit for the same; the simulator's clock does not advance here */
+    READYS_MS = 2,
+    STARVATION_WINDOW_MS = 5000, /* long enough that one short stall does not count */
     NS_PER_MS = 1000000
 };
 
@@ -96,19 +101,20 @@ static void send_snapshot(struct driver *d, struct core_snapshot_send *s)
     }
     const struct driver_snapshot out = {&m, &s->meta, buf_slice(&s->v2_json), s->view,
                                         s->is_for_resync};
-    s->view = NULL; /* the callee's */
+    s->view = NULL; /* the callee owns it now */
     d->config.on_send_snapshot(d->config.arg, &out);
     core_snapshot_send_free(s);
 }
 
-/* To the other members first: nothing of it waits for the own disk. */
+/* Sends peer messages first, so that replication runs in parallel with the local WAL write (Raft
+ * thesis 10.2.1). */
 static void send_messages(struct driver *d, struct core_ready *rd)
 {
     const struct driver_config *dc = &d->config;
     const struct replica_work *log = &rd->log;
-    /* etcd passes here with everything that raft has ready, alone too. */
+    /* etcd passes these failpoints for every Ready of Raft, even in a single-member cluster. */
     if (log->message_count + log->synced_count == 0 && list_is_empty(&log->appends)) {
-        /* nothing of raft's */
+        /* Raft has no work */
     } else if (core_is_leader(d->core)) {
         FAILPOINT(raftBeforeLeaderSend);
     } else {
@@ -181,8 +187,8 @@ static void set_wake(struct driver *d, uint64_t wake_ms)
     x->ops->timer_start(x, &d->wake, wake_ms > now ? wake_ms - now : 0);
 }
 
-/* What applies for long keeps everybody waiting.  etcd tells it of each request; here requests are
- * applied in one go with their neighbours. */
+/* Calls core_ready and times it, because a slow apply delays all requests. etcd warns per request;
+ * here the entries of a Ready are timed together. */
 static void fetch_ready(struct driver *d, struct core_ready *rd)
 {
     uint64_t limit_ns = d->config.slow_apply_ns;
@@ -215,7 +221,7 @@ static void fetch_ready(struct driver *d, struct core_ready *rd)
 static void run_iteration(void *arg)
 {
     struct driver *d = arg;
-    ensure(d->is_scheduled); /* one at a time is deferred */
+    ensure(d->is_scheduled); /* only one run is deferred at a time */
     d->is_scheduled = false;
     if (d->is_closed) {
         return;
@@ -256,7 +262,7 @@ static void run_iteration(void *arg)
         !d->prealloc.is_running && !d->purge.is_running && d->watch.read == NULL &&
         d->scrub.view == NULL) {
         struct env_exec *x = d->env->exec;
-        x->ops->timer_stop(x, &d->tick); /* no turn may be pending when it is closed */
+        x->ops->timer_stop(x, &d->tick); /* no run may be pending at close */
         x->ops->timer_stop(x, &d->wake);
         x->ops->timer_stop(x, &d->lazy_flush);
         driver_watch_end(d);
@@ -267,7 +273,8 @@ static void run_iteration(void *arg)
     }
 }
 
-/* Whoever is seldom let to work looks healthy between two of its pauses. */
+/* Detects CPU starvation from the accumulated tick delay. A starved member looks healthy between
+ * its stalls. */
 static void starvation_check(struct driver *d, uint64_t took_ms)
 {
     uint64_t due_ms = d->config.heartbeat_ms;
@@ -292,7 +299,8 @@ bool driver_is_cpu_starved(const struct driver *d)
     return d->starvation.is_starved;
 }
 
-/* Heartbeats leave with the turn of a tick: when that is late, elections are near. */
+/* Warns about a late tick on the leader. Heartbeats are sent on ticks, so a late one risks an
+ * election. */
 static void heartbeat_check(struct driver *d)
 {
     uint64_t now = env_mono_ms(d->env), due_ms = 2 * (uint64_t)d->config.heartbeat_ms;

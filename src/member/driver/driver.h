@@ -1,23 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/driver: runs a core over an env: opens the data directory, carries out updates, brings back
- * what was done.  A whole member without sockets; the same for the server and for unit fixtures.
+ * Runs a core on an env: opens the data directory, executes each Ready and reports completions back
+ * to the core.
  *
- * Design      Requests are stepped at once; the end of the loop's turn (exec.defer) takes the
- *             update: appends of the whole turn go to the log lane as one job (one write, one
- *             sync), a batch to the backend lane, reads to the work lane, replies to their owners.
+ * Together they form a complete member without sockets, used by the server and by unit tests.
+ * Requests are passed to the core at once. The Ready is fetched at the end of the loop iteration
+ * (exec.defer), so all appends of one iteration share one WAL write and one fsync. Database batches
+ * go to the backend thread, reads to the worker pool and replies to their owners.
  *
- *                 submit -> core_step      end of turn -> core_ready -> jobs -> done -> core_step
- * ...
+ *     driver_submit -> core_step
+ *     end of the iteration -> core_ready -> jobs -> completions -> core_step
  *
- * Invariants  I1 one log job at a time, appends in order. I2 after a failure nothing more is
- *             written.
- * Ownership   As core.h. driver_close after on_stopped, or (simulated power cut) at any time when
- *             the env's lanes are dead.
- * Thread      main loop.
- * Failure     driver_open: ERR_* and a text that says what to do; ERR_DATABASE where another member's may
- *             help (driver/db_replace.h). Later: on_fatal once.
- * See         architecture.md; storage-formats 4.5, 7; test/unit/core, test/crash.
+ * Usage: driver_open, driver_start, then driver_stop, and driver_close after on_stopped. Request
+ * ownership is as in core.h.
+ *
+ * Invariants:
+ * - I1 At most one WAL job runs, and appends keep their order.
+ * - I2 Nothing is written after a failure.
+ *
+ * Thread: main, unless noted. See architecture.md; storage-formats 4.5, 7; test/unit/core,
+ * test/crash.
  */
 #ifndef DRIVER_DRIVER_H
 #define DRIVER_DRIVER_H
@@ -31,15 +33,15 @@ enum { DRIVER_TEXT_BYTES = 512 };
 struct driver;
 struct watchable_store;
 
-/* A MsgSnap for a peer, with the database that belongs to it. */
+/* An outgoing MsgSnap and its database. */
 struct driver_snapshot {
-    const struct raft_message *message;    /* borrowed; its snapshot points to the same meta */
-    const struct raft_snapshot_meta *meta; /* of what the view shows; borrowed */
+    const struct raft_message *message;    /* borrowed; its snapshot has the same meta */
+    const struct raft_snapshot_meta *meta; /* describes the view; borrowed */
     struct slice v2_json;                  /* borrowed */
-    /* A reference for the callee: the file is bolt_copy_read(backend_view_tx(view), ...), on a work
-     * thread; then backend_view_unpin, on the main loop. */
+    /* The callee owns this reference. It reads the file with bolt_copy_read(backend_view_tx(view),
+     * ...) on a worker, then calls backend_view_unpin on the main thread. */
     struct backend_view *view;
-    bool is_for_resync; /* by driver_serve_resync: no raft may get it */
+    bool is_for_resync; /* from driver_serve_resync; must not reach the receiver's Raft */
 };
 
 struct driver_config {
@@ -47,54 +49,54 @@ struct driver_config {
     const char *name;
     const char *data_dir;
     const char *wal_dir; /* "" = <data_dir>/member/wal */
-    /* First start. */
+    /* Used only at the first start. */
     const char *initial_cluster; /* name=url,... */
     const char *initial_cluster_token;
-    const char *advertise_peer_urls;   /* comma list */
-    const char *advertise_client_urls; /* comma list */
-    /* is_join and no WAL yet: the members as one of them gave them by GET /members, and the cluster
-     * id of its header (peer-protocol 6.2).  For driver_open only. */
+    const char *advertise_peer_urls;   /* comma-separated */
+    const char *advertise_client_urls; /* comma-separated */
+    /* With is_join and no WAL: the members from a peer's GET /members, and the cluster ID from its
+     * response header (peer-protocol 6.2). Used only during driver_open. */
     const struct membership *existing;
     uint64_t existing_cluster_id;
-    struct auth_tokens *tokens;             /* outlives the driver; NULL: nobody can log in */
+    struct auth_tokens *tokens; /* outlives the driver; NULL: authentication always fails */
     const struct url_resolver *resolver;    /* NULL: URLs are compared as text */
     bool is_join;                           /* --initial-cluster-state existing */
-    enum compat_version new_compat_version; /* of a new directory; 0 = the newest */
-    bool auto_upgrade;                      /* core_config */
+    enum compat_version new_compat_version; /* of a new data directory; 0 = the newest */
+    bool auto_upgrade;                      /* see core_config */
     bool force_new_cluster;
-    bool discards_v2_data; /* core_config */
+    bool discards_v2_data; /* see core_config */
     uint32_t heartbeat_ms;
     uint32_t election_ms;
     uint64_t request_bytes_max;
     uint32_t txn_ops_max;
     int64_t quota_bytes;        /* 0 = default, negative = none */
-    uint64_t quota_floor_bytes; /* core_config; 0 = default */
+    uint64_t quota_floor_bytes; /* see core_config; 0 = default */
     uint64_t snapshot_count;    /* 0 = default */
     uint64_t snapshot_catchup;
     uint32_t max_snapshots;
     uint32_t max_wals;
     uint64_t batch_interval_ms; /* 0 = default */
-    uint64_t slow_apply_ns;     /* a turn that applies for longer is told; 0: none */
+    uint64_t slow_apply_ns;     /* a Ready that applies for longer is logged; 0: never */
     uint32_t batch_ops;
-    uint64_t space_memory_ms; /* as backend_options; tests take small ones */
+    uint64_t space_memory_ms; /* see backend_options, also for the next field */
     uint64_t space_spare_bytes;
-    uint64_t index_bytes_min;     /* db_generation_options */
-    uint64_t scrub_ms;            /* all of the database file is read in that time; 0: never */
-    uint64_t freelist_scan_bytes; /* read at once for its free pages behind a start; 0 = default */
+    uint64_t index_bytes_min;     /* see db_generation_options */
+    uint64_t scrub_ms;            /* duration of one scrub pass; 0: no scrubbing */
+    uint64_t freelist_scan_bytes; /* per step of the free page scan after startup; 0 = default */
     uint32_t compaction_batch;
     uint64_t compaction_sleep_ms;
-    uint64_t
-        background_io_bytes; /* a second, at most, for all upkeep of the file (base/rate_limiter.h); 0 = default */
-    bool compact_hash_check; /* core_config */
+    /* background I/O limit per second (base/rate_limiter.h); 0 = default */
+    uint64_t background_io_bytes;
+    bool compact_hash_check; /* see core_config */
     size_t page_cache_bytes;
-    uint32_t range_refill_items; /* of an answer, looked ahead; 0 = default, also here */
-    uint32_t write_keys;         /* that are deleted in one step */
-    uint64_t wal_segment_bytes;  /* 0 = default; tests take small ones */
-    size_t log_bytes_max;        /* of the log in memory; 0 = LIMIT_RAFT_LOG_BYTES */
-    uint64_t message_bytes_max;  /* of entries in a raft message; 0 = default */
-    uint64_t boot_defrag_bytes;  /* so much free: defragment before the start; 0: never */
-    uint32_t max_learners;       /* 0: none */
-    bool ignore_unknown_members; /* apply_options */
+    uint32_t range_refill_items; /* look-ahead of a range response; 0 = default */
+    uint32_t write_keys;         /* keys deleted per step; 0 = default */
+    uint64_t wal_segment_bytes;  /* 0 = default */
+    size_t log_bytes_max;        /* of the in-memory Raft log; 0 = LIMIT_RAFT_LOG_BYTES */
+    uint64_t message_bytes_max;  /* entry bytes per Raft message; 0 = default */
+    uint64_t boot_defrag_bytes;  /* defragment at startup if this much is free; 0: never */
+    uint32_t max_learners;       /* 0: no learners */
+    bool ignore_unknown_members; /* see apply_options */
     bool no_strict_reconfig_check;
     bool no_initial_tick_advance;
     bool no_sync;
@@ -104,125 +106,150 @@ struct driver_config {
     bool lease_checkpoints;  /* gates LeaseCheckpoint, LeaseCheckpointPersist */
     bool lease_checkpoints_persist;
     uint32_t lease_checkpoint_ms; /* 0: LEASE_CHECKPOINT_MS */
-    bool is_read_only;            /* core_config */
+    bool is_read_only;            /* see core_config */
 
-    void (*on_ready)(void *arg); /* may serve now; not after driver_stop */
+    void (*on_ready)(void *arg); /* the member may serve; not called once a stop has begun */
+    /* Called at most once. The member must then be stopped. */
     void (*on_fatal)(void *arg, int err, const char *text);
+    /* driver_stop has finished, and driver_close may follow. */
     void (*on_stopped)(void *arg);
 
-    /* For the transport; each may be NULL.  None may call back into the driver but for
-     * driver_submit and driver_stop. */
+    /* Callbacks for the transport. Each may be NULL. Of the functions that change the driver, they
+     * may call only driver_submit and driver_stop. */
 
-    /* To be sent now, in order; borrowed.  RAFT_MSG_SNAP among them is not to be sent: it comes by
+    /* Send these borrowed messages now, in order. Skip RAFT_MSG_SNAP, which arrives through
      * on_send_snapshot. */
     void (*on_messages)(void *arg, const struct raft_message *messages, size_t count);
-    /* driver_snapshot_status must follow, later. */
+    /* Send a snapshot, and report the result later with driver_snapshot_status. */
     void (*on_send_snapshot)(void *arg, const struct driver_snapshot *s);
-    /* core_members() has changed: who is in it, or where they are. */
+    /* core_members() has different members or URLs. */
     void (*on_members_changed)(void *arg);
-    /* Ask all other members for /version, then driver_versions.  Leader only, every 4 s. */
+    /* Request /version from all other members, then call driver_versions. Called on the leader,
+     * every 4 s. */
     void (*on_want_versions)(void *arg);
-    /* A snapshot was installed: core_store, core_backend, core_lessor and core_apply are others.
-     * Plans and views of before go on with what they have. */
+    /* A snapshot was installed, which replaces core_store, core_backend, core_lessor and
+     * core_apply. Open plans and views keep their old data. */
     void (*on_db_replaced)(void *arg);
-    /* The cluster has removed this member: say so and stop. */
+    /* The cluster has removed this member. Log it and stop. */
     void (*on_removed)(void *arg);
-    /* The data files are lost (driver_lost_files): only CORE_VIEW is served from now on. At most once. */
+    /* The data files are lost (driver_lost_files), so only CORE_VIEW is served from now on. Called
+     * at most once. */
     void (*on_fenced)(void *arg);
-    /* Follows on_fenced, unless the member stops first: all applied entries are in the open database file. */
+    /* Follows on_fenced, unless the member stops first. All applied entries are now in the open
+     * database file. */
     void (*on_fenced_flushed)(void *arg);
     void *arg;
 };
 
-/* text: DRIVER_TEXT_BYTES, filled on failure. */
+/* Opens or creates the data directory and builds the core. Blocks. `config` is copied, but what it
+ * points to must outlive the driver.
+ *
+ * On failure, `text` (DRIVER_TEXT_BYTES) explains the error and what to do. ERR_DATABASE means that
+ * the database is corrupt and a peer's copy may help (driver/db_replace.h). */
 MUST_USE int driver_open(const struct driver_config *config, struct driver **out, char *text);
-/* Begins to run; before it, driver_close is all that may follow. */
+/* Starts the timers and the background jobs. Before this call, the driver may only be inspected or
+ * closed. */
 void driver_start(struct driver *d);
-/* The reply comes by r->on_reply, possibly from inside a later turn, never from inside submit. */
+/* Submits a request. r->on_reply is called exactly once, and never from inside this function. */
 void driver_submit(struct driver *d, struct core_request *r);
+/* Cancels a submitted request. Its reply still follows, and a write may still be applied. */
 void driver_cancel(struct driver *d, struct core_request *r);
-/* The flag has another value since the start (a file that was read again).  Then CORE_SET_QUOTA with
- * it: what was set in other ways before does not count any more. */
+/* Records a new value of the quota flag after a configuration reload. Follow it with
+ * CORE_SET_QUOTA, which overrides any quota that was set at run time. */
 void driver_quota_flag_set(struct driver *d, int64_t quota_bytes);
+/* Returns the current value of the quota flag: 0 = default, negative = none. */
 int64_t driver_quota_flag(const struct driver *d);
 
-/* ---- from the transport; all borrowed for the call ---- */
+/* ---- events from the transport; arguments are borrowed ---- */
 
-/* 0, or as core_step.  Not RAFT_MSG_SNAP. */
+/* Delivers a Raft message other than RAFT_MSG_SNAP. Returns 0 or an error of core_step. */
 int driver_message(struct driver *d, const struct raft_message *m);
-/* A MsgSnap whose database is complete and synced as <snap dir>/%016x.snap.db (snap_db_commit). As
- * core_step. */
+/* Delivers a MsgSnap whose database is complete and synced as <snap dir>/%016x.snap.db
+ * (snap_db_commit). Returns 0 or an error of core_step. */
 int driver_snapshot_received(struct driver *d, const struct raft_message *m, struct slice v2_json);
-/* Any thread, before driver_snapshot_received: is the file a database whose index is this one?
- * ERR_CORRUPT and others: refuse it. */
+/* Verifies a received database before driver_snapshot_received: its schema, members, auth data and
+ * all pages. Returns ERR_MISMATCH if its index is not `index`, or ERR_CORRUPT or another error;
+ * reject the snapshot then. Blocks. Thread: any. */
 MUST_USE int driver_snapshot_check(struct env_disk *disk, const char *path, raft_index index);
-/* That member's database is damaged: it is sent this one, by on_send_snapshot, whoever leads.  least: an index that it
- * must have.  ERR_RPC_MEMBER_NOT_FOUND, ERR_RPC_DAMAGED; ERR_GAP: it has not yet; ERR_BUSY. */
+/* Sends this member's database to member `id`, whose own is corrupt, through on_send_snapshot. This
+ * member need not be the leader. Errors:
+ * - ERR_RPC_MEMBER_NOT_FOUND: `id` is not another member.
+ * - ERR_RPC_DAMAGED: the local database is corrupt, diverged or disputed.
+ * - ERR_GAP: `min_index` is not applied yet.
+ * - ERR_BUSY: another snapshot is in flight, or the member is stopping. */
 MUST_USE int driver_serve_resync(struct driver *d, uint64_t id, raft_index min_index);
+/* Reports that a message to peer `id` was dropped. */
 void driver_unreachable(struct driver *d, uint64_t id);
+/* Reports the result of on_send_snapshot for peer `id`. */
 void driver_snapshot_status(struct driver *d, uint64_t id, bool has_failed);
-/* On each change.  Peers begin as not active. */
+/* Reports each change of a peer's connection state. Peers start as inactive. */
 void driver_peer_active(struct driver *d, uint64_t id, bool is_active);
-/* The answers to on_want_versions. */
+/* Delivers the responses for on_want_versions. */
 void driver_versions(struct driver *d, const struct core_member_version *versions, size_t count);
-/* <data dir>/member/snap, for received databases. */
+/* Returns <data dir>/member/snap, where received databases are stored. Borrowed. */
 const char *driver_snap_dir(const struct driver *d);
 
-/* Its process has ended, as far as can be seen from here. */
+/* Reports that the process of peer `id` appears to have exited. */
 void driver_peer_down(struct driver *d, uint64_t id);
 
 /* Reports that a majority holds other data than this member (core_is_diverged). */
 void driver_diverged(struct driver *d);
 
-/* Hands over leadership, and serves on; driver_stop follows. */
+/* Starts a leadership transfer and keeps serving. driver_stop must follow. */
 void driver_prepare_stop(struct driver *d);
-/* Nobody new comes: hands over leadership, finishes what was accepted, commits everything, then
- * on_stopped. */
+/* Stops gracefully: transfers leadership, finishes the accepted requests and commits everything.
+ * Then calls on_stopped. */
 void driver_stop(struct driver *d);
-/* No turn may be pending: not right after submit, cancel or stop while the loop will run on. */
+/* Closes the files and frees the driver. Call it after on_stopped, before driver_start, or after a
+ * simulated power failure has killed the env's threads. No deferred work may be pending, so do not
+ * call it right after submit, cancel or stop while the loop still runs. */
 void driver_close(struct driver *d);
 
+/* Returns the core; borrowed. */
 struct core *driver_core(struct driver *d);
-/* Watchers of the store: driver_watch_kick after adding one or unblocking a stream. */
+/* Returns the store's watchers; borrowed. */
 struct watchable_store *driver_watch_hub(struct driver *d);
+/* Schedules the delivery of watch events. Call it after adding a watcher or unblocking a stream. */
 void driver_watch_kick(struct driver *d);
+/* Returns the env from the configuration. */
 struct env *driver_env(struct driver *d);
-/* Of the whole member, for all that go by it; valid until driver_close. */
+/* Returns the member's current compatibility version. The pointer is valid until driver_close. */
 const struct compat_state *driver_compat_version(const struct driver *d);
 
-/* When the entry with this index was there, durable here, committed, applied, on the scale of
- * mono_ns; 0: too long ago.  For who was just answered. */
+/* Returns when the entry `index` was appended, durable, committed and applied, in mono_ns. A field
+ * is 0 if that is too long ago or has not happened. Meant for requests that have just completed. */
 struct core_log_positions driver_entry_times(const struct driver *d, uint64_t index);
 
-/* What metrics count. */
+/* Counters and state for metrics and health conditions. */
 struct driver_stats {
     uint64_t wal_syncs;
-    uint64_t wal_sync_ns; /* of the last one */
+    uint64_t wal_sync_ns; /* duration of the last one */
     uint64_t commits;
     uint64_t commit_ns;
     uint64_t wal_bytes;
-    uint64_t moved_bytes;      /* of the database, to make its file smaller */
-    uint64_t corrupt_pages;    /* of pages, that the disk did not return as they were written */
-    uint64_t unrepaired_pages; /* of them, now, whose contents are not known */
-    uint64_t scrubbed_ms; /* env_mono_ms when all of the database file had been read; 0: not yet */
+    uint64_t moved_bytes;      /* moved by online defragmentation */
+    uint64_t corrupt_pages;    /* corrupt pages (with their overflow) found so far */
+    uint64_t unrepaired_pages; /* those whose contents are still unknown */
+    uint64_t scrubbed_ms;      /* env_mono_ms at the end of the last scrub pass; 0: none yet */
     uint64_t slow_applies;
-    uint64_t late_heartbeats;  /* a leader's turn came later than two heartbeats after the last */
-    bool has_lost_wal_segment; /* wal_has_lost_segment */
+    uint64_t late_heartbeats;  /* leader ticks that were more than two intervals apart */
+    bool has_lost_wal_segment; /* see wal_has_lost_segment */
     int wal_preallocation_err; /* of the last attempt to create the next WAL segment */
 };
+/* Returns the live counters; borrowed. */
 const struct driver_stats *driver_stats(const struct driver *d);
 /* NULL, or a description of the removed or replaced file that has fenced this member. Valid until
  * driver_close. */
 const char *driver_lost_files(const struct driver *d);
-/* In the last seconds it came to its work less than half of the time. */
+/* Returns true if the ticks were late for more than half of the last 5 s window. */
 bool driver_is_cpu_starved(const struct driver *d);
-/* Pages of the database are lost, and none has come back for half a minute: it needs a person. */
+/* Returns true if corrupt pages remain and none was repaired for 30 s. An operator must act. */
 bool driver_has_unrepaired_pages(const struct driver *d);
 enum { DRIVER_REPAIR_WAIT_MS = 200 };
-/* A job has met a page that the disk has lost, and that another member may have: is it to be run again,
- * after DRIVER_REPAIR_WAIT_MS? */
+/* Returns true if a job that failed with `err` hit a corrupt page that a peer may repair. The
+ * caller then retries it after DRIVER_REPAIR_WAIT_MS. `tries` is the number of retries so far. */
 bool driver_waits_for_page(const struct driver *d, int err, unsigned tries);
-/* Called with each duration: metrics histograms.  May be NULL. */
+/* The operations whose durations the timing hook reports. */
 enum driver_timing {
     DRIVER_WAL_SYNC,
     DRIVER_WAL_WRITE,
@@ -231,26 +258,30 @@ enum driver_timing {
     DRIVER_SNAP_SAVE,
     DRIVER_HASH_ALL,
     DRIVER_HASH_REV,
-    DRIVER_COMPACTION /* from its begin until its last record is taken out */
+    DRIVER_COMPACTION /* from its start until its last record is removed */
 };
+/* Returns true while a requested defragmentation runs. */
 bool driver_is_defragmenting(const struct driver *d);
+/* Sets the callback that receives each duration in nanoseconds, for histograms. It may be NULL. */
 void driver_timing_hook(struct driver *d,
                         void (*hook)(void *arg, enum driver_timing timing, uint64_t ns), void *arg);
-/* Where the time of a write went, on the member that was asked for it. */
+/* The stages of a write's latency, on the member that received it. */
 enum driver_stage {
-    DRIVER_STAGE_QUEUE, /* until it is on its way into this member's log (not the leader: there and
-                          * back) */
-    DRIVER_STAGE_WAL,   /* until it is durable there */
-    DRIVER_STAGE_PEERS, /* until enough others have it, and its turn comes */
-    DRIVER_STAGE_APPLY, /* with its neighbours */
-    DRIVER_STAGE_RESPONSE, /* until all answers of the turn are given to their connections */
+    /* until its WAL write starts; on a follower this includes the round trip to the leader */
+    DRIVER_STAGE_QUEUE,
+    DRIVER_STAGE_WAL,   /* until it is locally durable */
+    DRIVER_STAGE_PEERS, /* until it is committed and applying starts */
+    DRIVER_STAGE_APPLY, /* applying, together with the rest of its Ready */
+    /* until all responses of the Ready are passed to their connections */
+    DRIVER_STAGE_RESPONSE,
     DRIVER_STAGE_COUNT
 };
-/* count requests took about so long. */
+/* Reports that `count` requests each spent about `ns` in `stage`. */
 typedef void (*driver_stage_fn)(void *arg, enum driver_stage stage, uint64_t ns, uint64_t count);
-/* Once; without it nothing is measured. */
+/* Enables the measurement of write latency by stage. Call it at most once. */
 void driver_stages_hook(struct driver *d, driver_stage_fn hook, void *arg);
-/* Called with what a turn has applied, and how long that took. */
+/* Sets the callback that receives the request counts and the duration of each Ready that applied
+ * entries. */
 void driver_applied_hook(struct driver *d,
                          void (*hook)(void *arg, const struct core_apply_count *kinds, size_t count,
                                       uint64_t ns),

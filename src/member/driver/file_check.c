@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/file_check: detects that the member's data files were removed or replaced, and polls the free disk space.
+ * Detects that the member's data files were removed or replaced, and polls the free disk space.
  *
- * Problem     Writes to an open file succeed after its name is gone, so the member would acknowledge
- *             data that no restart can find.
- * Design      Every WAL job first verifies the active segment (jobs.c). A timer forces such a job on an
- *             idle member, and checks the database file on the backend lane, where no commit or
- *             snapshot installation can run at the same time. A lost file fences the member (stop.c).
- *             The process does not exit, because it holds the last open copy of the data.
- * Invariants  Fencing is final. A fenced member writes only through descriptors that it already has,
- *             because the paths may belong to another member by now.
- * Thread      main loop; check_run: backend lane.
- * See         test/e2e/lost_files_test.py
+ * Writes to an open file succeed after it is unlinked, so the member would acknowledge data that no
+ * restart can find.
+ *
+ * Every WAL job first verifies the active segment (jobs.c). A timer forces such a job on an idle
+ * member. It also checks the database file on the backend thread, where no commit or snapshot
+ * installation can run concurrently. A lost file fences the member (core/stop.c). The process does
+ * not exit, because it holds the last open copy of the data.
+ *
+ * Invariants: fencing is final. A fenced member writes only through descriptors that it already
+ * has, because the paths may belong to another member by now.
+ *
+ * Thread: main; check_run runs on the backend thread. See test/e2e/lost_files_test.py.
  */
 #include <stdio.h>
 

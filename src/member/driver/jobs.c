@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/jobs: the driver's work on the lanes: WAL, file commits, cold reads, hashes, purging.
+ * The driver's blocking work: WAL writes, database commits, uncached reads, hashes, snapshot
+ * installation and purging.
  *
- * Problem     Disks block, the main loop must not, and the order of durable steps is a contract.
- * Design      What is to be done in order has one job that is used again (log, commit, spare,
- *             purge, install); what waits meanwhile goes with its next run. Reads have a job each.
- * Invariants  J1 a job's struct is its lane's between submit and done. J2 behind a write that
- *             failed nothing is written, and nothing is told to be durable.
- * Thread      *_run on its lane, everything else on the main loop; asserted.
+ * The main thread must never block on the disk, and durable steps must keep their order. Each kind
+ * of ordered work (WAL, commit, preallocation, purge, installation) therefore has one reusable job,
+ * and work that arrives while it runs goes into its next run. Each read has its own job.
+ *
+ * Invariants:
+ * - J1 Between submission and completion, a job's struct belongs to the thread that runs it.
+ * - J2 After a failed write, nothing is written or reported as durable.
+ *
+ * Thread: the *_run functions run on their background thread, everything else on the main thread.
  */
 #include "base/failpoint.h"
 #include "base/thread_role.h"
@@ -20,19 +24,19 @@
 
 enum {
     HASH_RUN_RECORDS = 100000,
-    HASH_SLICE_BYTES = 1 << 20, /* of a compaction's hash, per run on the work lane */
+    HASH_SLICE_BYTES = 1 << 20, /* of a compaction's hash, per worker run */
     HASH_BUDGET_UNIT_BYTES = 64 << 10,
     HASH_BUDGET_RETRY_MS = 20,
     PREALLOC_RETRY_MS = 1000,
     COMMIT_RETRY_MS = 1000,
     LOG_READ_RETRY_MS = 1000,
-    LAZY_FLUSH_MS = 5, /* from an answer until the log says that its entry is committed */
+    LAZY_FLUSH_MS = 5, /* delay before a deferred commit index is written to the WAL */
 };
 
-/* ---- log lane ---- */
+/* ---- WAL thread ---- */
 
-/* A snapshot from the leader: its database is in place as .snap.db already (storage-formats 4.4).
- */
+/* Records a snapshot from the leader. Its database is already stored as .snap.db (storage-formats
+ * 4.4). */
 static int log_install(struct driver *d, const struct replica_install *in)
 {
     ensure(in->meta.index > 0);
@@ -47,14 +51,16 @@ static int log_install(struct driver *d, const struct replica_install *in)
     return err;
 }
 
-/* How far the log is committed is no news that anybody waits for: it goes with the next write, or a
- * little later by itself.  A single client would wait for two jobs of the lane in place of one. */
+/* Returns true if nothing waits for this append, which only advances the commit index. It is
+ * written with the next append or after LAZY_FLUSH_MS. Otherwise a single client would wait for two
+ * WAL jobs per write. */
 static bool is_deferrable(const struct replica_append *a)
 {
     return !a->must_sync && !a->needs_ack && a->message_count == 0;
 }
 
-/* And the next write takes it along: one call for both. */
+/* Merges a deferrable hard state into the next append, which saves a call. Returns true if it
+ * did. */
 static bool merge_into_next(const struct driver *d, const struct replica_append *a)
 {
     if (!is_deferrable(a) || a->entry_count > 0 || a->install != NULL ||
@@ -92,7 +98,7 @@ static int log_append_all(struct driver *d, bool *must_sync)
     return err != 0 ? err : wal_write(d->wal);
 }
 
-/* Behind the sync of an installation: what only the old log needed. */
+/* After a snapshot installation is synced, releases the WAL segments that it made obsolete. */
 static void log_release(struct driver *d)
 {
     ensure(d->log.append_err == 0);
@@ -100,7 +106,8 @@ static void log_release(struct driver *d)
         const struct replica_append *a = LIST_ENTRY(n, struct replica_append, node);
         if (a->install != NULL) {
             FAILPOINT(raftBeforeApplySnap);
-            FAILPOINT(raftAfterApplySnap); /* raft's own copy is in memory: no step between them */
+            /* Raft's copy is in memory, so both failpoints are at one place */
+            FAILPOINT(raftAfterApplySnap);
             wal_release_to(d->wal, a->install->meta.index);
             FAILPOINT(raftAfterWALRelease);
         }
@@ -113,7 +120,7 @@ static int log_save(struct driver *d, const struct replica_save *s)
     int err =
         snap_save(d->env->disk, d->snap_dir, buf_slice(&s->v2_json), &s->meta, d->log.emission);
     if (err == ERR_NO_SPACE) {
-        return ERR_AGAIN; /* the log names no such file yet, and has all that a start needs */
+        return ERR_AGAIN; /* safe to retry: the WAL does not reference the file yet */
     }
     if (err == 0) {
         FAILPOINT(raftBeforeWALSaveSnaphot);
@@ -126,7 +133,8 @@ static int log_save(struct driver *d, const struct replica_save *s)
     return err;
 }
 
-/* Without bytes it was the look at the disk that an idle member takes. */
+/* Reports the fsync latency to the I/O priority mechanism. A sync without bytes is an idle member's
+ * disk probe. */
 static void report_io_latency(const struct driver *d, uint64_t bytes, uint64_t sync_ns)
 {
     if (bytes == 0 || d->has_separate_wal_dir || d->config.no_sync) {
@@ -172,8 +180,8 @@ static void log_write_and_save(struct driver *d)
     }
 }
 
-/* The WAL is verified before every write, so no request that arrives after a removal is acknowledged. It is
- * verified again after an error, which a removal during the job would cause. */
+/* The WAL is verified before every write, so no request that arrives after a removal is
+ * acknowledged. It is verified again after an error, which a removal during the job would cause. */
 static void log_run(struct env_job *job)
 {
     assert_thread(THREAD_WAL);
@@ -233,7 +241,8 @@ static void log_report_appended(struct driver *d)
 
 static void prealloc_submit(struct driver *d);
 
-/* Log and database may lie on two disks; either is enough. */
+/* Reports changes of the disk space state to the core. The WAL and the database may be on different
+ * disks, and either one counts. */
 static void report_space(struct driver *d)
 {
     bool is_low = d->is_wal_low || d->commit.is_low_on_space;
@@ -256,8 +265,8 @@ static void log_done(struct env_job *job)
     if (l->lost_err != 0) {
         driver_fence(d, "the active WAL segment", d->wal_dir, l->lost_err);
     } else if (l->save != NULL && l->append_err == 0 && l->save_err == ERR_NOT_FOUND) {
-        driver_fence(d, "a data file", d->snap_dir,
-                     l->save_err); /* before file_check.c has noticed */
+        /* before file_check.c has noticed */
+        driver_fence(d, "a data file", d->snap_dir, l->save_err);
     }
     l->is_running = false;
     if (l->has_prealloc) {
@@ -301,7 +310,7 @@ static void log_done(struct env_job *job)
     driver_schedule(d);
 }
 
-/* After a failure nothing is written any more: what waits is answered, not tried. */
+/* After a failure, fails the waiting appends and the snapshot without writing them (J2). */
 static void log_fail_pending(struct driver *d)
 {
     ensure(d->is_failed || d->log.has_failed);
@@ -362,7 +371,8 @@ void driver_wal_start(struct driver *d)
         list_remove(n);
         list_push_back(&l->appends, n);
     }
-    d->env->exec->ops->timer_stop(d->env->exec, &d->lazy_flush); /* all goes with this job */
+    /* this job writes the deferred appends too */
+    d->env->exec->ops->timer_stop(d->env->exec, &d->lazy_flush);
     driver_stages_writing(d, &l->appends);
     l->save = d->save;
     d->save = NULL;
@@ -379,7 +389,7 @@ void driver_wal_start(struct driver *d)
     d->env->exec->ops->submit(d->env->exec, ENV_THREAD_WAL, &l->job);
 }
 
-/* ---- the next segment, ahead ---- */
+/* ---- WAL segment preallocation ---- */
 
 static void prealloc_run(struct env_job *job)
 {
@@ -406,7 +416,8 @@ static void prealloc_submit(struct driver *d)
     d->env->exec->ops->submit(d->env->exec, ENV_THREAD_WORKER, &d->prealloc.job);
 }
 
-/* Writes stand still for want of space: only a new try can tell that there is some again. */
+/* While writes are rejected for lack of space, only a new attempt can detect that space is
+ * available again. */
 void driver_prealloc_retry(struct driver *d)
 {
     bool is_missing = d->is_wal_low || d->stats.wal_preallocation_err != 0;
@@ -424,7 +435,7 @@ void driver_prealloc_start(struct driver *d)
     }
 }
 
-/* ---- backend lane ---- */
+/* ---- backend thread ---- */
 
 static void commit_run(struct env_job *job)
 {
@@ -437,7 +448,7 @@ static void commit_run(struct env_job *job)
     d->commit.free_bytes = driver_free_bytes(d);
 }
 
-/* What is in the log is safe there; the batch stays as it is until the disk takes it. */
+/* Keeps the batch for a retry after ENOSPC. Its entries are safe in the WAL meanwhile. */
 static void commit_wait(struct driver *d)
 {
     if (!d->commit.is_low_on_space) {
@@ -515,7 +526,7 @@ void driver_commit_drop(struct driver *d)
     }
 }
 
-/* ---- work lane ---- */
+/* ---- worker pool ---- */
 
 /* The hash of a compaction is read in slices, within the background I/O budget. */
 struct hash_progress {
@@ -530,13 +541,13 @@ struct work_job {
     struct driver *driver;
     struct core_job *core_job;
     struct wal_cursor cursor;  /* LOG_READ */
-    int64_t quota_flag_bytes;  /* KEEP_QUOTA */
+    int64_t quota_flag_bytes;  /* SAVE_QUOTA */
     struct hash_progress hash; /* HASH of a compaction */
     uint64_t ns;
-    struct env_timer
-        retry; /* FETCH: a lost page was met; LOG_READ: it failed again; HASH: no budget */
+    /* FETCH: hit a corrupt page; LOG_READ: failed repeatedly; HASH: no budget */
+    struct env_timer retry;
     unsigned tries;
-    const struct db_generation *db; /* that the job reads; its view keeps it open */
+    const struct db_generation *db; /* the database that the job reads; its view keeps it open */
 };
 
 struct view_records {
@@ -612,7 +623,7 @@ static int run_hash(struct work_job *w)
     return err;
 }
 
-/* What belongs to the database that the view shows, out of the view itself. */
+/* Reads the snapshot's index, term, members and v2 JSON from its view. */
 static int send_fill(struct core_snapshot_send *s)
 {
     ensure(s->view != NULL);
@@ -627,7 +638,7 @@ static int send_fill(struct core_snapshot_send *s)
         err = membership_conf_state(&ms, &s->meta.conf);
     }
     if (err == 0 && (schema.consistent_index == 0 || schema.term == 0)) {
-        err = ERR_AGAIN; /* a file of 3.5 without a term: after the next commit */
+        err = ERR_AGAIN; /* a file from etcd 3.5 has no term until the next commit */
     }
     if (err == 0) {
         s->meta.index = schema.consistent_index;
@@ -690,7 +701,7 @@ static void work_run(struct env_job *j)
     w->ns = driver_now_ns(w->driver) - t0;
 }
 
-/* Of this member, else a free one, else any. */
+/* Returns the follower's cursor. Otherwise takes an unused slot, or evicts one. */
 static struct wal_read_cursor *cursor_of(struct driver *d, uint64_t to)
 {
     ensure(to != 0);
@@ -807,7 +818,7 @@ void driver_job_start(struct driver *d, struct core_job *job)
     d->env->exec->ops->submit(d->env->exec, ENV_THREAD_WORKER, &w->job);
 }
 
-/* ---- a received database (storage-formats 4.4 step 3) ---- */
+/* ---- snapshot installation (storage-formats 4.4 step 3) ---- */
 
 static void install_run(struct env_job *job)
 {
@@ -865,7 +876,7 @@ void driver_install_start(struct driver *d, struct replica_install *install)
 {
     struct install_job *in = &d->install;
     ensure(in->install == NULL);
-    ensure(d->commit.batch == NULL); /* nobody writes the file */
+    ensure(d->commit.batch == NULL); /* no commit is running */
     in->install = install;
     in->db = mem_alloc(sizeof(*in->db));
     db_generation_init(in->db, &d->db_options);
@@ -919,8 +930,8 @@ int driver_snapshot_check(struct env_disk *disk, const char *path, raft_index in
         err = check_auth(tx);
     }
     if (err == 0) {
-        /* Whoever sends it may not know yet what his disk has lost, and the own database is gone
-         * when this one is in its place. */
+        /* Verify every page. The sender may not know of its own corruption, and installing this
+         * file destroys the local database. */
         err = bolt_scrub_all(tx);
     }
     membership_deinit(&ms);
@@ -929,7 +940,7 @@ int driver_snapshot_check(struct env_disk *disk, const char *path, raft_index in
     return err;
 }
 
-/* ---- old files ---- */
+/* ---- purging old files ---- */
 
 static void purge_run(struct env_job *job)
 {
@@ -941,7 +952,7 @@ static void purge_run(struct env_job *job)
         err = snap_purge(disk, d->snap_dir, d->config.max_snapshots);
     }
     if (err != 0) {
-        /* Old files left behind harm nobody; the next purge tries again. */
+        /* Leftover files are harmless, and the next purge retries. */
         log_warn("failed to purge old files", LOG_STR("dir", d->wal_dir), LOG_ERR(err));
     }
 }

@@ -1,48 +1,46 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/latency_stages: where the time of writes went.
+ * Measures write latency by stage, for metrics.
  *
- * Problem     A slow write may have waited for the main loop, the disk, the other members or its
- *             neighbours; a look at the clock at each step of each request would cost more than
- *             it tells.
- * Design      Entries become durable by jobs of the log lane, and are applied and answered by
- *             turns. So there is a mark for each job, and a turn's requests of one job count
- *             alike, with the waiting of the first one.
- * Invariants  T1 marks rise in index; what a new leader writes over takes its marks along. T2 there
- *             is none for what was applied before this turn.
+ * Reading the clock at every stage of every request would cost too much. Entries become durable per
+ * WAL job, and are applied and completed per Ready. This file therefore keeps one sample per WAL
+ * job. All requests of one job and one Ready are reported with the latency of the first.
+ *
+ * Invariants:
+ * - T1 Samples ascend by index. Those of entries that a new leader overwrites are dropped.
+ * - T2 No sample remains for entries that were applied before the current Ready.
  */
 #include "base/thread_role.h"
 #include "driver/internal.h"
 
-enum {
-    SAMPLES_MAX = 1024
-}; /* jobs ahead of what is applied; above, the last one stands for more */
+/* WAL jobs ahead of the applied index; further ones extend the last sample */
+enum { SAMPLES_MAX = 1024 };
 
-/* One job: entries up to last, behind those of the mark before. */
+/* One WAL job. It covers the entries after the previous sample, up to `last`. */
 struct wal_sample {
     raft_index last;
-    uint64_t begun_ns; /* the first of them waited for the lane */
+    uint64_t begun_ns; /* when its first entry began to wait for the WAL thread */
     uint64_t durable_ns;
 };
 
-/* Requests of one mark that one turn answers. */
+/* The requests of one sample that complete in one Ready. */
 struct reply_group {
-    const struct wal_sample *sample; /* NULL: none */
-    uint64_t submitted_ns;           /* of the first */
+    const struct wal_sample *sample; /* NULL: the group is empty */
+    uint64_t submitted_ns;           /* of the first request */
     uint64_t count;
 };
 
 struct driver_stages {
     driver_stage_fn hook;
     void *arg;
-    struct wal_sample samples[SAMPLES_MAX]; /* a ring */
+    struct wal_sample samples[SAMPLES_MAX]; /* ring buffer */
     size_t first;
     size_t count;
-    uint64_t waiting_ns;     /* since when entries wait for the lane; 0: none do */
-    uint64_t apply_begin_ns; /* of the last turn that applied something: its begin */
-    uint64_t apply_end_ns;   /* ... and its end */
+    uint64_t waiting_ns;     /* since when appends wait for the WAL thread; 0: none do */
+    uint64_t apply_begin_ns; /* of the last Ready that applied entries */
+    uint64_t apply_end_ns;
     struct reply_group group;
-    uint64_t replied; /* in this turn */
+    uint64_t replied; /* requests completed in this Ready */
 };
 
 static struct wal_sample *sample_at(struct driver_stages *s, size_t i)
@@ -150,7 +148,7 @@ static void group_end(struct driver_stages *s)
     s->group = (struct reply_group){.sample = NULL};
 }
 
-/* What is applied is answered in its order: the first mark that reaches it is its own. */
+/* Replies arrive in index order, so the first sample that covers the entry is the right one. */
 void driver_stages_reply(struct driver *d, const struct core_request *r)
 {
     struct driver_stages *s = d->stages;
@@ -162,7 +160,7 @@ void driver_stages_reply(struct driver *d, const struct core_request *r)
         s->first = (s->first + 1) % SAMPLES_MAX;
         s->count--;
     }
-    if (s->count == 0) { /* written before anybody wanted to know */
+    if (s->count == 0) { /* written before the hook was set */
         return;
     }
     if (s->group.sample == NULL) {

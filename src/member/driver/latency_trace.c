@@ -14,7 +14,7 @@ void latency_trace_add(struct latency_trace *trace, uint64_t now_ns,
     if (trace->count > 0 && is_equal(&last->positions, &positions)) {
         return;
     }
-    /* The one before the last is far enough from this one: the last gives way. */
+    /* The second newest sample is still recent, so overwrite the newest one. */
     const struct latency_sample *older = &trace->ring[(trace->count - 2) % LATENCY_TRACE_SAMPLES];
     if (trace->count > 1 && now_ns - older->ns < LATENCY_TRACE_MIN_NS) {
         *last = (struct latency_sample){now_ns, positions};
@@ -24,7 +24,8 @@ void latency_trace_add(struct latency_trace *trace, uint64_t now_ns,
         (struct latency_sample){now_ns, positions};
 }
 
-/* Marks from the newest on: the times of the oldest ones that are at or behind the entry. */
+/* Walks backward from the newest sample and keeps, per stage, the oldest time that covers the
+ * entry. */
 struct core_log_positions latency_trace_lookup(const struct latency_trace *trace, uint64_t index)
 {
     struct core_log_positions times = {0};
@@ -39,6 +40,6 @@ struct core_log_positions latency_trace_lookup(const struct latency_trace *trace
         times.committed = sample->positions.committed >= index ? sample->ns : times.committed;
         times.applied = sample->positions.applied >= index ? sample->ns : times.applied;
     }
-    times.last = 0; /* it may have been there for long */
+    times.last = 0; /* the entry may be older than the ring */
     return times;
 }

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/latency_trace: how far the log was, and when: tells later where the time of a slow write went.
+ * Records the log positions over time, so that the latency of a slow write can be broken down
+ * afterwards.
  *
- * Problem     Which request will have been slow is known at its end; noting the time of each step
- *             of each request would cost all of them.
- * Design      A ring of moments, one a turn of the driver at most. The time at which an entry
- *             reached a stage is that of the first mark that is at or behind it.
- * Thread      main loop.   Time comes as an argument.
- * Limits      LATENCY_TRACE_SAMPLES moments, LATENCY_TRACE_MIN_NS apart under load: a second at least.
+ * A request is known to be slow only when it ends, and timestamping every stage of every request
+ * would slow down all of them. Instead, a ring buffer holds at most one sample per Ready. An entry
+ * reached a stage at the time of the first sample whose position is at or past its index.
+ *
+ * Under load, samples are merged until they are about LATENCY_TRACE_MIN_NS apart, so the ring
+ * covers at least half a second. Zero-initialize the struct.
+ *
+ * Thread: main.
  */
 #ifndef DRIVER_LATENCY_TRACE_H
 #define DRIVER_LATENCY_TRACE_H
@@ -22,13 +25,15 @@ struct latency_sample {
 };
 
 struct latency_trace {
-    uint64_t count; /* ever made: the last ones are there */
+    uint64_t count; /* total samples added; the ring holds the newest */
     struct latency_sample ring[LATENCY_TRACE_SAMPLES];
 };
 
+/* Records the positions at the monotonic time `now_ns`, unless they are unchanged. */
 void latency_trace_add(struct latency_trace *trace, uint64_t now_ns,
                        struct core_log_positions positions);
-/* Each field: when the entry was so far; 0: before the first mark, or not yet. */
+/* Returns, in each field, the time in ns at which the entry `index` reached that stage. A field is
+ * 0 if that has not happened. `last` is also 0 if the entry is older than the ring. */
 struct core_log_positions latency_trace_lookup(const struct latency_trace *trace, uint64_t index);
 
 #endif

@@ -69,7 +69,8 @@ int64_t quota_file_load(struct env_disk *disk, const char *data_dir, int64_t fla
         log_warn("the quota that was set while the member ran cannot be read: the flag's counts",
                  LOG_STR("path", path), LOG_ERR(err));
     } else if (q.flag_bytes != flag_bytes) {
-        (void)disk->ops->unlink(disk, path); /* or it would count again with the old flag */
+        /* otherwise it would apply again if the old flag value returned */
+        (void)disk->ops->unlink(disk, path);
         q.quota_bytes = flag_bytes;
     } else if (q.quota_bytes != flag_bytes) {
         log_info("the quota is what it was set to while the member ran",

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/quota_file: a quota that was changed while the member ran, for its next start.
+ * Persists a quota that was changed at run time, so that it survives a restart.
  *
  *     <data dir>/member/cairn/quota     {"quota":17179869184,"flag":8589934592}
  *
- * Design      It stands beside the flag's value of that time: as long as the flag says the same, the
- *             change holds; whoever gives another flag means that. No etcd looks into the folder.
- * Thread      any, one at a time a directory.
+ * The file also records the value that the quota flag had at the time. The stored quota applies
+ * only while the flag keeps that value, so a changed flag wins. etcd ignores the directory.
+ *
+ * Thread: any, but only one per data directory. The file functions block.
  */
 #ifndef DRIVER_QUOTA_FILE_H
 #define DRIVER_QUOTA_FILE_H
@@ -15,18 +16,21 @@
 
 struct quota_file {
     int64_t quota_bytes;
-    int64_t flag_bytes; /* as it was given: 0 = default */
+    int64_t flag_bytes; /* as given; 0 = default */
 };
 
 enum { QUOTA_FILE_BYTES_MAX = 4096 };
 
+/* Appends the file's JSON line to `out`. */
 void quota_file_format(const struct quota_file *q, struct buf *out);
-/* ERR_MALFORMED. */
+/* Parses the file's contents. Returns ERR_MALFORMED for invalid JSON or a missing field. */
 MUST_USE int quota_file_parse(struct slice text, struct quota_file *out);
-/* Durable when it returns 0. */
+/* Writes the file durably. Returns 0 or the disk's error. */
 MUST_USE int quota_file_write(struct env_disk *disk, const char *data_dir,
                               const struct quota_file *q);
-/* The quota to start with; a file beside another flag goes. */
+/* Returns the quota to start with: the stored one if it was saved with the same `flag_bytes`,
+ * otherwise `flag_bytes`. Removes a file with a different flag value, and logs an unreadable
+ * one. */
 int64_t quota_file_load(struct env_disk *disk, const char *data_dir, int64_t flag_bytes);
 
 #endif

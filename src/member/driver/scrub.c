@@ -1,20 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/scrub: all of the database file is read every few days, and damage is told.
+ * The background scrub: reads the whole database file every few days, and reports corruption.
  *
- * Problem     What a disk has lost shows when somebody asks for it, which may be when the other members
- *             have lost it, too.
- * Design      A step of STEP_BYTES by a work thread, then a pause, so that one way over the file takes
- *             the time that was set: 14 KB a second of 8 GB in a week. Each step reads the newest state, so
- *             nothing is held. What is found and can be mended is written anew by ordinary commits
- *             (backend/online_defrag).
- *             Behind a start that has read almost nothing the first way over the file also finds its free
- *             pages (bolt_db_freelist_state): without pauses but for as long as each step took, so that the disk is
- *             others' for half of the time, and less when upkeep has to yield (base/rate_limiter); when much of the
- *             file is free, all the time is taken.
- *             A disk that has lost one page has often lost more, and a week is long enough for the others'
- *             to lose them, too: when damage is found, by whomever, one such way begins at once.
- * Invariants  One step runs at a time; a stop waits for it.
+ * Otherwise a corrupt page is found only when a client reads it, possibly after the other members
+ * have lost the same data.
+ *
+ * A worker reads STEP_BYTES, and then the scrub pauses, so that one pass takes scrub_ms. For 8 GB
+ * and one week that is 14 KB/s. Each step reads the newest view, so no old pages are pinned.
+ * Ordinary commits rewrite the pages that can be repaired (backend/online_defrag.c).
+ *
+ * Two kinds of pass run faster. They pause only as long as the last step took, so they use at most
+ * half of the disk's time, and they obey the rate limiter (base/rate_limiter.h):
+ * - After a fast startup, the first pass also rebuilds the free list (bolt_db_freelist_state). If
+ *   much of the file is free, it runs without any limit.
+ * - Corruption tends to come in clusters, so a new pass starts as soon as any reader finds a
+ *   corrupt page.
+ *
+ * Invariant: one step runs at a time, and a stop waits for it.
  */
 #include "base/bytes.h"
 #include "base/thread_role.h"
@@ -23,12 +25,13 @@
 
 enum {
     STEP_BYTES = 256 << 10,
-    FREELIST_STEP_BYTES = 1 << 20, /* a step that finds free pages */
-    STEP_MIN_BYTES = 64 << 10,     /* least of a step */
-    RESCAN_DIVISOR = 1000,      /* of scrub_ms, when damage has hidden some: 10 minutes of a week */
-    RESCAN_MS = 600000,         /* without that */
-    TABLE_FULL_PAUSE_MS = 1000, /* between two steps, while what is found could not be remembered */
-    REPAIR_TIMEOUT_MS = 30000,  /* that what is lost comes back from the other members */
+    FREELIST_STEP_BYTES = 1 << 20, /* step size while rebuilding the free list */
+    STEP_MIN_BYTES = 64 << 10,     /* smallest step */
+    /* of scrub_ms, after corruption broke the rebuild: 10 minutes per week */
+    RESCAN_DIVISOR = 1000,
+    RESCAN_MS = 600000,         /* the same delay when scrubbing is disabled */
+    TABLE_FULL_PAUSE_MS = 1000, /* between steps while the table of corrupt pages is full */
+    REPAIR_TIMEOUT_MS = 30000,  /* how long to wait for a repair from peers */
     REPAIR_TRIES = REPAIR_TIMEOUT_MS / DRIVER_REPAIR_WAIT_MS,
 };
 
@@ -108,14 +111,14 @@ static void scrub_run(struct env_job *job)
     s->err = bolt_scrub_step(backend_view_tx(s->view), &s->position, s->step_bytes);
 }
 
-/* Free pages are not known yet, and the file has grown by them. */
+/* Returns true if the free list is still unknown and the file is over 1.5 times its used size. */
 static bool is_urgent(const struct backend *b)
 {
     return backend_freelist_state(b) == BOLT_FREELIST_SCAN_NEEDED &&
            backend_size_bytes(b) > backend_used_bytes(b) / 2 * 3;
 }
 
-/* *out_ms: until the next step; false: there is none. */
+/* Sets `*out_ms` to the pause before the next step. Returns false if no step is needed. */
 static bool pause_of(const struct driver *d, uint64_t *out_ms)
 {
     const struct backend *b = core_backend(d->core);
@@ -147,7 +150,7 @@ static void schedule_step(struct driver *d)
     uint64_t ms;
     if (backend_freelist_state(core_backend(d->core)) == BOLT_FREELIST_SCAN_FAILED &&
         d->scrub.position.bytes > 0) {
-        restart_pass(d); /* only a whole way finds them */
+        restart_pass(d); /* only a complete pass rebuilds the free list */
     }
     if (pause_of(d, &ms)) {
         d->env->exec->ops->timer_start(d->env->exec, &d->scrub.pause, ms);
@@ -160,7 +163,7 @@ static bool is_rebuilding_freelist(const struct backend *b)
            backend_freelist_state(b) == BOLT_FREELIST_SCAN_FAILED;
 }
 
-/* Now, or when the step is over. */
+/* Restarts the pass now, or when the running step finishes. */
 static void restart_pass_soon(struct driver *d)
 {
     d->scrub.is_abandoned = d->scrub.view != NULL;
@@ -169,7 +172,7 @@ static void restart_pass_soon(struct driver *d)
     }
 }
 
-/* A way that finds free pages goes on, and that one follows it. */
+/* Starts a fast pass. A pass that rebuilds the free list finishes first. */
 static void accelerate(struct driver *d)
 {
     struct scrub_job *s = &d->scrub;
@@ -207,7 +210,8 @@ static void scrub_done(struct env_job *job)
     } else if (s->err != 0) {
         log_warn("failed to read all of the database to see whether the disk still has it",
                  LOG_U64("bytes-read", s->position.bytes), LOG_ERR(s->err));
-        s->is_accelerated = false; /* or it would run up to the same place without rest */
+        /* otherwise it would loop at full speed up to the same error */
+        s->is_accelerated = false;
     }
     if (s->err != 0 || s->is_abandoned) {
         restart_pass(d);
@@ -219,8 +223,8 @@ static void scrub_done(struct env_job *job)
     driver_schedule(d);
 }
 
-/* 0: others need the disk.  Who only looks whether it is all there does not ask for it: the pauses are long,
- * and shorter steps in them would take longer than the time that was set. */
+/* Returns the size of the next step, or 0 if the rate limiter has no budget. A normal pass bypasses
+ * the limiter: its pauses are long, and smaller steps would make it exceed scrub_ms. */
 static uint64_t step_bytes(struct driver *d)
 {
     const struct backend *b = core_backend(d->core);
@@ -282,7 +286,7 @@ void driver_scrub_end(struct driver *d)
 
 void driver_scrub_deinit(struct driver *d)
 {
-    if (d->scrub.view != NULL) { /* a power cut */
+    if (d->scrub.view != NULL) { /* only after a simulated power failure */
         backend_view_unpin(d->scrub.view);
     }
     bolt_scrub_deinit(&d->scrub.position);

@@ -11,7 +11,8 @@
 #include "snap/snap.h"
 #include "wal/wal.h"
 
-/* No etcd 3.5 can use a directory of a newer cluster, so most starts need not read the WAL twice. */
+/* No etcd 3.5 can use a directory of a newer cluster, so most starts need not read the WAL
+ * twice. */
 static bool is_newer_than_3_5(struct env_disk *disk, const char *snap_dir)
 {
     struct bolt_tx *tx;
@@ -28,8 +29,9 @@ static bool is_newer_than_3_5(struct env_disk *disk, const char *snap_dir)
     return is_newer;
 }
 
-/* Checks the snapshot that etcd 3.5 would start from: the newest readable `.snap` file that is not
- * ahead of the WAL's newest snapshot record. *out_start is its position, or zero if there is none. */
+/* Checks the snapshot that etcd 3.5 would start from: the newest readable `.snap` file that is
+ * not ahead of the WAL's newest snapshot record. *out_start is its position, or zero if there is
+ * none. */
 static bool snapshot_has_data(struct env_disk *disk, const char *snap_dir, raft_index index_max,
                               struct raft_entry_id *out_start)
 {

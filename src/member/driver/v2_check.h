@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/v2_check: rejects a data directory or a cluster that holds data of etcd's v2 API.
+ * Rejects a data directory that holds data of etcd's v2 API. core/v2_data.h does the same for
+ * replicated v2 data.
  *
  * etcd 3.5 keeps v2 keys in its `.snap` files and WAL entries, not in the database. Cairn has no v2
- * store, so its next raft snapshot would drop them, and as leader it would not expire their TTLs.
+ * store, so its next Raft snapshot would drop them, and as leader it would not expire their TTLs.
  * Like etcd 3.6, it refuses to run unless --v2-deprecation=write-only-skip-check is given. Also
  * like etcd 3.6, it rejects a v2 write in the log even if a later entry deletes the key.
  *

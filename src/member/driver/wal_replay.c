@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/wal_replay: see the header.
+ * Replays a whole WAL by running a member alone. wal_replay.h describes the design.
  */
 #include "driver/wal_replay.h"
 
@@ -15,21 +15,21 @@ struct replay {
     const struct wal_replay_config *conf;
     struct driver *driver;
     struct env_timer timer;
-    raft_index boot_commit; /* at the start */
+    raft_index boot_commit; /* commit index at startup */
     raft_index last;
     struct wal_replay_point committed;
     struct wal_replay_point all;
-    bool is_alone;              /* nobody else votes */
-    bool has_applied_committed; /* everything is applied that was committed at the start */
-    raft_index last_applied;    /* applied, when it was looked at last */
-    uint32_t idle_ms; /* it has been so for; time in which the loop stands still does not count */
+    bool is_alone;              /* there is no other voter */
+    bool has_applied_committed; /* boot_commit is applied */
+    raft_index last_applied;    /* at the last poll */
+    uint32_t idle_ms;           /* time without progress; stalls of the event loop do not count */
     int err;
     char *text;
 };
 
 static void on_ready(void *arg)
 {
-    (void)arg; /* nobody waits to be served */
+    (void)arg; /* there are no clients */
 }
 
 static void on_fatal(void *arg, int err, const char *text)
@@ -45,7 +45,7 @@ static void on_stopped(void *arg)
     r->conf->wait.stop(r->conf->wait.arg);
 }
 
-/* Somebody else who votes, and may have led; 0: there is nobody. */
+/* Returns another voter, which may have been the leader, or 0. */
 static uint64_t other_voter(struct core *c)
 {
     const struct raft_conf_state *conf = core_conf(c);
@@ -64,10 +64,11 @@ static void commit_all(struct replay *r, uint64_t leader)
         .type = RAFT_MSG_HEARTBEAT,
         .to = core_member_id(c),
         .from = leader,
-        .term = core_term(c) + 1, /* nobody has led in it, and nobody will */
+        .term = core_term(c) + 1, /* a term in which no real leader was known here */
         .commit = r->last,
     };
-    (void)driver_message(r->driver, &m); /* refused: the member has failed, which on_fatal tells */
+    /* it fails only after a fatal error, which on_fatal reports */
+    (void)driver_message(r->driver, &m);
 }
 
 static bool is_stalled(struct replay *r, raft_index applied)
@@ -77,7 +78,7 @@ static bool is_stalled(struct replay *r, raft_index applied)
     return r->idle_ms >= WAL_REPLAY_STALL_MS;
 }
 
-/* True: it is over. */
+/* Returns true when the replay has finished or failed. */
 static bool poll_progress(struct replay *r)
 {
     struct core *c = driver_core(r->driver);
@@ -96,7 +97,8 @@ static bool poll_progress(struct replay *r)
     if (!r->has_applied_committed && st.applied >= r->boot_commit) {
         r->has_applied_committed = true;
         r->is_alone = other == 0;
-        /* Further than was said to be committed only if it was alone then: its own vote did. */
+        /* This exceeds boot_commit only if the member was the sole voter and committed more by
+         * itself. */
         r->committed = (struct wal_replay_point){st.applied, st.rev};
     }
     if (st.applied >= r->last) {
@@ -123,7 +125,7 @@ static void on_timer(struct env_timer *t)
     x->ops->timer_start(x, &r->timer, POLL_MS);
 }
 
-/* Nothing of it outlives the run but the database: no syncs, no quota, no raft snapshots. */
+/* Only the database is kept afterwards, so syncs, the quota and Raft snapshots are disabled. */
 static struct driver_config config_of(struct replay *r)
 {
     return (struct driver_config){

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver/watch: the turn's end for watchers, and the work lane's reads of old history.
+ * Delivers watch events at the end of each loop iteration, and reads history for unsynced watchers
+ * on the worker pool.
  *
- * Problem     A chunk of history costs this thread about 0.1 ms, and one that is far behind asks
- *             for the next at once: the answers to writers would wait for chunks half of the time.
- * Design      While the store changes there is a pause before each piece of history, whether it is
- *             read here or in memory. Nobody writes: no pause.
- * Invariants  One chunk is read at a time; what a turn has changed is handed out at its end.
+ * A chunk of history costs the main thread about 0.1 ms, and a watcher that lags far needs the next
+ * one at once. Without pacing, writes would wait for history half of the time. While the store is
+ * changing, there is therefore a pause before each chunk, whether it comes from disk or from
+ * memory.
+ *
+ * Invariants: one chunk is read at a time. The events of an iteration are delivered at its end.
  */
 #include "base/err.h"
 #include "base/failpoint.h"
@@ -15,7 +17,7 @@
 
 enum {
     WATCH_PAUSE_MS = 1,
-    WATCH_CHANGING_MS = 5, /* since the last change */
+    WATCH_CHANGING_MS = 5, /* the store counts as changing for this long after a write */
 };
 
 struct watchable_store *driver_watch_hub(struct driver *d)
@@ -57,7 +59,7 @@ static void watch_done(struct env_job *job)
     driver_schedule(d);
 }
 
-/* ---- pace ---- */
+/* ---- pacing ---- */
 
 static void on_pause_over(struct env_timer *t)
 {
@@ -93,7 +95,7 @@ static bool is_changing(const struct driver *d)
     return env_mono_ms(d->env) <= d->watch.changed_ms + WATCH_CHANGING_MS;
 }
 
-/* After a chunk was handed out: the next read waits. */
+/* Starts the pause before the next chunk if one is needed. Returns true if it did. */
 static bool must_pause(struct driver *d)
 {
     ensure(!d->watch.is_pausing);
@@ -119,7 +121,7 @@ static void read_next(struct driver *d)
     d->env->exec->ops->submit(d->env->exec, ENV_THREAD_WORKER, &d->watch.job);
 }
 
-/* A piece, then the pause: whoever writes has at least every other millisecond. */
+/* Processes one chunk and then pauses, so that writers get at least every other millisecond. */
 static int catch_up(struct driver *d)
 {
     if (d->watch.is_pausing) {
@@ -142,7 +144,8 @@ int driver_watch_flush(struct driver *d)
     if (d->is_failed) {
         return 0;
     }
-    watchable_flush(d->watch.hub); /* always: what was collected must not outlive the turn */
+    /* always: collected events must not outlive the iteration */
+    watchable_flush(d->watch.hub);
     note_change(d);
     return d->is_stopping ? 0 : catch_up(d);
 }

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * health/conditions: the table of problems that a member can know about itself (conditions.def).
+ * The table of problems that a member can know about itself (conditions.def).
  *
- * Design      /health, /livez, /readyz, the errors of Status, `doctor`, the console and the alerts all
- *             read one condition_set. It is collected on demand from the modules that own the state, so
- *             nothing has to be cleared and no output can disagree with another.
- * Thread      any; a set belongs to its caller.
- * See         README.md; test/e2e/conditions_test.py triggers every row.
+ * /health, /livez, /readyz, the errors of Status, `doctor`, the console and the alerts all read one
+ * condition_set. It is collected on demand from the modules that own the state, so nothing has to
+ * be cleared and the outputs cannot disagree.
+ *
+ * Thread: any; a set belongs to its caller. See README.md; test/e2e/conditions_test.py triggers
+ * every row.
  */
 #ifndef HEALTH_CONDITIONS_H
 #define HEALTH_CONDITIONS_H
@@ -40,7 +41,7 @@ struct condition {
     enum condition_severity severity;
     unsigned probes;     /* enum condition_probe bits */
     const char *summary; /* a clause without a final period */
-    const char *action;  /* what the operator should do; full sentences */
+    const char *action;  /* the operator's next step, in full sentences */
     const char *reason;  /* with PROBE_HEALTH: the "reason" of /health */
     const char *check;   /* with PROBE_LIVEZ or PROBE_READYZ: the line's name, also for ?exclude= */
     const char *check_text; /* etcd's text for that line; NULL: condition_text */

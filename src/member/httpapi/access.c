@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * httpapi/access: what happens to a request before its handler: the Host check of plain HTTP, CORS,
- * OPTIONS, canonical paths (client-api 5.1).
+ * Checks that run before a request's handler: the Host check for plain HTTP, CORS, OPTIONS and
+ * redirects to canonical paths (client-api 5.1).
  */
 #include "base/gocompat.h"
 #include "base/log.h"
@@ -27,7 +27,7 @@ static bool list_has(const struct strv *l, struct slice s)
 
 /* ---- Host ---- */
 
-/* net.SplitHostPort's host, or all of it. */
+/* Strips the port like net.SplitHostPort. Returns the input unchanged if it has no port. */
 static struct slice host_name(struct slice host)
 {
     const uint8_t *colon = host.len == 0 ? NULL : memrchr(host.data, ':', host.len);
@@ -65,7 +65,7 @@ static bool is_host_allowed(const struct httpapi *api, struct net_http_req *req)
            list_has(l, host_name(net_http_header(req, "Host")));
 }
 
-/* What no name server can point elsewhere. */
+/* DNS rebinding cannot affect an IP address. */
 static bool is_ip_address(struct slice host)
 {
     bool is_v4 = host.len > 0;
@@ -79,8 +79,8 @@ static bool is_ip_address(struct slice host)
     return is_v4;
 }
 
-/* An address, localhost, a name of --host-whitelist or one that a member advertises: whoever makes
- * his own name point here (DNS rebinding) has none of them.  Over TLS the certificate says it. */
+/* Trusts IP addresses, localhost, names in --host-whitelist and names that a member advertises. A
+ * DNS rebinding attack uses none of these. Over TLS, the certificate authenticates the name. */
 bool httpapi_is_trusted_host(const struct httpapi *api, struct net_http_req *req)
 {
     struct slice host = host_name(net_http_header(req, "Host"));
@@ -99,7 +99,8 @@ bool httpapi_is_trusted_host(const struct httpapi *api, struct net_http_req *req
 
 /* ---- certificates ---- */
 
-/* A gateway's call has no certificate: who counts on it is told (client-api 2.6.3). */
+/* A gateway call does not carry the client's certificate. A client that relies on its common name
+ * for authentication gets an error (client-api 2.6.3). */
 static bool is_common_name_ignored(const struct httpapi *api, struct net_http_req *req)
 {
     return api->gateway != NULL && api->o.has_client_cert_auth &&
@@ -154,8 +155,9 @@ static bool needs_trailing_slash(const struct httpapi *api, struct slice path)
     return api->gateway != NULL && slice_equal_cstr(path, "/v3");
 }
 
-/* Percent-encodes what could end the URL or change its host.  Browsers read a backslash as a slash and
- * drop tabs, so "/\host" would otherwise be a redirect to that host.  Existing escapes are kept. */
+/* Percent-encodes characters that could end the URL or change its host. Browsers read a backslash
+ * as a slash and drop tabs, so "/\host" would otherwise redirect to that host. Existing escapes are
+ * kept. */
 static void append_url_part(struct buf *out, struct slice part)
 {
     for (size_t i = 0; i < part.len; i++) {
@@ -182,7 +184,8 @@ static void append_link(struct buf *out, struct slice url)
     buf_append_cstr(out, "\">Temporary Redirect</a>.\n\n");
 }
 
-/* 307 to the canonical path, as ServeMux; false: it is canonical. */
+/* Redirects to the canonical path with 307, like ServeMux. Returns false if the path is already
+ * canonical. */
 static bool redirect(const struct httpapi *api, struct net_http_req *req)
 {
     struct slice path = net_http_path(req), query = net_http_query(req);

@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * httpapi/console: the files of console/ as they were at build time, and the headers that keep the page
- * to itself.  Everything that it shows it asks the JSON gateway for, as any client: no door is
- * opened here.
+ * Serves the web console: the files of console/, embedded at build time, with headers that isolate
+ * the page from other sites.
+ *
+ * The console fetches all of its data from the JSON gateway like any other client, so this file
+ * grants no additional access.
  */
 #include "base/url.h"
 #include "base/version.h"
 #include "membership/member.h"
 #include "httpapi/internal.h"
 
-enum { CSP_SOURCES_MAX = 4096 /* bytes: browsers and proxies refuse long headers */ };
+enum { CSP_SOURCES_MAX = 4096 /* bytes; browsers and proxies reject long headers */ };
 
 struct asset {
     const char *name;
@@ -24,7 +26,7 @@ static const struct asset assets[] = {
 #undef ASSET
 };
 
-/* Without its slash; "" is the page. */
+/* Returns the path after "/console/". An empty name means index.html. */
 static struct slice asset_name(struct slice path)
 {
     struct slice rest = slice_skip(path, strlen("/console"));
@@ -52,7 +54,7 @@ bool httpapi_is_console(struct net_http_req *req)
 
 /* ---- headers ---- */
 
-/* A source of a Content-Security-Policy: anything else in a URL could end the directive. */
+/* Any other character in a URL could end the Content-Security-Policy directive. */
 static bool is_valid_csp_source(const char *url)
 {
     if (url_is_unix(url)) {
@@ -70,7 +72,7 @@ static bool is_valid_csp_source(const char *url)
     return address.len > 0;
 }
 
-/* The page may talk to the members, each asked for its own state, and to nobody else. */
+/* The page may connect only to the members, because it queries each one for its state. */
 static void append_csp(const struct httpapi *api, struct buf *out)
 {
     buf_append_cstr(out,
@@ -109,9 +111,9 @@ static void respond(const struct httpapi *api, struct net_http_req *req, const c
     buf_deinit(&policy);
 }
 
-/* ---- who may have it ---- */
+/* ---- access checks ---- */
 
-/* Browsers send Origin when a page asks for this by script: only the page itself may. */
+/* Browsers send Origin with requests made by scripts. Only the console's own origin is accepted. */
 static bool is_same_origin(struct net_http_req *req)
 {
     struct slice origin = net_http_header(req, "Origin"), host = net_http_header(req, "Host");

@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * httpapi/debug: /debug/vars, and of /debug/pprof/ what has a meaning without Go's runtime
- * (client-api 6).
+ * Serves /debug/vars, and the part of /debug/pprof/ that does not need Go's runtime (client-api 6).
  */
 #include <inttypes.h>
 
 #include "base/json.h"
 #include "httpapi/internal.h"
 
-enum { PROGRESS_MAX = 64 /* members shown */ };
+enum { PROGRESS_MAX = 64 /* members listed */ };
 
 /* ---- /debug/vars ---- */
 
@@ -29,7 +28,7 @@ static void put_command_line(const struct httpapi *api, struct buf *out)
     buf_deinit(&args);
 }
 
-/* Under the names of Go's MemStats, as far as the kernel knows them. */
+/* Reports the kernel's memory figures under the names of Go's MemStats. */
 static void put_memory(const struct httpapi *api, struct buf *out)
 {
     uint64_t resident = 0, total = 0;
@@ -125,7 +124,7 @@ void httpapi_debug_pprof(void *arg, struct net_http_req *req)
     }
     struct buf args = BUF_INIT;
     api->o.process->command_line(&args);
-    args.len -= args.len > 0; /* Go joins them */
+    args.len -= args.len > 0; /* Go has no NUL after the last argument */
     httpapi_respond_text(req, 200, buf_slice(&args), true);
     buf_deinit(&args);
 }

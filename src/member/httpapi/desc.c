@@ -45,7 +45,7 @@ const struct json_enum *json_enum_at(enum json_enum_id id)
     return &enums[id];
 }
 
-/* protobuf's rule: underscores go, and what stood behind one becomes upper case. */
+/* Protobuf's JSON naming rule: drop each underscore and capitalize the next letter. */
 static bool camel_equal(const char *name, struct slice s)
 {
     size_t at = 0;

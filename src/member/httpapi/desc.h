@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * httpapi/desc: what the JSON gateway knows of messages: a table of names, numbers and types, and
- * the paths that lead to methods.
+ * Descriptors for the JSON gateway: the fields of each protobuf message, the values of each enum,
+ * and the routes from URL paths to gRPC methods.
  *
- * Design      routes.def is written by hand, messages.def made out of api/ by tools/api_tables.py:
- *             the transcoders are driven by them, and nothing else knows a field.
- * Thread      any: everything is constant.
- * See         client-api part 1 and 5.1.
+ * routes.def is written by hand. tools/api_tables.py generates messages.def from api/. These tables
+ * drive both transcoders, so no other code knows a field.
+ *
+ * Thread: any, because all data is constant. Source: client-api part 1 and 5.1.
  */
 #ifndef HTTPAPI_DESC_H
 #define HTTPAPI_DESC_H
@@ -43,20 +43,20 @@ enum json_enum_id {
     JSON_ENUM_COUNT
 };
 
-enum { JSON_FIELDS_MAX = 16 /* of a message */ };
+enum { JSON_FIELDS_MAX = 16 /* per message */ };
 
 struct json_field {
-    const char *name; /* of the proto */
+    const char *name; /* as in the .proto file */
     uint16_t number;
     uint8_t type;        /* enum json_type */
     uint8_t cardinality; /* enum json_cardinality */
-    uint8_t type_id;     /* json_message_id or json_enum_id */
+    uint8_t type_id;     /* json_message_id or json_enum_id, depending on `type` */
 };
 
 struct json_message {
     const char *name;
-    const char *oneof;               /* "" when it has none */
-    const struct json_field *fields; /* ascending numbers */
+    const char *oneof;               /* name of its oneof, or "" */
+    const struct json_field *fields; /* sorted by field number */
     size_t count;
 };
 
@@ -78,19 +78,25 @@ struct json_route {
     enum json_message_id request, response;
 };
 
+/* Returns the descriptor of a message. */
 const struct json_message *json_message_at(enum json_message_id id);
+/* Returns the descriptor of an enum. */
 const struct json_enum *json_enum_at(enum json_enum_id id);
-/* By the proto's name or its lowerCamel form; NULL: unknown. */
+/* Finds a field by its .proto name or its lowerCamelCase name. Returns NULL if there is none. */
 const struct json_field *json_field_by_name(const struct json_message *m, struct slice name);
+/* Finds a field by number. Returns NULL if there is none. */
 const struct json_field *json_field_by_number(const struct json_message *m, uint32_t number);
-/* The lowerCamel form. */
+/* Appends the lowerCamelCase name of the field. */
 void json_field_append_camel_name(const struct json_field *f, struct buf *out);
-/* NULL: no such number. */
+/* Returns the name of an enum value, or NULL if the number is unknown. */
 const char *json_enum_name(const struct json_enum *e, int32_t number);
+/* Looks up an enum value by name. Returns false if the name is unknown. */
 bool json_enum_number(const struct json_enum *e, struct slice name, int32_t *out);
-/* NULL: no such path. */
+/* Returns the route for a decoded path such as "/v3/kv/range", or NULL. */
 const struct json_route *json_route_find(struct slice path);
+/* Returns the number of routes. */
 size_t json_route_count(void);
+/* Returns route `i`, which must be below json_route_count(). */
 const struct json_route *json_route_at(size_t i);
 
 #endif

@@ -7,7 +7,7 @@
 #include "httpapi/json_scan.h"
 #include "httpapi/path.h"
 
-enum { UNCHUNKED_BYTES_MAX = 2048 /* above it an answer is chunked, as Go's */ };
+enum { UNCHUNKED_BYTES_MAX = 2048 /* larger responses are chunked, as in Go */ };
 
 struct httpapi_gateway {
     struct httpapi_gateway_options o;
@@ -19,18 +19,18 @@ struct gateway_call {
     struct net_http_req *req;
     const struct json_route *route;
     enum json_dialect dialect;
-    struct grpc_local_call *local; /* NULL: not begun */
+    struct grpc_local_call *local; /* NULL before the gRPC call starts and after it ends */
     uint64_t deadline_ms;
-    struct buf in; /* of the body, from in_offset on not yet used */
+    struct buf in; /* buffered body; unprocessed from in_offset on */
     size_t in_offset;
     struct json_scan scan;
     struct json_out json;
-    struct buf out;     /* JSON not yet handed to the request */
-    size_t values_sent; /* sent */
+    struct buf out; /* JSON not yet written to the response */
+    size_t values_sent;
     bool is_body_complete;
-    bool is_input_closed;  /* what comes is not looked at */
-    bool is_paused;        /* the body is */
-    bool has_sent_headers; /* status and headers are out */
+    bool is_input_closed; /* further body bytes are discarded */
+    bool is_paused;       /* reading of the body is paused */
+    bool has_sent_headers;
 };
 
 static const struct grpc_local_ops call_ops;
@@ -40,7 +40,7 @@ static bool is_stream(const struct gateway_call *c)
     return c->route->kind != GRPC_KIND_UNARY;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct httpapi_gateway *httpapi_gateway_create(const struct httpapi_gateway_options *o)
 {
@@ -76,7 +76,7 @@ static void input_free(struct gateway_call *c)
     c->in_offset = 0;
 }
 
-/* The request was answered, or has gone. */
+/* Called when the response is complete or the client has disconnected. */
 static void call_free(struct gateway_call *c)
 {
     if (c->local != NULL) {
@@ -100,7 +100,7 @@ static void call_fail(struct gateway_call *c, enum grpc_code code, struct slice 
     buf_deinit(&copy);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void send_headers(struct gateway_call *c, int status, bool is_result)
 {
@@ -112,7 +112,7 @@ static void send_headers(struct gateway_call *c, int status, bool is_result)
     net_http_begin(c->req, status, headers, is_result ? ARRAY_LEN(headers) : 1);
 }
 
-/* False: the client has to take something first. */
+/* Writes the pending JSON. Returns false if the connection accepts no more data for now. */
 static bool flush(struct gateway_call *c)
 {
     if (!c->has_sent_headers) {
@@ -192,7 +192,7 @@ static void finish(struct gateway_call *c)
     net_http_finish(req);
 }
 
-/* A stream that ends well without a message: a body of nothing. */
+/* A stream that succeeds without any message has an empty body. */
 static void send_empty_headers(struct gateway_call *c)
 {
     static const struct net_http_header type = {"Content-Type", SLICE_LIT("application/json")};
@@ -232,9 +232,9 @@ static void on_end(void *arg, enum grpc_code code, struct slice text)
     }
 }
 
-/* ---- the call ---- */
+/* ---- the gRPC call ---- */
 
-/* Charges the client for the input that the call keeps. False: the client is over its share. */
+/* Charges the buffered input to the client's quota. Returns false if the quota is exceeded. */
 static bool charge(struct gateway_call *c)
 {
     size_t local = c->local != NULL ? grpc_local_input_bytes(c->local) : 0;
@@ -250,7 +250,7 @@ static void fail_exhausted(struct gateway_call *c, struct slice text)
     }
 }
 
-/* False: it was answered. */
+/* Returns false if the call has failed and was freed. */
 static bool charge_or_fail(struct gateway_call *c)
 {
     bool is_within_quota = charge(c);
@@ -260,7 +260,7 @@ static bool charge_or_fail(struct gateway_call *c)
     return is_within_quota;
 }
 
-/* False: it was answered. */
+/* Starts the gRPC call. Returns false if it has failed and `c` was freed. */
 static bool call_open(struct gateway_call *c)
 {
     struct grpc_error e;
@@ -290,14 +290,14 @@ static bool call_open(struct gateway_call *c)
     return true;
 }
 
-/* ---- bodies ---- */
+/* ---- request body ---- */
 
 static struct slice input(const struct gateway_call *c)
 {
     return c->in.len > 0 ? slice_skip(buf_slice(&c->in), c->in_offset) : SLICE_NULL;
 }
 
-/* False: it was answered, because it is too much. */
+/* Returns false if a limit is exceeded. The call has then failed and was freed. */
 static bool input_append(struct gateway_call *c, struct slice bytes)
 {
     struct httpapi_gateway *gateway = c->gateway;
@@ -314,7 +314,7 @@ static bool input_append(struct gateway_call *c, struct slice bytes)
     return charge_or_fail(c);
 }
 
-/* Frees the values that were handed on. The copy is shorter than what it frees. */
+/* Frees the input that was already forwarded, once that is more than the remainder to copy. */
 static void input_compact(struct gateway_call *c)
 {
     if (c->in_offset > c->in.len / 2) {
@@ -326,7 +326,7 @@ static void input_compact(struct gateway_call *c)
     (void)charge(c);
 }
 
-/* The one value of the body as a message. */
+/* Converts the first JSON value of the body. An empty body is an empty message. */
 static int unary_message(struct gateway_call *c, struct buf *msg, struct buf *error)
 {
     struct slice in = input(c);
@@ -364,7 +364,7 @@ static void input_close(struct gateway_call *c)
     grpc_local_half_close(c->local);
 }
 
-/* What is not a message ends the input; in 3.5 the call, when it is the first. */
+/* Invalid input half-closes the stream. In etcd 3.5, an invalid first value fails the call. */
 static void input_invalid(struct gateway_call *c, struct slice error)
 {
     if (c->dialect == JSON_DIALECT_V1 && c->values_sent == 0) {
@@ -374,7 +374,7 @@ static void input_invalid(struct gateway_call *c, struct slice error)
     }
 }
 
-/* False: the input is over, or the call. */
+/* Returns false if the input was closed or the call was freed. */
 static bool input_forward_value(struct gateway_call *c)
 {
     struct slice in = input(c);
@@ -406,7 +406,7 @@ static void input_pause(struct gateway_call *c, bool is_paused)
     }
 }
 
-/* Hands on the values that are there. */
+/* Forwards all complete values, and pauses the body when the call accepts no more. */
 static void input_process(struct gateway_call *c)
 {
     while (!c->is_input_closed) {
@@ -443,7 +443,7 @@ static const struct grpc_local_ops call_ops = {
     .on_sendable = on_sendable,
 };
 
-/* ---- the handler ---- */
+/* ---- HTTP handler ---- */
 
 static const struct json_route *route_of(struct net_http_req *req)
 {
@@ -462,7 +462,7 @@ static const struct json_route *route_of(struct net_http_req *req)
     return route;
 }
 
-/* Grpc-Timeout; false: it was answered. */
+/* Applies Grpc-Timeout. Returns false if the call has failed and was freed. */
 static bool set_deadline(struct gateway_call *c)
 {
     struct buf error = BUF_INIT;

@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * httpapi/gateway: requests under /v3/: JSON in, a call of the member's own services, JSON out.
+ * JSON gateway: serves requests under /v3/ by calling the member's own gRPC services.
  *
- * Design      A request becomes a grpc/local call of the method that its path names. Unary calls
- *             and server streams begin when the body is there; of a bidirectional one every JSON
- *             value goes on as soon as it is whole. Answers are transcoded as they come and no
- *             faster than the client takes them.
- * Ownership   The hub outlives the net_server that has the handlers.
- * Thread      main loop.
- * Limits      a body, and a value of a stream: HTTPAPI_BODY_FACTOR times what a message may have;
- *             buffered input: the client's share (net_http_charge_memory).  Above: RESOURCE_EXHAUSTED.
- * See         client-api 5; test/e2e/gateway_test.py,
- *             test/interop/gateway_test.py.
+ * A request becomes a grpc/local call of the method that its path names. Unary and server-streaming
+ * calls start when the body is complete. In a bidirectional call, each JSON value is forwarded as
+ * soon as it is complete. Responses are transcoded as they are produced, no faster than the client
+ * reads them.
+ *
+ * A body, or one value of a stream, is limited to HTTPAPI_BODY_FACTOR times the maximum message
+ * size. Buffered input counts against the client's quota (net_http_charge_memory). Exceeding either
+ * limit fails the call with RESOURCE_EXHAUSTED.
+ *
+ * Thread: main. Source: client-api 5. Tests: test/e2e/gateway_test.py,
+ * test/interop/gateway_test.py.
  */
 #ifndef HTTPAPI_GATEWAY_H
 #define HTTPAPI_GATEWAY_H
@@ -23,20 +24,23 @@
 
 struct httpapi_gateway;
 
-enum { HTTPAPI_BODY_FACTOR = 2 /* base64 and names in JSON */ };
+enum { HTTPAPI_BODY_FACTOR = 2 /* allows for base64 and field names */ };
 
 struct httpapi_gateway_options {
     struct env *env;
     struct grpc_server *grpc;
     size_t message_bytes_max;
-    /* Of the level that the member runs at now. */
+    /* Returns the dialect for the member's current compatibility version. */
     enum json_dialect (*dialect)(void *arg);
     void *arg;
 };
 
+/* Creates a gateway. Copies the options. The gateway must outlive the net_server that uses its
+ * handlers. */
 struct httpapi_gateway *httpapi_gateway_create(const struct httpapi_gateway_options *o);
+/* Frees the gateway. */
 void httpapi_gateway_destroy(struct httpapi_gateway *gateway);
-/* A handler for everything below prefix, "/v3/" or "/v3beta/". */
+/* Returns a handler for all paths below `prefix`, which is "/v3/" or "/v3beta/". */
 struct net_http_handler httpapi_gateway_handler(struct httpapi_gateway *gateway,
                                                 const char *prefix);
 

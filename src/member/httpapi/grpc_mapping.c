@@ -53,7 +53,7 @@ static const char *status_text(int status)
     }
 }
 
-/* Empty texts are left out, as zero fields are. */
+/* Omits an empty string, as protojson omits default values. */
 static void put_text(struct buf *out, const char *name, struct slice text, bool is_html_escaped)
 {
     if (text.len > 0) {
@@ -76,7 +76,7 @@ static void error_body(struct buf *out, enum json_dialect dialect, enum grpc_cod
     buf_append_byte(out, '}');
 }
 
-/* A header's value cannot have everything that a text can. */
+/* Only printable ASCII is allowed. */
 static bool is_valid_header_value(struct slice text)
 {
     for (size_t i = 0; i < text.len; i++) {
@@ -134,7 +134,7 @@ void gateway_respond_routing_error(struct net_http_req *req, enum json_dialect d
     buf_deinit(&body);
 }
 
-/* ---- headers of the request ---- */
+/* ---- request headers ---- */
 
 static uint64_t unit_ns(uint8_t unit)
 {
@@ -200,7 +200,7 @@ static bool is_one_of(struct slice name, const char *const *list, size_t count)
     return false;
 }
 
-/* grpc-gateway's permanent headers, but Host. */
+/* grpc-gateway's "permanent" HTTP headers, except Host. */
 static bool is_permanent(struct slice name)
 {
     static const char *const list[] = {
@@ -231,7 +231,7 @@ static bool is_permanent(struct slice name)
     return is_one_of(name, list, ARRAY_LEN(list));
 }
 
-/* Names that belong to gRPC itself. */
+/* Metadata keys that gRPC reserves. */
 static bool is_reserved(struct slice name)
 {
     static const char *const list[] = {
@@ -253,7 +253,8 @@ static bool is_valid_metadata_key(struct slice name)
     return name.len > 0;
 }
 
-/* The metadata's name of a header into out; false: it does not go on. */
+/* Writes the metadata key for a header name to `out`. Returns false if the header is not
+ * forwarded. */
 static bool metadata_key(struct slice name, struct buf *out)
 {
     static const char prefix[] = "Grpc-Metadata-";
@@ -277,7 +278,7 @@ static bool has_suffix_bin(struct slice s)
     return s.len >= 4 && equal_fold(slice_skip(s, s.len - 4), "-bin");
 }
 
-/* As Go spells header names. */
+/* Capitalizes a header name like Go's CanonicalMIMEHeaderKey. */
 static void put_canonical(struct buf *out, struct slice name)
 {
     bool is_first = true;
@@ -288,7 +289,7 @@ static void put_canonical(struct buf *out, struct slice name)
     }
 }
 
-/* base64 of a -bin header: padded or not. */
+/* The base64 padding is optional. */
 static int decode_binary_header(struct slice name, struct slice value, struct buf *out,
                                 struct buf *error)
 {

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * httpapi/health: /health, /livez and /readyz (client-api 6.1, 6.2).
+ * Serves /health, /livez and /readyz (client-api 6.1, 6.2).
  *
- * The results come from the table of conditions (health/conditions.def) and from a read of the store,
- * which completes later. etcd's checks always have a line. Cairn's own checks have one only while they
- * fail, so a healthy member's responses are identical to etcd's.
+ * The results come from the table of conditions (health/conditions.def) and from an asynchronous
+ * read of the store. etcd's checks always have a line in the output. Cairn's own checks have one
+ * only while they fail, so a healthy member's responses are identical to etcd's.
  *
- * These requests need no credentials, and without a quorum a linearizable read waits for seconds. So
- * concurrent checks share one read of each kind, and cannot fill the core's request queue.
+ * These requests need no credentials, and without a quorum a linearizable read waits for seconds.
+ * Concurrent checks therefore share one read of each kind, so that they cannot fill the core's
+ * request queue.
  */
 #include <stdio.h>
 
@@ -39,16 +40,16 @@ struct check_run {
     struct health_request *request;
     struct check check;
     bool is_cairn_only;    /* etcd has no such check */
-    struct buf failure;    /* empty: ok */
+    struct buf failure;    /* empty if the check passes */
     struct list_node node; /* in httpapi_probe.waiters while on_read is set */
     struct httpapi_probe *probe;
     void (*on_read)(struct check_run *run, int err);
 };
 
-/* One page under way. */
+/* One in-flight health request. */
 struct health_request {
     struct httpapi *api;
-    struct net_http_req *req; /* NULL: the client has gone */
+    struct net_http_req *req; /* NULL after the client has disconnected */
     const char *type;         /* "livez", "readyz" */
     struct check_run runs[CHECKS_MAX];
     size_t count;
@@ -58,7 +59,7 @@ struct health_request {
 
 /* ---- shared reads ---- */
 
-/* May free the page. */
+/* May free the health request. */
 static void read_finish(struct check_run *run, int err)
 {
     void (*on_read)(struct check_run * run, int err) = run->on_read;
@@ -154,7 +155,7 @@ static bool fails_health(struct net_http_req *req, enum condition_id id)
            (exclude == NULL || !httpapi_query_has(req, "exclude", exclude));
 }
 
-/* NULL: no condition fails this request. */
+/* Returns the reason of the first condition that fails this request, or NULL. */
 static const char *health_reason(struct httpapi *api, struct net_http_req *req)
 {
     struct condition_set set;
@@ -196,7 +197,7 @@ void httpapi_health_on_gone(void *arg, struct net_http_req *req)
         return;
     }
     hr->req = NULL;
-    /* The last read frees the page, so the loop must not use it afterward. */
+    /* The last read frees the request, so the loop must not use it afterward. */
     for (size_t i = 0, left = hr->pending; left > 0 && i < hr->count; i++) {
         if (hr->runs[i].on_read != NULL) {
             left--;
@@ -210,7 +211,7 @@ void httpapi_health_on_gone(void *arg, struct net_http_req *req)
 static void record_check_metrics(const struct health_request *hr, const struct check_run *run)
 {
     if (run->is_cairn_only) {
-        return; /* cairn_condition has it */
+        return; /* already reported by cairn_condition */
     }
     struct metrics *m = hr->api->o.metrics;
     bool is_ok = run->failure.len == 0;
@@ -241,7 +242,7 @@ static void checks_respond(struct health_request *hr)
     buf_append_cstr(&out, is_ok ? "ok\n" : "\n");
     if (hr->req != NULL) {
         httpapi_respond_text(hr->req, is_ok ? 200 : 503, buf_slice(&out),
-                             true); /* nosniff always */
+                             true); /* always with nosniff */
     }
     buf_deinit(&out);
     mem_free(hr);
@@ -257,7 +258,7 @@ static void on_check_read(struct check_run *run, int err)
     }
 }
 
-/* The check named after the prefix; empty: all of them. */
+/* Returns CHECK of /livez/CHECK or /readyz/CHECK, or an empty slice for all checks. */
 static struct slice requested_check_name(const struct health_request *hr)
 {
     struct slice path = net_http_path(hr->req);
@@ -279,7 +280,7 @@ static bool checks_select(struct health_request *hr, const struct check *checks,
     return name.len == 0 || hr->count > 0;
 }
 
-/* Finds or adds the line of a condition's check. NULL: the request does not want that check. */
+/* Returns the result line for a condition's check, or NULL if the request excludes that check. */
 static struct check_run *check_find_or_add(struct health_request *hr, const char *name)
 {
     for (size_t i = 0; i < hr->count; i++) {
@@ -342,7 +343,7 @@ static void checks_handle(struct httpapi *api, struct net_http_req *req, const c
     }
     net_http_set_user(req, hr);
     checks_add_conditions(hr);
-    hr->pending = 1; /* this loop */
+    hr->pending = 1; /* keeps the request alive during the loop */
     for (size_t i = 0; i < hr->count; i++) {
         check_start(&hr->runs[i]);
     }

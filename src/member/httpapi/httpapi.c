@@ -112,7 +112,7 @@ static void handle_unknown(void *arg, struct net_http_req *req)
     httpapi_respond_not_found(req);
 }
 
-/* ---- tables ---- */
+/* ---- handler tables ---- */
 
 static void add_handler(struct httpapi *api, struct net_http_handler h, bool is_on_metrics_port)
 {
@@ -131,7 +131,7 @@ static void add_endpoint(struct httpapi *api, const char *prefix, bool is_on_met
     add_handler(api, h, is_on_metrics_port);
 }
 
-/* Answers later: the client may go meanwhile. */
+/* These handlers respond asynchronously, so they must learn of a disconnect. */
 static void add_health_endpoint(struct httpapi *api, const char *prefix,
                                 void (*on_request)(void *arg, struct net_http_req *req))
 {

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * httpapi/httpapi: what a member answers over HTTP: the JSON gateway (gateway.h), /health, /livez,
- * /readyz, /version, /metrics, /console, /debug/vars, /debug/pprof/.
+ * A member's HTTP API: the JSON gateway (gateway.h), /health, /livez, /readyz, /version, /metrics,
+ * /console, /debug/vars and /debug/pprof/.
  *
- * Ownership   The gateway outlives the net_server that has its handlers. Thread main loop.
- * Limits      none of its own. Failure every error is an HTTP answer.
- * See         client-api 5, 6; test/e2e/gateway_test.py, test/interop/gateway_test.py.
+ * Create the object, then pass its handlers, filter and CORS callback to a net_server. The object
+ * must outlive that server. All errors are reported as HTTP responses.
+ *
+ * Thread: main. Source: client-api 5, 6. Tests: test/e2e/gateway_test.py,
+ * test/interop/gateway_test.py.
  */
 #ifndef HTTPAPI_HTTPAPI_H
 #define HTTPAPI_HTTPAPI_H
@@ -17,48 +19,58 @@
 
 struct httpapi;
 
-/* What /debug/ shows of the process; only the server asks the host. */
+/* Process information for /debug/. The server provides it, so this module makes no system calls.
+ * Memory sizes are in bytes. */
 struct httpapi_process {
-    void (*command_line)(struct buf *out); /* a NUL behind each argument */
+    void (*command_line)(struct buf *out); /* appends each argument followed by a NUL */
     uint64_t (*fd_limit)(void);
     void (*memory)(uint64_t *out_resident, uint64_t *out_virtual);
 };
 
-/* The page for people at /console (console/README.md). */
+/* Mode of the web console at /console (console/README.md). */
 enum httpapi_console_mode {
     HTTPAPI_CONSOLE_OFF,
     HTTPAPI_CONSOLE_READ,
-    HTTPAPI_CONSOLE_WRITE, /* with buttons that write; rights are the caller's in any case */
+    /* also shows controls that write; the user's permissions apply in every mode */
+    HTTPAPI_CONSOLE_WRITE,
 };
 
 struct httpapi_options {
     struct driver *driver;
     struct service *service;
     struct metrics *metrics;
-    /* For the JSON gateway; grpc NULL: there is none (--enable-grpc-gateway=false). */
+    /* For the JSON gateway, which is disabled if `grpc` is NULL (--enable-grpc-gateway=false). */
     struct env *env;
     struct grpc_server *grpc;
     size_t message_bytes_max;
-    /* They outlive the gateway; no item or "*": everything. */
+    /* --cors and --host-whitelist. Borrowed for the object's lifetime. An empty list or "*" allows
+     * everything. */
     const struct strv *cors;
     const struct strv *host_whitelist;
-    enum httpapi_console_mode console;     /* needs grpc */
-    const struct httpapi_process *process; /* NULL: nothing under /debug/ */
+    enum httpapi_console_mode console;     /* requires `grpc` */
+    const struct httpapi_process *process; /* NULL disables /debug/ */
     bool has_pprof;
     bool has_client_cert_auth;
 };
 
+/* Creates the API and its handler tables. Copies the options and borrows what they point to. */
 struct httpapi *httpapi_create(const struct httpapi_options *opts);
+/* Frees the API. */
 void httpapi_destroy(struct httpapi *api);
-/* For --listen-client-urls; and for --listen-metrics-urls, where /version is not. */
+/* Returns the handlers for --listen-client-urls. The array belongs to `api`. */
 const struct net_http_handler *httpapi_handlers(struct httpapi *api, size_t *out_count);
+/* Returns the handlers for --listen-metrics-urls: /metrics and the health endpoints. The array
+ * belongs to `api`. */
 const struct net_http_handler *httpapi_metrics_handlers(struct httpapi *api, size_t *out_count);
-/* The CORS headers that every answer on a client port carries (client-api 5.1). */
+/* Returns the CORS headers for a response on a client port, or NULL if none apply (client-api 5.1).
+ * `arg` is the struct httpapi, which owns the headers. */
 const struct net_http_header *httpapi_cors_headers(void *arg, struct net_http_req *req,
                                                    size_t *out_count);
-/* Before the handlers: Host check, OPTIONS anywhere, redirects to canonical paths. */
+/* Filter that runs before the handlers of a client port. Checks the Host header, answers OPTIONS on
+ * any path, and redirects to canonical paths. Returns true if it has responded. `arg` is the struct
+ * httpapi. */
 bool httpapi_filter(void *arg, struct net_http_req *req);
-/* The same for --listen-metrics-urls: redirects. */
+/* Like httpapi_filter, for --listen-metrics-urls. It only redirects. */
 bool httpapi_metrics_filter(void *arg, struct net_http_req *req);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * httpapi/internal: shared by the pages.  Private to web.
+ * State and helpers shared by the HTTP handlers. Private to httpapi.
  */
 #ifndef HTTPAPI_INTERNAL_H
 #define HTTPAPI_INTERNAL_H
@@ -16,16 +16,16 @@ struct httpapi_origin {
     struct net_http_header headers[3];
 };
 
-/* The health checks that wait for one read of the store. */
+/* One read of the store, shared by all health checks that wait for it. */
 struct httpapi_probe {
-    struct list waiters; /* of struct check_run (health.c); at most one per open request */
+    struct list waiters; /* struct check_run (health.c); at most one per open request */
     size_t waiter_count;
     bool is_in_flight;
 };
 
 struct httpapi {
     struct httpapi_options o;
-    struct httpapi_gateway *gateway; /* NULL: no JSON gateway */
+    struct httpapi_gateway *gateway; /* NULL if the JSON gateway is disabled */
     struct httpapi_origin *origins;
     size_t origin_count;
     bool is_any_origin;
@@ -37,33 +37,39 @@ struct httpapi {
     struct httpapi_probe serializable_probe, linearizable_probe;
 };
 
-/* 405 with Allow: GET unless the method is GET; true when it has answered. */
+/* Responds with 405 and returns true unless the method is GET. */
 bool httpapi_reject_non_get(struct net_http_req *req);
-/* text/plain; charset=utf-8, with nosniff for errors as Go's http.Error does. */
+/* Responds with text/plain. Errors also get the nosniff header, as with Go's http.Error. */
 void httpapi_respond_text(struct net_http_req *req, int status, struct slice body, bool is_error);
+/* Responds with Go's "404 page not found". */
 void httpapi_respond_not_found(struct net_http_req *req);
-/* True when a query parameter name has this value (repeatable). */
+/* Returns true if any query parameter `name` has this value. A NULL `value` matches every value. */
 bool httpapi_query_has(struct net_http_req *req, const char *name, const char *value);
 
-/* health.c */
+/* Handles /health. */
 void httpapi_health(void *arg, struct net_http_req *req);
+/* Handles /livez and /livez/CHECK. */
 void httpapi_livez(void *arg, struct net_http_req *req);
+/* Handles /readyz and /readyz/CHECK. */
 void httpapi_readyz(void *arg, struct net_http_req *req);
+/* Cancels a health request whose client has disconnected. */
 void httpapi_health_on_gone(void *arg, struct net_http_req *req);
 
-/* access.c */
+/* Builds the CORS headers for each allowed origin. */
 void httpapi_cors_init(struct httpapi *api);
 
-/* True when the name in Host may be asked for the console: no name that somebody else can point
- * here. */
+/* Returns true if the console may be served under the request's Host, because DNS rebinding cannot
+ * have produced that name. */
 bool httpapi_is_trusted_host(const struct httpapi *api, struct net_http_req *req);
 
-/* console.c */
+/* Handles /console and the files below it. */
 void httpapi_console(void *arg, struct net_http_req *req);
+/* Returns true if the request's path is /console or below it. */
 bool httpapi_is_console(struct net_http_req *req);
 
-/* debug.c */
+/* Handles /debug/vars. */
 void httpapi_debug_vars(void *arg, struct net_http_req *req);
+/* Handles /debug/pprof/. */
 void httpapi_debug_pprof(void *arg, struct net_http_req *req);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * httpapi/json_in: see json_in.h.  Here is protojson's reading; json_in_v1.c has the other.
+ * The protojson reader (grpc-gateway v2), and the helpers that it shares with json_in_v1.c.
  */
 #include "httpapi/json_in_internal.h"
 
@@ -8,7 +8,7 @@
 #include "base/gocompat.h"
 #include "httpapi/json_text.h"
 
-/* ---- what both share ---- */
+/* ---- shared helpers ---- */
 
 static bool is_whitespace(uint8_t c)
 {
@@ -98,10 +98,10 @@ void json_insert_length(struct buf *out, size_t mark)
 /* ---- protojson ---- */
 
 struct reader {
-    const uint8_t *base; /* of the whole value: for positions */
+    const uint8_t *base; /* start of the input, for error positions */
     struct slice rest;
     struct buf *error;
-    struct buf text; /* of the string read last */
+    struct buf text; /* the last string, unescaped */
     int depth;
     bool is_failed;
 };
@@ -127,7 +127,7 @@ static void put_position(struct reader *r, const uint8_t *at)
     buf_printf(r->error, "(line %zu:%zu): ", line, column);
 }
 
-/* The token at the front, as it stands in the input. */
+/* Returns the next token as it appears in the input. */
 static struct slice raw_token(const struct reader *r)
 {
     uint8_t c = r->rest.len > 0 ? r->rest.data[0] : 0;
@@ -191,7 +191,7 @@ static bool consume(struct reader *r, char c)
     return true;
 }
 
-/* A string into r->text; *raw as it stood there. */
+/* Unescapes the next string into r->text. *raw receives its original form. */
 static bool read_string(struct reader *r, struct slice *raw)
 {
     struct buf detail = BUF_INIT;
@@ -235,7 +235,7 @@ static bool starts_with_any(struct slice raw, const char *first)
     return raw.len > 0 && strchr(first, raw.data[0]) != NULL;
 }
 
-/* The digits of a number or of a string with one. */
+/* Returns the text of a number, which may be quoted. */
 static bool number_text(struct reader *r, struct slice raw, struct slice *out)
 {
     if (raw.data[0] != '"') {
@@ -282,8 +282,8 @@ static bool has_byte(struct slice s, int c)
     return s.len > 0 && memchr(s.data, c, s.len) != NULL;
 }
 
-/* protojson: the alphabet of URLs when one of its two is in it; padding only when the length says
- * so. */
+/* Like protojson, uses the URL alphabet if the text contains '-' or '_', and expects padding only
+ * if the length is a multiple of 4. */
 static bool put_binary(struct reader *r, const struct json_field *f, struct buf *out)
 {
     struct buf bytes = BUF_INIT;
@@ -298,7 +298,7 @@ static bool put_binary(struct reader *r, const struct json_field *f, struct buf 
     return ok;
 }
 
-/* Unknown names are left out. */
+/* Unknown names are ignored. */
 static bool put_enum(struct reader *r, const struct json_field *f, struct slice raw,
                      struct buf *out)
 {
@@ -314,7 +314,8 @@ static bool put_enum(struct reader *r, const struct json_field *f, struct slice 
         return false;
     }
     if (f->cardinality == JSON_REPEATED) {
-        buf_append_varint(out, (uint64_t)(int64_t)number); /* packed: the caller frames it */
+        /* packed; the caller adds tag and length */
+        buf_append_varint(out, (uint64_t)(int64_t)number);
     } else {
         json_put_varint(out, f, (uint64_t)(int64_t)number);
     }
@@ -406,9 +407,9 @@ static bool read_list(struct reader *r, const struct json_field *f, struct buf *
     return true;
 }
 
-/* Fields seen in a message. */
+/* Detects duplicate fields in a message. */
 struct seen_fields {
-    uint32_t fields; /* by index */
+    uint32_t fields; /* one bit per field index */
     bool oneof;
 };
 

@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * httpapi/json_in: a JSON value as a message in protobuf's form.
+ * Converts a JSON value to a message in protobuf wire format.
  *
- * Problem     What etcd's gateway takes and how it refuses differs by line: since 3.6 protojson
- *             under grpc-gateway v2, in 3.5 the older jsonpb under v1.
- * Design      The value was checked by json_scan, so only meaning is left to judge here. Fields are
- *             written as they come (JSON_DIALECT_V2), or in order of number (JSON_DIALECT_V1: there the
- *             last of a name counts).
- * Thread      any.
- * Limits      JSON_IN_DEPTH_MAX messages in each other (etcd: 10000): what costs grows with it.
- * Failure     ERR_MALFORMED with Go's text in why; out may have grown. See client-api 5.1, 5.2;
- *             test/unit/httpapi/json_in_test.c.
+ * The accepted input and the error texts depend on the etcd version. etcd 3.5 uses jsonpb under
+ * grpc-gateway v1: fields are written in order of number, and the last duplicate wins. etcd 3.6 and
+ * later use protojson under v2: fields are written in input order.
+ *
+ * Messages may nest JSON_IN_DEPTH_MAX levels deep (etcd: 10,000), because the cost grows with the
+ * depth.
+ *
+ * Thread: any. Source: client-api 5.1, 5.2. Tests: test/unit/httpapi/json_in_test.c.
  */
 #ifndef HTTPAPI_JSON_IN_H
 #define HTTPAPI_JSON_IN_H
@@ -20,9 +19,12 @@
 
 enum { JSON_IN_DEPTH_MAX = 64 };
 
+/* grpc-gateway v1 (etcd 3.5) or v2 (etcd 3.6 and later). */
 enum json_dialect { JSON_DIALECT_V1, JSON_DIALECT_V2 };
 
-/* Both are appended to; value without blanks around it. */
+/* Appends `value`, encoded as message `m`, to `out`. `value` must have passed json_scan and have no
+ * surrounding whitespace. On failure, returns ERR_MALFORMED and appends Go's error text to `error`;
+ * `out` may then hold partial output. */
 MUST_USE int json_to_proto(enum json_dialect dialect, const struct json_message *m,
                            struct slice value, struct buf *out, struct buf *error);
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * httpapi/json_in_v1: the reading of etcd 3.5's gateway: a map of raw values a message, then field
- * by field in the order of the proto, each through encoding/json.  A list of numbers for bytes is
- * refused (encoding/json takes it).
+ * The JSON reader of etcd 3.5's gateway (jsonpb under grpc-gateway v1).
+ *
+ * It first splits an object into raw values by field name. It then converts the fields in .proto
+ * order, following the rules of encoding/json.
  */
 #include "base/base64.h"
 #include "base/gocompat.h"
@@ -34,7 +35,7 @@ static bool is_null(struct slice value)
     return slice_equal_cstr(value, "null");
 }
 
-/* To the next item of a list or an object. */
+/* Advances to the next element of an array or object. */
 static struct slice skip_comma(struct slice rest)
 {
     rest = json_skip_whitespace(rest);
@@ -42,7 +43,7 @@ static struct slice skip_comma(struct slice rest)
     return is_comma ? json_skip_whitespace(slice_skip(rest, 1)) : rest;
 }
 
-/* Raw values of a message's fields: by the proto's name and by the other form. */
+/* Raw values by field index, as given under the .proto name and under the lowerCamelCase name. */
 struct raw_fields {
     struct slice named[JSON_FIELDS_MAX];
     struct slice camel[JSON_FIELDS_MAX];
@@ -78,7 +79,7 @@ static void raw_collect(const struct json_message *m, struct slice value, struct
 
 /* ---- scalars ---- */
 
-/* What stands between the quotes is JSON itself. */
+/* The text between the quotes is parsed as JSON again. */
 static struct slice trim_quotes(struct slice raw)
 {
     bool is_quoted = raw.len >= 2 && raw.data[0] == '"';
@@ -93,7 +94,7 @@ static int fail_number(struct slice value, const char *go_type, struct buf *erro
     return ERR_MALFORMED;
 }
 
-/* json.Unmarshal of s into an integer; null leaves *out. */
+/* Parses an integer like json.Unmarshal. null leaves *out unchanged. */
 static int read_integer(struct slice s, int bits, bool is_signed, const char *go_type,
                         uint64_t *out, struct buf *error)
 {
@@ -165,7 +166,7 @@ static int read_number(const struct json_field *f, struct slice raw, uint64_t *o
     return 0;
 }
 
-/* encoding/json takes a list of numbers for bytes, too. */
+/* encoding/json also accepts an array of numbers for a bytes field. */
 static int put_byte_list(const struct json_field *f, struct slice raw, struct buf *out,
                          struct buf *error)
 {
@@ -219,7 +220,8 @@ static int put_string(const struct json_field *f, struct slice raw, struct buf *
 
 /* ---- messages ---- */
 
-/* Every level of nesting scans its text again, so the total is limited to a multiple of the input. */
+/* Every level of nesting scans its text again, so the total is limited to a multiple of the
+ * input. */
 enum { RESCAN_FACTOR = 16, RESCAN_FREE_BYTES = 1 << 20 };
 
 struct nesting {

@@ -10,8 +10,8 @@ enum { WIRE_VARINT = 0, WIRE_FIXED64 = 1, WIRE_BYTES = 2, WIRE_FIXED32 = 5 };
 
 struct json_out_frame {
     const struct json_message *message;
-    uint64_t remaining;                  /* bytes of it to come */
-    const struct json_field *open_array; /* whose '[' is open */
+    uint64_t remaining;                  /* encoded bytes left in this message */
+    const struct json_field *open_array; /* repeated field whose '[' is not closed yet, or NULL */
     bool has_field;
 };
 
@@ -58,7 +58,6 @@ static void frame_push(struct json_out *o, const struct json_message *m, uint64_
     o->shift = 0;
 }
 
-/* Messages that are whole end. */
 static void close_finished_frames(struct json_out *o)
 {
     while (o->depth > 0 && top(o)->remaining == 0) {
@@ -75,7 +74,7 @@ void json_out_begin(struct json_out *o, const struct json_message *m, uint64_t l
     close_finished_frames(o);
 }
 
-/* The name, or the comma of an array's next item. */
+/* Appends the field's name, or only a comma for the next element of an array. */
 static void put_name(struct json_out *o)
 {
     struct json_out_frame *f = top(o);
@@ -160,9 +159,9 @@ static void text_end(struct json_out *o)
     json_out_string(o->out, buf_slice(&o->text), o->is_html_escaped);
 }
 
-/* ---- the reader ---- */
+/* ---- wire format parser ---- */
 
-/* A varint's next byte; true when it is whole. */
+/* Adds one byte to the varint. Sets *done if it was the last. */
 static int varint_feed(struct json_out *o, uint8_t c, bool *done)
 {
     if (o->shift > 63) {
@@ -271,7 +270,7 @@ static int number_feed(struct json_out *o, uint8_t c)
     return 0;
 }
 
-/* Of bytes, a string or something skipped; as much as s has. */
+/* Consumes the payload of a bytes, string or skipped field. Returns the number of bytes used. */
 static size_t content_feed(struct json_out *o, struct slice s)
 {
     size_t n = o->remaining < s.len ? (size_t)o->remaining : s.len;
@@ -309,7 +308,7 @@ int json_out_feed(struct json_out *o, struct slice bytes)
         size_t n = 1;
         if (is_content(o)) {
             if (o->remaining > top(o)->remaining) {
-                return ERR_MALFORMED; /* a fixed number cut short */
+                return ERR_MALFORMED; /* truncated fixed-width field */
             }
             n = content_feed(o, bytes);
         } else {

@@ -5,13 +5,13 @@
 
 enum state {
     BEGIN_VALUE,
-    BEGIN_VALUE_OR_EMPTY,  /* behind '[' */
-    BEGIN_STRING_OR_EMPTY, /* behind '{' */
-    BEGIN_STRING,          /* behind ',' in an object */
+    BEGIN_VALUE_OR_EMPTY,  /* after '[' */
+    BEGIN_STRING_OR_EMPTY, /* after '{' */
+    BEGIN_STRING,          /* after ',' in an object */
     END_VALUE,
     IN_STRING,
     IN_ESCAPE,
-    IN_U, /* and the next three: hex digits to come */
+    IN_U, /* IN_U to IN_U3 read the four hex digits */
     IN_U1,
     IN_U2,
     IN_U3,
@@ -23,15 +23,15 @@ enum state {
     NUM_E,
     NUM_E_SIGN,
     NUM_EXP,
-    LITERAL, /* and what of LITERAL_TEXT comes next */
+    LITERAL, /* plus the offset in literal_text of the expected byte */
 };
 
-/* Literals one behind the other; a state is LITERAL + index of the byte that is wanted. */
+/* The three literals, concatenated. A state of LITERAL + i expects literal_text[i]. */
 static const char literal_text[] = "true\0false\0null";
 static const char *const literal_name[] = {"true", "false", "null"};
 static const int literal_offset[] = {0, 5, 11};
 
-/* What an open container waits for. */
+/* The element that an open container is reading. */
 enum { WANT_KEY, WANT_OBJECT_VALUE, WANT_ARRAY_VALUE };
 
 enum step { STEP_CONTINUE, STEP_END, STEP_END_BEFORE, STEP_ERROR };
@@ -59,10 +59,10 @@ static bool is_whitespace(uint8_t c)
     return c == ' ' || c == '\t' || c == '\r' || c == '\n';
 }
 
-/* Go's quoteChar: a byte is shown as the rune of that number. */
+/* Go's quoteChar, which prints a byte as the code point with the same value. */
 static void quote_char(uint8_t c, char out[16])
 {
-    static const char names[] = "abtnvfr"; /* from \a, which is 7, on */
+    static const char names[] = "abtnvfr"; /* escapes for bytes 7 to 13 */
     if (c == '\'') {
         (void)snprintf(out, 16, "'\\''");
     } else if (c == '\\') {
@@ -134,11 +134,11 @@ static enum step begin_string(struct json_scan *s, uint8_t c)
     return fail(s, c, "looking for beginning of object key string");
 }
 
-/* A value ended just before c. */
+/* Handles the byte after a value. */
 static enum step end_value(struct json_scan *s, uint8_t c)
 {
     if (s->stack.len == 0) {
-        return STEP_END_BEFORE; /* whatever c is: Go's decoder stops here, too */
+        return STEP_END_BEFORE; /* like Go's decoder, does not examine c */
     }
     s->state = END_VALUE;
     if (is_whitespace(c)) {
@@ -297,7 +297,7 @@ static enum step step(struct json_scan *s, uint8_t c)
     }
 }
 
-/* Nothing follows: a number or literal may be whole. */
+/* The end of the input can complete a top-level number, string or literal. */
 static enum json_scan_result at_end(struct json_scan *s)
 {
     if (s->state == BEGIN_VALUE && s->stack.len == 0) {
@@ -327,7 +327,7 @@ enum json_scan_result json_scan_next(struct json_scan *s, struct slice in, bool 
     return is_end ? at_end(s) : JSON_SCAN_MORE;
 }
 
-/* What follows the value, or why there is none; "" when all is well. */
+/* Sets s->error if the value is incomplete or is followed by anything but whitespace. */
 static void check_single_value(struct json_scan *s, struct slice in, enum json_scan_result r)
 {
     bool is_value = r == JSON_SCAN_VALUE;

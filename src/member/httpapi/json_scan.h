@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * httpapi/json_scan: where a JSON value ends in bytes that come in pieces, and whether it is one,
- * with the texts of Go's encoding/json.
+ * Incremental JSON scanner. It validates input that arrives in chunks and finds the end of each
+ * value, with the error texts of Go's encoding/json.
  *
- * Design      One byte a step; the state survives between pieces, so nothing is looked at twice.
- * Ownership   init / deinit; the input is the caller's.
- * Limits      JSON_SCAN_DEPTH_MAX levels, as Go's.
- * See         client-api 5.2, 5.3; test/unit/httpapi/json_scan_test.c.
+ * The scanner is a state machine that consumes one byte per step and keeps its state between
+ * chunks, so it reads no byte twice. The caller owns and buffers the input. Nesting is limited to
+ * JSON_SCAN_DEPTH_MAX levels, as in Go.
+ *
+ * Thread: any, one at a time. Source: client-api 5.2, 5.3. Tests:
+ * test/unit/httpapi/json_scan_test.c.
  */
 #ifndef HTTPAPI_JSON_SCAN_H
 #define HTTPAPI_JSON_SCAN_H
@@ -16,28 +18,32 @@
 enum { JSON_SCAN_DEPTH_MAX = 10000, JSON_SCAN_ERROR_BYTES = 96 };
 
 enum json_scan_result {
-    JSON_SCAN_MORE,  /* the value goes on */
-    JSON_SCAN_VALUE, /* a whole one */
-    JSON_SCAN_EMPTY, /* nothing but blanks up to the end */
-    JSON_SCAN_ERROR, /* why says it */
+    JSON_SCAN_MORE,  /* the value is incomplete */
+    JSON_SCAN_VALUE, /* a complete value was found */
+    JSON_SCAN_EMPTY, /* the input ended after only whitespace */
+    JSON_SCAN_ERROR, /* see json_scan.error */
 };
 
 struct json_scan {
-    size_t offset; /* looked at so far */
-    size_t start;  /* of the value */
+    size_t offset; /* bytes scanned so far */
+    size_t start;  /* offset of the value's first byte */
     int state;
-    struct buf stack; /* a byte for each open object or array */
+    struct buf stack; /* one byte per open object or array */
     char error[JSON_SCAN_ERROR_BYTES];
 };
 
+/* Initializes a scanner. */
 void json_scan_init(struct json_scan *s);
+/* Frees the scanner's memory. */
 void json_scan_deinit(struct json_scan *s);
-/* For the next value. */
+/* Prepares for the next value. Offsets restart at 0. */
 void json_scan_reset(struct json_scan *s);
-/* in: everything since the reset, what was seen before unchanged.  is_end: nothing follows.  VALUE:
- * it lies between s->start and s->at. */
+/* Continues scanning. `in` is all input since the last reset, with the bytes already scanned
+ * unchanged. `is_end` means that no more input follows. After JSON_SCAN_VALUE, the value is
+ * in[s->start, s->offset). */
 enum json_scan_result json_scan_next(struct json_scan *s, struct slice in, bool is_end);
-/* json.Unmarshal's check: one value and nothing else in s; "" when it is good. */
+/* Checks that `in` is exactly one JSON value, as json.Unmarshal does. Sets `error` to Go's message,
+ * or to "" if the input is valid. */
 void json_validate(struct slice in, char error[JSON_SCAN_ERROR_BYTES]);
 
 #endif

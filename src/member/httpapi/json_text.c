@@ -7,8 +7,8 @@
 
 /* ---- strings ---- */
 
-/* The number behind \u at p; json_scan saw that there are four digits, but not in a second one: 0.
- */
+/* Parses the four hex digits of a \u escape. Returns 0 if they are invalid, which can happen only
+ * where the second half of a surrogate pair is expected. */
 static uint32_t hex4(const uint8_t *p)
 {
     uint64_t v = 0;
@@ -35,7 +35,8 @@ static bool strict_escape_error(struct slice at, struct buf *error)
     return false;
 }
 
-/* at: from the backslash of \uXXXX to the end of the input; *used of it were taken. */
+/* `at` runs from the backslash of \uXXXX to the end of the input. Sets *used to the bytes
+ * consumed. */
 static bool strict_unicode(struct slice at, struct buf *out, size_t *used, struct buf *error,
                            bool *is_eof)
 {
@@ -92,7 +93,7 @@ bool json_unquote_strict(struct slice raw, struct slice rest, struct buf *out, s
     return true;
 }
 
-/* at: as above, up to the string's end. */
+/* `at` runs from the backslash to the end of the string. Returns the bytes consumed. */
 static size_t lenient_unicode(struct slice at, struct buf *out)
 {
     uint32_t r = hex4(at.data + 2);
@@ -152,7 +153,7 @@ static bool continues_token(uint8_t c)
            c == '_';
 }
 
-/* Its parts; digits of int_part without a leading zero, of fraction without trailing ones. */
+/* The parts of a number. `int_part` has no leading zero, and `fraction` has no trailing zeros. */
 struct number {
     bool is_negative;
     struct slice int_part, fraction, exponent;
@@ -202,10 +203,10 @@ size_t json_number_length(struct slice s)
     return number_parse(s, &n) ? n.len : 0;
 }
 
-enum { NUMBER_DIGITS_MAX = 20 }; /* of a uint64 */
+enum { NUMBER_DIGITS_MAX = 20 }; /* digits of UINT64_MAX */
 
-/* The number without fraction and exponent, with its sign; false: not integral, or far too large.
- */
+/* Appends the number as a signed decimal integer. Returns false if it is not an integer or has too
+ * many digits. */
 static bool number_digits(const struct number *n, struct buf *out)
 {
     int64_t exp = 0;

@@ -8,17 +8,17 @@ foreach name : ['header', 'mvccpb', 'kv', 'watch', 'lease', 'cluster', 'maintena
     'authpb', 'auth', 'v3lockpb', 'v3electionpb', 'top', 'backup']
   web_protos += meson.project_source_root() / 'api' / name + '.proto'
 endforeach
-# web/messages.def
+# Generates messages.def from the .proto files.
 messages_def = custom_target('web_messages', output: 'messages.def', capture: true,
   command: [find_program(meson.project_source_root() / 'tools/api_tables.py'), '@INPUT@'],
   input: ['routes.def'] + web_protos)
 
-# The console's files as arrays.
+# Embeds the console's files as C arrays.
 console_def = custom_target('web_console', output: 'console.def', capture: true,
   command: [find_program(meson.project_source_root() / 'tools/embed.py'), '@INPUT@'],
   input: [meson.project_source_root() / 'console/index.html'] + console_files)
 
-# What knows no member: for unit tests and the fuzz target.
+# The part that does not depend on a member, for unit tests and the fuzz target.
 httpapi_json_lib = static_library('cairn_web_json', files('grpc_mapping.c', 'gateway.c', 'desc.c', 'json_in.c',
     'json_in_v1.c', 'json_out.c', 'json_scan.c', 'json_text.c', 'path.c'), messages_def,
   include_directories: inc, dependencies: [net_dep, grpc_dep])

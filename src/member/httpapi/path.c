@@ -13,7 +13,6 @@ void path_decode(struct slice path, struct buf *out)
     }
 }
 
-/* Takes the last element off. */
 static void remove_last_element(struct buf *out)
 {
     while (out->len > 0 && out->data[out->len - 1] != '/') {

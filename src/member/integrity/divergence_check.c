@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * integrity/divergence_check: see the header.
+ * The background divergence check. divergence_check.h describes the design.
  */
 #include "integrity/divergence_check.h"
 
@@ -14,7 +14,7 @@
 enum {
     URL_TIMEOUT_MS = 3000,
     RETRY_MAX_MS = 30000,
-    PAUSE_FACTOR = 4, /* the rest is this many times as long as the pass */
+    PAUSE_FACTOR = 4, /* the pause is this many times as long as the pass */
 };
 
 struct digest_job {

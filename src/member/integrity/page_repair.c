@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * integrity/page_repair: see the header.
+ * Repairs corrupt pages from peers. page_repair.h describes the design.
  */
 #include "integrity/page_repair.h"
 
@@ -33,7 +33,7 @@ static void maybe_finish_stop(struct page_repair *p)
     }
 }
 
-/* ---- the note for the next start ---- */
+/* ---- the resync marker ---- */
 
 static void marker_run(struct env_job *job)
 {
@@ -75,7 +75,7 @@ void page_repair_update_marker(struct page_repair *p)
     }
 }
 
-/* ---- a round ---- */
+/* ---- a repair round ---- */
 
 static void leaf_next(struct page_repair *p);
 
@@ -114,7 +114,7 @@ static void leaf_end(struct page_repair *p)
     leaf_next(p);
 }
 
-/* 0: the leaf has its records. */
+/* Rebuilds the current leaf from the records in `body`. Returns 0 if its checksum matches. */
 static int repair_leaf(struct page_repair *p, struct slice body)
 {
     struct bolt_item *items = NULL;
@@ -136,7 +136,7 @@ static void on_response(void *arg, const struct net_response *a)
 {
     struct page_repair *p = arg;
     p->request = NULL;
-    if (p->backend != core_backend(core_of(p))) { /* the leader has sent another database */
+    if (p->backend != core_backend(core_of(p))) { /* a snapshot has replaced the database */
         round_end(p);
         return;
     }
@@ -176,7 +176,7 @@ static void request_records(struct page_repair *p, const struct member *to)
     buf_deinit(&body);
 }
 
-/* The next member for the leaf that is at hand, or the next leaf. */
+/* Tries the next member for the current leaf, or moves to the next leaf. */
 static void leaf_next(struct page_repair *p)
 {
     const struct membership *ms = core_members(core_of(p));
@@ -237,7 +237,7 @@ static void on_timer(struct env_timer *t)
     env_of(p)->exec->ops->submit(env_of(p)->exec, ENV_THREAD_WORKER, &p->job);
 }
 
-/* ---- answers to others ---- */
+/* ---- responses to peers ---- */
 
 struct records_job {
     struct env_job job;
@@ -315,7 +315,7 @@ void page_repair_respond(struct page_repair *p, struct slice body, struct peer_r
     env_of(p)->exec->ops->submit(env_of(p)->exec, ENV_THREAD_WORKER, &r->job);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void page_repair_start(struct page_repair *p)
 {

@@ -1,22 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * integrity/page_repair: what this member's disk has lost comes back from the other members.
+ * Repairs corrupt leaf pages of the database with records from the other members.
  *
- * Problem     A corrupt page that is not cached hides records from readers, although the other members have them.
- * Design      While something is lost (bolt_corruption.lost): a work thread finds the leaves and the ranges of
- *             keys that they held, then the others are asked for the records, one after the other, by
- *             /cairn/records. A response is accepted only if it rebuilds the page with the checksum recorded
- *             when it was written. Ordinary commits then write the page to a new place. After a compaction
- *             has changed the range on all peers, only a whole-database resync repairs it.
- *             The page answers members only: over TLS with a verified certificate, or as peer/endpoints.h
- *             says. Records are everything that clients have stored.
- * Ownership   The caller's struct, zeroed, with what is marked as In.
- * Thread      main loop.
- * Limits      PAGE_REPAIR_LEAVES_MAX leaves a round, one question at a time; PAGE_REPAIR_RESPONSES_MAX answers at once, each of
- *             PAGE_REPAIR_BYTES_MAX.
- * Failure     Nobody has it: again after MEND_AGAIN_MS.  Meanwhile a note lets the next start get a whole
- *             database (node/db_resync.h): no other member has the same branches.
- * See         bolt/missing_pages.c; test/unit/node/node_test.c
+ * While pages are unrepaired (bolt_corruption.lost), a worker finds the affected leaves and their
+ * key ranges. The member then requests each range from one peer after another (/cairn/records). A
+ * response is accepted only if it rebuilds the page with the checksum that was recorded when the
+ * page was written. Ordinary commits then write the page to a new place.
+ *
+ * A round covers at most PAGE_REPAIR_LEAVES_MAX leaves, with one request at a time. If it repairs
+ * nothing, the next one starts after PAGE_REPAIR_RETRY_MS. Peers cannot repair a branch page, or a
+ * range that a compaction has changed on all of them. For those cases, a marker makes the next
+ * start resync the whole database (node/db_resync.h).
+ *
+ * Records contain client data, so the endpoint serves only members: over TLS with a verified
+ * certificate, or as peer/endpoints.h allows.
+ *
+ * The caller owns the struct. Zero it, set the input fields and call page_repair_start.
+ *
+ * Thread: main. See bolt/missing_pages.c; test/unit/node/node_test.c.
  */
 #ifndef INTEGRITY_PAGE_REPAIR_H
 #define INTEGRITY_PAGE_REPAIR_H
@@ -35,31 +36,30 @@ enum {
 };
 
 struct page_repair {
-    /* In. */
+    /* Input. */
     struct driver *driver;
     const char *data_dir;
-    const struct net_tls_factory *tls; /* of peers; NULL: no URL wants it */
-    struct net_conn_pool *pool;        /* NULL: none is kept */
-    enum resync_marker marker;         /* what is on disk */
-    void (*on_repaired)(
-        void *arg); /* corruption was found, and none of it is unrepaired any more */
+    const struct net_tls_factory *tls; /* for dialing peers; NULL: no URL needs TLS */
+    struct net_conn_pool *pool;        /* NULL: connections are not reused */
+    enum resync_marker marker;         /* the resync marker that is on disk */
+    void (*on_repaired)(void *arg);    /* all corruption found so far is repaired */
     void *arg;
     /* Private. */
     uint64_t last_found; /* bolt_corruption.found at the last on_repaired */
     struct env_timer timer;
     struct env_job job;
-    struct backend_view *view; /* of the job; NULL: there is none */
-    struct backend *backend;   /* whose leaves these are */
+    struct backend_view *view; /* pinned for the job; NULL: it is not running */
+    struct backend *backend;   /* the database that `leaves` belong to */
     struct bolt_missing_page leaves[PAGE_REPAIR_LEAVES_MAX];
     size_t count;
     size_t current;
     size_t next_member;
-    struct net_request_handle *request; /* NULL: none is open */
+    struct net_request_handle *request; /* NULL: no request is in flight */
     uint64_t repaired_count;            /* in this round */
     uint64_t rejected;  /* responses of this round that did not match the page checksum */
-    unsigned responses; /* that are being read */
+    unsigned responses; /* being read for peers */
     struct env_job marker_job;
-    enum resync_marker pending_marker; /* what the job writes */
+    enum resync_marker pending_marker; /* what marker_job is writing */
     int marker_err;
     uint64_t marker_retry_ms;
     bool is_writing_marker;
@@ -68,12 +68,16 @@ struct page_repair {
     void *ended_arg;
 };
 
+/* Starts polling for unrepaired pages every PAGE_REPAIR_TICK_MS. */
 void page_repair_start(struct page_repair *p);
-/* Starts writing the note for the next start, if the state of the database has changed. */
+/* Starts to write or remove the resync marker if the state of the database has changed. */
 void page_repair_update_marker(struct page_repair *p);
-/* Nobody is asked any more; on_ended once, perhaps from inside, when no thread reads for it. */
+/* Cancels the request in flight. Calls on_ended(arg) once when all jobs have finished, possibly
+ * before returning. */
 void page_repair_stop(struct page_repair *p, void (*on_ended)(void *arg), void *arg);
-/* The page: answers r. */
+/* Handles a peer's /cairn/records request and completes `r`, now or later. `body` is copied. Fails
+ * `r` with ERR_BUSY when stopped or at PAGE_REPAIR_RESPONSES_MAX, and with ERR_TOO_LARGE above
+ * PAGE_REPAIR_BYTES_MAX. */
 void page_repair_respond(struct page_repair *p, struct slice body, struct peer_request *r);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * integrity/quorum_check: see the header.
+ * Collects quorum hashes for backup verification. quorum_check.h describes the design.
  */
 #include "integrity/quorum_check.h"
 
@@ -13,7 +13,7 @@ static struct env *env_of(const struct quorum_check *c)
     return driver_env(c->driver);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void finish_round(struct quorum_check *c)
 {
@@ -35,7 +35,7 @@ static void finish_round(struct quorum_check *c)
         return;
     }
     c->base_backups = st.bases;
-    c->next_ms = now + QUORUM_CHECK_RETRY_MS; /* a handover may lose the proof */
+    c->next_ms = now + QUORUM_CHECK_RETRY_MS; /* a change of uploader may lose the hash */
     backup_uploader_set_quorum_hash(c->uploader, &hash);
 }
 
@@ -73,7 +73,7 @@ static void on_peer_hash(void *user, const struct service_peer_response *r)
     record_response(a->owner, err, &hash);
 }
 
-/* ---- questions ---- */
+/* ---- requests ---- */
 
 static void request_peer_hash(struct quorum_check *c, struct quorum_check_request *a,
                               const struct member *to, struct slice body)
@@ -116,7 +116,8 @@ static void start_round(struct quorum_check *c, int64_t revision)
     driver_submit(c->driver, &c->local.req);
 }
 
-/* The log has gone on since the image was begun, so what is asked for can be built on it. */
+/* The change log must extend past the base backup, so that the hashed revision can be restored from
+ * it. */
 static bool is_due(const struct quorum_check *c, const struct backup_uploader_stats *st,
                    struct backup_uploader_position *claim)
 {
@@ -148,8 +149,8 @@ static void on_tick(struct env_timer *t)
     }
     if (st.has_point && !c->presence_check->has_results &&
         st.uploading_ms < PRESENCE_CHECK_SETTLE_MS) {
-        backup_presence_check_refresh(
-            c->presence_check); /* a failed verification stays visible across a handover */
+        /* keeps a failed verification visible after a change of uploader */
+        backup_presence_check_refresh(c->presence_check);
     }
     c->lacks_majority = c->lacks_majority && st.is_uploading;
     if (is_due(c, &st, &claim)) {
@@ -158,7 +159,7 @@ static void on_tick(struct env_timer *t)
     env_of(c)->exec->ops->timer_start(env_of(c)->exec, t, QUORUM_CHECK_TICK_MS);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void quorum_check_start(struct quorum_check *c)
 {

@@ -1,20 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * integrity/quorum_check: behind each new image of the backup all members are asked what they have, and the
- * word of a majority goes with the log (backup/quorum_hash.h).
+ * Collects the hash that a majority of the members has at one revision, and stores it in the
+ * backup's change log (backup/quorum_hash.h). Backup verification compares a trial restore with
+ * that hash.
  *
- *     image complete -> own hash, and /members/hashkv of the others, etcd too -> judge -> the log
+ *     new base backup -> local HashKV, and /members/hashkv of all peers (etcd too)
+ *                     -> find the majority -> change log
  *
- * Ownership   The caller's struct, zeroed, with what is marked as In; it stays until on_ended of
- *             quorum_check_drain.
- * Thread      main loop.
- * A round is also due when the repository has no recent verification result: the member that
- * uploaded the base backup may have stopped before it was verified.
+ * A round is also due when the repository has no recent verification result, because the member
+ * that uploaded the base backup may have stopped before verifying it.
  *
- * Limits      one round at a time, at most one proof in QUORUM_CHECK_PERIOD_MS: each reads all keys of all
- *             members.  After a failed verification, one in QUORUM_CHECK_FAILED_MS.
- * Failure     No majority (members are away, or behind): again after QUORUM_CHECK_RETRY_MS.  The revision
- *             was compacted meanwhile: after QUORUM_CHECK_COMPACTED_MS, with a newer one.
+ * A round reads all keys on all members. Only one runs at a time, and at most one hash is stored
+ * per QUORUM_CHECK_PERIOD_MS, or per QUORUM_CHECK_FAILED_MS after a failed verification. Without a
+ * majority, the round is repeated after QUORUM_CHECK_RETRY_MS. If the revision was compacted
+ * meanwhile, it is repeated with a newer one after QUORUM_CHECK_COMPACTED_MS.
+ *
+ * The caller owns the struct. Zero it, set the input fields, and keep it until the callback of
+ * quorum_check_drain.
+ *
+ * Thread: main.
  */
 #ifndef INTEGRITY_QUORUM_CHECK_H
 #define INTEGRITY_QUORUM_CHECK_H
@@ -35,20 +39,20 @@ enum {
 
 struct quorum_check_request {
     struct quorum_check *owner;
-    void *handle; /* NULL: answered, or not asked */
+    void *handle; /* NULL: no request is in flight */
 };
 
 struct quorum_check {
-    /* In. */
+    /* Input. */
     struct driver *driver;
     struct backup_uploader *uploader;
     struct backup_presence_check *presence_check;
-    const struct service_peers *peers; /* NULL: there is nobody to ask */
+    const struct service_peers *peers; /* NULL: there are no peers */
     uint64_t timeout_ms;
-    /* A proof is in the store: a check has something to compare with.  May be NULL. */
+    /* A quorum hash has reached the repository, so the backup can be verified. May be NULL. */
     void (*on_stored)(void *arg);
     void *arg;
-    /* Out. */
+    /* Output. */
     bool lacks_majority; /* in the last round */
     /* Private. */
     struct env_timer timer;
@@ -60,19 +64,21 @@ struct quorum_check {
     struct quorum_check_request requests[CORRUPT_PEERS_MAX];
     struct backup_quorum_hash hashes[CORRUPT_PEERS_MAX + 1];
     size_t hash_count;
-    size_t pending_count; /* answers that are still out, with the own one */
+    size_t pending_count; /* outstanding responses, including the local hash */
     size_t member_count;
     int64_t revision;
-    uint64_t base_backups; /* that the shipper had sent when the last proof was made */
-    uint64_t stored_count; /* that were told */
+    uint64_t base_backups; /* the uploader's count at the last successful round */
+    uint64_t stored_count; /* the uploader's count at the last on_stored */
     uint64_t next_ms;
-    uint64_t stored_ms; /* when the last proof reached the repository; 0: never */
+    uint64_t stored_ms; /* when the last hash reached the repository; 0: never */
 };
 
+/* Starts checking every QUORUM_CHECK_TICK_MS whether a round is due. */
 void quorum_check_start(struct quorum_check *c);
-/* No question to others is open behind it. */
+/* Stops the timer and cancels the requests to peers. Idempotent. */
 void quorum_check_stop(struct quorum_check *c);
-/* Behind it: on_ended once, perhaps at once, when the core has none either. */
+/* Stops, and calls on_ended(arg) once when the local hash request has completed, possibly before
+ * returning. */
 void quorum_check_drain(struct quorum_check *c, void (*on_ended)(void *arg), void *arg);
 
 #endif

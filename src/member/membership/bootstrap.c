@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * membership/bootstrap: see bootstrap.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "membership/bootstrap.h"
 
 static void push_change(struct member_bootstrap *b, const struct raft_conf_change *cc,
@@ -57,7 +54,7 @@ static void push_change(struct member_bootstrap *b, const struct raft_conf_chang
 
 /* ---- force-new-cluster ---- */
 
-/* Ids in the configuration, ascending; at most both lists and one more an entry. */
+/* The member IDs of a configuration, ascending. */
 struct id_set {
     uint64_t *ids;
     size_t count;

@@ -7,7 +7,7 @@
 
 static void evaluate(struct corrupt_check *c);
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void corrupt_begin(struct corrupt_check *c, enum corrupt_kind kind, uint64_t local_id,
                    const struct membership *ms)
@@ -20,7 +20,7 @@ void corrupt_begin(struct corrupt_check *c, enum corrupt_kind kind, uint64_t loc
         }
     }
     if (kind == CORRUPT_COMPACT) {
-        c->step = CORRUPT_DONE; /* until there are hashes */
+        c->step = CORRUPT_DONE; /* until corrupt_set_hashes */
     }
 }
 
@@ -61,7 +61,7 @@ static void finish(struct corrupt_check *c, int err)
     c->step = CORRUPT_DONE;
 }
 
-/* ---- answers ---- */
+/* ---- results ---- */
 
 void corrupt_on_local(struct corrupt_check *c, int err, const struct member_hash *hash)
 {
@@ -134,7 +134,7 @@ static void log_initial(const struct corrupt_check *c, const struct corrupt_peer
              LOG_U64("remote-peer-hash", p->hash.hash), LOG_ERR(p->err));
 }
 
-/* True when the peer holds other data. */
+/* Returns true if the peer's data differs. */
 static bool initial_differs(const struct corrupt_check *c, const struct corrupt_peer *p)
 {
     if (p->err == ERR_RPC_FUTURE_REV) {
@@ -178,7 +178,7 @@ static void alarm(struct corrupt_check *c, uint64_t id)
     }
 }
 
-/* One alarm a pass: the first reason counts, the others are said in the log. */
+/* Raises at most one alarm per check. Further mismatches are only logged. */
 static void alarm_once(struct corrupt_check *c, uint64_t id)
 {
     if (c->verdict.alarm_count == 0) {
@@ -225,7 +225,7 @@ static void periodic_peer(struct corrupt_check *c, const struct corrupt_peer *p)
     }
 }
 
-/* Both own hashes and all peers are there. */
+/* Runs once both local hashes and all peer responses have arrived. */
 static void evaluate_periodic(struct corrupt_check *c)
 {
     size_t checked = 0;
@@ -242,7 +242,7 @@ static void evaluate_periodic(struct corrupt_check *c)
 
 /* ---- compact ---- */
 
-/* A peer whose hash can be compared with the leader's. */
+/* Returns true if the peer's hash can be compared with the leader's; otherwise logs why not. */
 static bool is_comparable(const struct corrupt_check *c, const struct corrupt_peer *p)
 {
     const struct member_hash *leader = &c->hashes[c->hash_at];
@@ -265,7 +265,7 @@ static bool is_comparable(const struct corrupt_check *c, const struct corrupt_pe
     return false;
 }
 
-/* Members (the leader too) that hold this hash. */
+/* Returns the number of members, including the leader, that have `hash`. */
 static size_t count_with_hash(const struct corrupt_check *c, const bool *is_included, uint32_t hash)
 {
     size_t n = c->hashes[c->hash_at].hash == hash ? 1 : 0;
@@ -275,7 +275,7 @@ static size_t count_with_hash(const struct corrupt_check *c, const bool *is_incl
     return n;
 }
 
-/* The hash that a majority of all members holds. */
+/* Finds the hash that a majority of all members has, if any. */
 static bool find_majority(const struct corrupt_check *c, const bool *is_included, uint32_t *out)
 {
     size_t quorum = (c->peer_count + 1) / 2 + 1;
@@ -337,7 +337,7 @@ static void finish_compact(struct corrupt_check *c, size_t hashes_checked)
     finish(c, 0);
 }
 
-/* A peer was left out: an older compaction may be known by all. */
+/* Some peer could not be compared, so tries the next older compaction. */
 static void next_hash(struct corrupt_check *c, size_t checked)
 {
     const struct member_hash *leader = &c->hashes[c->hash_at];
@@ -377,7 +377,7 @@ static void evaluate_compact(struct corrupt_check *c)
     }
 }
 
-/* All that the present step waited for is there. */
+/* Runs when the current step has all its results. */
 static void evaluate(struct corrupt_check *c)
 {
     switch (c->kind) {

@@ -1,28 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * membership/corrupt_check: does this member hold the same data as the others: the initial check, the
- * periodic check and the check of compaction hashes.
+ * Decision logic of etcd's corruption checks, which compare HashKV between members.
  *
- * Problem     A wrong alarm stops a healthy cluster, a missing one lets damage spread: the
- *             decisions must be etcd's, and a peer that lies, lags or is silent must not confuse
- *             them.
- * Design      A state machine without I/O.  It says what it wants to know, the caller brings it:
+ * A false alarm stops a healthy cluster, so the decisions match etcd's CorruptionChecker and
+ * tolerate peers that lag or do not respond. This is a state machine without I/O. The caller
+ * repeats corrupt_step, performs the step and reports it with corrupt_on_*, until the step is
+ * CORRUPT_DONE and `verdict` is set.
  *
- *                 initial   own hash, peers' hash at that revision           -> pass or refuse
- *                 periodic  own hash, peers', linearizable read, own hash    -> at most one alarm
- *                 compact   cached hash of a compaction, peers' at its revision; the next older
- *                           one while a peer could not be asked               -> alarms
+ *   initial   local hash; peers' hashes at that revision                 -> start or refuse
+ *   periodic  local hash; peers' hashes; linearizable read; local hash   -> at most one alarm
+ *   compact   peers' hashes at the newest cached compaction hash, and at
+ *             older ones while some peer cannot be compared              -> alarms
  *
- *             Left out, because equal data have different hashes there (mvcc/hash.h): a revision at
- *             which no key lives, once there was a compaction.  Members of ours refuse to tell such
- * a hash, those of etcd tell it, so the own one decides.  Damage shows with the next key.
+ * After a compaction, a revision without live keys is not compared, because equal data can have
+ * different hashes there (mvcc/hash.h). Cairn peers decline to return such a hash but etcd peers do
+ * not, so the local hash decides. Corruption is then detected once a key exists again.
  *
- * Invariants  Every peer is waited for exactly once a round; an answer from anybody else, or a
- *             second one, is ignored.
- * Ownership   The struct is the caller's, nothing is allocated. Thread any.
- * Limits      CORRUPT_PEERS_MAX, CORRUPT_HASHES_MAX.
- * Failure     corrupt_verdict.err; nothing else can fail.
- * See         peer-protocol 6.9; test/unit/membership/corrupt_check_test.c.
+ * Invariant: each peer is awaited once per round. Duplicate responses and unknown IDs are ignored.
+ * Ownership: the caller owns the struct; it needs no cleanup. Thread: any.
+ * See peer-protocol 6.9; test/unit/membership/corrupt_check_test.c.
  */
 #ifndef MEMBERSHIP_CORRUPT_CHECK_H
 #define MEMBERSHIP_CORRUPT_CHECK_H
@@ -31,30 +27,31 @@
 
 enum {
     CORRUPT_PEERS_MAX = 2 * RAFT_MEMBERS_MAX, /* voters and learners */
-    CORRUPT_HASHES_MAX = 16,                  /* compaction hashes that the store keeps */
+    CORRUPT_HASHES_MAX = 16, /* at least as many compaction hashes as the store caches */
 };
 
 enum corrupt_kind { CORRUPT_INITIAL, CORRUPT_PERIODIC, CORRUPT_COMPACT };
 
 enum corrupt_step {
-    CORRUPT_NEED_LOCAL, /* own HashKV of the newest revision */
-    CORRUPT_NEED_PEERS, /* every peer's hashkv at a revision */
-    CORRUPT_NEED_READ,  /* a linearizable point */
+    CORRUPT_NEED_LOCAL, /* the local HashKV at the current revision */
+    CORRUPT_NEED_PEERS, /* each peer's /members/hashkv at a given revision */
+    CORRUPT_NEED_READ,  /* a linearizable read */
     CORRUPT_DONE,
 };
 
 struct corrupt_peer {
     uint64_t id;
     bool has_responded;
-    int err; /* 0: hash is there */
+    int err; /* 0 if `hash` is valid */
     struct member_hash hash;
 };
 
 struct corrupt_verdict {
-    int err; /* INITIAL: ERR_CORRUPT; any: why the check could not be made */
-    uint64_t alarms[CORRUPT_PEERS_MAX + 1]; /* members to raise CORRUPT for; 0: the whole cluster */
+    int err; /* ERR_CORRUPT from the initial check, or why a check could not run */
+    /* member IDs to raise CORRUPT for; ID 0 is the whole cluster */
+    uint64_t alarms[CORRUPT_PEERS_MAX + 1];
     size_t alarm_count;
-    int64_t checked_rev; /* COMPACT: equal on all members up to here */
+    int64_t checked_rev; /* CORRUPT_COMPACT: the newest revision verified on all members */
 };
 
 struct corrupt_check {
@@ -66,25 +63,30 @@ struct corrupt_check {
     bool has_first;
     struct corrupt_peer peers[CORRUPT_PEERS_MAX];
     size_t peer_count;
-    struct member_hash hashes[CORRUPT_HASHES_MAX]; /* COMPACT: newest first, unchecked ones */
+    /* CORRUPT_COMPACT: unverified hashes, newest first */
+    struct member_hash hashes[CORRUPT_HASHES_MAX];
     size_t hash_count;
     size_t hash_at;
     struct corrupt_verdict verdict;
 };
 
-/* Peers: all members of ms but the local one that have peer URLs. */
+/* Starts a check against all other members of `ms` that have peer URLs. */
 void corrupt_begin(struct corrupt_check *c, enum corrupt_kind kind, uint64_t local_id,
                    const struct membership *ms);
-/* COMPACT only, right after begin: the store's cached hashes, any order, and the revision up to
- * which all have been found equal before (0: none). */
+/* Supplies the store's cached compaction hashes, in any order. Call it right after corrupt_begin
+ * with CORRUPT_COMPACT. Hashes up to `checked_rev`, the previous verdict's value or 0, are
+ * skipped. */
 void corrupt_set_hashes(struct corrupt_check *c, const struct member_hash *hashes, size_t count,
                         int64_t checked_rev);
 
-/* What is wanted now; *out_rev: PEERS, the revision to ask them for. */
+/* Returns the next step. For CORRUPT_NEED_PEERS, *out_rev is the revision to request. */
 enum corrupt_step corrupt_step(const struct corrupt_check *c, int64_t *out_rev);
+/* Reports the local hash. A nonzero `err` ends the check. */
 void corrupt_on_local(struct corrupt_check *c, int err, const struct member_hash *hash);
-/* err: of member_hash_response_parse, or any other when the peer could not be asked. */
+/* Reports a peer's hash. `err` is the result of member_hash_response_parse, or any other error if
+ * the peer was unreachable. */
 void corrupt_on_peer(struct corrupt_check *c, uint64_t id, int err, const struct member_hash *hash);
+/* Reports the linearizable read. A nonzero `err` ends the check. */
 void corrupt_on_read(struct corrupt_check *c, int err);
 
 #endif

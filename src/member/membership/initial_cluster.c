@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * membership/initial_cluster: see initial_cluster.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "membership/initial_cluster.h"
 
 #include <inttypes.h>
@@ -121,7 +118,7 @@ static void add_pairs(struct strv *pairs, const char *name, const struct strv *u
     }
 }
 
-/* Sorts and empties pairs. */
+/* Appends the sorted pairs to `out` and frees them. */
 static void put_pairs(struct buf *out, struct strv *pairs)
 {
     strv_sort(pairs);
@@ -162,7 +159,7 @@ static int check_duplicates(const struct initial_cluster *ic, bool has_discovery
     return reject(error, &text);
 }
 
-/* Items of a that b lacks. */
+/* Returns the items of `a` that are not in `b`. */
 static struct strv strs_difference(const struct strv *a, const struct strv *b)
 {
     struct strv out = {NULL, 0};
@@ -174,7 +171,7 @@ static struct strv strs_difference(const struct strv *a, const struct strv *b)
     return out;
 }
 
-/* The three sentences of etcd for URLs that differ; why: what urls_equal said. */
+/* Reports differing URLs with one of etcd's three messages. `reason` comes from urls_equal. */
 static int explain_difference(const char *name, const struct strv *advertised,
                               const struct strv *urls, const char *reason, struct buf *error)
 {
@@ -226,7 +223,7 @@ static int check_advertised(const struct initial_member *local, const struct str
     return err;
 }
 
-/* Discovery puts members of one name together: etcd goes on, and dies of it when it starts. */
+/* Discovery merges members with the same name. etcd accepts that and then fails at startup. */
 static int check_own_name(const struct initial_member *local, const struct strv *advertised,
                           struct buf *error)
 {
@@ -315,7 +312,8 @@ int initial_cluster_members(const struct initial_cluster *ic, const char *token,
     return 0;
 }
 
-/* The local member with the URLs of theirs, or NULL with the last resolver error in why. */
+/* Returns the local member with the peer URLs of `theirs`, or NULL with the last resolver error in
+ * `reason`. */
 static const struct member *match_one(const struct membership *local, const struct member *theirs,
                                       const struct url_resolver *resolver, struct buf *reason)
 {

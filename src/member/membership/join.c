@@ -9,25 +9,25 @@
 enum join_phase { JOIN_MEMBERS, JOIN_VERSIONS, JOIN_DONE };
 
 struct join {
-    struct join_options opts; /* texts are not used after join_create, but for name */
+    struct join_options opts; /* its strings are not used after join_create */
     char *name;
     enum join_phase phase;
-    size_t member; /* VERSIONS: whom, and which of the URLs */
-    size_t url;    /* MEMBERS: which of urls */
+    size_t member; /* JOIN_VERSIONS: index of the member being queried */
+    size_t url;    /* index into `urls`, or into that member's peer URLs */
     struct strv urls;
     struct membership local;
     struct membership remotes;
     uint64_t cluster_id;
-    bool has_cluster; /* an answer with members came */
-    bool is_empty;    /* an answer without members came: the end of asking */
-    struct member_version_info *peer_versions; /* of local's members, in order */
+    bool has_cluster; /* a nonempty member list was received */
+    bool is_empty;    /* an empty list was received, which ends the search */
+    struct member_version_info *peer_versions; /* parallel to local.members */
     int err;
     struct buf error;
 };
 
-/* ---- begin ---- */
+/* ---- lifecycle ---- */
 
-/* The others' URLs, ascending. */
+/* Collects the peer URLs of all other members, sorted. */
 static void remote_urls(const struct membership *ms, const char *name, struct strv *out)
 {
     for (size_t i = 0; i < ms->count; i++) {
@@ -87,14 +87,14 @@ void join_destroy(struct join *j)
     mem_free(j);
 }
 
-/* ---- asking ---- */
+/* ---- requests ---- */
 
 static bool is_self(const struct join *j, const struct member *m)
 {
     return strcmp(m->name, j->name) == 0;
 }
 
-/* The member that is asked for its version, or NULL behind the last one. */
+/* Returns the member whose version is being requested, or NULL after the last one. */
 static const struct member *version_target(const struct join *j)
 {
     return j->member < j->local.count ? &j->local.members[j->member] : NULL;
@@ -120,7 +120,7 @@ bool join_next_request(const struct join *j, struct join_request *out)
     return false;
 }
 
-/* Moves to the next member that has somebody to ask. */
+/* Advances to the next other member that has peer URLs. */
 static void version_next(struct join *j)
 {
     const struct member *m;
@@ -139,7 +139,7 @@ static int fail(struct join *j, int err, const char *what, const char *reason)
     return err;
 }
 
-/* {ClusterID:.. Members:[&{..} ..] RemovedMemberIDs:[]}, as Go prints it. */
+/* Formats the remote cluster as Go does: {ClusterID:.. Members:[&{..} ..] RemovedMemberIDs:[]}. */
 static void describe(const struct join *j, struct buf *out)
 {
     buf_printf(out, "{ClusterID:%" PRIx64 " Members:[", j->cluster_id);
@@ -155,8 +155,9 @@ static void describe(const struct join *j, struct buf *out)
     buf_append_cstr(out, "] RemovedMemberIDs:[]}");
 }
 
-/* The list is there: ids for our own.  One that does not fit may be that of a member who has not heard
- * of us yet: the next one is asked, and what did not fit is said when nobody's does. */
+/* Assigns the remote IDs to the local members. A list that does not match may come from a peer that
+ * has not applied our MemberAdd yet, so the next peer is tried. The error is reported only if no
+ * list matches. */
 static int match(struct join *j)
 {
     j->err = 0;
@@ -189,7 +190,7 @@ static void begin_versions(struct join *j)
         j->peer_versions[i].id = j->local.members[i].id;
     }
     j->phase = JOIN_VERSIONS;
-    j->member = SIZE_MAX; /* the next one is the first */
+    j->member = SIZE_MAX; /* version_next wraps this to 0 */
     version_next(j);
 }
 
@@ -258,9 +259,10 @@ void join_on_response(struct join *j, const struct join_response *response)
     }
 }
 
-/* ---- end ---- */
+/* ---- result ---- */
 
-/* Who has published himself has had a disk, and has promised votes and entries that were on it. */
+/* A member that has published client URLs has run before. Its votes and acknowledged entries were
+ * lost with its disk, so it must not rejoin. */
 static int reject_if_bootstrapped(struct join *j)
 {
     const struct member *self = membership_find_name(&j->local, j->name);

@@ -1,21 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * membership/join: what a member without a log asks the others before it starts: a new cluster's
- * whether it is late, an existing one's who is in it and at which version.
+ * First start of a member without a WAL: determines its member ID, cluster ID and compatibility
+ * version.
  *
- * Problem     A member must not begin a second life in a cluster, nor join one that its flags do
- *             not describe or whose version it cannot speak; and the texts are etcd's.
- * Design      A state machine without I/O: it names the next page to ask, the caller brings the
- *             answer, until there is none left to ask.
+ * A member must not rejoin with an ID that has run before, or join a cluster that differs from its
+ * flags or has an unsupported version. This is a state machine without I/O. The caller performs one
+ * HTTP request at a time:
  *
- *                 join_create -> (join_question -> ask -> join_on_response)* -> join_finish
+ *   join_create -> (join_next_request -> GET -> join_on_response)* -> join_finish
  *
- * new: /members of the others' URLs, the first good answer counts existing: the same, then /version
- * of every other member
- * Ownership   join_destroy; the result is the caller's (join_result_deinit).
- * Thread      any. Limits those of membership/peer_body; one question at a time.
- * Failure     ERR_* and etcd's text appended to *error.
- * See         peer-protocol 6.1, 6.2; cli.md 1.6; test/unit/membership/join_test.c.
+ * For a new cluster it requests /members from the other peer URLs until one responds. For an
+ * existing cluster it continues until a list matches the flags, then requests /version from every
+ * other member.
+ *
+ * Errors: functions return ERR_* and append etcd's message to *error. Thread: any.
+ * See peer-protocol 6.1, 6.2; cli.md 1.6; test/unit/membership/join_test.c.
  */
 #ifndef MEMBER_JOIN_H
 #define MEMBER_JOIN_H
@@ -31,45 +30,54 @@ struct join_options {
     const char *initial_cluster; /* name=url,... */
     const char *token;
     const char *name;
-    const struct strv *advertised;       /* own peer URLs; only a new cluster compares them */
-    const struct url_resolver *resolver; /* NULL: compare the text */
+    /* this member's peer URLs; checked only for a new cluster */
+    const struct strv *advertised;
+    const struct url_resolver *resolver; /* NULL compares URLs as text */
     bool is_existing;
     bool has_discovery;
     size_t max_learners;
-    uint32_t request_timeout_ms; /* of /version: T of client-api 2.0.4 */
+    uint32_t request_timeout_ms; /* for /version; T in client-api 2.0.4 */
 };
 
-/* The checks of the flags. */
+/* Validates the flags and creates the state machine. `opts->resolver` must outlive it. */
 MUST_USE int join_create(const struct join_options *opts, struct join **out, struct buf *error);
+/* Frees the state machine. */
 void join_destroy(struct join *j);
 
 struct join_request {
-    const char *url; /* "http://10.0.0.2:2380"; the page is url + path; GET */
+    const char *url; /* e.g. "http://10.0.0.2:2380"; the request is GET url + path */
     const char *path;
     uint32_t timeout_ms;
 };
 
-/* False: nothing more to ask, finish.  The texts live until the answer. */
+/* Returns the next request, or false if it is time for join_finish. The strings are valid until
+ * join_on_response. */
 bool join_next_request(const struct join *j, struct join_request *out);
 
 struct join_response {
-    int err;             /* 0, or why there is no answer */
-    uint64_t cluster_id; /* X-Etcd-Cluster-ID; 0: none that can be read */
+    int err;             /* 0, or why there was no response */
+    uint64_t cluster_id; /* X-Etcd-Cluster-ID; 0 if absent or invalid */
     struct slice body;
 };
 
+/* Reports the outcome of the current request. The body is borrowed for the call. */
 void join_on_response(struct join *j, const struct join_response *response);
 
 struct join_result {
     uint64_t member_id;
     uint64_t cluster_id;
-    enum compat_version
-        compat_version;        /* at which to start: the cluster's; COMPAT_LATEST for a new one */
-    struct membership members; /* of the flags, with their ids */
-    struct membership remotes; /* as the existing cluster has them; empty for a new one */
+    /* the cluster's compatibility version; COMPAT_LATEST for a new cluster */
+    enum compat_version compat_version;
+    struct membership members; /* the members from the flags, with their IDs */
+    struct membership remotes; /* the existing cluster's list; empty for a new cluster */
 };
 
+/* Returns the result, which the caller frees with join_result_deinit.
+ *
+ * Errors: ERR_EXISTS (this member was already bootstrapped), ERR_NOT_FOUND (no member list),
+ * ERR_INVALID (the list differs from the flags), ERR_VERSION, ERR_LIMIT (too many learners). */
 MUST_USE int join_finish(struct join *j, struct join_result *out, struct buf *error);
+/* Frees both member lists. */
 void join_result_deinit(struct join_result *r);
 
 #endif

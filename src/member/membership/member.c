@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * membership/member: one member: life, JSON, id.
+ * A single member: lifecycle, JSON and ID.
  */
 #include "membership/member.h"
 
@@ -13,7 +13,7 @@
 
 static bool parse_field(struct json_reader *r, const struct buf *key, struct member *m);
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void member_init(struct member *m)
 {
@@ -36,7 +36,7 @@ void member_copy(struct member *out, const struct member *from)
     strv_copy(&out->client_urls, &from->client_urls);
 }
 
-/* ---- JSON out ---- */
+/* ---- JSON encoding ---- */
 
 static void put_raft_fields(struct buf *out, const struct member *m)
 {
@@ -51,7 +51,7 @@ static void put_raft_fields(struct buf *out, const struct member *m)
     }
 }
 
-/* Each field with a comma before it, but for the first one when is_first. */
+/* Appends name and client URLs. `is_first` omits the leading comma. */
 static void put_attribute_fields(struct buf *out, const struct member *m, bool is_first)
 {
     const char *comma = is_first ? "" : ",";
@@ -93,9 +93,9 @@ void member_promote_json(struct buf *out, uint64_t id)
     buf_printf(out, "{\"id\":%" PRIu64 ",\"peerURLs\":null,\"isPromote\":true}", id);
 }
 
-/* ---- JSON in ---- */
+/* ---- JSON parsing ---- */
 
-/* A NUL cannot be part of a name or URL here. */
+/* Reads a string and rejects NUL, which names and URLs cannot hold. */
 static bool parse_text(struct json_reader *r, struct buf *text)
 {
     buf_clear(text);
@@ -154,7 +154,7 @@ static bool parse_field(struct json_reader *r, const struct buf *key, struct mem
     return true;
 }
 
-/* is_promote NULL: that key is unknown. */
+/* Parses a member. The key isPromote is skipped if `is_promote` is NULL. */
 static int parse(struct slice json, struct member *m, bool *is_promote)
 {
     struct json_reader r;
@@ -209,7 +209,7 @@ int member_context_parse(struct slice json, struct member_context *out)
     return 0;
 }
 
-/* ---- id ---- */
+/* ---- ID ---- */
 
 uint64_t member_id_compute(const struct strv *peer_urls, const char *token, int64_t unix_s)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * membership/membership: the list of members and what changes it.
+ * The member list and configuration changes.
  */
 #include "base/bytes.h"
 #include "base/hash.h"
@@ -9,7 +9,7 @@
 
 static size_t position(const struct membership *ms, uint64_t id);
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void membership_init(struct membership *ms)
 {
@@ -38,7 +38,7 @@ void membership_check(const struct membership *ms)
     }
 }
 
-/* Position of id among the removed, or where it belongs. */
+/* Returns the index of `id` in `removed`, or its insertion point. */
 static size_t removed_position(const struct membership *ms, uint64_t id)
 {
     size_t lo = 0;
@@ -204,7 +204,7 @@ void membership_remove(struct membership *ms, uint64_t id)
     membership_mark_removed(ms, id);
 }
 
-/* Any of urls in use by a member other than except. */
+/* Returns true if a member other than `except` has any of these peer URLs. */
 static bool url_is_used(const struct membership *ms, const struct strv *urls, uint64_t except)
 {
     for (size_t i = 0; i < ms->count; i++) {
@@ -347,9 +347,9 @@ int membership_set_attributes(struct membership *ms, uint64_t id, const char *na
     return 0;
 }
 
-/* ---- guards ---- */
+/* ---- strict reconfiguration checks ---- */
 
-/* Voters and started voters, without one of them. */
+/* Counts all voters and the started ones, excluding `except`. */
 static void count_voters(const struct membership *ms, uint64_t except, size_t *out_all,
                          size_t *out_started)
 {

@@ -9,7 +9,7 @@
 enum { HTTP_OK = 200, HTTP_BAD_REQUEST = 400, HTTP_NOT_FOUND = 404 };
 enum { HTTP_PRECONDITION = 412 };
 
-/* Texts of the handlers; the client port says some of these in other words. */
+/* Error texts of the peer handlers. Some differ from those of the client API. */
 #define TEXT_NOT_LEARNER "membership: can only promote a learner member"
 #define TEXT_COMPACTED "mvcc: required revision has been compacted"
 #define TEXT_FUTURE "mvcc: required revision is a future revision"
@@ -35,7 +35,7 @@ void member_list_json(struct buf *out, const struct membership *ms)
     buf_append_byte(out, ']');
 }
 
-/* The bytes of the value that comes next. */
+/* Returns the raw bytes of the next JSON value. */
 static struct slice read_raw_value(struct json_reader *r)
 {
     const uint8_t *start = r->p;
@@ -54,7 +54,7 @@ static int parse_member(struct json_reader *r, struct membership *ms)
     if (err == 0 && ms->count == SCHEMA_MEMBERS_MAX) {
         err = ERR_LIMIT;
     }
-    /* Go keeps the last of two with one id; nobody sends that. */
+    /* Go would keep the last of two members with the same ID, but no real member sends that. */
     if (err == 0 && (m.id == 0 || membership_find(ms, m.id) != NULL)) {
         err = ERR_MALFORMED;
     }
@@ -156,7 +156,7 @@ int member_versions_parse(struct slice json, struct member_versions *out)
 void member_hash_request_json(struct buf *out, int64_t rev)
 {
     if (rev == 0) {
-        buf_append_cstr(out, "{}"); /* zero is left out */
+        buf_append_cstr(out, "{}"); /* Go omits zero values */
     } else {
         buf_printf(out, "{\"revision\":%" PRId64 "}", rev);
     }
@@ -210,7 +210,7 @@ static int hash_parse(struct slice json, struct member_hash *out)
     buf_deinit(&key);
     int err = json_end(&r);
     if (err == 0 && h.rev <= 0) {
-        err = ERR_MALFORMED; /* every store is at 1 or above: this is no answer to our question */
+        err = ERR_MALFORMED; /* every store's revision is at least 1 */
     }
     if (err == 0) {
         *out = h;

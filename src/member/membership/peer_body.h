@@ -1,18 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * membership/peer_body: what stands in the bodies of the peer port's pages that are not raft's:
- * /members, /members/promote, /members/hashkv, /version, /downgrade/enabled.
+ * JSON bodies of the peer endpoints /members, /members/promote, /members/hashkv and /version.
  *
- * Problem     Both sides must read what the other wrote, of every etcd version, and a peer may be
- *             wrong, old or hostile.
- * Design      Writers append Go's exact bytes; readers take any order and case of keys, skip what
- *             they do not know, and bound every list. The other half, what this member's pages
- *             answer, is in peer/endpoints.
- * Ownership   Writers append to the caller's buf; what is read owns its memory. Thread any.
- * Limits      SCHEMA_MEMBERS_MAX members, MEMBER_URLS_MAX URLs each, MEMBER_BODY_MAX bytes.
- * Failure     ERR_MALFORMED, ERR_LIMIT; ERR_RPC_* where a peer's refusal has a meaning.
- * See         peer-protocol 2.13; test/unit/membership/peer_body_test.c,
- *             test/fuzz/peer_body_fuzz.c.
+ * Encoders append exactly the bytes that Go writes. Parsers accept every etcd version and do not
+ * trust the peer: keys may have any order and case, unknown keys are skipped, and all lists are
+ * bounded. The handlers are in peer/endpoints.h.
+ *
+ * Ownership: parsed results own their memory. Thread: any.
+ * Limits: SCHEMA_MEMBERS_MAX members, MEMBER_URLS_MAX URLs each, MEMBER_BODY_MAX bytes.
+ * Errors: ERR_MALFORMED, ERR_LIMIT; ERR_RPC_* for a recognized error response.
+ * See peer-protocol 2.13; test/unit/membership/peer_body_test.c, test/fuzz/peer_body_fuzz.c.
  */
 #ifndef MEMBER_PEER_BODY_H
 #define MEMBER_PEER_BODY_H
@@ -20,56 +17,63 @@
 #include "membership/member.h"
 
 enum {
-    MEMBER_BODY_MAX = 8 << 20,   /* of an answer from a peer */
-    MEMBER_VERSION_TEXT_MAX = 64 /* longer ones are cut: they are no version */
+    MEMBER_BODY_MAX = 8 << 20,   /* bytes in a peer's response */
+    MEMBER_VERSION_TEXT_MAX = 64 /* longer strings are truncated */
 };
 
 /* ---- /members ---- */
 
-/* The array; an empty list is `null`, as Go writes it.  The page adds a newline. */
+/* Appends the members as a JSON array without a newline. An empty list is `null`, as in Go. */
 void member_list_json(struct buf *out, const struct membership *ms);
-/* Members only, nothing removed.  An empty list and `null` are read as no members. */
+/* Parses a member list; `[]` and `null` are empty. The result has no removed IDs. */
 MUST_USE int member_list_parse(struct slice json, struct membership *out);
 
 /* ---- /version ---- */
 
 struct member_versions {
     char server[MEMBER_VERSION_TEXT_MAX];
-    char cluster[MEMBER_VERSION_TEXT_MAX]; /* "not_decided" while there is none */
-    char storage[MEMBER_VERSION_TEXT_MAX]; /* "" below 3.6, "unknown" when it cannot be found */
+    /* "not_decided" until the cluster has a version */
+    char cluster[MEMBER_VERSION_TEXT_MAX];
+    /* "" before etcd 3.6; "unknown" if it cannot be determined */
+    char storage[MEMBER_VERSION_TEXT_MAX];
 };
 
-/* cluster, storage: none = not decided, unknown.  has_storage: the level's (compat_rules). */
+/* Appends the body of /version. An unset `cluster` is written as "not_decided", and an unset
+ * `storage` as "unknown". `has_storage` (from compat_rules) includes the storage field. */
 void member_versions_json(struct buf *out, const char *server, struct semver cluster,
                           bool has_storage, struct semver storage);
+/* Parses the body of /version. Absent fields are "". */
 MUST_USE int member_versions_parse(struct slice json, struct member_versions *out);
 
 /* ---- /members/hashkv ---- */
 
-/* The refusal of a hash that must not be compared (mvcc/hash.h); etcd takes it for no answer. */
+/* Error text for a hash that must not be compared (mvcc/hash.h). etcd treats it as no response. */
 #define MEMBER_HASH_NOT_COMPARABLE                                                                 \
     "no key lives at this revision: its hash depends on how far a member has compacted"
 
 struct member_hash {
-    int64_t rev; /* newest of the member when it was asked */
+    int64_t rev; /* the member's current revision */
     uint32_t hash;
-    int64_t compact_rev;        /* -1: never compacted */
-    int64_t hash_rev;           /* hashed up to; 0 from 3.5, which does not say it */
-    bool depends_on_compaction; /* own ones only: no other member's is to be held against it */
+    int64_t compact_rev;        /* -1 if never compacted */
+    int64_t hash_rev;           /* revision of the hash; 0 from etcd 3.5, which omits it */
+    bool depends_on_compaction; /* set for local hashes only: do not compare */
 };
 
+/* Appends the request for the hash at `rev` (0 = current). */
 void member_hash_request_json(struct buf *out, int64_t rev);
-/* What a peer answered: ERR_RPC_COMPACTED, ERR_RPC_FUTURE_REV, ERR_RPC_CLUSTER_ID_MISMATCH;
- * ERR_AGAIN: no key lives there, its hash says nothing (MEMBER_HASH_NOT_COMPARABLE); ERR_MALFORMED for
- * anything else that is no hash. */
+/* Parses a response with HTTP status `status`.
+ *
+ * Errors: ERR_RPC_COMPACTED, ERR_RPC_FUTURE_REV, ERR_RPC_CLUSTER_ID_MISMATCH, ERR_AGAIN for
+ * MEMBER_HASH_NOT_COMPARABLE, and ERR_MALFORMED for anything else that is not a hash. */
 MUST_USE int member_hash_response_parse(unsigned status, struct slice body,
                                         struct member_hash *out);
 
 /* ---- /members/promote/{id} ---- */
 
-/* The leader's answer to a forwarded promotion: the new list, or ERR_RPC_MEMBER_NOT_FOUND,
- * ERR_RPC_MEMBER_NOT_LEARNER, ERR_RPC_LEARNER_NOT_READY: final;
- * ERR_AGAIN: anything else, the next URL may do better. */
+/* Parses the leader's response to a forwarded promotion into the new member list.
+ *
+ * ERR_RPC_MEMBER_NOT_FOUND, ERR_RPC_MEMBER_NOT_LEARNER and ERR_RPC_LEARNER_NOT_READY are final. Any
+ * other failure returns ERR_AGAIN, and the caller should try the next URL. */
 MUST_USE int member_promote_response_parse(unsigned status, struct slice body,
                                            struct membership *out);
 

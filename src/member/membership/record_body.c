@@ -10,7 +10,7 @@ void record_range_encode(struct buf *out, struct slice from, struct slice to)
     wire_append_bytes(out, 2, to);
 }
 
-/* Fields 1 and 2 of a message. */
+/* Decodes the length-delimited fields 1 and 2. */
 static int two_fields(struct slice in, struct slice *first, struct slice *second)
 {
     struct wire_scan s;
@@ -40,7 +40,7 @@ void record_body_add(struct buf *out, struct slice key, struct slice value)
     wire_close_message(out, start, 1);
 }
 
-/* The message in field 1 that comes first. */
+/* Returns the next field, which must be message field 1, and advances *rest. */
 static int next_message(struct slice *rest, struct slice *out)
 {
     struct wire_scan s;

@@ -1,30 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * membership/record_body: the bodies of /cairn/records: what one member has stored in a range of keys of
- * its record bucket, for another whose disk has lost them.
+ * Protobuf bodies of Cairn's own peer endpoints for page repair and divergence checks.
  *
- *   question   1 from bytes | 2 to bytes, none: to the end
- *   answer     1 record { 1 key bytes | 2 value bytes }, again and again, in order
+ * /cairn/records returns a range of the `key` bucket to a member whose copy is corrupt:
  *
- * And of /members/digest/v1 (integrity/divergence_check.h), all varints:
+ *   request    1 from (bytes) | 2 to (bytes; empty = to the end)
+ *   response   repeated 1 record { 1 key (bytes) | 2 value (bytes) }, in order
+ *
+ * /members/digest/v1 (integrity/divergence_check.h) uses only varints:
  *
  *   request    1 first revision | 2 its sub-revision | 3 last revision
  *   response   1 member ID | 2 Raft index | 3 revision | 4 compaction | 5 hash
  *
- * Ownership   What is read lies in the body. Thread any. Limits the caller's, on the body.
- * Failure     ERR_MALFORMED.
- * See         test/fuzz/peer_body_fuzz.c; integrity/page_repair.h
+ * Encoders append to `out`. Decoders return slices into the body, or ERR_MALFORMED for invalid
+ * bytes or values. The caller limits the body size.
+ * Thread: any. See integrity/page_repair.h; test/fuzz/peer_body_fuzz.c.
  */
 #ifndef MEMBER_RECORD_BODY_H
 #define MEMBER_RECORD_BODY_H
 
 #include "base/buf.h"
 
+/* Encodes a request for the records from bucket key `from` to `to`. */
 void record_range_encode(struct buf *out, struct slice from, struct slice to);
+/* Decodes such a request. `from` must not be empty. */
 MUST_USE int record_range_decode(struct slice body, struct slice *from, struct slice *to);
 
+/* Appends one record to a response. */
 void record_body_add(struct buf *out, struct slice key, struct slice value);
-/* Takes the first one off *rest; ERR_END. */
+/* Decodes the next record and advances *rest. Returns ERR_END after the last one. */
 MUST_USE int record_body_next(struct slice *rest, struct slice *key, struct slice *value);
 
 struct digest_request {
@@ -42,10 +46,13 @@ struct digest_response {
     uint64_t hash;
 };
 
-/* Encoders append to `out`. Decoders return ERR_MALFORMED for bad bytes or values out of range. */
+/* Encodes a digest request. */
 void digest_request_encode(struct buf *out, const struct digest_request *r);
+/* Decodes a digest request. from_main must be positive. */
 MUST_USE int digest_request_decode(struct slice body, struct digest_request *out);
+/* Encodes a digest response. */
 void digest_response_encode(struct buf *out, const struct digest_response *r);
+/* Decodes a digest response. member_id must not be 0. */
 MUST_USE int digest_response_decode(struct slice body, struct digest_response *out);
 
 #endif

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * membership/v2store: see v2store.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "membership/v2store.h"
 
 #include <inttypes.h>
@@ -14,10 +11,10 @@
 
 struct writer {
     struct buf *out;
-    uint64_t index; /* CurrentIndex: one a node created or set */
+    uint64_t index; /* CurrentIndex: incremented for each node that is written */
 };
 
-/* A node up to and without its children. */
+/* Appends a node up to the value of "Children". */
 static void put_node(struct writer *w, const char *path, uint64_t index, struct slice value)
 {
     buf_append_cstr(w->out, "{\"Path\":");
@@ -30,7 +27,7 @@ static void put_node(struct writer *w, const char *path, uint64_t index, struct 
     buf_append_cstr(w->out, ",\"Children\":");
 }
 
-/* "name":{leaf} */
+/* Appends "name":{leaf node}. */
 static void put_leaf(struct writer *w, const char *dir, const char *name, uint64_t index,
                      struct slice value)
 {
@@ -54,7 +51,7 @@ static void put_member(struct writer *w, const struct member *m)
     buf_printf(w->out, "\"%s\":", id);
     put_node(w, dir, created, SLICE_LIT(""));
     buf_append_byte(w->out, '{');
-    /* As etcd: a name alone, known from the bootstrap entry, is not published yet. */
+    /* As in etcd, a member that has only its bootstrap name gets no attributes node. */
     if (m->client_urls.count > 0) {
         member_attributes_json(&attr, m);
         put_leaf(w, dir, "attributes", ++w->index, buf_slice(&attr));
@@ -67,7 +64,7 @@ static void put_member(struct writer *w, const struct member *m)
     buf_deinit(&attr);
 }
 
-/* Go writes maps in the order of their keys as text. */
+/* Returns the IDs as strings in Go's map order, which is lexicographic. */
 static struct strv ids_as_text(const struct membership *ms, bool removed)
 {
     struct strv out = {NULL, 0};
@@ -147,14 +144,14 @@ void v2store_encode(struct buf *out, const struct membership *ms, struct semver 
 
 /* ---- decode ---- */
 
-/* Names from the root to the node being read: "0", "members", "<id>", "attributes". */
+/* The deepest relevant path is "0", "members", "<id>", "attributes". */
 enum { PATH_MAX_NAMES = 4 };
 
 struct walker {
     struct json_reader r;
     struct v2store *out;
     struct buf path[PATH_MAX_NAMES];
-    struct strv with_raft; /* ids whose raftAttributes were seen */
+    struct strv with_raft; /* IDs whose raftAttributes were seen */
     bool stops_at_user_data;
     bool has_user_data;
 };
@@ -166,7 +163,7 @@ static bool path_is(const struct walker *w, int level, const char *name)
 
 static void read_node(struct walker *w, int depth);
 
-/* The attributes of one member: a JSON text of its own. */
+/* Parses a member's attributes or raftAttributes, whose value is itself JSON. */
 static int parse_member_leaf(struct walker *w, struct slice value)
 {
     struct membership *ms = &w->out->membership;
@@ -188,7 +185,7 @@ static int parse_member_leaf(struct walker *w, struct slice value)
     }
     int err = member_json_parse(value, m);
     if (err != 0 || m->id != id) {
-        m->id = id; /* keep the order of the list */
+        m->id = id; /* keep the list sorted */
         return ERR_MALFORMED;
     }
     if (is_raft) {
@@ -211,7 +208,7 @@ static int parse_removed(struct walker *w)
     return 0;
 }
 
-/* A node at depth (number of names) ended. */
+/* Handles a completely parsed node whose path has `depth` names. */
 static void visit_node(struct walker *w, int depth, bool is_dir, struct slice value)
 {
     int err = 0;
@@ -233,12 +230,12 @@ static void read_children(struct walker *w, int depth)
     struct buf name = BUF_INIT;
     while (json_object_next(&w->r, &name)) {
         if (depth == PATH_MAX_NAMES) {
-            (void)json_skip(&w->r); /* deeper than anything that is looked at */
+            (void)json_skip(&w->r); /* deeper than any relevant node */
             continue;
         }
         buf_clear(&w->path[depth]);
         buf_append_slice(&w->path[depth], buf_slice(&name));
-        /* "/1" is always there, and "/2" keeps its children when all users are deleted. */
+        /* "/1" always exists, and "/2" keeps its child directories after all users are deleted. */
         if (w->stops_at_user_data && !path_is(w, 0, "0") && depth >= (path_is(w, 0, "2") ? 2 : 1)) {
             w->has_user_data = true;
             (void)json_fail(&w->r, ERR_UNSUPPORTED);
@@ -315,7 +312,7 @@ static int walk(struct walker *w, struct slice json)
     return err;
 }
 
-/* An id that is both (no etcd writes that) counts as a member. */
+/* Treats an ID that is both a member and removed as a member. etcd never writes that. */
 static void dedupe_removed(struct membership *ms)
 {
     size_t n = 0;

@@ -14,7 +14,7 @@ static bool is_one_below(struct semver from, struct semver to)
     return from.minor > 0 && to.major == from.major && to.minor == from.minor - 1;
 }
 
-/* "3.6.14": all three numbers, as etcd's members send it. */
+/* Parses a full version such as "3.6.14", as etcd members send it. */
 static int parse_server(const char *text, struct semver *out)
 {
     const char *dot = strchr(text, '.');
@@ -34,12 +34,12 @@ static bool server_version(const struct member_version_info *a, struct semver *o
     return true;
 }
 
-/* ---- the Downgrade call ---- */
+/* ---- Downgrade RPC ---- */
 
 int version_target_parse(struct slice text, struct semver *out)
 {
     struct semver v;
-    /* etcd's parser knows no "v" and no single number. */
+    /* etcd accepts neither a "v" prefix nor a single number. */
     bool has_dot = text.len > 0 && memchr(text.data, '.', text.len) != NULL;
     if (!has_dot || text.data[0] == 'v' || semver_parse(text, &v) != 0) {
         return ERR_RPC_DOWNGRADE_FORMAT;
@@ -51,14 +51,14 @@ int version_target_parse(struct slice text, struct semver *out)
 int version_downgrade_check(struct semver cluster, struct semver target,
                             const struct schema_downgrade *downgrade)
 {
-    /* Below 3.5 there is no level to go to. */
+    /* There is no compatibility version below 3.5. */
     if (!is_one_below(cluster, target) || target.minor < COMPAT_3_5) {
         return ERR_RPC_DOWNGRADE_INVALID;
     }
     return downgrade->enabled ? ERR_RPC_DOWNGRADE_IN_PROGRESS : 0;
 }
 
-/* ---- levels ---- */
+/* ---- joining ---- */
 
 static bool is_cluster_supported(const struct member_version_info *a, struct semver cluster)
 {
@@ -84,8 +84,8 @@ static bool is_cluster_supported(const struct member_version_info *a, struct sem
     return true;
 }
 
-/* The others' cluster version is what the newcomer must be able to speak; while it is undecided
- * (3.0.0) the lowest of them shows what it will be. */
+/* The joining member adopts the cluster version. While that is undecided (3.0.0), the lowest server
+ * version predicts it. */
 int version_join_level(const struct member_version_info *others, size_t count,
                        enum compat_version *out)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * node/backup: see the header.
+ * Connects the backup uploader to the driver. See backup.h.
  */
 #include "node/backup.h"
 
@@ -19,7 +19,7 @@ static struct core *core_of(void *arg)
 static uint64_t upload_token(void *arg)
 {
     const struct node_backup *b = arg;
-    /* Another number makes the uploader read the repository again, which it must after a swap. */
+    /* A new token makes the uploader read the repository again, which it must after a swap. */
     return b->election.token == 0 ? 0 : b->election.token + ((uint64_t)b->probe.swaps << 32);
 }
 
@@ -69,7 +69,7 @@ static void start_prune(void *arg, uint64_t timeline_id, int64_t now_s)
     backup_prune_start(&b->prune, timeline_id, now_s);
 }
 
-/* What a restore has left behind: this cluster was made of that life. */
+/* Reads the record that a restore leaves: the timeline from which this cluster was restored. */
 static void find_origin(const struct node_backup *b, struct backup_origin *out)
 {
     struct env_disk *disk = driver_env(b->driver)->disk;
@@ -145,7 +145,8 @@ void node_backup_init(struct node_backup *b, struct objstore *to, uint64_t inter
                                             .arg = b};
 }
 
-/* Never plain because of a mistake: what cannot be encrypted to does not start. */
+/* Invalid certificates fail the startup, so that a mistake never results in an unencrypted
+ * backup. */
 static int load_recipients(struct node_backup *b, const struct objstore_options *o,
                            struct buf *reason)
 {
@@ -206,7 +207,7 @@ void node_backup_prepare_stop(struct node_backup *b)
     if (b->uploader != NULL && !b->is_draining) {
         b->is_draining = true;
         node_election_resign(&b->election);
-        quorum_check_stop(&b->quorum_check); /* while the others can still be reached */
+        quorum_check_stop(&b->quorum_check); /* while the peers are still reachable */
         backup_uploader_prepare_stop(b->uploader);
     }
 }

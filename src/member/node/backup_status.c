@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * node/backup_status: collects this member's backup report and the cluster's status
- * (backup/status.h) for other members, clients and metrics.
+ * Collects this member's backup report and the cluster's backup status (backup/status.h) for peers,
+ * clients and metrics.
  */
 #include "node/backup.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * node/conditions: collects the active conditions (health/conditions.def) from the parts of the member.
- * Runs on the main loop for every probe, scrape and Status call, so it only reads state.
+ * Collects the active conditions (health/conditions.def) from the member's components. It runs on
+ * the main thread for every probe, scrape and Status call, so it only reads state.
  */
 #include <inttypes.h>
 
@@ -77,7 +77,7 @@ static void collect_snapshot(const struct node *n, struct condition_set *set)
     }
 }
 
-/* A member without a name has never been started, which `doctor` reports by itself. */
+/* A member without a name has never been started. `doctor` has its own check for that. */
 static void collect_peers(const struct node *n, struct condition_set *set)
 {
     const struct membership *members = core_members(driver_core(n->parts.driver));
@@ -96,7 +96,8 @@ static void collect_peers(const struct node *n, struct condition_set *set)
     }
 }
 
-/* The backup has its own table of causes (backup/problems.def). The detail is the most severe one. */
+/* The backup has its own table of causes (backup/problems.def). The detail is the most severe
+ * one. */
 static void collect_backup(const struct node *n, struct condition_set *set)
 {
     struct node_backup_status *s = mem_alloc(sizeof(*s));

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * node/db_resync: see the header.
+ * Fetches another member's database before startup. db_resync.h describes the design.
  */
 #include "node/db_resync.h"
 
@@ -20,9 +20,10 @@
 enum {
     POLL_MS = 100,
     REQUEST_TIMEOUT_MS = 3000,
-    RETRY_MS = 500,           /* behind a refusal */
-    TRANSFER_START_MS = 3000, /* from a promise to its first bytes; later ones are welcome, too */
-    WAIT_ELECTIONS = 5,       /* this member may have led */
+    RETRY_MS = 500, /* after a rejection */
+    /* from an accepted request to its first bytes; a later transfer is still used */
+    TRANSFER_START_MS = 3000,
+    WAIT_ELECTIONS = 5, /* the others may need an election if this member was the leader */
     LOG_INTERVAL_MS = 10000,
     REASON_BYTES = 160,
     STOP_GRACE_MS = 500,
@@ -35,27 +36,27 @@ struct resync {
     struct peer_transport *transport;
     struct net_server *net;
     struct env_timer timer;
-    struct net_request_handle *request; /* NULL: none is open */
-    uint64_t peer_id;                   /* the member, last */
-    uint64_t next_request_ms;           /* the next one, not before */
+    struct net_request_handle *request; /* NULL: no request is in flight */
+    uint64_t peer_id;                   /* of the last request */
+    uint64_t next_request_ms;           /* earliest time of the next request */
     uint64_t wait_ms;
     uint64_t deadline_ms;
     uint64_t next_log_ms;
-    unsigned transfers; /* that were promised */
-    /* What has come. */
+    unsigned transfers; /* requests that a peer accepted */
+    /* The received snapshot. */
     bool has_database;
     struct raft_message message;
     struct raft_snapshot snapshot;
     struct buf v2_json;
     struct env_job job;
-    /* The end. */
+    /* The result. */
     int err;
-    char text[DRIVER_TEXT_BYTES]; /* what stands against it so far */
+    char text[DRIVER_TEXT_BYTES]; /* the reason for the failure so far */
     node_resync_fn on_ended;
     void *arg;
 };
 
-/* ---- the end ---- */
+/* ---- completion ---- */
 
 static void resync_free(struct resync *r)
 {
@@ -82,7 +83,7 @@ static void install_done(struct env_job *job)
 {
     struct resync *r = container_of(job, struct resync, job);
     const struct resync copy = *r;
-    resync_free(r); /* first: who hears of it wants the log */
+    resync_free(r); /* first, because the callback opens the WAL */
     copy.on_ended(copy.arg, copy.err, copy.err != 0 ? copy.text : "");
 }
 
@@ -109,7 +110,7 @@ static void port_close(struct resync *r)
     net_server_stop(r->net, STOP_GRACE_MS, on_port_closed, r);
 }
 
-/* ---- what comes ---- */
+/* ---- transport events ---- */
 
 static int on_snapshot(void *arg, const struct peer_snapshot_in *in)
 {
@@ -129,7 +130,7 @@ static int on_snapshot(void *arg, const struct peer_snapshot_in *in)
 static int on_message(void *arg, const struct raft_message *m)
 {
     (void)arg, (void)m;
-    return 0; /* as if it were lost on the way */
+    return 0; /* dropped, like a lost message */
 }
 
 static bool is_removed(void *arg, uint64_t id)
@@ -138,7 +139,7 @@ static bool is_removed(void *arg, uint64_t id)
     return false;
 }
 
-/* Reports are for raft, and there is none. */
+/* These reports are for Raft, which is not running. */
 static void ignore(void *arg)
 {
     (void)arg;
@@ -164,7 +165,7 @@ static const struct peer_events events = {
     .on_removed = ignore,
 };
 
-/* ---- asking ---- */
+/* ---- requests ---- */
 
 static bool needs_quorum(const struct resync *r)
 {
@@ -206,7 +207,7 @@ static void on_response(void *arg, const struct net_response *a)
     }
 }
 
-/* Of those who have called, the one behind who was asked last; 0: nobody has. */
+/* Returns the next connected peer in round-robin order, or 0 if none has connected. */
 static uint64_t next_member(const struct resync *r)
 {
     struct peer_status all[LIMIT_PEER_REMOTES];
@@ -267,7 +268,7 @@ static void on_timer(struct env_timer *t)
     r->env->exec->ops->timer_start(r->env->exec, &r->timer, POLL_MS);
 }
 
-/* ---- the beginning ---- */
+/* ---- start ---- */
 
 static int port_open(struct resync *r, char *text)
 {

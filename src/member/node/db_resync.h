@@ -1,22 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * node/db_resync: a member whose database is damaged gets another's, before it starts.
+ * Database resync: before startup, fetches another member's database to replace a corrupt one.
  *
- * Problem     Who the others are stands in the file that cannot be read, and flags know only those of the
- *             first day.
- * Design      The others call: they dial a member that is away again and again, and say where they are. So
- *             the peer port is opened with the transport alone. Who has called is asked, one after the other, by
- *             /cairn/database, and sends his database as a leader sends a snapshot; it is read whole before it is
- *             believed.
+ * The member list is in the unreadable file, and the flags name only the initial members. But the
+ * other members keep dialing a member that is down, and announce their URLs when they do. The
+ * resync therefore opens only the peer port, and requests /cairn/database from each member that
+ * connects. The peer sends its database like a snapshot, and it is verified completely before it is
+ * used.
  *
- *                 open the log -> listen -> ask -> receive, check -> close the port -> driver/db_replace
+ *     open the WAL -> listen -> request -> receive, verify -> close the port -> driver/db_replace.h
  *
- *             No raft runs meanwhile: the member neither votes nor acknowledges.
- * Ownership   start .. on_ended; it frees itself.  config outlives it.
- * Thread      the loop of env.
- * Limits      DB_RESYNC_WAIT_MS (or five elections) without a transfer, DB_RESYNC_TRANSFERS_MAX that fail.
- * Failure     ERR_* and a text; the database is as it was, or as R2 of driver/db_replace.h says.
- * See         docs/operations.md, "A disk that damages"; sim/corruption.c; test/e2e/db_resync_test.py
+ * Raft does not run meanwhile, so the member neither votes nor acknowledges entries.
+ *
+ * The resync gives up after DB_RESYNC_WAIT_MS (at least five election timeouts) without a transfer,
+ * and requests at most DB_RESYNC_TRANSFERS_MAX transfers. After a failure, the database is
+ * unchanged or as R2 of driver/db_replace.h describes.
+ *
+ * Thread: main. See docs/operations.md, "A disk that damages"; sim/corruption.c;
+ * test/e2e/db_resync_test.py.
  */
 #ifndef NODE_DB_RESYNC_H
 #define NODE_DB_RESYNC_H
@@ -25,10 +26,13 @@
 
 enum { DB_RESYNC_WAIT_MS = 10000, DB_RESYNC_TRANSFERS_MAX = 4 };
 
-/* text is borrowed; with err 0 the member can be opened. */
+/* Completion callback. With `err` 0, the member can be opened. ERR_TIMED_OUT means that no database
+ * arrived. `text` is borrowed. */
 typedef void (*node_resync_fn)(void *arg, int err, const char *text);
 
-/* 0: on_ended follows, from a call of its own. */
+/* Starts a resync, which frees itself when it ends. `config` must outlive it. Returns 0 if on_ended
+ * will be called later. Otherwise returns an error of db_replace_open or of listening, described in
+ * `text`. */
 MUST_USE int node_resync_start(const struct node_config *config, node_resync_fn on_ended, void *arg,
                                char text[DRIVER_TEXT_BYTES]);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * node/internal: the member's parts.  Private to assembly.
+ * The node's state and the functions that its files share. Private to the node module.
  */
 #ifndef NODE_INTERNAL_H
 #define NODE_INTERNAL_H
@@ -19,10 +19,10 @@ enum {
     NODE_LISTENERS_MAX = 2 * NODE_URLS_MAX,
 };
 
-/* A question of the version round. */
+/* One /version request to a peer. */
 struct node_version_request {
     struct node *owner;
-    struct net_request_handle *request; /* NULL: answered */
+    struct net_request_handle *request; /* NULL: completed */
     struct core_member_version version;
 };
 
@@ -43,42 +43,46 @@ struct node {
 
     /* Clients. */
     struct httpapi *httpapi;
-    struct net_listener *listeners[NODE_LISTENERS_MAX]; /* where they wait until they are served */
+    struct net_listener *listeners[NODE_LISTENERS_MAX]; /* paused until the member serves */
     size_t listener_count;
 
-    /* Peers: an net_server of their own, served before clients are and while they are drained. */
+    /* Peers have their own net_server, which runs before clients are served and while they
+     * drain. */
     struct net_server *peer_server;
-    struct net_conn_pool *pool;       /* of the service's questions */
-    struct service_peers peer_client; /* the service's way to ask */
+    struct net_conn_pool *pool;       /* connections for HTTP requests to peers */
+    struct service_peers peer_client; /* lets the service send requests to peers */
     struct node_version_request version_requests[NODE_VERSION_REQUESTS_MAX];
-    size_t version_count; /* of the version round */
+    size_t version_count; /* in the current round */
     size_t versions_pending;
     uint64_t peers_changed_ms; /* the start, or when a peer last connected or disconnected */
-    void (*on_peers_ended)(void *arg); /* of node_peers_stop */
+    void (*on_peers_ended)(void *arg); /* from node_peers_stop */
 };
 
 /* listen.c */
 MUST_USE int node_listen_peers(const struct node_config *c, struct net_server *net,
                                const struct peer_transport *transport, char *text);
+/* Pauses or resumes accepting client connections. */
 void node_listeners_pause(struct node *n, bool is_paused);
-/* "serving client traffic ...", for each of them. */
+/* Logs "serving client traffic ..." for each client listener. */
 void node_listeners_log(const struct node *n);
 
-/* peers.c: the driver's hooks; their arg is the assembly. */
+/* Sets the driver's transport callbacks. Their argument must be the node. */
 void node_hooks_set(struct driver_config *dc);
-/* What follows from the configuration alone. */
+/* Returns the transport settings that follow from the configuration alone. */
 struct peer_config node_peer_config(const struct node_config *c);
+/* Creates the server for the peer port. */
 struct net_server *node_peer_server_create(const struct node_config *c);
-/* The driver is open. */
+/* Creates the transport and the peer server. The driver must be open. */
 void node_peers_open(struct node *n);
-/* on_ended(assembly) once, later. */
+/* Closes all peer connections, and later calls on_ended(node) once. */
 void node_peers_stop(struct node *n, void (*on_ended)(void *arg));
+/* Frees the transport, the connection pool and the peer server. */
 void node_peers_close(struct node *n);
 
-/* conditions.c: for service_options; arg is the assembly. */
+/* Collects the active health conditions; a callback of service_options. `arg` is the node. */
 void node_conditions(void *arg, struct condition_set *set);
 
-/* peer_handlers.c: for peer_config; the same arg. */
+/* The handlers of the peer port, for peer_config. Their argument is the node. */
 extern const struct peer_endpoints node_peer_handlers;
 
 #endif

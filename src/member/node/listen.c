@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * node/listen: the member's sockets: who may speak what where, and who waits until the member
- * serves.
+ * The member's listeners: which protocols and handlers each URL serves. Client listeners stay
+ * paused until the member serves.
  */
 #include <stdio.h>
 #include <string.h>
@@ -19,10 +19,11 @@ static int bind_failed(const struct node_config *c, int err, const char *addr, c
     return err;
 }
 
-/* http and https of the same address are one listener: the first bytes decide. */
+/* http and https URLs with the same address share a listener, which detects TLS from the first
+ * bytes. */
 struct url_schemes {
     bool has_plain, has_tls;
-    bool is_first; /* of the URLs with its address */
+    bool is_first; /* this is the first URL with its address */
 };
 
 static struct url_schemes schemes_at(const struct node_urls *urls, size_t at)
@@ -39,7 +40,7 @@ static struct url_schemes schemes_at(const struct node_urls *urls, size_t at)
     return schemes;
 }
 
-/* ---- before anything is touched ---- */
+/* ---- probing the addresses ---- */
 
 static void on_probe_close(void *arg, int err)
 {
@@ -94,9 +95,9 @@ int node_probe_ports(const struct node_config *c, char text[DRIVER_TEXT_BYTES])
     return err;
 }
 
-/* ---- for good ---- */
+/* ---- listening ---- */
 
-/* a: remembers the listeners as its doors; NULL: nobody does. */
+/* If `n` is not NULL, the listeners are added to its client listeners, which can be paused. */
 static int listen_urls(const struct node_config *c, struct net_server *net,
                        const struct node_urls *urls, const struct net_listen_options *lo,
                        struct node *n, char *text)
@@ -180,7 +181,7 @@ int node_listen(struct node *n, char text[DRIVER_TEXT_BYTES])
     return err;
 }
 
-/* ---- before there is a member ---- */
+/* ---- listening before the member exists ---- */
 
 int node_listen_early(const struct node_config *c, struct net_server *net,
                       const struct net_http_handler *peer_handler,
@@ -204,7 +205,8 @@ int node_listen_early(const struct node_config *c, struct net_server *net,
     };
     int err = listen_urls(c, net, &c->peer_urls, &lo, NULL, text);
     lo.is_peer = false;
-    lo.accept = NET_ACCEPT_HTTP | NET_ACCEPT_GRPC; /* a probe over TLS takes HTTP/2 if it may */
+    /* a health probe over TLS may negotiate HTTP/2 */
+    lo.accept = NET_ACCEPT_HTTP | NET_ACCEPT_GRPC;
     lo.handlers = checks;
     lo.handler_count = check_count;
     for (size_t i = 0; err == 0 && i < ARRAY_LEN(others); i++) {

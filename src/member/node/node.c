@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * node/node: the order of a start and of a stop.  See node.h.
+ * Creates the node's components and sequences their startup and shutdown. node.h describes the
+ * stages.
  */
 #include "node/node.h"
 
@@ -10,7 +11,8 @@
 #include "base/limits.h"
 #include "base/log.h"
 
-enum { CLIENT_GRACE_MS = 7000 }; /* open streams at a stop: T of client-api 2.0.4 */
+/* for streams that are open at shutdown: T of client-api 2.0.4 */
+enum { CLIENT_GRACE_MS = 7000 };
 
 static void advance(struct node *n, enum node_stage stage)
 {
@@ -18,7 +20,7 @@ static void advance(struct node *n, enum node_stage stage)
     n->stage = stage;
 }
 
-/* ---- start ---- */
+/* ---- startup ---- */
 
 static void serve(struct node *n)
 {
@@ -42,7 +44,7 @@ static void fail(struct node *n, int err, const char *text)
     node_stop(n);
 }
 
-/* Clients come in only now: not one of them reads what differs from the others. */
+/* Clients are accepted only after the check, so that none reads diverged data. */
 static void on_initial_check(void *arg, int err, const char *text)
 {
     struct node *n = arg;
@@ -106,7 +108,7 @@ void node_start(struct node *n)
     driver_start(n->parts.driver);
 }
 
-/* ---- stop: two things at a time, the member's and its clients' ---- */
+/* ---- shutdown: the member and its clients stop concurrently ---- */
 
 static void maybe_end(struct node *n)
 {
@@ -169,7 +171,7 @@ static void on_fenced(void *arg)
     peer_transport_stop(n->parts.transport);
 }
 
-/* Only now: leadership was handed over through them, and everything is in the database. */
+/* The transport may stop now: the leadership transfer is over and everything is committed. */
 static void on_driver_stopped(void *arg)
 {
     struct node *n = arg;
@@ -187,14 +189,14 @@ static void on_clients_ended(void *arg)
     maybe_end(n);
 }
 
-/* What was read for them may still be under way. */
+/* Reads for those clients may still be in flight. */
 static void on_clients_closed(void *arg)
 {
     struct node *n = arg;
     service_drain(n->parts.service, on_clients_ended, n);
 }
 
-/* What comes in now was begun before they knew. */
+/* The clients have received GOAWAY, so any request that still arrives was started earlier. */
 static void on_clients_notified(void *arg)
 {
     struct node *n = arg;
@@ -215,7 +217,7 @@ void node_stop(struct node *n)
     net_server_drain(n->parts.net, on_clients_notified, n);
 }
 
-/* ---- the parts ---- */
+/* ---- components ---- */
 
 static int open_tokens(struct node *n, char *text)
 {
@@ -424,7 +426,7 @@ void node_close(struct node *n)
     mem_free(n);
 }
 
-/* ---- looking ---- */
+/* ---- accessors ---- */
 
 enum node_stage node_stage(const struct node *n)
 {

@@ -1,34 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * node/node: a whole member out of its parts: data directory, peers, services, pages and
- * their sockets, started and ended in one order.
+ * A complete member: data directory, peer transport, services, HTTP endpoints and their sockets.
  *
- * Problem     A member is a dozen parts that need each other, and loses writes or leaves its
- *             clients waiting when they come or go in the wrong order.  An order that only the
- *             program knows is an order that no simulated power cut ever meets.
- * Design      One order, over any env: the server, the simulator and the crash tests have the same.
+ * These components depend on each other, and a wrong order of startup or shutdown loses writes or
+ * leaves clients waiting. The order is defined here, on any env, so that the simulator and the
+ * crash tests exercise the one that the server uses.
  *
- *                 OPEN       the directory is read, the parts are there     node_open
- *                 LISTENING  sockets are bound; clients wait at the door    node_listen
- *                 STARTING   finds a leader, applies its log, is published  node_start
- *                 CHECKING   compares its data with the others', if asked
- *                 SERVING    clients come in                                on_serving
- *                 LEAVING    leadership is handed over; no new clients,     node_stop
- *                            the others are told which request is their
- *                            last one; what was accepted is finished, and
- *                            all of it is in the files
- *                 PARTING    connections with the other members end; the
- *                            last clients get their answers
- *                 ENDED      nothing is under way                           on_ended
+ *     OPEN            the data directory is read, the components exist       node_open
+ *     LISTENING       the sockets are bound; client listeners are paused     node_listen
+ *     STARTING        finds a leader, applies the log, publishes itself      node_start
+ *     CHECKING        compares its data with the peers, if configured
+ *     SERVING         accepts clients                                        on_serving
+ *     DRAINING        transfers leadership, sends GOAWAY, finishes the       node_stop
+ *                     accepted requests and commits everything
+ *     DISCONNECTING   closes the peer connections; the last responses leave
+ *     ENDED           nothing is in flight                                   on_ended
  *
- * Invariants  I1 stages only go forward (asserted); a stop may come in any of them from STARTING
- *             on. I2 the transport outlives the driver's run: leadership is handed over by it.
- * Ownership   node_open .. node_close; what config points to outlives it, but for what
- *             driver_config names for the start only.
- * Thread      the loop of env.
- * Limits      NODE_URLS_MAX a list; those of the parts.
- * Failure     open, listen: ERR_* and etcd's text.  Later on_fatal, and it stops by itself.
- * See         client-api 4.1, 4.6; cli.md 1.6-1.9; test/unit/node, sim/, test/crash.
+ * Invariants:
+ * - I1 Stages only advance. A stop may begin in any stage from STARTING on.
+ * - I2 The transport runs until the driver has stopped, because the leadership transfer needs it.
+ *
+ * Everything that the configuration points to must outlive the node, except what driver_config uses
+ * only at startup. Functions with a `text` argument describe their error there, in etcd's words.
+ * After a later fatal error, the node calls on_fatal and stops by itself.
+ *
+ * Thread: main. See client-api 4.1, 4.6; cli.md 1.6-1.9; test/unit/node, sim/, test/crash.
  */
 #ifndef NODE_NODE_H
 #define NODE_NODE_H
@@ -65,82 +61,87 @@ struct node_urls {
     size_t count;
 };
 
-/* What only a real machine can say; NULL in simulated worlds. */
+/* Functions that need a real operating system. The simulator has none. */
 struct node_host {
     struct httpapi_process process;
-    const char *(*error_text)(void); /* of the last system call that failed */
+    const char *(*error_text)(void); /* of the last failed system call */
     bool (*address_has_name)(const char *address, const char *names, size_t names_len);
 };
 
-/* arg is config.arg. */
+/* Callbacks. `arg` is node_config.arg. */
 struct node_events {
-    void (*on_serving)(void *arg); /* clients come in */
-    void (*on_ended)(void *arg);   /* after a stop, also one of its own: destroy it, later */
-    /* Each of these may be NULL. */
-    void (*on_fatal)(void *arg, int err, const char *text); /* it stops */
-    void (*on_removed)(void *arg);                          /* from the cluster: it stops */
-    /* Comes in, and may be refused yet; msg: of a unary one. */
+    void (*on_serving)(void *arg); /* clients are accepted now */
+    /* the node has stopped; close it after this callback returns */
+    void (*on_ended)(void *arg);
+    /* The remaining callbacks may be NULL. */
+    void (*on_fatal)(void *arg, int err, const char *text); /* the node then stops */
+    void (*on_removed)(void *arg); /* removed from the cluster; the node then stops */
+    /* A call has arrived and may still be rejected. `msg` is the request of a unary call. */
     void (*on_call)(void *arg, struct grpc_call *call, struct slice msg);
     void (*on_handled)(void *arg, struct grpc_call *call, enum grpc_code code, uint64_t ns);
     void (*on_rtt)(void *arg, uint64_t member_id, uint64_t ns);
-    /* The hash of a majority of the members is in the backup, so it can be verified; then call
-     * node_verification_ended.  `life` is the timeline's directory, a slash, and its ID in hex. */
+    /* A quorum hash has reached the backup, so it can be verified. Call node_verification_ended
+     * afterwards. `timeline` is the timeline's directory, a slash, and its ID in hex. */
     void (*on_backup_verifiable)(void *arg, const char *timeline);
     /* Raises the conditions that only the process knows. */
     void (*on_conditions)(void *arg, struct condition_set *set);
-    /* Instead of peer_send: it may lose, double and reorder them (tests). */
+    /* For tests: replaces peer_send, and may drop, duplicate and reorder messages. */
     void (*on_messages)(void *arg, const struct raft_message *messages, size_t count);
 };
 
 struct node_config {
     struct env *env;
-    struct driver_config driver;       /* env, tokens, on_* and arg are set here */
-    struct service_options service;    /* the same: driver, peers, and what driver_config has */
-    struct auth_tokens_options tokens; /* the same: disk */
+    struct driver_config driver; /* the node sets env, tokens, the callbacks and arg */
+    /* the node sets driver, peers and the values from driver_config */
+    struct service_options service;
+    struct auth_tokens_options tokens; /* the node sets disk */
     struct node_urls client_urls;
-    struct node_urls client_http_urls; /* not empty: client_urls speak gRPC only */
+    struct node_urls client_http_urls; /* if not empty, client_urls serve only gRPC */
     struct node_urls metrics_urls;
     struct node_urls peer_urls;
-    struct env_listen_options net;   /* of all sockets */
-    uint64_t client_connections_max; /* with pages; 0: LIMIT_CONNECTIONS */
+    struct env_listen_options net;   /* for all sockets */
+    uint64_t client_connections_max; /* including HTTP; 0: LIMIT_CONNECTIONS */
     uint64_t peer_connections_max;
-    uint64_t memory_max; /* of the process: what clients hold is a part of it; 0: the defaults */
-    uint32_t max_concurrent_streams; /* 0: not announced */
+    /* process limit in bytes, which bounds client buffers; 0: defaults */
+    uint64_t memory_max;
+    uint32_t max_concurrent_streams; /* 0: not advertised */
     uint64_t ping_min_ms;
     uint64_t ping_interval_ms;
     uint64_t ping_timeout_ms;
-    uint64_t peer_read_ms; /* of connections to and from peers; at least 5 s */
+    uint64_t peer_read_ms; /* timeout of peer connections; at least 5 s */
     uint64_t peer_write_ms;
     bool has_initial_corrupt_check;
-    uint64_t
-        divergence_pause_ms; /* between two divergence checks; 0 = default, tests take short ones */
-    bool repairs_without_quorum; /* R4 of driver/db_replace.h is waived */
+    uint64_t divergence_pause_ms; /* between divergence checks; 0 = default */
+    bool repairs_without_quorum;  /* waives R4 of driver/db_replace.h */
     bool has_json_gateway;
     bool has_pprof;
     enum httpapi_console_mode console;
-    const struct strv *cors; /* NULL: everybody, as host_whitelist */
+    const struct strv *cors; /* NULL allows all, as for host_whitelist */
     const struct strv *host_whitelist;
-    /* TLS; NULL: no URL wants it. */
-    const struct net_tls_factory *client_tls;      /* https:// of client_urls */
-    const struct net_tls_factory *client_http_tls; /* of client_http_urls */
-    const struct net_tls_factory *metrics_tls;     /* of metrics_urls */
-    const struct net_tls_factory *peer_tls;        /* of peer_urls: accepted connections */
-    const struct net_tls_factory *peer_dial_tls;   /* https:// URLs of other members */
-    struct objstore_options backup_to;             /* url NULL or "": nowhere; env is set here */
-    struct objstore *backup_store; /* instead of that (simulated worlds); the member's then */
+    /* TLS. Each is NULL if no URL needs it. */
+    const struct net_tls_factory *client_tls;      /* for https:// in client_urls */
+    const struct net_tls_factory *client_http_tls; /* for client_http_urls */
+    const struct net_tls_factory *metrics_tls;     /* for metrics_urls */
+    const struct net_tls_factory *peer_tls;        /* for connections accepted on peer_urls */
+    /* for dialing other members' https:// URLs */
+    const struct net_tls_factory *peer_dial_tls;
+    struct objstore_options backup_to; /* url NULL or "": no backup; the node sets env */
+    /* for simulations: replaces backup_to; the node takes ownership */
+    struct objstore *backup_store;
     uint64_t backup_interval_ms;
-    int64_t backup_base_age_s;   /* 0: a new image each day */
-    uint32_t backup_piece_bytes; /* of one; 0: as many as it may have */
+    int64_t backup_base_age_s;   /* between base backups; 0: one day */
+    uint32_t backup_piece_bytes; /* per piece of a base backup; 0: the maximum */
     struct backup_retention backup_retention;
-    bool allows_insecure_extensions;   /* members ask each other about it over http:// too */
-    const char *backup_auth_key_files; /* comma separated; NULL or "": no authentication */
-    const char *backup_encrypt_to;     /* certificates, comma separated; NULL or "": plain */
+    bool allows_insecure_extensions;   /* serve Cairn's own peer endpoints over http:// too */
+    const char *backup_auth_key_files; /* comma-separated; NULL or "": no authentication */
+    /* certificate files, comma-separated; NULL or "": no encryption */
+    const char *backup_encrypt_to;
     const struct node_host *host;
     const struct node_events *events;
     void *arg;
 };
 
-/* For who looks: metrics, checks, tests.  Borrowed, until node_close. */
+/* The components, for metrics, checks and tests. Borrowed until node_close. */
 struct node_parts {
     struct auth_tokens *tokens;
     struct driver *driver;
@@ -148,36 +149,45 @@ struct node_parts {
     const struct node_backup *backup;
     const struct divergence_check *divergence;
     struct service *service;
-    struct metrics *metrics; /* served by the pages, filled by the program */
+    struct metrics *metrics; /* served by the endpoints, filled by the program */
     struct grpc_server *grpc;
-    struct net_server *net; /* of the clients */
+    struct net_server *net; /* the client server */
 };
 
-/* 0 when every address can be bound now, before the data directory is touched; else etcd's text. */
+/* Binds and releases every listen address, to detect conflicts before the data directory is
+ * touched. Returns 0 or the listen error. */
 MUST_USE int node_probe_ports(const struct node_config *config, char text[DRIVER_TEXT_BYTES]);
 
-/* The sockets of a member that is not there yet: one page for the other members, some for who looks
- * whether it lives.  net is closed before node_listen.  Failure as of node_listen. */
+/* Listens on `net` before the member exists. The peer URLs serve `peer_handler`, and all other URLs
+ * serve the health handlers `checks`. Close `net` before node_listen. Returns 0 or the listen
+ * error. */
 MUST_USE int node_listen_early(const struct node_config *config, struct net_server *net,
                                const struct net_http_handler *peer_handler,
                                const struct net_http_handler *checks, size_t check_count,
                                char text[DRIVER_TEXT_BYTES]);
 
+/* Opens the data directory and creates all components. Blocks. Returns 0, an error of driver_open,
+ * or an error for invalid token or backup settings. Free the node with node_close. */
 MUST_USE int node_open(const struct node_config *config, struct node **out,
                        char text[DRIVER_TEXT_BYTES]);
-/* After a failure only node_close may follow. */
+/* Binds all sockets. After an error, only node_close may follow. */
 MUST_USE int node_listen(struct node *n, char text[DRIVER_TEXT_BYTES]);
+/* Starts the member after node_listen. on_serving follows when it is ready. */
 void node_start(struct node *n);
-/* Once or more often; on_ended comes later. */
+/* Starts a graceful shutdown; on_ended follows later. Idempotent. The node must have been
+ * started. */
 void node_stop(struct node *n);
-/* The check that on_backup_verifiable began: its result is in the store. */
-void node_verification_ended(struct node *n, const char *problem); /* "": it has a result */
-/* ENDED, or never started. */
+/* Reports the end of the verification that on_backup_verifiable started. `problem` is why it has no
+ * result, or "" if the result is in the repository. */
+void node_verification_ended(struct node *n, const char *problem);
+/* Closes the files and frees the node. It must have ended or never have been started. */
 void node_close(struct node *n);
 
+/* Returns the current stage. */
 enum node_stage node_stage(const struct node *n);
-/* It stops, or has ended, because it could not go on. */
+/* Returns true if the node is stopping, or has stopped, because of a fatal error. */
 bool node_has_failed(const struct node *n);
+/* Returns the components; borrowed until node_close. */
 const struct node_parts *node_parts(const struct node *n);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * node/peer_handlers: what the peer port's pages ask, asked of the service; its answers in the pages'
- * words.
+ * The HTTP endpoints of the peer port. Each handler passes its request to the service, the backup
+ * or an integrity check, and converts the result into a response.
  */
 #include "node/internal.h"
 

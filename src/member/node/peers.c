@@ -1,20 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * node/peers: the member among others: driver and service on one side, the transport on the
- * other.
+ * Connects the driver and the service to the peer transport.
  *
- *     driver --messages, snapshots, changes of members--> transport
- *     transport --messages, snapshots, reports---------> driver
- *     service, driver --questions----------------------> net/http_request
+ *     driver ---- messages, snapshots, membership changes ----> transport
+ *     transport ---- messages, snapshots, status reports -----> driver
+ *     service, driver ---- HTTP requests to peers ------------> net/http_request.h
  *
- * See         peer-protocol 2, 6; test/e2e/membership_test.py.
+ * See peer-protocol 2, 6; test/e2e/membership_test.py.
  */
 #include "node/internal.h"
 #include "base/log.h"
 #include "bolt/bolt.h"
 #include "membership/peer_body.h"
 
-/* Headers: as etcd's peer listeners. */
+/* The header timeout is that of etcd's peer listeners. */
 enum { STOP_GRACE_MS = 500, VERSION_TIMEOUT_MS = 3000, HEADER_TIMEOUT_MS = 5000 };
 
 /* ---- transport -> driver ---- */
@@ -62,7 +61,7 @@ static void on_down(void *arg, uint64_t id)
     driver_peer_down(n->parts.driver, id);
 }
 
-/* Said by the log that it applies, or by another member. */
+/* The member learned of its removal from an applied entry or from a peer. */
 static void on_removed(void *arg)
 {
     struct node *n = arg;
@@ -112,7 +111,8 @@ struct snapshot_source {
     struct bolt_scrub verified;
 };
 
-/* The sender verifies the pages: an etcd would accept corrupt ones, and the receiver cannot repair them. */
+/* The sender verifies the pages: an etcd would accept corrupt ones, and the receiver cannot repair
+ * them. */
 static int view_read(void *arg, uint64_t off, void *dst, size_t len)
 {
     struct snapshot_source *source = arg;
@@ -163,7 +163,7 @@ static void on_members_changed(void *arg)
     }
 }
 
-/* ---- the others' versions (peer-protocol 6.4) ---- */
+/* ---- version polling (peer-protocol 6.4) ---- */
 
 static void versions_done(struct node *n)
 {
@@ -234,7 +234,7 @@ void node_hooks_set(struct driver_config *dc)
     dc->on_removed = on_removed;
 }
 
-/* ---- questions of the service ---- */
+/* ---- the service's requests to peers ---- */
 
 struct service_call {
     struct net_request_handle *request;
@@ -294,7 +294,7 @@ static void cancel_request(void *arg, void *handle)
     mem_free(q);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct peer_config node_peer_config(const struct node_config *c)
 {
@@ -352,7 +352,8 @@ static void cancel_version_requests(struct node *n)
     }
 }
 
-/* A job may still read the database for a snapshot: the driver must not be closed under it. */
+/* Waits for snapshot jobs that still read the database, so that the driver is not closed under
+ * them. */
 static void on_rpc_stopped(void *arg)
 {
     struct node *n = arg;
@@ -370,7 +371,7 @@ void node_peers_stop(struct node *n, void (*on_ended)(void *arg))
 
 void node_peers_close(struct node *n)
 {
-    net_conn_pool_stop(n->pool); /* a member that never served has not been stopped */
+    net_conn_pool_stop(n->pool); /* a node that never started was not stopped */
     net_conn_pool_destroy(n->pool);
     net_server_destroy(n->peer_server);
     peer_transport_destroy(n->parts.transport);

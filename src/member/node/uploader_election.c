@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * node/uploader_election: see the header.
+ * The election of the backup uploader. uploader_election.h describes the design.
  */
 #include "node/uploader_election.h"
 
@@ -11,7 +11,7 @@ enum {
     URL_TIMEOUT_MS = 1500,
     FORWARD_INTERVAL_MS = 100, /* minimum time between polls that clients cause */
     MISSES_MAX = 2,
-    FAILING_MIN_MS = 5000, /* shorter ones are not worth a change */
+    FAILING_MIN_MS = 5000, /* shorter failures do not justify a change of uploader */
     HOLDOFF_FIRST_MS = 10000,
     HOLDOFF_MAX_MS = 60000,
 };
@@ -26,7 +26,7 @@ static uint64_t now_ms(const struct node_election *e)
     return env_mono_ms(driver_env(e->driver));
 }
 
-/* ---- what we say ---- */
+/* ---- this member's state ---- */
 
 static bool is_later(const struct backup_member_state *a, const struct backup_member_state *b)
 {
@@ -46,7 +46,8 @@ void node_election_state(const struct node_election *e, struct backup_member_sta
 {
     struct core *core = core_of(e);
     struct backup_uploader_stats st;
-    int64_t history = mvcc_history_rev(core_store(core)); /* -1: all of it */
+    /* -1: the whole history is available */
+    int64_t history = mvcc_history_rev(core_store(core));
     backup_uploader_stats(e->uploader, &st);
     bool is_broken = st.is_uploading && st.failing_ms >= FAILING_MIN_MS;
     *out = (struct backup_member_state){
@@ -77,9 +78,10 @@ void node_election_state(const struct node_election *e, struct backup_member_sta
     }
 }
 
-/* ---- whose turn ---- */
+/* ---- the decision ---- */
 
-/* Words of one store; ours is the first. */
+/* Collects the states of the members that use the same repository, this member first. Returns their
+ * number. */
 static size_t collect_states(const struct node_election *e,
                              struct backup_member_state states[RAFT_MEMBERS_MAX + 1])
 {
@@ -128,7 +130,7 @@ static bool is_elected(const struct node_election *e)
     struct backup_member_state states[RAFT_MEMBERS_MAX + 1];
     for (size_t i = 0; i < e->peer_count; i++) {
         if (!e->peers[i].was_polled && e->token == 0) {
-            return false; /* it may be shipping */
+            return false; /* that peer may be uploading */
         }
         if (e->peers[i].is_forbidden) {
             return core_is_leader(core_of(e));
@@ -139,7 +141,7 @@ static bool is_elected(const struct node_election *e)
     return has_probed && backup_elect_uploader(states, n) == 0;
 }
 
-/* Our own tries.  What they tell counts for a while when another one has gone on. */
+/* Starts or extends the holdoff while this member's uploads fail, and clears it after a success. */
 static void update_holdoff(struct node_election *e)
 {
     struct backup_uploader_stats st;
@@ -162,7 +164,7 @@ static void update_holdoff(struct node_election *e)
 
 static void decide(struct node_election *e)
 {
-    update_holdoff(e); /* before the turn goes for it, and with it what our tries have told */
+    update_holdoff(e); /* first, because losing the election resets the uploader's failure state */
     bool was_uploader = e->token != 0;
     bool is_uploader = is_elected(e);
     if (is_uploader != was_uploader) {
@@ -171,7 +173,7 @@ static void decide(struct node_election *e)
     }
 }
 
-/* ---- what the others say ---- */
+/* ---- polling peers ---- */
 
 static void compare_repository(struct node_election *e, struct election_peer *p)
 {
@@ -234,7 +236,7 @@ static void poll_peer(struct node_election *e, struct election_peer *p, const st
         .urls = &m->peer_urls,
         .method = "GET",
         .path = "/cairn/backup",
-        .body = slice_make(&p->requests, 1), /* any body asks for a full report */
+        .body = slice_make(&p->requests, 1), /* any body requests a full report */
         .cluster_id = core_cluster_id(core_of(e)),
         .url_timeout_ms = URL_TIMEOUT_MS,
         .accepts_any_status = true,
@@ -286,7 +288,7 @@ static struct election_peer peer_known(struct node_election *e, struct election_
         .owner = e, .id = id, .missing_reason = BACKUP_PROBLEM_NO_RESPONSE};
 }
 
-/* The others are those of the list; what they have said stays. */
+/* Rebuilds the peer list from the membership, and keeps the state of known peers. */
 static void peers_set(struct node_election *e, const struct membership *ms, uint64_t own)
 {
     struct election_peer old[RAFT_MEMBERS_MAX];
@@ -324,7 +326,7 @@ static void poll_peers(struct node_election *e)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void on_timer(struct env_timer *timer)
 {
@@ -332,7 +334,8 @@ static void on_timer(struct env_timer *timer)
     struct env_exec *exec = driver_env(e->driver)->exec;
     struct core_status st;
     core_status(core_of(e), &st);
-    e->is_lagging = st.applied < e->committed; /* what was committed two seconds ago */
+    /* compared with the commit index of the previous poll */
+    e->is_lagging = st.applied < e->committed;
     e->committed = st.committed;
     poll_peers(e);
     decide(e);

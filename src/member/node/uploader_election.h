@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * node/uploader_election: asks the other members about their backup and knows whose turn it is
- * (backup/uploader_election.h).
+ * Polls the other members' backup state, and decides whether this member is the uploader
+ * (backup/uploader_election.h has the ranking).
  *
- * Design      Each POLL_INTERVAL_MS the page /cairn/backup of every other member.  Who did not answer
- *             twice in a row is gone; who has no such page (etcd, or no --backup-to) is none of
- *             them.  Members that may not ask each other (plain peer URLs) leave it to the leader.
- *             A store that has failed here is not tried again at once when others can go on: what
- *             reads may still not write.
- * Ownership   Part of struct node_backup.
- * Thread      main loop.
- * Limits      RAFT_MEMBERS_MAX others, one question each.
- * See         test/unit/backup/uploader_election_test.c; test/e2e/backup_uploader_test.py; sim/backup_faults.c, B2
+ * Every 2 s it requests /cairn/backup from each other member. A member that misses two polls in a
+ * row counts as down. One without the endpoint (etcd, or no --backup-to) is not a candidate. If
+ * members may not poll each other (plain peer URLs), the Raft leader uploads.
+ *
+ * A member whose uploads have failed reports itself as failing for a while, so that another one
+ * takes over. A repository that it can read may still reject its writes.
+ *
+ * The struct is part of struct node_backup. At most one request per peer is in flight.
+ *
+ * Thread: main. See test/unit/backup/uploader_election_test.c; test/e2e/backup_uploader_test.py;
+ * sim/backup_faults.c, B2.
  */
 #ifndef NODE_UPLOADER_ELECTION_H
 #define NODE_UPLOADER_ELECTION_H
@@ -32,53 +34,56 @@ struct node_election;
 struct election_peer {
     struct node_election *owner;
     uint64_t id;
-    struct net_request_handle *request; /* NULL: none is open */
-    unsigned misses;                    /* in a row */
-    bool was_polled;                    /* and has answered, or not */
+    struct net_request_handle *request; /* NULL: no request is in flight */
+    unsigned misses;                    /* consecutive polls without a response */
+    bool was_polled;                    /* it has responded, or counts as down */
     bool has_state;
-    bool is_forbidden;   /* it does not tell us */
-    bool has_other_repo; /* its store is another place, which was told */
+    bool is_forbidden;   /* it responds with 403 */
+    bool has_other_repo; /* it uses a different repository; already logged */
     struct backup_member_state state;
     uint64_t response_ms;
     struct buf report;                     /* with has_state: its last response (backup/status.h) */
-    enum backup_problem_id missing_reason; /* without: why there is none */
+    enum backup_problem_id missing_reason; /* without has_state: the reason */
     uint8_t requests;                      /* enum backup_request bits to send with the next poll */
     uint64_t polled_ms;
 };
 
 struct node_election {
-    /* In. */
+    /* Input. */
     struct driver *driver;
     uint64_t auth_key_id;   /* backup_trust_key_id */
     uint64_t recipients_id; /* cms_recipients_id */
     struct backup_uploader *uploader;
     struct backup_probe *probe;
     const struct backup_presence_check *presence_check;
-    const struct net_tls_factory *tls; /* of peers; NULL: no URL wants it */
-    struct net_conn_pool *pool;        /* NULL: none is kept */
-    /* Out. */
-    uint64_t token; /* not 0 while it is ours, and another number each time */
+    const struct net_tls_factory *tls; /* for dialing peers; NULL: no URL needs TLS */
+    struct net_conn_pool *pool;        /* NULL: connections are not reused */
+    /* Output. */
+    uint64_t token; /* nonzero while this member is the uploader; new for each election win */
     /* Private. */
     struct env_timer timer;
     uint64_t last_token;
     struct election_peer peers[RAFT_MEMBERS_MAX];
     size_t peer_count;
-    struct backup_member_state newest; /* life and S, as far as anybody has told */
-    raft_index committed;              /* at the last tick */
+    /* the newest timeline and uploaded revision that any peer has reported */
+    struct backup_member_state newest;
+    raft_index committed; /* at the last tick */
     bool is_lagging;
     bool is_resigning;
-    uint64_t holdoff_ms; /* how long we hold back the next time */
+    uint64_t holdoff_ms; /* length of the last holdoff; doubles with each failure */
     uint64_t holdoff_until_ms;
 };
 
+/* Starts polling. Set the input fields first. */
 void node_election_start(struct node_election *e);
-/* This member is about to stop: the others may go on. */
+/* Reports this member as unfit before a shutdown, so that another one takes over. */
 void node_election_resign(struct node_election *e);
+/* Stops polling, cancels the requests and frees the peers' reports. */
 void node_election_stop(struct node_election *e);
-/* What this member says. */
+/* Fills `out` with the state that this member reports. */
 void node_election_state(const struct node_election *e, struct backup_member_state *out);
-/* Fills one report per other member, RAFT_MEMBERS_MAX at most, and returns their number.  They
- * borrow texts that are valid until the loop runs again. */
+/* Fills one report per other member, at most RAFT_MEMBERS_MAX, and returns their number. Their
+ * strings are borrowed until the event loop runs again. */
 size_t node_election_reports(const struct node_election *e, struct backup_report *out);
 /* Polls the other members now and passes on these enum backup_request bits. */
 void node_election_forward(struct node_election *e, uint64_t requests);

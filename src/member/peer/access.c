@@ -7,7 +7,7 @@
 #include "base/url.h"
 #include "env/env.h"
 
-/* A member that is rejected keeps polling every few seconds. */
+/* Rejections are rate-limited, because a rejected member keeps polling every few seconds. */
 enum { REJECTION_LINES_PER_CLIENT = 5, REJECTION_LINES = 50 };
 
 void peer_access_init(struct peer_access *a, struct env *env, bool allows_insecure,
@@ -43,7 +43,7 @@ static bool has_member_host(const struct peer_access *a, const struct net_http_r
     return is_found;
 }
 
-/* Returns NULL for a member. */
+/* Returns the reason for rejecting the request, or NULL for a member. */
 static const char *rejection_of(const struct peer_access *a, const struct net_http_req *req)
 {
     if (!net_http_is_tls(req) && (a->allows_insecure || is_loopback(net_http_peer(req)))) {

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * peer/access: decides which callers may use Cairn's own endpoints on the peer port (below /cairn/).
- * etcd's endpoints are not affected.
+ * Access control for Cairn's own endpoints on the peer port (under /cairn/). etcd's endpoints are
+ * not affected.
  *
- * Design      Over TLS the caller needs a certificate that passed the peer CA and the allowed names.
- *             If clients share that CA and no names are configured, the certificate must also be
- *             valid for the host of a member's peer URL.  Without TLS the caller must be on this
- *             machine, unless --backup-plain-peers is set.
- * Ownership   struct peer_access is the caller's and needs no deinit.
- * Thread      main loop.
- * See         SECURITY.md; test/e2e/peer_access_test.py
+ * Over TLS the caller needs a certificate that passed the peer CA and the allowed names. If clients
+ * share that CA and no names are configured, the certificate must also be valid for the host of a
+ * member's peer URL. Without TLS the caller must be on this machine, unless --backup-plain-peers is
+ * set.
+ *
+ * Ownership: the caller owns struct peer_access, which needs no cleanup.
+ * Thread: main. See SECURITY.md; test/e2e/peer_access_test.py.
  */
 #ifndef PEER_ACCESS_H
 #define PEER_ACCESS_H
@@ -29,6 +29,7 @@ struct peer_access {
     struct log_limit rejections;
 };
 
+/* Initializes `a`. The arguments set the fields of the same names. */
 void peer_access_init(struct peer_access *a, struct env *env, bool allows_insecure,
                       void (*member_urls)(void *arg, struct strv *out), void *arg);
 

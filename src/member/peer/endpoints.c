@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * peer/endpoints: see endpoints.h (peer-protocol 2.13).
+ * Request parsing and responses for the endpoints of endpoints.h.
  *
- * A page's request is gathered, parsed, handed to the member and answered: struct peer_request
- * outlives both the HTTP request (the other end goes) and the transport (it stops).
+ * A struct peer_request can outlive both its HTTP request and the transport.
  */
 #include "peer/endpoints.h"
 
@@ -32,8 +31,8 @@ struct endpoint {
     enum endpoint_kind kind;
     struct slice path;
     const char *method;
-    bool has_allow;      /* 405 names the method */
-    bool has_cluster_id; /* answers carry the cluster id, refusals too */
+    bool has_allow;      /* a 405 response has an Allow header */
+    bool has_cluster_id; /* error responses carry the cluster ID */
 };
 
 static const struct endpoint ENDPOINTS[] = {
@@ -52,14 +51,14 @@ static const struct endpoint ENDPOINTS[] = {
 
 struct peer_request {
     struct list_node node;
-    struct peer_transport *transport; /* NULL: stopped */
-    struct net_http_req *req;         /* NULL: the other end is gone */
+    struct peer_transport *transport; /* NULL after the transport has stopped */
+    struct net_http_req *req;         /* NULL after the connection has closed */
     const struct endpoint *endpoint;
     struct buf body;
-    bool is_dispatched; /* the member has it */
+    bool is_dispatched; /* passed to the member, which must complete it */
 };
 
-/* ---- answering ---- */
+/* ---- responses ---- */
 
 static void request_free(struct peer_request *r)
 {
@@ -73,7 +72,7 @@ static void respond(struct peer_request *r, int status, const char *type, bool h
 {
     struct net_http_req *req = r->req;
     if (req != NULL) {
-        ensure(r->transport != NULL); /* a stop lets go of both */
+        ensure(r->transport != NULL); /* stopping clears both pointers */
         struct net_http_header headers[2];
         size_t n = 0;
         if (type != NULL) {
@@ -109,7 +108,7 @@ void peer_reply_members(struct peer_request *r, struct slice json)
     buf_deinit(&body);
 }
 
-/* Go's omitempty: a field of 0 is left out. */
+/* Appends a JSON field unless it is 0, like Go's omitempty. */
 static void put_field(struct buf *out, const char *name, int64_t v)
 {
     if (v != 0) {
@@ -173,7 +172,7 @@ void peer_reply_downgrade(struct peer_request *r, bool is_enabled)
     respond(r, 200, "text/plain", true, is_enabled ? SLICE_LIT("true") : SLICE_LIT("false"));
 }
 
-/* ---- refusing ---- */
+/* ---- errors ---- */
 
 struct error_response {
     enum endpoint_kind endpoint;
@@ -250,8 +249,7 @@ static void promote(struct peer_transport *t, struct peer_request *r)
     buf_deinit(&message);
 }
 
-/* {"revision":N}; the reader knows unsigned numbers only, and a revision below 0 is refused by the
- * store anyway. */
+/* Parses {"revision":N}. A negative revision is a parse error. */
 static int revision_parse(struct slice body, uint64_t *out)
 {
     struct json_reader j;
@@ -280,7 +278,7 @@ static void hash_kv(struct peer_transport *t, struct peer_request *r)
     t->endpoints->hash_kv(t->arg, (int64_t)rev, r);
 }
 
-/* Fields 1 (id) and 2 (a flag) of a small message. */
+/* Decodes varint fields 1 (lease ID) and 2 (a flag). */
 static int lease_fields(struct slice in, uint64_t *out_id, uint64_t *out_flag)
 {
     struct scan s;
@@ -428,7 +426,8 @@ void peer_endpoint_request(void *arg, struct net_http_req *req)
         return;
     }
     if (endpoint != NULL &&
-        (t->is_stopped || t->is_resyncing)) { /* 404 would say that a lease is gone */
+        /* a 404 would mean that a lease does not exist */
+        (t->is_stopped || t->is_resyncing)) {
         peer_respond_text(t, req, 503, t->is_stopped ? "it stops" : "its own database is damaged",
                           false);
         return;

@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * peer/failure_detector: has the process of a peer ended?
+ * Detects that a peer's process has exited, without waiting for the election timeout.
  *
- * Problem     A process that dies closes its connections at once; who waits for its silence waits
- *             for an election time-out.  But connections end for many reasons.
- * Design      The sign is both: the peer has closed the two streams of its messages, has none of
- *             ours, and its machine says of each of its URLs that nobody listens there.  So neither
- *             our own bounds nor its (accepted, then closed), neither silence nor a certificate
- *             that does not fit (a failed handshake) is one; a machine that has lost its power or
- *             its cable says nothing.  It can still be false (a firewall that answers in its name):
- *             raft does not rely on it (raft/fast_election.c).
- * Invariants  Told once; the next time when a stream was there again.
+ * A process that exits closes its connections immediately, but connections also close for other
+ * reasons. The peer is reported down only if all of these hold:
+ * - It has closed both streams that carry its messages.
+ * - It has no stream attached for our messages.
+ * - Each of its URLs refuses connections.
+ *
+ * Connection limits, timeouts and failed TLS handshakes therefore do not trigger it, and neither
+ * does a power or network loss. A firewall can cause a false positive, so Raft does not rely on the
+ * report (raft/fast_election.c).
+ *
+ * Invariant: a peer is reported once, and again only after a stream has reopened.
  */
 #include "peer/internal.h"
 

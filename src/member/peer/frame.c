@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * peer/frame: see frame.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "peer/frame.h"
 
 #include "base/bytes.h"
@@ -13,7 +10,7 @@ enum {
     FRAME_ENTRIES = 1,
     FRAME_MESSAGE = 2,
     LEN_BYTES = 8,
-    PARTIAL_CAP_RETAINED = 1 << 20, /* a bigger buffer is given back once empty */
+    PARTIAL_CAP_RETAINED = 1 << 20, /* a larger buffer is freed when it becomes empty */
 };
 
 /* ---- encoding ---- */
@@ -47,7 +44,7 @@ static void put_entries(struct buf *out, const struct raft_message *m,
     put_be64(out, m->commit);
 }
 
-/* What both ends do with a whole message. */
+/* Updates the position after an 02 frame. Encoder and decoder must agree on this. */
 static void position_set(struct peer_position *pos, const struct raft_message *m)
 {
     pos->term = m->term;
@@ -95,7 +92,7 @@ void peer_decoder_deinit(struct peer_decoder *d)
     buf_deinit(&d->partial);
 }
 
-/* *out_size: the frame's length, or 0 when in holds only a part of it. */
+/* Sets *out_size to the size of a length-prefixed frame, or to 0 if it is incomplete. */
 static int sized_frame(struct slice in, size_t header_len, size_t *out_size)
 {
     *out_size = 0;
@@ -234,7 +231,7 @@ static int frame_read(struct peer_decoder *d, struct slice frame)
     return err != 0 ? err : deliver(d, frame);
 }
 
-/* *out_used: bytes of the complete frames at the front. */
+/* Decodes all complete frames. *out_used is their total size. */
 static int frames_read(struct peer_decoder *d, struct slice in, size_t *out_used)
 {
     size_t at = 0;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * peer/handlers: the table of the peer port, the checks that come before anything else
- * (peer-protocol 2.4), streams that peers dial, probing.
+ * The route table of the peer port, the common request checks (peer-protocol 2.4), and the stream
+ * and probe handlers.
  */
 #include <stdio.h>
 #include <time.h>
@@ -11,7 +11,7 @@
 #include "base/url.h"
 #include "peer/internal.h"
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 enum { TEXT_HEADERS_MAX = 4 };
 
@@ -69,7 +69,7 @@ void peer_respond_bad_method(struct net_http_req *req, const char *allowed)
 
 /* ---- checks ---- */
 
-/* major.minor.patch, strictly, with an optional -pre or +build behind. */
+/* Returns true for major.minor.patch, optionally followed by -prerelease or +build. */
 static bool is_strict_version(struct slice s)
 {
     unsigned dots = 0;
@@ -104,7 +104,7 @@ static bool is_lower(struct semver a, struct semver b)
     return a.major != b.major ? a.major < b.major : a.minor < b.minor;
 }
 
-/* 0, ERR_VERSION, ERR_MALFORMED. */
+/* Checks the version headers. Returns 0, ERR_VERSION or ERR_MALFORMED. */
 static int version_check(const struct peer_transport *t, const struct net_http_req *req)
 {
     struct semver theirs, their_min;
@@ -137,7 +137,7 @@ bool peer_request_check(struct peer_transport *t, struct net_http_req *req, cons
         return false;
     }
     int err = version_check(t, req);
-    if (err == ERR_MALFORMED) { /* etcd's handler dies of it and drops the connection */
+    if (err == ERR_MALFORMED) { /* etcd's handler panics here, which drops the connection */
         log_rejected(t, req, "version cannot be read");
         net_http_abort(req);
         return false;
@@ -201,7 +201,7 @@ static bool stream_channel(struct slice path, enum peer_channel *out)
     return false;
 }
 
-/* The sender, or NULL: answered. */
+/* Returns the peer that is dialing, or responds with an error and returns NULL. */
 static struct peer *stream_sender(struct peer_transport *t, struct net_http_req *req)
 {
     uint64_t from = 0;
@@ -272,7 +272,8 @@ static void stream_writable(void *arg, struct net_http_req *req)
 
 /* ---- probing ---- */
 
-/* {"OK":true,"Now":"2026-11-24T11:28:30.123456789Z"}; trailing zeros are left out, as Go does. */
+/* Responds with {"OK":true,"Now":"2026-11-24T11:28:30.123456789Z"}, omitting trailing zeros as Go
+ * does. */
 static void probing_request(void *arg, struct net_http_req *req)
 {
     struct peer_transport *t = arg;
@@ -295,7 +296,7 @@ static void probing_request(void *arg, struct net_http_req *req)
     buf_deinit(&body);
 }
 
-/* ---- the table ---- */
+/* ---- route table ---- */
 
 void peer_handlers_init(struct peer_transport *t)
 {

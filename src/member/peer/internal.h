@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * peer/internal: the structs of the transport; private to this folder.
+ * Private structs of the transport.
  *
- *     peer_transport --- peer --- writer x 2     streams that the peer dialled: our messages to it
- *                    |       |--- reader x 2     streams that we dial: its messages to us
- *                    |       |--- pipeline       POST /raft, up to PEER_PIPES connections
- *                    |       '--- probe          GET /raft/probing
- *                    |--- post_in, page, snap_in requests that came to the listener
- *                    '--- snap_out               POST /raft/snapshot
+ *   peer_transport --- peer --- writer x 2   streams that the peer dials: messages to it
+ *                  |       |--- reader x 2   streams that we dial: messages from it
+ *                  |       |--- pipeline     POST /raft, up to PEER_PIPES connections
+ *                  |       '--- probe        GET /raft/probing
+ *                  |--- post_in, peer_request, snap_in    incoming requests
+ *                  '--- snap_out             POST /raft/snapshot
  *
- * A peer that is removed while one of its events is being told lives on in `dead` until the end of
- * the turn.
+ * A peer may be removed from inside one of its own callbacks. It therefore stays in `stopped_peers`
+ * until the end of the loop iteration.
  */
 #ifndef PEER_INTERNAL_H
 #define PEER_INTERNAL_H
@@ -27,19 +27,19 @@
 #include "snap/snap.h"
 
 enum {
-    PEER_PIPES = 4,     /* connections of one pipeline */
-    PEER_TICK_MS = 500, /* granularity of all that follows but redialling */
+    PEER_PIPES = 4,     /* connections per pipeline */
+    PEER_TICK_MS = 500, /* granularity of the timeouts below, except redialing */
     PEER_LINK_HEARTBEAT_MS = 1600,
-    PEER_IO_MIN_MS = 5000,     /* of read_ms and write_ms, as etcd */
-    PEER_READ_GRACE_MS = 3000, /* and read_ms: a dialled stream without a byte is dropped */
-    PEER_REDIAL_MIN_MS = 100,  /* as etcd */
+    PEER_IO_MIN_MS = 5000,     /* minimum of read_ms and write_ms, as in etcd */
+    PEER_READ_GRACE_MS = 3000, /* added to read_ms before a silent stream is closed */
+    PEER_REDIAL_MIN_MS = 100,  /* as in etcd */
     PEER_REDIAL_MAX_MS = 800,
     PEER_DIAL_EXTRA_MS = 1000, /* dial timeout = this + election timeout */
     PEER_PROBE_MS = 4000,
     PEER_POST_TIMEOUT_MS = 10000,
-    PEER_PIPE_IDLE_MS = 2000,           /* below the 5 s after which Go listeners close */
-    PEER_SNAPSHOT_STALL_MS = 10000,     /* sending: nothing taken for so long */
-    PEER_SNAPSHOT_RESPONSE_MS = 300000, /* the other end syncs the file */
+    PEER_PIPE_IDLE_MS = 2000,           /* Go listeners close idle connections after 5 s */
+    PEER_SNAPSHOT_STALL_MS = 10000,     /* the receiver accepts no bytes for this long */
+    PEER_SNAPSHOT_RESPONSE_MS = 300000, /* the receiver syncs the file before it responds */
     PEER_CLOCK_DIFF_MS = 1000,
     PEER_HEX_MAX = 17,
     PEER_HEADERS_MAX = 8,
@@ -47,52 +47,61 @@ enum {
 
 struct peer;
 
-/* ---- stream_writer.c: a stream that the peer dialled ---- */
+/* ---- stream_writer.c ---- */
 
 struct peer_writer {
     struct peer *peer;
     enum peer_channel channel;
-    struct net_http_req *req; /* NULL: not attached */
+    struct net_http_req *req; /* the peer's GET; NULL if not attached */
     struct peer_position pos;
-    struct peer_queue urgent; /* message channel: whole frames */
+    struct peer_queue urgent; /* whole frames; message channel only */
     struct peer_queue bulk;
-    uint64_t heartbeat_ms; /* of the last link heartbeat */
-    uint64_t progress_ms;  /* when the connection last took something, or nothing waited */
+    uint64_t heartbeat_ms; /* time of the last link heartbeat */
+    /* when the connection last accepted bytes or the queues were empty */
+    uint64_t progress_ms;
 };
 
+/* Initializes a detached writer. */
 void peer_writer_init(struct peer_writer *w, struct peer *p, enum peer_channel channel);
+/* Frees the queues of a detached writer. */
 void peer_writer_deinit(struct peer_writer *w);
-/* Begins the answer; an older stream is ended. */
+/* Starts the response to the peer's GET, ending any previous stream. */
 void peer_writer_attach(struct peer_writer *w, struct net_http_req *req);
-/* The req is gone, or is finished here. */
+/* Forgets the request and drops queued frames. `must_finish` also ends the response. */
 void peer_writer_detach(struct peer_writer *w, bool must_finish);
-/* False: dropped, the queue is full. */
+/* Queues a message. Returns false if it was dropped because the queue is full. */
 bool peer_writer_push(struct peer_writer *w, const struct raft_message *m);
+/* Writes queued frames while the connection accepts them. */
 void peer_writer_flush(struct peer_writer *w);
+/* Sends link heartbeats and aborts a stalled stream. */
 void peer_writer_tick(struct peer_writer *w, uint64_t now_ms);
 
-/* ---- stream_reader.c: a stream that we dial ---- */
+/* ---- stream_reader.c ---- */
 
 struct peer_reader {
     struct peer *peer;
     enum peer_channel channel;
-    struct net_http_client *client; /* NULL: not dialling */
+    struct net_http_client *client; /* NULL between attempts */
     struct peer_decoder decoder;
-    struct env_timer timer; /* the next attempt */
-    uint64_t dial_ms;       /* of the last attempt */
-    size_t url;             /* the same: which of the peer's */
-    uint64_t last_read_ms;  /* of the last byte */
-    unsigned failures;      /* in a row */
-    bool is_open;           /* answered with 200 */
+    struct env_timer timer; /* starts the next attempt */
+    uint64_t dial_ms;       /* time of the last attempt */
+    size_t url;             /* index of the URL of the last attempt */
+    uint64_t last_read_ms;  /* when the last byte arrived */
+    unsigned failures;      /* consecutive failed attempts */
+    bool is_open;           /* the peer responded with 200 */
 };
 
+/* Initializes an idle reader. */
 void peer_reader_init(struct peer_reader *r, struct peer *p, enum peer_channel channel);
+/* Frees a stopped reader. */
 void peer_reader_deinit(struct peer_reader *r);
-/* Dials as soon as pacing allows. */
+/* Dials as soon as the redial interval allows. */
 void peer_reader_start(struct peer_reader *r);
+/* Closes the connection and cancels redialing. */
 void peer_reader_stop(struct peer_reader *r);
-/* The other end is alive: no need to wait longer. */
+/* Resets the redial backoff, because the peer is known to be up. */
 void peer_reader_reset_backoff(struct peer_reader *r);
+/* Closes and redials a silent stream. */
 void peer_reader_tick(struct peer_reader *r, uint64_t now_ms);
 
 /* ---- pipeline.c ---- */
@@ -105,10 +114,11 @@ struct peer_post {
 struct peer_pipe {
     struct peer *peer;
     struct net_http_client *client;
-    struct peer_post *post; /* under way */
+    struct peer_post *post; /* the message in flight */
     uint64_t used_ms;
     int status;
-    bool has_response; /* since the pipe was opened, so the peer accepts our certificate */
+    /* since the connection was opened, so the peer accepts our certificate */
+    bool has_response;
 };
 
 struct peer_pipeline {
@@ -116,13 +126,17 @@ struct peer_pipeline {
     struct list bulk;
     size_t count;
     size_t bytes;
-    uint64_t retry_ms; /* not before: the last dial failed */
+    uint64_t retry_ms; /* messages are dropped until this time after a failure */
     struct peer_pipe pipes[PEER_PIPES];
 };
 
+/* Initializes an empty pipeline. */
 void peer_pipeline_init(struct peer *p);
+/* Drops queued messages and closes all connections. */
 void peer_pipeline_deinit(struct peer *p);
+/* Queues a message. Returns false if the queue is full or the pipeline is backing off. */
 bool peer_pipeline_push(struct peer *p, const struct raft_message *m);
+/* Times out requests and closes idle connections. */
 void peer_pipeline_tick(struct peer *p, uint64_t now_ms);
 
 /* ---- probe.c ---- */
@@ -130,53 +144,58 @@ void peer_pipeline_tick(struct peer *p, uint64_t now_ms);
 struct peer_probe {
     struct peer *peer;
     struct net_http_client *client;
-    uint64_t sent_ns; /* mono; 0: none under way */
+    uint64_t sent_ns; /* monotonic; 0 if no probe is in flight */
     int64_t sent_wall_ns;
     uint64_t next_ms;
     uint64_t rtt_ns;
     int status;
     struct buf body;
     bool is_ok;
-    bool was_failure_logged; /* a failure is logged once */
+    bool was_failure_logged; /* a run of failures is logged once */
     bool was_drift_logged;
 };
 
+/* Initializes the prober. */
 void peer_probe_init(struct peer_probe *b, struct peer *p);
+/* Closes its connection and frees its buffer. */
 void peer_probe_deinit(struct peer_probe *b);
+/* Sends a probe every PEER_PROBE_MS. */
 void peer_probe_tick(struct peer_probe *b, uint64_t now_ms);
-/* The clocks' difference out of an answer's body; ERR_MALFORMED. */
+/* Parses the peer's wall clock time from a probe response. Returns ERR_MALFORMED if it is
+ * invalid. */
 MUST_USE int peer_probe_parse(struct slice body, int64_t *out_wall_ns);
 
-/* ---- failure_detector.c: has its process ended? ---- */
+/* ---- failure_detector.c ---- */
 
 struct peer_failure_detector {
-    unsigned closed;  /* bits of enum peer_channel: it has closed this stream of its messages */
-    uint32_t refused; /* bits of its URLs: nobody listens there since */
+    unsigned closed;  /* bit per peer_channel: the peer closed that incoming stream */
+    uint32_t refused; /* bit per URL: a connection was refused since a stream last opened */
     bool is_reported;
 };
 
-/* A stream of its messages is there. */
+/* Records that an incoming stream was opened. */
 void peer_detector_on_open(struct peer *p, enum peer_channel channel);
-/* It has ended; by_peer: neither we nor time have ended it. */
+/* Records that an incoming stream ended. `by_peer` is false for a timeout or a local close. */
 void peer_detector_on_close(struct peer *p, enum peer_channel channel, bool by_peer);
+/* Records that the URL with index `url` refused a connection. */
 void peer_detector_on_refused(struct peer *p, size_t url);
-/* A stream that it had dialled has ended. */
+/* Reports the peer as down if all conditions hold. Call it when an outgoing stream ends. */
 void peer_detector_check(struct peer *p);
 
-/* ---- one peer ---- */
+/* ---- peer.c ---- */
 
 struct peer {
-    struct list_node node; /* peer_transport.peers (ascending ids), or dead */
+    struct list_node node; /* in peer_transport.peers, sorted by ID, or in stopped_peers */
     struct peer_transport *transport;
     uint64_t id;
     char hex[PEER_HEX_MAX];
     struct strv urls;
-    size_t url; /* the one in use */
+    size_t url; /* index of the current URL */
     bool is_remote;
     bool is_stopped;
     uint64_t active_since_ms;
     bool was_inactive_logged;
-    char *last_error; /* of the last try; NULL: none */
+    char *last_error; /* NULL if active or never tried */
     struct semver version;
     struct peer_writer writers[PEER_CHANNEL_COUNT];
     struct peer_reader readers[PEER_CHANNEL_COUNT];
@@ -186,34 +205,43 @@ struct peer {
     struct peer_stats stats;
 };
 
+/* Allocates a peer without dialing. A remote (`is_remote`) is reached by POST only. */
 struct peer *peer_create(struct peer_transport *t, uint64_t id, const struct strv *urls,
                          bool is_remote);
-/* Ends everything; the struct lives until peer_free. */
+/* Closes all connections. The struct stays valid until peer_free. */
 void peer_stop(struct peer *p);
+/* Frees a stopped peer. */
 void peer_free(struct peer *p);
-/* A remote becomes a full peer. */
+/* Starts dialing both streams, which makes a remote a full peer. */
 void peer_streams_start(struct peer *p);
+/* Sets the peer's URLs. If they changed, the first one becomes current. */
 void peer_urls_replace(struct peer *p, const struct strv *urls);
+/* Runs the periodic work of streams, pipeline and prober. */
 void peer_tick(struct peer *p, uint64_t now_ms);
-/* Encodes into the queue of the channel that etcd would choose. */
+/* Encodes a message into the queue of the channel that etcd would choose. */
 void peer_route(struct peer *p, const struct raft_message *m);
+/* Flushes both writers. */
 void peer_flush(struct peer *p);
+/* Marks the peer active, and reports and logs a change. */
 void peer_activate(struct peer *p);
+/* Marks the peer inactive because `action` failed, and reports and logs a change. */
 void peer_deactivate(struct peer *p, const char *action, int err);
-/* why: of the TLS connection; "": the error says it all. */
+/* Like peer_deactivate, but a nonempty `reason` replaces the text of `err`. */
 void peer_deactivate_with_reason(struct peer *p, const char *action, int err, const char *reason);
-/* Explains why `client` failed with `err` before a response arrived; "" if `err` says it all. The
- * text is valid while `client` is. */
+/* Explains why `client` failed with `err` before a response arrived, or returns "" if there is
+ * nothing to add. The text is valid while `client` is. */
 const char *peer_no_response_reason(const struct peer *p, const struct net_http_client *client,
                                     int err);
-/* The URL in use did not work. */
+/* Switches to the next URL after a failure. */
 void peer_url_rotate(struct peer *p);
+/* Records an X-Server-Version header, if it is valid. */
 void peer_set_version(struct peer *p, struct slice text);
 
-/* A client connection to the URL in use. */
+/* Dials the current URL. */
 MUST_USE int peer_client_open(struct peer *p, const struct net_http_client_events *events,
                               void *arg, struct net_http_client **out);
-/* The headers of every request to /raft and below (peer-protocol 2.3); returns how many. */
+/* Fills in the headers of every request under /raft (peer-protocol 2.3) and returns their
+ * number. */
 size_t peer_request_headers(const struct peer *p, struct h1_header out[PEER_HEADERS_MAX]);
 
 /* ---- reports ---- */
@@ -233,7 +261,7 @@ struct peer_report {
     enum peer_report_kind kind;
 };
 
-/* ---- the transport ---- */
+/* ---- transport.c ---- */
 
 enum { PEER_HANDLERS = 13 };
 
@@ -246,11 +274,11 @@ struct peer_transport {
     char local_hex[PEER_HEX_MAX];
     char cluster_hex[PEER_HEX_MAX];
     const struct compat_state *compat;
-    struct buf urls_text; /* a,b */
+    struct buf urls_text; /* this member's peer URLs, comma-separated */
     char *snap_dir;
     uint64_t dial_timeout_ms;
-    uint64_t read_ms;  /* a stream, a received snapshot: silent for longer */
-    uint64_t write_ms; /* a stream whose reader takes nothing for longer */
+    uint64_t read_ms;  /* timeout for a silent incoming stream or snapshot */
+    uint64_t write_ms; /* timeout for a stalled outgoing stream */
     int (*snapshot_check)(struct env_disk *disk, const char *path, raft_index index);
     const struct net_tls_factory *tls;
     const struct peer_events *events;
@@ -267,77 +295,97 @@ struct peer_transport {
     struct list endpoint_requests;
     struct list snaps_in;
     size_t snaps_in_count;
-    int snap_in_err; /* of the last snapshot that could not be saved; 0: none */
+    int snap_in_err; /* error of the last snapshot that could not be saved, or 0 */
     raft_index snap_in_err_index;
     struct list snaps_out;
     size_t snaps_out_count;
     void (*on_idle)(void *arg);
     void *idle_arg;
-    size_t bodies_bytes;  /* of posts_in */
-    uint64_t tmp_counter; /* names of received files */
+    size_t bodies_bytes;  /* total body size of posts_in */
+    uint64_t tmp_counter; /* source of temporary file names */
 
     struct peer_report *reports;
     size_t report_count;
     size_t report_cap;
     struct env_timer tick;
-    unsigned jobs_in_flight; /* jobs on the work lane that come back here */
+    unsigned jobs_in_flight; /* worker pool jobs that keep the transport alive */
     bool is_deferred;
     bool is_removal_reported;
     bool is_stopped;
     bool is_destroyed;
 };
 
+/* Returns the peer or remote with `id`, or NULL. */
 struct peer *peer_find(const struct peer_transport *t, uint64_t id);
+/* Queues a report for the end of the loop iteration. */
 void peer_report_add(struct peer_transport *t, uint64_t id, enum peer_report_kind kind);
-/* Its to and from; both are known even when the type is none of raft's. */
+/* Returns true if the message's sender and recipient are acceptable. Works for unsupported types
+ * too. */
 bool peer_is_for_us(struct peer_transport *t, const struct raft_message *m);
-/* What comes from the network: checks from and to, then on_message.  ERR_MISMATCH: not for us, or
- * from a removed member. */
+/* Passes a received message to on_message. Returns ERR_MISMATCH if peer_is_for_us rejects it, or
+ * ERR_CLOSED after a stop. */
 MUST_USE int peer_deliver(struct peer_transport *t, const struct raft_message *m);
+/* Keeps the transport alive for a job. */
 void peer_transport_hold(struct peer_transport *t);
+/* Ends a hold. May call on_idle or free the transport. */
 void peer_transport_release(struct peer_transport *t);
 
-/* ---- handlers.c and what it hands requests to ---- */
+/* ---- handlers.c and the request handlers ---- */
 
+/* Builds the route table. */
 void peer_handlers_init(struct peer_transport *t);
-/* "text\n" with the cluster header (has_cluster) as text/plain. */
+/* Responds with `text` and a newline as text/plain, optionally with the cluster ID header. */
 void peer_respond_text(struct peer_transport *t, struct net_http_req *req, int status,
                        const char *text, bool has_cluster_id);
-/* 500, the connection ends behind the text without the end of the body: what etcd does with a
- * message that it does not take. */
+/* Responds with 500 and closes the connection without ending the body, as etcd does for a rejected
+ * message. */
 void peer_respond_truncated(struct peer_transport *t, struct net_http_req *req, const char *text);
-/* 405 with Allow. */
+/* Responds with 405 and an Allow header. */
 void peer_respond_bad_method(struct net_http_req *req, const char *allowed);
-/* Method, version and cluster.  False: answered. */
+/* Checks method, version and cluster ID. If it returns false, it has ended the request. */
 bool peer_request_check(struct peer_transport *t, struct net_http_req *req, const char *method);
-/* A sender that is not known becomes a remote. */
+/* Adds an unknown sender as a remote. For a known one, records its version and resets the redial
+ * backoff. */
 void peer_remote_from_headers(struct peer_transport *t, struct net_http_req *req);
 
 /* pipeline_recv.c */
 void peer_post_in_request(void *arg, struct net_http_req *req);
+/* Buffers the body, within the size limits. */
 void peer_post_in_body(void *arg, struct net_http_req *req, struct slice bytes);
+/* Decodes and delivers the message, then responds. */
 void peer_post_in_end(void *arg, struct net_http_req *req);
+/* Frees the request's state after a disconnect. */
 void peer_post_in_gone(void *arg, struct net_http_req *req);
+/* Rejects all incoming POST requests. */
 void peer_posts_in_stop(struct peer_transport *t);
 
 /* snapshot_recv.c */
 void peer_snap_in_request(void *arg, struct net_http_req *req);
+/* Parses the message and writes the database in chunks. */
 void peer_snap_in_body(void *arg, struct net_http_req *req, struct slice bytes);
+/* Commits the database and delivers the snapshot. */
 void peer_snap_in_end(void *arg, struct net_http_req *req);
+/* Aborts the transfer after a disconnect, unless its body is complete. */
 void peer_snap_in_gone(void *arg, struct net_http_req *req);
+/* Times out silent senders. */
 void peer_snaps_in_tick(struct peer_transport *t, uint64_t now_ms);
+/* Aborts all incoming snapshots. */
 void peer_snaps_in_stop(struct peer_transport *t);
 
 /* snapshot_send.c */
 void peer_snaps_out_tick(struct peer_transport *t, uint64_t now_ms);
-/* id 0: all. */
+/* Aborts the snapshots being sent to `id`, or all of them if it is 0. */
 void peer_snaps_out_stop(struct peer_transport *t, uint64_t id);
 
 /* endpoints.c */
 void peer_endpoint_request(void *arg, struct net_http_req *req);
+/* Buffers the body, up to LIMIT_PEER_SMALL_BODY_BYTES. */
 void peer_endpoint_body(void *arg, struct net_http_req *req, struct slice bytes);
+/* Parses the body and calls the member's callback. */
 void peer_endpoint_end(void *arg, struct net_http_req *req);
+/* Detaches the request after a disconnect. */
 void peer_endpoint_gone(void *arg, struct net_http_req *req);
+/* Aborts all endpoint requests. Dispatched ones stay valid until the member responds. */
 void peer_endpoints_stop(struct peer_transport *t);
 
 #endif

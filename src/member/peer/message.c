@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * peer/message: see message.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "peer/message.h"
 
 #include "base/err.h"
@@ -22,12 +19,12 @@ enum {
     FIELD_REJECT_HINT = 11,
     FIELD_CONTEXT = 12,
     FIELD_VOTE = 13,
-    ENTRIES_CAP_RETAINED = 4096, /* a longer array is given back */
+    ENTRIES_CAP_RETAINED = 4096, /* a larger array is freed after use */
 };
 
 /* ---- encoding ---- */
 
-/* One-byte tags: field numbers are below 16. */
+/* Appends a varint field. Field numbers are below 16, so the tag is one byte. */
 static void put_u64(struct buf *out, unsigned field, uint64_t v, bool emits_zeros)
 {
     if (v != 0 || emits_zeros) {
@@ -261,7 +258,7 @@ static int fields_scan(struct slice in, struct peer_decoded *d, struct raw *raw)
     return err != 0 ? err : s.err;
 }
 
-/* The one entry of a ReadIndex is its context. */
+/* Moves the only entry of a ReadIndex into the context. */
 static int read_context(struct peer_decoded *d)
 {
     if (d->entries.count != 1) {

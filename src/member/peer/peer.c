@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * peer/peer: one peer: addresses, activity, which channel a message takes.
+ * One peer: its URLs, its active state and the choice of channel for each message.
  */
 #include "base/log.h"
 #include "base/url.h"
@@ -8,7 +8,7 @@
 
 #include <stdio.h>
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct peer *peer_create(struct peer_transport *t, uint64_t id, const struct strv *urls,
                          bool is_remote)
@@ -80,7 +80,7 @@ void peer_tick(struct peer *p, uint64_t now_ms)
     peer_probe_tick(&p->probe, now_ms);
 }
 
-/* ---- activity ---- */
+/* ---- active state ---- */
 
 void peer_activate(struct peer *p)
 {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * peer/pipeline: POST /raft, one message a request: for peers without an attached stream.
+ * Sends messages by POST /raft, one per request, to a peer without an attached stream.
  *
- * Up to PEER_PIPES connections work on two lists, urgent messages first.  A message is tried once;
- * its failure is reported and the next one gets the next URL.  After a dial that failed, messages
- * are dropped for PEER_REDIAL_MIN_MS instead of dialling for each.
+ * Up to PEER_PIPES connections serve two queues, urgent messages first. Each message is tried once.
+ * A failure is reported, and the next message uses the next URL. For PEER_REDIAL_MIN_MS after a
+ * failure, new messages are dropped instead of causing a dial each.
  */
 #include "base/log.h"
 #include "peer/internal.h"
@@ -46,7 +46,7 @@ static void post_failed(struct peer_pipe *pipe, int err)
     pipe_close(pipe);
 }
 
-/* ---- events of a connection ---- */
+/* ---- connection events ---- */
 
 static void on_response(void *arg, const struct h1_head *head)
 {
@@ -94,7 +94,7 @@ static const struct net_http_client_events events = {
     .on_down = on_down,
 };
 
-/* ---- work ---- */
+/* ---- sending ---- */
 
 static struct peer_post *next_post(struct peer_pipeline *l)
 {
@@ -121,7 +121,7 @@ static void post_send(struct peer_pipe *pipe)
                             buf_slice(&pipe->post->body));
 }
 
-/* Takes the next message, if the pipe is free. */
+/* Sends the next queued message if the pipe is idle. */
 static void pipe_send_next(struct peer_pipe *pipe)
 {
     struct peer *p = pipe->peer;
@@ -190,7 +190,7 @@ void peer_pipeline_tick(struct peer *p, uint64_t now_ms)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void peer_pipeline_init(struct peer *p)
 {

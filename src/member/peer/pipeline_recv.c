@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * peer/pipeline_recv: POST /raft: one message as the body.
+ * Handler for POST /raft, whose body is one Raft message.
  */
 #include "base/hex.h"
 #include "base/log.h"
@@ -21,7 +21,7 @@ static void post_free(struct post_in *in)
     mem_free(in);
 }
 
-/* text: of a 400; NULL: the message was not taken. */
+/* Responds with 400 and `text`, or with etcd's truncated 500 if `text` is NULL. */
 static void post_reject(struct post_in *in, const char *text)
 {
     struct net_http_req *req = in->req;
@@ -62,18 +62,18 @@ void peer_post_in_body(void *arg, struct net_http_req *req, struct slice bytes)
     t->bodies_bytes += bytes.len;
 }
 
-/* 0, or what peer_deliver says; ERR_CORRUPT: no message. */
+/* Decodes and delivers the body. Returns ERR_CORRUPT if it cannot be decoded. */
 static int message_deliver(struct post_in *in)
 {
     struct peer_decoded d;
     peer_decoded_init(&d);
     int err = peer_message_decode(buf_slice(&in->body), &d);
-    if (err == ERR_UNSUPPORTED) { /* local types of etcd's raft: nothing to do */
+    if (err == ERR_UNSUPPORTED) { /* ignored, like the local message types in etcd */
         err = peer_is_for_us(in->transport, &d.m) ? 0 : ERR_MISMATCH;
     } else if (err != 0) {
         err = ERR_CORRUPT;
     } else if (d.m.type == RAFT_MSG_SNAP) {
-        err = ERR_INVALID; /* without its database */
+        err = ERR_INVALID; /* a MsgSnap must arrive with its database */
     } else {
         err = peer_decoded_copy_data(&d, buf_slice(&in->body));
         err = err != 0 ? err : peer_deliver(in->transport, &d.m);
@@ -99,7 +99,7 @@ void peer_post_in_end(void *arg, struct net_http_req *req)
 {
     struct peer_transport *t = arg;
     struct post_in *in = net_http_user(req);
-    in->req = NULL; /* a stop from inside the callback leaves it to us */
+    in->req = NULL; /* keeps a stop during the callback from freeing `in` */
     int err = message_deliver(in);
     in->req = req;
     if (err == ERR_CORRUPT) {

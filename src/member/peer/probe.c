@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * peer/probe: GET /raft/probing every 4 s: round trip and clock difference, for logs and metrics.
+ * Prober: requests /raft/probing every 4 s to measure round-trip time and clock drift, for logs and
+ * metrics.
  */
 #include <time.h>
 
@@ -23,9 +24,9 @@ static void probe_failed(struct peer_probe *b, int err)
     }
 }
 
-/* ---- the answer ---- */
+/* ---- responses ---- */
 
-/* n digits at s+at as a number; false when there are others. */
+/* Parses `n` decimal digits at offset `at`. Returns false on any other character. */
 static bool parse_digits(struct slice s, size_t at, size_t n, int *out)
 {
     int v = 0;
@@ -39,7 +40,7 @@ static bool parse_digits(struct slice s, size_t at, size_t n, int *out)
     return true;
 }
 
-/* 2026-11-24T11:28:30.123456789Z; Go members send UTC. */
+/* Parses a UTC time such as 2026-11-24T11:28:30.123456789Z. */
 static int time_parse(struct slice s, int64_t *out_ns)
 {
     struct tm tm = {.tm_isdst = 0};
@@ -91,7 +92,7 @@ int peer_probe_parse(struct slice body, int64_t *out_wall_ns)
 
 static void clock_compare(struct peer_probe *b, int64_t their_ns)
 {
-    /* Their clock was read about half a round trip after the question. */
+    /* The peer read its clock about half a round trip after the request was sent. */
     int64_t diff = their_ns - (b->sent_wall_ns + (int64_t)(b->rtt_ns / 2));
     bool has_drift =
         diff > PEER_CLOCK_DIFF_MS * 1000000LL || diff < -PEER_CLOCK_DIFF_MS * 1000000LL;
@@ -162,7 +163,7 @@ static const struct net_http_client_events events = {
     .on_down = on_down,
 };
 
-/* ---- asking ---- */
+/* ---- requests ---- */
 
 static void probe_send(struct peer_probe *b)
 {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * peer/queue: encoded bytes that wait for a stream: appended at the end, taken at the front.
+ * FIFO byte queue for the encoded frames of a stream.
  *
- * A front that was taken is moved out only when it is the larger part, so that taking a long queue
- * in pieces costs no more than its length.
+ * Consumed bytes are discarded only once they exceed half of the buffer, so draining a long queue
+ * takes linear time.
  */
 #ifndef PEER_QUEUE_H
 #define PEER_QUEUE_H
@@ -12,21 +12,24 @@
 
 struct peer_queue {
     struct buf bytes;
-    size_t at; /* taken */
+    size_t at; /* bytes consumed */
 };
 
 enum { PEER_QUEUE_CAP_RETAINED = 256 << 10 };
 
+/* Returns the number of queued bytes. */
 static inline size_t peer_queue_len(const struct peer_queue *q)
 {
     return q->bytes.len - q->at;
 }
 
+/* Returns the queued bytes. */
 static inline struct slice peer_queue_slice(const struct peer_queue *q)
 {
     return slice_skip(buf_slice(&q->bytes), q->at);
 }
 
+/* Empties the queue, and frees its buffer if it is large. */
 static inline void peer_queue_clear(struct peer_queue *q)
 {
     if (q->bytes.cap > PEER_QUEUE_CAP_RETAINED) {
@@ -37,6 +40,7 @@ static inline void peer_queue_clear(struct peer_queue *q)
     q->at = 0;
 }
 
+/* Removes `n` bytes from the front. */
 static inline void peer_queue_consume(struct peer_queue *q, size_t n)
 {
     ensure(n <= peer_queue_len(q));
@@ -49,6 +53,7 @@ static inline void peer_queue_consume(struct peer_queue *q, size_t n)
     }
 }
 
+/* Frees the buffer. */
 static inline void peer_queue_deinit(struct peer_queue *q)
 {
     buf_deinit(&q->bytes);

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * peer/snapshot_recv: POST /raft/snapshot: a MsgSnap and the database that belongs to it.
+ * Handler for POST /raft/snapshot: receives a MsgSnap and its database.
  *
- *     length, message --> checked --> pieces to the work lane --> sync, rename --> on_snapshot -->
- * 204
+ *   length, message -> validate -> write chunks -> sync, rename -> on_snapshot -> 204
  *
- * Design      Two pieces of LIMIT_PEER_SNAPSHOT_CHUNK: one is filled from the socket while the
- *             other is written; the socket is not read while both are full.
- * Failure     answered as etcd does; the temporary file goes.  A request may be over long before
- *             its last job: the struct lives until then.
+ * The body is double-buffered in chunks of LIMIT_PEER_SNAPSHOT_CHUNK. The socket fills one buffer
+ * while the worker pool writes the other, and reading pauses while both are full.
+ *
+ * A failure gets etcd's response and removes the temporary file. The struct lives until its last
+ * job completes, which may be long after the request has ended.
  */
 #include "base/bytes.h"
 #include "base/log.h"
@@ -19,23 +19,23 @@ enum { LEN_BYTES = 8, TMP_STEP = 7919 };
 struct snap_in {
     struct list_node node;
     struct peer_transport *transport;
-    struct net_http_req *req; /* NULL: answered or gone */
-    struct buf header;        /* length and message: the decoded one borrows from it */
+    struct net_http_req *req; /* NULL after the response or a disconnect */
+    struct buf header;        /* length and message; `message` borrows from it */
     struct peer_decoded message;
     bool has_message;
     struct buf filling;
-    struct buf writing; /* with the job */
+    struct buf writing; /* owned by the job while it runs */
     struct snap_db_writer writer;
     struct env_job job;
     uint64_t tmp_random;
     uint64_t total;
     uint64_t last_read_ms;
     int err;
-    bool is_begun;    /* the temporary file is there: the job's */
-    bool must_commit; /* the job's orders */
+    bool is_begun;    /* the temporary file exists; written by the job */
+    bool must_commit; /* this and must_abort are the job's instructions */
     bool must_abort;
-    bool is_running;  /* the job, or on_snapshot */
-    bool is_complete; /* the body has ended */
+    bool is_running;  /* the job or on_snapshot is running */
+    bool is_complete; /* the whole body has arrived */
     bool is_committed;
     bool is_paused;
     bool is_finished;
@@ -43,7 +43,7 @@ struct snap_in {
 
 static void advance(struct snap_in *in);
 
-/* ---- the job ---- */
+/* ---- worker pool job ---- */
 
 static int write_chunk(struct snap_in *in)
 {
@@ -107,7 +107,7 @@ static void job_start(struct snap_in *in)
     x->ops->submit(x, ENV_THREAD_WORKER, &in->job);
 }
 
-/* ---- the end ---- */
+/* ---- completion ---- */
 
 static void in_free(struct snap_in *in)
 {
@@ -151,7 +151,7 @@ static void deliver(struct snap_in *in)
     log_info("received and saved database snapshot",
              LOG_U64("snapshot-index", in->message.snapshot.meta.index),
              LOG_U64("bytes", in->total));
-    in->is_running = true; /* a stop from inside the callback leaves the struct to us */
+    in->is_running = true; /* keeps a stop during the callback from freeing `in` */
     int err = t->is_stopped ? ERR_CLOSED : t->events->on_snapshot(t->arg, &arrived);
     in->is_running = false;
     mem_free(path);
@@ -159,7 +159,7 @@ static void deliver(struct snap_in *in)
         reject(in, 500, "failed to process raft message", err_text(err));
         return;
     }
-    in->is_finished = true; /* nothing is left to do */
+    in->is_finished = true;
     if (req != NULL && in->req == req) {
         const struct net_http_header cluster = {"X-Etcd-Cluster-Id", slice_cstr(t->cluster_hex)};
         in->req = NULL;
@@ -167,12 +167,12 @@ static void deliver(struct snap_in *in)
     }
 }
 
-/* ---- the course of things ---- */
+/* ---- state machine ---- */
 
 static void cleanup(struct snap_in *in)
 {
     if (in->is_running) {
-        return; /* its done comes back here */
+        return; /* job_done calls this again */
     }
     if (in->is_begun) {
         in->must_abort = true;
@@ -212,12 +212,12 @@ static void advance(struct snap_in *in)
         if (in->is_paused) {
             in->is_paused = false;
             in->last_read_ms = env_mono_ms(in->transport->env);
-            net_http_body_resume(in->req); /* may bring the rest at once */
+            net_http_body_resume(in->req); /* may deliver more of the body synchronously */
         }
     }
 }
 
-/* ---- the head ---- */
+/* ---- message header ---- */
 
 static const char *header_check(struct snap_in *in)
 {
@@ -254,7 +254,7 @@ static void header_decode(struct snap_in *in)
              LOG_U64("incoming-snapshot-index", in->message.snapshot.meta.index));
 }
 
-/* Takes what belongs to the head; returns the rest. */
+/* Consumes the bytes that belong to the length or the message, and returns the rest. */
 static struct slice header_feed(struct snap_in *in, struct slice bytes)
 {
     size_t header_len = LEN_BYTES;
@@ -278,7 +278,7 @@ static struct slice header_feed(struct snap_in *in, struct slice bytes)
     return slice_skip(bytes, n);
 }
 
-/* ---- the request ---- */
+/* ---- request handlers ---- */
 
 void peer_snap_in_request(void *arg, struct net_http_req *req)
 {
@@ -357,7 +357,7 @@ void peer_snap_in_gone(void *arg, struct net_http_req *req)
     (void)arg;
     in->req = NULL;
     if (in->is_complete) {
-        return; /* all of it is here */
+        return; /* the body is complete, so the snapshot is still saved */
     }
     in->is_finished = true;
     cleanup(in);

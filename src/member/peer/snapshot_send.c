@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * peer/snapshot_send: POST /raft/snapshot: a MsgSnap and the database, read piece by piece on a work
- * thread.
+ * Sends a MsgSnap and its database by POST /raft/snapshot.
  *
- *     head written --> [read piece] --> written --> ... --> request finished --> 204
+ *   write message -> (read a chunk on the worker pool -> write it)* -> end request -> 204
  *
- * The struct lives until its last read is done; the result is told as soon as it is known.
+ * The result is reported as soon as it is known. The struct lives until its last read completes.
  */
 #include "base/bytes.h"
 #include "base/log.h"
@@ -16,20 +15,20 @@ enum { REASON_BYTES = 200 };
 struct snap_out {
     struct list_node node;
     struct peer_transport *transport;
-    struct peer *peer;              /* while the transfer lives */
-    struct net_http_client *client; /* NULL: over */
-    struct peer_snapshot source;    /* its borrowed parts are not looked at any more */
+    struct peer *peer;              /* valid while `client` is set */
+    struct net_http_client *client; /* NULL once the transfer has ended */
+    struct peer_snapshot source;    /* its borrowed fields are invalid after the start */
     raft_index index;
     uint8_t *chunk;
     size_t chunk_len;
-    uint64_t at; /* bytes read */
+    uint64_t at; /* database bytes read so far */
     struct env_job job;
     int read_err;
     int status;
     char reason[REASON_BYTES]; /* the start of the response body */
     uint64_t progress_ms;
     bool is_reading;
-    bool is_sent; /* all of the body is given to the connection */
+    bool is_sent; /* the whole body was passed to the connection */
 };
 
 static void send_more(struct snap_out *out);
@@ -39,7 +38,7 @@ static uint64_t now_of(const struct snap_out *out)
     return env_mono_ms(out->transport->env);
 }
 
-/* ---- the end ---- */
+/* ---- completion ---- */
 
 static void out_free(struct snap_out *out)
 {
@@ -80,7 +79,7 @@ static void finish(struct snap_out *out, int err)
                  LOG_STR("remote-peer-id", p->hex), LOG_U64("bytes", out->at),
                  LOG_I64("status", out->status), LOG_STR("error", failure_text(out, err)));
         p->stats.snapshots_failed++;
-        if (out->status != 500 && out->read_err == 0) { /* 500: the right peer was reached */
+        if (out->status != 500 && out->read_err == 0) { /* a 500 shows that the URL works */
             peer_url_rotate(p);
             peer_deactivate(p, "post", err);
         }
@@ -92,7 +91,7 @@ static void finish(struct snap_out *out, int err)
     }
 }
 
-/* ---- events of the connection ---- */
+/* ---- connection events ---- */
 
 static void on_response(void *arg, const struct h1_head *header)
 {
@@ -143,7 +142,7 @@ static const struct net_http_client_events events = {
     .on_down = on_down,
 };
 
-/* ---- pieces ---- */
+/* ---- chunks ---- */
 
 static void chunk_run(struct env_job *job)
 {
@@ -256,7 +255,7 @@ void peer_send_snapshot(struct peer_transport *t, const struct peer_snapshot *s)
     send_more(out);
 }
 
-/* ---- bounds in time ---- */
+/* ---- timeouts ---- */
 
 void peer_snaps_out_tick(struct peer_transport *t, uint64_t now_ms)
 {

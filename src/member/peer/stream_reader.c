@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * peer/stream_reader: a stream that we dial: GET /raft/stream/<kind>/<own id>; the peer's messages come in
- * the answer.
+ * Incoming stream: dials GET /raft/stream/<kind>/<local ID> and decodes the peer's messages from
+ * the response.
  *
- *     waiting --timer--> dialling --200--> open --end, error, silence--> waiting
+ *   waiting --timer--> dialing --200--> open --end, error or timeout--> waiting
  *
- * Design      Attempts are at least PEER_REDIAL_MIN_MS apart, and further after failures in a row,
- *             until the peer is heard of by another way (nudge).
+ * Attempts are at least PEER_REDIAL_MIN_MS apart. The interval doubles after consecutive failures
+ * and is reset when the peer contacts this member.
  */
 #include <stdio.h>
 
@@ -28,7 +28,7 @@ static uint64_t now_of(const struct peer_reader *r)
     return env_mono_ms(r->peer->transport->env);
 }
 
-/* ---- waiting ---- */
+/* ---- redialing ---- */
 
 static uint64_t redial_delay_ms(const struct peer_reader *r)
 {
@@ -39,7 +39,7 @@ static uint64_t redial_delay_ms(const struct peer_reader *r)
     return ms;
 }
 
-/* After pause, counted from the last attempt. */
+/* Schedules the next attempt `delay_ms` after the last one started. */
 static void dial_later(struct peer_reader *r, uint64_t delay_ms)
 {
     uint64_t at = r->dial_ms == 0 ? 0 : r->dial_ms + delay_ms;
@@ -54,7 +54,7 @@ static void disconnect(struct peer_reader *r)
     r->is_open = false;
 }
 
-/* The attempt, or the stream, is over. */
+/* Closes the connection and schedules the next attempt. */
 static void end_and_redial(struct peer_reader *r, bool has_failed)
 {
     disconnect(r);
@@ -65,7 +65,7 @@ static void end_and_redial(struct peer_reader *r, bool has_failed)
     dial_later(r, redial_delay_ms(r));
 }
 
-/* ---- events of the connection ---- */
+/* ---- connection events ---- */
 
 static void on_rejected(struct peer_reader *r, int status)
 {
@@ -106,12 +106,12 @@ static int on_message(void *arg, const struct raft_message *m)
 {
     struct peer_reader *r = arg;
     if (FAILPOINT_FIRES(raftDropHeartbeat)) {
-        return 0; /* whatever it is, as etcd's */
+        return 0; /* drops every message type, like etcd's failpoint */
     }
     r->peer->stats.received_messages++;
     int err = peer_deliver(r->peer->transport, m);
     if (r->peer->is_stopped || r->client == NULL) {
-        return ERR_CLOSED; /* removed by the message */
+        return ERR_CLOSED; /* the message caused this peer's removal */
     }
     return err == ERR_MALFORMED ? err : 0;
 }
@@ -132,7 +132,7 @@ static void on_body(void *arg, struct slice bytes)
     peer_detector_on_close(r->peer, r->channel, false);
 }
 
-/* A clean end: the peer has a newer stream, or stops. */
+/* Handles a clean end: the peer has a newer stream or is stopping. */
 static void on_end(void *arg)
 {
     struct peer_reader *r = arg;
@@ -169,7 +169,7 @@ static const struct net_http_client_events events = {
     .on_down = on_down,
 };
 
-/* ---- dialling ---- */
+/* ---- dialing ---- */
 
 static void send_request(struct peer_reader *r)
 {
@@ -205,7 +205,7 @@ static void dial(struct env_timer *timer)
     send_request(r);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void peer_reader_init(struct peer_reader *r, struct peer *p, enum peer_channel channel)
 {

@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * peer/stream_writer: a stream that the peer dialled: our messages go into the answer of its GET.
+ * Outgoing stream: writes our messages into the response to the peer's GET.
  *
- * Two queues stand before the connection: urgent frames and the rest.  Whenever the connection
- * takes something, urgent frames go first, so that at most LIMIT_CONN_OUT_BYTES of data are in
- * front of a heartbeat.  The msgapp channel has one queue: its encoder has a position, its frames
- * must stay in order.
+ * Urgent frames and bulk data have separate queues. Urgent frames are written first, so at most
+ * LIMIT_CONN_OUT_BYTES plus one batch of data precede a heartbeat. The msgapp channel uses only the
+ * bulk queue, because its frames depend on the stream position and must stay in order.
  */
 #include "base/bytes.h"
 #include "base/log.h"
 #include "peer/internal.h"
 
-enum { WRITER_BATCH_BYTES = 256 << 10 }; /* of data, handed over at a time */
+enum { WRITER_BATCH_BYTES = 256 << 10 }; /* bulk data passed to the connection at a time */
 
 static const char *const CHANNEL_NAMES[PEER_CHANNEL_COUNT] = {"stream Message", "stream MsgApp v2"};
 
@@ -106,7 +105,8 @@ bool peer_writer_push(struct peer_writer *w, const struct raft_message *m)
 
 /* ---- writing ---- */
 
-/* Length of the frames at the front: of the message channel whole ones, urgent ones may follow. */
+/* Returns the size of the next batch. On the message channel it ends at a frame boundary, because
+ * urgent frames may follow. */
 static size_t batch_len(const struct peer_writer *w)
 {
     struct slice s = peer_queue_slice(&w->bulk);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * peer/transport: the whole: life, list of peers, sending, reports, queries.
+ * The transport: lifecycle, peer list, sending, receiving and deferred reports.
  */
 #include <stdio.h>
 
@@ -8,7 +8,7 @@
 #include "base/log.h"
 #include "peer/internal.h"
 
-/* ---- the end of a turn ---- */
+/* ---- deferred work ---- */
 
 static void transport_free(struct peer_transport *t)
 {
@@ -53,7 +53,7 @@ static void report_dispatch(struct peer_transport *t, const struct peer_report *
     }
 }
 
-/* The callbacks may add reports: those come in the next turn. */
+/* Dispatches the queued reports. Reports added by the callbacks wait for the next deferred call. */
 static void reports_dispatch(struct peer_transport *t)
 {
     struct peer_report *reports = t->reports;
@@ -85,7 +85,7 @@ static void schedule_deferred(struct peer_transport *t)
     }
 }
 
-/* One unreachable a peer and turn says all. */
+/* Unreachable is reported once per peer and loop iteration, and removal once in total. */
 void peer_report_add(struct peer_transport *t, uint64_t id, enum peer_report_kind kind)
 {
     bool is_deduplicated = kind == PEER_REPORT_UNREACHABLE;
@@ -138,7 +138,7 @@ void peer_transport_when_idle(struct peer_transport *t, void (*on_idle)(void *ar
     notify_if_idle(t);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void tick_start(struct peer_transport *t)
 {
@@ -167,8 +167,9 @@ static void lists_init(struct peer_transport *t)
     list_init(&t->snaps_out);
 }
 
-/* Remotes are learned from request headers, which a caller chooses, so they do not count.  The
- * exception is a member that waits for a new database: it has no member list to read. */
+/* Lists the peer URLs of all members. Remotes are excluded, because they come from request headers
+ * that a caller controls. The exception is a member that is resyncing, which has no member list to
+ * read. */
 static void member_urls(void *arg, struct strv *out)
 {
     struct peer_transport *t = arg;
@@ -322,7 +323,7 @@ void peer_remove(struct peer_transport *t, uint64_t id)
     }
     t->remote_count -= p->is_remote ? 1 : 0;
     if (p->active_since_ms != 0) {
-        p->active_since_ms = 0; /* told, or it would count as there for ever */
+        p->active_since_ms = 0; /* otherwise the member would count it as active forever */
         peer_report_add(t, id, PEER_REPORT_INACTIVE);
     }
     peer_snaps_out_stop(t, id);
@@ -356,7 +357,7 @@ void peer_members_set(struct peer_transport *t, const struct membership *ms)
 
 /* ---- sending ---- */
 
-/* The next message acknowledges all that this one does. */
+/* Returns true if `next` acknowledges everything that `m` does. */
 static bool is_superseded(const struct raft_message *m, const struct raft_message *next)
 {
     return m->type == RAFT_MSG_APP_RESP && next->type == RAFT_MSG_APP_RESP && m->to == next->to &&
@@ -380,7 +381,8 @@ void peer_send(struct peer_transport *t, const struct raft_message *messages, si
 
 /* ---- receiving ---- */
 
-/* Our own acknowledgements come from our own disk: raft counts them, so nobody may bring them. */
+/* Returns true for an acknowledgment that claims to be from this member. Raft counts those toward
+ * the quorum, so they may come only from the local WAL. */
 static bool is_spoofed_ack(const struct peer_transport *t, const struct raft_message *m)
 {
     return m->from == t->local_id &&

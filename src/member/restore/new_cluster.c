@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * restore/new_cluster: see the header.
+ * Members and IDs of a restored cluster. See new_cluster.h.
  */
 #include "restore/new_cluster.h"
 
@@ -149,9 +149,10 @@ int restore_state_hash(struct env_disk *disk, const char *file, uint64_t *out, s
     return 0;
 }
 
-/* ---- ids ---- */
+/* ---- IDs ---- */
 
-/* Another point or other members: another cluster. */
+/* A different recovery point or member list gives a different token, and therefore a different
+ * cluster ID. */
 static void derive_token(const char *point, struct slice members, struct buf *out)
 {
     uint8_t sum[SHA256_BYTES];

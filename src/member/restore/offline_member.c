@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * restore/offline_member: see the header.
+ * Reads a stopped member's data directory. See offline_member.h.
  */
 #include "restore/offline_member.h"
 
@@ -17,7 +17,7 @@ struct dir_reader {
     char *snap_dir;
     char *db_path;
     char *wal_dir;
-    struct raft_snapshot_meta snap; /* newest; index 0: none */
+    struct raft_snapshot_meta snap; /* the newest snapshot; index 0: none */
 };
 
 char *offline_member_wal_dir(const struct offline_member_dirs *dirs)
@@ -25,7 +25,7 @@ char *offline_member_wal_dir(const struct offline_member_dirs *dirs)
     return wal_dir_of(dirs->data_dir, dirs->wal_dir);
 }
 
-/* ---- is it one? ---- */
+/* ---- data directory ---- */
 
 static int check_data_dir(struct dir_reader *r)
 {
@@ -55,7 +55,7 @@ static int check_data_dir(struct dir_reader *r)
     return 0;
 }
 
-/* ---- the database ---- */
+/* ---- database ---- */
 
 static int db_open_readonly(struct dir_reader *r, const char *path, struct bolt_tx **out)
 {
@@ -82,7 +82,7 @@ static int db_read(struct dir_reader *r, struct bolt_tx *tx, const char *path)
     err = err != 0 ? err : schema_last_revision(tx, &s->revision);
     if (err == 0) {
         s->index = boot.consistent_index;
-        /* Compaction may have taken the newest records away. */
+        /* Compaction may have removed the newest records. */
         s->revision =
             s->revision > boot.scheduled_compact_rev ? s->revision : boot.scheduled_compact_rev;
     } else {
@@ -92,7 +92,8 @@ static int db_read(struct dir_reader *r, struct bolt_tx *tx, const char *path)
     return err;
 }
 
-/* The leader's database was received, and the end came before it was put in place. */
+/* Reads a database that was received from the leader but not installed before the member
+ * stopped. */
 static int read_received_snapshot(struct dir_reader *r)
 {
     char *path = snap_db_path(r->snap_dir, r->snap.index);
@@ -106,7 +107,7 @@ static int read_received_snapshot(struct dir_reader *r)
     return err;
 }
 
-/* ---- the log ---- */
+/* ---- WAL ---- */
 
 static int report_wal_error(struct dir_reader *r, int err, const char *text)
 {
@@ -144,7 +145,8 @@ static void summarize_wal(struct offline_member *s, const struct wal_contents *c
             (struct raft_entry_id){c->entries[c->count - 1].term, c->entries[c->count - 1].index};
     }
     s->committed = c->hard_state.commit > snap->index ? c->hard_state.commit : snap->index;
-    s->committed = s->committed > s->index ? s->committed : s->index; /* applied, so committed */
+    /* an applied entry is committed */
+    s->committed = s->committed > s->index ? s->committed : s->index;
 }
 
 static int read_wal(struct dir_reader *r)
@@ -159,7 +161,8 @@ static int read_wal(struct dir_reader *r)
     }
     wal_contents_init(&c);
     err = wal_read_all(w, &c);
-    err = err == ERR_NOT_FOUND && c.has_metadata ? 0 : err; /* without a record of the snapshot */
+    /* a missing snapshot record is acceptable */
+    err = err == ERR_NOT_FOUND && c.has_metadata ? 0 : err;
     if (err != 0) {
         err = report_wal_error(r, err, wal_error(w));
     } else if (!c.has_metadata) {
@@ -169,7 +172,7 @@ static int read_wal(struct dir_reader *r)
         summarize_wal(r->out, &c, &r->snap);
     }
     wal_contents_deinit(&c);
-    (void)wal_close(w); /* only read */
+    (void)wal_close(w); /* it was only read */
     return err;
 }
 
@@ -186,7 +189,7 @@ static int on_segment(void *arg, const char *name)
     return 0;
 }
 
-/* ---- all of it ---- */
+/* ---- entry points ---- */
 
 static int read_all(struct dir_reader *r)
 {
@@ -201,7 +204,8 @@ static int read_all(struct dir_reader *r)
     }
     err = err != 0 ? err : read_wal(r);
     if (err == 0) {
-        (void)disk->ops->list(disk, r->wal_dir, on_segment, r); /* else it is not known */
+        /* on failure, last_write_ms stays unknown */
+        (void)disk->ops->list(disk, r->wal_dir, on_segment, r);
     }
     if (err == 0 && s->last.index < s->index) {
         buf_printf(r->reason,

@@ -1,17 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * restore/offline_member: what a stopped member's data directory holds, without changing a byte of it.
+ * Reads the state of a stopped member from its data directory, without modifying it.
  *
- * Problem     Who has lost a quorum must know which of the disks that are left has the most, before
- *             anything is started or written.
- * Design      The database's small buckets and the log behind its newest snapshot are read as a
- *             start would; the lock of the database is held until close, so no member begins here
- *             meanwhile.
- * Ownership   struct survivor owns what it holds until offline_member_close, also after a failure.
- * Thread      any (blocking disk calls).
- * Limits      Holds the entries behind the newest snapshot in memory while it reads.
- * Failure     ERR_*, the text in reason; ERR_LOCKED: a member runs there.
- * See         test/unit/core/wal_replay_test.c, test/e2e/recover_test.py
+ * After quorum is lost, the operator must find the most up-to-date of the remaining disks before
+ * anything is started or written. The small buckets of the database and the WAL after its newest
+ * snapshot are read as a start would read them. The WAL entries are held in memory meanwhile. The
+ * database stays locked until close, so that no member can start on the directory.
+ *
+ * Thread: any; blocks on the disk.
+ * See test/unit/core/wal_replay_test.c; test/e2e/recover_test.py.
  */
 #ifndef RESTORE_OFFLINE_MEMBER_H
 #define RESTORE_OFFLINE_MEMBER_H
@@ -21,27 +18,31 @@
 struct offline_member_dirs {
     struct env_disk *disk;
     const char *data_dir;
-    const char *wal_dir; /* "": inside */
+    const char *wal_dir; /* "": inside the data directory */
 };
 
 struct offline_member {
-    struct wal_metadata ids;   /* of the member and its cluster */
-    struct membership members; /* as the database knows them */
-    struct raft_entry_id last; /* of the log */
-    raft_index committed;      /* as far as this member was told */
-    raft_index index;          /* the database holds the log up to here */
-    int64_t revision;          /* there */
-    uint64_t log_bytes;        /* of what may still come into the database */
-    int64_t last_write_ms;     /* when the log was last written to; 0: not known */
+    struct wal_metadata ids;   /* member and cluster ID */
+    struct membership members; /* as stored in the database */
+    struct raft_entry_id last; /* last entry of the WAL */
+    raft_index committed;      /* the highest commit index that this member knew */
+    raft_index index;          /* the database's consistent index */
+    int64_t revision;          /* the revision at `index` */
+    uint64_t log_bytes;        /* payload of the WAL entries after the newest snapshot */
+    int64_t last_write_ms;     /* modification time of the WAL; 0: unknown */
     struct bolt_tx *lock;
 };
 
+/* Reads the directory into `out`. Returns 0, or ERR_* with a message appended to `reason`;
+ * ERR_LOCKED means that a member is running on it. Call offline_member_close even after a
+ * failure. */
 MUST_USE int offline_member_open(const struct offline_member_dirs *dirs, struct offline_member *out,
                                  struct buf *reason);
+/* Unlocks the database and frees `s`'s contents. */
 void offline_member_close(struct offline_member *s);
-/* Its name, "" when the database does not know it. */
+/* Returns the member's name, or "" if the database does not list it. */
 const char *offline_member_name(const struct offline_member *s);
-/* Directory of the log, freed by the caller. */
+/* Returns the path of the WAL directory. The caller frees it. */
 char *offline_member_wal_dir(const struct offline_member_dirs *dirs);
 
 #endif

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * restore/restore: makes the data directory of a new cluster's member out of a snapshot file.
+ * Snapshot restore: builds the database, WAL and .snap file of a new cluster's member.
  *
- * Problem     All members of the new cluster are restored one by one, from the same file, on
- *             different machines, and must start with equal databases and logs; and no etcd of 3.5
- *             to 3.7 may refuse the result.
- * Design      Check everything that can be checked, copy and verify the database, then change it in
- *             one transaction (members, optional bump, consistent index), write the WAL with one
- *             ConfChange a member, the `.snap` and the WAL's snapshot record.  meta/confState keeps
- *             the old cluster's value, as the reference leaves it.
- * Failure     What was made is removed again: the directory is as it was before.  Killed at any
- *             point: see target_dir.h.
- * See         storage-formats 5.4-5.6; test/unit/utl/utl_test.c
+ * The members of the new cluster are restored independently from the same file and must start with
+ * equal databases and logs. etcd 3.5 to 3.7 must accept the result. The steps are:
+ * 1. Validate the arguments and the directories.
+ * 2. Copy the database and verify its hash.
+ * 3. Rewrite the members, the optional revision bump and the consistent index in one transaction.
+ *    meta/confState keeps the old cluster's value, as with etcd.
+ * 4. Write the WAL with one ConfChange per member, the .snap file, and the WAL's snapshot record.
+ *
+ * On failure, everything created is removed. For crashes, see target_dir.h.
+ * See storage-formats 5.4-5.6; test/unit/utl/utl_test.c.
  */
 #include "restore/restore.h"
 
@@ -30,7 +30,7 @@
 #include "wal/wal.h"
 
 enum { COPY_BYTES = 1 << 20, SECTOR_BYTES = 512, DB_MODE = 0600 };
-enum { TERM = 1 }; /* of all that a new cluster begins with */
+enum { TERM = 1 }; /* of a new cluster's initial entries and snapshot */
 
 struct restore {
     const struct restore_conf *conf;
@@ -42,8 +42,7 @@ struct restore {
     enum raftpb_encoding emission;
 };
 
-/* ---- failing
- * ------------------------------------------------------------------------------------- */
+/* ---- errors ---- */
 
 static int fail_os(struct restore *r, int err, const char *op, const char *path)
 {
@@ -56,10 +55,9 @@ static int fail_err(struct restore *r, int err, const char *what)
     return err;
 }
 
-/* ---- checks
- * -------------------------------------------------------------------------------------- */
+/* ---- arguments ---- */
 
-/* The new cluster's members, out of the flags. */
+/* Builds the new cluster's membership from the flags. */
 static int read_cluster(struct restore *r)
 {
     const struct restore_conf *conf = r->conf;
@@ -89,15 +87,14 @@ static int read_cluster(struct restore *r)
     return err;
 }
 
-/* ---- the database file
- * --------------------------------------------------------------------------- */
+/* ---- copying the database ---- */
 
 struct copy {
     struct restore *r;
     struct env_file *from;
     struct env_file *to;
-    uint64_t size; /* of the database, without its checksum */
-    bool has_hash; /* the source has one */
+    uint64_t size; /* of the database, without the trailing hash */
+    bool has_hash; /* the source ends with a SHA-256 hash */
     uint8_t want[SHA256_BYTES];
     uint8_t got[SHA256_BYTES];
 };
@@ -220,8 +217,7 @@ static int move_or_copy_db(struct restore *r)
     return copy_db(r);
 }
 
-/* ---- the database's contents
- * --------------------------------------------------------------------- */
+/* ---- rewriting the database ---- */
 
 static int bump_revision(struct restore *r, struct bolt_tx *tx)
 {
@@ -246,8 +242,8 @@ static int bump_revision(struct restore *r, struct bolt_tx *tx)
     return err == 0 ? 0 : fail_err(r, err, "cannot bump the revision");
 }
 
-/* 3.7 leaves zero fields out of the log; what an older storage version says is written as it was.
- */
+/* Chooses the protobuf encoding of the WAL from the snapshot's storage version: etcd 3.7 omits zero
+ * fields, older versions write them. */
 static int emission_of(struct bolt_tx *tx, enum raftpb_encoding *out)
 {
     struct schema_boot boot;
@@ -344,8 +340,7 @@ static int write_db(struct restore *r)
     return err;
 }
 
-/* ---- log and snapshot
- * ---------------------------------------------------------------------------- */
+/* ---- WAL and snapshot ---- */
 
 static int save_snap(struct restore *r, const struct member_bootstrap *b)
 {
@@ -388,8 +383,7 @@ static int write_wal(struct restore *r)
     return err;
 }
 
-/* ---- the whole
- * ----------------------------------------------------------------------------------- */
+/* ---- entry point ---- */
 
 static void log_restore(const struct restore *r, const char *msg)
 {
@@ -414,8 +408,8 @@ int restore_snapshot(const struct restore_conf *conf, struct buf *reason)
         if (err == 0) {
             log_restore(&r, "restored snapshot");
         } else {
-            restore_target_dir_rollback(&r.dir, TERM,
-                                        r.members.count); /* the command can be given again */
+            /* so that the command can be run again */
+            restore_target_dir_rollback(&r.dir, TERM, r.members.count);
         }
     }
     membership_deinit(&r.members);

@@ -1,38 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * restore: the data directory of a new cluster's member, made out of a snapshot file.
+ * Creates the data directory of a new cluster's member from a snapshot file, like `etcdutl snapshot
+ * restore`.
  *
- * Design      restore.c: what is written; target_dir.h: where, so that it can be killed at any time.
- * Ownership   Everything given is borrowed for the call.
- * Thread      any (blocking disk calls).
- * Failure     ERR_*, the text in reason; then what was made is gone again.
- * See         storage-formats 5.4-5.6; test/unit/utl/utl_test.c, test/crash/restore_crash.c
+ * See storage-formats 5.4-5.6; test/unit/utl/utl_test.c; test/crash/restore_crash.c.
  */
 #ifndef RESTORE_RESTORE_H
 #define RESTORE_RESTORE_H
 
 #include "env/env.h"
 
+/* Fields without a comment correspond to the flags of `etcdutl snapshot restore`. */
 struct restore_conf {
     struct env_disk *disk;
-    const char *(*disk_error)(
-        void); /* why its last call failed, in words; NULL: only the error's own */
+    /* describes the last failed disk call; NULL: use the error code's text */
+    const char *(*disk_error)(void);
     const char *file;
     const char *name;
     const char *initial_cluster;
     const char *initial_cluster_token;
     const char *initial_advertise_peer_urls;
-    const char *data_dir; /* "" = <name>.etcd */
-    const char *wal_dir;  /* "" = <data_dir>/member/wal */
+    const char *data_dir; /* "": <name>.etcd */
+    const char *wal_dir;  /* "": <data_dir>/member/wal */
     uint64_t bump_revision;
-    uint64_t map_size; /* shown in the log only */
+    uint64_t map_size; /* only logged */
     bool is_mark_compacted;
     bool is_skip_hash_check;
-    /* The file is given away, without a checksum, and synced: it is moved into its place, and only
-     * copied there when that is on another disk.  On failure it may be gone. */
+    /* `file` is synced, has no trailing hash, and may be consumed. It is renamed into place, or
+     * copied if it is on another file system. It may be gone after a failure. */
     bool moves_file;
 };
 
+/* Restores conf->file into the data directory, which must be missing or empty. `conf` is borrowed
+ * for the call. On failure, appends a message to `reason`, removes what it created and returns
+ * ERR_*. Safe against a crash at any point (target_dir.h). Thread: any; blocks on the disk. */
 MUST_USE int restore_snapshot(const struct restore_conf *conf, struct buf *reason);
 
 #endif

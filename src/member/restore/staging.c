@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * restore/staging: see the header.
+ * Staging directory of an automatic restore. See staging.h. D is the data directory in the comments
+ * below.
  */
 #include "restore/staging.h"
 
@@ -58,7 +59,7 @@ static int fail(const struct restore_staging *b, struct buf *reason, int err, co
     return err;
 }
 
-/* ---- what is there ---- */
+/* ---- inspecting and clearing ---- */
 
 bool restore_staging_is_ready(const struct restore_staging *b, struct buf *plan)
 {
@@ -70,13 +71,14 @@ bool restore_staging_is_ready(const struct restore_staging *b, struct buf *plan)
     return is_ready;
 }
 
-/* Somebody may have called a folder of his own like this. */
+/* Rejects foreign files, because a user may have a directory of the same name. */
 static int check_entry_name(void *arg, const char *name)
 {
     static const char *const known[] = {"plan", "point.db", "made"};
     struct buf *reason = arg;
     for (size_t i = 0; i < ARRAY_LEN(known); i++) {
-        if (strncmp(name, known[i], strlen(known[i])) == 0) { /* also plan.tmp */
+        /* the prefix match also accepts plan.tmp */
+        if (strncmp(name, known[i], strlen(known[i])) == 0) {
             return 0;
         }
     }
@@ -94,7 +96,7 @@ int restore_staging_clear(const struct restore_staging *b, struct buf *reason)
     if (env_exists(disk, p.top)) {
         err = disk->ops->list(disk, p.top, check_entry_name, reason);
         if (err == 0) {
-            /* The plan first, for good: without it the rest means nothing. */
+            /* Remove the plan durably first (I1). */
             err = env_remove_all(disk, p.plan);
             err = err == 0 ? disk->ops->sync_dir(disk, p.top) : err;
             err = err == 0 ? env_remove_all(disk, p.top) : err;
@@ -105,9 +107,10 @@ int restore_staging_clear(const struct restore_staging *b, struct buf *reason)
     return err;
 }
 
-/* ---- making ---- */
+/* ---- building ---- */
 
-/* Empty directories may stand there; a mount point cannot be replaced. */
+/* Removes `member` if it holds only empty directories. Fails for a mount point, which a rename
+ * cannot replace. */
 static int remove_empty_member_dir(const struct restore_staging *b, const char *member,
                                    struct buf *reason)
 {
@@ -135,7 +138,7 @@ int restore_staging_begin(const struct restore_staging *b, char **out_file, stru
         return err;
     }
     paths_init(&p, b);
-    err = remove_empty_member_dir(b, p.member, reason); /* before gigabytes are read */
+    err = remove_empty_member_dir(b, p.member, reason); /* fail before gigabytes are downloaded */
     if (err == 0) {
         err = env_mkdir_all(b->disk, p.top, DIR_MODE);
         err = err == 0 ? 0 : fail(b, reason, err, "make", p.top);
@@ -178,7 +181,7 @@ int restore_staging_write_plan(const struct restore_staging *b, struct slice pla
     return err;
 }
 
-/* ---- taking its place ---- */
+/* ---- installing ---- */
 
 static int file_copy(struct env_disk *disk, const char *from, const char *to)
 {
@@ -217,8 +220,8 @@ static int wal_copy(const struct restore_staging *b, const char *name, const str
     return err;
 }
 
-/* The log has a disk of its own: it is there for good before it goes here, where nobody may find an
- * old one later. */
+/* Moves the WAL to its own directory. The copy is durable before the staged WAL is removed, and the
+ * removal is synced so that a stale WAL cannot reappear. */
 static int wal_move(const struct restore_staging *b, const struct paths *p, struct buf *reason)
 {
     struct strv names = {0};

@@ -1,27 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * restore/staging: a restored member that is whole and waits beside its place until the others are
- * as far.
+ * Staging directory that holds a completely restored member until the other machines are ready.
  *
- * Problem     A machine that comes back by itself must not be a member before all of them have
- *             agreed, and can be killed at any time until then: afterwards it goes on or begins
- *             anew, and never takes part with half of something.
- * Design      Everything is made in a folder of our own; what makes it a member is one rename.
+ * In an automatic restore, a machine must not become a member before all machines have agreed, and
+ * it may be killed at any time. It must then resume or start over, and never join with partial
+ * data. Everything is therefore built in member.new and installed with one rename.
  *
- *                 begin  member.new/                 empty: what a killed one left is gone
- *                        member.new/point.db         the caller's, while the backup is read
- *                 make   member.new/made/member/...  by restore_snapshot
- *                 plan   member.new/plan             written last, and synced: it waits
- *                 take   (a log that lives elsewhere, copied there)
- *                        made/member -> member       the last step; the rest is removed
+ *     begin       member.new/                  empty; leftovers are removed
+ *                 member.new/point.db          written by the caller from the backup
+ *     build       member.new/made/member/...   by restore_snapshot
+ *     write_plan  member.new/plan              written last and synced
+ *     install     the WAL is copied, if it has its own directory
+ *                 made/member -> member        then member.new is removed
  *
- * Invariants  I1 with a plan the member beside it is whole. I2 member appears whole or not at all.
- * Ownership   The struct borrows its texts.  Nothing in member.new is removed but what has our
- *             names.
- * Thread      any, one at a time (blocking disk calls).
- * Limits      RESTORE_PLAN_BYTES_MAX.
- * Failure     ERR_*, the text in reason.
- * See         test/crash/staging_crash.c
+ * Invariants:
+ * - I1: If the plan exists, the staged member is complete.
+ * - I2: `member` appears complete or not at all.
+ *
+ * Ownership: the struct borrows its strings. member.new is not removed if it contains other names
+ * than those above.
+ * Thread: any, one at a time; all functions block on the disk.
+ * Errors: ERR_*, with a message appended to `reason`.
+ * See test/crash/staging_crash.c.
  */
 #ifndef RESTORE_STAGING_H
 #define RESTORE_STAGING_H
@@ -33,27 +33,31 @@ enum { RESTORE_PLAN_BYTES_MAX = 1 << 20 };
 
 struct restore_staging {
     struct env_disk *disk;
-    const char *(*disk_error)(void); /* as restore_conf */
+    const char *(*disk_error)(void); /* as in restore_conf */
     const char *data_dir;
-    const char *wal_dir; /* "": inside */
+    const char *wal_dir; /* "": inside the data directory */
 };
 
-/* True: one waits; its plan is appended to *plan. */
+/* Returns true if a complete member is staged, and appends its plan to *plan. */
 bool restore_staging_is_ready(const struct restore_staging *b, struct buf *plan);
-/* Takes away whatever a killed restore, or one that is over, has left; nothing there is fine. */
+/* Removes what an interrupted or finished restore left. Succeeds if there is nothing. Returns
+ * ERR_EXISTS if the directory contains foreign files. */
 MUST_USE int restore_staging_clear(const struct restore_staging *b, struct buf *reason);
-/* An empty folder.  out_file: where the caller puts the database; freed by him. */
+/* Creates an empty staging directory. Sets *out_file to the path to which the caller must write the
+ * database; the caller frees it. */
 MUST_USE int restore_staging_begin(const struct restore_staging *b, char **out_file,
                                    struct buf *reason);
-/* conf: its directories are set here, and its file is removed behind it.  Long. */
+/* Runs restore_snapshot into the staging directory and then removes conf->file. The disk and
+ * directories in `conf` are ignored. May take minutes. */
 MUST_USE int restore_staging_build(const struct restore_staging *b, const struct restore_conf *conf,
                                    struct buf *reason);
-/* The data directory that it stands in for now; freed by the caller. */
+/* Returns the path of the staged data directory. The caller frees it. */
 char *restore_staging_data_dir(const struct restore_staging *b);
-/* Behind everything that is made there: from now on it waits. */
+/* Writes the caller's plan, at most RESTORE_PLAN_BYTES_MAX, which marks the member as ready. Call
+ * it after all other changes to the staged directory. */
 MUST_USE int restore_staging_write_plan(const struct restore_staging *b, struct slice plan,
                                         struct buf *reason);
-/* The member is in its place.  Killed or failed in between: once more. */
+/* Moves the staged member into the data directory. After a crash or an error, call it again. */
 MUST_USE int restore_staging_install(const struct restore_staging *b, struct buf *reason);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * restore/target_dir: see target_dir.h.
+ * Crash-safe handling of a restore's directories. See target_dir.h.
  */
 #include "restore/target_dir.h"
 
@@ -32,7 +32,8 @@ void restore_target_dir_init(struct restore_target_dir *p, const struct restore_
         .snap_dir = env_path_join(member, "snap"),
     };
     p->db_path = env_path_join(p->snap_dir, "db");
-    p->tmp_db_path = env_path_join(p->snap_dir, "db.tmp.restored"); /* start-up removes db.tmp.* */
+    /* startup removes db.tmp.* */
+    p->tmp_db_path = env_path_join(p->snap_dir, "db.tmp.restored");
     mem_free(member);
     buf_deinit(&name);
 }
@@ -46,9 +47,9 @@ void restore_target_dir_deinit(struct restore_target_dir *p)
     mem_free(p->tmp_db_path);
 }
 
-/* ---- is it free? ---- */
+/* ---- checking that the directories are empty ---- */
 
-/* What may be there already, as directories: somebody's mount points. */
+/* Subdirectories that may already exist, by level, because they can be mount points. */
 static const char *const allowed_subdirs[][2] = {{"member", NULL}, {"snap", "wal"}, {NULL, NULL}};
 enum { LEVEL_DATA = 0, LEVEL_LAST = 2 };
 
@@ -84,9 +85,9 @@ static int check_empty(struct env_disk *disk, const char *dir, unsigned level)
     return env_exists(disk, dir) ? disk->ops->list(disk, dir, check_name, &v) : 0;
 }
 
-/* ---- directories that come and go at once ---- */
+/* ---- creating and removing directories atomically ---- */
 
-/* The length of the topmost part of path that is missing. */
+/* Returns the length of the shortest prefix of `path` that does not exist. */
 static size_t missing_len(struct env_disk *disk, const char *path)
 {
     size_t len = strlen(path);
@@ -104,7 +105,7 @@ static size_t missing_len(struct env_disk *disk, const char *path)
     }
 }
 
-/* Empty directories from path up to the one that ends at top_len; others stay. */
+/* Removes empty directories from `path` upwards, as far as the prefix of length `top_len`. */
 static void remove_empty_dirs(struct env_disk *disk, const char *path, size_t top_len)
 {
     for (size_t len = strlen(path); len >= top_len && len > 0;) {
@@ -118,11 +119,11 @@ static void remove_empty_dirs(struct env_disk *disk, const char *path, size_t to
     }
 }
 
-/* db_path while it is not in its place: the part that was missing has another name. */
+/* The missing part of db_path under a temporary name. `top` is its first component's final path. */
 struct tmp_tree {
     char *top;
-    char *tmp;     /* top under its other name */
-    char *db_path; /* db_path under it */
+    char *tmp;     /* `top` with the temporary suffix */
+    char *db_path; /* the database's path below `tmp` */
 };
 
 static void tmp_tree_init(struct tmp_tree *a, const struct restore_target_dir *p)
@@ -143,8 +144,8 @@ static void tmp_tree_deinit(struct tmp_tree *a)
     mem_free(a->db_path);
 }
 
-/* What stands under the other name, if it is ours: the reservation, be it half written, and empty
- * directories.  A database is larger. */
+/* Removes the temporary tree if it holds only a reservation file, even a partial one, and empty
+ * directories. A real database is larger and is kept. */
 static void tmp_tree_remove(struct env_disk *disk, const struct tmp_tree *a)
 {
     struct env_stat st;
@@ -155,7 +156,7 @@ static void tmp_tree_remove(struct env_disk *disk, const struct tmp_tree *a)
     remove_empty_dirs(disk, a->db_path, strlen(a->tmp));
 }
 
-/* A restore that was killed before its directory appeared. */
+/* Cleans up after a restore that was killed before its first rename. */
 static void leftovers_remove(struct restore_target_dir *p)
 {
     struct tmp_tree a;
@@ -194,7 +195,8 @@ static int tmp_tree_create(struct env_disk *disk, const struct tmp_tree *a)
     int err = 0;
     if (strcmp(a->tmp, a->db_path) != 0) {
         char *dir = env_path_dir(a->db_path);
-        err = disk->ops->mkdir(disk, a->tmp, DIR_MODE); /* must be new: else it is somebody's */
+        /* fails if it exists, because it is then not ours */
+        err = disk->ops->mkdir(disk, a->tmp, DIR_MODE);
         err = err == 0 ? env_mkdir_all(disk, dir, DIR_MODE) : err;
         mem_free(dir);
     }
@@ -215,13 +217,13 @@ int restore_target_dir_reserve(struct restore_target_dir *p, struct buf *reason)
         tmp_tree_remove(disk, &a);
         p->created_len = 0;
     } else if ((err = env_sync_parent(disk, a.top)) != 0) {
-        err = restore_target_dir_fail(p, reason, err, "fsync", a.top); /* cleared by the caller */
+        err = restore_target_dir_fail(p, reason, err, "fsync", a.top); /* the caller rolls back */
     }
     tmp_tree_deinit(&a);
     return err;
 }
 
-/* ---- the rest ---- */
+/* ---- finishing and rolling back ---- */
 
 void restore_target_dir_wal_begin(struct restore_target_dir *p)
 {
@@ -239,7 +241,7 @@ int restore_target_dir_finish(struct restore_target_dir *p, struct buf *reason)
     if (err != 0) {
         return restore_target_dir_fail(p, reason, err, "rename", p->tmp_db_path);
     }
-    p->created_len = 0; /* whole from here on: nothing is taken back */
+    p->created_len = 0; /* the restore is complete and must not be rolled back */
     p->wal_created_len = 0;
     p->has_wal = false;
     err = env_sync_parent(p->disk, p->db_path);

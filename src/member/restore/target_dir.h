@@ -1,22 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * restore/target_dir: the directories that a restore fills.
+ * Crash-safe handling of the directories that a restore fills.
  *
- * Problem     A restore takes minutes and can be killed at any time; what it leaves must never be
- *             something that a server takes for an empty or a half cluster.  And the directories
- *             may be links or roots of volumes, which are neither replaced nor emptied.
- * Design      The place of the database is taken by a file on which neither this server nor any
- *             etcd starts.  All that is missing above it appears with it, by one rename; the
- *             database, when log and snapshot are whole, by another:
+ * A restore takes minutes and may be killed at any time. A server must never mistake what is left
+ * for an empty or partial cluster. The directories may be symbolic links or mount points, so they
+ * are neither replaced nor emptied.
  *
- *                 reserve  member/snap/db        the reservation: refused by everybody
- *                          db.tmp.restored, .snap, the log
- *                 finish   member/snap/db        the database
+ * First, a reservation file on which neither Cairn nor etcd starts takes the database's path. It
+ * appears together with all missing parent directories, by one rename. A second rename installs the
+ * database once the WAL and snapshot are complete.
  *
- * Ownership   Only what reserve and the restore behind it made is ever removed, by its name.
- * Thread      any (blocking disk calls).
- * Failure     ERR_*, the text in reason.
- * See         test/crash/restore_crash.c
+ *     reserve  member/snap/db        the reservation file
+ *              db.tmp.restored, the .snap file and the WAL are written
+ *     finish   member/snap/db        the database
+ *
+ * Only files and directories that the restore created are ever removed.
+ *
+ * Thread: any; all functions block on the disk.
+ * Errors: ERR_*, with a message appended to `reason`.
+ * See test/crash/restore_crash.c.
  */
 #ifndef RESTORE_TARGET_DIR_H
 #define RESTORE_TARGET_DIR_H
@@ -31,27 +33,34 @@ struct restore_target_dir {
     char *wal_dir;
     char *snap_dir;
     char *db_path;
-    char *tmp_db_path;      /* of the database until finish */
-    size_t created_len;     /* db_path from there on was made by reserve; 0: nothing was */
-    size_t wal_created_len; /* the same of wal_dir, made with the log */
+    char *tmp_db_path; /* the database's path until finish */
+    /* length of the prefix of db_path that names the first entry created by reserve; 0: none */
+    size_t created_len;
+    size_t wal_created_len; /* the same for wal_dir, which is created with the WAL */
     bool has_wal;
 };
 
+/* Derives the paths from `conf`. Does not touch the disk. */
 void restore_target_dir_init(struct restore_target_dir *p, const struct restore_conf *conf);
+/* Frees the paths. */
 void restore_target_dir_deinit(struct restore_target_dir *p);
-/* Both are free: missing, or with nothing in them but empty directories of the right names and what
- * a file system has in its root. */
+/* Checks that the data and WAL directories are missing, or contain only empty directories with the
+ * expected names and lost+found. Returns 0, ERR_NOT_EMPTY (data directory) or ERR_EXISTS (WAL
+ * directory). */
 MUST_USE int restore_target_dir_check(struct restore_target_dir *p, struct buf *reason);
+/* Creates the reservation file and its missing parent directories. */
 MUST_USE int restore_target_dir_reserve(struct restore_target_dir *p, struct buf *reason);
-/* Before and behind wal_create, so that its directory and segment can be taken back. */
+/* Call before wal_create, so that a rollback can remove the WAL directory. */
 void restore_target_dir_wal_begin(struct restore_target_dir *p);
+/* Call after wal_create succeeded, so that a rollback removes the segment. */
 void restore_target_dir_wal_created(struct restore_target_dir *p);
-/* Everything is there and durable, the database under tmp_db_path. */
+/* Replaces the reservation with the database at tmp_db_path. All files must be durable. */
 MUST_USE int restore_target_dir_finish(struct restore_target_dir *p, struct buf *reason);
-/* Instead of finish: takes back what was made, the snapshot of this term and index included. */
+/* Removes everything that the restore created, including the .snap file of `term` and `index`. Does
+ * nothing once finish has renamed the database. */
 void restore_target_dir_rollback(struct restore_target_dir *p, raft_term term, raft_index index);
 
-/* "op path: why" into reason; returns err. */
+/* Appends "op path: cause" to `reason` and returns `err`. */
 int restore_target_dir_fail(const struct restore_target_dir *p, struct buf *reason, int err,
                             const char *op, const char *path);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/admit: what refuses a call before its service sees it, in etcd's order
- * (client-api 2.0.1, 2).
+ * Admission checks that can reject a call before its handler runs, in etcd's order (client-api
+ * 2.0.1, 2).
  */
 #include "base/utf8.h"
 #include "service/internal.h"
@@ -17,7 +17,7 @@ static bool is_serializable_range(struct slice msg)
     return wire_range_req_decode(msg, &r) == 0 && r.serializable;
 }
 
-/* A learner serves what needs nobody else.  Our own calls are about this member alone, too. */
+/* A learner serves only calls that need no other member, which includes Cairn's extensions. */
 static bool is_allowed_on_learner(const struct grpc_method *m, struct slice msg)
 {
     static const char maintenance[] = "etcdserverpb.Maintenance";
@@ -54,7 +54,7 @@ static void reject_diverged(struct service *s, struct grpc_call *call)
     }
 }
 
-/* A fenced member hands out its data as a snapshot and explains its state. */
+/* A fenced member only serves a snapshot of its data and reports its state. */
 static bool is_allowed_when_fenced(const struct grpc_method *m)
 {
     static const char maintenance[] = "etcdserverpb.Maintenance";

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/auth: etcdserverpb.Auth (client-api 2.6.2), but for what needs bcrypt (login.c).
+ * etcdserverpb.Auth (client-api 2.6.2), except for the methods that need bcrypt (login.c).
  *
- * Every authorized request goes through the log, reads too, in the caller's name, and is checked again
- * when it is applied.  It is encoded anew, as etcd does: see kv.c.  A text that is not UTF-8 is refused: it
- * ends a 3.7 member that has to apply it.
+ * Every authorized request, including reads, goes through the Raft log in the caller's name and is
+ * checked again when it is applied. Requests are re-encoded as in etcd; see kv.c. Strings that are
+ * not UTF-8 are rejected, because applying them crashes an etcd 3.7 member.
  */
 #include "base/utf8.h"
 #include "service/internal.h"
@@ -15,7 +15,7 @@ enum field_kind { FIELD_NONE, FIELD_TEXT, FIELD_BYTES, FIELD_PERM };
 struct auth_rpc {
     const char *name;
     uint32_t entry_field;
-    enum field_kind fields[FIELDS_MAX]; /* [i]: of field i + 1 */
+    enum field_kind fields[FIELDS_MAX]; /* fields[i] describes field number i + 1 */
 };
 
 static const struct auth_rpc rpcs[] = {
@@ -51,10 +51,10 @@ static const struct auth_rpc *rpc_of(const struct grpc_call *call)
 
 /* ---- requests ---- */
 
-/* What a request has, the last of each. */
+/* The last value of each field of a request. */
 struct fields {
-    struct slice text[FIELDS_MAX]; /* data NULL: it did not come */
-    struct buf perm;               /* all pieces of a message that came several times */
+    struct slice text[FIELDS_MAX]; /* data is NULL if the field is absent */
+    struct buf perm; /* all occurrences of the permission, concatenated to merge them */
 };
 
 static int field_store(const struct auth_rpc *rpc, const struct wire_scan *s, struct fields *f)

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/auth_info: who makes a call, and whether he may (client-api 2.6.3, 2.6.4).
+ * Authenticates the caller of a gRPC call and checks its access (client-api 2.6.3, 2.6.4).
  *
  * Proposals are checked in authorize.c, and again when they are applied. The core checks reads at
- * their read index. Requests that this member answers itself are checked here, against applied state.
+ * their read index. Requests that this member answers itself are checked here, against applied
+ * state.
  */
 #include "base/utf8.h"
 #include "http/client_quota.h"
@@ -26,10 +27,11 @@ void service_caller_of(struct grpc_call *call, struct auth_credentials *out)
     if (!s->o.client_cert_auth) {
         return;
     }
-    /* A certificate of the gateway's is not its user's. */
+    /* The certificate of a grpc-gateway does not identify the gateway's user. */
     const char *name = grpc_call_peer_common_name(call);
     if (name != NULL && grpc_call_metadata(call, "grpcgateway-accept").data == NULL) {
-        /* One without a name is somebody's all the same, whom nobody gave a right. */
+        /* A certificate without a usable name still counts as an identity, which has no
+         * permissions. */
         out->common_name = slice_cstr(name);
         if (!utf8_valid(out->common_name.data, out->common_name.len)) {
             out->common_name = SLICE_LIT("");
@@ -37,7 +39,7 @@ void service_caller_of(struct grpc_call *call, struct auth_credentials *out)
     }
 }
 
-/* Whoever proves to be a user has his own part of what clients share (http/client_quota.h). */
+/* Each authenticated user gets a separate client quota (http/client_quota.h). */
 int service_identify(struct grpc_call *call, struct auth_info *out)
 {
     struct service *s = grpc_call_service(call);
@@ -51,7 +53,7 @@ int service_identify(struct grpc_call *call, struct auth_info *out)
     return err;
 }
 
-/* Reads are identified by the core: here only the first of a connection. */
+/* The core authenticates reads. This only assigns the connection to its user's quota, once. */
 static void identify_once(struct grpc_call *call)
 {
     const struct service *s = grpc_call_service(call);
@@ -59,7 +61,7 @@ static void identify_once(struct grpc_call *call)
     struct auth_info identity;
     if (share != NULL && !share->is_user && auth_is_enabled(core_auth(s->core))) {
         int err = service_identify(call, &identity);
-        ensure(err == 0 || !share->is_user); /* the core refuses it */
+        ensure(err == 0 || !share->is_user); /* on error, the core rejects the read */
     }
 }
 
@@ -95,7 +97,7 @@ bool service_authorize(struct grpc_call *call, enum service_access access)
     return err == 0;
 }
 
-/* The texts inside etcd. */
+/* etcd's internal error texts. */
 static const char *internal_error_text(int err)
 {
     switch (err) {
@@ -118,9 +120,10 @@ bool service_authorize_root_raw(struct grpc_call *call)
     return err == 0;
 }
 
-/* ---- calls that go to the core ---- */
+/* ---- reads ---- */
 
-/* A copy in the request's own bytes, which have room for it; a call may go before its request. */
+/* Copies `s` into capacity that is already reserved in `b`, because the gRPC call may end before
+ * its core request. */
 static struct slice copy_into(struct buf *b, struct slice s)
 {
     if (s.data == NULL) {

@@ -1,26 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/authorize: checks a proposal's permissions before it touches data or reaches the log.
+ * Checks a proposal's permissions before it touches stored data or reaches the Raft log.
  *
- * Problem     Cost estimates and the quota check read stored data, and a proposal is written to every
- *             member's WAL. Neither may happen for an unauthorized caller. But this member may not
- *             have applied a permission that was granted a moment ago.
- * Design      A request that the applied state permits goes ahead. Otherwise it waits for a ReadIndex
- *             and is checked once more, and only that second check rejects it. The check at apply time
- *             remains and decides.
- * Invariants  check_cost and the core see authorized requests only.
- * Ownership   While it waits, a request holds a copy of its body but not the decoded Txn, which can be
- *             40 times larger.
- * Thread      main loop.
- * See         test/e2e/noninterference_test.py, test/unit/service/auth_test.c.
+ * Cost estimates and the quota check read stored data, and a proposal is written to every member's
+ * WAL. Neither may happen for an unauthorized caller. However, this member may not yet have applied
+ * a permission that was just granted. A request that the applied state permits therefore proceeds
+ * at once. Any other request waits for a ReadIndex and is checked again, and only that second check
+ * rejects it. The check at apply time remains authoritative.
+ *
+ * A waiting request holds a copy of its body but not the decoded Txn, which can be 40 times larger.
+ *
+ * Invariant: check_cost and the core see only authorized requests.
+ *
+ * Thread: main. Tests: test/e2e/noninterference_test.py, test/unit/service/auth_test.c.
  */
 #include "service/internal.h"
 
 /* A proposal that waits for its ReadIndex. The service_call carries the barrier meanwhile. */
 struct parked {
     struct core_proposal proposal;
-    int verdict;            /* of the first check */
-    uint64_t auth_revision; /* at that time */
+    int verdict;            /* result of the first check */
+    uint64_t auth_revision; /* at the first check */
     uint8_t body[];
 };
 
@@ -60,13 +60,13 @@ static int recheck_permissions(struct service_call *sc, struct auth_info *out_id
     int err = service_identify(sc->call, out_identity);
     if (err == 0 && sc->proposal.which == WIRE_INTERNAL_TXN &&
         wire_txn_req_decode(sc->proposal.body, &sc->arena, &sc->txn) != 0) {
-        err = ERR_RPC_TOO_MANY_REQUESTS; /* it was decoded before, so memory is short */
+        err = ERR_RPC_TOO_MANY_REQUESTS; /* it decoded before, so memory is low */
     }
     return err != 0 ? err : check_permissions(sc, out_identity);
 }
 
-/* One ReadIndex releases many requests in one loop iteration. Those of anonymous callers are not decoded
- * a second time unless authentication has changed. */
+/* One ReadIndex releases many requests in one loop iteration. Those of anonymous callers are not
+ * decoded a second time unless authentication has changed. */
 static bool is_verdict_final(const struct service_call *sc, const struct parked *parked)
 {
     const struct auth_store *auth = core_auth(sc->service->core);

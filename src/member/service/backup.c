@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/backup: cairnpb.Backup, Cairn's own: the backup status of the cluster.  api/backup.proto
- * has the messages.
+ * cairnpb.Backup, a Cairn extension that reports the cluster's backup status. See api/backup.proto.
  */
 #include "service/internal.h"
 

@@ -44,7 +44,7 @@ static void on_core_reply(struct core_request *r)
         sc->on_reply(sc);
         return;
     }
-    /* The client has gone: only give back what the reply brought. */
+    /* The client has disconnected, so only release the resources of the reply. */
     if (r->err == 0 && r->kind == CORE_RANGE) {
         mvcc_plan_end(&sc->plan);
     } else if (r->err == 0 && r->kind == CORE_VIEW) {
@@ -239,8 +239,8 @@ bool service_outcome(struct grpc_call *call, struct service_outcome *out)
     if (sc == NULL || sc->req.header_rev == 0) {
         return false;
     }
-    bool has_response =
-        grpc_call_summary(call)->response_len <= SERVICE_BUF_KEEP_BYTES; /* respond_large */
+    /* respond_large frees larger ones */
+    bool has_response = grpc_call_summary(call)->response_len <= SERVICE_BUF_KEEP_BYTES;
     bool is_txn = strcmp(grpc_call_method(call)->name, "Txn") == 0;
     int err = is_txn ? service_varint_field(buf_slice(&sc->response), 2, &is_success) : 0;
     *out = (struct service_outcome){.revision = sc->req.header_rev,
@@ -258,7 +258,7 @@ void service_report_range(struct grpc_call *call, struct slice key, struct slice
     }
 }
 
-/* 3.5 said "try elsewhere" to what newer releases call a failed condition. */
+/* etcd 3.5 returns UNAVAILABLE for these errors, and later versions return FAILED_PRECONDITION. */
 static bool is_unavailable_in_3_5(int err)
 {
     return err == ERR_RPC_NOT_CAPABLE || err == ERR_RPC_NOT_SUPPORTED_FOR_LEARNER ||
@@ -283,7 +283,7 @@ void service_reject(struct grpc_call *call, int err)
 void service_reject_malformed(struct grpc_call *call, int err)
 {
     (void)err;
-    /* The tail of Go's text names its decoder's place; clients look at the code. */
+    /* The end of Go's message depends on where its decoder failed. Clients check only the code. */
     grpc_call_fail_code(
         call, GRPC_INTERNAL,
         "grpc: error unmarshalling request: proto: cannot parse invalid wire-format data");
@@ -319,7 +319,7 @@ int service_bytes_field(struct slice msg, uint32_t field, struct slice *out)
     return s.err;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 struct wire_header service_header(const struct service *s, int64_t rev)
 {
@@ -355,7 +355,7 @@ struct buf *service_scratch(struct service *s)
     return &s->scratch;
 }
 
-/* By reference, so that gigabytes are not there three times. */
+/* Sends by reference, to avoid a third copy of a response that may be gigabytes. */
 static void respond_large(struct service_call *sc, struct slice header)
 {
     struct rcbuf *message = rcbuf_create(header.len + sc->response.len);
@@ -411,7 +411,7 @@ void service_respond_empty(struct service_call *sc)
     service_call_end(sc);
 }
 
-/* ---- probes ---- */
+/* ---- health probes ---- */
 
 struct probe {
     struct core_read read;

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/cluster: etcdserverpb.Cluster (client-api 2.4).  Headers carry no revision; the guards of
- * a reconfiguration are the core's (peer-protocol 6.6).
+ * etcdserverpb.Cluster (client-api 2.4).
+ *
+ * Response headers carry no revision. The core performs the safety checks of a reconfiguration
+ * (peer-protocol 6.6).
  */
 #include "base/url.h"
 #include "service/internal.h"
@@ -13,7 +15,7 @@ static struct service *service_of(struct grpc_call *call)
     return grpc_call_service(call);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void append_member(struct buf *out, uint32_t field, const struct member *m)
 {
@@ -52,7 +54,7 @@ static void add_reply(struct service_call *sc)
     if (sc->req.err == 0) {
         struct member m = {.id = sc->change.member_id,
                            .name = (char *)(uintptr_t) "",
-                           .peer_urls = sc->urls, /* borrowed: not given back */
+                           .peer_urls = sc->urls, /* borrowed */
                            .is_learner = sc->change.op == CORE_MEMBER_ADD_LEARNER};
         append_member(&sc->response, ADD_MEMBER, &m);
         service_append_members(&sc->response, ADD_MEMBERS, core_members(sc->service->core));
@@ -65,17 +67,19 @@ static void add_reply(struct service_call *sc)
 
 struct member_change {
     uint64_t id;
-    struct strv urls; /* as given */
+    struct strv urls;
     bool is_learner;
 };
 
-/* Texts are kept with a NUL behind them: one inside makes it no URL at all. */
+/* URLs are stored as C strings. One that contains a NUL becomes empty, so that validation rejects
+ * it. */
 static struct slice empty_if_nul(struct slice url)
 {
     return url.len > 0 && memchr(url.data, 0, url.len) != NULL ? SLICE_LIT("") : url;
 }
 
-/* Field numbers differ: add has {1: urls, 2: learner}, the others {1: id, 2: urls}. */
+/* `id`, `urls` and `learner` are field numbers. MemberAdd has {1: urls, 2: learner}, and
+ * MemberUpdate has {1: id, 2: urls}. */
 static int change_decode(struct slice msg, uint32_t id, uint32_t urls, uint32_t learner,
                          struct member_change *out)
 {
@@ -98,7 +102,7 @@ static int change_decode(struct slice msg, uint32_t id, uint32_t urls, uint32_t 
     return 0;
 }
 
-/* Every URL made uniform, in the given order.  0 or ERR_RPC_MEMBER_BAD_URLS. */
+/* Validates and normalizes the URLs, keeping their order. Returns 0 or ERR_RPC_MEMBER_BAD_URLS. */
 static int check_urls(const struct strv *in, struct strv *out)
 {
     if (in->count == 0 || in->count > MEMBER_URLS_MAX) {
@@ -140,7 +144,8 @@ static void change_start(struct grpc_call *call, enum core_member_op op, uint64_
     service_call_submit(sc);
 }
 
-/* False: answered.  Else c->urls are the checked ones, for change_start. */
+/* Decodes and validates a request. Returns false after failing the call. Otherwise the caller owns
+ * c->urls. */
 static bool change_parse(struct grpc_call *call, struct slice msg, uint32_t id, uint32_t urls,
                          uint32_t learner, struct member_change *c)
 {
@@ -165,12 +170,12 @@ static void add_on_message(struct grpc_call *call, struct slice msg)
 {
     struct member_change c;
     if (change_parse(call, msg, UINT32_MAX, 1, 2, &c)) {
-        strv_sort(&c.urls); /* as etcd keeps the URLs of a new member */
+        strv_sort(&c.urls); /* etcd sorts the URLs of a new member */
         change_start(call, c.is_learner ? CORE_MEMBER_ADD_LEARNER : CORE_MEMBER_ADD, 0, &c.urls);
     }
 }
 
-/* etcd commits any text here, and then every other member dies of it (client-api 8.1). */
+/* etcd commits invalid URLs here, which crashes every other member (client-api 8.1). */
 static void update_on_message(struct grpc_call *call, struct slice msg)
 {
     struct member_change c;
@@ -199,7 +204,7 @@ static void list_on_message(struct grpc_call *call, struct slice msg)
         service_reject_malformed(call, err);
         return;
     }
-    /* The core of a fenced member takes no reads, but `doctor` needs the members. */
+    /* The core of a fenced member serves no reads, but `doctor` needs the member list. */
     bool is_direct = service_of(call)->is_fenced && is_linearizable == 0;
     if (is_direct && !service_authorize(call, SERVICE_ANY_USER)) {
         return;
@@ -213,9 +218,9 @@ static void list_on_message(struct grpc_call *call, struct slice msg)
     service_call_read(sc);
 }
 
-/* ---- promote: here, or at the leader ---- */
+/* ---- MemberPromote ---- */
 
-/* In the call's own bytes. */
+/* Stored in the call's user data. */
 struct promote_call {
     struct promotion *promotion;
 };

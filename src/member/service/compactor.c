@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/compactor: compacts by itself when retention.c says so, on the leader.
+ * Automatic compaction. The leader proposes a compaction whenever retention.c reports that one is
+ * due.
  */
 #include "base/log.h"
 #include "service/internal.h"
@@ -12,7 +13,7 @@ struct compactor {
     struct env_timer timer;
     struct core_proposal proposal;
     struct buf body;
-    int64_t rev; /* of the compaction under way */
+    int64_t rev; /* target of the compaction in flight */
     uint64_t started_ns;
     bool is_stopped;
 };
@@ -34,7 +35,7 @@ static void begin_round(struct compactor *c)
                            retention_wait(&c->retention, core_rev(c->service->core)));
 }
 
-/* ---- etcd's lines ---- */
+/* ---- etcd's log messages ---- */
 
 static bool is_periodic(const struct compactor *c)
 {
@@ -124,7 +125,7 @@ static void on_timer(struct env_timer *t)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void compactor_create(struct service *s)
 {

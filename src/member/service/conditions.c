@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/conditions: cairnpb.Health, which lists this member's active conditions for `cairnctl doctor`.
- * The response carries the texts, so an older cairnctl also prints conditions that were added later.
+ * cairnpb.Health, a Cairn extension that lists this member's active conditions for `cairnctl
+ * doctor`.
  *
- *     Status {} -> {1: repeated {1: name, 2: enum condition_severity, 3: summary, 4: detail, 5: action,
- *                                6: is cluster-wide}}
+ * The response carries the texts, so an older cairnctl also prints conditions that were added
+ * later.
+ *
+ *     Status {} -> {1: repeated Condition}
+ *     Condition = {1: name, 2: enum condition_severity, 3: summary, 4: detail,
+ *                  5: action, 6: is cluster-wide}
  */
 #include "service/internal.h"
 

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/corruption_checker: carries out the corruption checks of membership/corrupt_check: own hashes through the
- * core, the others' over their peer ports, alarms through the log (peer-protocol 6.9).
+ * Runs the corruption checks that membership/corrupt_check directs (peer-protocol 6.9).
+ *
+ * It gets the local hash from the core and the other members' hashes from their peer ports, and it
+ * raises alarms through the Raft log.
  *
  *     timer -> begin -> [LOCAL | PEERS | READ]* -> done -> alarms -> timer
  *
- * Invariants  One check at a time; one that is due meanwhile follows.
- * Limits      CORRUPT_PEERS_MAX questions at once, each for at most T.
+ * One check runs at a time, and a check that becomes due meanwhile runs next. At most
+ * CORRUPT_PEERS_MAX peer requests are in flight, each limited by the request timeout.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -19,7 +21,7 @@ enum checker_timer { CHECKER_PERIODIC, CHECKER_COMPACT, CHECKER_TIMERS };
 struct peer_request {
     struct corruption_checker *checker;
     uint64_t id;
-    void *handle; /* NULL: answered, or not asked */
+    void *handle; /* NULL unless a request is in flight */
 };
 
 struct alarm_request {
@@ -32,12 +34,12 @@ struct corruption_checker {
     struct corrupt_check check;
     union {
         struct core_request req;
-        struct core_hash hash; /* LOCAL */
-        struct core_read read; /* READ */
+        struct core_hash hash; /* CORRUPT_NEED_LOCAL */
+        struct core_read read; /* CORRUPT_NEED_READ */
     };
     struct peer_request requests[CORRUPT_PEERS_MAX];
     struct env_timer timers[CHECKER_TIMERS];
-    int64_t checked_rev; /* compaction hashes are equal up to here */
+    int64_t checked_rev; /* compaction hashes match up to this revision */
     bool is_due[CHECKER_TIMERS];
     bool is_busy;
     bool is_in_core;
@@ -86,7 +88,7 @@ static void raise_alarm(struct service *s, uint64_t member_id)
     driver_submit(s->driver, &a->proposal.req);
 }
 
-/* ---- what the check wants ---- */
+/* ---- steps of a check ---- */
 
 static struct member_hash member_hash_of(const struct mvcc_hash_value *v, int64_t rev)
 {
@@ -128,7 +130,7 @@ static void on_peer_reply(void *user, const struct service_peer_response *r)
     struct member_hash h = {0};
     slot->handle = NULL;
     int err = r->err != 0 ? r->err : member_hash_response_parse(r->status, r->body, &h);
-    if (err != 0 && err != ERR_AGAIN) { /* that one has told why, and it is no failure */
+    if (err != 0 && err != ERR_AGAIN) { /* ERR_AGAIN: the peer has no comparable hash yet */
         log_warn("failed hash kv request",
                  LOG_HEX("local-member-id", core_member_id(c->service->core)),
                  LOG_HEX("remote-peer-id", slot->id), LOG_ERR(err));
@@ -137,7 +139,7 @@ static void on_peer_reply(void *user, const struct service_peer_response *r)
     step(c);
 }
 
-/* False: it cannot be asked. */
+/* Returns false if the request cannot be sent. */
 static bool request_peer_hash(struct corruption_checker *c, struct peer_request *slot,
                               struct slice body)
 {
@@ -207,7 +209,7 @@ static void check_end(struct corruption_checker *c)
     begin_due(c);
 }
 
-/* On to what is wanted next.  An answer of several that are still out changes nothing. */
+/* Starts the next step, unless a request is still in flight. */
 static void step(struct corruption_checker *c)
 {
     int64_t rev = 0;
@@ -227,7 +229,7 @@ static void step(struct corruption_checker *c)
     }
 }
 
-/* ---- begin ---- */
+/* ---- scheduling ---- */
 
 static void check_begin(struct corruption_checker *c, enum corrupt_kind kind)
 {
@@ -263,7 +265,7 @@ static void arm(struct corruption_checker *c, enum checker_timer which)
     }
 }
 
-/* A member that does not lead leaves it to the one that does. */
+/* Only the leader runs the periodic checks. */
 static void begin_due(struct corruption_checker *c)
 {
     static const enum corrupt_kind kinds[CHECKER_TIMERS] = {CORRUPT_PERIODIC, CORRUPT_COMPACT};
@@ -293,7 +295,7 @@ static void on_compact(struct env_timer *t)
     on_due(container_of(t, struct corruption_checker, timers[CHECKER_COMPACT]), CHECKER_COMPACT);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void corruption_checker_create(struct service *s)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/election: v3lockpb.Lock and v3electionpb.Election (client-api 2.7); Lock and Campaign are
- * lock.c's, Observe observe.c's.
+ * v3lockpb.Lock and v3electionpb.Election (client-api 2.7): the method table, Unlock, Proclaim,
+ * Resign and Leader. Lock and Campaign are in lock.c, and Observe is in observe.c.
  */
 #include "service/election_req.h"
 #include "service/session.h"
@@ -43,7 +43,7 @@ static void unlock_on_message(struct grpc_call *call, struct slice msg)
     }
 }
 
-/* ---- Proclaim and Resign: only if the key is still the leader's own ---- */
+/* ---- Proclaim and Resign: conditional on the key's create revision ---- */
 
 enum { STEP_GRANT, STEP_UPDATE };
 

@@ -22,7 +22,7 @@ int campaign_req_decode(struct slice msg, struct campaign_req *out)
     return s.err;
 }
 
-/* One that comes twice is merged. */
+/* Repeated occurrences of the LeaderKey field are merged. */
 static int leader_key_merge(struct slice in, struct leader_req *r)
 {
     struct wire_scan s;

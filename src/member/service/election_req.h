@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/election_req: the requests of Lock and Election, decoded.  Private to service.
+ * Decoders for the requests of the Lock and Election services. Private to service.
  *
- * Ownership   Byte fields are slices into the message.
- * Failure     ERR_MALFORMED, ERR_TRUNCATED; out untouched.
- * See         client-api 1.5, 2.7; test/unit/service/lock_test.c.
+ * Decoded byte fields point into the message. On failure, the decoders return ERR_MALFORMED or
+ * ERR_TRUNCATED and leave `out` unchanged.
+ *
+ * Source: client-api 1.5, 2.7. Tests: test/unit/service/lock_test.c.
  */
 #ifndef SERVICE_ELECTION_REQ_H
 #define SERVICE_ELECTION_REQ_H
 
 #include "wire/kv.h"
 
-/* LockRequest, CampaignRequest, LeaderRequest{1: name, 2: lease, 3: value}; what a message has not
- * got is empty. */
+/* LockRequest, CampaignRequest or LeaderRequest: {1: name, 2: lease, 3: value}. Missing fields are
+ * empty. */
 struct campaign_req {
     struct slice name;
     int64_t lease;
@@ -28,7 +29,9 @@ struct leader_req {
     struct slice value;
 };
 
+/* Decodes a LockRequest, CampaignRequest or LeaderRequest. */
 MUST_USE int campaign_req_decode(struct slice msg, struct campaign_req *out);
+/* Decodes a ProclaimRequest or ResignRequest. */
 MUST_USE int leader_req_decode(struct slice msg, struct leader_req *out);
 
 #endif

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/health: grpc.health.v1.Health (client-api 2.8): "" is SERVING (with the gate
- * StopGRPCServiceOnDefrag not during a defragmentation), others are not known.
+ * grpc.health.v1.Health (client-api 2.8).
+ *
+ * Only the service name "" is known. It is SERVING, except on a fenced member, and during
+ * defragmentation if the gate StopGRPCServiceOnDefrag is on.
  */
 #include "base/log.h"
 #include "service/internal.h"
 
 enum { HEALTH_SERVING = 1, HEALTH_NOT_SERVING = 2, HEALTH_SERVICE_UNKNOWN = 3 };
 
-/* In the call itself. */
+/* Stored in the call's user data. */
 struct health_watch {
     struct list_node node;
     struct grpc_call *call;
@@ -42,7 +44,7 @@ static void check_on_message(struct grpc_call *call, struct slice msg)
     grpc_call_finish_unary(call, buf_slice(out));
 }
 
-/* The status now, then each change, until the client goes. */
+/* Sends the current status, then every change until the client disconnects. */
 static void watch_on_message(struct grpc_call *call, struct slice msg)
 {
     struct service *s = grpc_call_service(call);

@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/internal: one call under way, and what the services share.  Private to service.
+ * State and helpers shared by the gRPC services. Private to service.
+ *
+ * A typical handler decodes its message, calls service_call_begin, fills in the core request and
+ * submits it. Its on_reply callback responds and calls service_call_end.
+ *
+ * Thread: main.
  */
 #ifndef SERVICE_INTERNAL_H
 #define SERVICE_INTERNAL_H
@@ -19,16 +24,17 @@
 #define CONDITIONS_SERVICE "cairnpb.Health"
 
 enum {
-    SERVICE_INLINE_BYTES = 64 * 1024,   /* range answers up to this are written at once */
-    SERVICE_POOL_MAX = 4096,            /* idle calls kept */
-    SERVICE_BUF_KEEP_BYTES = 64 * 1024, /* buffers of idle calls are cut to this */
-    SERVICE_ARENA_BYTES = 4096, /* enough for a txn of a few operations; idle calls keep it */
+    /* range responses up to this size are written at once */
+    SERVICE_INLINE_BYTES = 64 * 1024,
+    SERVICE_POOL_MAX = 4096,            /* idle calls kept for reuse */
+    SERVICE_BUF_KEEP_BYTES = 64 * 1024, /* idle calls free buffers larger than this */
+    SERVICE_ARENA_BYTES = 4096,         /* fits a Txn of a few operations; idle calls keep it */
 };
 
-/* One request of a client, from on_message to the answer. */
+/* State of one client request, from on_message to the response. */
 struct service_call {
     union {
-        struct core_request req; /* the head of each of them */
+        struct core_request req; /* common prefix of the other members */
         struct core_proposal proposal;
         struct core_read read;
         struct core_hash hash;
@@ -38,11 +44,13 @@ struct service_call {
         struct core_transfer transfer;
     };
     struct service *service;
-    struct grpc_call *call; /* NULL when the client has gone */
-    struct rcbuf *msg;      /* kept where slices into it live on */
+    struct grpc_call *call; /* NULL after the client has disconnected */
+    struct rcbuf *msg;      /* the request message, if retained for slices into it */
+    /* Encoded response without its header. */
     struct buf response;
+    /* Called with the core's reply. Must end the call. */
     void (*on_reply)(struct service_call *sc);
-    /* Of a proposal, or NULL: checks that depend on stored data. Runs once the caller is authorized.
+    /* Optional checks of a proposal that depend on stored data. Runs once the caller is authorized.
      * Returns 0 or the error for the client. */
     int (*check_cost)(struct service_call *sc, const struct auth_info *identity);
     union {
@@ -51,85 +59,91 @@ struct service_call {
     };
     struct mvcc_plan plan;
     struct arena arena;
-    struct auth_credentials caller; /* its bytes are in credentials */
+    struct auth_credentials caller; /* points into `credentials` */
     struct buf credentials;
     bool has_arena;
     bool is_canceled;
-    void *owner;          /* told of the reply also when the client has gone; or NULL */
-    uint64_t method_data; /* of the method's own */
-    struct strv urls;     /* MemberAdd, MemberUpdate */
+    void *owner; /* if not NULL, on_reply runs even after a disconnect */
+    uint64_t method_data;
+    struct strv urls; /* MemberAdd, MemberUpdate */
     struct service_call *next_free;
 };
 
-/* What the requests of a method say of keys. */
+/* How usage accounting finds the key in a method's requests. */
 struct service_key_info {
     enum usage_form form;
-    bool deletes; /* the answer says how many */
+    bool deletes; /* the response contains the number of deleted keys */
 };
 
 struct service {
     struct service_options o;
     struct driver *driver;
     struct core *core;
-    struct buf scratch; /* of the answer being written */
-    struct pool *pool;  /* of calls */
+    struct buf scratch; /* buffer for the response being built */
+    struct pool *pool;  /* allocates struct service_call */
     struct service_call *free_calls;
     size_t free_count;
-    uint64_t calls_started;          /* begun, ever */
-    struct list promotions;          /* that go to the leader */
-    uint64_t promotions_done;        /* by this member as the leader */
-    struct list lease_forwards;      /* renewals and looks under way */
-    size_t lease_forwards_in_flight; /* questions to the leader */
+    uint64_t calls_started;          /* total since startup */
+    struct list promotions;          /* in-flight learner promotions */
+    uint64_t promotions_done;        /* completed by this member as the leader */
+    struct list lease_forwards;      /* in-flight renewals and TTL lookups */
+    size_t lease_forwards_in_flight; /* HTTP requests to the leader */
     struct lease_lists *lease_lists;
     struct logins *logins;
     struct token_waits *token_waits;
     struct corruption_checker *checker;
     struct watches *watches;
     struct sessions *sessions;
-    struct list health_watches; /* of "" */
+    struct list health_watches; /* Health.Watch streams for the service name "" */
     unsigned defrags_in_flight;
-    bool is_fenced;              /* service_fence */
-    size_t jobs_in_flight;       /* of the work lane, that read for calls */
-    size_t open_calls;           /* begun, not ended */
-    void (*on_ended)(void *arg); /* service_drain has been called */
+    bool is_fenced;              /* set by service_fence */
+    size_t jobs_in_flight;       /* jobs on the worker pool */
+    size_t open_calls;           /* begun and not yet ended */
+    void (*on_ended)(void *arg); /* set by service_drain */
     void *ended_arg;
-    struct compactor *compactor; /* NULL: off */
+    struct compactor *compactor; /* NULL if automatic compaction is off */
     struct usage *usage;
-    struct service_key_info key_info[USAGE_METHODS_MAX]; /* by number of the method */
-    const struct grpc_server *server;                    /* where it is registered */
-    uint64_t start_id;                                   /* of this life of the member */
+    struct service_key_info key_info[USAGE_METHODS_MAX]; /* by method index */
+    const struct grpc_server *server;                    /* set by service_register */
+    uint64_t start_id;                                   /* distinguishes restarts of the member */
     struct {
-        struct list streams;        /* streams that want a leader */
-        struct env_timer timer;     /* runs while there are any */
-        unsigned leaderless_checks; /* looks in a row that saw none */
+        struct list streams;        /* struct require_leader */
+        struct env_timer timer;     /* runs while the list is not empty */
+        unsigned leaderless_checks; /* consecutive checks that found no leader */
     } leader;
 };
 
-/* Part of a stream's own state, zeroed or added. */
+/* Registration of a stream opened with `hasleader`. Embedded in the stream's state, and either
+ * zeroed or initialized by require_leader_add. */
 struct require_leader {
     struct list_node node;
     bool is_registered;
-    void (*on_lost)(struct require_leader *w); /* dropped already; ends the stream */
+    void (*on_lost)(struct require_leader *w); /* must end the stream; `w` is already removed */
 };
 
 /* ---- calls ---- */
 
+/* Takes a service_call from the pool and initializes its core request. If `call` is not NULL,
+ * stores the result in the call's first user slot. */
 struct service_call *service_call_begin(struct service *s, struct grpc_call *call,
                                         enum core_kind kind,
                                         void (*on_reply)(struct service_call *sc));
-/* Another kind than it was begun as; what was filled in of the request is gone. */
+/* Reinitializes the core request as another kind. Its fields are reset. */
 void service_call_set_kind(struct service_call *sc, enum core_kind kind);
+/* Returns `sc` to the pool. Does not respond. */
 void service_call_end(struct service_call *sc);
-/* Keeps the message alive until the call ends; slices decoded from the result stay valid. */
+/* Keeps the request message alive until the call ends. Slices into the returned bytes stay
+ * valid. */
 struct slice service_call_retain_message(struct service_call *sc, struct slice msg);
+/* Submits the core request without checking permissions. */
 void service_call_submit(struct service_call *sc);
-/* The same for a read, in the name of who makes the call: the core asks whether he may. */
+/* Submits a read with the caller's credentials. The core checks the permissions. */
 void service_call_read(struct service_call *sc);
 /* Authorizes a proposal and submits it in the caller's name (authorize.c). Copies the body. For a
- * valid Txn, sc->txn is the decoded body. A rejection arrives through on_reply, possibly before this
- * function returns. */
+ * valid Txn, sc->txn must be the decoded body. A rejection arrives through on_reply, possibly
+ * before this function returns. */
 void service_call_propose(struct service_call *sc);
-/* Frees the decoded Txn and all else in sc->arena. */
+/* Frees the decoded Txn and everything else in sc->arena. */
 void service_call_arena_reset(struct service_call *sc);
 /* Returns true if the client has more open streams than its fair share of `bound`, and `used` has
  * reached `bound`. Reserves the upper half of a table of 2 * bound entries for other clients. */
@@ -140,165 +154,217 @@ bool service_is_anonymous_burst(struct grpc_call *call);
 /* Returns true if the core's queue has reached CORE_FAIR_SHARE_THRESHOLD and this call may not use the reserve
  * above it. False if call is NULL. */
 bool service_exceeds_queue_share(const struct service *s, struct grpc_call *call);
-/* To the work lane; its done ends with service_job_end: until then the service is there. */
+/* Submits a job to the worker pool. Its `done` callback must finish with service_job_end. The
+ * service stays alive until then. */
 void service_job_start(struct service *s, struct env_job *job);
+/* Marks a job as finished. May run the callback of service_drain. */
 void service_job_end(struct service *s);
 /* on_cancel of every method that uses service_call. */
 void service_on_cancel(struct grpc_call *call, int err);
-/* Of a call of such a method, which the core has seen; else NULL. */
+/* Returns the service_call of a method that uses service_on_cancel. Returns NULL for other methods,
+ * or if none was begun. */
 const struct service_call *service_call_of(struct grpc_call *call);
-/* service_options.on_proposal, if r is a proposal that driver_submit has just accepted.  call may be
- * NULL. */
+/* Calls service_options.on_proposal if `r` is a proposal that driver_submit has just accepted.
+ * `call` may be NULL. */
 void service_report_proposal(struct grpc_call *call, const struct core_request *r);
-/* service_options.on_range */
+/* Calls service_options.on_range. */
 void service_report_range(struct grpc_call *call, struct slice key, struct slice end,
                           const char *rejection);
-/* Answers err without a service_call, with the code of this member's level. */
+/* Fails the call with `err`, using the gRPC code of the member's compatibility version. Does not
+ * end a service_call. */
 COLD void service_reject(struct grpc_call *call, int err);
-/* The same for a call of whatever service. */
+/* Like service_reject, for a call that may belong to another service object. */
 void service_reject_at_version(enum compat_version level, struct grpc_call *call, int err);
-/* A message that is no message: etcd's words. */
+/* Fails the call with etcd's error for a message that cannot be decoded. */
 COLD void service_reject_malformed(struct grpc_call *call, int err);
 
-/* ---- who makes a call (auth_info.c) ---- */
+/* ---- caller identity (auth_info.c) ---- */
 
 enum service_access {
-    SERVICE_ANY_USER, /* any user */
-    SERVICE_ROOT,     /* one with the role root */
+    SERVICE_ANY_USER, /* any authenticated user */
+    SERVICE_ROOT,     /* a user with the root role */
 };
 
-/* That the call came with; data NULL: none. */
+/* Returns the call's auth token. Its data is NULL if there is none. */
 struct slice service_token(const struct grpc_call *call);
-/* Borrowed of the call. */
+/* Extracts the call's credentials. They are borrowed from the call. */
 void service_caller_of(struct grpc_call *call, struct auth_credentials *out);
-/* Out: borrowed until tokens change. ERR_RPC_INVALID_AUTH_TOKEN. */
+/* Authenticates the caller. *out is borrowed until the tokens change. May return
+ * ERR_RPC_INVALID_AUTH_TOKEN. */
 MUST_USE int service_identify(struct grpc_call *call, struct auth_info *out);
-/* 0, or why not. */
+/* Returns 0 if the caller has the given access or authentication is off. Otherwise returns the
+ * error. */
 MUST_USE int service_check_access(struct grpc_call *call, enum service_access access);
-/* False: refused, the call is over. */
+/* Like service_check_access, but fails the call and returns false if access is denied. */
 MUST_USE bool service_authorize(struct grpc_call *call, enum service_access access);
 
-/* As SERVICE_ROOT, for the methods where 3.5 forgot to translate its errors. */
+/* service_authorize with SERVICE_ROOT, for methods in which etcd 3.5 returns its internal errors
+ * untranslated. */
 MUST_USE bool service_authorize_root_raw(struct grpc_call *call);
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
+/* Returns a response header with revision `rev`. */
 struct wire_header service_header(const struct service *s, int64_t rev);
-/* Header + sc->response, status OK; or the error of the reply.  Ends sc. */
+/* Responds with the header and sc->response, or with the core's error. Ends `sc`. */
 void service_respond(struct service_call *sc);
-/* One message, of which the rest (or NULL) goes by reference; or the refusal of a large one. */
+/* Responds with `head` followed by `rest`, which is sent by reference and may be NULL. Rejects the
+ * call instead if `rest` is large and the client has a backlog of responses. */
 void service_respond_rc(struct grpc_call *call, const struct buf *head, struct rcbuf *rest);
-/* The same without header or body. */
+/* Like service_respond, with an empty message. */
 void service_respond_empty(struct service_call *sc);
-/* "3.7.0", or empty where this level has none. */
+/* Returns the storage version, such as "3.7.0", formatted in `text`. It is empty before 3.6. */
 struct slice service_storage_version(const struct service *s, char text[SEMVER_TEXT_MAX]);
-/* Of the level that the member has now. */
+/* Returns the rules of the member's current compatibility version. */
 const struct compat_rules *service_rules(const struct service *s);
-/* scratch, empty. */
+/* Clears and returns the shared response buffer. */
 struct buf *service_scratch(struct service *s);
 
-/* ---- the services ---- */
+/* ---- services ---- */
 
+/* Registers etcdserverpb.KV. */
 void kv_register(struct service *s, struct grpc_server *server);
+/* Registers etcdserverpb.Lease. */
 void lease_register(struct service *s, struct grpc_server *server);
+/* Registers etcdserverpb.Maintenance. */
 void maintenance_register(struct service *s, struct grpc_server *server);
+/* Registers etcdserverpb.Cluster. */
 void cluster_register(struct service *s, struct grpc_server *server);
+/* Registers etcdserverpb.Auth. */
 void auth_register(struct service *s, struct grpc_server *server);
+/* Registers grpc.health.v1.Health. */
 void health_register(struct service *s, struct grpc_server *server);
-/* A defragmentation begins or ends. */
+/* Updates the health status when a defragmentation starts or ends. */
 void health_on_defrag(struct service *s, bool is_starting);
+/* Handles Maintenance.Downgrade. */
 void downgrade_on_message(struct grpc_call *call, struct slice msg);
+/* Handles Maintenance.MoveLeader. */
 void move_leader_on_message(struct grpc_call *call, struct slice msg);
+/* Registers etcdserverpb.Watch. */
 void watch_register(struct service *s, struct grpc_server *server);
+/* Registers v3lockpb.Lock and v3electionpb.Election. */
 void election_register(struct service *s, struct grpc_server *server);
+/* Registers cairnpb.Upgrade. */
 void upgrade_register(struct service *s, struct grpc_server *server);
+/* Registers cairnpb.Backup. */
 void backup_register(struct service *s, struct grpc_server *server);
+/* Registers cairnpb.Space. */
 void space_register(struct service *s, struct grpc_server *server);
+/* Registers cairnpb.Health. */
 void conditions_register(struct service *s, struct grpc_server *server);
+/* Registers cairnpb.Top. */
 void top_register(struct service *s, struct grpc_server *server);
 
-/* The heaviest prefixes (mvcc_largest_prefixes) as field `field`: space.c, and TopSize of api/. */
+/* Appends up to `max` of the largest key prefixes (mvcc_largest_prefixes) as a repeated field. The
+ * format is Prefix in space.c, and TopSize in api/. */
 void service_append_prefixes(const struct service *s, struct buf *out, uint32_t field, size_t max);
-/* Members as field `field` of a response. */
+/* Appends the members as a repeated field. */
 void service_append_members(struct buf *out, uint32_t field, const struct membership *ms);
-/* The one integer, or text, of a small request. */
+/* Reads the last occurrence of a varint field, or 0. Fails if the message is malformed. */
 MUST_USE int service_varint_field(struct slice msg, uint32_t field, uint64_t *out);
+/* Like service_varint_field, for a string or bytes field. *out points into `msg`. */
 MUST_USE int service_bytes_field(struct slice msg, uint32_t field, struct slice *out);
 
-/* promote.c: CORE_MEMBER_PROMOTE, here or at the leader.  on_done once, later; members are borrowed
- * and NULL when err is not 0. */
+/* ---- learner promotion (promote.c) ---- */
 struct promotion;
+/* Promotes learner `id`, on this member or through the leader. Calls on_done once, asynchronously.
+ * `members` is borrowed, and valid only if err is 0. */
 struct promotion *
 promotion_start(struct service *s, uint64_t id, struct slice token,
                 void (*on_done)(void *user, int err, const struct membership *members), void *user);
-/* The client has gone: no on_done. */
+/* Cancels a promotion. on_done is not called. */
 void promotion_cancel(struct promotion *p);
-/* Ends those that wait for the leader. */
+/* Fails the promotions that wait for the leader. */
 void promotions_stop(struct service *s);
-/* require_leader.c: `hasleader`. */
+/* Initializes the `hasleader` state (require_leader.c). */
 void require_leader_init(struct service *s);
+/* Stops polling for a leader. */
 void require_leader_stop(struct service *s);
+/* Returns true if the call has the metadata `hasleader: true`. */
 bool service_requires_leader(struct grpc_call *call);
-/* Waits for the loss when the client asked for that. */
+/* Initializes `w`. If the call requires a leader, on_lost is called when the leader is lost. */
 void require_leader_add(struct service *s, struct grpc_call *call, struct require_leader *w,
                         void (*on_lost)(struct require_leader *w));
+/* Unregisters `w`, if it is registered. */
 void require_leader_remove(struct require_leader *w);
-/* token_wait.c: on_start of every method that looks at a token: waits until it can be judged.  The
- * last eight bytes of the call's own are hold's. */
+/* on_start of every method that reads a token (token_wait.c). Pauses the call until the token's
+ * login is applied on this member. Uses slot TOKEN_WAIT_SLOT of the call's user data. */
 void service_on_start(struct grpc_call *call);
-/* In on_cancel of the same, and with an answer that does not wait for a message. */
+/* Ends that wait. Required in on_cancel of those methods, and when a call ends before its first
+ * message. */
 void service_token_wait_end(struct grpc_call *call);
+/* Creates s->token_waits. */
 void token_waits_create(struct service *s);
-/* All go on. */
+/* Resumes all waiting calls. */
 void token_waits_stop(struct service *s);
+/* Frees s->token_waits. */
 void token_waits_destroy(struct service *s);
-/* login.c: what needs bcrypt. */
+/* Creates the state for the methods that need bcrypt (login.c). */
 void logins_create(struct service *s);
-/* Tokens that nobody uses go. */
+/* Starts accepting logins and expiring unused tokens. */
 void logins_start(struct service *s);
-/* Those that wait for their turn are refused. */
+/* Rejects the queued logins. */
 void logins_stop(struct service *s);
+/* Frees s->logins. */
 void logins_destroy(struct service *s);
+/* Handles Auth.Authenticate. */
 void authenticate_on_message(struct grpc_call *call, struct slice msg);
+/* Handles Auth.UserAdd. */
 void user_add_on_message(struct grpc_call *call, struct slice msg);
+/* Handles Auth.UserChangePassword. */
 void change_password_on_message(struct grpc_call *call, struct slice msg);
+/* on_cancel of the three methods above. */
 void login_on_cancel(struct grpc_call *call, int err);
 /* corruption_checker.c */
 void corruption_checker_create(struct service *s);
+/* Frees the corruption checker. */
 void corruption_checker_destroy(struct service *s);
+/* Starts the timers of the periodic checks. */
 void corruption_checker_start(struct service *s);
+/* Stops the timers and cancels the peer requests. */
 void corruption_checker_stop(struct service *s);
 
 /* Frees the pooled calls. */
 void calls_destroy(struct service *s);
 /* watch.c */
 void watches_create(struct service *s);
-/* Ends all streams. */
+/* Ends all Watch streams. */
 void watches_stop(struct service *s);
+/* Frees s->watches. All streams must have ended. */
 void watches_destroy(struct service *s);
-/* session.c: calls of Lock and Election */
+/* Creates the state for Lock and Election calls (session.c). */
 void sessions_create(struct service *s);
-/* Ends all. */
+/* Ends all Lock and Election calls. */
 void sessions_stop(struct service *s);
+/* Frees s->sessions. All sessions must have ended. */
 void sessions_destroy(struct service *s);
 /* compactor.c */
 void compactor_create(struct service *s);
+/* Starts automatic compaction, if it is configured. */
 void compactor_start(struct service *s);
+/* Stops scheduling compactions. */
 void compactor_stop(struct service *s);
+/* Frees s->compactor. */
 void compactor_destroy(struct service *s);
-/* lease.c: a new lease's id, as a server chooses it. */
+/* Returns a new lease ID chosen by the server (lease.c). */
 int64_t service_new_lease_id(struct service *s);
-/* range.c: the reply of a CORE_RANGE request, unary and streamed. */
+/* on_reply of Range (range.c). */
 void range_respond(struct service_call *sc);
+/* on_reply of RangeStream. */
 void range_stream_respond(struct service_call *sc);
+/* Sends the next chunk, or ends the stream. */
 void range_stream_on_writable(struct grpc_call *call);
+/* on_cancel of RangeStream. */
 void range_stream_on_cancel(struct grpc_call *call, int err);
-/* usage.c: the methods are registered. */
+/* Sets up usage accounting (usage.c). Call it after all methods are registered. */
 void service_usage_create(struct service *s, const struct grpc_server *server);
+/* Frees the usage counters. */
 void service_usage_destroy(struct service *s);
 /* snapshot.c */
 void snapshot_on_message(struct grpc_call *call, struct slice msg);
+/* Continues sending the snapshot. */
 void snapshot_on_writable(struct grpc_call *call);
+/* on_cancel of Snapshot. */
 void snapshot_on_cancel(struct grpc_call *call, int err);
 
 #endif

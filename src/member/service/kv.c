@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/kv: etcdserverpb.KV (client-api 2.1).
+ * etcdserverpb.KV (client-api 2.1).
  *
- * Order of checks as etcd: quota before validation (2.0.1), then the request's own rules, then
- * raft. The quota and every other check that reads stored data apply to authorized callers only
- * (authorize.c).
+ * Checks run in etcd's order: quota (2.0.1), then validation, then Raft. The quota and all other
+ * checks that read stored data apply only to authorized callers (authorize.c).
  *
- * What goes into the log is the client's bytes, if they are what etcd would have written.  etcd
- * encodes every request anew, so its members never meet other forms there, and up to 3.6 they read
- * some of them otherwise than 3.7 and we do: a range_end that is there but empty is an open end, a
- * oneof in pieces does not merge, a known field of a wrong type ends the process.
+ * The client's bytes go into the Raft log unchanged only if etcd would have written the same bytes.
+ * etcd re-encodes every request, so its members never see other forms. Up to 3.6, they interpret
+ * some of those differently from 3.7 and Cairn: a range_end that is present but empty is an open
+ * end, a oneof in several parts is not merged, and a known field with the wrong wire type crashes
+ * the process.
  */
 #include "base/limits.h"
 #include "service/internal.h"
@@ -19,8 +19,8 @@ static struct service *service_of(struct grpc_call *call)
     return grpc_call_service(call);
 }
 
-/* An answer of so many bytes, judged before its request has changed anything: afterwards it could
- * only be lost. */
+/* Checks the expected response size before the request runs. Afterward, a rejection would lose the
+ * result of a write. */
 static int check_response_size(const struct grpc_call *call, uint64_t bytes)
 {
     if (bytes > LIMIT_RESPONSE_BYTES) {
@@ -133,7 +133,7 @@ static void compact_on_message(struct grpc_call *call, struct slice msg)
     buf_deinit(&canonical);
 }
 
-/* ---- reads that do not go through the log: etcd up to 3.6 sees the client's form ---- */
+/* ---- reads bypass the log, so etcd up to 3.6 sees the client's encoding ---- */
 
 static void open_empty_end(const struct service_call *sc, struct slice *range_end)
 {
@@ -155,7 +155,7 @@ static void open_empty_ends(const struct service_call *sc, struct wire_op *ops, 
 
 enum { TXN_LARGE_BYTES = 64 << 10 };
 
-/* Anything but a few operations on single keys, which is what Kubernetes sends. */
+/* Returns false only for a few operations on single keys, which is what Kubernetes sends. */
 static bool are_ops_wide(const struct wire_op *ops, size_t count)
 {
     enum { FEW = 8 };
@@ -207,8 +207,8 @@ static int txn_check_cost(struct service_call *sc, const struct auth_info *ident
     return is_reserved ? 0 : ERR_RPC_TOO_MANY_REQUESTS;
 }
 
-/* The core authorizes a read at its read index. A caller that the applied state does not permit gets
- * the core's verdict and no estimate. */
+/* The core authorizes a read at its read index. If the applied state does not permit the caller,
+ * the estimate is skipped and the core decides. */
 static int txn_read_check_cost(struct service_call *sc)
 {
     struct core *core = sc->service->core;
@@ -242,7 +242,7 @@ static void txn_read(struct service_call *sc)
     service_call_read(sc);
 }
 
-/* refusal: the result of validation. */
+/* `rejection` is the validation error, or 0. */
 static void txn_write(struct service_call *sc, struct slice msg, int rejection)
 {
     struct buf canonical = BUF_INIT;
@@ -259,7 +259,8 @@ static void txn_write(struct service_call *sc, struct slice msg, int rejection)
     buf_deinit(&canonical);
 }
 
-/* Decoded, an operation of two bytes has a hundred: hundreds of thousands of them are counted first. */
+/* An operation of 2 bytes decodes to about 100 bytes, so the operations of a large message are
+ * counted before decoding. */
 static bool has_too_many_ops(const struct service *s, struct slice msg)
 {
     enum { FIELDS = 4 };
@@ -321,8 +322,8 @@ static void txn_on_message(struct grpc_call *call, struct slice msg)
         txn_start(sc);
         return;
     }
-    /* 2 KiB of gzip can hold a Txn that takes 100 ms to decode. The barrier rejects an unknown caller
-     * at a read index, before that. */
+    /* 2 KiB of gzip can hold a Txn that takes 100 ms to decode. The barrier rejects an unknown
+     * caller at a read index, before decoding. */
     service_call_set_kind(sc, CORE_BARRIER);
     sc->on_reply = txn_on_caller_confirmed;
     service_call_read(sc);
@@ -356,7 +357,7 @@ static void range_start(struct grpc_call *call, struct slice msg, bool is_stream
     if (!is_stream) {
         open_empty_end(sc, &sc->range.range_end);
     } else {
-        mvcc_range_stream_normalize(&sc->range); /* traps of client-api 2.1.2 */
+        mvcc_range_stream_normalize(&sc->range); /* see the pitfalls in client-api 2.1.2 */
     }
     sc->read.range = &sc->range;
     sc->read.plan = &sc->plan;

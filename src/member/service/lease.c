@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/lease: etcdserverpb.Lease (client-api 2.3), and what other members ask about leases on
- * the peer port (peer-protocol 2.13).
+ * etcdserverpb.Lease (client-api 2.3), and the lease endpoints of the peer port (peer-protocol
+ * 2.13).
  *
- * What goes into the log is encoded anew: the id may be the server's choice.
+ * Proposals are always re-encoded, because the server may choose the lease ID.
  */
 #include "base/failpoint.h"
 #include "lease/lessor.h"
@@ -26,16 +26,16 @@ static void propose(struct grpc_call *call, uint32_t which, const struct buf *bo
     service_call_propose(sc); /* copies the body */
 }
 
-/* Fields 1 and 2 of all requests here. */
+/* Reads varint fields 1 and 2. */
 static int decode_two_varints(struct slice msg, uint64_t *one, uint64_t *two)
 {
     int err = service_varint_field(msg, 1, one);
     return err == 0 ? service_varint_field(msg, 2, two) : err;
 }
 
-/* ---- through the log ---- */
+/* ---- LeaseGrant and LeaseRevoke ---- */
 
-/* Positive, and not 0: that means none. */
+/* The ID is positive, because 0 means no lease. */
 int64_t service_new_lease_id(struct service *s)
 {
     uint64_t id = 0;
@@ -86,7 +86,7 @@ struct ttl_call {
     struct grpc_call *call;
     struct lease_forward *forward;
     int64_t id;
-    uint64_t auth_revision; /* when it was permitted */
+    uint64_t auth_revision; /* at the permission check */
     bool wants_keys;
 };
 
@@ -113,7 +113,7 @@ int service_check_lease_access(struct grpc_call *call, const struct lease_time *
     return err;
 }
 
-/* What was permitted before the leader was asked may not be any more. */
+/* Permissions may have changed while the lookup was in flight. */
 static int ttl_recheck_auth(struct service *s, const struct ttl_call *k)
 {
     struct auth_store *auth = core_auth(s->core);
@@ -181,14 +181,14 @@ static void ttl_on_cancel(struct grpc_call *call, int err)
     }
 }
 
-/* ---- LeaseKeepAlive: one renewal after the other, in order ---- */
+/* ---- LeaseKeepAlive: one renewal at a time, in order ---- */
 
 struct keep_alive {
     struct grpc_call *call;
-    struct lease_forward *forward; /* NULL: none under way */
+    struct lease_forward *forward; /* the renewal in flight, or NULL */
     struct require_leader leader;
     struct wire_header header;
-    struct auth_credentials caller; /* its bytes are the call's */
+    struct auth_credentials caller; /* borrowed from the call */
     int64_t id;
     bool is_half_closed;
 };
@@ -198,7 +198,7 @@ static struct keep_alive *keep_alive_of(struct grpc_call *call)
     return *(struct keep_alive **)grpc_call_user(call);
 }
 
-/* The stream is over: so is the question under way. */
+/* Frees the stream's state and cancels the renewal in flight. */
 static void keep_alive_end(struct keep_alive *k)
 {
     require_leader_remove(&k->leader);
@@ -224,7 +224,7 @@ static void keep_alive_on_start(struct grpc_call *call)
     service_on_start(call);
 }
 
-/* The next message may be delivered from inside, and end the call. */
+/* May deliver the next message synchronously, which may end the call. */
 static void keep_alive_next(struct keep_alive *k)
 {
     if (k->forward != NULL || !grpc_call_can_send(k->call)) {
@@ -268,7 +268,8 @@ static void keep_alive_on_message(struct grpc_call *call, struct slice msg)
     }
     grpc_call_pause(call);
     k->id = (int64_t)id;
-    k->header = service_header(s, core_rev(s->core)); /* not above the renewal's own revision */
+    /* taken first, so it is never newer than the renewal */
+    k->header = service_header(s, core_rev(s->core));
     service_caller_of(call, &k->caller);
     const struct lease_query q = {
         .id = k->id, .is_renewal = true, .caller = &k->caller, .call = call};
@@ -295,7 +296,7 @@ static void keep_alive_on_cancel(struct grpc_call *call, int err)
     keep_alive_end(k);
 }
 
-/* ---- pages ---- */
+/* ---- peer endpoints ---- */
 
 struct peer_lease_request {
     struct core_renewal renewal;
@@ -315,7 +316,7 @@ static void on_peer_lease_reply(struct core_request *r)
         bool is_timeout = r->err == ERR_RPC_TIMEOUT_WAIT_APPLIED;
         p->on_done(p->arg, is_timeout ? ERR_TIMED_OUT : r->err, &l);
     }
-    mem_free(p); /* a look has what it needs */
+    mem_free(p); /* the lookup has copied what it needs */
 }
 
 void service_peer_lease(struct service *s, int64_t id, bool is_renewal, bool wants_keys,

@@ -15,16 +15,15 @@ struct lease_forward {
     };
     struct service *service;
     struct lease_query q;
-    uint64_t deadline_ms; /* of asking the leader; 0: not begun */
+    uint64_t deadline_ms; /* for all attempts; 0 before the first */
     struct env_timer timer;
     void *peer_request;
     bool is_in_core;
-    bool is_in_lookup; /* lease_look has it */
-    struct service_lease
-        leader_response; /* what it has said, while this member's keys are looked for */
-    int auth_err;        /* why it is not permitted: told from the timer */
-    void (*on_done)(void *user, int err,
-                    const struct service_lease *response); /* NULL: cancelled */
+    bool is_in_lookup;                    /* lease_ttl_lookup is in flight */
+    struct service_lease leader_response; /* saved while the keys are read locally */
+    int auth_err;                         /* reported asynchronously, from the timer */
+    /* NULL once canceled */
+    void (*on_done)(void *user, int err, const struct service_lease *response);
     void *user;
 };
 
@@ -35,7 +34,7 @@ static struct env *env_of(const struct lease_forward *fwd)
     return driver_env(fwd->service->driver);
 }
 
-/* ---- the end ---- */
+/* ---- completion and retry ---- */
 
 static void release(struct lease_forward *fwd)
 {
@@ -69,7 +68,7 @@ static void retry_later(struct lease_forward *fwd)
     exec->ops->timer_start(exec, &fwd->timer, RETRY_DELAY_MS);
 }
 
-/* ---- here ---- */
+/* ---- local execution ---- */
 
 static void on_lookup_done(void *user, int err, const struct service_lease *response)
 {
@@ -130,7 +129,8 @@ static void on_keys_reply(struct core_request *r)
     }
 }
 
-/* Of them this member has as many as the leader, once it has caught up: they need not be sent. */
+/* After a read barrier, this member has the same keys as the leader, so the leader need not send
+ * them. */
 static void fetch_local_keys(struct lease_forward *fwd, const struct service_lease *leader)
 {
     fwd->leader_response = *leader;
@@ -140,10 +140,10 @@ static void fetch_local_keys(struct lease_forward *fwd, const struct service_lea
     driver_submit(fwd->service->driver, &fwd->req);
 }
 
-/* ---- the leader's answer ---- */
+/* ---- the leader's response ---- */
 
-/* LeaseKeepAliveResponse{2: id, 3: ttl}, LeaseTimeToLiveResponse{+ 4: granted}. ERR_MALFORMED: not
- * about this lease. */
+/* Decodes LeaseKeepAliveResponse{2: id, 3: ttl} or LeaseTimeToLiveResponse, which adds {4:
+ * granted}. Returns ERR_MALFORMED if it is invalid or about another lease. */
 static int response_decode(struct slice body, int64_t id, struct service_lease *out)
 {
     struct wire_scan s;
@@ -193,7 +193,7 @@ static void on_reply(void *user, const struct service_peer_response *r)
     }
 }
 
-/* ---- asking the leader ---- */
+/* ---- forwarding to the leader ---- */
 
 static void send_to_leader(struct lease_forward *fwd, const struct strv *urls, uint64_t timeout_ms)
 {
@@ -220,7 +220,7 @@ static void send_to_leader(struct lease_forward *fwd, const struct strv *urls, u
     buf_deinit(&inner);
 }
 
-/* As this member sees it; the leader does not ask again. */
+/* Checks against this member's applied state. The leader does not check again. */
 static int check_permissions(const struct lease_forward *fwd, uint64_t now_ms)
 {
     struct service *s = fwd->service;
@@ -269,7 +269,7 @@ static void attempt(struct lease_forward *fwd)
     }
 }
 
-/* ---- face ---- */
+/* ---- interface ---- */
 
 struct lease_forward *lease_forward_start(struct service *s, const struct lease_query *q,
                                           void (*on_done)(void *user, int err,
@@ -316,7 +316,7 @@ void lease_forwards_stop(struct service *s)
     LIST_FOREACH (&s->lease_forwards, n) {
         struct lease_forward *fwd = LIST_ENTRY(n, struct lease_forward, node);
         if (fwd->is_in_core || fwd->is_in_lookup) {
-            continue; /* answered by the core's own stop, or its job's end */
+            continue; /* completes when the core stops or the job ends */
         }
         cancel_peer_request(fwd);
         finish(fwd, ERR_RPC_STOPPED, NULL);

@@ -7,12 +7,12 @@ enum { INLINE_LEASES_MAX = 1000 };
 
 struct lease_lists {
     struct service *service;
-    struct list waiting;      /* for the next answer */
-    struct list serving;      /* for the one that is made */
-    struct env_job job;       /* while times is there */
-    struct lease_time *times; /* NULL: none is made */
+    struct list waiting;      /* calls that wait for the next job */
+    struct list serving;      /* calls that the running job will answer */
+    struct env_job job;       /* running while `times` is set */
+    struct lease_time *times; /* copy of the leases; NULL if no job runs */
     size_t count;
-    struct rcbuf *ids; /* what it makes: LeaseLeasesResponse without its header */
+    struct rcbuf *ids; /* the job's result: LeaseLeasesResponse without its header */
 };
 
 struct list_waiter {
@@ -48,7 +48,7 @@ static void respond(struct service *s, struct grpc_call *call, struct rcbuf *ids
     service_respond_rc(call, out, ids);
 }
 
-/* ---- of many ---- */
+/* ---- long lists ---- */
 
 static void start_job(struct lease_lists *lists);
 
@@ -93,13 +93,12 @@ static void start_job(struct lease_lists *lists)
     service_job_start(lists->service, &lists->job);
 }
 
-/* ---- the method ---- */
+/* ---- handler ---- */
 
-/* Who may not read a key of any lease gets no list at all, as in etcd. */
+/* As in etcd, the caller must be allowed to read all keys of all leases. */
 static int check_permissions(struct grpc_call *call, const struct lessor *l)
 {
-    int err = service_check_access(
-        call, SERVICE_ANY_USER); /* before any work that grows with the leases */
+    int err = service_check_access(call, SERVICE_ANY_USER); /* before any O(leases) work */
     if (err != 0 || service_check_access(call, SERVICE_ROOT) == 0) {
         return err;
     }
@@ -153,7 +152,7 @@ void lease_list_on_cancel(struct grpc_call *call, int err)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void lease_lists_create(struct service *s)
 {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/lease_ttl: a lease as this member knows it, with its keys if they are wanted.
+ * Looks up the TTL of a lease on this member, and optionally its keys.
  *
- * A lease may have a million keys: then the work lane writes the answer, out of a copy of them as they
- * were when it was asked for.
+ * A lease may have a million keys. A long list is encoded on the worker pool, from a copy taken at
+ * the time of the request.
  */
 #include "lease/lessor.h"
 #include "service/internal.h"
@@ -20,7 +20,7 @@ struct ttl_lookup {
     void *user;
 };
 
-/* As the field of LeaseTimeToLiveResponse; present, whatever their length. */
+/* Encodes field 5 of LeaseTimeToLiveResponse. Empty keys are included. */
 static struct rcbuf *keys_encode(struct lease_copy *keys)
 {
     struct buf out = BUF_INIT;

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/lock: Lock and Campaign: a key of one's own under a prefix, and waiting until it is the
- * oldest there (client-api 2.7).
+ * Lock and Campaign: create a key under a prefix, then wait until it is the oldest key there
+ * (client-api 2.7).
  *
- *     grant -> ACQUIRE -> [BEFORE -> WAIT]* -> OWN (Lock) -> answer
- *                    \-> PROCLAIM -> BEFORE      (Campaign: the key was there with another value)
+ *     GRANT -> ACQUIRE -> [FIND_PREDECESSOR -> WAIT]* -> VERIFY (Lock only) -> respond
+ *                     \-> PROCLAIM -> FIND_PREDECESSOR  (Campaign; key has another value)
  *
- * Each waits for the youngest key that is older than its own, so that a key that goes wakes one.
- * Whose client goes while it waits takes its key away.  A client that goes during ACQUIRE does too,
- * if it made the key; etcd leaves that one to the end of its lease.
+ * Each call watches only the newest key that is older than its own, so a deletion wakes one waiter.
+ * If the client disconnects while waiting, its key is deleted. The same happens during ACQUIRE if
+ * this call created the key, whereas etcd keeps that key until its lease expires.
  */
 #include <inttypes.h>
 
@@ -19,7 +19,7 @@ enum lock_step {
     STEP_GRANT,
     STEP_ACQUIRE,
     STEP_PROCLAIM,
-    STEP_RESIGN, /* err is why */
+    STEP_RESIGN, /* then fails with session.err */
     STEP_FIND_PREDECESSOR,
     STEP_WAIT,
     STEP_VERIFY,
@@ -32,7 +32,7 @@ static bool is_lock(const struct session *session)
     return session->ops == &lock_ops;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void respond(struct session *session)
 {
@@ -133,7 +133,7 @@ static void resign(struct session *session, int err)
     session_txn(session, t);
 }
 
-/* ---- what comes of them ---- */
+/* ---- results ---- */
 
 static const struct wire_range_resp *range_at(const struct session_result *result, size_t i)
 {

@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/login: Authenticate, UserAdd and UserChangePassword (client-api 2.6.2): what needs
- * bcrypt.
+ * Authenticate, UserAdd and UserChangePassword: the Auth methods that need bcrypt (client-api
+ * 2.6.2).
  *
- * Problem     bcrypt takes tens of milliseconds: not on the core's thread, and not so often at once
- *             that cold reads and snapshots wait behind it.  No password may stand in the log.
- * Design      The hash, or the check, is a job of the work lane; then the request is proposed with
- *             the hash in base64, or a login without any password.
+ * bcrypt takes tens of milliseconds, so it runs on the worker pool. At most LOGIN_JOBS_MAX jobs run
+ * at once, so that they do not delay uncached reads and snapshots. Other jobs wait in login_queue.h
+ * or fail with TOO_MANY_REQUESTS. No password reaches the Raft log: a proposal carries the hash in
+ * base64, and a login carries neither.
  *
- *                 Authenticate:  barrier -> [bcrypt, unless just verified] -> proposal -> [JWT] -> token
- *                                   ^-------- users or roles have changed meanwhile --+
- *                 UserAdd, ...:  [barrier, if not root] -> [bcrypt] -> proposal -> answer
+ *     Authenticate:  barrier -> [bcrypt, unless cached] -> proposal -> [JWT] -> token
+ *                                ^-- users or roles changed meanwhile --+
+ *     UserAdd, ...:  [barrier, if not root] -> [bcrypt] -> proposal -> response
  *
- * A JWT is signed by this member when its login is applied; a simple token comes out of the applied
+ * This member signs a JWT after the login is applied. A simple token is the result of applying the
  * entry.
- * Ownership   A struct login lives until its answer, or, when the client has gone, until the job or
- *             the core gives it back. Passwords are wiped with it.
- * Limits      LOGIN_JOBS_MAX at once; the others wait in login_queue.h or get TOO_MANY_REQUESTS.
+ *
+ * A struct login lives until its response. If the client disconnects, it lives until its job or
+ * core request completes. The password is wiped when it is freed.
  */
 #include "auth/password.h"
 #include "base/base64.h"
@@ -34,7 +34,7 @@ enum login_work { LOGIN_VERIFY, LOGIN_HASH, LOGIN_SIGN };
 
 struct logins {
     struct service *service;
-    struct env_timer tick; /* of the tokens */
+    struct env_timer tick; /* expires tokens */
     struct password_cache cache;
     struct login_queue queue;
     struct env_timer retry; /* runs while logins wait for their rate limit */
@@ -49,38 +49,38 @@ struct login {
     union {
         struct core_request req;
         struct core_proposal proposal;
-        struct core_read read; /* BARRIER */
+        struct core_read read; /* CORE_BARRIER */
     };
     struct service *service;
-    struct grpc_call *call; /* NULL: the client has gone */
+    struct grpc_call *call; /* NULL after the client has disconnected */
     enum login_work work;
     bool is_in_core;
     struct buf name;
     struct buf password;
-    struct buf options; /* UserAdd: as they will stand in the entry */
+    struct buf options; /* UserAdd options, encoded for the log entry */
     bool has_options;
     bool needs_hash;
-    uint32_t entry_field;   /* of the proposal */
-    uint64_t auth_revision; /* of auth, when the password was looked at */
-    struct buf hash;        /* of the user, to be compared with; made, to be stored */
-    struct buf client_hash; /* in place of a hash: as the client has encoded it */
+    uint32_t entry_field;   /* WIRE_INTERNAL_*; 0 for Authenticate */
+    uint64_t auth_revision; /* when the stored hash was read */
+    struct buf hash;        /* the stored hash to verify, or the new hash to store */
+    struct buf client_hash; /* encoded hash that the client sent instead of a password */
     uint8_t salt[AUTH_SALT_BYTES];
     unsigned cost;
     const struct auth_tokens *tokens;
     int64_t wall_ms;
     struct buf response;
     bool is_password_valid;
-    int err; /* of the job */
+    int err; /* result of the job */
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static struct login **login_of(struct grpc_call *call)
 {
     return grpc_call_user(call);
 }
 
-/* The compiler may not leave it out. */
+/* Uses volatile so that the compiler cannot drop the writes. */
 static void wipe(struct buf *b)
 {
     volatile uint8_t *p = b->data;
@@ -134,7 +134,7 @@ static struct env *env_of(const struct login *l)
     return driver_env(l->service->driver);
 }
 
-/* ---- jobs: a few at a time ---- */
+/* ---- worker jobs ---- */
 
 static void handle_job_result(struct login *l);
 static void propose_login(struct login *l);
@@ -184,8 +184,8 @@ static void job_done(struct env_job *job)
     service_job_end(s);
 }
 
-/* The cache of verified passwords is consulted only when a login leaves the queue. Otherwise a client
- * could test passwords at line rate: the right one would return at once, wrong ones would queue. */
+/* The password cache is consulted only when a login leaves the queue. Otherwise a client could test
+ * passwords at line rate: the right one would return at once, and wrong ones would queue. */
 static void job_start(struct login *l, uint64_t now_ms)
 {
     struct logins *logins = l->service->logins;
@@ -243,7 +243,7 @@ static void enqueue_job(struct login *l, enum login_work kind)
     jobs_start(logins);
 }
 
-/* ---- the core ---- */
+/* ---- core requests ---- */
 
 static void core_request_begin(struct login *l, enum core_kind kind)
 {
@@ -255,7 +255,8 @@ static void core_request_begin(struct login *l, enum core_kind kind)
 
 static void issue_token(struct login *l);
 
-/* A fenced member cannot propose, but `snapshot save` needs a token. Only this member knows the token. */
+/* A fenced member cannot propose, but `snapshot save` needs a token. Only this member knows the
+ * token. */
 static void login_locally(struct login *l, struct slice prefix)
 {
     struct core *core = l->service->core;
@@ -274,7 +275,8 @@ static void login_locally(struct login *l, struct slice prefix)
     }
 }
 
-/* InternalAuthenticateRequest{1: name, 3: random part of a simple token}; in nobody's name. */
+/* Proposes InternalAuthenticateRequest{1: name, 3: random part of a simple token}, without a user
+ * name in the header. */
 static void propose_login(struct login *l)
 {
     struct auth_tokens *tokens = auth_store_tokens(core_auth(l->service->core));
@@ -299,8 +301,8 @@ static void propose_login(struct login *l)
     buf_deinit(&prefix);
 }
 
-/* AuthUserAddRequest{1: name, 3: options, 4: hash}, AuthUserChangePasswordRequest{1: name, 3: hash}
- */
+/* Proposes AuthUserAddRequest{1: name, 3: options, 4: hash} or AuthUserChangePasswordRequest{1:
+ * name, 3: hash}. */
 static void propose_password(struct login *l)
 {
     struct buf body = BUF_INIT, text = BUF_INIT;
@@ -372,13 +374,13 @@ static void issue_token(struct login *l)
 static void login_applied(struct login *l)
 {
     if (auth_revision(core_auth(l->service->core)) != l->auth_revision) {
-        check_password(l); /* the user may have another password by now, or be gone */
+        check_password(l); /* the password may have changed, or the user may be deleted */
     } else {
         issue_token(l);
     }
 }
 
-/* ---- what comes back ---- */
+/* ---- completions ---- */
 
 static void token_signed(struct login *l)
 {
@@ -448,7 +450,7 @@ void login_on_cancel(struct grpc_call *call, int err)
 /* ---- requests ---- */
 
 struct password_req {
-    struct slice text[5]; /* by field */
+    struct slice text[5]; /* by field number */
     bool no_password;
     bool has_options;
 };
@@ -465,7 +467,7 @@ static int options_decode(struct password_req *r, struct slice in)
     return s.err;
 }
 
-/* All fields are texts but the options, field 3 of UserAdd. */
+/* All fields are strings except `options_field`, which is 3 for UserAdd and 0 otherwise. */
 static int req_decode(struct slice msg, uint32_t options_field, struct password_req *out)
 {
     struct password_req r = {{SLICE_NULL}, false, false};
@@ -550,14 +552,14 @@ void user_add_on_message(struct grpc_call *call, struct slice msg)
     l->has_options = r.has_options;
     wire_append_u64(&l->options, 1, r.no_password);
     buf_append_slice(&l->name, r.text[1]);
-    l->needs_hash = !r.no_password; /* otherwise whatever was given stays out of the log */
+    l->needs_hash = !r.no_password; /* otherwise a given password is discarded */
     if (l->needs_hash) {
         buf_append_slice(&l->password, r.text[2]);
     }
     set_password(l, false);
 }
 
-/* Without a password the client's own hash is taken, as etcd does. */
+/* As in etcd, the client's own hash is used if the password is empty. */
 void change_password_on_message(struct grpc_call *call, struct slice msg)
 {
     struct password_req r;
@@ -578,7 +580,7 @@ void change_password_on_message(struct grpc_call *call, struct slice msg)
     set_password(l, false);
 }
 
-/* ---- all ---- */
+/* ---- module lifecycle ---- */
 
 static void on_tick(struct env_timer *t)
 {

@@ -20,8 +20,8 @@ struct login_client {
     struct list conns;
     uint64_t id;
     size_t count;
-    uint64_t retry_ms;                        /* connections with a failed login wait until then */
-    uint64_t account_retry_ms[ACCOUNT_SLOTS]; /* logins to these accounts, too; at most retry_ms */
+    uint64_t retry_ms; /* connections with a failed login wait until this time */
+    uint64_t account_retry_ms[ACCOUNT_SLOTS]; /* the same per account; at most retry_ms */
     bool is_running;
 };
 

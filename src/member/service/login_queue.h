@@ -1,21 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/login_queue: schedules password hashing fairly and rate-limits it per client.
+ * Queue that schedules password hashing fairly and rate-limits it per client.
  *
- * Problem     One bcrypt run takes tens of milliseconds, and anyone who can connect can request one.
- * Design      Two-level round robin: over clients (an address, or a verified name at it), and within a
- *             client over its connections. A client runs one job at a time. Connections whose last
- *             login failed are served after the client's other connections, and no sooner than
- *             LOGIN_RETRY_MS after the client's last failure. On any connection, a login also waits
- *             that long after the client's last failure for the same account, so reconnecting does
- *             not help. Other accounts are not delayed. When the queue is full, the newest job of
- *             the longest connection of the longest client is evicted.
- * Invariants  Each count equals the number of waiting jobs below it. A connection is listed only while
- *             it has waiting jobs.
- * Ownership   Jobs are embedded in the caller's state. The queue allocates the rest.
- * Thread      main loop.
- * Limits      LOGIN_WAITING_MAX, which also bounds the linear searches.
- * See         test/unit/service/login_queue_test.c.
+ * One bcrypt run takes tens of milliseconds, and any client that can connect can request one. The
+ * queue is a two-level round robin: over clients (an address, or a verified name at an address),
+ * and within a client over its connections. A client runs one job at a time.
+ *
+ * Connections whose last login failed are served after the client's other connections, and no
+ * sooner than LOGIN_RETRY_MS after the client's last failure. On any connection, a login also waits
+ * that long after the client's last failure for the same account, so reconnecting does not help.
+ * Other accounts are not delayed.
+ *
+ * The queue holds LOGIN_WAITING_MAX jobs, which also bounds its linear searches. When it is full,
+ * it finds the client with the most jobs and evicts the newest job of that client's busiest
+ * connection. Jobs are embedded in the caller's state.
+ *
+ * Invariants:
+ * - Each count equals the number of waiting jobs below it.
+ * - A connection is listed only while it has waiting jobs.
+ *
+ * Thread: main. Tests: test/unit/service/login_queue_test.c.
  */
 #ifndef SERVICE_LOGIN_QUEUE_H
 #define SERVICE_LOGIN_QUEUE_H
@@ -31,13 +35,13 @@ struct login_conn;
 
 struct login_job {
     struct list_node node;
-    struct login_conn *conn;     /* not NULL: waiting */
-    struct login_client *client; /* not NULL: waiting or running */
+    struct login_conn *conn;     /* set while the job is waiting */
+    struct login_client *client; /* set while the job is waiting or running */
     uint32_t account;
 };
 
 struct login_queue {
-    struct list clients; /* the next to be served first */
+    struct list clients; /* in round-robin order */
     size_t count;        /* waiting jobs */
 };
 
@@ -48,11 +52,13 @@ struct login_source {
     bool has_failed;  /* the last login on this connection had a wrong password */
 };
 
+/* Initializes an empty queue. */
 void login_queue_init(struct login_queue *q);
-/* No job may be waiting or running. */
+/* Frees the queue. No job may be waiting or running. */
 void login_queue_deinit(struct login_queue *q);
 
-/* Adds a job. Returns the job that was evicted to make room, which may be `job` itself, or NULL. */
+/* Adds a job. If the queue was full, returns the evicted job, which may be `job` itself. Otherwise
+ * returns NULL. */
 struct login_job *login_queue_push(struct login_queue *q, struct login_job *job,
                                    struct login_source source);
 /* Removes a waiting job. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/maintenance: etcdserverpb.Maintenance (client-api 2.5), but for Snapshot (snapshot.c).
+ * etcdserverpb.Maintenance (client-api 2.5). Snapshot is in snapshot.c, and MoveLeader and
+ * Downgrade are in maintenance_cluster.c.
  */
 
 #include "service/internal.h"
@@ -27,7 +28,8 @@ enum status_field {
     STATUS_DOWNGRADE = 13,
 };
 
-/* The text form of an AlarmMember: what is zero is left out, an unknown type is a number. */
+/* Formats an AlarmMember in protobuf text format. Zero fields are omitted, and an unknown type is
+ * printed as a number. */
 static void alarm_text(struct schema_alarm alarm, struct buf *out)
 {
     static const char *const names[] = {"NONE", "NOSPACE", "CORRUPT"};
@@ -67,19 +69,20 @@ static void status_errors(struct service *s, const struct core_status *st, struc
         struct buf text = BUF_INIT;
         alarm_text(apply_alarm_at(a, i), &text);
         if (st->level >= COMPAT_3_7 && text.len > 0) {
-            text.len--; /* each release writes a message in its own way */
+            text.len--; /* etcd 3.7 prints no trailing space */
         }
         wire_append_bytes(out, STATUS_ERRORS, buf_slice(&text));
         buf_deinit(&text);
     }
 }
 
-/* What 3.6 added. */
+/* Appends the fields that etcd 3.6 added. */
 static void status_since_3_6(struct service *s, const struct core_status *st, struct buf *out)
 {
     struct schema_downgrade job = core_downgrade(s->core);
     struct buf info = BUF_INIT;
-    wire_append_u64(out, STATUS_QUOTA, (uint64_t)st->quota); /* negative: none, as it was given */
+    /* as configured; negative means no quota */
+    wire_append_u64(out, STATUS_QUOTA, (uint64_t)st->quota);
     wire_append_u64(&info, 1, job.enabled);
     wire_append_bytes(&info, 2, slice_cstr(job.target));
     wire_append_message(out, STATUS_DOWNGRADE, buf_slice(&info));
@@ -167,7 +170,8 @@ struct alarm_req {
     uint64_t type;
 };
 
-/* Unknown actions end etcd, unknown types end 3.5 (client-api 8.1): refused here. */
+/* Rejects unknown actions, which crash etcd, and unknown types, which crash etcd 3.5 (client-api
+ * 8.1). */
 static int alarm_parse(const struct service *s, struct slice msg, struct alarm_req *a)
 {
     int err = service_varint_field(msg, 1, &a->action);
@@ -180,12 +184,12 @@ static int alarm_parse(const struct service *s, struct slice msg, struct alarm_r
     if (err != 0) {
         return err;
     }
-    /* Enums are cut to 32 bits. */
+    /* Protobuf truncates enums to 32 bits. */
     if ((uint32_t)a->action > ALARM_ACTION_MAX) {
         return ERR_RPC_ALARM_ACTION;
     }
     bool is_known = (uint32_t)a->type <= SCHEMA_ALARM_CORRUPT;
-    /* The cluster's version: below 3.6 other members may be of 3.5. */
+    /* Below cluster version 3.6, other members may run etcd 3.5. */
     bool accepts_any_type =
         service_rules(s)->accepts_unknown_alarm &&
         semver_compare(core_cluster_version(s->core), (struct semver){3, 6, 0}) >= 0;
@@ -209,7 +213,7 @@ static void alarm_on_message(struct grpc_call *call, struct slice msg)
     if (!service_authorize(call, a.action == ALARM_GET ? SERVICE_ANY_USER : SERVICE_ROOT)) {
         return;
     }
-    /* Encoded anew, as etcd does: see kv.c. */
+    /* Re-encoded as in etcd; see kv.c. */
     struct buf body = BUF_INIT;
     wire_append_u64(&body, 1, a.action);
     wire_append_u64(&body, 2, a.member_id);
@@ -240,9 +244,9 @@ static void defrag_on_message(struct grpc_call *call, struct slice msg)
     if (!service_authorize_root_raw(call)) {
         return;
     }
-    /* No header, as etcd. */
+    /* As in etcd, the response has no header. */
     struct service_call *sc = service_call_begin(service_of(call), call, CORE_DEFRAG, defrag_done);
-    sc->owner = sc->service; /* Health is told also when the client has gone */
+    sc->owner = sc->service; /* the health status must be restored even after a disconnect */
     health_on_defrag(sc->service, true);
     service_call_submit(sc);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/maintenance_cluster: Maintenance.MoveLeader and Maintenance.Downgrade (client-api 2.5.2).
+ * The Maintenance methods that act on the whole cluster: MoveLeader and Downgrade (client-api
+ * 2.5.2).
  */
 #include <stdio.h>
 
@@ -15,7 +16,7 @@ static struct service *service_of(struct grpc_call *call)
 
 /* ---- MoveLeader ---- */
 
-/* 0: go on with the core; 1: it leads already. */
+/* Returns 0 if a transfer is needed, 1 if the target is already the leader, or an error. */
 static int move_check(const struct service *s, uint64_t target)
 {
     struct core_status st;
@@ -48,7 +49,7 @@ void move_leader_on_message(struct grpc_call *call, struct slice msg)
     } else if (err == 1) {
         grpc_call_finish_unary(call, SLICE_NULL);
     } else {
-        /* No header, as etcd. */
+        /* As in etcd, the response has no header. */
         struct service_call *sc =
             service_call_begin(s, call, CORE_TRANSFER_LEADER, service_respond_empty);
         sc->transfer.member_id = target;
@@ -60,13 +61,14 @@ void move_leader_on_message(struct grpc_call *call, struct slice msg)
 
 enum downgrade_action { DOWNGRADE_VALIDATE = 0, DOWNGRADE_ENABLE = 1, DOWNGRADE_CANCEL = 2 };
 
-/* sc->number: action above, target's minor below (major is 3). */
+/* Packs sc->method_data: the action in the high 32 bits, and the target's minor version in the low
+ * ones. The major version is 3. */
 static uint64_t pack_downgrade(enum downgrade_action action, struct semver target)
 {
     return (uint64_t)action << 32 | target.minor;
 }
 
-/* The cluster's version, in the form of this member's level, as field 2. */
+/* Appends the cluster version as field 2. Since 3.6 it has no patch number. */
 static void append_cluster_version(const struct service *s, struct buf *out)
 {
     struct semver v = core_cluster_version(s->core);
@@ -89,7 +91,7 @@ static void downgrade_respond(struct service_call *sc)
     service_respond(sc);
 }
 
-/* Through the log: DowngradeInfoSetRequest{1: enabled, 2: version}. */
+/* Proposes DowngradeInfoSetRequest{1: enabled, 2: version}. */
 static void downgrade_propose(struct service_call *sc, bool is_enabled)
 {
     struct buf body = BUF_INIT;
@@ -109,7 +111,7 @@ static void downgrade_propose(struct service_call *sc, bool is_enabled)
     buf_deinit(&body);
 }
 
-/* The state is that of a linearizable point now. */
+/* Runs after a read barrier, so the state is current. */
 static void downgrade_decide(struct service_call *sc)
 {
     struct service *s = sc->service;
@@ -124,7 +126,7 @@ static void downgrade_decide(struct service_call *sc)
             downgrade_propose(sc, false);
             return;
         }
-        /* From 3.6 on etcd says this in its log only. */
+        /* Since 3.6, etcd only logs this error. */
         log_warn("failed to cancel downgrade", LOG_ERR(ERR_RPC_DOWNGRADE_NONE));
         sc->req.err = core_compat_version(s->core) < COMPAT_3_6 ? ERR_RPC_DOWNGRADE_NONE : 0;
         downgrade_respond(sc);
@@ -139,7 +141,7 @@ static void downgrade_decide(struct service_call *sc)
     }
 }
 
-/* What can be said without asking the cluster. */
+/* Checks that need only local state. */
 static int downgrade_check(const struct service *s, uint64_t action, struct slice version,
                            struct semver *out)
 {

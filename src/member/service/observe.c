@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/observe: Election.Observe: the leader's values as they come, and those of the next ones
- * (client-api 2.7).
+ * Election.Observe: streams the values of the current leader and of its successors (client-api
+ * 2.7).
  *
- *     FIRST: read the oldest key -> send it -> KEY: its puts are sent, its deletion -> FIRST
- *         \- none: NEXT: the first put under the prefix is sent -> KEY
+ *     FIRST: read the oldest key and send it -> KEY; if there is none -> NEXT
+ *     NEXT:  send the first put under the prefix -> KEY
+ *     KEY:   send each put of that key; on its deletion -> FIRST
  *
- * As in etcd an error ends the stream with OK.
+ * As in etcd, an error ends the stream with status OK.
  */
 #include "service/election_req.h"
 #include "service/session.h"
@@ -16,7 +17,7 @@ enum observe_step { OBSERVE_FIRST, OBSERVE_NEXT, OBSERVE_KEY };
 
 enum { EVENT_TYPE = 1, EVENT_KV = 2 };
 
-/* LeaderResponse{1: header, 2: kv} */
+/* Sends LeaderResponse{1: header, 2: kv}. */
 static void send_leader(struct session *session, int64_t rev, struct slice kv)
 {
     struct wire_header h = service_header(session->service, rev);
@@ -91,7 +92,8 @@ static void on_wake(struct session *session, int err)
     }
 }
 
-/* The Event behind its tag and length, as the hub shares it: true for a put. */
+/* Extracts the KeyValue from a shared event, which includes its tag and length. Returns true for a
+ * put. */
 static bool event_decode(const struct rcbuf *event, struct slice *kv)
 {
     struct wire_scan outer, s;

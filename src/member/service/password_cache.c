@@ -10,7 +10,7 @@ static void hash_u64(struct sha256 *s, uint64_t n)
     sha256_update(s, bytes, sizeof(bytes));
 }
 
-/* With its length: what follows cannot be mistaken for a part of it. */
+/* The length prefix keeps the field boundaries unambiguous. */
 static void hash_string(struct sha256 *s, struct slice text)
 {
     hash_u64(s, text.len);

@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/password_cache: passwords that were right a moment ago.  Private to service.
+ * Cache of recently verified passwords. Private to service.
  *
- * Problem     bcrypt takes tens of milliseconds of a core, on purpose; clients that come and go log
- *             in with the same password again and again.
- * Design      A bounded set of keyed digests over user, hash, auth revision and password: what the
- *             set has was checked with bcrypt under this revision. Any change of users or roles
- *             makes all of it stale. The key never leaves the process; no password is kept.
- * Limits      PASSWORD_CACHE_MAX; the oldest gives way.
- * Thread      main loop.
+ * bcrypt takes tens of milliseconds by design, and short-lived clients log in with the same
+ * password repeatedly. The cache stores keyed digests of user name, password hash, auth revision
+ * and password, so any change to users or roles invalidates all entries. It stores no password, and
+ * its key never leaves the process. When it is full, the oldest entry is replaced.
+ *
+ * Thread: main.
  */
 #ifndef SERVICE_PASSWORD_CACHE_H
 #define SERVICE_PASSWORD_CACHE_H
@@ -22,21 +21,23 @@
 enum { PASSWORD_CACHE_MAX = 256, PASSWORD_CACHE_KEY_BYTES = 32 };
 
 struct password_cache {
-    uint8_t key[PASSWORD_CACHE_KEY_BYTES]; /* random, set by the owner */
+    uint8_t key[PASSWORD_CACHE_KEY_BYTES]; /* random; set by the owner */
     uint8_t digests[PASSWORD_CACHE_MAX][SHA256_BYTES];
     size_t count;
-    size_t next; /* where the next one goes */
+    size_t next; /* slot for the next entry */
 };
 
 struct password_cache_entry {
     struct slice user;
     struct slice hash;
     struct slice password;
-    uint64_t revision; /* of auth */
+    uint64_t revision; /* auth revision */
 };
 
+/* Returns true if exactly this login was verified before. */
 bool password_cache_contains(const struct password_cache *cache,
                              const struct password_cache_entry *entry);
+/* Records a login that bcrypt has verified. */
 void password_cache_add(struct password_cache *cache, const struct password_cache_entry *entry);
 
 #endif

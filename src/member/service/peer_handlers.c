@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/peer_handlers: what other members ask on the peer port, but for raft's own: members, version,
- * promotion, hashes, the downgrade job (peer-protocol 2.13).
+ * Logic of the peer HTTP endpoints for members, version, promotion, hashes and downgrade
+ * (peer-protocol 2.13).
  */
 #include "service/internal.h"
 
@@ -66,7 +66,8 @@ struct hash_request {
     void *arg;
 };
 
-/* Whoever asks here compares: a leader that is an etcd would raise CORRUPT for a healthy member. */
+/* The peer compares this hash with its own. An etcd leader would raise CORRUPT for a healthy member
+ * if it received a hash that depends on compaction progress. */
 static void on_hash(struct core_request *r)
 {
     struct hash_request *p = container_of(r, struct hash_request, hash.req);

@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/promote: a learner becomes a voter: asked of the own core, and of the leader over its
- * peer port when this member does not lead (peer-protocol 2.13).
+ * Promotes a learner to a voter. The request goes to the local core, and is forwarded to the
+ * leader's peer port if this member is not the leader (peer-protocol 2.13).
  *
- *     own core --NOT_LEADER--> ask the leader --no use--> pause --> ask again   until T is over
+ *     local core --NOT_LEADER--> leader --failure--> pause, retry until the request timeout
  *
- * The core's request has no end of its own; one that was given up by the client lives until its
- * reply.
+ * A promotion that is canceled while the core has its request lives until the core replies.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -21,11 +20,12 @@ struct promotion {
     struct service *service;
     uint64_t id;
     struct buf token;
-    uint64_t deadline_ms; /* of the asking */
+    uint64_t deadline_ms; /* for forwarding */
     struct env_timer timer;
     void *peer_request;
     bool is_in_core;
-    void (*on_done)(void *user, int err, const struct membership *members); /* NULL: cancelled */
+    /* NULL once canceled */
+    void (*on_done)(void *user, int err, const struct membership *members);
     void *user;
 };
 
@@ -75,8 +75,7 @@ static void on_reply(void *user, const struct service_peer_response *r)
     }
 }
 
-/* The leader's URLs; NULL: nobody leads, or it is this member (again): its core answers next time.
- */
+/* Returns the leader's peer URLs, or NULL if there is no leader or this member is the leader. */
 static const struct strv *leader_urls(const struct promotion *p)
 {
     struct core_status st;
@@ -170,7 +169,7 @@ void promotions_stop(struct service *s)
     LIST_FOREACH (&s->promotions, n) {
         struct promotion *p = LIST_ENTRY(n, struct promotion, node);
         if (p->is_in_core) {
-            continue; /* answered by the core's own stop */
+            continue; /* completes when the core stops */
         }
         if (p->peer_request != NULL) {
             peers->cancel(peers->arg, p->peer_request);

@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/range: carrying out range plans: at once when small, else as a source that HTTP/2 pulls.
+ * Sends the results of range plans: at once if they are small, otherwise through a source that
+ * HTTP/2 pulls.
  *
- * Design      A plan knows its length before the first byte. Warm records are copied from the tail
- *             or the page cache into what HTTP/2 sends; at a cold one the next piece of the plan
- *             goes to a work thread (mvcc_fragment), the stream waits, everything else goes on.
+ * A plan knows its length before the first byte. Cached records are copied from the write buffer or
+ * the page cache into the HTTP/2 output. At an uncached record, the next slice of the plan is read
+ * on the worker pool (mvcc_fragment), and only this stream waits. A slice that hits a missing page
+ * is retried until another member has supplied the records.
  *
- *               source: [header bytes][plan_next ... ERR_COLD -> slice job -> its bytes ...]
+ *     source: [header][mvcc_plan_next ... ERR_COLD -> slice job -> its bytes ...]
  *
- *             RangeStream is the same source, cut into messages by mvcc_plan_chunk.  A piece with a page
- *             that the disk has lost is read again until another member has sent its records.
- * Limits      LIMIT_PLAN_CHUNK_BYTES a slice, which counts as what the client does not take
- *             (http/client_quota.h): the first ones are small, so that very many answers of which a byte is
- *             taken cost little; LIMIT_PLAN_PIN_MS without progress: the stream is reset, so that a
- *             reader that sleeps cannot hold back compaction for ever.
+ * RangeStream uses the same source, split into messages by mvcc_plan_chunk.
+ *
+ * Slices grow up to LIMIT_PLAN_CHUNK_BYTES and count against the client's quota of unsent bytes
+ * (http/client_quota.h). The first ones are small, so that many barely read responses cost little.
+ * A stream that makes no progress for LIMIT_PLAN_PIN_MS is reset, so that a stalled reader cannot
+ * block compaction.
  */
 #include "base/bytes.h"
 #include "base/failpoint.h"
@@ -27,38 +29,39 @@ struct range_source {
     struct grpc_source source;
     struct service_call *sc;
     struct grpc_call *call; /* NULL once closed */
-    struct buf head;        /* header, and what was written before a cold page was met */
+    struct buf head;        /* the header, and the output before the first uncached page */
     size_t head_offset;
-    bool is_kvs_done; /* RangeStream: this chunk's kvs are out */
+    bool is_kvs_done; /* all key-value pairs of this message are written */
     uint8_t trailer[MVCC_TRAILER_MAX];
     size_t trailer_len;
     size_t trailer_offset;
-    struct mvcc_fragment *slice; /* read or being read */
+    struct mvcc_fragment *slice; /* in flight or ready to send */
     size_t slice_offset;
-    size_t slice_max; /* of the next one */
-    size_t charged;   /* of the slice, in the client's share */
+    size_t slice_max; /* byte limit of the next slice */
+    size_t charged;   /* bytes charged to the client's quota */
     struct backend_view *view;
     struct env_job job;
     struct env_timer pin_timer;
     struct env_timer retry_timer;
-    unsigned attempts; /* of this slice */
-    int job_err;       /* ERR_AGAIN: it is read again */
+    unsigned attempts; /* to read this slice */
+    int job_err;       /* ERR_AGAIN while a retry is pending */
     bool is_reading;
-    bool has_source;    /* grpc has it, close will follow */
-    bool is_plan_ended; /* the plan is given back */
-    bool is_last;       /* RangeStream: the chunk under way is the last */
+    bool has_source; /* gRPC holds the source and will call close */
+    bool is_plan_ended;
+    bool is_last; /* RangeStream: the current chunk is the last */
 };
 
-/* ---- cold pieces ---- */
+/* ---- uncached slices ---- */
 
-/* While the call is there. */
+/* The call must still be open. */
 static void quota_release(struct range_source *rs)
 {
     client_quota_release(grpc_call_quota(rs->call), CLIENT_QUOTA_UNSENT_BYTES, rs->charged);
     rs->charged = 0;
 }
 
-/* False: the client has begun more than it takes. */
+/* Charges the next slice to the client's quota, falling back to the smallest size. Returns false if
+ * the quota is exceeded. */
 static bool quota_acquire(struct range_source *rs)
 {
     struct client_quota *share = grpc_call_quota(rs->call);
@@ -107,7 +110,7 @@ static void slice_done(struct env_job *job)
     backend_view_unpin(rs->view);
     rs->view = NULL;
     if (rs->call == NULL) {
-        ensure(!rs->has_source); /* closed with the call that is gone */
+        ensure(!rs->has_source); /* it was closed with the call */
         range_source_free(rs);
     } else if (driver_waits_for_page(s->driver, rs->job_err, rs->attempts++)) {
         struct env_exec *exec = driver_env(s->driver)->exec;
@@ -172,7 +175,7 @@ static void pull_slice(struct range_source *rs, struct mvcc_sink *out)
     }
 }
 
-/* 0: go on; ERR_AGAIN: a job reads. */
+/* Returns ERR_AGAIN if a slice job was started. */
 static int pull_plan(struct range_source *rs, struct mvcc_sink *out)
 {
     while (!rs->is_kvs_done && out->len < out->cap) {
@@ -198,14 +201,15 @@ static void pin_timer_restart(struct range_source *rs)
     exec->ops->timer_start(exec, &rs->pin_timer, LIMIT_PLAN_PIN_MS);
 }
 
-/* The reader was too slow: the revision is given free now, and the stream ends. */
+/* The reader is too slow. Releases the pinned revision and ends the stream. */
 static void on_pin_timer(struct env_timer *t)
 {
     struct range_source *rs = container_of(t, struct range_source, pin_timer);
     if (!rs->is_plan_ended) {
         rs->is_plan_ended = true;
         mvcc_plan_end(&rs->sc->plan);
-        if (rs->call != NULL && rs->has_source) { /* which is not pulled where there is no window */
+        /* without flow control window, no pull would notice */
+        if (rs->call != NULL && rs->has_source) {
             grpc_call_expire(rs->call);
         }
     }
@@ -259,7 +263,7 @@ static void unary_close(struct grpc_source *src)
 
 static const struct grpc_source_ops unary_ops = {.pull = source_pull, .close = unary_close};
 
-/* Writes as much as is warm behind the header; 0: everything. */
+/* Writes the header and the cached part of the result. Returns 0 if that is everything. */
 static int response_begin(struct service_call *sc, const struct wire_header *h, size_t total,
                           struct buf *out)
 {
@@ -310,8 +314,7 @@ static void stream_maybe_free(struct range_source *rs)
     }
 }
 
-/* One message is out, and the call goes on until the last, see next_chunk; or the call was
- * cancelled a moment ago. */
+/* Called when a message has been sent (see next_chunk) or the call was just canceled. */
 static void stream_close(struct grpc_source *src)
 {
     struct range_source *rs = container_of(src, struct range_source, source);
@@ -365,7 +368,7 @@ void range_stream_respond(struct service_call *sc)
         return;
     }
     struct range_source *rs = source_new(sc, &stream_ops);
-    /* From now on the call belongs to the source: cancel and writable find it here. */
+    /* The source now owns the call. on_cancel and on_writable find it in user slot 1. */
     void **slots = grpc_call_user(sc->call);
     slots[0] = NULL;
     slots[1] = rs;
@@ -378,8 +381,7 @@ void range_stream_on_writable(struct grpc_call *call)
     if (rs == NULL || rs->is_reading) {
         return;
     }
-    if (rs->is_plan_ended &&
-        !rs->is_last) { /* too slow between two chunks: there is no plan any more */
+    if (rs->is_plan_ended && !rs->is_last) { /* the pin expired between two chunks */
         service_reject(call, ERR_RPC_READ_PIN_EXPIRED);
         stream_free(rs);
         return;

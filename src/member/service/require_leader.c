@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/require_leader: streams opened with `hasleader` end when no leader has been known for three
- * election timeouts in a row (client-api 2.0.5).
+ * Ends streams opened with `hasleader` when no leader has been known for three consecutive election
+ * timeouts (client-api 2.0.5). This is the server side of etcd's WithRequireLeader.
  */
 #include "service/internal.h"
 

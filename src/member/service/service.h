@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/service: the gRPC services of a member over its core: KV, Lease, Maintenance, Cluster,
- * Auth, Health; the checks of the others' data; what the peer port's pages ask.
+ * A member's gRPC services (KV, Watch, Lease, Maintenance, Cluster, Auth, Lock, Election, Health
+ * and Cairn's extensions), its corruption checks, and the logic of its peer HTTP endpoints.
  *
- * Design      A message is validated where it arrives (no copy), becomes a core_request, and its
- *             reply becomes the answer. Requests come from a pool, so that a warm server allocates
- *             nothing for a put. Small range answers are written at once; large ones are sources
- *             that make bytes when HTTP/2 has room (architecture.md, Life of a range).
- * Ownership   The service owns its requests; it outlives the grpc_server's last call.
- * Thread      main loop.
- * Limits      LIMIT_PENDING_REQUESTS, LIMIT_PLAN_CHUNK_BYTES, LIMIT_PLAN_PIN_MS.
- * Failure     Every error is an answer: api/errors.def.
- * See         client-api 2, 3; test/e2e.
+ * A message is validated in place and becomes a core_request, and the core's reply becomes the
+ * response. Requests come from a pool, so a Put allocates nothing in steady state. Small range
+ * responses are written at once. Large ones are produced as HTTP/2 flow control allows
+ * (architecture.md, Life of a range). Errors are sent to the client (api/errors.def).
+ *
+ * Call order: service_create, service_register, service_start, service_stop, service_drain,
+ * service_destroy. The service must outlive the last call of the grpc_server.
+ *
+ * Limits: LIMIT_PENDING_REQUESTS, LIMIT_PLAN_CHUNK_BYTES, LIMIT_PLAN_PIN_MS.
+ *
+ * Thread: main. Source: client-api 2, 3. Tests: test/e2e.
  */
 #ifndef SERVICE_SERVICE_H
 #define SERVICE_SERVICE_H
@@ -23,152 +25,178 @@
 
 struct service;
 
-/* ---- the other members, as the server can reach them ---- */
+/* ---- HTTP requests to other members ---- */
 
 struct service_peer_request {
     const struct strv *urls; /* peer URLs, tried in order */
-    const char *method;      /* "GET", "POST": static */
-    const char *path;        /* borrowed for the call, as body and token */
-    struct slice body;       /* JSON when not empty and not is_protobuf */
-    struct slice token;      /* Authorization; empty: none */
-    uint64_t timeout_ms;     /* of one URL */
-    bool is_protobuf;        /* body */
-    bool accepts_any_status; /* the first answer counts; else 200, 404 and 412 do */
-    bool is_idempotent;      /* may arrive twice: connections are kept for the next one */
+    const char *method;      /* "GET" or "POST"; a static string */
+    const char *path;        /* borrowed during `send`, like body and token */
+    struct slice body;       /* JSON, unless it is empty or is_protobuf is set */
+    struct slice token;      /* Authorization header; empty for none */
+    uint64_t timeout_ms;     /* per URL */
+    bool is_protobuf;
+    bool accepts_any_status; /* otherwise only 200, 404 and 412 end the attempts */
+    bool is_idempotent;      /* may be sent twice, which allows connection reuse */
 };
 
 struct service_peer_response {
-    int err; /* 0: there is a status; else no URL answered */
+    int err; /* 0 if some URL responded */
     unsigned status;
-    struct slice body; /* borrowed */
+    struct slice body; /* borrowed during on_reply */
 };
 
-/* Given by the server; a member that is alone asks nobody. */
+/* HTTP client for peer requests, provided by the server. */
 struct service_peers {
-    /* on_reply comes once, from a call of its own, unless the ask is cancelled before. */
+    /* Starts a request and returns a handle for `cancel`. Calls on_reply once, asynchronously,
+     * unless the request is canceled first. */
     void *(*send)(void *arg, const struct service_peer_request *request,
                   void (*on_reply)(void *user, const struct service_peer_response *r), void *user);
     void (*cancel)(void *arg, void *handle);
     void *arg;
 };
 
-/* Compaction by itself: what is kept. */
+/* Mode of automatic compaction, which gives the unit of compaction_retention. */
 enum service_compaction {
     SERVICE_COMPACT_OFF,
-    SERVICE_COMPACT_PERIODIC, /* for so many nanoseconds */
-    SERVICE_COMPACT_REVISION, /* so many revisions */
+    SERVICE_COMPACT_PERIODIC, /* nanoseconds */
+    SERVICE_COMPACT_REVISION, /* revisions */
 };
 
 struct service_options {
     struct driver *driver;
     uint64_t request_bytes_max;
     uint32_t txn_ops_max;
-    const struct service_peers *peers; /* NULL: there is nobody to ask */
-    uint64_t request_timeout_ms;       /* T of client-api 2.0.4 */
-    uint64_t corrupt_check_ms;         /* --corrupt-check-time; 0: off */
-    uint64_t election_ms;              /* how often streams that want a leader look for one */
-    uint64_t watch_progress_ms;        /* --watch-progress-notify-interval */
-    uint64_t compact_hash_check_ms;    /* --compact-hash-check-time; 0: the gate is off */
-    bool stops_on_defrag;              /* Health says NOT_SERVING meanwhile */
+    const struct service_peers *peers; /* NULL if there are no peers */
+    uint64_t request_timeout_ms;       /* the request timeout, T in client-api 2.0.4 */
+    uint64_t corrupt_check_ms;         /* --corrupt-check-time; 0 disables the check */
+    uint64_t election_ms;       /* interval at which `hasleader` streams check for a leader */
+    uint64_t watch_progress_ms; /* --watch-progress-notify-interval */
+    /* --compact-hash-check-time; 0 if the feature gate is off */
+    uint64_t compact_hash_check_ms;
+    bool stops_on_defrag; /* Health reports NOT_SERVING during defragmentation */
     enum service_compaction compaction;
-    int64_t compaction_retention; /* above 0 */
-    bool client_cert_auth;        /* --client-cert-auth: a certificate's name is a user */
-    unsigned bcrypt_cost;         /* --bcrypt-cost; 0: the default */
-    /* Appends cairnpb.BackupStatusResponse (api/backup.proto); false, or NULL: no backup. */
+    int64_t compaction_retention; /* positive */
+    bool client_cert_auth;        /* --client-cert-auth: the common name is the user */
+    unsigned bcrypt_cost;         /* --bcrypt-cost; 0 selects the default */
+    /* Appends a cairnpb.BackupStatusResponse (api/backup.proto). Returns false, or is NULL, if
+     * backup is not configured. */
     bool (*backup)(void *arg, uint64_t requests, struct buf *out);
     void *backup_arg;
-    /* A stream asks for keys: a watch (refusal: why there is none) or a RangeStream; may be NULL. */
+    /* Called when a watch or a RangeStream requests a key range. `rejection` is the reason why a
+     * watch was not created, or NULL. May be NULL. */
     void (*on_range)(void *arg, struct grpc_call *call, struct slice key, struct slice end,
                      const char *rejection);
-    /* A call has submitted the proposal with this request ID (core_observe_applied).  ID 0: its last
-     * proposal was canceled before it reached Raft, and will never be applied.  May be NULL. */
+    /* Called when a call has submitted the proposal with this request ID (core_observe_applied). ID
+     * 0 means that its last proposal was canceled before it reached Raft and will never be applied.
+     * May be NULL. */
     void (*on_proposal)(void *arg, struct grpc_call *call, uint64_t id);
-    void *observer_arg; /* of both */
-    /* Raises the member's active conditions in an empty set; may be NULL. */
+    void *observer_arg; /* for on_range and on_proposal */
+    /* Adds the member's active conditions to an empty set. May be NULL. */
     void (*conditions)(void *arg, struct condition_set *set);
     void *conditions_arg;
 };
 
+/* Creates the service. Copies the options and borrows what they point to. */
 struct service *service_create(const struct service_options *opts);
+/* Frees the service. No call or job may be in flight; see service_drain. */
 void service_destroy(struct service *s);
-/* Registers all methods. */
+/* Registers all methods with `server`. */
 void service_register(struct service *s, struct grpc_server *server);
 
-/* For grpc_server_options.admit, arg the service: the cluster's version is not known, this member
- * is a learner, the caller wants a leader and there is none (client-api 2.0.1, 2). */
+/* Callback for grpc_server_options.admit, with the service as `arg`. Rejects the call and returns
+ * false if the member has diverged or is fenced, the cluster version is unknown, a learner cannot
+ * serve the method, or a required leader is missing (client-api 2.0.1, 2). */
 bool service_admit(void *arg, struct grpc_call *call, struct slice msg);
-/* Periodic checks of the others' data begin: from on_ready on.  Ended by service_stop. */
+/* Starts the periodic corruption checks, automatic compaction and token expiry. Call it from
+ * on_ready. */
 void service_start(struct service *s);
-/* No new question is asked and the open ones are given up; before driver_stop. */
+/* Stops background work, cancels requests to peers, and ends watch, lock and election streams. Call
+ * it before driver_stop. */
 void service_stop(struct service *s);
-/* The data files are lost (driver_config.on_fenced). Ends all streams as service_stop does, and rejects every
- * later call except those that `snapshot save` and `doctor` need. Only before service_stop, which must still follow. */
+/* Fences the member after its data files are lost (driver_config.on_fenced). Ends all streams as
+ * service_stop does, and rejects every later call except those that `snapshot save` and `doctor`
+ * need. Allowed only before service_stop, which must still follow. */
 void service_fence(struct service *s);
-/* After the last call: jobs that read for calls that are gone still use the driver, and it may
- * owe them replies.  on_ended once, perhaps from inside this or a turn of the driver; behind that, driver and
- * service may go. */
+/* Waits for the jobs and core requests of calls that have already ended, because they still use the
+ * driver. Call it after the last gRPC call. on_ended runs once, possibly before this function
+ * returns or from inside the driver. After that, the driver and the service may be destroyed. */
 void service_drain(struct service *s, void (*on_ended)(void *arg), void *arg);
 
-/* Ends the open watch, lock and election streams of a member that has diverged (core_is_diverged). */
+/* Ends the open watch, lock and election streams of a member that has diverged
+ * (core_is_diverged). */
 void service_on_diverged(struct service *s);
-/* The initial corruption check (gate InitialCorruptCheck), once, before clients are served. on_done
- * later: 0, or ERR_CORRUPT or why it could not be made, with the text that ends the start. */
+/* Runs the initial corruption check (gate InitialCorruptCheck). Call it once, before serving
+ * clients. on_done later receives 0, ERR_CORRUPT, or the error that prevented the check. On
+ * failure, `text` is the startup error message. */
 void service_check_initial(struct service *s, void (*on_done)(void *arg, int err, const char *text),
                            void *arg);
 
-/* ---- what the peer port's pages ask (peer-protocol 2.13); on_done once, possibly at once ---- */
+/* ---- peer HTTP endpoints (peer-protocol 2.13); on_done runs once, possibly at once ---- */
 
-/* The JSON array of /members and the object of /version. */
+/* Appends the JSON array for /members. */
 void service_peer_members(struct service *s, struct buf *out);
+/* Appends the JSON object for /version. */
 void service_peer_version(struct service *s, struct buf *out);
-/* json: the new list of members when err is 0. */
+/* Promotes learner `id`. `token` must belong to root if authentication is on. On success, `json` is
+ * the new member list, borrowed during on_done. */
 void service_peer_promote(struct service *s, uint64_t id, struct slice token,
                           void (*on_done)(void *arg, int err, struct slice json), void *arg);
 struct service_hash {
-    int64_t rev; /* of the store */
+    int64_t rev; /* current revision of the store */
     struct mvcc_hash_value value;
 };
+/* Computes the KV hash up to `rev` for /members/hashkv. Fails with ERR_AGAIN if the hash is not
+ * comparable with that of other members (mvcc_hash_value.depends_on_compaction). */
 void service_peer_hash(struct service *s, int64_t rev,
                        void (*on_done)(void *arg, int err, const struct service_hash *h),
                        void *arg);
-/* A lease as the leader knows it: renewed, or looked at with its keys.  err: ERR_TIMED_OUT when
- * this member does not catch up, ERR_RPC_LEASE_NOT_FOUND, ERR_RPC_NOT_PRIMARY_LESSOR. */
+/* Result of a lease renewal or TTL lookup. */
 struct service_lease {
     int64_t ttl_s;
     int64_t granted_ttl_s;
-    struct rcbuf *keys; /* if they were wanted: encoded, as in LeaseTimeToLiveResponse; or NULL */
+    struct rcbuf *keys; /* encoded as in LeaseTimeToLiveResponse; NULL unless requested */
 };
+/* Renews a lease (/leases) or looks up its TTL (/leases/internal) on the leader. `l` is borrowed
+ * during on_done. Errors include ERR_RPC_LEASE_NOT_FOUND, ERR_RPC_NOT_PRIMARY_LESSOR, and
+ * ERR_TIMED_OUT if this member does not catch up. */
 void service_peer_lease(struct service *s, int64_t id, bool is_renewal, bool wants_keys,
                         void (*on_done)(void *arg, int err, const struct service_lease *l),
                         void *arg);
+/* Reports whether a downgrade is enabled, with a linearizable read (/downgrade/enabled). */
 void service_peer_downgrade(struct service *s, void (*on_done)(void *arg, int err, bool is_enabled),
                             void *arg);
 
-/* For grpc_server_options.on_handled and on_streamed, arg the service: who costs what. */
+/* Callback for grpc_server_options.on_handled, with the service as `arg`. Accounts for the cost of
+ * a unary call. */
 void service_on_handled(void *arg, struct grpc_call *call, enum grpc_code code, uint64_t took_ns);
+/* Callback for grpc_server_options.on_streamed. Accounts for one stream message of `len` bytes. */
 void service_on_streamed(void *arg, struct grpc_call *call, bool is_sent, uint64_t len);
-/* What became of an answered call; false: it has no revision. */
+/* Result of a completed call. */
 struct service_outcome {
     int64_t revision;
-    bool has_branch; /* a transaction whose answer tells: */
-    bool is_success; /* its comparisons held */
+    bool has_branch; /* the call is a Txn and is_success is known */
+    bool is_success; /* the Txn's comparisons succeeded */
 };
+/* Fills `out` for a call that has just been answered. Returns false if the response has no
+ * revision. */
 bool service_outcome(struct grpc_call *call, struct service_outcome *out);
-/* Who makes a call; empty: nobody, or users are not asked for.  Borrowed until tokens change. */
+/* Returns the authenticated user of a call. It is empty if there is none or authentication is off.
+ * Borrowed until the tokens change. */
 struct slice service_user(struct grpc_call *call);
 
-/* Whether requests need a user now. */
+/* Returns true if authentication is enabled. */
 bool service_auth_enabled(const struct service *s);
 
 /* Fills `out` with the conditions that are active now. Never blocks. */
 void service_conditions(const struct service *s, struct condition_set *out);
 
-/* Open Watch streams. */
+/* Returns the number of open Watch streams. */
 size_t service_watch_stream_count(const struct service *s);
-/* Learners that this member, as the leader, has made voters. */
+/* Returns the number of learners that this member has promoted as the leader. */
 uint64_t service_promotion_count(const struct service *s);
 
-/* What pages need: a read of the local state (one key), linearizable or not. on_done once. */
+/* Reads one key for a health check, serializably or linearizably. Calls on_done once, possibly
+ * before returning. */
 void service_probe(struct service *s, bool is_serializable, void (*on_done)(void *arg, int err),
                    void *arg);
 

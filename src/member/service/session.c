@@ -3,7 +3,7 @@
 
 #include "base/limits.h"
 
-enum { OPERAND_CREATE_REVISION = 5 }; /* of Compare */
+enum { OPERAND_CREATE_REVISION = 5 }; /* field number in Compare */
 
 struct sessions {
     struct list all;
@@ -17,11 +17,11 @@ static struct watchable_store *hub_of(const struct session *session)
     return driver_watch_hub(session->service->driver);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static struct session **slot_of(struct grpc_call *call)
 {
-    return (struct session **)grpc_call_user(call) + 1; /* the first is service_call_begin's */
+    return (struct session **)grpc_call_user(call) + 1; /* service_call_begin uses slot 0 */
 }
 
 struct session *session_begin(struct grpc_call *call, const struct session_ops *ops,
@@ -88,7 +88,7 @@ void session_end(struct session *session)
     mem_free(session);
 }
 
-/* The reply of what is under way frees only itself. */
+/* Cancels the in-flight operation. Its reply then only frees it. */
 static void op_detach(struct session *session)
 {
     struct service_call *sc = session->op;
@@ -184,7 +184,7 @@ static struct service_call *op_begin(struct session *session)
     return session->op;
 }
 
-/* It was refused before the core saw it. */
+/* Completes the operation with an error, without submitting it. */
 static void op_reject(struct session *session, int err)
 {
     struct service_call *sc = session->op;
@@ -192,7 +192,7 @@ static void op_reject(struct session *session, int err)
     on_op_reply(sc);
 }
 
-/* Whose name the entry carries; the copy is the operation's. */
+/* Copies the caller's name into the operation's arena for the log entry. */
 static int set_proposal_user(struct session *session, struct service_call *sc)
 {
     struct auth_info identity;
@@ -303,7 +303,7 @@ void session_delete(struct session *session, struct slice key)
     buf_deinit(&body);
 }
 
-/* ---- what operations are made of ---- */
+/* ---- building operations ---- */
 
 void session_prefix(struct session *session, struct slice *key, struct slice *end)
 {
@@ -353,11 +353,12 @@ struct wire_op session_op_last(struct session *session, int64_t rev_max)
 
 /* ---- releasing ---- */
 
-/* Its reply finds nobody (service.c), and that is all. */
+/* The call has no owner, so its reply only frees it (call.c). */
 struct service_call *session_release_begin(struct session *session)
 {
     struct service_call *sc = call_with_arena(session, NULL);
-    (void)!set_proposal_user(session, sc); /* who may not write will be told so by nobody */
+    /* on failure, the permission check at apply time decides */
+    (void)!set_proposal_user(session, sc);
     return sc;
 }
 
@@ -470,7 +471,7 @@ void session_on_writable(struct grpc_call *call)
     }
 }
 
-/* ---- all ---- */
+/* ---- all sessions ---- */
 
 static void end_with(struct session *session, int err)
 {
@@ -500,7 +501,7 @@ void sessions_stop(struct service *s)
 {
     LIST_FOREACH (&s->sessions->all, n) {
         struct session *session = LIST_ENTRY(n, struct session, node);
-        if (session->call != NULL) { /* else its last operation's reply ends it */
+        if (session->call != NULL) { /* otherwise the reply to its last operation ends it */
             end_with(session, ERR_RPC_STOPPED);
         }
     }

@@ -1,24 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/session: a call of Lock or Election under way: operations of KV and Lease that it makes
- * for its caller, one after the other, and waiting for a change of keys.  Private to service.
+ * State of one in-flight Lock or Election call: the KV and Lease operations that it runs for its
+ * caller, and the watch on which it waits. Private to service.
  *
- * Problem     etcd runs these services with a client of its own in the server, a goroutine a call.
- *             Here a call that waits costs a struct and a watcher, and no thread.
- * Design      Each step of a method begins one operation (session_txn, _grant, _delete) or a watch
- *             (session_watch), as its last act: what comes of it is told to on_answer or on_wake,
- *             which takes the next step.  Operations are the caller's: his token counts, as in KV.
+ * etcd implements these services with an in-process client and one goroutine per call. Here each
+ * call is a state machine, so a waiting call costs only a struct and a watcher.
  *
- *                 begin -> [operation -> on_answer | watch -> on_wake]* -> answer, end
+ *     begin -> [operation -> on_result | watch -> on_wake]* -> respond, end
  *
- *             Watchers are told in the middle of a flush, where none may come or go, so on_wake is
- *             called at the end of the turn.
- * Ownership   The session holds the message that name and value point into.  session_end frees it.
- * Thread      main loop.
- * Limits      LIMIT_SESSIONS, LIMIT_WATCHES.
- * Failure     Errors of operations lose their code, as they do in etcd: UNKNOWN and the usual text
- *             (client-api 2.7).
- * See         client-api 2.7; test/unit/service/lock_test.c, test/e2e/lock_test.py.
+ * The last action of each step is to start one operation (session_txn, session_grant,
+ * session_delete) or one watch (session_watch). Operations use the caller's credentials, as in KV.
+ * Watchers cannot be added or removed during event delivery, so on_wake is deferred to the end of
+ * the loop iteration.
+ *
+ * As in etcd, a failed operation is reported with the code UNKNOWN and its usual text. Limits:
+ * LIMIT_SESSIONS, LIMIT_WATCHES.
+ *
+ * Thread: main. Source: client-api 2.7. Tests: test/unit/service/lock_test.c,
+ * test/e2e/lock_test.py.
  */
 #ifndef SERVICE_SESSION_H
 #define SERVICE_SESSION_H
@@ -28,46 +27,50 @@
 #include "service/internal.h"
 #include "wire/response.h"
 
-enum { SESSION_TTL_S = 60 }; /* of a lease that the server grants */
+enum { SESSION_TTL_S = 60 }; /* TTL of a lease that the server grants for the caller */
 
 struct session;
 
 struct session_result {
     int err;
-    int64_t rev;                     /* of the header */
-    const struct wire_txn_resp *txn; /* of a txn that was carried out; until on_answer returns */
+    int64_t rev; /* revision of the response header */
+    /* response of a completed Txn; valid during on_result */
+    const struct wire_txn_resp *txn;
 };
 
 struct session_ops {
     void (*on_result)(struct session *session, const struct session_result *result);
-    /* What it waited for has come, or (err) never will; the watch is over. */
+    /* The awaited event has occurred, or the watch has failed with `err`. The watch is already
+     * removed. */
     void (*on_wake)(struct session *session, int err);
-    /* Events of the watch; true: that is what it waited for.  NULL: any event is. */
+    /* Receives watch events. Returns true to end the wait. If NULL, any event ends it. */
     bool (*on_events)(struct session *session, const struct watch_delivery *d);
-    /* The client goes: x->call is there for the last time, for session_release.  True: on_answer
-     * still comes for the operation under way, with x->call NULL, and ends the session. */
+    /* The client has disconnected. This is the last chance to use the call for
+     * session_release_begin. Returning true keeps the in-flight operation: on_result then runs with
+     * a NULL call and must end the session. */
     bool (*on_disconnect)(struct session *session);
 };
 
 struct session {
-    struct list_node node; /* of the service */
+    struct list_node node; /* in the list of all sessions */
     const struct session_ops *ops;
     struct service *service;
-    struct grpc_call *call; /* NULL: the client has gone */
+    struct grpc_call *call; /* NULL after the client has disconnected */
+    /* The request. `name` and `value` point into it. */
     struct rcbuf *msg;
     struct slice name;
     struct slice value;
     int64_t lease;
     struct buf key;
-    int64_t rev;                  /* of the key */
-    int64_t header_rev;           /* of the answer */
-    unsigned step;                /* the method's */
-    int err;                      /* the method's */
-    struct require_leader leader; /* observe's */
-    struct service_call *release; /* prepared while the caller was there */
+    int64_t rev;                  /* revision of `key` */
+    int64_t header_rev;           /* for the response header */
+    unsigned step;                /* state of the method's state machine */
+    int err;                      /* for use by the method */
+    struct require_leader leader; /* used by Observe */
+    struct service_call *release; /* prepared before the client disconnected */
 
-    /* Private. */
-    struct service_call *op; /* under way, or being made */
+    /* Private to session.c. */
+    struct service_call *op; /* the operation in flight or being built */
     struct watch_stream stream;
     struct watcher watcher;
     struct list_node in_woken;
@@ -75,27 +78,30 @@ struct session {
     int wake_err;
 };
 
-/* From on_message; NULL: refused.  The message's bytes live as long as the session: *msg. */
+/* Creates a session in on_message. *msg receives the request, valid until the session ends. Returns
+ * NULL after rejecting the call. */
 struct session *session_begin(struct grpc_call *call, const struct session_ops *ops,
                               struct slice *msg);
-/* The same for a message that names what is contested: decoded into *out, the name is the
- * session's. NULL: refused. */
+/* Like session_begin, but also decodes the request into *out and sets the session's name. */
 struct session *session_begin_named(struct grpc_call *call, const struct session_ops *ops,
                                     struct campaign_req *out);
-/* After the call's last answer. */
+/* Frees the session after the call's last response. No operation may be in flight. */
 void session_end(struct session *session);
-/* For the tables of methods. */
+/* on_cancel of the methods that use a session. */
 void session_on_cancel(struct grpc_call *call, int err);
+/* Resumes event delivery after backpressure. */
 void session_on_writable(struct grpc_call *call);
 
-/* Answers and ends. */
+/* Fails the call with `err` and ends the session. */
 void session_fail(struct session *session, int err);
+/* Fails the call with UNKNOWN and `text`, and ends the session. */
 void session_fail_text(struct session *session, const char *text);
+/* Fails the call as undecodable and ends the session. */
 void session_malformed(struct session *session, int err);
 
 /* ---- operations: one at a time ---- */
 
-/* A txn to be filled in; its memory is the operation's, as that of session_prefix. */
+/* A Txn under construction. It lives in the operation's arena. */
 struct session_txn {
     struct wire_txn_req req;
     struct wire_compare compare;
@@ -103,47 +109,59 @@ struct session_txn {
     struct wire_op failure[2];
 };
 
+/* Begins an operation and returns its empty Txn. */
 struct session_txn *session_txn_new(struct session *session);
-/* "The create revision of the key is rev." */
+/* Sets the comparison: the create revision of `key` equals `rev`. */
 void session_txn_if(struct session_txn *t, struct slice key, int64_t rev);
+/* Adds an operation to the success branch. */
 void session_txn_then(struct session_txn *t, const struct wire_op *op);
+/* Adds an operation to the failure branch. */
 void session_txn_else(struct session_txn *t, const struct wire_op *op);
+/* Submits the Txn. */
 void session_txn(struct session *session, struct session_txn *t);
-/* False: it has a lease already. */
+/* Grants a lease. Returns false and starts nothing if the session already has one. */
 bool session_grant(struct session *session);
+/* Deletes `key`. */
 void session_delete(struct session *session, struct slice key);
-/* name + "/" and the end of that range. */
+/* Returns the key range of the prefix name + "/", allocated in the operation's arena. */
 void session_prefix(struct session *session, struct slice *key, struct slice *end);
 
+/* Returns a Range operation for a copy of `key`. */
 struct wire_op session_op_get(struct session *session, struct slice key);
+/* Returns a Put operation for the session's key, value and lease. */
 struct wire_op session_op_put(const struct session *session);
-/* Of the keys with the prefix, the one created first. */
+/* Returns a Range operation for the oldest key under the prefix. */
 struct wire_op session_op_first(struct session *session);
-/* The one created last, at rev_max at the latest. */
+/* Returns a Range operation for the newest key under the prefix that was created at or before
+ * `rev_max`. */
 struct wire_op session_op_last(struct session *session, int64_t rev_max);
 
-/* Takes x->key away (a resign: only if it was created at x->rev), whoever waits for the result:
- * begun in any case while x->call is there; sent later if the caller says so. */
+/* Prepares a fire-and-forget proposal that removes the session's key. Call it while the client is
+ * connected, because it captures the caller's identity. The proposal can be submitted later. */
 struct service_call *session_release_begin(struct session *session);
+/* Submits `sc` as an unconditional delete of the key. */
 void session_release_delete(struct service_call *sc, const struct session *session);
+/* Submits `sc` as a delete that applies only if the key was created at the session's `rev`. */
 void session_release_resign(struct service_call *sc, const struct session *session);
 
 /* ---- waiting ---- */
 
 enum session_event { SESSION_PUTS = 1, SESSION_DELETES = 2 };
 
+/* Watches [key, end) from revision `rev`. `events` is a mask of enum session_event. */
 void session_watch(struct session *session, struct slice key, struct slice end, int64_t rev,
                    unsigned events);
 
-/* ---- the service's ---- */
+/* ---- leader loss and method handlers ---- */
 
-/* Asked for with `hasleader`: it ends when there is none. */
+/* Ends the call when the leader is lost, if it was opened with `hasleader`. */
 void session_require_leader(struct session *session);
 
-/* lock.c: Lock and Campaign. */
+/* Handles Lock.Lock (lock.c). */
 void lock_on_message(struct grpc_call *call, struct slice msg);
+/* Handles Election.Campaign (lock.c). */
 void campaign_on_message(struct grpc_call *call, struct slice msg);
-/* observe.c */
+/* Handles Election.Observe (observe.c). */
 void observe_on_message(struct grpc_call *call, struct slice msg);
 
 #endif

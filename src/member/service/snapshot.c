@@ -1,23 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/snapshot: Maintenance.Snapshot: the database file as a stream (storage-formats 5.1).
+ * Maintenance.Snapshot: streams the database file (storage-formats 5.1).
  *
- * Design      A view of everything applied is pinned; a work thread reads pieces of the copy
- *             (bolt_copy_read) and adds them to the digest; the loop sends each piece in messages
- *             of 32 KiB, by reference, while the stream takes them. Two pieces are in memory: what the
- *             stream has queued of one is written while the next is read.
+ * The call pins a view of all applied entries. The worker pool reads the file in chunks
+ * (bolt_copy_read) and updates the SHA-256 digest. The main thread sends each chunk by reference,
+ * in messages of 32 KiB. At most two chunks are in memory: the stream drains one while the next is
+ * read.
  *
- *               view -> [read piece on a work thread] -> messages ... -> next piece -> ... ->
- * digest
+ *     view -> [read chunk -> send messages]* -> digest
  *
- *             While others make requests, each piece is followed by a pause of twice the time that
- *             it took: its digest costs most of a core, and who saves it another one.
+ * While other requests arrive, each chunk is followed by a pause of twice its read time. The digest
+ * uses most of one core, and the client that saves the file uses another.
  *
- * Failure     Pages are verified against their checksums while the file is sent.  While damage is known it is refused, and damage that is
- *             found meanwhile ends the stream before its digest: no such file could be restored.
- * Limits      SNAPSHOT_HELD_BYTES a stream, which count as what the client does not take
- *             (http/client_quota.h); a piece that is not taken within LIMIT_PLAN_PIN_MS ends the stream: the
- *             view keeps free pages from being used again, so the file grows meanwhile.
+ * Pages are verified against their checksums. The call is rejected if corruption is known.
+ * Corruption found during the transfer ends the stream before the digest, because such a file could
+ * not be restored.
+ *
+ * Each stream charges SNAPSHOT_HELD_BYTES to the client's quota of unsent bytes
+ * (http/client_quota.h). A chunk that the client does not read within LIMIT_PLAN_PIN_MS ends the
+ * stream, because the view blocks the reuse of free pages and makes the file grow.
  */
 #include <assert.h>
 
@@ -31,33 +32,33 @@ enum {
     SNAPSHOT_MESSAGE_BYTES = 32768,
     SNAPSHOT_CHUNK_BYTES = 16 * SNAPSHOT_MESSAGE_BYTES,
     SNAPSHOT_HELD_BYTES = 2 * SNAPSHOT_CHUNK_BYTES,
-    SNAPSHOT_PAUSE_FACTOR = 2,     /* as often as long as reading a piece */
-    SNAPSHOT_CHUNK_MS = 50,        /* whatever takes longer has waited, for a core or the disk */
-    SNAPSHOT_BUSY_WINDOW_MS = 100, /* who has made a request since then is still there */
+    SNAPSHOT_PAUSE_FACTOR = 2,     /* pause as a multiple of the read time */
+    SNAPSHOT_CHUNK_MS = 50,        /* cap on the read time; the excess was CPU or disk wait */
+    SNAPSHOT_BUSY_WINDOW_MS = 100, /* the member counts as busy this long after a request */
 };
 static_assert(SNAPSHOT_CHUNK_BYTES >= GRPC_CALL_OUT_BYTES + SNAPSHOT_MESSAGE_BYTES,
               "what the stream has queued lies in one piece");
 
 struct snapshot {
     struct service *service;
-    struct grpc_call *call; /* NULL when the client has gone */
+    struct grpc_call *call; /* NULL after the client has disconnected */
     struct backend_view *view;
     struct bolt_scrub scrub;
     struct sha256 *sha;
-    struct rcbuf
-        *chunk; /* being read, or sent; the stream keeps what it has queued of the one before */
+    /* being read or sent; the stream may still reference the previous one */
+    struct rcbuf *chunk;
     size_t chunk_offset;
     uint64_t total;
     uint64_t read_offset;
     uint64_t sent;
     struct env_job job;
-    struct env_timer stall_timer; /* since the last piece was read */
+    struct env_timer stall_timer; /* started when a chunk has been read */
     struct env_timer pause_timer;
-    uint64_t read_started_ms;    /* the last piece */
-    uint64_t next_read_ms;       /* not before */
-    uint64_t calls_seen;         /* that the service had seen when it was looked at */
-    uint64_t last_busy_ms;       /* when there were others */
-    uint64_t corruptions_before; /* found before it began */
+    uint64_t read_started_ms;
+    uint64_t next_read_ms;       /* earliest start of the next read */
+    uint64_t calls_seen;         /* service.calls_started at the last check */
+    uint64_t last_busy_ms;       /* when that counter last changed */
+    uint64_t corruptions_before; /* count at the start of the transfer */
     int err;
     bool is_reading;
 };
@@ -79,7 +80,7 @@ static struct env_exec *exec_of(const struct snapshot *sn)
     return driver_env(sn->service->driver)->exec;
 }
 
-/* Before the call ends, however it does. */
+/* Must be called before the call ends, on every path. */
 static void snapshot_end(struct snapshot *sn)
 {
     exec_of(sn)->ops->timer_stop(exec_of(sn), &sn->stall_timer);
@@ -229,7 +230,7 @@ static void send_some(struct snapshot *sn)
         sn->chunk_offset += n;
     }
     if (sn->chunk_offset < chunk->len) {
-        return; /* on_writable follows */
+        return; /* continues in on_writable */
     }
     if (sn->sent < sn->total) {
         chunk_next(sn);
@@ -251,7 +252,7 @@ static bool quota_acquire(const struct service *s, struct grpc_call *call)
     return over == CLIENT_QUOTA_OK;
 }
 
-/* 0: it may begin, and has its room. */
+/* Returns 0 if the transfer may start. The quota is then acquired. */
 static int admit(const struct service_call *sc)
 {
     if (bolt_corruption_is_on_disk(bolt_tx_corruption(backend_view_tx(sc->view.view)))) {

@@ -1,22 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/space: cairnpb.Space, Cairn's own: how full this member's database is, another quota for it,
- * and which keys take the room.  Used by `cairnctl quota`.
+ * cairnpb.Space, a Cairn extension for `cairnctl quota`. It reports this member's database usage,
+ * changes its quota, and lists the largest key prefixes.
  *
- *     Status   {}         -> State{1: quota, < 0: none, 2: used of it, 3: bytes of the file,
- *                                  4: ms until it is full at the last hour's rate, 0: never,
- *                                  5: the next start will not know this quota, 6: nothing may grow}
- *     SetQuota {1: bytes} -> State      as the flag: 0 default, < 0 none
- *     Prefixes {1: at most; 0: 10} -> {1: repeated Prefix, 2: all keys, 3: their bytes}
- *     Prefix = {1: "/registry/events/", 2: keys below it, 3: their bytes}     mvcc_largest_prefixes
+ *     Status   {}          -> State
+ *     SetQuota {1: bytes}  -> State     like the flag: 0 is the default, < 0 is unlimited
+ *     Prefixes {1: limit}  -> {1: repeated Prefix, 2: total keys, 3: total bytes}
  *
- * Names of keys are told to role root only, as in etcd nobody else may read them all.
+ *     State  = {1: quota (< 0: none), 2: bytes used, 3: file size,
+ *               4: ms until full at the last hour's growth rate (0: never),
+ *               5: the quota will not survive a restart, 6: out of space}
+ *     Prefix = {1: "/registry/events/", 2: keys, 3: bytes}     see mvcc_largest_prefixes
+ *
+ * A limit of 0 means 10. Prefixes requires the root role, because it reveals key names.
  */
 #include "service/internal.h"
 
 enum { PREFIXES_DEFAULT = 10 };
 
-/* ---- the quota ---- */
+/* ---- quota ---- */
 
 static void respond(struct grpc_call *call, bool is_persisted)
 {
@@ -66,7 +68,7 @@ static void quota_on_message(struct grpc_call *call, struct slice msg)
     }
 }
 
-/* ---- who takes the room ---- */
+/* ---- largest prefixes ---- */
 
 void service_append_prefixes(const struct service *s, struct buf *out, uint32_t field, size_t max)
 {

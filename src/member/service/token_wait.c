@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/token_wait: calls whose token this member cannot judge yet (client-api 2.6.5).
+ * Delays calls whose token this member cannot validate yet (client-api 2.6.5).
  *
- * Problem     A simple token is known where its login is applied. A client that has logged in at
- *             one member may ask the next one before that has applied the login too.
- * Design      The token names the login's place in the log. Until this member has applied it, the
- *             call is paused before its first message; a timer looks at all of them.
- * Limits      TOKEN_WAITS_MAX calls; TOKEN_WAIT_MS each: then the token is judged as it is known.
+ * A member learns a simple token when it applies the login. A client may log in at one member and
+ * call another that has not applied that entry yet. The token contains the login's position in the
+ * Raft log, so the call is paused before its first message until that entry is applied. One timer
+ * polls all waiting calls.
+ *
+ * At most TOKEN_WAITS_MAX calls wait, each for up to TOKEN_WAIT_MS. Beyond these limits, the token
+ * is validated against the current state.
  */
 #include <assert.h>
 
@@ -20,7 +22,7 @@ static_assert((TOKEN_WAIT_SLOT + 1) * sizeof(void *) <= GRPC_CALL_USER_BYTES,
 struct token_wait {
     struct list_node node; /* in order of arrival */
     struct grpc_call *call;
-    uint64_t index; /* of the login's entry */
+    uint64_t index; /* Raft index of the login */
     uint64_t deadline_ms;
 };
 
@@ -28,11 +30,11 @@ struct token_waits {
     struct service *service;
     struct list waiting;
     size_t count;
-    struct env_timer timer; /* runs while somebody waits */
+    struct env_timer timer; /* runs while any call waits */
     bool is_stopped;
 };
 
-/* In the call's own bytes, behind those of its method. */
+/* The slot comes after those that the methods use in the call's user data. */
 static struct token_wait **slot_of(struct grpc_call *call)
 {
     return (struct token_wait **)grpc_call_user(call) + TOKEN_WAIT_SLOT;
@@ -56,7 +58,7 @@ void service_token_wait_end(struct grpc_call *call)
     }
 }
 
-/* The message may be delivered, and the call end, from inside. */
+/* May deliver the message synchronously, which may end the call. */
 static void resume_call(struct token_wait *wait)
 {
     struct grpc_call *call = wait->call;
@@ -78,7 +80,7 @@ static void on_timer(struct env_timer *t)
             list_push_back(&due, n);
         }
     }
-    /* One that is let go may take others of its connection with it. */
+    /* Resuming a call may end other calls of its connection, which removes them from the list. */
     for (struct list_node *n; (n = list_first(&due)) != NULL;) {
         resume_call(LIST_ENTRY(n, struct token_wait, node));
     }
@@ -87,7 +89,7 @@ static void on_timer(struct env_timer *t)
     }
 }
 
-/* The entry of the login; false: it may be judged now. */
+/* Returns true and the Raft index of the login if that entry is not applied yet. */
 static bool must_wait(struct grpc_call *call, uint64_t *out_index)
 {
     const struct service *s = grpc_call_service(call);
@@ -138,7 +140,8 @@ void token_waits_create(struct service *s)
 void token_waits_stop(struct service *s)
 {
     struct env_exec *exec = driver_env(s->driver)->exec;
-    s->token_waits->is_stopped = true; /* calls go on coming until the connections are closed */
+    /* calls keep arriving until the connections are closed */
+    s->token_waits->is_stopped = true;
     exec->ops->timer_stop(exec, &s->token_waits->timer);
     for (struct list_node *n; (n = list_first(&s->token_waits->waiting)) != NULL;) {
         resume_call(LIST_ENTRY(n, struct token_wait, node));

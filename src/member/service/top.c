@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/top: cairnpb.Top, Cairn's own: who costs this member what, as it has counted.  Used by
- * `cairnctl top` and the console; api/top.proto has the messages.
+ * cairnpb.Top, a Cairn extension that reports this member's load by method, client and key prefix.
+ * `cairnctl top` and the console use it. See api/top.proto.
  */
 #include "service/internal.h"
 
@@ -12,7 +12,7 @@ static struct service *service_of(struct grpc_call *call)
     return grpc_call_service(call);
 }
 
-/* "KV/Put" of etcdserverpb.KV, Put. */
+/* Appends the short method name, such as "KV/Put". */
 static void put_method(struct buf *out, uint32_t field, const struct grpc_method *m)
 {
     const char *dot = strrchr(m->service, '.');
@@ -22,7 +22,7 @@ static void put_method(struct buf *out, uint32_t field, const struct grpc_method
     buf_deinit(&name);
 }
 
-/* Parts with a NUL between them: service/usage.c. */
+/* `name` has three NUL-separated parts; see client_name in service/usage.c. */
 static void put_client(struct buf *out, uint32_t field, struct slice name)
 {
     struct buf parts = BUF_INIT;

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/upgrade: cairnpb.Upgrade, Cairn's own: at which level this member runs, and the explicit
- * act that raises it (architecture.md, Levels).  Used by `cairnctl upgrade finish`.
+ * cairnpb.Upgrade, a Cairn extension that reports and raises this member's compatibility version
+ * (architecture.md, Levels). `cairnctl upgrade finish` uses it.
  *
- *     Status {}                 -> State{1: version, 2: highest, 3: cluster version}   "3.6" each
- *     Raise  {1: to, "3.7"}     -> State
+ *     Status {}                  -> State
+ *     Raise  {1: target, "3.7"}  -> State
+ *     State = {1: version, 2: highest supported, 3: cluster version}    each like "3.6"
  *
- * A member that was raised reports the new version like a member whose program was replaced; the
- * leader raises the cluster version when all members do.  Nothing is written by it: after a restart
- * before that, the member is what its directory says, and is raised again.
+ * A raised member reports the new version, as if its binary had been replaced. The leader raises
+ * the cluster version once all members report it. Raise persists nothing: a member that restarts
+ * before then returns to the version of its data directory and must be raised again.
  */
 #include <stdio.h>
 
@@ -57,7 +58,8 @@ static void raise_reply(struct service_call *sc)
     service_call_end(sc);
 }
 
-/* 0: as high as the cluster lets it; 1: there already.  3.5 is what a member is at 3.4, too. */
+/* Returns 0 if the member can be raised, 1 if it is already at the target, or an error. In a 3.4
+ * cluster the member already runs at 3.5, but still needs the raise. */
 static int raise_check(const struct service *s, struct slice target)
 {
     struct semver v, cluster = core_cluster_version(s->core);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/usage: counts what each call has cost (usage/usage.h); service/top tells it.
+ * Accounts for the cost of each call (usage/usage.h). service/top.c reports the results.
  *
- * Design      On the hot path a connection remembers its client's row and that of its last key: a
- *             request costs a few additions. Who the client is, is looked up when the connection is
- *             new, its token another one, or its row has gone to somebody else.
+ * Each connection caches the sketch rows of its client and of its last key, so a request normally
+ * costs a few additions. The client is looked up again only for a new connection, after the token
+ * changes, or after its row was evicted.
  */
 #include "base/bytes.h"
 #include "base/utf8.h"
@@ -16,17 +16,17 @@ _Static_assert((int)MARKS == (int)GRPC_CONN_HOOK_SLOTS,
 
 enum {
     ADDRESS_BYTES_MAX = 45,
-    NAME_BYTES_MAX = 34, /* of a certificate, of a user */
-    DELETED_WEIGHT = 4,  /* keys that cost as much as a small request */
+    NAME_BYTES_MAX = 34, /* of a common name or user name */
+    DELETED_WEIGHT = 4,  /* deleted keys that cost as much as one small request */
 };
 _Static_assert(ADDRESS_BYTES_MAX + 2 * NAME_BYTES_MAX + 2 <= SKETCH_NAME_MAX, "it fits a row");
 
-/* ---- the client of a call ---- */
+/* ---- client identity ---- */
 
 static void append_name_part(uint8_t *name, size_t *len, struct slice part, size_t max)
 {
     size_t n = part.len < max ? part.len : max;
-    /* No half characters: names are shown. */
+    /* Names are displayed, so do not split a UTF-8 sequence. */
     while (n > 0 && n < part.len && (part.data[n] & 0xc0) == 0x80) {
         n--;
     }
@@ -42,7 +42,7 @@ static struct slice address_of(const char *peer)
     return slice_make(peer, colon == NULL ? strlen(peer) : (size_t)(colon - peer));
 }
 
-/* "address NUL certificate NUL user" */
+/* Builds "address NUL common name NUL user". */
 static struct slice client_name(struct grpc_call *call, uint8_t name[SKETCH_NAME_MAX])
 {
     size_t len = 0;
@@ -56,7 +56,7 @@ static struct slice client_name(struct grpc_call *call, uint8_t name[SKETCH_NAME
     return slice_make(name, len);
 }
 
-/* Tells apart the tokens that come by one connection; 0: there is none. */
+/* Distinguishes the tokens used on one connection. Returns 0 if authentication is off. */
 static uint64_t token_fingerprint(const struct service *s, const struct grpc_call *call)
 {
     if (!auth_is_enabled(core_auth(s->core))) {
@@ -85,9 +85,10 @@ static struct sketch_row *client_row(const struct service *s, struct grpc_call *
     return r;
 }
 
-/* ---- where its time went ---- */
+/* ---- slow requests ---- */
 
-/* The part up to `until`, which may lie before what was counted already, or be unknown. */
+/* Returns the time from *at_ns to `until_ns` and advances *at_ns. Returns 0 if `until_ns` is
+ * earlier or unknown. */
 static uint64_t stage_duration(uint64_t *at_ns, uint64_t until_ns)
 {
     uint64_t ns = until_ns > *at_ns ? until_ns - *at_ns : 0;
@@ -121,7 +122,7 @@ static uint8_t copy_truncated(uint8_t to[SKETCH_NAME_MAX], struct slice from)
     return (uint8_t)len;
 }
 
-/* Who waits for others on purpose is not slow. */
+/* These methods wait by design and never count as slow. */
 static bool is_blocking_method(const struct grpc_method *m)
 {
     return strcmp(m->name, "Lock") == 0 || strcmp(m->name, "Campaign") == 0;
@@ -143,7 +144,7 @@ static void slow_add(const struct service *s, struct grpc_call *call, enum grpc_
     stages_fill(s, call, slow);
 }
 
-/* ---- counting ---- */
+/* ---- accounting ---- */
 
 static void account(const struct service *s, struct grpc_call *call, size_t method,
                     const struct usage_work *w, uint32_t weight)
@@ -157,7 +158,8 @@ static void account(const struct service *s, struct grpc_call *call, size_t meth
     u->measured_ns += w->busy_ns;
 }
 
-/* A delete's answer is short however much there was to do: field 2 says how many keys have gone. */
+/* A delete's response is short regardless of its work, so its weight comes from the number of
+ * deleted keys in field 2. */
 static uint32_t deleted_weight(struct grpc_call *call)
 {
     uint64_t deleted = 0;
@@ -172,7 +174,7 @@ void service_on_handled(void *arg, struct grpc_call *call, enum grpc_code code, 
 {
     struct service *s = arg;
     if (grpc_call_method(call)->kind != GRPC_KIND_UNARY) {
-        return; /* counted by its messages */
+        return; /* streams are accounted per message */
     }
     const struct grpc_summary *b = grpc_call_summary(call);
     struct usage *u = s->usage;
@@ -210,10 +212,10 @@ void service_on_streamed(void *arg, struct grpc_call *call, bool is_sent, uint64
     account(s, call, grpc_call_method_index(call), &w, usage_weight(&w));
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static const struct {
-    const char *name; /* of KV */
+    const char *name; /* method of etcdserverpb.KV */
     struct service_key_info key;
 } key_methods[] = {
     {"Range", {USAGE_FORM_KEY, false}},

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/watch: etcdserverpb.Watch (client-api 2.2): streams of many watches over mvcc/watch.
+ * etcdserverpb.Watch (client-api 2.2): streams that each carry many watches, on top of mvcc/watch.
  *
- * Design      The hub says who gets which events; this file is ids, answers and progress.  A stream
- *             that holds enough unsent bytes is blocked: its watches fall behind and cost a cursor
- *             each, and its requests wait, until HTTP/2 has room again.  Events are sent by
- *             reference, behind a head of a few bytes.
- *             Who wants very many at once gets them in turns, and so go those of a stream that is
- *             over: millions may be neither made nor forgotten in one turn of the loop.
- * Limits      LIMIT_WATCHES over all streams, of which each connection and address has a share;
- *             LIMIT_WATCH_*_TURN.
+ * mvcc/watch matches events to watchers. This file handles watch IDs, responses and progress
+ * notifications. Events are sent by reference after a header of a few bytes.
+ *
+ * Backpressure: a stream with too many unsent bytes is blocked until HTTP/2 accepts data again. Its
+ * requests wait, and its watchers become unsynced, which costs one cursor each.
+ *
+ * Creating and removing watches has a budget per loop iteration (LIMIT_WATCH_CREATES_PER_ITER,
+ * LIMIT_WATCH_ENDS_PER_ITER), so that millions of them cannot stall the main thread. LIMIT_WATCHES
+ * bounds the total, and each connection and address has a share of it.
  */
 #include "base/bytes.h"
 #include "base/failpoint.h"
@@ -25,41 +26,41 @@
 
 enum {
     WATCH_ID_INVALID = -1,
-    PROGRESS_JITTER = 10,        /* the interval grows by up to this part */
-    SCANS_PER_CREATE = 64,       /* at watches: cost as much as to create one */
+    PROGRESS_JITTER = 10,        /* the interval grows by up to 1/10 */
+    SCANS_PER_CREATE = 64,       /* scanning this many watches costs as much as creating one */
     CREATES_PER_BAD_TOKEN = 128, /* verifying a JWT's signature can take a millisecond */
 };
 
-/* All streams of a member. */
+/* All Watch streams of a member. */
 struct watches {
     struct service *service;
     struct watchable_store *hub;
     struct list streams;
     size_t count;
     uint64_t id_seed;
-    struct env_timer budget_timer; /* the next one */
-    struct list throttled;         /* streams that have to wait for it before they create more */
-    struct list ended;             /* streams that are over, with watches that are left of them */
+    struct env_timer budget_timer; /* renews the budgets in the next loop iteration */
+    struct list throttled;         /* streams paused until the create budget is renewed */
+    struct list ended;             /* ended streams whose watches are not all removed yet */
     size_t creates_used;
     size_t removals_used;
-    bool is_stopping;        /* nothing waits for another turn */
-    struct grpc_part *parts; /* of the message being sent */
+    bool is_stopping;        /* the budgets no longer apply */
+    struct grpc_part *parts; /* scratch array for the message being sent */
     size_t parts_cap;
 };
 
 struct watch_call {
-    struct list_node node;       /* of streams */
-    struct list_node queue_node; /* of resting or ended */
+    struct list_node node;       /* in watches.streams */
+    struct list_node queue_node; /* in watches.throttled or watches.ended */
     struct watch_stream stream;
     struct watches *watches;
-    struct grpc_call *call; /* NULL: it is over */
+    struct grpc_call *call; /* NULL after the stream has ended */
     struct map by_id;       /* id -> client_watch */
-    uint64_t weight;        /* of them all, in the connection's share */
+    uint64_t weight;        /* total charged to the client's quota */
     int64_t next_id;
     struct env_timer progress;
     size_t progress_watches;
     struct require_leader leader;
-    bool is_paused; /* there is no room for answers */
+    bool is_paused; /* requests are paused because the output is full */
 };
 
 struct client_watch {
@@ -82,7 +83,7 @@ static struct env_exec *exec_of(const struct watches *watches)
     return driver_env(watches->service->driver)->exec;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static struct wire_watch_resp response_make(const struct watch_call *wc, int64_t id, int64_t rev)
 {
@@ -93,7 +94,8 @@ static struct wire_watch_resp response_make(const struct watch_call *wc, int64_t
     };
 }
 
-/* Small answers go out even when the stream is full, but then no more requests are read. */
+/* Control responses are sent even if the output is full, but the stream then stops reading
+ * requests. */
 static void response_send(struct watch_call *wc, const struct wire_watch_resp *r)
 {
     FAILPOINT(beforeSendWatchResponse);
@@ -152,7 +154,8 @@ static size_t head_size(struct watch_call *wc, const struct wire_watch_resp *r)
     return head->len;
 }
 
-/* In parts below the size that a client receives by default; a part has one event at least. */
+/* Splits the events into messages smaller than `max` bytes. Each fragment has at least one
+ * event. */
 static void fragments_send(struct watch_call *wc, struct wire_watch_resp *r,
                            const struct watch_delivery *d, size_t max)
 {
@@ -240,7 +243,8 @@ static void on_progress(struct env_timer *t)
     progress_start(wc);
 }
 
-/* Only when everything up to the revision was sent on this stream; else the client asks again. */
+/* Responds only if every watch of the stream is synced. Otherwise the client has to request
+ * progress again. */
 static void progress_respond(struct watch_call *wc)
 {
     FAILPOINT(beforeProgressIfSync);
@@ -257,7 +261,7 @@ static void progress_respond(struct watch_call *wc)
     response_send(wc, &r);
 }
 
-/* ---- turns ---- */
+/* ---- budgets per loop iteration ---- */
 
 static void budget_timer_arm(struct watches *watches)
 {
@@ -266,8 +270,7 @@ static void budget_timer_arm(struct watches *watches)
     }
 }
 
-/* One more was created, or work for so many was done: no more of this stream when it is enough for
- * this turn. */
+/* Charges work equal to `count` creates. Pauses the stream if the budget is exhausted. */
 static void creates_charge(struct watch_call *wc, size_t count)
 {
     struct watches *watches = wc->watches;
@@ -287,19 +290,20 @@ static void throttled_resume(struct watches *watches)
 {
     struct list pending;
     list_init(&pending);
-    list_splice_back(&pending, &watches->throttled); /* who rests again is behind the others */
+    /* a stream that is throttled again goes to the back */
+    list_splice_back(&pending, &watches->throttled);
     while (!list_is_empty(&pending) && watches->creates_used < LIMIT_WATCH_CREATES_PER_ITER) {
         struct watch_call *wc = LIST_ENTRY(list_first(&pending), struct watch_call, queue_node);
         list_remove(&wc->queue_node);
         if (!wc->is_paused) {
-            grpc_call_unpause(wc->call); /* which may end it */
+            grpc_call_unpause(wc->call); /* may end the stream */
         }
     }
     list_splice_back(&pending, &watches->throttled);
     list_splice_back(&watches->throttled, &pending);
 }
 
-/* Watches of streams that are over. */
+/* Removes the watches of ended streams, within the budget. */
 static void ended_remove(struct watches *watches)
 {
     while (!list_is_empty(&watches->ended) &&
@@ -347,7 +351,7 @@ static int64_t id_next(struct watch_call *wc)
     return wc->next_id++;
 }
 
-/* Keys may have a megabyte: a watch of such ones counts as many. */
+/* Keys can be a megabyte long, so a watch with long keys counts as several. */
 static uint32_t weight_of(const struct wire_watch_req *req)
 {
     return (uint32_t)(1 + (req->key.len + req->range_end.len) / LIMIT_WATCH_KEY_BYTES);
@@ -360,14 +364,14 @@ static void quota_release(struct watch_call *wc, uint64_t weight)
     client_quota_release(grpc_call_quota(wc->call), CLIENT_QUOTA_WATCHES, weight);
 }
 
-/* One more of this connection: it counts until watch_end. */
+/* Charges a watch to the client's quota until watch_end. Returns false if the quota is exceeded. */
 static bool quota_acquire(struct watch_call *wc, uint32_t weight)
 {
     struct client_quota *share = grpc_call_quota(wc->call);
     enum client_quota_status over = client_quota_acquire(share, CLIENT_QUOTA_WATCHES, weight);
     wc->weight += weight;
     if (over == CLIENT_QUOTA_OK && watchable_watcher_count(wc->watches->hub) >= LIMIT_WATCHES) {
-        over = CLIENT_QUOTA_OVER_GLOBAL; /* with those of streams that are over */
+        over = CLIENT_QUOTA_OVER_GLOBAL; /* the total includes watches of ended streams */
     }
     if (over == CLIENT_QUOTA_OK) {
         return true;
@@ -390,7 +394,8 @@ static const char *create_error(struct watch_call *wc, const struct wire_watch_r
     return quota_acquire(wc, weight_of(req)) ? NULL : err_text(ERR_RPC_TOO_MANY_REQUESTS);
 }
 
-/* Why whoever has opened the stream may not watch this, in the words of etcd's clients' errors. */
+/* Returns NULL if the stream's user may watch the range. Otherwise returns the cancel reason,
+ * formatted like an error of etcd's client. */
 static const char *permission_error(struct watch_call *wc, const struct wire_watch_req *req)
 {
     struct auth_store *auth = core_auth(wc->watches->service->core);
@@ -521,7 +526,7 @@ static void call_end(struct watch_call *wc)
     *call_slot(call) = NULL;
     service_token_wait_end(call);
     wc->call = NULL;
-    wc->stream.is_blocked = true; /* nothing is delivered any more */
+    wc->stream.is_blocked = true; /* stops event delivery */
     list_push_back(&watches->ended, &wc->queue_node);
     ended_remove(watches);
 }
@@ -540,7 +545,7 @@ static void watch_on_message(struct grpc_call *call, struct slice msg)
     case WIRE_WATCH_CREATE: create(wc, &req); break;
     case WIRE_WATCH_CANCEL: cancel(wc, req.watch_id); break;
     case WIRE_WATCH_PROGRESS:
-        creates_charge(wc, 1 + wc->stream.count / SCANS_PER_CREATE); /* it looks at each */
+        creates_charge(wc, 1 + wc->stream.count / SCANS_PER_CREATE); /* it scans every watch */
         progress_respond(wc);
         break;
     case WIRE_WATCH_NONE: break;

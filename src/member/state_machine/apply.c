@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * state_machine/apply: the queue of committed entries, applied in order, as far as the file keeps up.
+ * The queue of committed entries, which are applied in order as fast as the backend accepts them.
  *
- * Problem     Entries come faster than the file takes their effects, and one may need values that
- *             are on the disk only.
- * Design      A ring. The front is applied when the tail of the file has room; when it needs
- *             values it stays there until a work thread has read them, and begins anew. Nothing
- *             has changed then. A few entries at a time are looked at ahead (mvcc/prefetch.c): what
- *             each needs would have to come from memory alone.
- *             One that deletes very many keys stays there for several steps, too, and a seal takes
- *             nothing of it before the last one.
- * Ownership   Neighbours in the ring with the same owner share one reference.
- * Invariants  I1 and I3 of state_machine.h; applied <= newest in the ring <= committed.
+ * The queue is a ring. Its front entry is applied when the write buffer has space. If the entry
+ * needs values from the disk, it stays at the front, without any effect, until a worker has read
+ * them, and then starts over. An entry that deletes very many keys also stays there for several
+ * steps, and no seal includes its changes before the last step. The next few entries are prefetched
+ * into the CPU cache together (mvcc/prefetch.c).
+ *
+ * Adjacent entries with the same owner buffer share one reference.
+ *
+ * Invariants: I1 and I3 of state_machine.h; applied <= newest <= committed while entries are
+ * queued.
  */
 #include "base/bytes.h"
 #include "state_machine/internal.h"
 
-enum { QUEUE_CAP_MIN = 256, PREFETCH_BYTES = 512 /* of an entry */ };
+enum { QUEUE_CAP_MIN = 256, PREFETCH_BYTES = 512 /* per entry */ };
 
 void state_machine_queue_init(struct state_machine *m, raft_index applied, raft_index committed)
 {
@@ -121,7 +121,7 @@ const struct raft_entry *state_machine_next(const struct state_machine *m)
     return can_apply ? entry_at(&m->queue, m->queue.first) : NULL;
 }
 
-/* What the next few entries need: their place in the index, and the bytes of those behind them. */
+/* Prefetches the index nodes for the next few entries, and the bytes of the entries after them. */
 static void prefetch_entries(struct state_machine *m)
 {
     struct state_machine_queue *q = &m->queue;
@@ -190,7 +190,7 @@ bool state_machine_is_fetching(const struct state_machine *m)
     return m->queue.is_fetching;
 }
 
-/* What the change did to the list, into the file. */
+/* Writes a membership change to the backend. */
 static void persist_member_change(struct state_machine *m, uint64_t id, enum member_effect effect)
 {
     switch (effect) {
@@ -202,8 +202,8 @@ static void persist_member_change(struct state_machine *m, uint64_t id, enum mem
         break;
     case MEMBER_EFFECT_REMOVED: schema_remove_member(m->generation->backend, id); break;
     }
-    /* Into the file at once: a member that forgets in a power cut that the only other one was
-     * removed asks it for its vote for ever. */
+    /* Commit immediately. If a power failure made a member forget that its only peer was removed,
+     * it would request that peer's vote forever. */
     state_machine_commit_soon(m);
 }
 

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * state_machine/commit: what was applied goes into the file, one batch at a time; and the file as a
- * whole: views, its size.
+ * Schedules backend batches, and passes on views and defragmentation requests.
  *
- * Problem     Who needs the file to hold something (a hash, a view, a raft snapshot) must not wait
- *             for the interval of batches, and the file is written by one at a time.
- * Design      Whoever asks whether something is in the file, and it is not, has the next batch
- *             begun without the interval. When there is nothing to write, a batch may still be made
- *             to move pages (backend/online_defrag).
- * Invariants  C1 one batch is under way. C2 none begins while the machine is frozen. C3 a position
- *             that is asked for was reached.
+ * A hash, a view or a Raft snapshot needs certain changes to be in the file, and must not wait for
+ * the batch interval. Polling for a position that is not durable yet therefore forces the next
+ * batch. If there is nothing to write, a batch may still be made to relocate pages
+ * (backend/online_defrag.c).
+ *
+ * Invariants:
+ * - C1: At most one batch is in flight.
+ * - C2: No batch starts while the state machine is frozen.
+ * - C3: A position that is polled for has already been reached.
  */
 #include "base/thread_role.h"
 #include "base/limits.h"
@@ -28,7 +29,8 @@ uint64_t state_machine_position(const struct state_machine *m)
 
 bool state_machine_poll_durable(struct state_machine *m, uint64_t position)
 {
-    ensure(position <= state_machine_position(m)); /* or who waits for it waits for ever */
+    /* C3: otherwise the caller would wait forever */
+    ensure(position <= state_machine_position(m));
     bool is_durable = backend_committed_position(m->generation->backend) >= position;
     m->commit.is_forced = m->commit.is_forced || !is_durable;
     return is_durable;
@@ -49,8 +51,8 @@ void state_machine_commit_soon(struct state_machine *m)
 
 /* ---- batches ---- */
 
-/* It has removed as much as may wait for the file, however long that is left alone
- * (--backend-batch-interval). */
+/* Returns true if a compaction has filled its share of the write buffer. It must not stall for a
+ * long --backend-batch-interval. */
 static bool is_compaction_blocked(const struct state_machine *m)
 {
     return mvcc_compact_state(m->generation->store) == MVCC_COMPACT_RUN &&
@@ -68,7 +70,7 @@ void state_machine_commit_maybe(struct state_machine *m, raft_index durable, boo
     force = force || f->is_forced || m->is_shutting_down ||
             backend_is_full(m->generation->backend) || is_compaction_blocked(m);
 #ifdef CAIRN_MUTANT_SEAL_PAST_DURABLE
-    durable = UINT64_MAX; /* test/crash proves that this is found */
+    durable = UINT64_MAX; /* test/crash verifies that this is detected */
 #endif
     f->batch = backend_batch_prepare(m->generation->backend, durable, m->now_ms, force);
     if (f->batch == NULL && !m->is_shutting_down) {
@@ -90,12 +92,12 @@ struct backend_batch *state_machine_next_batch(struct state_machine *m)
 int state_machine_batch_done(struct state_machine *m, struct backend_batch *batch, int err)
 {
     ensure(batch == m->commit.in_flight);
-    ensure(m->commit.batch == NULL); /* it was handed out */
+    ensure(m->commit.batch == NULL); /* it was returned by state_machine_next_batch */
     m->commit.in_flight = NULL;
     return backend_batch_finish(m->generation->backend, batch, err);
 }
 
-/* A large batch takes its time, and reads and writes go on without it. */
+/* The deadline is generous, because a large batch takes long and does not block reads or writes. */
 uint64_t state_machine_commit_deadline_ms(const struct state_machine *m)
 {
     return m->commit.in_flight != NULL ? m->commit.started_ms + LIMIT_COMMIT_MS : UINT64_MAX;
@@ -108,11 +110,11 @@ void state_machine_commit_deadline_extend(struct state_machine *m, uint64_t paus
     m->commit.started_ms = later < m->now_ms ? later : m->now_ms;
 }
 
-/* ---- the size of the file ---- */
+/* ---- defragmentation ---- */
 
 uint64_t state_machine_defrag_request(struct state_machine *m)
 {
-    ensure(!m->is_shutting_down); /* nothing would go on with it */
+    ensure(!m->is_shutting_down); /* no maintenance batches run during shutdown */
     return backend_defrag_request(m->generation->backend, false);
 }
 

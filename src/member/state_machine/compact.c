@@ -1,25 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * state_machine/compact: an applied compaction is carried out.
+ * Carries out a compaction after its entry has been applied.
  *
- * Problem     Removing the records takes long, and the hash that etcd caches for a compaction is
- *             of what was there before.
- * Design      First the hash, over a view, then the removal, in slices. The hash reads the whole
- *             database, as in etcd: clients get it as HashKV of the compaction revision. Then the
- *             index file (index.c), where there is one.
+ * etcd caches a hash for each compaction, which covers the records before their removal and which
+ * clients get as HashKV of the compaction revision. That hash is computed first, over a view; as in
+ * etcd, it reads the whole database. Next, a new index file is written if one is needed (index.c).
+ * Finally the records are removed in small slices.
  *
- *               NONE -> COLLECTS (keys) -> WAITS (for the file) -> RUNS (a work thread) -> NONE
+ *     NONE -> COLLECTING (keys) -> WAITING (for a commit) -> RUNNING (worker) -> NONE
  *
- * Invariants  There is a hash in every stage but NONE; one that runs ends by
- *             state_machine_compact_hash_done, whatever database is there by then.
+ * Invariants: a hash exists in every stage except NONE. A running hash ends only through
+ * state_machine_compact_hash_done, even if the database has been replaced.
  */
 #include "base/limits.h"
 #include "base/rate_limiter.h"
 #include "state_machine/internal.h"
 
 enum {
-    SLICE_LEAVES_MAX = 64,   /* written anew for one slice, at most */
-    SLICE_RECORDS_MAX = 256, /* a request that comes meanwhile waits for them */
+    SLICE_LEAVES_MAX = 64, /* leaves rewritten per slice */
+    /* bounds the latency of a request that arrives during a slice */
+    SLICE_RECORDS_MAX = 256,
 };
 
 static void hash_end(struct state_machine *m, bool is_valid)
@@ -37,7 +37,7 @@ void state_machine_compaction_deinit(struct state_machine *m)
     }
 }
 
-/* A stop must not wait for a scan of the whole database. */
+/* Shutdown must not wait for a scan of the whole database. */
 void state_machine_compaction_stop(struct state_machine *m)
 {
     if (m->compaction.hash != NULL) {
@@ -47,7 +47,7 @@ void state_machine_compaction_stop(struct state_machine *m)
 
 void state_machine_compaction_restart(struct state_machine *m)
 {
-    ensure(!m->is_frozen); /* the next database is there */
+    ensure(!m->is_frozen); /* the new generation is already installed */
     if (m->compaction.stage == COMPACT_HASH_RUNNING) {
         mvcc_hash_cancel(m->compaction.hash); /* it would delay compactions of the new database */
     } else if (m->compaction.hash != NULL) {
@@ -90,7 +90,7 @@ static void run_slice(struct state_machine *m)
         return;
     }
     struct rate_limiter *rate_limiter = m->generation->options->rate_limiter;
-    /* So many records a second as the settings say, in shorter turns. */
+    /* Keep the configured records per second, but in shorter slices. */
     uint32_t records = m->config.compaction_batch < SLICE_RECORDS_MAX ? m->config.compaction_batch
                                                                       : SLICE_RECORDS_MAX;
     uint64_t pause_ms = m->config.compaction_sleep_ms * records / m->config.compaction_batch;

@@ -108,7 +108,8 @@ static int open_backend(struct db_generation *e, char *error_text)
     return err;
 }
 
-/* what, and where, if the file knows more of it. */
+/* Formats an error about bucket `what`, with the backend's description of the page if there is
+ * one. */
 static int report_corrupt_bucket(const struct db_generation *e, char *error_text, int err,
                                  const char *what)
 {
@@ -138,8 +139,8 @@ static int load_schema(struct db_generation *e, char *error_text)
 
 int db_generation_open(struct db_generation *e, char *error_text)
 {
-    unsigned old_role =
-        thread_role_set(THREAD_ALL); /* nobody else has it yet: this thread is its loop */
+    /* no other thread has the generation yet, so this one acts in every role */
+    unsigned old_role = thread_role_set(THREAD_ALL);
     int err = open_backend(e, error_text);
     err = err == 0 ? load_schema(e, error_text) : err;
     (void)thread_role_set(old_role);
@@ -173,12 +174,13 @@ static int load_auth(struct db_generation *e, char *error_text)
     return err == 0 ? 0 : report_corrupt_bucket(e, error_text, err, bucket);
 }
 
-/* What the start was made from goes on to belong to the database, until another takes its place. */
+/* Keeps the reference to the index file that the load used, until a newer file replaces it. */
 static void adopt_index_file(struct db_generation *e)
 {
     int err;
     struct bolt_index_ref index = mvcc_loader_index_used(e->records, &err, &e->written_after_index);
-    if (err != 0 && err != ERR_NOT_FOUND) { /* a copied database names one that stayed behind */
+    /* a copied database refers to an index file that was not copied */
+    if (err != 0 && err != ERR_NOT_FOUND) {
         log_warn("the index file of the database cannot be used, all records were read",
                  LOG_STR("dir", e->index_dir), LOG_ERR(err));
     }

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * state_machine/db_generation: one database file, opened, and all that is built from it: schema, members, leases,
- * users and roles, keys.
+ * A db generation: one open database file and everything loaded from it (schema, members, leases,
+ * users and roles, keys).
  *
- * Problem     A received snapshot replaces the file while plans and views of the old one are open,
- *             and building the new one takes too long for the main loop.
- * Design      Everything that hangs on a file is one value.  A new one is made on any thread; the
- *             old one stays, frozen, until nobody reads it any more.
- * Ownership   Whoever opened it; the machine works on the newest.
- * Thread      open and load: any, one at a time; the rest: main loop.
- * See         architecture.md, Storage; storage-formats 4.4, 4.5.
+ * A snapshot from the leader replaces the file while reads of the old one are still in progress,
+ * and loading it takes too long for the main thread. Everything that depends on a file is therefore
+ * one value. A new generation can be loaded on any thread, while the old one stays frozen until its
+ * last reader ends.
+ *
+ * Ownership: the caller that opened it. The state machine uses the newest generation.
+ * Thread: open and load on any thread, one at a time; everything else on the main thread.
+ * See architecture.md, Storage; storage-formats 4.4, 4.5.
  */
 #ifndef STATE_MACHINE_DB_GENERATION_H
 #define STATE_MACHINE_DB_GENERATION_H
@@ -20,68 +21,74 @@
 #include "mvcc/mvcc.h"
 #include "schema/schema.h"
 
-/* What is to be done for a member whose files cannot be used. */
+/* Advice appended to errors about an unusable database. */
 #define DB_GENERATION_RECOVERY_HINT                                                                \
     "put a new member in its place (cairnctl member replace), or restore a snapshot if it is the " \
     "only one"
 
 enum { DB_GENERATION_ERROR_BYTES = 512 };
 
-/* All of it outlives the epoch. */
+/* The options, and everything that they point to, must outlive the generation. */
 struct db_generation_options {
     struct env_disk *disk;
     const char *dir;      /* the file is <dir>/db */
-    const char *data_dir; /* for texts */
+    const char *data_dir; /* for error messages */
     size_t page_cache_bytes;
-    uint64_t batch_interval_ms; /* 0 = default */
+    uint64_t batch_interval_ms; /* 0: default, here and in batch_ops */
     uint32_t batch_ops;
-    uint64_t defrag_window_ms; /* as backend_options */
+    uint64_t defrag_window_ms; /* as in backend_options, like the next field */
     uint64_t defrag_spare_bytes;
-    /* Index files are written for a database of so many bytes in use; 0: default, UINT64_MAX: never.  They are in
-     * <dir>/../cairn. */
+    /* Index files are written, in <dir>/../cairn, once this many bytes are in use. 0: default;
+     * UINT64_MAX: never. */
     uint64_t index_bytes_min;
-    struct rate_limiter *rate_limiter; /* of all upkeep; may be NULL */
+    struct rate_limiter *rate_limiter; /* for all background I/O; may be NULL */
     bool no_sync;
-    bool force_freelist_scan;   /* as bolt_options */
-    struct auth_tokens *tokens; /* NULL: nobody can log in */
+    bool force_freelist_scan;   /* as in bolt_options */
+    struct auth_tokens *tokens; /* NULL: no user can authenticate */
     const struct compat_state *compat_version;
-    uint32_t range_refill_items; /* 0 = default */
-    uint32_t write_keys;         /* the same */
+    uint32_t range_refill_items; /* see mvcc_options; 0: default */
+    uint32_t write_keys;         /* see mvcc_options; 0: default */
     int64_t lease_min_ttl_s;
     bool lease_checkpoints;
-    uint32_t lease_checkpoint_ms; /* 0 = default */
-    /* Each change of a key; may be NULL. */
+    uint32_t lease_checkpoint_ms; /* 0: default */
+    /* Called for each change of a key. May be NULL. */
     void (*on_event)(void *arg, const struct mvcc_event *event);
-    /* What else a batch is to hold besides its index and term; may be NULL. */
+    /* Adds operations to each batch, besides its index and term. May be NULL. */
     void (*on_batch)(void *arg, struct backend_batch *batch);
     void *arg;
 };
 
 struct db_generation {
-    struct list_node node; /* of the old ones */
+    struct list_node node; /* in the owner's list of old generations */
     const struct db_generation_options *options;
     struct backend *backend;
-    struct schema_boot schema; /* until the machine has what it needs of it */
+    struct schema_boot schema; /* valid while has_schema is set */
     bool has_schema;
     struct membership members;
     struct lessor *lessor;
     struct auth_store *auth;
     struct mvcc_store *store;
-    struct mvcc_loader *records; /* between open and load */
+    struct mvcc_loader *records; /* exists between open and load */
     char *index_dir;
-    struct mvcc_written written_after_index; /* the records that it did not have */
-    uint64_t seed;                           /* of db_generation_load */
+    /* records that were newer than the index file at load */
+    struct mvcc_written written_after_index;
+    uint64_t seed; /* as given to db_generation_load */
 };
 
+/* Initializes a closed generation. */
 void db_generation_init(struct db_generation *e, const struct db_generation_options *options);
-/* The file, its schema and members.  text: DB_GENERATION_ERROR_BYTES, filled on failure; close after a
- * failure too. */
+/* Opens the file and loads its schema and members. On failure, writes a message to `error_text`
+ * (DB_GENERATION_ERROR_BYTES) and returns the error; ERR_LOCKED means that another process uses the
+ * file. Call db_generation_close even after a failure. */
 MUST_USE int db_generation_open(struct db_generation *e, char *error_text);
-/* Leases, users and roles, keys.  seed: lessor_options.hash_seed. */
+/* Loads leases, keys, users and roles, after db_generation_open. `seed` is used for
+ * lessor_options.hash_seed and for index file IDs. Reports errors like db_generation_open. */
 MUST_USE int db_generation_load(struct db_generation *e, uint64_t seed, char *error_text);
+/* Frees `schema`, once the state machine has been created from it. */
 void db_generation_schema_drop(struct db_generation *e);
-/* True while plans, views or hashes of it are open. */
+/* Returns true while range plans, views or hashes of this generation are open. */
 bool db_generation_has_readers(const struct db_generation *e);
+/* Frees everything and closes the file. The generation must have no readers and be in no list. */
 void db_generation_close(struct db_generation *e);
 
 #endif

@@ -1,22 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * state_machine/index: when the index of the keys is written to its file, and which one the database names.
+ * Decides when the key index is written to its file, and which file the database refers to.
  *
- * Problem     A start from an index file is right only if no record that came after it has been
- *             removed (mvcc/index_file X1), so a compaction needs a newer file before it begins.
- * Design      RESTS -> (pack a block -> a work thread writes it) ... -> the database names it ->
- *             two commits later the others are deleted: the older meta page may name one of them.
+ * Starting from an index file is correct only if no record newer than the file has been removed
+ * (mvcc/index_file.h, X1). A compaction therefore needs a newer file before it begins.
  *
- *             Begun when a compaction goes behind the file that is named, or when so much was
- *             written since that reading it at a start would take longer than the file. A small
- *             database has none: reading all of it takes no time. If no file can be written (a full
- *             disk), the database names none, and the compaction goes on. Who compacts all the time
- *             waits a little with the removal: of what may be written at most, files take a ninth.
- * Invariants  N1 no compaction takes its first revision out of the index while a file is written,
- *             or one that it needs is not named yet. N2 one job is under way. N3 old files go before
- *             the next one is begun, unless a compaction waits for it: they never pile up.
- * Limits      What base/rate_limiter gives: the log syncs on the same disk.
- * See         docs/architecture.md, Storage; test/unit/state_machine, sim (index files of a few KB)
+ *     idle -> (pack a block -> a worker writes it) ... -> the database refers to it
+ *          -> two commits later, the other files are deleted
+ *
+ * The deletion waits because the older meta page may still refer to an old file.
+ *
+ * A new file is started when a compaction goes past the current one, or when reading the records
+ * written since would take longer at startup than reading the file. A small database has no index
+ * file, because reading all records is fast. If no file can be written (full disk), the reference
+ * is cleared and the compaction proceeds. With continuous compactions, a cooldown delays the
+ * removal so that index files use at most a ninth of the write bandwidth. Writes also go through
+ * the background I/O rate limiter, because the WAL shares the disk.
+ *
+ * Invariants:
+ * - N1: A compaction does not remove its first revision from the index while a file is being
+ *   written, or before the database refers to the file that it needs.
+ * - N2: At most one job exists.
+ * - N3: Old files are deleted before the next is started, unless a compaction is waiting for it.
+ *   Files therefore do not accumulate.
+ *
+ * See docs/architecture.md, Storage; test/unit/state_machine; the simulator, with index files of a
+ * few KB.
  */
 #include "base/bytes.h"
 #include "base/log.h"
@@ -25,20 +34,21 @@
 #include "state_machine/internal.h"
 
 enum {
-    CHUNK_MS = 1,           /* that a piece takes when nobody is in its way */
-    COOLDOWN_FACTOR = 8,    /* what a file took so, until the next one is begun */
-    THROTTLE_RETRY_MS = 10, /* when there was nothing for it */
+    CHUNK_MS = 1,           /* time to write one chunk on an idle disk */
+    COOLDOWN_FACTOR = 8,    /* the pause after a file, as a multiple of its estimated write time */
+    THROTTLE_RETRY_MS = 10, /* when the rate limiter granted nothing */
     RETRY_MS = 60000,       /* after a failure */
-    POLL_MS = 100,          /* while no compaction is under way */
-    KEY_BYTES = 32,         /* of a file, for a key; about */
-    RECORD_BYTES = 256,     /* of a file take a start as long as the shortest record, a tombstone */
-    COMMITS_BEFORE_CLEANUP = 2 /* that name the new one: both meta pages do then */
+    POLL_MS = 100,          /* while no compaction is pending */
+    KEY_BYTES = 32,         /* approximate size of a key in the file */
+    /* file bytes that take as long to load as the smallest record, a tombstone */
+    RECORD_BYTES = 256,
+    COMMITS_BEFORE_CLEANUP = 2 /* after these, both meta pages refer to the new file */
 };
 #define BYTES_MIN (UINT64_C(128) << 20)
 
 static const struct bolt_index_ref NO_INDEX = {.rev = 0};
 
-/* ---- what there should be ---- */
+/* ---- policy ---- */
 
 static uint64_t bytes_min(const struct state_machine *m)
 {
@@ -56,7 +66,8 @@ static uint64_t reference_commits(const struct state_machine *m)
     return backend_index_commits(m->generation->backend);
 }
 
-/* Records behind the named file would take longer to read than it. */
+/* Returns true if the records after the current file would take longer to load than the file
+ * itself. */
 static bool is_file_stale(const struct state_machine *m)
 {
     const struct mvcc_store *s = m->generation->store;
@@ -69,7 +80,7 @@ static bool is_file_stale(const struct state_machine *m)
                bound / RECORD_BYTES;
 }
 
-/* Is a compaction about to begin that the named file does not allow? */
+/* Returns true if a compaction is pending that the current file does not allow. */
 static bool is_compaction_past_file(const struct state_machine *m)
 {
     return mvcc_compact_target(m->generation->store) > referenced_rev(m);
@@ -86,7 +97,8 @@ static bool needs_file(const struct state_machine *m)
            (is_file_stale(m) && !m->index.needs_cleanup); /* N3 */
 }
 
-/* It names one that does not allow the compaction, and there will be no other in time. */
+/* Returns true if the current file does not allow the pending compaction. Unless a new file is
+ * written, the reference must be cleared. */
 static bool must_clear_reference(const struct state_machine *m)
 {
     return referenced_rev(m) > 0 && is_compaction_past_file(m);
@@ -157,7 +169,7 @@ static void maybe_start_job(struct state_machine *m)
     struct state_machine_index *x = &m->index;
     x->next_poll_ms = m->now_ms + POLL_MS;
     if (reference_commits(m) == 0) {
-        return; /* what is to be named has its turn first */
+        return; /* wait until the pending reference is committed */
     }
     bool is_compacting = mvcc_compact_has_dropped(m->generation->store);
     if (x->needs_cleanup && reference_commits(m) >= COMMITS_BEFORE_CLEANUP) {
@@ -171,12 +183,12 @@ static void maybe_start_job(struct state_machine *m)
     }
 }
 
-/* Is there something that may be written now? */
+/* Packs the next chunk. Returns true if it is complete and the rate limiter allows writing it. */
 static bool prepare_chunk(struct state_machine *m)
 {
     struct state_machine_index *x = &m->index;
     if (!mvcc_index_file_pack(x->job->file, m->generation->store, MVCC_INDEX_BLOCK_BYTES)) {
-        x->next_ms = m->now_ms + 1; /* others have their turn between the pieces of a history */
+        x->next_ms = m->now_ms + 1; /* yield between the parts of a long key history */
         return false;
     }
     struct rate_limiter *rate_limiter = m->generation->options->rate_limiter;
@@ -197,8 +209,8 @@ struct state_machine_index_job *state_machine_index_step(struct state_machine *m
     }
     const struct mvcc_store *s = m->generation->store;
     bool is_time = m->now_ms >= x->next_poll_ms || mvcc_compact_target(s) >= 0;
-    if (x->job == NULL && is_time &&
-        !mvcc_write_is_suspended(s)) { /* a file begins at a revision */
+    /* a file must start at a revision boundary */
+    if (x->job == NULL && is_time && !mvcc_write_is_suspended(s)) {
         maybe_start_job(m);
     }
     if (x->job == NULL || m->now_ms < x->next_ms) {
@@ -260,7 +272,7 @@ uint64_t state_machine_index_due_ms(const struct state_machine *m)
     return is_waiting && !m->is_frozen ? m->index.next_ms : UINT64_MAX;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void state_machine_index_init(struct state_machine *m)
 {
@@ -278,7 +290,7 @@ void state_machine_index_deinit(struct state_machine *m)
 void state_machine_index_restart(struct state_machine *m)
 {
     struct state_machine_index *x = &m->index;
-    ensure(!m->is_frozen); /* the next database is there */
+    ensure(!m->is_frozen); /* the new generation is already installed */
     if (x->is_running) {
         x->is_obsolete = true;
     } else if (x->job != NULL) {

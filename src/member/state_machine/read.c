@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * state_machine/read: what is applied is read: who may, and plans and transactions step by step.
+ * Reads of the applied state: authentication, and incremental ranges and read-only transactions.
  */
 #include "state_machine/internal.h"
 #include "mvcc/txn_read.h"
@@ -39,7 +39,7 @@ int state_machine_range_step(struct state_machine *m, struct mvcc_plan *plan,
         }
     }
     ensure(plan->is_built);
-    if (plan->needs_sort) { /* on a work thread */
+    if (plan->needs_sort) { /* the sort runs on a worker thread */
         err = mvcc_plan_sort_begin(plan);
         if (err != 0) {
             mvcc_plan_end(plan);

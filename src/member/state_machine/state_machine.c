@@ -71,7 +71,8 @@ void state_machine_shutdown(struct state_machine *m)
 void state_machine_freeze(struct state_machine *m, raft_index index)
 {
     ensure(!m->is_frozen);
-    ensure(index > state_machine_committed(m)); /* or entries that it does not hold were dropped */
+    /* otherwise entries that the new database lacks would be dropped */
+    ensure(index > state_machine_committed(m));
     m->is_frozen = true;
     state_machine_queue_drop(m, index);
 }
@@ -98,14 +99,14 @@ void state_machine_replace(struct state_machine *m, struct db_generation *genera
     create_applier(m);
 }
 
-/* ---- queries ---- */
+/* ---- accessors ---- */
 
 bool state_machine_is_io_idle(const struct state_machine *m)
 {
     return !state_machine_is_committing(m) && !state_machine_is_fetching(m);
 }
 
-/* What is due already waits for an event (a sync, a commit), not for time. */
+/* A batch that is already due waits for an event (a WAL sync or a commit), not for a timer. */
 uint64_t state_machine_wake_ms(const struct state_machine *m)
 {
     uint64_t slice = state_machine_compaction_due_ms(m);

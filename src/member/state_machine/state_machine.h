@@ -1,23 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * state_machine/state_machine: the state machine of a member: what committed entries have made of its database.
+ * The replicated state machine of a member: applies committed entries to the database and serves
+ * reads.
  *
- * Problem     Whoever has the same entries must have the same keys, leases, users and members.
- *             Where entries come from, who leads and who else is there is no business of theirs.
- * Design      Entries go in by state_machine_push, in order; state_machine_next and state_machine_apply take them one
- *             by one; state_machine_seal ends a step.  What was applied is read at once, and written to
- *             the file in batches, up to the index that the caller knows to be durable elsewhere.
+ * The same entries produce the same keys, leases, users and members. The module knows nothing about
+ * the log, the leader or the peers. Applied changes are readable immediately, and are written to
+ * the file in batches, up to the index that the caller reports as durable in the WAL.
  *
- *               push -> next -> apply ... -> seal -> [batch] -> in the file
- *                                 |-> range, txn, hash, view
+ *     push -> next -> apply_begin -> apply -> advance ... -> seal -> batch -> file
+ *                                      |-> range, txn, hash, view
  *
- * Invariants  I1 entries are applied in index order, each once.  I2 no batch holds an index above
- *             the durable one.  I3 while it is frozen nothing is applied and nothing is written.
- * Ownership   The epoch is the caller's and outlives its use here.
- * Thread      core.  What blocks is handed out as a value for a work thread (fetch, hash).
- * Failure     ERR_COLD: a job must read first. ERR_RPC_*: for the client. Everything else ends the
- *             member.
- * See         architecture.md, Storage; apply/apply.h; state_machine/db_generation.h; test/unit/state_machine.
+ * Invariants:
+ * - I1: Entries are applied in index order, each exactly once.
+ * - I2: No batch contains an index above the durable one.
+ * - I3: While the state machine is frozen, nothing is applied or written.
+ *
+ * Ownership: the caller owns the db generation and keeps it open while it is in use here.
+ * Thread: main. Blocking work (fetch, hash, batch, index job) is returned as a value for another
+ * thread.
+ * Errors: ERR_COLD means that a worker must read values first, ERR_AGAIN that the call must be
+ * repeated, and ERR_RPC_* is for the client. Any other error must stop the member.
+ * See architecture.md, Storage; apply/apply.h; state_machine/db_generation.h;
+ * test/unit/state_machine.
  */
 #ifndef STATE_MACHINE_STATE_MACHINE_H
 #define STATE_MACHINE_STATE_MACHINE_H
@@ -30,153 +34,196 @@ struct state_machine;
 
 struct state_machine_config {
     uint64_t member_id;
-    const struct compat_state *compat_version; /* outlives it */
+    const struct compat_state *compat_version; /* must outlive the state machine */
     uint32_t max_learners;
-    uint32_t compaction_batch;      /* records of a batch; a large one goes in slices */
-    uint64_t compaction_sleep_ms;   /* pause behind a batch; its slices share it */
-    bool ignore_unknown_members;    /* apply_options */
-    bool has_persisted_checkpoints; /* LeaseCheckpointPersist: whatever the cluster version */
+    /* records per compaction batch; a large batch is split into slices */
+    uint32_t compaction_batch;
+    uint64_t compaction_sleep_ms; /* pause per batch, divided among its slices */
+    bool ignore_unknown_members;  /* see apply_options */
+    /* LeaseCheckpointPersist: persist regardless of the cluster version */
+    bool has_persisted_checkpoints;
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
-/* applied: what the epoch holds.  committed: >= applied, as the log said at the start. */
+/* Creates a state machine on a loaded generation that still has its schema. `applied` is the index
+ * that the database contains, and `committed` >= applied is the WAL's commit index at startup. */
 struct state_machine *state_machine_create(const struct state_machine_config *config,
                                            struct db_generation *generation, raft_index applied,
                                            raft_index committed);
+/* Frees the state machine, but not its generation. */
 void state_machine_destroy(struct state_machine *m);
-/* Before anything else that happens at now_ms. */
+/* Sets the monotonic time for the following calls. It must not decrease. */
 void state_machine_set_time(struct state_machine *m, uint64_t now_ms);
-/* The member ends: everything goes into the file, no more compaction. */
+/* Starts the shutdown: batches no longer wait for the interval, and compaction and other background
+ * work stop. */
 void state_machine_shutdown(struct state_machine *m);
+/* Asserts the invariants. */
 void state_machine_check(const struct state_machine *m);
 
 /* ---- entries (apply.c) ---- */
 
-/* References are taken. */
+/* Queues committed entries with consecutive indexes, and takes references to their buffers. */
 void state_machine_push(struct state_machine *m, const struct raft_entry *entries, size_t count);
-/* Entries that are not applied yet. */
+/* Returns the number of queued entries that are not applied yet. */
 size_t state_machine_queue_len(const struct state_machine *m);
-/* The next one; NULL: none, or not now (the tail is full, values are read, it is frozen). */
+/* Returns the next entry to apply, or NULL if the queue is empty, the write buffer is full, a fetch
+ * is in flight or the state machine is frozen. */
 const struct raft_entry *state_machine_next(const struct state_machine *m);
-/* Of a normal entry with data: its request's id, 0 = none.  Then state_machine_apply. */
+/* Decodes a normal, non-empty entry, as apply_begin does. Call state_machine_apply next. */
 MUST_USE int state_machine_apply_begin(struct state_machine *m, const struct raft_entry *e,
                                        uint64_t *out_id);
-/* quota_bytes: of now, <= 0: none.  body NULL: nobody waits.  ERR_COLD: state_machine_fetch_begin, and again from the beginning.
- * ERR_AGAIN: it has done a part; the same again in a later turn. */
+/* Applies the entry. `quota_bytes` is the current quota (<= 0: none). `body` receives the response
+ * and is NULL if no client is waiting.
+ *
+ * ERR_COLD: run state_machine_fetch_begin, then start over with state_machine_apply_begin.
+ * ERR_AGAIN: a large entry is partly applied; repeat in a later loop iteration. */
 MUST_USE int state_machine_apply(struct state_machine *m, const struct raft_entry *e,
                                  int64_t quota_bytes, struct buf *body, struct apply_result *out);
-/* A job reads what the entry needs; fetched says how it ended. */
+/* Returns a job with which a worker reads the values that the entry needs. */
 struct mvcc_fetch *state_machine_fetch_begin(struct state_machine *m);
+/* Completes and frees the fetch. `err` is the worker's result. */
 void state_machine_fetch_done(struct state_machine *m, struct mvcc_fetch *fetch, int err);
+/* Returns true while a fetch is in flight. */
 bool state_machine_is_fetching(const struct state_machine *m);
-/* A membership change: 0, the refusal (ERR_RPC_*), or what must stop the member. */
+/* Validates and applies a membership change. Returns 0, an ERR_RPC_* that rejects it, or a fatal
+ * error. */
 MUST_USE int state_machine_change_members(struct state_machine *m,
                                           const struct raft_conf_change *cc,
                                           enum member_effect *out);
-/* What state_machine_next gave is applied, or was nothing. */
+/* Marks the entry from state_machine_next as applied, and removes it from the queue. */
 void state_machine_advance(struct state_machine *m);
-/* Ends a step: it may go into the file from now on. */
+/* Ends a step: the changes applied so far may now be put into a batch. */
 void state_machine_seal(struct state_machine *m);
 
+/* Returns the index of the last applied entry. */
 raft_index state_machine_applied(const struct state_machine *m);
+/* Returns the term of the last applied entry. */
 raft_term state_machine_applied_term(const struct state_machine *m);
+/* Returns the highest index known to be committed. */
 raft_index state_machine_committed(const struct state_machine *m);
 
-/* ---- reading (read.c) ---- */
+/* ---- reads (read.c) ---- */
 
-/* Who asks, out of a token or a certificate's name; what he may.  caller NULL: the member itself.
- * out_revision: of users and roles, 0 for the member itself. */
+/* Authenticates a caller by token or certificate name. `caller` is NULL for the member itself. Sets
+ * *out_revision to the auth revision, or 0 for the member itself. Returns 0 or an auth error. */
 MUST_USE int state_machine_identify(struct state_machine *m, const struct auth_credentials *caller,
                                     struct auth_info *identity, uint64_t *out_revision);
-/* Users or roles were changed since: whether it was permitted nobody can tell. */
+/* Returns true if users or roles have changed since `revision`, so that an earlier authorization
+ * may no longer hold. */
 bool state_machine_is_auth_stale(const struct state_machine *m, uint64_t revision);
 
-/* What a read needs, from its first step to its end: a NULL pointer at first.  Of one epoch. */
+/* State of an incremental read. The caller starts with a NULL pointer, and uses the state with one
+ * generation only. */
 struct mvcc_txn_read;
 struct mvcc_values;
-/* 0 done, ERR_AGAIN more to do in a later turn, ERR_COLD: mvcc_fetch_create(*values) for a job,
- * then again; else the answer, and the plan is ended. */
+/* Runs one step of a range. Returns:
+ * - 0 when the plan is ready;
+ * - ERR_AGAIN to be called again in a later loop iteration;
+ * - ERR_COLD to be called again after a worker has run mvcc_fetch_create(*values);
+ * - any other error as the request's result; the plan has then been ended. */
 MUST_USE int state_machine_range_step(struct state_machine *m, struct mvcc_plan *plan,
                                       struct mvcc_values **values);
+/* Runs one step of a read-only txn, appending to `response`, and sets *out_rev to its revision.
+ * Returns the result of mvcc_txn_read_step. */
 MUST_USE int state_machine_txn_read(struct state_machine *m, const struct wire_txn_req *txn,
                                     struct mvcc_txn_read **read, struct buf *response,
                                     int64_t *out_rev);
 
-/* ---- the file (commit.c) ---- */
+/* ---- commits (commit.c) ---- */
 
-/* The newest view: what is in the file; a reference for the caller. */
+/* Returns a new reference to the view of the last commit. */
 struct backend_view *state_machine_view(struct state_machine *m);
-/* Everything that was applied until now is in the file when state_machine_poll_durable(this position). */
+/* Returns the backend position that covers everything applied so far. */
 uint64_t state_machine_position(const struct state_machine *m);
-/* False: it is asked for, without waiting for the interval. */
+/* Returns true if the changes up to `position` are durable in the file. Otherwise requests a commit
+ * without waiting for the batch interval. */
 bool state_machine_poll_durable(struct state_machine *m, uint64_t position);
-/* The same for a raft index. */
+/* Like state_machine_poll_durable, for an applied Raft index. */
 bool state_machine_poll_index_durable(struct state_machine *m, raft_index index);
+/* Requests a commit without waiting for the batch interval. */
 void state_machine_commit_soon(struct state_machine *m);
-/* Begins a batch when there is something and it is time, or is_wanted. */
+/* Prepares a batch of the changes up to the WAL's `durable` index, if one is due or `force` is
+ * set. */
 void state_machine_commit_maybe(struct state_machine *m, raft_index durable, bool force);
-/* The batch that was begun, once; NULL: none. */
+/* Returns the prepared batch, once, or NULL. The caller runs backend_batch_commit on the backend
+ * thread. */
 struct backend_batch *state_machine_next_batch(struct state_machine *m);
+/* Completes the batch, as backend_batch_finish does. An error is fatal. */
 MUST_USE int state_machine_batch_done(struct state_machine *m, struct backend_batch *batch,
                                       int err);
-/* Since when a batch is waited for too long; UINT64_MAX: none is. */
+/* Returns the time from which the batch in flight counts as stalled, or UINT64_MAX if there is
+ * none. */
 uint64_t state_machine_commit_deadline_ms(const struct state_machine *m);
-/* Time that does not count for it. */
+/* Excludes `pause_ms` from the time that the batch in flight has taken. */
 void state_machine_commit_deadline_extend(struct state_machine *m, uint64_t pause_ms);
-/* As backend_defrag_request: of this epoch. */
+/* Calls backend_defrag_request. The ID is valid for the current generation only. */
 uint64_t state_machine_defrag_request(struct state_machine *m);
+/* See backend_defrag_result. */
 MUST_USE int state_machine_defrag_result(const struct state_machine *m, uint64_t request_id);
-/* No batch, no values being read for an entry. */
+/* Returns true if neither a batch nor a fetch is in flight. */
 bool state_machine_is_io_idle(const struct state_machine *m);
-/* A batch is under way. */
+/* Returns true while a batch is in flight. */
 bool state_machine_is_committing(const struct state_machine *m);
-/* All that was applied is in the file. */
+/* Returns true if the state machine is not frozen and every sealed change has been handed to a
+ * batch. */
 bool state_machine_is_saved(const struct state_machine *m);
-/* When something is due by time: a batch, a slice of compaction; UINT64_MAX: nothing. */
+/* Returns when the next batch, compaction slice or index job is due, or UINT64_MAX. */
 uint64_t state_machine_wake_ms(const struct state_machine *m);
 
 /* ---- compaction (compact.c) ---- */
 
-/* A step of one that was applied.  True: more to do at once.  *out_hash not NULL: a job runs it
- * over state_machine_view, then state_machine_compact_hash_done. */
+/* Runs one step of an applied compaction. Returns true if the next step can follow immediately. If
+ * *out_hash is set, a worker must compute it over state_machine_view, followed by
+ * state_machine_compact_hash_done. */
 bool state_machine_compact_step(struct state_machine *m, struct mvcc_hash **out_hash);
 /* Lets the current compaction proceed without its hash; a running hash job returns early. Does
  * nothing if no compaction waits for a hash. */
 void state_machine_compact_skip_hash(struct state_machine *m);
+/* Completes the hash job. `err` is the worker's result. */
 void state_machine_compact_hash_done(struct state_machine *m, int err);
 
-/* ---- the index file (index.c) ---- */
+/* ---- key index file (index.c) ---- */
 
 struct state_machine_index_job;
 
-/* After state_machine_compact_step.  Not NULL: a job runs it, then state_machine_index_done. */
+/* Returns a job for state_machine_index_run, or NULL. Call it after state_machine_compact_step. The
+ * state machine owns the job. */
 struct state_machine_index_job *state_machine_index_step(struct state_machine *m);
-/* Work lane. */
+/* Writes a part of an index file, or deletes old files. Thread: worker pool. */
 MUST_USE int state_machine_index_run(struct state_machine_index_job *job);
+/* Completes the job's run with its result. A failure is logged and is not fatal. */
 void state_machine_index_done(struct state_machine *m, int err);
 
-/* ---- another database takes its place ---- */
+/* ---- replacing the database ---- */
 
-/* From now on nothing is applied: what was pushed until now is part of the new one, which holds
- * everything up to index.  What comes behind it waits. */
+/* Stops applying and discards the queued entries, because a new database will contain everything up
+ * to `index`. Later entries may be pushed and wait in the queue. */
 void state_machine_freeze(struct state_machine *m, raft_index index);
+/* Returns true between freeze and replace. */
 bool state_machine_is_frozen(const struct state_machine *m);
-/* The new one; the old epoch is the caller's again. */
+/* Switches to a new, loaded generation and resumes. No batch or fetch may be in flight. The caller
+ * remains responsible for closing the old generation. */
 void state_machine_replace(struct state_machine *m, struct db_generation *generation,
                            raft_index applied, raft_term term);
 
-/* ---- queries ---- */
+/* ---- accessors (the pointers are valid until the database is replaced) ---- */
 
-struct apply *
-state_machine_applier(const struct state_machine *m); /* alarms, versions, downgrade */
+/* Returns the applier, which has the alarms, versions and downgrade state. */
+struct apply *state_machine_applier(const struct state_machine *m);
+/* Returns the MVCC store. */
 struct mvcc_store *state_machine_store(const struct state_machine *m);
+/* Returns the backend. */
 struct backend *state_machine_backend(const struct state_machine *m);
+/* Returns the lessor. */
 struct lessor *state_machine_lessor(const struct state_machine *m);
+/* Returns the auth store. */
 struct auth_store *state_machine_auth(const struct state_machine *m);
+/* Returns the cluster membership. */
 struct membership *state_machine_members(const struct state_machine *m);
+/* Returns the current revision. */
 int64_t state_machine_rev(const struct state_machine *m);
-/* How often the database was replaced. */
+/* Returns how many times the database has been replaced. */
 uint32_t state_machine_generation(const struct state_machine *m);
 
 #endif

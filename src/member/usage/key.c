@@ -4,17 +4,17 @@
 #include "base/bytes.h"
 
 enum {
-    WIRE_TYPE_LEN = 2, /* wire type of what has a length */
+    WIRE_TYPE_LEN = 2, /* wire type of length-delimited fields */
     COMPARE_KEY = 3,
     OP_REQUEST_MAX = 3, /* RequestOp: range, put, delete */
-    FIELDS_MAX = 8,     /* looked at */
-    NUMBER_BYTES = 4,   /* of a part, where a digit makes it a number */
+    FIELDS_MAX = 8,     /* fields examined per message */
+    NUMBER_BYTES = 4,   /* a digit in this many leading bytes makes a component an ID */
 };
 
 /* ---- requests ---- */
 
-/* The next field of a message that may be cut: its number, and its bytes when it has a length. 0:
- * the end, or nothing that can be read. */
+/* Reads the next field of a possibly truncated message and returns its number. Sets `*out` for a
+ * length-delimited field. Returns 0 at the end or for unsupported input. */
 static uint64_t next_field(struct slice *in, struct slice *out)
 {
     uint64_t tag = 0, len = 0;
@@ -63,7 +63,7 @@ static struct slice txn_key(struct slice head)
 
 struct slice usage_key(enum usage_form form, struct slice head)
 {
-    /* Mostly: a tag, a length below 128, and all of the key. */
+    /* Fast path: a one-byte tag, a one-byte length and the whole key. */
     if (form == USAGE_FORM_KEY && head.len > 2 && head.data[0] == (1 << 3 | WIRE_TYPE_LEN) &&
         head.data[1] < 0x80 && head.data[1] <= head.len - 2) {
         return slice_make(head.data + 2, head.data[1]);

@@ -18,7 +18,7 @@ void sketch_deinit(struct sketch *s)
     mem_free(s->hashes);
 }
 
-/* Eight bytes a step: fast, and nobody gains by a collision but a place in a table. */
+/* A fast hash that is not collision-resistant. A collision affects only these statistics. */
 static uint32_t hash_of(struct slice name)
 {
     uint64_t h = name.len * UINT64_C(0x9e3779b97f4a7c15), last = 0;
@@ -43,7 +43,8 @@ static struct sketch_row *insert_row(struct sketch *s, size_t at, uint32_t hash,
     return r;
 }
 
-/* The set is full: all of it pay, and of those that could not before the oldest goes. */
+/* Takes one credit from every row of a full set, and replaces the oldest row that had none. Returns
+ * NULL if all had credit. */
 static struct sketch_row *try_evict(struct sketch *s, size_t set, uint32_t hash, struct slice name)
 {
     size_t victim = SIZE_MAX;

@@ -21,8 +21,8 @@ void usage_destroy(struct usage *u)
     mem_free(u);
 }
 
-/* Mostly the last key's group is this one's, too; false: that takes a closer look.  Behind the
- * separator of a group that is not whole nothing but the end of a key may stand. */
+/* Fast check whether `key` is in the connection's previous group. False means that a full lookup is
+ * needed. An incomplete group matches only if one last path component follows. */
 static bool is_same_group(const struct sketch_row *r, struct slice key)
 {
     struct slice name = sketch_row_name(r);
@@ -50,7 +50,7 @@ struct sketch_row *usage_group_row(struct usage *u, struct slice key, uint64_t *
     return r;
 }
 
-/* ---- what was done for many ---- */
+/* ---- shared work ---- */
 
 static void rows_share(struct sketch_row *rows, size_t count, double ns_each)
 {
@@ -91,7 +91,7 @@ void usage_share(struct usage *u, uint64_t now_ns, uint64_t loop_ns)
     }
 }
 
-/* ---- the slowest ---- */
+/* ---- slowest requests ---- */
 
 static struct usage_slow *fastest(struct usage_minute *m)
 {

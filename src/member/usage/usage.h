@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * usage/usage: who costs what: requests, bytes and the main loop's time by method, client and group
- * of keys; and the slowest requests of the last minutes.
+ * Counts requests, bytes and main thread time by method, client and key group, and keeps the
+ * slowest requests of the last minutes.
  *
- * Problem     One greedy client makes everybody slow, and nobody can see who it is.
- * Design      Each answered request adds to three rows. What the loop did for it alone was measured
- *             by whoever did it; what a turn does for many at once (applying, writing to
- *             connections) is shared out each second, by the weight of what was answered
- *             meanwhile: a request, and each USAGE_WEIGHT_BYTES of it.
- * Invariants  U1 without displaced names the rows of a table add up to the loop's whole time, but
- *             for what it did while nobody was answered (unattributed_ns).
- * Ownership   usage_create .. usage_destroy.   Thread  main loop.   Time comes as an argument.
- * Limits      USAGE_*: all room is taken at the start; below 200 instructions a put
- *             (docs/performance.md).
- * See         test/unit/usage; service/usage.c fills it, cairnctl top shows it.
+ * Each completed request adds to three rows. The caller measures the time spent on that request
+ * alone. Work that serves many requests at once (applying, writing to connections) is divided once
+ * per second among the requests completed meanwhile. A request has weight 1, plus 1 per
+ * USAGE_WEIGHT_BYTES.
+ *
+ * All memory is allocated at creation. Counting a put takes fewer than 200 instructions
+ * (docs/performance.md).
+ *
+ * Invariant U1: without evictions, the rows of each table add up to the main thread's busy time,
+ * minus unattributed_ns.
+ *
+ * Thread: main. See test/unit/usage. service/usage.c feeds it, and `cairnctl top` displays it.
  */
 #ifndef USAGE_USAGE_H
 #define USAGE_USAGE_H
@@ -27,16 +28,16 @@ enum {
     USAGE_METHODS_MAX = 128,
     USAGE_WEIGHT_BYTES = 4096,
     USAGE_SLOW_MINUTES = 10,
-    USAGE_SLOW_MAX = 12, /* of a minute */
+    USAGE_SLOW_MAX = 12, /* per minute */
     USAGE_SHARE_MS = 1000,
 };
 
-/* Where the time of a request went, in this order. */
+/* The stages of a request's latency, in order. */
 enum usage_stage {
-    USAGE_QUEUE, /* until it was in the log: its own bytes, its turn, an election */
-    USAGE_WAL,   /* until this member's disk had it */
-    USAGE_PEERS, /* until a majority had it; of a read: until the leader was known to lead */
-    USAGE_APPLY, /* until it was carried out, or read */
+    USAGE_QUEUE, /* until it was in the log: receiving, queueing, elections */
+    USAGE_WAL,   /* until it was locally durable */
+    USAGE_PEERS, /* until it was committed; for a read, until leadership was confirmed */
+    USAGE_APPLY, /* until it was applied or read */
     USAGE_RESPONSE,
     USAGE_STAGES,
 };
@@ -55,26 +56,30 @@ struct usage_slow {
 
 struct usage_minute {
     size_t count;
-    struct usage_slow slow[USAGE_SLOW_MAX]; /* in no order */
+    struct usage_slow slow[USAGE_SLOW_MAX]; /* unordered */
 };
 
 struct usage {
-    struct sketch_row methods[USAGE_METHODS_MAX]; /* by number; without names */
+    struct sketch_row methods[USAGE_METHODS_MAX]; /* by method index; without names */
     struct sketch clients;
     struct sketch groups;
-    uint64_t share_at_ns; /* of now_ns: shared out again then */
-    uint64_t shared_ns;   /* of loop_ns: up to there */
-    uint64_t measured_ns; /* measured since then */
+    uint64_t share_at_ns; /* when the next usage_share is due */
+    uint64_t shared_ns;   /* loop_ns at the last usage_share */
+    uint64_t measured_ns; /* time charged to single requests since then */
+    /* Busy time during which no request completed. */
     uint64_t unattributed_ns;
     uint64_t minute_end_ns;
-    uint64_t slow_threshold_ns; /* what takes less is none of the slowest of this minute */
+    uint64_t slow_threshold_ns; /* faster requests are not among this minute's slowest */
     size_t minute;
     struct usage_minute minutes[USAGE_SLOW_MINUTES];
 };
 
+/* Allocates empty tables. Free them with usage_destroy. */
 struct usage *usage_create(void);
+/* Frees the tables. */
 void usage_destroy(struct usage *u);
 
+/* Adds `w` and `weight` (usage_weight) to a row. */
 static inline void usage_add(struct sketch_row *r, const struct usage_work *w, uint32_t weight)
 {
     r->work.requests += w->requests;
@@ -84,28 +89,34 @@ static inline void usage_add(struct sketch_row *r, const struct usage_work *w, u
     r->weight += weight;
 }
 
+/* Returns a request's weight in the division of shared work. */
 static inline uint32_t usage_weight(const struct usage_work *w)
 {
     return 1 + (uint32_t)((w->in_bytes + w->out_bytes) / USAGE_WEIGHT_BYTES);
 }
 
-/* The group of this key; *mark: what was given for this connection last. */
+/* Returns the row of the key's group, or NULL if it has none. `*last_row_id` caches the
+ * connection's previous row; initialize it to 0. */
 struct sketch_row *usage_group_row(struct usage *u, struct slice key, uint64_t *last_row_id);
 
+/* Returns true if usage_share should be called. `now_ns` is monotonic. */
 static inline bool usage_is_due(const struct usage *u, uint64_t now_ns)
 {
     return now_ns >= u->share_at_ns;
 }
 
-/* loop_ns: how long the loop has worked in all. */
+/* Divides the shared work since the last call among the rows, and starts a new minute when it is
+ * due. `loop_ns` is the main thread's total busy time and must not decrease. */
 void usage_share(struct usage *u, uint64_t now_ns, uint64_t loop_ns);
 
+/* Returns true if a request of this duration is among this minute's slowest. */
 static inline bool usage_is_slow(const struct usage *u, uint64_t took_ns)
 {
     return took_ns > u->slow_threshold_ns;
 }
 
-/* Room for one that is slow: the caller fills it in.  Names and keys are cut there. */
+/* Returns a slot for a request for which usage_is_slow is true, replacing the fastest one if
+ * necessary. The caller fills it in, truncating the key and the client name. */
 struct usage_slow *usage_slow_add(struct usage *u, uint64_t took_ns);
 
 #endif

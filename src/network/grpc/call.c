@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/call: the answer half of a call: parts waiting, the pull that moves them into frames,
- * status.
+ * The response side of a server call: output queue, DATA frames, headers and trailers.
  *
- * Parts form a ring: bytes copied into call->copy, references into counted buffers, at most one
- * source being pulled at the front.  COPIED and REF bytes count against the server's budget until
- * the connection takes them; source bytes do not exist before they are pulled.
+ * Queued output is a ring of parts: bytes copied into call->copy, references into rcbufs, and
+ * sources, of which only the front one is pulled. Copied and referenced bytes count against the
+ * server's budget until the connection takes them. Source bytes do not exist until they are pulled.
  */
 #include <stdio.h>
 #include <string.h>
@@ -14,7 +13,7 @@
 #include "base/trim.h"
 #include "grpc/internal.h"
 
-/* ---- the ring of parts ---- */
+/* ---- ring of parts ---- */
 
 static struct out_part *part_at(struct grpc_call *call, uint32_t i)
 {
@@ -65,7 +64,8 @@ static void part_pop(struct grpc_call *call)
     }
 }
 
-/* The share knows of steps only: most answers are gone at the end of the turn. */
+/* Updates the quota in steps of 64 KiB, because most responses are sent within the same loop
+ * iteration. */
 static void update_unsent_quota(struct grpc_conn *c)
 {
     enum { STEP = 64 << 10 };
@@ -181,7 +181,8 @@ static int pull_source(struct grpc_call *call, struct out_part *p, struct h2_sin
     return err == ERR_AGAIN ? 0 : err;
 }
 
-/* Moves parts into the frame.  ERR_AGAIN: the source at the front waits. */
+/* Moves queued parts into the current frame. Returns ERR_AGAIN if the source at the front is
+ * waiting. */
 static int pull_parts(struct grpc_call *call, struct h2_sink *sink)
 {
     int err = 0;
@@ -244,18 +245,19 @@ static struct h2_header message_header(struct grpc_call *call)
     return (struct h2_header){SLICE_LIT("grpc-message"), text, false};
 }
 
-/* The request's, echoed (client-api 4.4); grpc-go writes '+' whatever stood before the subtype. */
+/* Echoes the request's content-type (client-api 4.4). Like grpc-go, always puts '+' before the
+ * subtype. */
 static struct h2_header type_header(struct grpc_call *call)
 {
     if (!call->headers.is_grpc_type || !call->headers.has_subtype) {
         return (struct h2_header)H2_HEADER_LIT("content-type", "application/grpc");
     }
     struct slice type = grpc_call_metadata(call, "content-type");
-    ((uint8_t *)(uintptr_t)type.data)[sizeof("application/grpc") - 1] = '+'; /* the call's own */
+    /* the call owns these bytes */
+    ((uint8_t *)(uintptr_t)type.data)[sizeof("application/grpc") - 1] = '+';
     return (struct h2_header){SLICE_LIT("content-type"), type, false};
 }
 
-/* Nothing more can be said on this stream. */
 static void reset_stream(struct grpc_call *call)
 {
     h2_stream_reset(call->stream, H2_INTERNAL_ERROR);
@@ -308,7 +310,7 @@ static void trailers_only_submit(struct grpc_call *call, int http_status)
     }
 }
 
-/* ---- last answers ---- */
+/* ---- final status ---- */
 
 void grpc_call_count_handled(struct grpc_call *call, enum grpc_code code)
 {
@@ -319,7 +321,8 @@ void grpc_call_count_handled(struct grpc_call *call, enum grpc_code code)
     const struct grpc_server *s = call->conn->server;
     bool is_reported =
         call->has_message || call->sink != NULL || call->method->kind != GRPC_KIND_UNARY;
-    if (s->opts.on_handled != NULL && is_reported) { /* etcd's interceptors see no others */
+    /* etcd's interceptors see only complete requests */
+    if (s->opts.on_handled != NULL && is_reported) {
         struct env_lap lap = env_record_lap(s->env, NULL);
         call->summary.busy_ns += lap.elapsed_ns;
         call->summary.end_ns = lap.now_ns;
@@ -364,7 +367,8 @@ static void end_with(struct grpc_call *call, enum grpc_code code, struct slice t
     if (call->part_count > 0) {
         headers_submit(call);
     } else if (call->has_sent_headers) {
-        /* The pull has said AGAIN: trailers need no window, so they do not wait for one. */
+        /* The last pull returned H2_PULL_AGAIN. Trailers are not flow-controlled, so submit them
+         * now. */
         trailers_submit(call);
     } else if (code == GRPC_OK) {
         headers_submit(call); /* a stream without messages: HEADERS, then trailers */
@@ -405,7 +409,7 @@ void grpc_call_abort(struct grpc_call *call, int err, enum grpc_code code, const
     if (call->method->on_cancel != NULL) {
         call->method->on_cancel(call, err);
     }
-    if (!call->is_finished) { /* a service may answer from inside on_cancel: harmless */
+    if (!call->is_finished) { /* the service may have responded inside on_cancel */
         grpc_call_drop_output(call);
         end_with(call, code, slice_cstr(text), 200);
     }
@@ -413,7 +417,7 @@ void grpc_call_abort(struct grpc_call *call, int err, enum grpc_code code, const
 
 /* ---- messages ---- */
 
-/* Of the budget of all, the second half is for connections on which little waits. */
+/* The second half of the global budget is reserved for connections with little queued output. */
 static bool has_budget(const struct grpc_call *call)
 {
     const struct grpc_server *s = call->conn->server;
@@ -467,7 +471,7 @@ static void push_prefix(struct grpc_call *call, bool is_compressed, size_t len)
     push_copied(call, slice_make(head, sizeof(head)));
 }
 
-/* A gzip request gets gzip answers, if they are not large (architecture.md, Life of a range). */
+/* A gzip request gets gzip responses up to GRPC_GZIP_MAX (architecture.md, Life of a range). */
 static void queue_message(struct grpc_call *call, struct slice msg)
 {
     struct buf compressed = BUF_INIT;
@@ -650,7 +654,7 @@ void grpc_call_expire(struct grpc_call *call)
     }
 }
 
-/* ---- request flow ---- */
+/* ---- request flow control ---- */
 
 struct rcbuf *grpc_call_take_message(struct grpc_call *call)
 {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/client: see client.h.
+ * gRPC client: calls, deadlines and keepalive on one HTTP/2 session.
  *
- * A call is told its end (on_done) as soon as it is known; its memory lives on until the stream is
- * closed.  Everything that ends a call goes through call_done.
+ * Every call ends in call_done, which runs on_done as soon as the status is known. The call's
+ * memory is freed when its stream closes.
  */
 #include "grpc/client.h"
 
@@ -32,12 +32,12 @@ struct grpc_client {
     const struct grpc_client_ops *ops;
     void *arg;
     struct h2_session *h2;
-    struct list calls; /* not done */
-    struct list ready; /* on_writable is owed */
+    struct list calls; /* calls that are not done */
+    struct list ready; /* calls with a pending on_writable */
     size_t call_count;
     size_t queued;
     struct grpc_deadlines deadlines;
-    uint64_t sends; /* times grpc_client_send ran */
+    uint64_t sends; /* number of grpc_client_send calls so far */
     bool is_dirty;
     bool is_in_session;
     bool is_going_away;
@@ -46,8 +46,8 @@ struct grpc_client {
 };
 
 struct grpc_client_call {
-    struct list_node node;       /* of client->calls, while not done */
-    struct list_node ready_node; /* of client->ready */
+    struct list_node node;       /* in client->calls until done */
+    struct list_node ready_node; /* in client->ready */
     struct grpc_client *client;
     struct h2_stream *stream; /* NULL: not opened, or closed */
     const struct grpc_client_call_ops *ops;
@@ -56,13 +56,13 @@ struct grpc_client_call {
     struct grpc_deframer deframer;
     struct buf out;
     size_t out_offset;
-    struct buf backlog; /* paused: received, not looked at */
+    struct buf backlog; /* input received while paused */
     size_t unconsumed;
     struct buf message; /* grpc-message, decoded */
     int http_status;
-    bool has_status; /* grpc-status came */
+    bool has_status; /* grpc-status was received */
     enum grpc_code code;
-    bool is_failing; /* the deadline node stands for "fail soon", with code and message */
+    bool is_failing; /* the deadline node delivers the failure in `code` and `message` */
     bool is_half_closed, is_ended, is_done, is_paused, is_parsing;
     uint64_t sends_at_start;
 };
@@ -94,7 +94,7 @@ static void out_drop(struct grpc_client_call *call)
     call->out_offset = 0;
 }
 
-/* The user forgets the call with this; the memory stays while the stream does. */
+/* Reports the final status. The call stays allocated while its stream is open. */
 static void call_done(struct grpc_client_call *call, enum grpc_code code, struct slice text,
                       bool is_sent)
 {
@@ -112,7 +112,7 @@ static void call_done(struct grpc_client_call *call, enum grpc_code code, struct
     call->ops->on_done(call->arg, call, &status);
 }
 
-/* Ends the call from our side, stream and all. */
+/* Ends the call locally and resets its stream. */
 static void call_abort(struct grpc_client_call *call, enum grpc_code code, const char *text)
 {
     struct grpc_client *c = call->client;
@@ -126,7 +126,7 @@ static void call_abort(struct grpc_client_call *call, enum grpc_code code, const
     }
 }
 
-/* on_done follows from the loop, not from inside the call that finds the failure. */
+/* Fails the call from a timer, so that on_done does not run inside the caller's function. */
 static void fail_deferred(struct grpc_client_call *call, enum grpc_code code, const char *text)
 {
     struct grpc_client *c = call->client;
@@ -218,7 +218,7 @@ static void consume(struct grpc_client_call *call)
     }
 }
 
-/* The stream's end, in order behind all messages. */
+/* Reports the end of the stream once all messages have been delivered. */
 static void finish(struct grpc_client_call *call)
 {
     if (!call->is_ended || !accepts_messages(call) || call->backlog.len > 0) {
@@ -253,7 +253,7 @@ static void on_data(void *user, struct h2_stream *st, struct slice bytes)
         buf_append_slice(&call->backlog, bytes); /* bounded by the stream's window */
         return;
     }
-    /* An answer that is no gRPC (a page): its body is of no use. */
+    /* Ignore the body of a non-gRPC response, such as an HTML error page. */
     struct slice rest = call->http_status == 200 ? parse(call, bytes) : SLICE_NULL;
     buf_append_slice(&call->backlog, rest);
     if (call->backlog.len == 0) {
@@ -303,7 +303,7 @@ static void on_close(void *user, struct h2_stream *st, uint32_t code)
     };
     call->stream = NULL;
     if (!call->is_done && call->is_ended) {
-        return; /* paused at the end: unpause finishes it */
+        return; /* ended while paused: grpc_client_call_unpause finishes it */
     }
     if (!call->is_done) {
         char text[96];
@@ -381,7 +381,8 @@ static int request_submit(struct grpc_client_call *call,
     struct buf encoded = BUF_INIT;
     size_t n = headers_fixed(call->client, opts, timeout, h);
     ensure(opts->metadata_count <= CLIENT_HEADERS_MAX - n);
-    for (size_t i = 0; i < opts->metadata_count; i++) { /* reserve: slices must not move */
+    /* reserve first, so that slices stay valid */
+    for (size_t i = 0; i < opts->metadata_count; i++) {
         buf_reserve(&encoded, encoded.len + opts->metadata[i].value.len * 2 + 8);
         encoded.len += is_binary(opts->metadata[i].name) ? opts->metadata[i].value.len * 2 + 8 : 0;
     }
@@ -504,12 +505,12 @@ void grpc_client_call_unpause(struct grpc_client_call *call)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void on_begin(void *arg, struct h2_stream *st)
 {
     (void)arg;
-    (void)st; /* pushed streams are refused by SETTINGS_ENABLE_PUSH 0 */
+    (void)st; /* SETTINGS_ENABLE_PUSH is 0, so the server opens no streams */
 }
 
 static void on_goaway(void *arg, int32_t last_id, uint32_t code, struct slice debug)
@@ -576,7 +577,7 @@ void grpc_client_destroy(struct grpc_client *c, const char *text)
     mem_free(c);
 }
 
-/* ---- bytes ---- */
+/* ---- I/O ---- */
 
 int grpc_client_recv(struct grpc_client *c, struct slice bytes)
 {

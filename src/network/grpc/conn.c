@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/conn: one server connection: session, ping policy, keepalive, graceful end.
+ * One gRPC server connection: its HTTP/2 session, ping policy, keepalive and graceful shutdown.
  */
 #include <string.h>
 
@@ -35,7 +35,8 @@ static void on_begin(void *arg, struct h2_stream *st)
 
 /* ---- pings ---- */
 
-/* grpc-go's policy: a ping too soon after the last is a strike, unless data was sent between. */
+/* grpc-go's keepalive enforcement: a ping too soon after the previous one is a strike, unless the
+ * server sent headers or data in between. */
 static void enforce_ping_policy(struct grpc_conn *c)
 {
     uint64_t last = c->last_ping_ms;
@@ -115,7 +116,7 @@ void grpc_conn_drain_end(struct grpc_conn *c)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static const struct h2_session_ops session_ops = {
     .on_begin = on_begin,
@@ -173,7 +174,7 @@ int grpc_conn_create(struct grpc_server *s, const struct grpc_conn_options *opts
 bool grpc_conn_cancel_calls(struct grpc_conn *c, size_t max)
 {
     ensure(!c->is_in_session);
-    c->is_in_session = true; /* nothing is to be sent any more */
+    c->is_in_session = true; /* suppresses on_want_write */
     h2_session_end_streams(c->h2, max);
     c->is_in_session = false;
     return h2_session_stream_count(c->h2) == 0;
@@ -185,7 +186,7 @@ void grpc_conn_destroy(struct grpc_conn *c)
         return;
     }
     ensure(!c->is_in_session);
-    c->is_in_session = true; /* nothing is to be sent any more */
+    c->is_in_session = true; /* suppresses on_want_write */
     h2_session_destroy(c->h2);
     ensure(list_is_empty(&c->ready) && list_is_empty(&c->partial_calls) && c->partial_bytes == 0);
     ensure(list_is_empty(&c->decompress_queue) && list_is_empty(&c->window_waiters));
@@ -195,9 +196,9 @@ void grpc_conn_destroy(struct grpc_conn *c)
     mem_free(c);
 }
 
-/* ---- bytes ---- */
+/* ---- I/O ---- */
 
-/* For so long in a turn: requests of some bytes each may be long work. */
+/* Starts the time budget for this recv. Even tiny requests can be expensive to execute. */
 static void recv_begin(struct grpc_conn *c)
 {
     c->now_ns = c->server->env->clock->ops->mono_ns(c->server->env->clock);
@@ -238,7 +239,8 @@ int grpc_conn_resume(struct grpc_conn *c)
     return err;
 }
 
-/* on_writable of the calls that have room again, outside the session. */
+/* Runs on_writable for calls that have capacity again. Must be called outside the HTTP/2
+ * session. */
 static void notify_writable(struct grpc_conn *c)
 {
     struct list batch;

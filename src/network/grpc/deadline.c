@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/deadline: see deadline.h.
+ * Deadline queue.
  *
- * The timer is moved only when an earlier deadline comes; when it fires too early (its deadline was
- * removed) it is armed for the new top.  So most calls touch no timer at all.
+ * The timer is rearmed only for an earlier deadline. If its deadline was removed, it fires early
+ * and is armed for the new minimum. Most calls therefore never touch the timer.
  */
 #include "grpc/deadline.h"
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/deadline: a heap of points in time and one env timer under them, so that a call's
- * deadline costs no timer of its own.
+ * Deadline queue: a min-heap served by one timer, so that a call needs no timer of its own.
  *
- * Ownership   Nodes are embedded in the caller's structs; a node must be removed before it dies.
- * Thread      the loop of env.
+ * The caller embeds a node in its own struct and must remove it before freeing that struct.
+ *
+ * Thread: the event loop of `env`.
  */
 #ifndef GRPC_DEADLINE_H
 #define GRPC_DEADLINE_H
@@ -19,17 +19,21 @@ struct grpc_deadline_node {
 struct grpc_deadlines {
     struct env *env;
     struct env_timer timer;
-    uint64_t armed_ms; /* when the timer fires; 0 = not armed */
+    uint64_t armed_ms; /* when the timer fires; 0: not armed */
     struct heap heap;
-    void (*on_due)(void *arg, struct grpc_deadline_node *node); /* already removed */
+    /* the node is already removed */
+    void (*on_due)(void *arg, struct grpc_deadline_node *node);
     void *arg;
 };
 
+/* Initializes an empty queue. on_due is called for each node that expires. */
 void grpc_deadlines_init(struct grpc_deadlines *d, struct env *env,
                          void (*on_due)(void *arg, struct grpc_deadline_node *node), void *arg);
+/* Stops the timer and frees the heap, which must be empty. */
 void grpc_deadlines_deinit(struct grpc_deadlines *d);
+/* Schedules `node` for the monotonic time `at_ms`. The node must not be queued already. */
 void grpc_deadlines_add(struct grpc_deadlines *d, struct grpc_deadline_node *node, uint64_t at_ms);
-/* Nothing when it is not in. */
+/* Removes `node` if it is queued. */
 void grpc_deadlines_remove(struct grpc_deadlines *d, struct grpc_deadline_node *node);
 
 #endif

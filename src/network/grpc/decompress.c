@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/decompress: see decompress.h.
+ * Scheduling of request decompression.
  */
 #include "grpc/decompress.h"
 
 #include "base/limits.h"
 #include "grpc/internal.h"
 
-enum { MESSAGE_COST_BYTES = 4096 }; /* what even the smallest costs, in bytes that come out */
+enum { MESSAGE_COST_BYTES = 4096 }; /* fixed cost per message, in output bytes */
 
 static struct grpc_decompressor *decompressor_of(const struct grpc_call *call)
 {
     return &call->conn->server->decompressor;
 }
 
-/* The turn's bytes are counted anew then, and whoever waits goes on. */
+/* Arms the timer that resets the budget and resumes waiting calls in the next loop iteration. */
 static void timer_arm(struct grpc_decompressor *u)
 {
     if (!u->timer.is_active) {
@@ -29,7 +29,7 @@ static void gunzip_end(struct grpc_decompressor *u)
     u->call = NULL;
 }
 
-/* As much as this turn allows. */
+/* Decompresses as much as the budget of this loop iteration allows. */
 static enum grpc_deframe step(struct grpc_call *call, struct slice *msg, struct grpc_error *e)
 {
     struct grpc_decompressor *u = decompressor_of(call);
@@ -92,7 +92,8 @@ void grpc_decompress_cancel(struct grpc_call *call)
     }
 }
 
-/* The first call of the first connection.  False: not through with it. */
+/* Works on the first call of the first connection. Returns false if its message is still
+ * incomplete. */
 static bool decompress_first(struct grpc_decompressor *u)
 {
     struct grpc_conn *c = LIST_ENTRY(list_first(&u->conns), struct grpc_conn, decompress_node);
@@ -105,7 +106,7 @@ static bool decompress_first(struct grpc_decompressor *u)
         return false;
     }
     grpc_decompress_cancel(call);
-    if (list_node_is_linked(&c->decompress_node)) { /* the others first */
+    if (list_node_is_linked(&c->decompress_node)) { /* round-robin */
         list_remove(&c->decompress_node);
         list_push_back(&u->conns, &c->decompress_node);
     }

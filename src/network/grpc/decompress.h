@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/decompress: compressed messages are unpacked in turns.
+ * Schedules the decompression of request messages across loop iterations.
  *
- * Problem     2 KB of gzip can be 2 MB, which cost the main loop milliseconds before anybody has
- *             looked at them.  Ten connections full of such messages hold up everybody.
- * Design      In one turn of the loop LIMIT_GUNZIP_BYTES_PER_ITER come out, also in the middle of a
- *             message.  Whatever is there beyond that stays packed and its call takes no more;
- *             connections have their turn one after the other, a message each.  Who sends little
- *             of it waits for nobody.
- * Invariants  I1 a call that waits stands in its connection's list, and that in the server's.
- *             I2 one message at most is half unpacked: that of the first call of the first one.
- * Thread      the loop of env.
- * Limits      LIMIT_GUNZIP_BYTES_PER_ITER.
- * See         test/unit/grpc/protocol_test.c; test/e2e/fairness_test.py
+ * 2 KB of gzip can expand to 2 MB and block the main thread for milliseconds before the request is
+ * even checked. Each loop iteration therefore produces at most LIMIT_GUNZIP_BYTES_PER_ITER,
+ * stopping inside a message if necessary. Further messages wait, and their calls parse no more
+ * input. Connections are served round-robin, one message each, so a light user does not wait for a
+ * heavy user's whole queue.
+ *
+ * Invariants:
+ * - I1: a waiting call is in its connection's queue, and that connection is in `conns`.
+ * - I2: at most one message is partly decompressed: that of the first call of the first connection.
+ *
+ * Thread: the event loop of `env`.
+ * See test/unit/grpc/protocol_test.c; test/e2e/fairness_test.py.
  */
 #ifndef GRPC_DECOMPRESS_H
 #define GRPC_DECOMPRESS_H
@@ -26,20 +27,24 @@ struct grpc_gunzip;
 
 struct grpc_decompressor {
     struct env *env;
-    struct env_timer timer; /* the next turn */
+    struct env_timer timer; /* fires in the next loop iteration */
     struct list conns;
-    size_t bytes;               /* out in this turn */
-    struct grpc_gunzip *gunzip; /* of the message that is half unpacked, or NULL */
-    struct grpc_call *call;     /* whose it is */
+    size_t bytes;               /* budget used in this iteration */
+    struct grpc_gunzip *gunzip; /* state of the partly decompressed message, or NULL */
+    struct grpc_call *call;     /* the call that `gunzip` belongs to */
 };
 
+/* Initializes an idle decompressor. */
 void grpc_decompressor_init(struct grpc_decompressor *u, struct env *env);
-/* No call is left. */
+/* Stops the timer. No call may be waiting. */
 void grpc_decompressor_deinit(struct grpc_decompressor *u);
-/* MESSAGE: *msg is unpacked now.  NEED: not in this turn; grpc_request_on_decompressed follows, unless the
- * call ends before.  ERROR: *e says why. */
+/* Decompresses *msg now or later. Returns:
+ * - GRPC_DEFRAME_MESSAGE: *msg is now the decompressed message.
+ * - GRPC_DEFRAME_NEED_MORE: deferred. grpc_request_on_decompressed follows, unless the call ends
+ *   first.
+ * - GRPC_DEFRAME_ERROR: *e is set. */
 enum grpc_deframe grpc_decompress(struct grpc_call *call, struct slice *msg, struct grpc_error *e);
-/* The call is over.  Nothing when it does not wait. */
+/* Removes the call from the queue if it is waiting. */
 void grpc_decompress_cancel(struct grpc_call *call);
 
 #endif

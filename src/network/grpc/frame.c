@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/frame: see frame.h.
+ * gRPC message framing; see frame.h.
  */
 #include "grpc/frame.h"
 
@@ -30,7 +30,7 @@ bool grpc_deframer_is_in_message(const struct grpc_deframer *d)
     return d->prefix_len == GRPC_PREFIX_BYTES;
 }
 
-/* The message given last is done with. */
+/* Releases the previously returned message. */
 static void message_release(struct grpc_deframer *d)
 {
     rcbuf_unref(d->body);
@@ -59,7 +59,7 @@ static bool prefix_check(const struct grpc_deframer *d, struct grpc_error *e)
     return true;
 }
 
-/* True when the five bytes are there (and were checked: *ok). */
+/* Returns true once the prefix is complete. *ok is then false if the prefix is invalid. */
 static bool prefix_read(struct grpc_deframer *d, struct slice *in, bool *ok, struct grpc_error *e)
 {
     *ok = true;
@@ -81,7 +81,8 @@ static bool prefix_read(struct grpc_deframer *d, struct slice *in, bool *ok, str
     return true;
 }
 
-/* Room for extra more bytes of the gathered message: doubled, so that memory follows what came. */
+/* Ensures capacity for `extra` more bytes. Doubling keeps memory proportional to the data
+ * received. */
 static bool gather_grow(struct grpc_deframer *d, size_t extra)
 {
     size_t buffered = d->body == NULL ? 0 : d->body->len;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/gzip: see gzip.h.
+ * gzip for gRPC messages, using zlib.
  */
 #include "grpc/gzip.h"
 
@@ -9,17 +9,17 @@
 #include "grpc/frame.h"
 
 enum {
-    GZIP_WINDOW = 15 + 16, /* zlib's way to say gzip format */
+    GZIP_WINDOW = 15 + 16, /* adding 16 selects the gzip format */
     PLAIN_FIRST_BYTES = 4096,
 };
 
 struct grpc_gunzip {
     z_stream z;
     bool has_zlib;
-    size_t in_offset; /* behind what was read */
+    size_t in_offset; /* input bytes consumed */
     size_t bytes_max;
     size_t output_bytes;
-    struct rcbuf *plain; /* NULL: nothing yet, or given away */
+    struct rcbuf *plain; /* NULL before the first step and after completion */
 };
 
 bool grpc_gzip(struct buf *out, struct slice in)
@@ -68,7 +68,8 @@ size_t grpc_gunzip_output_bytes(const struct grpc_gunzip *g)
     return g->output_bytes;
 }
 
-/* Twice as much, up to one byte above the limit, which shows that there is more. */
+/* Doubles a full output buffer, up to bytes_max + 1. The extra byte detects an oversized
+ * message. */
 static bool reserve_output(struct grpc_gunzip *g)
 {
     if (g->plain != NULL && g->plain->len < g->plain->cap) {
@@ -88,7 +89,8 @@ static bool reserve_output(struct grpc_gunzip *g)
     return true;
 }
 
-/* 0: the end of the message; ERR_AGAIN: there is more, or there was no more room. */
+/* Returns 0 at the end of the message, ERR_AGAIN if more output may follow, or an error with *e
+ * set. */
 static int inflate_some(struct grpc_gunzip *g, size_t bytes, struct grpc_error *e)
 {
     z_stream *z = &g->z;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/idle_timeout: see idle_timeout.h.
+ * Idle timeout for incomplete requests.
  */
 #include "grpc/idle_timeout.h"
 
@@ -48,7 +48,7 @@ void grpc_idle_timeout_stop(struct grpc_call *call)
     }
 }
 
-/* Outside of its session. */
+/* Ends a stalled call. Runs from the timer, outside the HTTP/2 session. */
 static void time_out(struct grpc_call *call, uint64_t now_ms)
 {
     struct grpc_conn *c = call->conn;
@@ -62,7 +62,7 @@ static void time_out(struct grpc_call *call, uint64_t now_ms)
                         "grpc: the request was begun and did not go on");
         grpc_request_release_partial(call);
     } else if (call->stream != NULL) {
-        h2_stream_reset(call->stream, H2_CANCEL); /* not even its headers are complete */
+        h2_stream_reset(call->stream, H2_CANCEL); /* the headers are still incomplete */
     }
     grpc_conn_mark_dirty(c);
 }
@@ -77,7 +77,8 @@ static void sweep(struct list *l, uint64_t limit_ms, uint64_t now_ms)
         uint64_t conn_ms = call->conn->last_progress_ms;
         bool is_blocked_by_server = call->is_paused || list_node_is_linked(&call->decompress_node);
         if (is_blocked_by_server || (call->unconsumed > 0 && now_ms < conn_ms + limit_ms)) {
-            list_remove(&call->idle_node); /* it waits for us */
+            /* the server causes the delay: restart the timeout */
+            list_remove(&call->idle_node);
             call->progress_ms = now_ms;
             list_push_back(l, &call->idle_node);
         } else {

@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/idle_timeout: calls whose request was begun and goes on no more.
+ * Idle timeout for calls whose request has stopped arriving.
  *
- * Problem     A stream that is open without a message, or with half of one, costs memory and a
- *             place among LIMIT_STREAMS for as long as its client likes.
- * Design      Such calls stand in a list, who has moved last at its end, so that a timer a server
- *             looks at the first ones only; a request that is there whole at once passes through at
- *             the price of two pointers. A call that may have many messages may wait long for the
- *             first: clients open such streams ahead. Who waits for a window that we hold back is
- *             measured by what its connection sends.
- * Thread      the loop of env.
- * Limits      LIMIT_REQUEST_STALL_MS, LIMIT_REQUEST_PROGRESS_BYTES, LIMIT_FIRST_MESSAGE_MS.
- * See         test/unit/grpc/stream_test.c
+ * A stream with no message, or half of one, would otherwise hold memory and one of LIMIT_STREAMS
+ * indefinitely. Such calls are listed in order of their last progress, so one timer per server
+ * checks only the front of the list. A request that arrives at once costs one list insertion and
+ * removal.
+ *
+ * A request must deliver LIMIT_REQUEST_PROGRESS_BYTES every LIMIT_REQUEST_STALL_MS. A call that
+ * streams from the client may wait LIMIT_FIRST_MESSAGE_MS for its first message, because clients
+ * open such streams in advance. While the server withholds a call's window, progress on its
+ * connection counts instead.
+ *
+ * Thread: the event loop of `env`.
+ * See test/unit/grpc/stream_test.c.
  */
 #ifndef GRPC_IDLE_TIMEOUT_H
 #define GRPC_IDLE_TIMEOUT_H
@@ -24,19 +26,23 @@ struct grpc_call;
 struct grpc_idle_tracker {
     struct env *env;
     struct env_timer timer;
+    /* calls subject to LIMIT_REQUEST_STALL_MS */
     struct list requests;
+    /* calls subject to LIMIT_FIRST_MESSAGE_MS */
     struct list streams;
 };
 
+/* Initializes an empty tracker. */
 void grpc_idle_tracker_init(struct grpc_idle_tracker *s, struct env *env);
-/* No call is left. */
+/* Stops the timer. No call may be tracked. */
 void grpc_idle_tracker_deinit(struct grpc_idle_tracker *s);
-/* More of the request is expected from now on. */
+/* Starts or restarts the call's timeout. */
 void grpc_idle_timeout_start(struct grpc_call *call);
-/* Bytes of it have come; is_partial: of a message that is not complete.  Its time begins anew when
- * they are LIMIT_REQUEST_PROGRESS_BYTES together, and with each message: a byte a minute is nothing. */
+/* Records `bytes` of request data. `is_partial` is true if a message is still incomplete. The
+ * timeout restarts with each new message and after every LIMIT_REQUEST_PROGRESS_BYTES, so a trickle
+ * does not count as progress. */
 void grpc_idle_timeout_progress(struct grpc_call *call, size_t bytes, bool is_partial);
-/* No more.  Nothing when it was not watched. */
+/* Stops the call's timeout if it is running. */
 void grpc_idle_timeout_stop(struct grpc_call *call);
 
 #endif

@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/internal: what server.c, conn.c, request.c and call.c share.
+ * Structures and functions shared by the files of the gRPC server.
  *
- * States of a call (bits, each set once):
+ * A call exists from the start of its HTTP/2 stream until the stream's on_close. Each of these
+ * state flags is set once:
  *
- *     has_headers    request headers complete, call accepted by the layer
- *     is_started   the service knows it        -- from here one last answer or on_cancel is owed
- *     is_answered  the last answer was given   -- the service has let go
- *     has_sent_headers HEADERS were submitted
- *     has_sent_trailers   trailers were submitted
- *
- * A call is alive from the stream's begin to its on_close.
+ *     has_headers        all request headers have arrived
+ *     is_started         the service has the call; a final response or on_cancel must follow
+ *     is_finished        the status is final; the service no longer uses the call
+ *     has_sent_headers   the response HEADERS were submitted
+ *     has_sent_trailers  the trailers were submitted
  */
 #ifndef GRPC_INTERNAL_H
 #define GRPC_INTERNAL_H
@@ -28,18 +27,19 @@
 
 enum {
     GRPC_FREE_CALLS_MAX = 4096,    /* free calls kept for reuse */
-    GRPC_RETAINED_BYTES = 4 << 10, /* reply and metadata memory a free call keeps */
-    GRPC_HEADERS_MAX = 1024, /* fields of a request: every message of a stream may search them */
-    GRPC_SUBTYPE_MAX = 128,  /* a longer content-type is not echoed */
+    GRPC_RETAINED_BYTES = 4 << 10, /* largest buffer that a recycled call keeps */
+    /* header fields per request; each stream message may search them */
+    GRPC_HEADERS_MAX = 1024,
+    GRPC_SUBTYPE_MAX = 128, /* a longer content-type is not echoed */
     GRPC_INLINE_PARTS = 4,
-    GRPC_REF_MIN = 2 << 10, /* smaller pieces are copied, not referred to */
+    GRPC_REF_MIN = 2 << 10, /* smaller parts are copied instead of referenced */
     GRPC_PING_STRIKES_MAX = 2,
-    GRPC_PING_IDLE_MS = 2 * 3600 * 1000, /* pings allowed when there is no stream */
+    GRPC_PING_IDLE_MS = 2 * 3600 * 1000, /* minimum ping interval while no stream is open */
 };
 
 enum out_kind { OUT_COPIED, OUT_REF, OUT_SOURCE };
 
-/* A piece of the answer's body, in order. */
+/* One part of the queued response body. */
 struct out_part {
     enum out_kind kind;
     uint64_t len; /* bytes left */
@@ -50,16 +50,16 @@ struct out_part {
     };
 };
 
-/* What the headers of a request say. */
+/* Parsed request headers. */
 struct grpc_headers {
     struct buf meta;     /* entries: u32 name length, u32 value length, name, value */
-    uint64_t name_bits;  /* a bit for each name in it: grpc_name_bit */
+    uint64_t name_bits;  /* Bloom filter of the names in `meta` (grpc_name_bit) */
     uint64_t timeout_ms; /* UINT64_MAX: none */
     bool is_post;
     bool is_grpc_type;
     bool has_subtype; /* "application/grpc+proto" */
     bool is_gzip;
-    bool is_cached; /* the connection has it, too */
+    bool is_cached; /* the connection holds a copy, for on_same_headers */
 };
 
 struct grpc_conn;
@@ -67,40 +67,40 @@ struct grpc_conn;
 struct grpc_call {
     _Alignas(16) uint8_t user[GRPC_CALL_USER_BYTES];
     struct grpc_conn *conn;
-    struct h2_stream *stream;   /* NULL when h2 has closed it */
+    struct h2_stream *stream;   /* NULL once the stream is closed */
     const char *peer;           /* the client's address */
-    struct client_quota *quota; /* of its connection; may be NULL */
+    struct client_quota *quota; /* the connection's; may be NULL */
     const struct grpc_method *method;
     struct grpc_method_stats *stats;
     void *service;
-    struct list_node free_node;        /* of server->free_calls */
-    struct list_node ready_node;       /* of conn->ready: on_writable is owed */
-    struct list_node partial_node;     /* of conn->held: a part of a message waits for the rest */
-    struct list_node window_wait_node; /* of conn->thirsty: and for its window */
-    struct list_node idle_node;        /* of server->stalls: more of the request is expected */
-    uint64_t progress_ms;              /* since when, without bytes worth the name */
-    size_t progress_bytes;             /* since then */
-    bool has_partial_message;          /* a part of a message has come */
-    struct list_node decompress_node;  /* of conn->packed: its message waits to be unpacked */
+    struct list_node free_node;        /* in server->free_calls */
+    struct list_node ready_node;       /* in conn->ready: on_writable is pending */
+    struct list_node partial_node;     /* in conn->partial_calls: a message is incomplete */
+    struct list_node window_wait_node; /* in conn->window_waiters: its window is withheld */
+    struct list_node idle_node;        /* in server->idle_tracker: more request data is expected */
+    uint64_t progress_ms;              /* start of the current idle timeout period */
+    size_t progress_bytes;             /* received since progress_ms */
+    bool has_partial_message;          /* part of a message has arrived */
+    struct list_node decompress_node;  /* in conn->decompress_queue */
     struct grpc_deadline_node deadline;
     uint64_t start_ns;
 
     /* Request. */
     struct grpc_headers headers;
-    struct slice message; /* inside on_message */
+    struct slice message; /* valid during on_message */
     struct grpc_summary summary;
-    void *hook_data; /* of the server's hooks */
+    void *hook_data; /* owned by the server's hooks */
     struct grpc_deframer deframer;
-    struct buf backlog;     /* paused: bytes not yet looked at */
-    size_t backlog_offset;  /* the first of them that is not parsed */
-    size_t backlog_charged; /* held, of conn->share */
+    struct buf backlog;     /* input received while paused */
+    size_t backlog_offset;  /* first unparsed byte of `backlog` */
+    size_t backlog_charged; /* bytes of `backlog` charged to the quota */
     uint32_t header_count;
-    size_t unconsumed;               /* bytes whose window was not given back */
-    size_t partial_charged;          /* of conn->held_bytes */
-    size_t meta_charged;             /* large headers, of conn->share */
-    size_t inflight_charged;         /* the request, if it is large, until it is answered */
-    struct grpc_error *header_error; /* of the headers; NULL = none */
-    int header_error_status;         /* HTTP status that goes with it */
+    size_t unconsumed;               /* received bytes not yet returned to the stream window */
+    size_t partial_charged;          /* this call's part of conn->partial_bytes */
+    size_t meta_charged;             /* bytes of large headers charged to the quota */
+    size_t inflight_charged;         /* bytes charged to the quota until the call finishes */
+    struct grpc_error *header_error; /* first error found in the headers, or NULL */
+    int header_error_status;         /* HTTP status for header_error */
 
     /* Response. */
     struct buf copy; /* bytes of OUT_COPIED parts */
@@ -109,29 +109,30 @@ struct grpc_call {
     uint32_t part_head, part_count, part_cap;
     struct out_part inline_parts[GRPC_INLINE_PARTS];
     uint32_t source_count;
-    bool is_source_waiting; /* said ERR_AGAIN: not pulled before grpc_call_resume */
-    bool is_resumed;        /* grpc_call_resume came from inside the pull */
-    size_t queued;          /* bytes in COPIED and REF parts, counted against the budget */
+    bool is_source_waiting; /* the source returned ERR_AGAIN; waiting for grpc_call_resume */
+    bool is_resumed;        /* grpc_call_resume was called during the current pull */
+    size_t queued;          /* bytes in OUT_COPIED and OUT_REF parts; counted in the budget */
     enum grpc_code code;
-    struct buf message_text; /* grpc-message, encoded */
+    struct buf message_text; /* grpc-message, percent-encoded */
 
     bool has_headers, is_started, is_finished, has_sent_headers, has_sent_trailers;
-    bool has_message;    /* one was delivered; of a unary call: the one */
-    bool is_half_closed; /* END_STREAM was handed on */
-    bool is_ended;       /* END_STREAM came */
+    bool has_message;    /* at least one message was delivered */
+    bool is_half_closed; /* END_STREAM was processed */
+    bool is_ended;       /* END_STREAM was received */
     bool is_paused, is_parsing;
-    bool is_blocked; /* can_send said no: on_writable is owed when it says yes */
+    bool is_blocked; /* grpc_call_can_send returned false; on_writable must follow */
     bool is_handed_over;
-    bool has_dropped_headers;              /* headers were dropped: the request is rejected */
-    const struct grpc_response_sink *sink; /* NULL: it has a stream */
+    bool has_dropped_headers; /* a header limit was exceeded; the request is rejected */
+    const struct grpc_response_sink *sink; /* NULL unless this is an in-process call */
 };
 
+/* A registered method in the routing table. */
 struct grpc_route {
     const struct grpc_method *method;
     struct grpc_method_stats stats;
     void *service;
     struct slice path; /* "/service/name", owned */
-    size_t next;       /* index + 1 in the hash chain */
+    size_t next;       /* index + 1 of the next entry in the hash chain; 0: none */
     size_t index;      /* in registration order */
 };
 
@@ -162,47 +163,51 @@ struct grpc_conn {
     char *peer;
     char *common_name; /* NULL without TLS */
     bool is_mixed;
-    bool is_dirty;      /* on_want_write was called */
-    bool is_in_session; /* in recv or send: the owner looks itself afterwards */
+    bool is_dirty;      /* on_want_write was called since the last send */
+    bool is_in_session; /* inside recv or send, which check for output themselves */
     enum grpc_drain drain;
     struct list ready;
     struct list partial_calls;
     struct list window_waiters;
     struct list decompress_queue;
-    struct list_node decompress_node; /* of server->unpacks */
+    struct list_node decompress_node; /* in server->decompressor.conns */
     size_t partial_bytes;
-    size_t queued;                 /* of all its calls */
-    size_t queued_charged;         /* of them, in its share */
+    size_t queued;                 /* response bytes queued by all calls */
+    size_t queued_charged;         /* part of `queued` that is charged to the quota */
     struct client_quota *quota;    /* may be NULL */
-    uint64_t last_progress_ms;     /* the last bytes of a message */
-    uint64_t last_call_ms;         /* the last call began; 0: none yet */
-    struct grpc_route *last_entry; /* of the last routed path: most clients repeat */
-    struct grpc_headers headers;   /* of the last call, if is_kept */
-    uint64_t now_ns;               /* the last bytes came */
-    uint64_t now_ms;               /* the same */
-    uint64_t yield_at_ns; /* what came is looked at until then, the rest in the next turn */
-    uint64_t hook_state[GRPC_CONN_HOOK_SLOTS]; /* of the server's hooks */
+    uint64_t last_progress_ms;     /* last time that an incomplete request made progress */
+    uint64_t last_call_ms;         /* start of the latest call; 0: none yet */
+    struct grpc_route *last_entry; /* route of the previous call; most clients repeat it */
+    struct grpc_headers headers;   /* of the previous call, if is_cached */
+    uint64_t now_ns;               /* monotonic time of the latest recv */
+    uint64_t now_ms;               /* now_ns in milliseconds */
+    uint64_t yield_at_ns;          /* after this time, input is left for the next loop iteration */
+    uint64_t hook_state[GRPC_CONN_HOOK_SLOTS]; /* owned by the server's hooks */
     /* Keepalive (client-api 4.5). */
     uint64_t last_recv_ms;
-    uint64_t ping_sent_ms; /* 0: none under way */
-    uint64_t last_ping_ms; /* of the client; 0: none yet */
+    uint64_t ping_sent_ms; /* 0: no ping is outstanding */
+    uint64_t last_ping_ms; /* the client's latest ping; 0: none yet */
     int ping_strikes;
 };
 
-/* server.c */
+/* Returns the route for "/service/method", or NULL. */
 struct grpc_route *grpc_server_route(struct grpc_server *s, struct slice path);
+/* Returns whether any method of `service` is registered. */
 bool grpc_server_has_service(const struct grpc_server *s, struct slice service);
+/* Returns an initialized call, recycled if possible. */
 struct grpc_call *grpc_server_call_acquire(struct grpc_server *s);
+/* Ends a call and recycles or frees it. */
 void grpc_server_call_release(struct grpc_server *s, struct grpc_call *call);
-/* What get and put do but for the memory: of a zeroed or recycled call. */
+/* Initializes a zeroed or recycled call whose memory the caller provides. */
 void grpc_server_call_begin(struct grpc_server *s, struct grpc_call *call);
+/* Reverses grpc_server_call_begin. Small buffers stay allocated. */
 void grpc_server_call_end(struct grpc_server *s, struct grpc_call *call);
 
-/* Copies both. */
+/* Adds a header to the call's metadata. Copies the name and the value. */
 void grpc_call_metadata_add(struct grpc_call *call, struct slice name, struct slice value);
 
-/* The entry at *at, which moves behind it; false at the end.  Inline: each request looks for
- * several names. */
+/* Reads the metadata entry at offset *at and advances *at. Returns false at the end. Inline,
+ * because each request looks up several names. */
 static inline bool grpc_call_metadata_next(const struct grpc_call *call, size_t *at,
                                            struct slice *name, struct slice *value)
 {
@@ -219,60 +224,67 @@ static inline bool grpc_call_metadata_next(const struct grpc_call *call, size_t 
     return true;
 }
 
-/* conn.c: inside recv, and it is now_ns. */
+/* conn.c: pauses the current recv if its time budget has run out at `now_ns`. */
 static inline void grpc_conn_yield_if_due(struct grpc_conn *c, uint64_t now_ns)
 {
     if (now_ns > c->yield_at_ns && c->is_in_session) {
         h2_session_pause(c->h2);
     }
 }
+/* Notifies the connection's owner that there is output to send. */
 void grpc_conn_mark_dirty(struct grpc_conn *c);
 
 /* request.c */
 extern const struct h2_stream_ops grpc_request_ops;
+/* Parses the input that accumulated while the call was paused. */
 void grpc_request_process_backlog(struct grpc_call *call);
-/* The message that waited for it is unpacked (e: it cannot be); what came behind it follows. */
+/* Delivers a message after deferred decompression, or fails the call if `e` is not NULL. Then
+ * processes the backlog. */
 void grpc_request_on_decompressed(struct grpc_call *call, struct slice msg,
                                   const struct grpc_error *e);
-/* The server's hook; false: it has answered. */
+/* Runs the server's admit hook. Returns false if the hook has failed the call. */
 bool grpc_request_admit(struct grpc_call *call, struct slice msg);
-/* A whole message, before its service sees it; false: its client has too much under way, and is told
- * so. */
+/* Charges a large request to the client's in-flight quota. If the quota is exceeded, fails the call
+ * and returns false. */
 bool grpc_request_charge(struct grpc_call *call, struct slice msg);
-/* UNIMPLEMENTED with the text that says what of path is unknown. */
+/* Sets *e to the error for an unknown path: UNIMPLEMENTED, unless the server overrides it. */
 void grpc_request_path_error(struct grpc_server *s, struct slice path, struct grpc_error *e);
 /* Frees the input that waits while the call is paused, and releases its charge. */
 void grpc_request_drop_backlog(struct grpc_call *call);
-/* The call no longer counts among those that hold bytes. */
+/* Releases the charge for the call's incomplete message and reopens the windows of waiting
+ * calls. */
 void grpc_request_release_partial(struct grpc_call *call);
 
 /* call.c */
 enum h2_pull grpc_call_pull(void *user, struct h2_stream *st, struct h2_sink *sink);
-/* Status before or instead of the service (which is told by on_cancel(err) if it knows the call).
- */
+/* Ends a started call on behalf of this layer. The service receives on_cancel(err), and queued
+ * output is dropped. */
 void grpc_call_abort(struct grpc_call *call, int err, enum grpc_code code, const char *text);
-/* HTTP status other than 200 with a gRPC status: requests that are not proper gRPC. */
+/* Rejects a request before any service sees it, with an HTTP status and a gRPC status. */
 void grpc_call_reject(struct grpc_call *call, int http_status, const struct grpc_error *e);
-/* Frees what waits to be sent and closes sources. */
+/* Frees queued output and closes sources. */
 void grpc_call_drop_output(struct grpc_call *call);
+/* Counts a finished call and runs the on_handled hook. */
 void grpc_call_count_handled(struct grpc_call *call, enum grpc_code code);
-/* A message to the client, of this length. */
+/* Counts a sent message of `len` bytes. */
 void grpc_call_count_sent(struct grpc_call *call, uint64_t len);
-/* The same from the client, when its service has seen it. */
+/* Accounts for a received message of `len` bytes after the service has processed it. */
 void grpc_call_count_received(struct grpc_call *call, uint64_t len);
-/* The service has let go: status is fixed, what is queued goes out before it. */
+/* Sets the final status and releases the request's timers and quota. Queued output is still
+ * sent. */
 void grpc_call_mark_finished(struct grpc_call *call, enum grpc_code code);
+/* Returns whether the stream limit and the global budget allow more output. */
 bool grpc_call_has_capacity(const struct grpc_call *call);
 
-/* Who takes what the service says to a call that has no stream (local.c). */
+/* Receives the output of a call that has no HTTP/2 stream (local.c). */
 struct grpc_response_sink {
-    /* One message; references are taken over. */
+    /* Sends one message. Takes over the references in `parts`. */
     void (*send)(struct grpc_call *call, const struct grpc_part *parts, size_t count);
     void (*source)(struct grpc_call *call, uint64_t total_len, struct grpc_source *src);
     void (*end)(struct grpc_call *call, enum grpc_code code, struct slice text);
     void (*resume)(struct grpc_call *call);
     void (*unpause)(struct grpc_call *call);
-    /* What waits to be sent is forgotten. */
+    /* Discards queued output. */
     void (*drop_output)(struct grpc_call *call);
 };
 

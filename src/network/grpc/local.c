@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/local: see local.h.
+ * In-process gRPC calls.
  *
- * A call lives until the service has let go and the caller has heard the end (or gone), its source
- * is closed and none of the functions of either is running.
+ * A call is freed once the service has finished it, the caller has received on_end or canceled, its
+ * source is closed, and no callback is running.
  */
 #include "grpc/local.h"
 
@@ -18,41 +18,41 @@ enum { LOCAL_CHUNK_BYTES = 64 << 10 };
 
 struct grpc_local {
     struct grpc_server *server;
-    struct grpc_conn conn; /* stands for the connection of every call: only server is set */
-    struct list pumps;     /* grpc_local_call.pump_node: something to do at the end of the turn */
+    struct grpc_conn conn; /* placeholder connection for all calls; only `server` is set */
+    struct list pumps;     /* calls with work for the end of the loop iteration */
     bool is_deferred;
     size_t open;
-    uint8_t *chunk; /* LOCAL_CHUNK_BYTES, made by a source */
+    uint8_t *chunk; /* LOCAL_CHUNK_BYTES buffer for pulling sources */
 };
 
-/* Messages in order: u32 length, bytes. */
+/* FIFO of messages, each stored as a u32 length and its bytes. */
 struct message_queue {
     struct buf bytes;
     size_t offset;
 };
 
 struct grpc_local_call {
-    struct grpc_call call; /* first */
+    struct grpc_call call; /* must be first: see local_of */
     struct grpc_local *local;
     const struct grpc_local_ops *ops;
     void *arg;
     char *peer;
-    struct message_queue backlog;      /* to the service, while it has paused the call */
-    struct message_queue out;          /* to the caller */
-    struct message_queue after_source; /* the same, said while a source is being made */
+    struct message_queue backlog;      /* requests buffered while the service has paused the call */
+    struct message_queue out;          /* responses for the caller */
+    struct message_queue after_source; /* responses queued while a source is active */
     struct grpc_source *source;
     uint64_t source_left;
     struct list_node pump_node;
     enum grpc_code code;
     struct buf text;
-    int callback_depth;         /* functions of the service or the caller that are running */
-    bool is_source_begun;       /* on_message was told */
-    bool is_ended;              /* code and text are there */
-    bool is_detached;           /* the caller hears nothing more */
-    bool is_full;               /* on_bytes said so */
+    int callback_depth;         /* running callbacks of the service or the caller */
+    bool is_source_begun;       /* on_message was called for the source */
+    bool is_ended;              /* `code` and `text` are final */
+    bool is_detached;           /* the caller gets no more callbacks */
+    bool is_full;               /* on_bytes returned false */
     bool is_half_closed;        /* by the caller */
-    bool is_half_close_pending; /* on_half_close waits behind held */
-    bool is_send_blocked;       /* can_send said no */
+    bool is_half_close_pending; /* on_half_close waits for the backlog to drain */
+    bool is_send_blocked;       /* grpc_local_can_send returned false */
 };
 
 static const struct grpc_response_sink local_sink;
@@ -62,7 +62,7 @@ static struct grpc_local_call *local_of(struct grpc_call *call)
     return (struct grpc_local_call *)(void *)call;
 }
 
-/* ---- messages in order ---- */
+/* ---- message queue ---- */
 
 static void message_queue_push(struct message_queue *m, struct slice s)
 {
@@ -98,7 +98,7 @@ static void message_queue_drop(struct message_queue *m)
     m->offset = 0;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct grpc_local *grpc_local_create(struct grpc_server *s)
 {
@@ -117,7 +117,7 @@ void grpc_local_destroy(struct grpc_local *l)
     mem_free(l);
 }
 
-/* n bytes less wait for the caller. */
+/* Removes `n` bytes from the queued-output accounting. */
 static void count_dequeued(struct grpc_local_call *lc, size_t n)
 {
     ensure(lc->call.queued >= n);
@@ -201,7 +201,7 @@ size_t grpc_local_input_bytes(const struct grpc_local_call *lc)
 
 /* ---- to the service ---- */
 
-/* As request.c's start. */
+/* Corresponds to start() in request.c. */
 void grpc_local_start(struct grpc_local_call *lc)
 {
     struct grpc_call *call = &lc->call;
@@ -301,7 +301,8 @@ static void sink_unpause(struct grpc_call *call)
     call->is_paused = false;
     lc->callback_depth++;
     while (!call->is_paused && !message_queue_is_empty(&lc->backlog)) {
-        struct message_queue cursor = lc->backlog; /* the service may pause again, never push */
+        /* the service may pause again, but cannot add messages */
+        struct message_queue cursor = lc->backlog;
         struct slice msg = message_queue_pop(&cursor);
         lc->backlog.offset = cursor.offset;
         deliver(lc, msg);
@@ -458,7 +459,7 @@ static void source_fail(struct grpc_local_call *lc)
     lc->is_ended = true;
 }
 
-/* One chunk; false: the source waits, or is no more. */
+/* Pulls and delivers one chunk. Returns false if the source is waiting or closed. */
 static bool pull_chunk(struct grpc_local_call *lc)
 {
     size_t max = lc->source_left < LOCAL_CHUNK_BYTES ? (size_t)lc->source_left : LOCAL_CHUNK_BYTES;
@@ -470,7 +471,7 @@ static bool pull_chunk(struct grpc_local_call *lc)
     if (got > 0) {
         lc->is_full = !lc->ops->on_bytes(lc->arg, slice_make(lc->local->chunk, got));
     }
-    if (lc->source == NULL) { /* the caller went */
+    if (lc->source == NULL) { /* the caller canceled */
         return false;
     }
     if (err == ERR_AGAIN && lc->source_left > 0) {

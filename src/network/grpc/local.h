@@ -1,23 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/local: calls made inside the process: no connection, no frames, no thread between.
+ * In-process gRPC calls, without a connection, framing or another thread.
  *
- * Problem     The JSON gateway speaks to the member's own services; they must see calls like any
- *             other.
- * Design      A call of the ordinary kind stands for the caller. What the service
- *             says is queued and told to the caller at the end of the turn, never from inside what
- *             the caller or the service does:
+ * The JSON gateway uses them to reach the member's own services, which see ordinary calls. Call
+ * grpc_local_open, add metadata, call grpc_local_start, then send messages. The service's output is
+ * queued and delivered at the end of the loop iteration, never from inside a function that the
+ * caller or the service has called:
  *
- *                 on_message(len) -> on_bytes* (len bytes together) -> ... -> on_end
+ *     on_message(len) -> on_bytes* (len bytes in total) -> ... -> on_end
  *
- * Bytes of a source are made as long as on_bytes says that there is room.
- * Ownership   The server outlives the hub, the hub its calls. A call is the caller's until on_end
- *             was called or grpc_local_cancel; then it must not be touched.
- * Thread      the server's.
- * Limits      the server's receive limit a message; GRPC_CALL_OUT_BYTES of answers before the
- *             service waits; GRPC_LOCAL_BACKLOG_BYTES of messages that a paused service has not taken.
- * Failure     an unknown method; everything else is a status in on_end.
- * See         grpc.h; test/unit/grpc/local_test.c.
+ * A response source is pulled only while on_bytes returns true.
+ *
+ * Ownership: the server outlives the grpc_local, which outlives its calls. A call is invalid after
+ * on_end or grpc_local_cancel.
+ * Limits: the server's receive limit per message; GRPC_CALL_OUT_BYTES of queued output;
+ * GRPC_LOCAL_BACKLOG_BYTES of input for a paused service.
+ * Errors: grpc_local_open reports an unknown method. Everything else is a status in on_end.
+ * Thread: the server's.
+ * See grpc.h; test/unit/grpc/local_test.c.
  */
 #ifndef GRPC_LOCAL_H
 #define GRPC_LOCAL_H
@@ -31,46 +31,53 @@ struct grpc_local_call;
 enum { GRPC_LOCAL_BACKLOG_BYTES = 64 << 10 };
 
 struct grpc_local_ops {
-    /* A message of len bytes begins. */
+    /* A response message of `len` bytes begins. */
     void (*on_message)(void *arg, uint64_t len);
-    /* False: no more until grpc_local_resume. */
+    /* Delivers part of that message. Return false to stop delivery until grpc_local_resume. */
     bool (*on_bytes)(void *arg, struct slice bytes);
-    /* The last call.  After GRPC_INTERNAL a message may be cut short: the source broke. */
+    /* The final callback. With GRPC_INTERNAL the last message may be truncated, because its source
+     * failed. */
     void (*on_end)(void *arg, enum grpc_code code, struct slice text);
-    /* grpc_local_can_send turned true again after it said no; may be NULL. */
+    /* Sending is possible again after grpc_local_can_send returned false. May be NULL. */
     void (*on_sendable)(void *arg);
 };
 
 struct grpc_local_options {
     struct slice path; /* "/etcdserverpb.KV/Range" */
     const char *peer;  /* copied */
-    struct client_quota
-        *quota;           /* of the connection that it stands for; outlives the call; or NULL */
-    uint64_t deadline_ms; /* absolute, on env_mono_ms's scale; 0: none */
+    /* of the originating connection; outlives the call; may be NULL */
+    struct client_quota *quota;
+    uint64_t deadline_ms; /* on the env_mono_ms clock; 0: none */
     const struct grpc_local_ops *ops;
     void *arg;
 };
 
+/* Creates a dispatcher for in-process calls to `s`. */
 struct grpc_local *grpc_local_create(struct grpc_server *s);
-/* No call is open. */
+/* Frees the dispatcher. No call may be open. */
 void grpc_local_destroy(struct grpc_local *l);
 
-/* NULL: no such method, *e says so as a server does.  Metadata may be added until the start. */
+/* Creates a call. If the method is unknown, returns NULL and sets *e to the error that a remote
+ * client would get. */
 struct grpc_local_call *grpc_local_open(struct grpc_local *l, const struct grpc_local_options *o,
                                         struct grpc_error *e);
-/* name in lower case. */
+/* Adds a copy of a request header before grpc_local_start. `name` must be lower case. */
 void grpc_local_metadata(struct grpc_local_call *lc, struct slice name, struct slice value);
-/* Returns the memory held for metadata and for messages that the service has not taken yet. The caller
- * charges it to the client. */
+/* Returns the memory held for metadata and for messages that the service has not processed yet. The
+ * caller charges it to the client. */
 size_t grpc_local_input_bytes(const struct grpc_local_call *lc);
+/* Passes the call to its service. */
 void grpc_local_start(struct grpc_local_call *lc);
+/* Delivers a request message, or buffers a copy if the service has paused the call. */
 void grpc_local_send(struct grpc_local_call *lc, struct slice msg);
-/* False: GRPC_LOCAL_BACKLOG_BYTES wait for the service. */
+/* Returns false if GRPC_LOCAL_BACKLOG_BYTES are buffered for the service. on_sendable then
+ * follows. */
 bool grpc_local_can_send(struct grpc_local_call *lc);
+/* Ends the request stream. May be called once. */
 void grpc_local_half_close(struct grpc_local_call *lc);
-/* There is room for bytes again. */
+/* Resumes delivery after on_bytes returned false. */
 void grpc_local_resume(struct grpc_local_call *lc);
-/* The caller has gone: the service learns it, the caller hears nothing more. */
+/* Cancels the call. The service gets on_cancel, and the caller gets no further callbacks. */
 void grpc_local_cancel(struct grpc_local_call *lc);
 
 #endif

@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/request: the request half of a call: headers, the checks of client-api 3.3 and 4.3 in order,
- * messages out of DATA, windows.
+ * The request side of a server call: header validation (in the order of client-api 3.3 and 4.3),
+ * message delivery and flow control.
  *
- * Windows. The connection's window is given back by http/h2 at once.  A stream's window is given
- * back when its bytes are used, or, for a message that comes in pieces, at once too as long as the
- * connection holds less than LIMIT_CONN_IN_BYTES of such pieces.  Above that, calls wait in
- * conn->thirsty, except the first that holds any, which always goes on: so every message can
- * complete.
- * What streams send into their first windows is bounded too (http/client_quota); a call that goes above it
- * ends with RESOURCE_EXHAUSTED, and one that does not go on ends as well (idle_timeout.h).
+ * The HTTP/2 session replenishes the connection window immediately. A stream window is replenished
+ * when its bytes have been processed. For an incomplete message it is also replenished immediately,
+ * as long as the connection buffers at most LIMIT_CONN_IN_BYTES. Above that, calls wait in
+ * conn->window_waiters. The oldest call with an incomplete message never waits, so every message
+ * can complete.
+ *
+ * Buffered data is also charged to the client quota, which bounds what streams can send within
+ * their initial windows. A call over the quota ends with RESOURCE_EXHAUSTED, and a stalled one
+ * times out (idle_timeout.h).
  */
 #include <string.h>
 
@@ -51,7 +53,8 @@ static void parse_binary(struct grpc_call *call, struct slice name, struct slice
     buf_deinit(&raw);
 }
 
-/* A mixed connection's request may turn out to be for the gateway, which reads these itself. */
+/* On a mixed connection the request may be for the JSON gateway, which parses these headers
+ * itself. */
 static void keep_if_mixed(struct grpc_call *call, struct slice name, struct slice value)
 {
     if (call->conn->is_mixed) {
@@ -94,7 +97,7 @@ static void parse_method(struct grpc_call *call, struct slice value)
     }
 }
 
-/* "application/grpc", "+subtype" or ";params" behind it. */
+/* Matches "application/grpc", optionally followed by "+subtype" or ";params". */
 static bool content_type_is_grpc(struct slice v)
 {
     struct slice base = SLICE_LIT("application/grpc");
@@ -116,8 +119,8 @@ static void drop_headers(struct grpc_call *call, const char *text)
     call->has_dropped_headers = true;
 }
 
-/* HPACK expands a few hundred bytes into a megabyte of headers, which stay as long as the call. They are
- * charged while they grow. */
+/* Charges large headers to the client as they grow. HPACK can expand a few hundred bytes into a
+ * megabyte, which is kept as long as the call. */
 static void charge_metadata(struct grpc_call *call)
 {
     struct grpc_conn *c = call->conn;
@@ -136,7 +139,7 @@ static void charge_metadata(struct grpc_call *call)
 
 static void parse_header(struct grpc_call *call, struct slice name, struct slice value)
 {
-    /* By length first: most names are told apart by it. */
+    /* Compare lengths first, which rules out most names. */
     if (name.len == 7 && memcmp(name.data, ":method", 7) == 0) {
         parse_method(call, value);
     } else if (name.len == 12 && memcmp(name.data, "content-type", 12) == 0) {
@@ -162,7 +165,7 @@ static void on_header(void *user, struct h2_stream *st, struct slice name, struc
     (void)st;
     struct grpc_call *call = user;
     if (call->has_headers || call->has_dropped_headers) {
-        return; /* nothing reads the trailers of a request */
+        return; /* request trailers are ignored */
     }
     if (++call->header_count > GRPC_HEADERS_MAX) {
         drop_headers(call, "grpc: too many header fields");
@@ -181,7 +184,7 @@ static void headers_copy(struct grpc_headers *to, const struct grpc_headers *fro
     buf_append_slice(&to->meta, buf_slice(&from->meta));
 }
 
-/* The fields are those of the last call: what they mean is known. */
+/* The header block equals that of the previous call, so reuse the parsed result. */
 static bool on_same_headers(void *user, struct h2_stream *st)
 {
     (void)st;
@@ -233,7 +236,7 @@ void grpc_request_path_error(struct grpc_server *s, struct slice path, struct gr
     buf_deinit(&text);
 }
 
-/* HTTP status and error of a request that is not proper gRPC; true when there is one. */
+/* Returns true, with the HTTP status and the error, if the headers are not a valid gRPC request. */
 static bool check_http(struct grpc_call *call, int *out_status, struct grpc_error *e)
 {
     struct buf text = BUF_INIT;
@@ -276,7 +279,7 @@ static struct grpc_route *route(struct grpc_call *call, struct grpc_error *e)
     return entry;
 }
 
-/* TLS ports serve pages too: anything whose content type does not speak of gRPC. */
+/* TLS ports also serve plain HTTP: any request whose content type lacks "application/grpc". */
 static bool is_http_request(const struct grpc_call *call)
 {
     if (!call->conn->is_mixed) {
@@ -403,7 +406,7 @@ static void on_headers_end(void *user, struct h2_stream *st, bool is_end)
     }
 }
 
-/* ---- windows ---- */
+/* ---- flow control ---- */
 
 static void consume(struct grpc_call *call)
 {
@@ -431,7 +434,8 @@ void grpc_request_release_partial(struct grpc_call *call)
         list_remove(&call->partial_node);
     }
     list_remove(&call->window_wait_node);
-    /* Room again: the others may go on; at least the next in line must. */
+    /* Reopen waiting windows while the budget allows. The oldest incomplete request always
+     * continues. */
     while (c->partial_bytes <= LIMIT_CONN_IN_BYTES && !list_is_empty(&c->window_waiters)) {
         consume(LIST_ENTRY(list_first(&c->window_waiters), struct grpc_call, window_wait_node));
     }
@@ -440,7 +444,7 @@ void grpc_request_release_partial(struct grpc_call *call)
     }
 }
 
-/* More of a message, or the first one, must come before anything can be done. */
+/* The idle timeout runs while the call waits for its first message or for the rest of a message. */
 static void update_idle_timeout(struct grpc_call *call, size_t bytes)
 {
     bool is_partial = grpc_deframer_is_partial(&call->deframer);
@@ -453,7 +457,8 @@ static void update_idle_timeout(struct grpc_call *call, size_t bytes)
     }
 }
 
-/* After so many bytes were looked at: counts what is held, gives back what may be. */
+/* After `bytes` were parsed, charges the buffered data and replenishes the stream window if
+ * allowed. Returns the quota status. */
 static enum client_quota_status update_flow_control(struct grpc_call *call, size_t bytes)
 {
     struct grpc_conn *c = call->conn;
@@ -476,8 +481,8 @@ static enum client_quota_status update_flow_control(struct grpc_call *call, size
     } else if (!list_node_is_linked(&call->window_wait_node)) {
         list_push_back(&c->window_waiters, &call->window_wait_node);
     }
-    /* A connection's first call goes on as long as the server as a whole has room, so that a client
-     * within its windows always gets something done. */
+    /* The connection's oldest incomplete request may exceed the quota unless the server-wide limit
+     * is exceeded, so a client that respects its windows always makes progress. */
     return is_first && !client_quota_is_exhausted(c->quota, CLIENT_QUOTA_PARTIAL_BYTES)
                ? CLIENT_QUOTA_OK
                : status;
@@ -518,7 +523,8 @@ static void fail_frame(struct grpc_call *call, const struct grpc_error *e)
                     e->code, e->text);
 }
 
-/* Returns what was not looked at because the call was paused, or its message is to be unpacked. */
+/* Delivers the messages in `in`. Returns the unparsed rest if the call was paused or is waiting for
+ * decompression. */
 static struct slice parse(struct grpc_call *call, struct slice in)
 {
     call->is_parsing = true;
@@ -564,7 +570,8 @@ static void finish_request(struct grpc_call *call)
         return;
     }
     call->is_half_closed = true;
-    /* A cut inside the five bytes is a plain end to grpc-go, one inside the message is not. */
+    /* grpc-go treats a stream that ends inside the prefix as a clean end, but not one that ends
+     * inside a message. */
     bool is_stream = !wants_one_message(call);
     if (grpc_deframer_is_in_message(&call->deframer)) {
         grpc_call_abort(call, ERR_TRUNCATED, is_stream ? GRPC_INTERNAL : GRPC_UNKNOWN,
@@ -594,7 +601,8 @@ static void update_flow_control_or_fail(struct grpc_call *call, size_t bytes)
     if (grpc_deframer_is_partial(&call->deframer) || list_node_is_linked(&call->decompress_node)) {
         fail_over_quota(call, status);
     } else {
-        grpc_deframer_deinit(&call->deframer); /* delivered: the service may have acted on it */
+        /* already delivered, so the call must not fail */
+        grpc_deframer_deinit(&call->deframer);
     }
     (void)update_flow_control(call, 0);
 }
@@ -607,7 +615,8 @@ void grpc_request_drop_backlog(struct grpc_call *call)
     call->backlog_charged = 0;
 }
 
-/* Input for a paused call. The stream's window bounds it, but a connection has thousands of streams. */
+/* Buffers and charges input for a paused call. The stream window bounds it, but a connection can
+ * have thousands of streams. */
 static void backlog_append(struct grpc_call *call, struct slice bytes)
 {
     buf_append_slice(&call->backlog, bytes);
@@ -626,7 +635,7 @@ static void backlog_append(struct grpc_call *call, struct slice bytes)
 void grpc_request_process_backlog(struct grpc_call *call)
 {
     if (call->is_parsing) {
-        return; /* the loop above goes on by itself */
+        return; /* the running parse loop continues */
     }
     struct buf backlog = call->backlog; /* a response from inside parse would free it */
     buf_init(&call->backlog);
@@ -635,8 +644,8 @@ void grpc_request_process_backlog(struct grpc_call *call)
     rest = parse(call, rest);
     call->backlog = backlog;
     if (rest.len > 0) {
-        call->backlog_offset =
-            backlog.len - rest.len; /* no copy: a call may pause after every message */
+        /* Avoid a copy, because a call may pause after every message. */
+        call->backlog_offset = backlog.len - rest.len;
         return;
     }
     grpc_request_drop_backlog(call);
@@ -672,7 +681,7 @@ static void on_end(void *user, struct h2_stream *st)
     finish_request(call);
 }
 
-/* ---- end ---- */
+/* ---- closing ---- */
 
 static void on_close(void *user, struct h2_stream *st, uint32_t code)
 {
@@ -708,7 +717,7 @@ const struct h2_stream_ops grpc_request_ops = {
     .on_same_headers = on_same_headers,
 };
 
-/* The headers are said again, to the ops that the owner of the connection puts on the stream. */
+/* Replays the request headers to the stream's new callbacks. */
 static void replay_headers(const struct grpc_call *call, struct h2_stream *st)
 {
     struct slice name, value;

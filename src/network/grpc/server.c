@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/server: method table, call objects, deadlines.
+ * The gRPC server object: routing table, allocation of calls, and call accessors.
  */
 #include <string.h>
 
@@ -165,7 +165,7 @@ static struct grpc_call *call_alloc(struct grpc_server *s)
     return call;
 }
 
-/* Everything but the memory that a recycled call keeps. */
+/* Resets a call but keeps its reusable buffers. */
 static void call_reset(struct grpc_call *call)
 {
     struct buf meta = call->headers.meta;
@@ -206,7 +206,7 @@ struct grpc_call *grpc_server_call_acquire(struct grpc_server *s)
         call = LIST_ENTRY(list_first(&s->free_calls), struct grpc_call, free_node);
         list_remove(&call->free_node);
         s->free_count--;
-        if (s->free_count > 0) { /* requests come in rows, and the next one clears all of that */
+        if (s->free_count > 0) { /* requests arrive in bursts: prefetch the next free call */
             bytes_prefetch(LIST_ENTRY(list_first(&s->free_calls), struct grpc_call, free_node),
                            sizeof(*call));
         }
@@ -251,7 +251,7 @@ void grpc_server_call_release(struct grpc_server *s, struct grpc_call *call)
     s->free_count++;
 }
 
-/* ---- what a call is ---- */
+/* ---- call properties ---- */
 
 const struct grpc_summary *grpc_call_summary(const struct grpc_call *call)
 {

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/server: life of the server side and its connections; for the net layer (services see
- * grpc.h).
+ * The gRPC server and its connections, as used by the net module. Services use grpc.h.
  *
- * Ownership   The server owns the method table and all calls; a grpc_conn belongs to the net
- *             connection that made it and must be destroyed before the server.
- * Thread      net.
- * See         client-api 4.2-4.6.
+ * A grpc_conn has no socket. Its owner passes received bytes to grpc_conn_recv and collects output
+ * with grpc_conn_send. The server owns the routing table and all calls. Every connection must be
+ * destroyed before the server.
+ *
+ * Thread: main.
+ * See client-api 4.2-4.6.
  */
 #ifndef GRPC_SERVER_H
 #define GRPC_SERVER_H
@@ -21,86 +22,94 @@ struct grpc_conn;
 struct grpc_error;
 
 struct grpc_server_options {
-    size_t recv_bytes_max;           /* 0: request default + overhead (2097152) */
-    uint32_t max_concurrent_streams; /* 0: not announced (plain), unlimited */
+    size_t recv_bytes_max; /* per message; 0: default request size plus overhead (2097152) */
+    uint32_t max_concurrent_streams; /* 0: no limit is announced on plaintext connections */
     uint64_t ping_min_interval_ms;   /* 0: 5000 (--grpc-keepalive-min-time) */
     uint64_t ping_interval_ms;       /* 0: 2 h (--grpc-keepalive-interval) */
     uint64_t ping_timeout_ms;        /* 0: 20 s (--grpc-keepalive-timeout) */
     size_t response_bytes_max;       /* 0: LIMIT_RESPONSE_BUFFER_BYTES */
-    /* A call was handled: for logs and histograms; may be NULL. */
+    /* Called when a call has finished, for logs and histograms. May be NULL. */
     void (*on_handled)(void *arg, struct grpc_call *call, enum grpc_code code,
                        uint64_t duration_ns);
-    /* A message of a call that is not unary has come and was worked on (brief.worked_ns: for how
-     * long), or was sent; may be NULL. */
+    /* Called for each message of a streaming call, when it is sent or after the service has
+     * processed it. In the latter case the summary's busy_ns is the processing time. May be
+     * NULL. */
     void (*on_streamed)(void *arg, struct grpc_call *call, bool is_sent, uint64_t len);
     void *arg;
-    /* Before a call's service sees it: a unary call with its message, any other when its headers
-     * are in, msg then SLICE_NULL.  False: it was answered (grpc_call_fail*). May be NULL. */
+    /* Admission hook, called before the service sees a call. For a unary call `msg` is the request.
+     * Other calls are admitted after their headers, with SLICE_NULL. To reject, call grpc_call_fail
+     * and return false. May be NULL. */
     bool (*admit)(void *arg, struct grpc_call *call, struct slice msg);
     void *admit_arg;
-    /* What a call of a method that is not there is told, by a server that does not serve yet; NULL:
-     * UNIMPLEMENTED, as by etcd. */
+    /* Sets the error for an unregistered method, for a server that is not serving yet. NULL:
+     * UNIMPLEMENTED, as in etcd. */
     void (*unknown_method_error)(void *arg, struct grpc_error *e);
     void *unknown_method_arg;
 };
 
+/* Creates a server without methods. Copies `opts`. */
 struct grpc_server *grpc_server_create(struct env *env, const struct grpc_server_options *opts);
-/* All connections are gone. */
+/* Frees the server, which may be NULL. All connections must have been destroyed. */
 void grpc_server_destroy(struct grpc_server *s);
 
-/* What a connection tells its owner. */
+/* Callbacks from a connection to its owner. */
 struct grpc_conn_ops {
-    /* There are bytes for grpc_conn_send; called once until grpc_conn_send runs. */
+    /* There is output for grpc_conn_send. Not repeated until that function has run. */
     void (*on_want_write)(void *arg);
-    /* A request that is not gRPC (mixed connections only): set ops of your own on the stream with
-     * h2_stream_set_ops; headers come again through on_header of those, then on_headers_end. */
+    /* A non-gRPC request has arrived on a mixed connection. Install new callbacks with
+     * h2_stream_set_ops. The headers are then replayed to their on_header and on_headers_end. */
     void (*on_http_request)(void *arg, struct h2_stream *stream);
 };
 
 struct grpc_conn_options {
-    bool is_mixed;           /* TLS port: other content types are HTTP requests; no ping policy */
-    const char *peer;        /* copied */
-    const char *common_name; /* copied; NULL without TLS */
-    struct client_quota
-        *quota; /* the connection's, outlives the session; NULL: nothing is bounded */
+    bool is_mixed;              /* TLS port: also serves plain HTTP requests; no ping policy */
+    const char *peer;           /* copied */
+    const char *common_name;    /* copied; NULL without TLS */
+    struct client_quota *quota; /* outlives the connection; NULL: no quota */
 };
 
+/* Creates the server side of an HTTP/2 connection. Returns 0 or ERR_NOMEM. */
 int grpc_conn_create(struct grpc_server *s, const struct grpc_conn_options *opts,
                      const struct grpc_conn_ops *ops, void *arg, struct grpc_conn **out);
-/* Cancels the calls.  Not from inside a callback. */
+/* Cancels all calls and frees the connection, which may be NULL. Must not be called from a
+ * callback. */
 void grpc_conn_destroy(struct grpc_conn *c);
-/* Ends at most max of its calls, as destroy would; true: none is left.  Only this and destroy may
- * follow. */
+/* Cancels at most `max` calls, to spread teardown over loop iterations. Returns true if none
+ * remain. Only this function and grpc_conn_destroy may follow. */
 bool grpc_conn_cancel_calls(struct grpc_conn *c, size_t max);
-/* Bytes from the peer.  After an error: send what grpc_conn_send still gives (GOAWAY), then close.
- */
+/* Processes bytes from the client. After an error (see h2_session_recv), write the remaining output
+ * (GOAWAY) and close the connection. */
 MUST_USE int grpc_conn_recv(struct grpc_conn *c, struct slice bytes);
-/* It has worked for long enough (LIMIT_LOOP_ITERATION_MS): nothing is to be read before go_on, in another
- * turn, has left nothing. */
+/* Returns whether grpc_conn_recv exceeded LIMIT_LOOP_ITERATION_MS and left input unprocessed. Stop
+ * reading the socket, and call grpc_conn_resume in later loop iterations until this is false. */
 bool grpc_conn_has_pending_input(const struct grpc_conn *c);
+/* Processes pending input. Errors are those of grpc_conn_recv. */
 MUST_USE int grpc_conn_resume(struct grpc_conn *c);
-/* Appends up to about max bytes to out; call again when the socket has drained. */
+/* Appends about `max` bytes of output at most to `out`. Call again when the socket has drained. */
 MUST_USE int grpc_conn_send(struct grpc_conn *c, struct http_out *out, size_t max);
-/* True: nothing more will come or go. */
+/* Returns whether the session has ended and the connection can be closed. */
 bool grpc_conn_is_done(const struct grpc_conn *c);
-/* Request bytes held for messages not complete, against LIMIT_CONN_IN_BYTES. */
+/* Returns the bytes buffered for incomplete messages, which count against LIMIT_CONN_IN_BYTES. */
 size_t grpc_conn_partial_bytes(const struct grpc_conn *c);
+/* Returns the number of open streams. */
 size_t grpc_conn_stream_count(const struct grpc_conn *c);
-/* When the last call began; 0: there was none. */
+/* Returns the monotonic start time of the latest call, or 0 if there was none. */
 uint64_t grpc_conn_last_call_ms(const struct grpc_conn *c);
 /* Returns the bytes of frames other than DATA that wait for grpc_conn_send. */
 size_t grpc_conn_control_bytes(const struct grpc_conn *c);
-/* Reports work that the owner did for a stream inside grpc_conn_recv. Once the loop iteration's time is
- * used up, the remaining input waits for the next one. `what` is a static text for the log. */
+/* Accounts for work that the owner did for a stream inside grpc_conn_recv. Once the time budget is
+ * used up, the remaining input waits for the next loop iteration. `label` is a static string for
+ * the log. */
 void grpc_conn_account_time(struct grpc_conn *c, const char *label);
-/* Keepalive: call at the time it gave last (mono ms); returns when to call next, 0 = the peer is
- * dead: close. */
+/* Runs keepalive. Returns the monotonic time in ms for the next call, or 0 if a ping has timed out
+ * and the connection must be closed. */
 uint64_t grpc_conn_tick(struct grpc_conn *c, uint64_t now_ms);
-/* Graceful end: GOAWAY(2^31-1, "graceful_stop"), a ping, and on its answer GOAWAY(last id). */
+/* Starts a graceful shutdown: sends GOAWAY(2^31-1, "graceful_stop") and a ping. The ping's
+ * acknowledgment triggers a final GOAWAY with the last stream ID. */
 void grpc_conn_drain(struct grpc_conn *c);
-/* The client knows the last of its calls that is served. */
+/* Returns whether the final GOAWAY has been submitted. */
 bool grpc_conn_is_drained(const struct grpc_conn *c);
-/* Tells it now, whatever the client has heard. */
+/* Submits the final GOAWAY without waiting for the acknowledgment. */
 void grpc_conn_drain_end(struct grpc_conn *c);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * grpc/status: see status.h.
+ * Encodings of gRPC header values; see status.h.
  */
 #include "grpc/status.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/client_quota: see client_quota.h.
+ * Client quota accounting and the fair-share rule.
  */
 #include "http/client_quota.h"
 
@@ -17,39 +17,39 @@
 
 enum {
     KEY_BYTES = 64,
-    NAME_BYTES = 48, /* of it in the log */
+    NAME_BYTES = 48, /* prefix of the name that is logged */
     BUCKETS = 1024,
-    V6_NET_BYTES = 8, /* who has one IPv6 address has the /64 */
+    V6_NET_BYTES = 8, /* an IPv6 host usually controls its whole /64 */
 };
 
-/* One client. */
+/* Identifies one client. */
 struct client_id {
-    char address[KEY_BYTES]; /* shown in the log, too */
-    char name[NAME_BYTES];   /* the same; "": has not proven any */
-    uint64_t hash;           /* of the whole name */
+    char address[KEY_BYTES];
+    char name[NAME_BYTES]; /* for the log; "": not authenticated */
+    uint64_t hash;         /* of the whole name */
 };
 
 struct client_quota_account {
-    struct list_node node; /* of its bucket */
+    struct list_node node; /* in its hash bucket */
     struct client_id id;
-    size_t conns; /* it goes with the last one */
+    size_t conns; /* the account is freed with the last connection */
     uint64_t used[CLIENT_QUOTA_KINDS];
 };
 
 struct client_quota_table {
     struct client_quota_limits limits[CLIENT_QUOTA_KINDS];
     uint64_t used[CLIENT_QUOTA_KINDS];
-    size_t clients;         /* accounts */
+    size_t clients;         /* number of accounts */
     bool is_under_pressure; /* memory is short */
     bool is_overcommitted[CLIENT_QUOTA_KINDS];
-    uint64_t rejections[CLIENT_QUOTA_KINDS];  /* since the last line */
-    uint64_t last_log_ms[CLIENT_QUOTA_KINDS]; /* when that was; 0: never */
+    uint64_t rejections[CLIENT_QUOTA_KINDS];  /* since the last log line */
+    uint64_t last_log_ms[CLIENT_QUOTA_KINDS]; /* 0: never */
     struct list buckets[BUCKETS];
 };
 
-/* ---- bounds ---- */
+/* ---- limits ---- */
 
-/* A part of the memory, but no more than the default. */
+/* Returns memory_max / divisor, capped at the default. */
 static uint64_t memory_fraction(const struct client_quota_options *o, uint64_t divisor,
                                 uint64_t dflt)
 {
@@ -63,7 +63,7 @@ static void compute_limits(struct client_quota_limits b[CLIENT_QUOTA_KINDS],
     uint64_t conns = o->connections_max != 0 ? o->connections_max : LIMIT_CONNECTIONS;
     b[CLIENT_QUOTA_CONNS] =
         (struct client_quota_limits){.guaranteed = 1, .conn = 1, .address = conns, .global = conns};
-    /* Flags may ask for more than the defaults: then these follow. */
+    /* If flags raise the per-connection limits, the larger limits grow with them. */
     uint64_t streams = u64_max(LIMIT_STREAMS_CONN, o->streams_max);
     uint64_t streams_address = u64_max(LIMIT_STREAMS_ADDRESS, streams + streams / 2);
     b[CLIENT_QUOTA_STREAMS] =
@@ -88,7 +88,8 @@ static void compute_limits(struct client_quota_limits b[CLIENT_QUOTA_KINDS],
                                      .conn = u64_max(watches / 16, LIMIT_WATCHES_GUARANTEED),
                                      .address = watches / 2,
                                      .global = watches};
-    /* One address may have nearly all of it: what is under way comes to its end by itself. */
+    /* One client may use nearly all of this, because in-flight requests finish without its
+     * cooperation. */
     uint64_t inflight = u64_max(memory_fraction(o, 8, LIMIT_PENDING_BYTES), 4 * bytes_guaranteed);
     b[CLIENT_QUOTA_INFLIGHT_BYTES] = (struct client_quota_limits){.guaranteed = bytes_guaranteed,
                                                                   .conn = inflight / 4 * 3,
@@ -102,13 +103,13 @@ static void compute_limits(struct client_quota_limits b[CLIENT_QUOTA_KINDS],
                                      .global = unsent};
 }
 
-/* What one of so many may have of it while others want it, too. */
+/* Returns an equal share of `limit` for each of `count` consumers. */
 static uint64_t fair_share(uint64_t limit, size_t count)
 {
     return count > 1 ? limit / count : limit;
 }
 
-/* The one rule. */
+/* The admission rule for all kinds of resources. */
 static enum client_quota_status check_limits(const struct client_quota *c,
                                              enum client_quota_kind kind, uint64_t client_used,
                                              uint64_t global_used)
@@ -128,14 +129,15 @@ static enum client_quota_status check_limits(const struct client_quota *c,
     if (global_used > b->global && client_used > fair_share(b->global, s->clients)) {
         return CLIENT_QUOTA_OVER_ADDRESS;
     }
-    /* Descriptors are not there twice: first somebody has to go. */
+    /* File descriptors cannot be overcommitted: another connection must be evicted first. */
     return global_used > b->global && kind == CLIENT_QUOTA_CONNS ? CLIENT_QUOTA_OVER_GLOBAL
                                                                  : CLIENT_QUOTA_OK;
 }
 
 /* ---- clients ---- */
 
-/* "1.2.3.4:5" is 1.2.3.4, "[2001:db8::1]:5" is 2001:db8::/64, anything else is itself. */
+/* Maps "1.2.3.4:5" to "1.2.3.4" and "[2001:db8::1]:5" to "2001:db8::/64". Other addresses only lose
+ * their port. */
 static void address_key(const char *peer, char out[KEY_BYTES])
 {
     const char *end = strrchr(peer, ':');
@@ -159,7 +161,7 @@ static uint64_t id_hash(const struct client_id *id)
     return fnv1a64(id->address, strlen(id->address)) ^ id->hash;
 }
 
-/* One connection more. */
+/* Finds or creates the client's account and adds a connection to it. */
 static struct client_quota_account *account_acquire(struct client_quota_table *s,
                                                     const struct client_id *id)
 {
@@ -188,7 +190,7 @@ static void account_release(struct client_quota_table *s, struct client_quota_ac
     }
 }
 
-/* ---- the server's ---- */
+/* ---- table ---- */
 
 struct client_quota_table *client_quota_table_create(const struct client_quota_options *opts)
 {
@@ -222,7 +224,7 @@ uint64_t client_quota_table_used(const struct client_quota_table *s, enum client
     return s->used[kind];
 }
 
-/* ---- a connection's ---- */
+/* ---- connections ---- */
 
 enum client_quota_status client_quota_join(struct client_quota *c, struct client_quota_table *s,
                                            const char *peer)
@@ -346,7 +348,7 @@ bool client_quota_is_exhausted(const struct client_quota *c, enum client_quota_k
     return c != NULL && c->table != NULL && c->table->used[kind] > c->table->limits[kind].global;
 }
 
-/* ---- the log ---- */
+/* ---- logging ---- */
 
 struct kind_text {
     const char *what;

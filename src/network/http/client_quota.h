@@ -1,24 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/client_quota: who has how much of what all clients of a server share: connections, streams, bytes
- * of requests that are not complete or not answered, watches.
+ * Per-client quotas on a server's connections, streams, watches and buffer memory.
  *
- * Problem     One client that opens much and ends nothing must not use up what all others need, and
- *             nobody may use up the process's descriptors or memory.
- * Design      Shares are nested: a connection's in its client's, a client's in what there is for
- *             all.  A client is an address, and behind it each name that has proven to be there: a
- *             verified certificate's, or a user's (client_quota_set_identity).  There is one rule (client_quota.c,
- *             `judge`) for every kind and both steps: as long as there is room everybody may have
- *             it; when there is none, only he gets more who has less than an equal part, and so
- *             much is given back by whoever has most (net/eviction.c).  Nobody has less because others
- *             want more.  Whoever takes too much is told so.
- * Invariants  I1 an account's number is the sum of those of its connections.
- * Ownership   The server owns the accounts; a share is embedded in its connection, between join and
- *             leave.
- * Thread      net: all connections of a server are one loop's.
- * Limits      LIMIT_CONNECTIONS, LIMIT_STREAMS*, LIMIT_PENDING_BYTES*, LIMIT_WATCHES*,
- *             LIMIT_RESPONSE_BUFFER_BYTES, LIMIT_UNSENT_GUARANTEED, LIMIT_REJECTION_LOG_MS.
- * See         test/unit/http/client_quota_test.c
+ * They keep one client from starving the others or exhausting the process's descriptors or memory.
+ * Usage is counted per connection, per client and globally. A client is an IP address, subdivided
+ * by authenticated identity (certificate name or user).
+ *
+ * Resources are shared max-min fairly. The per-connection limit is strict. Below the client and
+ * global limits, every request is admitted. At a limit, only consumers under their fair share are
+ * admitted, and net/eviction.c disconnects the largest consumer.
+ *
+ * Invariant I1: a client's usage is the sum of the usage of its connections.
+ * Ownership: the server owns the table. Each connection embeds a struct client_quota, from join to
+ * leave.
+ * Limits: LIMIT_CONNECTIONS, LIMIT_STREAMS*, LIMIT_PENDING_BYTES*, LIMIT_WATCHES*,
+ * LIMIT_RESPONSE_BUFFER_BYTES, LIMIT_UNSENT_GUARANTEED.
+ * Thread: the server's event loop.
+ * See test/unit/http/client_quota_test.c.
  */
 #ifndef HTTP_CLIENT_QUOTA_H
 #define HTTP_CLIENT_QUOTA_H
@@ -33,96 +31,103 @@
 enum client_quota_kind {
     CLIENT_QUOTA_CONNS,
     CLIENT_QUOTA_STREAMS,
-    CLIENT_QUOTA_PARTIAL_BYTES, /* memory of requests that are not complete */
+    CLIENT_QUOTA_PARTIAL_BYTES, /* memory held by incomplete requests */
     CLIENT_QUOTA_WATCHES,
-    CLIENT_QUOTA_UNSENT_BYTES,   /* bytes of answers that wait for their clients */
-    CLIENT_QUOTA_INFLIGHT_BYTES, /* bytes of complete requests that are not answered */
+    CLIENT_QUOTA_UNSENT_BYTES,   /* responses that the client has not read */
+    CLIENT_QUOTA_INFLIGHT_BYTES, /* complete requests that have no response yet */
     CLIENT_QUOTA_KINDS
 };
 
-/* Which bound was passed. */
+/* Result of a quota check: which limit was exceeded. */
 enum client_quota_status {
     CLIENT_QUOTA_OK,
     CLIENT_QUOTA_OVER_CONN,
     CLIENT_QUOTA_OVER_ADDRESS,
     CLIENT_QUOTA_OVER_GLOBAL,
-    CLIENT_QUOTA_STALLED, /* no bound: what was begun did not go on (for the log) */
+    CLIENT_QUOTA_STALLED, /* not a limit: a request timed out; only for logging */
 };
 
 struct client_quota_limits {
-    uint64_t guaranteed; /* so much a connection gets also when memory is short */
+    uint64_t guaranteed; /* per connection, even under memory pressure */
     uint64_t conn;
     uint64_t address;
     uint64_t global;
 };
 
-/* What flags and the machine say; 0: defaults. */
+/* Inputs for computing the limits. 0 selects the default. */
 struct client_quota_options {
     uint64_t connections_max;
-    uint64_t streams_max;       /* of one connection: --max-concurrent-streams */
-    uint64_t request_bytes_max; /* the largest request that is taken */
-    uint64_t memory_max;        /* of the whole process; all clients together have parts of it */
+    uint64_t streams_max;       /* per connection: --max-concurrent-streams */
+    uint64_t request_bytes_max; /* largest accepted request */
+    uint64_t memory_max;        /* bytes for the whole process; the limits are fractions of it */
 };
 
 struct client_quota_table;
 struct client_quota_account;
 
+/* The usage of one connection. */
 struct client_quota {
     struct client_quota_table *table; /* NULL: not joined */
     struct client_quota_account *account;
     uint64_t used[CLIENT_QUOTA_KINDS];
-    bool is_user;          /* it counts for a user, for good */
+    bool is_user;          /* assigned to a user, permanently */
     bool has_failed_login; /* the last password checked on this connection was wrong */
 };
 
+/* Creates the quota table of a server. */
 struct client_quota_table *client_quota_table_create(const struct client_quota_options *opts);
-/* All connections have left. */
+/* Frees the table, which may be NULL. All connections must have left. */
 void client_quota_table_destroy(struct client_quota_table *s);
+/* Returns the limits for one kind of resource. */
 const struct client_quota_limits *client_quota_table_limits(const struct client_quota_table *s,
                                                             enum client_quota_kind kind);
-/* Of all connections. */
+/* Returns the total usage of all connections. */
 uint64_t client_quota_table_used(const struct client_quota_table *s, enum client_quota_kind kind);
 
-/* A connection from peer ("ip:port"; IPv6 addresses of one /64 are one address) is there: it counts
- * whatever the answer is, until it leaves. */
+/* Registers a connection from `peer` ("ip:port"; an IPv6 /64 counts as one address). It is counted
+ * until client_quota_leave, even if the result is not OK. */
 enum client_quota_status client_quota_join(struct client_quota *c, struct client_quota_table *s,
                                            const char *peer);
-/* Gives back all it has.  Nothing when it has not joined. */
+/* Releases everything that the connection holds. Does nothing if it has not joined. */
 void client_quota_leave(struct client_quota *c);
+/* Returns whether two connections belong to the same client. */
 bool client_quota_is_same_client(const struct client_quota *a, const struct client_quota *b);
 
-/* What follows does nothing for a share that has not joined (client sessions, tests). */
+/* The following functions do nothing for a quota that is NULL or has not joined (client sessions,
+ * tests). */
 
-/* Who is at the other end has proven to be this one: from here on the connection counts for him at
- * his address, and no longer for the address.  The first user stays: a proxy's are many. */
+/* Moves the connection to the account of the authenticated `name` at its address. The first user is
+ * permanent, because a proxy's connection carries many users. */
 void client_quota_set_identity(struct client_quota *c, struct slice name, bool is_user);
 
-/* Returns a number that identifies the client: the same for all its connections, also for later ones.
- * 0 for a share that has not joined. */
+/* Returns a number that identifies the client. It is the same for all its connections, including
+ * later ones, and 0 for a quota that has not joined. */
 uint64_t client_quota_client_id(const struct client_quota *c);
 
-/* n more count, whatever the answer is, until they are given back. */
+/* Charges `n` units and checks the limits. The charge stays until it is released, even if the
+ * result is not OK. */
 enum client_quota_status client_quota_acquire(struct client_quota *c, enum client_quota_kind kind,
                                               uint64_t n);
+/* Releases `n` previously acquired units. */
 void client_quota_release(struct client_quota *c, enum client_quota_kind kind, uint64_t n);
-/* Only a look: OVER_* when more would be refused. */
+/* Checks the current usage against the limits without charging anything. */
 enum client_quota_status client_quota_check(const struct client_quota *c,
                                             enum client_quota_kind kind);
-/* Memory is short (or no longer): who has more than `own` gets no more, whatever is left. */
+/* Sets whether memory is short. If so, connections above their guaranteed amount are over quota. */
 void client_quota_table_set_pressure(struct client_quota_table *s, bool is_under_pressure);
-/* Somebody has got his part since the last call although there was no room: who has more than his
- * (client_quota_check) must give some back. */
+/* Returns whether a charge was admitted above a limit since the previous call, because its owner
+ * was under its fair share. The caller should then evict a connection that fails
+ * client_quota_check. */
 bool client_quota_table_poll_overcommit(struct client_quota_table *s, enum client_quota_kind kind);
-/* Of something else that all share, and of which each of this kind takes one: when bound of them are
- * taken, has this connection more than an equal part? */
+/* For another shared resource with `limit` units, one per unit of `kind`: returns whether both the
+ * client and this connection use more than their fair share. */
 bool client_quota_exceeds_fair_share(const struct client_quota *c, enum client_quota_kind kind,
                                      uint64_t limit);
-/* More than half of what there is for all is used, or memory is short. */
+/* Returns whether more than half of the global limit is used, or memory is short. */
 bool client_quota_table_is_scarce(const struct client_quota_table *s, enum client_quota_kind kind);
-/* All connections together are above the bound of all: nothing may go on, however little it is. */
+/* Returns whether the total usage exceeds the global limit. */
 bool client_quota_is_exhausted(const struct client_quota *c, enum client_quota_kind kind);
-/* Something was refused or closed for want of room: a line in the log, at most one a kind and
- * LIMIT_REJECTION_LOG_MS. */
+/* Logs a rejection or an eviction, at most once per kind every LIMIT_REJECTION_LOG_MS. */
 COLD void client_quota_log_rejection(struct client_quota *c, enum client_quota_kind kind,
                                      enum client_quota_status status, uint64_t now_ms);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/h1_client: see h1.h.  One request at a time; the answer may begin before the request's body
- * is complete.
+ * HTTP/1.1 client session. It handles one request at a time, and the response may begin before the
+ * request body is complete.
  */
 #include "base/err.h"
 #include "http/h1_head.h"
@@ -18,9 +18,9 @@ struct h1_client {
     bool is_busy;         /* from begin until the response is complete */
     bool is_sending;      /* from begin until finish */
     bool is_chunked;      /* the request body */
-    bool is_head_request; /* no body in the answer */
-    bool is_in_head;      /* header pieces belong to the response's head */
-    bool is_interim;      /* the message at hand is a 1xx */
+    bool is_head_request; /* the response has no body */
+    bool is_in_head;      /* header fragments are headers, not trailers */
+    bool is_interim;      /* the current response is 1xx */
     bool is_parsing;
     bool is_done;
 };
@@ -80,7 +80,7 @@ static int on_headers(void *arg, bool *out_skip_body)
         return 0;
     }
     if (!c->is_busy) {
-        return ERR_MALFORMED; /* an answer to nothing */
+        return ERR_MALFORMED; /* unsolicited response */
     }
     *out_skip_body = c->is_head_request;
     c->ops->on_response(c->arg, &c->head);
@@ -102,7 +102,8 @@ static int on_complete(void *arg)
         h1_head_reader_clear(&c->reader);
         return 0;
     }
-    /* An answer before the request's end: the rest of the body has no reader any more. */
+    /* After an early response the server may not read the rest of the body, so the connection
+     * cannot be reused. */
     if (!h1_parser_keeps_alive(&c->parser) || c->is_sending) {
         c->is_done = true;
     }
@@ -128,7 +129,7 @@ static void response_end(struct h1_client *c)
     c->ops->on_end(c->arg);
 }
 
-/* The parser stops behind every answer, so that its end is told before the next begins. */
+/* The parser pauses after each response, so that on_end runs before the next one is parsed. */
 static int parse(struct h1_client *c, struct slice bytes)
 {
     int err = 0;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/h1_parser: see h1_parser.h.  Both libraries have the same callbacks under other names; what
- * differs is how a pause and the end of input are said.
+ * Adapter for http_parser and llhttp. They have equivalent callbacks and differ in how they pause
+ * and signal the end of input.
  */
 #include "http/h1_parser.h"
 
@@ -17,8 +17,8 @@ typedef http_parser lib_parser;
 #define LIB_FAIL (-1)
 #endif
 
-/* What an event's result is to the library.  llhttp must not be paused by a call from inside a
- * callback, but by its return value. */
+/* Converts a callback's result for the library. Inside a callback, llhttp must be paused by the
+ * return value. */
 static int callback_result(struct h1_parser *p, int err)
 {
     if (err != 0) {
@@ -56,7 +56,8 @@ static int on_headers(lib_parser *lib)
 {
     struct h1_parser *p = lib->data;
     bool skip_body = false;
-    /* Upgrades are the handler's affair (net_http_upgrade), h2c is ignored (client-api 4.1). */
+    /* Handlers perform upgrades themselves (net_http_upgrade), and h2c is ignored (client-api
+     * 4.1). */
     lib->upgrade = 0;
     int rv = callback_result(p, p->events->on_headers(p->arg, &skip_body));
     return rv != 0 ? rv : skip_body ? 1 : 0;
@@ -145,7 +146,8 @@ void h1_parser_init(struct h1_parser *p, bool is_request, const struct h1_parser
                     void *arg)
 {
     memset(p, 0, sizeof(*p));
-    /* The library's own bound is 80 KiB and process-wide; ours counts in on_name and on_value. */
+    /* Raise the library's process-wide limit of 80 KiB. Our own limit is enforced in on_name and
+     * on_value. */
     http_parser_set_max_header_size(2 * LIMIT_HTTP1_HEADER_BYTES);
     http_parser_init(&p->lib, is_request ? HTTP_REQUEST : HTTP_RESPONSE);
     p->lib.data = p;
@@ -155,7 +157,7 @@ void h1_parser_init(struct h1_parser *p, bool is_request, const struct h1_parser
 
 int h1_parser_feed(struct h1_parser *p, struct slice bytes, size_t *out_used)
 {
-    if (bytes.len == 0) { /* the library takes it for the end of input */
+    if (bytes.len == 0) { /* the library would treat this as the end of input */
         *out_used = 0;
         return 0;
     }

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/h1_server: see h1.h.
+ * HTTP/1.1 server session.
  *
- *     IDLE -- first byte --> HEAD -- on_request --> OPEN -- answer finished and body read --> IDLE
- *                             |                      |
- *                             +-- bad: 400/431 -> DONE   +-- upgrade -> RAW
+ *     IDLE --first byte--> HEAD --on_request--> OPEN --both sides complete--> IDLE
+ *                           |                    |
+ *                           +--400/431--> DONE   +--upgrade--> RAW
  *
- * OPEN has two halves that end in any order: the request's body (is_complete) and the answer
- * (is_answered).  A body left over after the answer is read and dropped up to H1_DISCARD_BYTES.
+ * In OPEN, the request body and the response can end in either order. Body bytes that arrive after
+ * the response are discarded, up to H1_DISCARD_BYTES.
  */
 #include <stdio.h>
 
@@ -28,13 +28,13 @@ struct h1_server {
     struct h1_parser parser;
     struct h1_head_reader reader;
     struct h1_head head;
-    struct buf in;  /* received, not parsed: the parser is paused */
+    struct buf in;  /* input buffered while the parser is paused */
     struct buf out; /* to be sent */
-    size_t lent;    /* of out, by h1_server_send */
+    size_t lent;    /* bytes of `out` lent by h1_server_send */
     size_t discarded;
-    enum h1_framing framing;  /* of the answer */
-    bool is_request_complete; /* request body */
-    bool is_response_started; /* answer */
+    enum h1_framing framing; /* of the response */
+    bool is_request_complete;
+    bool is_response_started;
     bool is_response_finished;
     bool is_body_paused;
     bool is_parsing; /* inside h1_parser_feed */
@@ -82,7 +82,7 @@ static int on_target(void *arg, struct slice piece)
 static int on_name(void *arg, struct slice piece)
 {
     struct h1_server *s = arg;
-    /* Trailers of a chunked body come this way too: they are dropped. */
+    /* Trailers of a chunked body also arrive here and are dropped. */
     return s->state == H1_HEAD ? h1_head_add_name(&s->reader, piece) : 0;
 }
 
@@ -113,7 +113,7 @@ static int on_headers(void *arg, bool *out_skip_body)
     }
     s->state = H1_OPEN;
     s->ops->on_request(s->arg, &s->head);
-    /* As Go: only when somebody still waits for the body. */
+    /* As in Go, send 100 Continue only if the response has not started. */
     if (s->state == H1_OPEN && !s->is_response_started &&
         h1_head_has_token(&s->head, "Expect", "100-continue")) {
         buf_append_cstr(&s->out, "HTTP/1.1 100 Continue\r\n\r\n");
@@ -181,7 +181,8 @@ static void reject(struct h1_server *s, int err)
     want_write(s);
 }
 
-/* Both halves are over: the next request, or the end. */
+/* Once the request and the response are both complete, moves to the next request or ends the
+ * session. */
 static void maybe_next(struct h1_server *s)
 {
     if (s->state != H1_OPEN || !s->is_request_complete || !s->is_response_finished) {
@@ -198,8 +199,8 @@ static void maybe_next(struct h1_server *s)
     h1_head_reader_clear(&s->reader);
 }
 
-/* Requests that were sent without waiting are answered as the answers leave: some hundred bytes may
- * ask for a thousand pages of a hundred kilobytes. */
+/* Pipelined requests wait until earlier output has drained. A small amount of input could otherwise
+ * queue a thousand responses of 100 KB. */
 static bool may_parse(const struct h1_server *s)
 {
     if (s->state == H1_IDLE && s->out.len >= H1_PIPELINE_OUT_BYTES) {
@@ -211,7 +212,7 @@ static bool may_parse(const struct h1_server *s)
     return s->state != H1_DONE && !(s->state == H1_RAW && s->is_body_paused);
 }
 
-/* Parses as far as it may go; returns the bytes used. */
+/* Parses as much as the current state allows. Returns the number of bytes consumed. */
 static size_t parse(struct h1_server *s, struct slice bytes)
 {
     size_t done = 0;
@@ -222,7 +223,7 @@ static size_t parse(struct h1_server *s, struct slice bytes)
             return bytes.len;
         }
         if (s->state == H1_IDLE && bytes.data[done] != '\r' && bytes.data[done] != '\n') {
-            s->state = H1_HEAD; /* a request has begun, whatever the parser tells of it */
+            s->state = H1_HEAD; /* even if the parser has not run a callback yet */
         }
         s->is_parsing = true;
         int err = h1_parser_feed(&s->parser, slice_skip(bytes, done), &used);
@@ -242,7 +243,7 @@ static void parse_backlog(struct h1_server *s)
     if (s->is_parsing || s->in.len == 0) {
         return;
     }
-    /* The handler may hold more input while it is called: parse from a private copy. */
+    /* Callbacks may modify s->in, so detach the buffer before parsing it. */
     struct buf backlog = s->in;
     buf_init(&s->in);
     size_t used = parse(s, buf_slice(&backlog));

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/h1_write: heads of messages: gathering, asking, writing.
+ * Collects, searches and writes HTTP/1 headers. Implements h1_head.h and the header functions of
+ * h1.h.
  */
 #include <strings.h>
 
@@ -32,7 +33,7 @@ void h1_head_reader_clear(struct h1_head_reader *r)
 
 static int text_add(struct h1_head_reader *r, struct slice piece)
 {
-    /* A field counts 32 bytes more than its text, as in HTTP/2: it bounds the spans too. */
+    /* As in HTTP/2, each field counts 32 extra bytes. This also bounds the number of spans. */
     if (r->text.len + r->count * 32 + piece.len > LIMIT_HTTP1_HEADER_BYTES) {
         return ERR_TOO_LARGE;
     }
@@ -106,7 +107,7 @@ void h1_head_finish(struct h1_head_reader *r, struct h1_head *out)
     out->count = r->count;
 }
 
-/* ---- asking ---- */
+/* ---- lookup ---- */
 
 bool h1_name_equal(struct slice name, const char *other)
 {
@@ -166,7 +167,7 @@ bool h1_has_length(const struct h1_header *headers, size_t count)
 
 /* ---- writing ---- */
 
-/* A line break inside would start a header of the sender's choosing: written as a blank. */
+/* Replaces CR, LF and NUL with spaces to prevent header injection. */
 static void write_sanitized(struct buf *out, struct slice s)
 {
     for (size_t i = 0; i < s.len; i++) {
@@ -188,7 +189,7 @@ void h1_write_headers(struct buf *out, const struct h1_header *headers, size_t c
 void h1_write_chunk(struct buf *out, struct slice bytes)
 {
     if (bytes.len == 0) {
-        return; /* would end the body */
+        return; /* an empty chunk would end the body */
     }
     buf_printf(out, "%zx\r\n", bytes.len);
     buf_append_slice(out, bytes);

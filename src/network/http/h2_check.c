@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/h2_check: the rules of RFC 9113 section 8 for requests; :authority is any text.
+ * Request validation according to RFC 9113 section 8.
  */
 #include "http/h2_check.h"
 
@@ -17,8 +17,8 @@ enum h2_pseudo {
 enum {
     IN_NAME = 1,  /* lower-case token */
     IN_TOKEN = 2, /* token */
-    IN_VALUE = 4, /* visible, blank, tab, beyond ASCII */
-    IN_PATH = 8,  /* visible, beyond ASCII */
+    IN_VALUE = 4, /* visible ASCII, space, tab or non-ASCII */
+    IN_PATH = 8,  /* visible ASCII or non-ASCII */
 };
 
 #define VISIBLE (IN_VALUE | IN_PATH)
@@ -56,7 +56,7 @@ static bool all_in_class(struct slice s, uint8_t class)
     return common != 0;
 }
 
-/* ---- pseudo fields ---- */
+/* ---- pseudo-headers ---- */
 
 static bool method_is_valid(struct h2_check *c, struct slice value, bool is_validated)
 {
@@ -134,7 +134,7 @@ static bool is_trailers(struct slice value)
            strncasecmp((const char *)value.data, "trailers", value.len) == 0;
 }
 
-/* Fields of one connection of HTTP/1 (RFC 9113 8.2.2) and those with a meaning here. */
+/* Rejects connection-specific fields (RFC 9113 8.2.2), and checks te, host and content-length. */
 static bool regular_is_valid(struct h2_check *c, struct slice name, struct slice value)
 {
     switch (name.len) {
@@ -183,7 +183,7 @@ bool h2_check_field(struct h2_check *c, struct slice name, struct slice value, b
     return (is_validated || h2_check_text(name, value)) && regular_is_valid(c, name, value);
 }
 
-/* ---- the whole ---- */
+/* ---- whole message ---- */
 
 static bool is_complete(const struct h2_check *c)
 {

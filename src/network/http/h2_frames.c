@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/h2_frames: frames as bytes, but for DATA (RFC 9113 section 6).
+ * Encodes all HTTP/2 frames except DATA (RFC 9113 section 6).
  */
 #include "base/bytes.h"
 #include "http/h2_internal.h"
@@ -32,7 +32,8 @@ void h2_put_reset(struct h2_session *s, int32_t id, uint32_t code)
     h2_put_u32(s, H2_RST_STREAM, id, code);
 }
 
-/* What is too long for one frame gets the heads of others put between: rare, and a copy each. */
+/* Writes the frame headers for the block at offset `at`. An oversized block is split by inserting
+ * CONTINUATION headers, which is rare and moves the remaining bytes each time. */
 static void split_header_block(struct buf *out, size_t at, int32_t id, unsigned flags)
 {
     unsigned type = H2_HEADERS;

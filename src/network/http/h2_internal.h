@@ -1,22 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/h2_internal: what the h2_*.c files share.
+ * Structures and functions shared by the h2_*.c files.
  *
- * Design      Frames other than DATA are made when they are asked for, into `control`, which goes out
- *             before any body: so header blocks leave in the order in which they were encoded, as HPACK
- *             wants it.  A stream is in one queue at most:
+ * Frames other than DATA are encoded on submission into `control`, which is sent before any body.
+ * Header blocks therefore leave in the order of their encoding, as HPACK requires. A stream can be
+ * in one of these queues:
  *
- *               waiting   a client's request above the peer's bound of streams
- *               ready     has body to give, and a window for it, as far as is known
- *               blocked   has body to give, and no window of its own
- *               closing   its last frame is in `control`: on_close when that has gone
+ *     waiting   a client request held back by the peer's stream limit
+ *     ready     has body to send and, as far as is known, an open window
+ *     blocked   has body to send, but its stream window is exhausted
+ *     closing   its last frame is in `control`; on_close follows when that is sent
  *
- *             No frame costs more because many streams are open: a peer sends thousands of them in a
- *             turn.  So a stream's windows count from those that all streams begin with, which may
- *             change.
+ * A peer can send thousands of frames per loop iteration, so the cost of a frame must not grow with
+ * the number of streams. Stream windows are therefore stored as deltas from the initial window
+ * size, which SETTINGS can change.
  *
- * Invariants  Q1 as above. Q2 on_close comes from recv, send and destroy only, never from a call about
- *             the stream. Q3 ids in `slots` ascend.
+ * Invariants:
+ * - Q1: a stream is in at most one queue.
+ * - Q2: on_close runs only from recv, send and destroy, never from an h2_stream_* call by the
+ *   owner.
+ * - Q3: the IDs in `slots` are ascending.
  */
 #ifndef HTTP_H2_INTERNAL_H
 #define HTTP_H2_INTERNAL_H
@@ -58,19 +61,19 @@ enum { /* settings */
 
 enum {
     H2_FRAME_HEADER_BYTES = 9,
-    H2_FRAME_BYTES = 16384, /* the least bound of a frame; we send no larger ones */
+    H2_FRAME_BYTES = 16384, /* smallest legal maximum frame size; the largest that we send */
     H2_WINDOW = 65535,
     H2_WINDOW_MAX = 0x7fffffff,
     H2_ID_MAX = 0x7fffffff,
     H2_PREFACE_BYTES = 24,
-    H2_SETTINGS_MAX = 32,           /* in a frame */
-    H2_CONTINUATIONS_MAX = 8,       /* of a header block */
-    H2_CONTROL_REPLIES_MAX = 10000, /* frames that the peer has made us send, and does not take */
+    H2_SETTINGS_MAX = 32,           /* per frame */
+    H2_CONTINUATIONS_MAX = 8,       /* per header block */
+    H2_CONTROL_REPLIES_MAX = 10000, /* unsent frames queued in reply to the peer */
 };
 
 #define H2_PREFACE "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-/* Codes that the layers above do not use. */
+/* Error codes used only in this module. */
 enum {
     H2_FLOW_CONTROL_ERROR = 3,
     H2_STREAM_CLOSED = 5,
@@ -85,39 +88,39 @@ struct h2_frame {
     int32_t id;
 };
 
-/* A request that waits for its turn. */
+/* A client request in the `waiting` queue. */
 struct h2_request {
     bool has_body;
     size_t count;
-    struct h2_header headers[]; /* their texts behind them */
+    struct h2_header headers[]; /* followed by their names and values */
 };
 
 struct h2_stream {
-    struct list_node node;       /* of session->streams */
-    struct list_node queue_node; /* of ready, blocked, closing or waiting */
+    struct list_node node;       /* in session->streams */
+    struct list_node queue_node; /* in ready, blocked, closing or waiting */
     struct h2_session *session;
     const struct h2_stream_ops *ops;
     void *user;
-    struct h2_request *request; /* in waiting */
-    int32_t id;                 /* 0: in waiting */
-    int64_t send_delta;         /* window beyond session->peer_window: given, less what was sent */
-    int64_t recv_delta;         /* beyond session->stream_window: what the peer may still send */
-    uint32_t consumed;          /* and not given back yet */
+    struct h2_request *request; /* set while waiting */
+    int32_t id;                 /* 0 while waiting */
+    int64_t send_delta;         /* send window minus session->peer_window */
+    int64_t recv_delta;         /* receive window minus session->stream_window */
+    uint32_t consumed;          /* bytes not yet reported in a WINDOW_UPDATE */
     uint32_t header_bytes;
     uint32_t close_code;
     bool is_ended;         /* END_STREAM received */
-    bool has_sent_headers; /* the answer's headers are sent, or in control */
-    bool has_sent_end;     /* END_STREAM sent, or in control */
-    bool is_resetting;     /* RST_STREAM in control: nothing that comes counts any more */
-    bool has_trailers;     /* the body's end does not end the stream */
-    bool is_idle;          /* the last pull said AGAIN */
-    bool is_blocked;       /* in that queue, or was when all of it became ready */
+    bool has_sent_headers; /* response headers were sent or are in `control` */
+    bool has_sent_end;     /* END_STREAM was sent or is in `control` */
+    bool is_resetting;     /* RST_STREAM is queued; further input is ignored */
+    bool has_trailers;     /* trailers end the stream instead of the last DATA frame */
+    bool is_idle;          /* the last pull returned H2_PULL_AGAIN */
+    bool is_blocked;       /* in `blocked`, or moved to `ready` by a SETTINGS change */
     struct h2_check check; /* server only */
 };
 
 struct h2_slot {
     int32_t id;
-    struct h2_stream *stream; /* NULL: gone */
+    struct h2_stream *stream; /* NULL: closed */
 };
 
 struct h2_session {
@@ -126,59 +129,61 @@ struct h2_session {
     void *arg;
     struct client_quota *quota; /* may be NULL */
     bool is_server;
-    bool is_busy;               /* inside recv or send: no destroy, no recv, no send */
-    bool is_terminated;         /* nothing is read any more, and no body sent */
-    bool has_sent_goaway;       /* GOAWAY sent: new streams of the peer are ignored */
-    bool is_closed_to_requests; /* GOAWAY received, or no ids left: no new streams of ours */
+    bool is_busy;               /* inside recv or send, which must not be re-entered */
+    bool is_terminated;         /* no more input is processed and no body is sent */
+    bool has_sent_goaway;       /* the peer's new streams are ignored */
+    bool is_closed_to_requests; /* GOAWAY was received, or the stream IDs are exhausted */
     bool has_sent;
-    bool has_settings; /* the peer's first ones are there */
+    bool has_settings; /* the peer's first SETTINGS frame has arrived */
     uint64_t now_ms;
 
     /* Streams. */
     struct list streams;
     size_t stream_count;
-    struct h2_slot *slots; /* by id, from slot_first on */
+    struct h2_slot *slots; /* sorted by ID, starting at slot_first */
     uint32_t slot_first;
     uint32_t slot_len;
     uint32_t slot_cap;
-    uint32_t slot_holes;    /* between those that are there */
-    struct h2_stream *last; /* found last */
-    int32_t last_id;        /* server: the highest that has come; client: that was given */
+    uint32_t slot_holes;    /* closed slots between open ones */
+    struct h2_stream *last; /* result of the latest lookup */
+    int32_t last_id;        /* highest stream ID received (server) or assigned (client) */
     int32_t reset_id;       /* the highest stream that we have reset */
     int32_t peer_reset_id;  /* the last stream that the peer has reset */
-    uint32_t opened;        /* client: with an id */
+    uint32_t opened;        /* streams that have an ID */
     uint32_t streams_max;
-    uint64_t reset_credit; /* in thousandths of a stream */
+    uint64_t reset_credit; /* token bucket, in thousandths of a reset */
     uint64_t reset_ms;     /* when credit was last added */
 
     /* Receiving. */
     uint32_t preface_left;
     struct h2_frame frame;
-    bool has_frame; /* its head was read */
+    bool has_frame; /* the header of `frame` has been read */
     uint32_t data_left;
     uint32_t pad_left;
-    bool is_paused;           /* recv is to end */
-    struct buf pending_input; /* what it has not looked at */
-    struct buf in;            /* of a frame that came in pieces */
-    size_t in_charged;        /* bytes of it that count for the client, if it is long */
+    bool is_paused;           /* recv must return early */
+    struct buf pending_input; /* input left over by a pause */
+    struct buf in;            /* reassembles a fragmented frame */
+    size_t in_charged;        /* bytes of `in` charged to the quota */
     uint32_t frame_max;
-    int32_t block_id; /* a header block that goes on; 0: none */
+    int32_t block_id; /* stream of the unfinished header block; 0: none */
     bool is_block_end;
     bool is_block_dropped;
     unsigned continuations;
     struct buf block;
-    size_t block_charged;           /* the same */
-    struct h2_stream *block_stream; /* while it is decoded; NULL: for nobody */
+    size_t block_charged; /* bytes of `block` charged to the quota */
+    /* receives the fields being decoded; NULL: discard them */
+    struct h2_stream *block_stream;
     uint32_t header_list_max;
     struct hpack_decoder decoder;
-    struct buf cached_block; /* the last block of a request, if it left the table as it was ... */
-    uint32_t cached_changes; /* ... and the table then */
-    struct h2_check cached_check; /* behind it */
+    /* previous request header block, if it left the HPACK table unchanged */
+    struct buf cached_block;
+    uint32_t cached_changes;      /* decoder.changes when it was cached */
+    struct h2_check cached_check; /* validation state after it */
     int64_t recv_window;
     uint32_t conn_window;
     uint32_t conn_consumed;
-    uint32_t stream_window;      /* the peer knows it */
-    uint32_t next_stream_window; /* and this one when it has acknowledged the settings */
+    uint32_t stream_window;      /* initial receive window, as acknowledged by the peer */
+    uint32_t next_stream_window; /* takes effect when our SETTINGS are acknowledged */
 
     /* Sending. */
     struct list ready;
@@ -186,46 +191,56 @@ struct h2_session {
     struct list closing;
     struct list waiting;
     struct buf control;
-    uint32_t control_replies; /* frames in it that the peer has caused */
-    struct h2_stream *pulled; /* gives body just now */
+    uint32_t control_replies; /* frames in `control` that reply to the peer */
+    struct h2_stream *pulled; /* the stream whose on_pull is running */
     struct hpack_encoder encoder;
     int64_t send_window;
-    int32_t peer_window;    /* what all streams begin with */
-    int64_t send_delta_max; /* at least the largest of a stream's */
+    int32_t peer_window;    /* the peer's initial stream window */
+    int64_t send_delta_max; /* upper bound on send_delta over all streams */
     uint32_t peer_streams_max;
 };
 
 /* ---- h2_stream.c ---- */
 
-/* id 0: a client's that waits. */
+/* Creates a stream. `id` is 0 for a client request that is not opened yet. Returns NULL if out of
+ * memory. */
 struct h2_stream *h2_stream_create(struct h2_session *s, int32_t id);
+/* Runs on_close and frees the stream. */
 void h2_stream_close(struct h2_stream *st, uint32_t code);
+/* Returns the open stream with this ID, or NULL. */
 struct h2_stream *h2_stream_find(struct h2_session *s, int32_t id);
+/* Gives the stream its ID, which must be the highest so far. */
 void h2_stream_assign_id(struct h2_stream *st, int32_t id);
-/* Its last frame is in control, or out already. */
+/* Moves the stream to `closing` after its last frame was queued or sent. */
 void h2_stream_mark_end_sent(struct h2_stream *st);
-/* It has body to give. */
+/* Queues a stream that has body to send in `ready` or `blocked`. */
 void h2_stream_make_ready(struct h2_stream *st);
-/* What it may send. */
+/* Returns the stream's send window in bytes. It can be negative. */
 int64_t h2_stream_send_window(const struct h2_stream *st);
 
-/* ---- h2_frames.c: into control ---- */
+/* ---- h2_frames.c: encoding frames into `control` ---- */
 
+/* Writes a frame header to `out`. */
 void h2_put_frame_header(uint8_t out[H2_FRAME_HEADER_BYTES], size_t len, unsigned type,
                          unsigned flags, int32_t id);
-/* A frame of n bytes, which the caller fills in at once. */
+/* Queues a frame and returns its `n` payload bytes, which the caller must fill immediately. */
 uint8_t *h2_put_frame(struct h2_session *s, size_t n, unsigned type, unsigned flags, int32_t id);
+/* Queues a frame whose payload is one 32-bit value. */
 void h2_put_u32(struct h2_session *s, unsigned type, int32_t id, uint32_t value);
-/* RST_STREAM.  Frames that the peer sends on the stream before it sees this are ignored. */
+/* Queues RST_STREAM. Frames already in flight on the stream will be ignored. */
 void h2_put_reset(struct h2_session *s, int32_t id, uint32_t code);
-/* HEADERS, and CONTINUATIONs if they are long. */
+/* Queues HEADERS, followed by CONTINUATION frames if necessary. */
 void h2_put_headers(struct h2_session *s, int32_t id, const struct h2_header *headers, size_t count,
                     bool is_end);
+/* Queues the client preface, the initial SETTINGS and the connection's WINDOW_UPDATE, as
+ * applicable. */
 void h2_put_settings(struct h2_session *s, const struct h2_options *opts);
 
 /* ---- h2_recv.c ---- */
 
+/* Initializes the receive state. */
 void h2_recv_init(struct h2_session *s);
+/* Frees the receive state and releases its quota. */
 void h2_recv_deinit(struct h2_session *s);
 
 #endif

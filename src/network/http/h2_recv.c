@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/h2_recv: bytes into frames, frames into what streams hear (RFC 9113 sections 4 to 6).
+ * Parses HTTP/2 frames and dispatches them to streams (RFC 9113 sections 4 to 6).
  *
- * Design      A frame that is whole in the input is looked at where it is; only one that comes in
- *             pieces is gathered.  DATA is passed on as it comes.  A header block is decoded whole: the
- *             table must stay equal to the peer's, also for streams that are refused.
+ * A frame that is complete in the input is parsed in place, and only fragmented ones are buffered.
+ * DATA is delivered as it arrives. Every header block is decoded completely, even for a rejected
+ * stream, to keep the HPACK table in sync.
  */
 #include <string.h>
 
@@ -14,7 +14,7 @@
 
 enum {
     IN_KEPT = 4096,
-    CACHED_BLOCK_MAX = 256, /* bytes of a block that is compared with the next one */
+    CACHED_BLOCK_MAX = 256, /* largest header block that is cached, in bytes */
 };
 
 void h2_recv_init(struct h2_session *s)
@@ -29,7 +29,8 @@ static void memory_release(struct h2_session *s, size_t *charged)
     *charged = 0;
 }
 
-/* Long frames and header blocks that come slowly are memory of the client's. */
+/* Charges a buffered frame or header block of `n` bytes to the client if it exceeds the default
+ * frame size. Terminates the session and returns false if that exceeds the quota. */
 static bool memory_charge(struct h2_session *s, size_t *charged, size_t n)
 {
     if (n <= H2_FRAME_BYTES || n <= *charged) {
@@ -70,9 +71,10 @@ static void connection_error(struct h2_session *s, uint32_t code)
     h2_session_terminate(s, code, SLICE_NULL);
 }
 
-/* ---- streams of a server ---- */
+/* ---- server streams ---- */
 
-/* False: it is refused, and clients may try again: nothing was done. */
+/* Charges a new stream to the quota. Returns false if it must be rejected; the client can safely
+ * retry. */
 static bool admit_stream(struct h2_session *s)
 {
     enum client_quota_status status = client_quota_acquire(s->quota, CLIENT_QUOTA_STREAMS, 1);
@@ -86,7 +88,8 @@ static bool admit_stream(struct h2_session *s)
     return false;
 }
 
-/* False when streams have to be reset faster than H2_RESET_PER_S for long. */
+/* Takes one token from the reset bucket. Returns false if the client has exceeded H2_RESET_PER_S
+ * for too long. */
 static bool reset_credit_consume(struct h2_session *s)
 {
     uint64_t gained = (s->now_ms - s->reset_ms) * H2_RESET_PER_S;
@@ -102,7 +105,7 @@ static bool reset_credit_consume(struct h2_session *s)
     return true;
 }
 
-/* For what the peer did wrong; also that costs it credit. */
+/* Resets a stream because of the peer's error. This also counts against a client's reset rate. */
 static void stream_error(struct h2_stream *st, uint32_t code)
 {
     struct h2_session *s = st->session;
@@ -112,16 +115,17 @@ static void stream_error(struct h2_stream *st, uint32_t code)
     }
 }
 
-/* Such a stream was never opened.  Behind our GOAWAY the peer may have opened some before it knew:
- * nobody looks at them, and it has done nothing wrong (RFC 9113 6.8). */
+/* Returns whether the stream was never opened. After our GOAWAY, higher IDs may have been in
+ * flight. They are ignored and are not an error (RFC 9113 6.8). */
 static bool is_unopened(const struct h2_session *s, int32_t id)
 {
     return id % 2 == 0 || (id > s->last_id && !s->has_sent_goaway);
 }
 
-/* For a stream that is not open.  Returns whether the client knew that when it sent this frame.  If we
- * reset the stream, frames may have been in flight and must be ignored (RFC 9113 5.1).  Closed streams
- * are not remembered, so any stream up to the highest one that we reset gets that benefit. */
+/* For a stream that is not open, returns whether the client knew that when it sent this frame. If
+ * we reset the stream, frames may have been in flight and must be ignored (RFC 9113 5.1). Closed
+ * streams are not remembered, so this is assumed for all streams up to the highest one that we
+ * reset. */
 static bool is_known_closed(const struct h2_session *s, int32_t id)
 {
     return s->is_server && !s->has_sent_goaway && id <= s->last_id &&
@@ -139,7 +143,7 @@ static struct h2_stream *server_begin(struct h2_session *s, int32_t id)
         return NULL;
     }
     if (id <= s->last_id || s->has_sent_goaway) {
-        return NULL; /* closed here, and the peer did not know it */
+        return NULL; /* we closed it, and the peer did not know yet */
     }
     if (!admit_stream(s)) {
         s->last_id = id;
@@ -153,7 +157,8 @@ static struct h2_stream *server_begin(struct h2_session *s, int32_t id)
     return st;
 }
 
-/* The stream that a header block is for; NULL: nobody, but it has to be decoded. */
+/* Returns the stream that receives a header block, or NULL if the block must be decoded and
+ * discarded. */
 static struct h2_stream *block_target(struct h2_session *s, int32_t id)
 {
     struct h2_stream *st = h2_stream_find(s, id);
@@ -173,7 +178,7 @@ static struct h2_stream *block_target(struct h2_session *s, int32_t id)
     return st;
 }
 
-/* ---- what streams hear ---- */
+/* ---- stream callbacks ---- */
 
 static bool is_receiving(const struct h2_stream *st)
 {
@@ -188,7 +193,8 @@ static void stream_ended(struct h2_stream *st)
     }
     st->is_ended = true;
     st->ops->on_end(st->user, st);
-    /* A client's that has said all: nothing more comes or goes.  A server's is closed by send. */
+    /* Close a client stream that has already sent its END_STREAM. Server streams are closed in
+     * h2_session_send. */
     bool is_complete = st->has_sent_end && !list_node_is_linked(&st->queue_node);
     if (is_complete && !st->is_resetting) {
         h2_stream_close(st, H2_NO_ERROR);
@@ -202,8 +208,8 @@ static void on_field(void *arg, const struct hpack_field *f)
     if (!is_receiving(st)) {
         return;
     }
-    /* RFC 9113 6.5.2: a field counts 32 bytes more than its text.  Neither can wrap: a block is
-     * bounded, and decoding makes it at most HPACK_TABLE_BYTES times as long. */
+    /* Each field counts 32 extra bytes (RFC 9113 6.5.2). The sum cannot overflow: the block size is
+     * bounded, and decoding expands it at most HPACK_TABLE_BYTES times. */
     st->header_bytes += (uint32_t)(f->name.len + f->value.len + 32);
     if (st->header_bytes > s->header_list_max) {
         stream_error(st, H2_INTERNAL_ERROR);
@@ -216,12 +222,12 @@ static void on_field(void *arg, const struct hpack_field *f)
         return;
     }
     if (f->tag_slot != NULL) {
-        *f->tag_slot = 1; /* its characters need no second look */
+        *f->tag_slot = 1; /* mark the entry as validated */
     }
     st->ops->on_header(st->user, st, f->name, f->value);
 }
 
-/* Field by field.  False: there is nobody to hear of their end. */
+/* Decodes a block and delivers its fields. Returns false if on_headers_end must not be called. */
 static bool block_decode(struct h2_session *s, struct h2_stream *st, struct slice block)
 {
     s->block_stream = st;
@@ -242,8 +248,8 @@ static bool block_decode(struct h2_session *s, struct h2_stream *st, struct slic
     return true;
 }
 
-/* Most requests of a client begin with the bytes of the one before.  While the table is as it was, that
- * says the same. */
+/* Most requests repeat the previous header block byte for byte. If the HPACK table is unchanged,
+ * the fields are the same, and decoding is skipped. */
 static bool reuse_cached_block(struct h2_session *s, struct h2_stream *st, struct slice block)
 {
     bool is_equal = s->cached_block.len > 0 && s->cached_changes == s->decoder.changes &&
@@ -297,7 +303,7 @@ static void on_priority(struct h2_session *s, struct slice p)
     }
 }
 
-/* Pad length in front, padding behind. */
+/* Removes the leading pad length and the trailing padding. Returns false if they are invalid. */
 static bool strip_padding(const struct h2_session *s, struct slice *p)
 {
     if ((s->frame.flags & H2_FLAG_PADDED) == 0) {
@@ -340,7 +346,8 @@ static void on_headers(struct h2_session *s, struct slice p)
 
 static void on_continuation(struct h2_session *s, struct slice p)
 {
-    /* Encoded, a field has less than the 32 bytes more that it counts. */
+    /* An encoded field has less than the 32 bytes of overhead that it counts, so the list limit
+     * also bounds the block. */
     bool is_long = s->block.len + p.len > s->header_list_max + H2_FRAME_BYTES;
     if (++s->continuations > H2_CONTINUATIONS_MAX || is_long) {
         connection_error(s, H2_ENHANCE_YOUR_CALM);
@@ -380,8 +387,8 @@ static void track_send_delta(struct h2_session *s, const struct h2_stream *st)
     s->send_delta_max = st->send_delta > s->send_delta_max ? st->send_delta : s->send_delta_max;
 }
 
-/* Together with what all begin with, some stream would have more than there may be (RFC 9113 6.9.2).
- * They are looked at only where that can be. */
+/* Returns whether a new initial window would overflow a stream's window (RFC 9113 6.9.2). Scans the
+ * streams only if send_delta_max makes that possible. */
 static bool is_window_too_large(struct h2_session *s, uint32_t initial)
 {
     if (s->send_delta_max + initial <= H2_WINDOW_MAX) {
@@ -403,7 +410,7 @@ static void on_setting(struct h2_session *s, unsigned id, uint32_t v)
     } else if (id == H2_SET_WINDOW && (v > H2_WINDOW_MAX || is_window_too_large(s, v))) {
         connection_error(s, H2_FLOW_CONTROL_ERROR);
     } else if (id == H2_SET_WINDOW) {
-        if ((int64_t)v > s->peer_window) { /* who has none nevertheless is found in send */
+        if ((int64_t)v > s->peer_window) { /* send requeues streams that are still blocked */
             list_splice_back(&s->ready, &s->blocked);
         }
         s->peer_window = (int32_t)v;
@@ -423,7 +430,7 @@ static void on_settings(struct h2_session *s, struct slice p)
     } else if (p.len > (size_t)6 * H2_SETTINGS_MAX) {
         connection_error(s, H2_ENHANCE_YOUR_CALM);
     } else if (is_ack) {
-        s->stream_window = s->next_stream_window; /* the peer knows it */
+        s->stream_window = s->next_stream_window; /* our SETTINGS are now in effect */
     } else {
         for (; p.len > 0 && !s->is_terminated; p = slice_skip(p, 6)) {
             on_setting(s, load_be16(p.data), load_be32(p.data + 2));
@@ -466,9 +473,9 @@ static void on_goaway(struct h2_session *s, struct slice p)
         s->ops->on_goaway(s->arg, last, load_be32(p.data + 4), slice_skip(p, 8));
     }
     if (s->is_server) {
-        return; /* it is about streams of ours, and there are none */
+        return; /* a server initiates no streams */
     }
-    LIST_FOREACH (&s->streams, n) { /* the peer has done nothing for these */
+    LIST_FOREACH (&s->streams, n) { /* the server did not process streams above `last` */
         struct h2_stream *st = LIST_ENTRY(n, struct h2_stream, node);
         if (st->id > last) {
             h2_stream_close(st, H2_REFUSED_STREAM);
@@ -503,7 +510,7 @@ static void on_window_update(struct h2_session *s, struct slice p)
 
 static const struct {
     void (*handle)(struct h2_session *s, struct slice p);
-    uint8_t len; /* exactly; 0: any */
+    uint8_t len; /* required payload length; 0: any */
 } frame_handlers[] = {
     [H2_HEADERS] = {on_headers, 0},
     [H2_PRIORITY] = {on_priority, 5},
@@ -515,7 +522,7 @@ static const struct {
     [H2_CONTINUATION] = {on_continuation, 0},
 };
 
-/* What its head already says is wrong; 0: nothing. */
+/* Returns the error code for an invalid frame header, or 0. */
 static uint32_t frame_header_error(const struct h2_session *s)
 {
     const struct h2_frame *f = &s->frame;
@@ -528,7 +535,7 @@ static uint32_t frame_header_error(const struct h2_session *s)
     }
     if (is_continuation != (s->block_id != 0) || (is_continuation && f->id != s->block_id) ||
         f->type == H2_PUSH_PROMISE) {
-        return H2_PROTOCOL_ERROR; /* between the parts of a header block comes nothing else */
+        return H2_PROTOCOL_ERROR; /* header blocks must be contiguous; push is disabled */
     }
     uint8_t len = f->type < ARRAY_LEN(frame_handlers) ? frame_handlers[f->type].len : 0;
     return len != 0 && f->len != len ? H2_FRAME_SIZE_ERROR : 0;
@@ -536,8 +543,8 @@ static uint32_t frame_header_error(const struct h2_session *s)
 
 /* ---- DATA ---- */
 
-/* Given back at once: what one stream holds never stops another (architecture.md, When things go
- * wrong, overload). */
+/* Replenishes the connection window on arrival, so that one slow stream never blocks another
+ * (architecture.md, When things go wrong, overload). */
 static void conn_consume(struct h2_session *s, uint32_t n)
 {
     s->conn_consumed += n;
@@ -570,7 +577,7 @@ static void data_begin(struct h2_session *s)
     } else if (s->recv_window < 0) {
         connection_error(s, H2_FLOW_CONTROL_ERROR);
     } else if (st == NULL && is_known_closed(s, f->id)) {
-        s->peer_reset_id = 0; /* one reset for all of its frames */
+        s->peer_reset_id = 0; /* send only one reset for this stream */
         s->control_replies++;
         h2_put_reset(s, f->id, H2_STREAM_CLOSED);
     } else if (st != NULL && !st->is_resetting) {
@@ -584,7 +591,7 @@ static void data_begin(struct h2_session *s)
     }
 }
 
-/* The length of the padding stands in front of the data. */
+/* Reads the pad length that precedes the data. */
 static void read_pad_length(struct h2_session *s, struct slice *in)
 {
     uint8_t pad = in->data[0];
@@ -635,7 +642,7 @@ static void read_data(struct h2_session *s, struct slice *in)
     }
 }
 
-/* ---- bytes ---- */
+/* ---- input ---- */
 
 static int read_preface(struct h2_session *s, struct slice *in)
 {
@@ -648,7 +655,7 @@ static int read_preface(struct h2_session *s, struct slice *in)
     return 0;
 }
 
-/* The next n bytes in one piece; false: they are not all there yet. */
+/* Returns true and sets *out once the next `n` bytes are available contiguously. */
 static bool gather(struct h2_session *s, struct slice *in, size_t n, struct slice *out)
 {
     if (s->in.len == 0 && in->len >= n) {

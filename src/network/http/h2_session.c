@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/h2_session: life of a session, and what it sends.
+ * HTTP/2 session lifecycle, client requests and the send path.
  */
 #include <string.h>
 
@@ -11,7 +11,7 @@
 
 enum { CONTROL_KEPT = 16384 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static uint32_t or_default(uint32_t v, uint32_t otherwise)
 {
@@ -56,7 +56,7 @@ int h2_session_create(const struct h2_options *opts, struct pool *pool,
 void h2_session_end_streams(struct h2_session *s, size_t max)
 {
     ensure(!s->is_busy);
-    s->is_busy = true; /* on_close must not come back into us */
+    s->is_busy = true; /* on_close must not re-enter the session */
     for (size_t i = 0; i < max && !list_is_empty(&s->streams); i++) {
         h2_stream_close(LIST_ENTRY(list_first(&s->streams), struct h2_stream, node), H2_CANCEL);
     }
@@ -74,9 +74,9 @@ void h2_session_destroy(struct h2_session *s)
     pool_free(s->pool, s);
 }
 
-/* ---- requests of a client ---- */
+/* ---- client requests ---- */
 
-/* Nothing can be opened on this connection any more. */
+/* Returns whether no new stream can ever be opened. */
 static bool is_closing(const struct h2_session *s)
 {
     return s->is_closed_to_requests || s->has_sent_goaway || s->is_terminated;
@@ -111,7 +111,7 @@ static struct slice text_copy(uint8_t **at, struct slice s)
     return copy;
 }
 
-/* Until one of the others has ended. */
+/* Copies a request into the `waiting` queue until the peer's stream limit allows it. */
 static int request_enqueue(struct h2_stream *st, const struct h2_header *headers, size_t count,
                            bool has_body)
 {
@@ -151,7 +151,7 @@ int h2_session_request(struct h2_session *s, const struct h2_header *headers, si
     if (is_closing(s) || !can_open(s) || !list_is_empty(&s->waiting)) {
         int err = request_enqueue(st, headers, count, has_body);
         if (err != 0) {
-            h2_stream_close(st, H2_REFUSED_STREAM); /* ops not set yet: nobody hears of it */
+            h2_stream_close(st, H2_REFUSED_STREAM); /* no ops yet, so no on_close */
             return err;
         }
     } else {
@@ -166,7 +166,7 @@ static void open_waiting_requests(struct h2_session *s)
 {
     while (!list_is_empty(&s->waiting) && (is_closing(s) || can_open(s))) {
         struct h2_stream *st = LIST_ENTRY(list_first(&s->waiting), struct h2_stream, queue_node);
-        if (is_closing(s)) { /* it will never go out */
+        if (is_closing(s)) { /* it can never be sent */
             h2_stream_close(st, H2_REFUSED_STREAM);
             continue;
         }
@@ -190,8 +190,9 @@ static void control_flush(struct h2_session *s, struct http_out *out)
     }
 }
 
-/* A server that has answered does not wait for the rest of the request: grpc-go and RFC 9113 8.1 end
- * such a stream with RST_STREAM(NO_ERROR).  A client waits for the answer. */
+/* Handles a stream whose last frame has been sent. A server does not wait for the rest of the
+ * request and sends RST_STREAM(NO_ERROR), as in RFC 9113 8.1 and grpc-go. A client keeps waiting
+ * for the response. */
 static void close_one(struct h2_stream *st)
 {
     struct h2_session *s = st->session;
@@ -208,14 +209,14 @@ static void close_one(struct h2_stream *st)
     }
 }
 
-/* One frame of body, of the stream whose turn it is. */
+/* Sends one DATA frame of the first ready stream. Streams are served round-robin. */
 static void pull_one(struct h2_session *s, struct http_out *out)
 {
     struct h2_stream *st = LIST_ENTRY(list_first(&s->ready), struct h2_stream, queue_node);
     list_remove(&st->queue_node);
     int64_t window = h2_stream_send_window(st);
     if (window <= 0) {
-        h2_stream_make_ready(st); /* as soon as there is one */
+        h2_stream_make_ready(st); /* moves it to `blocked` */
         return;
     }
     st->is_blocked = false;
@@ -261,7 +262,7 @@ int h2_session_send(struct h2_session *s, struct http_out *out, size_t max)
         while (!list_is_empty(&s->closing)) {
             close_one(LIST_ENTRY(list_first(&s->closing), struct h2_stream, queue_node));
         }
-        /* What was asked for meanwhile goes first: trailers come behind the body before them. */
+        /* Frames queued in the meantime go first, so that trailers directly follow their body. */
         if (s->control.len == 0 && !s->is_terminated && s->send_window > 0 &&
             !list_is_empty(&s->ready)) {
             pull_one(s, out);

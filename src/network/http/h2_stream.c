@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/h2_stream: streams of a session, and the sink of their bodies.
+ * HTTP/2 streams: lookup by ID, lifecycle, operations for their owners, and the body sink.
  */
 #include <string.h>
 
 #include "base/err.h"
 #include "http/h2_internal.h"
 
-/* ---- by id ---- */
+/* ---- lookup by ID ---- */
 
-/* Peers choose ids, but only ascending ones: so they are found by halving, and no choice of theirs
- * makes that slow.  Most are new, or the oldest. */
+/* IDs are ascending, so binary search works, and a peer cannot choose IDs that make it slow. New
+ * IDs and the oldest stream are the common cases and return early. */
 static struct h2_slot *slot_of(const struct h2_session *s, int32_t id)
 {
     uint32_t lo = s->slot_first, hi = s->slot_len;
@@ -38,7 +38,8 @@ struct h2_stream *h2_stream_find(struct h2_session *s, int32_t id)
     return slot == NULL ? NULL : slot->stream;
 }
 
-/* Room for one more: what is gone goes out, or there is too little of it. */
+/* Makes space for one more slot by compacting the array. Also doubles it if more than half is in
+ * use. */
 static void slots_reserve(struct h2_session *s)
 {
     uint32_t live = 0, total = s->slot_len - s->slot_first;
@@ -84,7 +85,7 @@ static void slot_remove(struct h2_session *s, int32_t id)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct h2_stream *h2_stream_create(struct h2_session *s, int32_t id)
 {
@@ -152,7 +153,7 @@ void h2_stream_replay_headers_end(struct h2_stream *st, bool is_end)
     st->ops->on_headers_end(st->user, st, is_end);
 }
 
-/* ---- what the owner says ---- */
+/* ---- operations ---- */
 
 void h2_stream_make_ready(struct h2_stream *st)
 {
@@ -179,7 +180,7 @@ int h2_stream_respond(struct h2_stream *st, const struct h2_header *headers, siz
 {
     struct h2_session *s = st->session;
     if (st->is_resetting || s->is_terminated) {
-        return 0; /* nobody reads it; on_close comes */
+        return 0; /* dropped; on_close follows */
     }
     if (st->has_sent_headers) {
         return ERR_EXISTS;
@@ -205,7 +206,7 @@ int h2_stream_trailers(struct h2_stream *st, const struct h2_header *headers, si
     }
     h2_put_headers(s, st->id, headers, count, true);
     st->has_trailers = true;
-    if (s->pulled != st) { /* else they follow the frame that is being filled */
+    if (s->pulled != st) { /* otherwise pull_one does this after the current frame */
         h2_stream_mark_end_sent(st);
     }
     return 0;

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/hpack_decode: header blocks into fields, and the table that the peer fills with them.
+ * HPACK decoder and its dynamic table.
  *
- * Invariants  D1 size is the sum over the entries of name, value and ENTRY_OVERHEAD, at most size_max. D2
- *             the bytes of the entries follow each other in `bytes`, up to its end.
+ * Invariants:
+ * - D1: `size` is the sum of name, value and ENTRY_OVERHEAD over all entries, and at most size_max.
+ * - D2: the entries' bytes are contiguous and end at the end of `bytes`.
  */
 #include "http/hpack.h"
 
@@ -12,7 +13,7 @@
 enum {
     ENTRY_OVERHEAD = 32,
     ENTRIES_FIRST = 8,
-    INTEGER_SHIFT_MAX = 21, /* more than any size that a block can have */
+    INTEGER_SHIFT_MAX = 21, /* allows values above any block size */
     SCRATCH_KEPT = 512,
 };
 
@@ -63,7 +64,8 @@ static void entries_grow(struct hpack_decoder *d)
     d->first = 0;
 }
 
-/* Room for n bytes at the end, out of what evicted entries have left at the front. */
+/* Reclaims the bytes of evicted entries if `n` more would not fit and at least half of the buffer
+ * is dead. */
 static void bytes_compact(struct hpack_decoder *d, size_t n)
 {
     size_t dead = d->count == 0 ? d->bytes.len : entry_at(d, 0)->offset - d->base;
@@ -74,7 +76,7 @@ static void bytes_compact(struct hpack_decoder *d, size_t n)
     }
 }
 
-/* NULL: it is larger than the table, which is empty now. */
+/* Adds an entry. If it is larger than the table, empties the table and returns NULL. */
 static struct hpack_entry *table_add(struct hpack_decoder *d, struct slice name, struct slice value)
 {
     size_t size = name.len + value.len + ENTRY_OVERHEAD;
@@ -97,7 +99,7 @@ static struct hpack_entry *table_add(struct hpack_decoder *d, struct slice name,
     return e;
 }
 
-/* False: there is no such index. */
+/* Returns false if the index is out of range. */
 static bool field_at(struct hpack_decoder *d, uint32_t index, struct hpack_field *out)
 {
     if (index == 0 || index > HPACK_STATIC_COUNT + d->count) {
@@ -115,7 +117,7 @@ static bool field_at(struct hpack_decoder *d, uint32_t index, struct hpack_field
     return true;
 }
 
-/* ---- bytes ---- */
+/* ---- wire format ---- */
 
 static bool read_integer(struct slice *in, unsigned prefix_bits, uint32_t *out)
 {
@@ -138,7 +140,7 @@ static bool read_integer(struct slice *in, unsigned prefix_bits, uint32_t *out)
     return false;
 }
 
-/* Points into the block, or into scratch, which has room. */
+/* The result points into the block or into `scratch`, which the caller has reserved. */
 static bool read_string(struct hpack_decoder *d, struct slice *in, struct slice *out)
 {
     if (in->len == 0) {
@@ -170,12 +172,13 @@ static bool read_literal(struct hpack_decoder *d, struct slice *in, unsigned pre
         return false;
     }
     buf_clear(&d->scratch);
-    /* A code has five bits at least, so a text has less than twice its bytes: nothing moves. */
+    /* A Huffman code has at least 5 bits, so decoding less than doubles the size and `scratch` will
+     * not move. */
     buf_reserve(&d->scratch, 2 * in->len + f->name.len);
     if (index == 0 && !read_string(d, in, &f->name)) {
         return false;
     }
-    if (index != 0 && is_indexed) { /* its entry may have to go for the new one */
+    if (index != 0 && is_indexed) { /* the new entry may evict the one that holds its name */
         buf_append_slice(&d->scratch, f->name);
         f->name = slice_make(d->scratch.data, f->name.len);
     }
@@ -216,7 +219,8 @@ static bool read_field(struct hpack_decoder *d, struct slice *in, struct hpack_f
 int hpack_decode(struct hpack_decoder *d, struct slice block,
                  void (*fn)(void *arg, const struct hpack_field *f), void *arg)
 {
-    while (block.len > 0 && (block.data[0] & 0xe0) == 0x20) { /* at the beginning only */
+    /* size updates must come first */
+    while (block.len > 0 && (block.data[0] & 0xe0) == 0x20) {
         if (!read_size_update(d, &block)) {
             return ERR_MALFORMED;
         }

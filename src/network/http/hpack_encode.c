@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/hpack_encode: fields into header blocks.
+ * HPACK encoder.
  *
- * Invariants  E1 the peer's table holds what `sent` says is in it, in that order: it is never full, so
- *             the peer evicts nothing.
+ * Invariant E1: the peer's dynamic table holds exactly the dynamic entries of `sent`, in that
+ * order. It never overflows, so the peer evicts nothing.
  */
 #include "http/hpack.h"
 
@@ -39,7 +39,7 @@ void hpack_encoder_set_table_size(struct hpack_encoder *e, uint32_t size_max)
     }
 }
 
-/* ---- bytes ---- */
+/* ---- wire format ---- */
 
 static void put_integer(struct buf *out, uint8_t first, unsigned prefix_bits, size_t v)
 {
@@ -72,7 +72,8 @@ static const struct hpack_sent *find_sent(const struct hpack_encoder *e, const s
 {
     for (uint32_t i = 0; i < e->sent_count; i++) {
         const struct hpack_sent *s = &e->sent[i];
-        /* Constants are told apart by their place; equal ones at two places cost one entry more. */
+        /* Static fields are compared by address. Equal constants at different addresses only cost
+         * an extra entry. */
         if (is_same(s->value, h->value, s->is_owned) && is_same(s->name, h->name, s->is_owned)) {
             return s;
         }
@@ -80,7 +81,7 @@ static const struct hpack_sent *find_sent(const struct hpack_encoder *e, const s
     return NULL;
 }
 
-/* The standard's index of the field, or of the first one with its name; 0: none. */
+/* Returns the static table index of the field, else of the first entry with its name, else 0. */
 static uint8_t find_static(const struct h2_header *h, bool *out_is_exact)
 {
     uint8_t named = 0;
@@ -97,7 +98,7 @@ static uint8_t find_static(const struct h2_header *h, bool *out_is_exact)
     return named;
 }
 
-/* Of fields that are not constant only those that a client repeats with each request. */
+/* Indexes static fields, and those that a client repeats in every request. */
 static bool should_index(const struct h2_header *h, uint8_t static_index)
 {
     static const uint8_t repeated[] = {1, 4, 58}; /* :authority, :path, user-agent */
@@ -149,7 +150,7 @@ void hpack_encode(struct hpack_encoder *e, struct buf *out, const struct h2_head
 {
     if (e->has_size_update) {
         e->has_size_update = false;
-        put_integer(out, 0x20, 5, 0); /* all that it has goes */
+        put_integer(out, 0x20, 5, 0); /* size 0 empties the peer's table */
         put_integer(out, 0x20, 5, e->size_max);
     }
     for (size_t i = 0; i < count; i++) {

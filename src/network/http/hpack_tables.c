@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/hpack_tables: what RFC 7541 has in its appendices: the static table, the Huffman code.
+ * The HPACK static table and Huffman code (RFC 7541 appendices A and B).
  */
 #include "http/hpack.h"
 
@@ -10,7 +10,7 @@
     }
 
 const struct hpack_static_entry hpack_static_table[HPACK_STATIC_COUNT + 1] = {
-    FIELD("", ""), /* there is no 0 */
+    FIELD("", ""), /* index 0 is unused */
     FIELD(":authority", ""),
     FIELD(":method", "GET"),
     FIELD(":method", "POST"),
@@ -78,9 +78,9 @@ const struct hpack_static_entry hpack_static_table[HPACK_STATIC_COUNT + 1] = {
 
 enum { CODE_MIN = 5, CODE_MAX = 30 };
 
-/* The code is canonical: in the order of their lengths, then of their own, the bytes have codes that
- * follow each other.  So how many have each length, and that order, are all of it.  The last code of
- * 30 bits ends a text and never stands in one. */
+/* The code is canonical: symbols sorted by code length and then by value have consecutive codes. It
+ * is therefore fully described by the count per length and that order. The last 30-bit code (EOS)
+ * is omitted, because it must not occur in a string. */
 static const uint8_t code_counts[CODE_MAX + 1] = {
     0, 0, 0, 0, 0, 10, 26, 32, 6,  0, 5,  3,  2,  6, 2, 3,
     0, 0, 0, 3, 8, 13, 26, 29, 12, 4, 15, 19, 29, 0, 3,
@@ -103,7 +103,8 @@ static const uint8_t code_order[256] = {
     29,  30,  31,  127, 220, 249, 10,  13,  22,
 };
 
-/* The byte whose code begins the window of CODE_MAX bits; *out_len: how long it is, 0: none does. */
+/* Decodes the symbol at the start of a CODE_MAX-bit window. Sets *out_len to its code length, or to
+ * 0 if there is none. */
 static uint8_t decode_symbol(uint32_t window, unsigned *out_len)
 {
     uint32_t code = 0, at = 0;
@@ -122,7 +123,7 @@ static uint8_t decode_symbol(uint32_t window, unsigned *out_len)
 
 bool hpack_huffman_decode(struct slice in, struct buf *out)
 {
-    uint64_t bits = 0; /* the lowest `have` are to be looked at */
+    uint64_t bits = 0; /* the lowest bit_count bits are undecoded */
     unsigned bit_count = 0;
     for (;;) {
         while (bit_count <= 56 && in.len > 0) {
@@ -130,7 +131,8 @@ bool hpack_huffman_decode(struct slice in, struct buf *out)
             bit_count += 8;
             in = slice_skip(in, 1);
         }
-        /* Behind the end stand ones: that is how it is padded, and how no code begins. */
+        /* Fill the window with ones past the end. That is the required padding, and it never
+         * completes a symbol. */
         const uint32_t ones = (1u << CODE_MAX) - 1;
         uint32_t window =
             bit_count >= CODE_MAX

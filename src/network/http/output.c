@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/output: see output.h.
+ * Scatter-gather output buffer.
  */
 #include "http/output.h"
 
@@ -65,7 +65,7 @@ static void part_push(struct http_out *o, struct slice s)
     o->parts[o->count++] = s;
 }
 
-/* The block after cur, empty; made if there is none. */
+/* Advances to the next block, allocating it if necessary. */
 static void block_next(struct http_out *o)
 {
     struct http_out_block *next = o->cur == NULL ? o->first : o->cur->next;

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * http/output: what one connection sends in one turn, gathered as slices for one write.
+ * Scatter-gather buffer that collects a connection's output for one vectored write.
  *
- * Design      Small pieces are copied into blocks (neighbours melt into one slice); big ones are
- *             referred to, with a reference on their rcbuf until reset.  One http_out serves all
- *             connections of a loop, one after the other, so that an idle connection costs nothing.
- * Invariants  bytes == sum of parts' lengths.
- * Ownership   Slices are valid until http_out_reset.
- * Thread      net.
+ * Small pieces are copied into blocks, where adjacent ones merge into one slice. Large pieces are
+ * referenced, and their rcbuf is held until reset. All connections of an event loop use one
+ * http_out in sequence, so an idle connection needs no output buffer.
+ *
+ * Invariant: `bytes` is the total length of `parts`. The slices are valid until http_out_reset.
+ * Thread: the event loop that owns the buffer.
  */
 #ifndef HTTP_OUTPUT_H
 #define HTTP_OUTPUT_H
@@ -16,7 +16,7 @@
 #include "base/slice.h"
 
 enum {
-    /* The most that one reserve can ask for: four full DATA frames with their heads. */
+    /* Largest single reservation: four full DATA frames with their headers. */
     HTTP_OUT_BLOCK_BYTES = 4 * (9 + 16384),
     HTTP_OUT_BLOCKS_KEPT = 4,
 };
@@ -40,7 +40,7 @@ struct http_out {
     bool has_borrowed;
 };
 
-/* A place to come back to: http_out_rollback forgets everything appended since. */
+/* A saved position for http_out_rollback. */
 struct http_out_mark {
     size_t count;
     size_t last_len;
@@ -50,20 +50,26 @@ struct http_out_mark {
     size_t used;
 };
 
+/* Initializes an empty buffer. */
 void http_out_init(struct http_out *o);
+/* Releases all references and memory. */
 void http_out_deinit(struct http_out *o);
-/* Releases references, keeps a few blocks. */
+/* Empties the buffer and releases its references. Keeps up to HTTP_OUT_BLOCKS_KEPT blocks. */
 void http_out_reset(struct http_out *o);
-/* n contiguous bytes behind what is there, to be filled by the caller; n <= block size. */
+/* Appends `n` <= HTTP_OUT_BLOCK_BYTES contiguous bytes for the caller to fill and returns their
+ * address. */
 uint8_t *http_out_reserve(struct http_out *o, size_t n);
-/* Gives back the last n bytes of the last reserve. */
+/* Removes the last `n` bytes of the latest reservation. */
 void http_out_shrink(struct http_out *o, size_t n);
-void http_out_append(struct http_out *o, struct slice s); /* copied, any length */
-/* By reference: one more reference on owner is taken. */
+/* Appends a copy of `s`, of any length. */
+void http_out_append(struct http_out *o, struct slice s);
+/* Appends `s` without copying and takes a new reference to `owner`. */
 void http_out_append_ref(struct http_out *o, struct slice s, struct rcbuf *owner);
-/* Borrowed: the bytes stay where they are until the write. */
+/* Appends `s` without copying. The caller must keep it valid until it is written. */
 void http_out_append_borrowed(struct http_out *o, struct slice s);
+/* Returns the current position. */
 struct http_out_mark http_out_mark(const struct http_out *o);
+/* Discards everything appended since the mark `m`. */
 void http_out_rollback(struct http_out *o, struct http_out_mark m);
 
 #endif

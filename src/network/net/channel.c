@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/channel: see net_client.h.
+ * gRPC channel.
  *
- * The client session exists from the start, so that calls can wait in it while the connection is
- * made.  A channel that is destroyed lives on as a shell until its env_conn is closed and its
- * deferred call has run.
+ * The client session exists from the start, so that calls can queue in it while connecting. A
+ * destroyed channel stays allocated until its socket is closed and its deferred flush has run.
  */
 #include "base/limits.h"
 #include "base/pool.h"
@@ -28,15 +27,15 @@ struct net_channel {
     struct grpc_client *client; /* NULL: down or destroyed */
     char *addr;
     uint64_t connect_timeout_ms;
-    struct env_timer timer;   /* connecting: the limit; up: keepalive */
-    const char *close_reason; /* text of the end that we decided */
+    struct env_timer timer;   /* connect timeout, then keepalive */
+    const char *close_reason; /* set if this side closed the connection */
     int close_err;
-    bool is_ready; /* the link is: what waits may be sent */
-    bool is_up;    /* the server's first bytes have come: only now is it up, for its owner */
-    bool is_open;  /* on_closed has not come */
+    bool is_ready; /* the transport is ready for output */
+    bool is_up;    /* the server's first bytes have arrived */
+    bool is_open;  /* on_closed has not run yet */
     bool is_deferred;
     bool is_destroyed;
-    int callback_depth; /* inside the session or on_down: destroying waits */
+    int callback_depth; /* destruction is deferred while this is positive */
 };
 
 static void maybe_free(struct net_channel *ch)
@@ -69,7 +68,7 @@ static void enter(struct net_channel *ch)
     ch->callback_depth++;
 }
 
-/* Destroyed from inside: what destroy could not do happens now. */
+/* Completes a destruction that was requested inside a callback. */
 static void leave(struct net_channel *ch)
 {
     if (--ch->callback_depth == 0 && ch->is_destroyed) {
@@ -141,7 +140,7 @@ static void want_write(void *arg)
     }
 }
 
-/* ---- link events ---- */
+/* ---- transport events ---- */
 
 static void rearm(struct net_channel *ch)
 {
@@ -177,8 +176,8 @@ static void on_ready(struct net_transport *t)
     want_write(ch);
 }
 
-/* A server that closes at once, or refuses our certificate after its own handshake was over, must
- * not look like one that served: what is sent to it could not be tried elsewhere. */
+/* The channel is up only after the server has sent data. A server may close at once, or reject our
+ * certificate after the handshake. Requests sent to it could not safely be retried elsewhere. */
 static void become_up(struct net_channel *ch)
 {
     ch->is_up = true;
@@ -226,7 +225,7 @@ static const char *down_reason(const struct net_channel *ch, int err)
     return is_reset ? "read: connection reset by peer" : err_text(err);
 }
 
-/* As grpc-go says it, by how far the connection came. */
+/* Formats the error as grpc-go does for the stage that the connection reached. */
 static void down_text(const struct net_channel *ch, int err, struct buf *out)
 {
     const char *reason = down_reason(ch, err);
@@ -278,7 +277,7 @@ static const struct net_transport_ops transport_ops = {
     .on_closed = on_closed,
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void on_goaway(void *arg, uint32_t code, struct slice debug)
 {
@@ -344,7 +343,8 @@ int net_channel_open(const struct net_channel_options *o, struct net_channel **o
         return err;
     }
     ch->is_open = true;
-    /* Name resolution and connect have env's limit; this one is for the TLS handshake too. */
+    /* env's timeout covers only DNS and TCP. This one also covers TLS and the server's first
+     * bytes. */
     ch->env->exec->ops->timer_start(ch->env->exec, &ch->timer, ch->connect_timeout_ms);
     *out = ch;
     return 0;

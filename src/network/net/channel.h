@@ -1,18 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/channel: a channel: one connection to one endpoint with a gRPC client session on it.
+ * A gRPC channel: one connection to one endpoint, with a gRPC client session on it.
  *
- * Design      connect -> (TLS) -> up -> down, once: who wants to reconnect makes a new channel (the
- *             client library's policy).  Calls may be started before the channel is up; they are
- *             sent when it is, or end with UNAVAILABLE when it never gets there.
- * Ownership   The caller owns the channel.  on_down is the last event; then destroy it (allowed
- *             from inside on_down and from inside callbacks that come with received bytes; not from
- *             an on_done that a call's deadline or its cancel gives: at the end of that turn).
- *             Destroying an open channel ends its calls (UNAVAILABLE "grpc: the client connection
- *             is closing"; at the latest when the callback returns) and gives no on_down.
- * Thread      the loop of env.
- * Limits      connect_timeout_ms over name resolution, connect, TLS and the server's first bytes;
- *             LIMIT_CONN_OUT_BYTES.
+ * A channel goes through connect, TLS, up and down exactly once. To reconnect, open a new one.
+ * Calls may be started before it is up. They are sent once it connects, or end with UNAVAILABLE.
+ * Writing pauses while LIMIT_CONN_OUT_BYTES are queued on the socket.
+ *
+ * Ownership: the caller owns the channel and must destroy it, also after on_down.
+ * Thread: the event loop of `env`.
  */
 #ifndef NET_CHANNEL_H
 #define NET_CHANNEL_H
@@ -24,13 +19,13 @@
 struct net_channel;
 
 struct net_channel_events {
-    /* The server has sent its first bytes. */
+    /* The first bytes from the server have arrived. */
     void (*on_up)(void *arg);
-    /* The server drains (GOAWAY): running calls go on, new ones need a new channel.  May be NULL.
-     */
+    /* The server sent GOAWAY. Running calls continue, but new ones need a new channel. May be
+     * NULL. */
     void (*on_goaway)(void *arg);
-    /* err: ERR_*; text as grpc-go has it: `connection error: desc = "transport: ..."`; calls have
-     * had on_done already. */
+    /* The final event, after on_done of all calls. `err` is an ERR_* value. `text` is in grpc-go's
+     * format, such as `connection error: desc = "transport: ..."`. */
     void (*on_down)(void *arg, int err, const char *text);
 };
 
@@ -39,10 +34,11 @@ struct net_channel_options {
     const char *addr;                  /* "host:port" or "unix:/path" */
     const char *authority;             /* NULL: addr */
     const char *user_agent;            /* NULL: default */
-    const struct net_tls_factory *tls; /* NULL: plain text */
-    uint64_t connect_timeout_ms;       /* 0: 20 s */
-    uint64_t ping_interval_ms;         /* keepalive; 0: none */
-    uint64_t ping_timeout_ms;          /* 0: 20 s */
+    const struct net_tls_factory *tls; /* NULL: plaintext */
+    /* covers DNS, TCP, TLS and the server's first bytes; 0: 20 s */
+    uint64_t connect_timeout_ms;
+    uint64_t ping_interval_ms; /* keepalive; 0: none */
+    uint64_t ping_timeout_ms;  /* 0: 20 s */
     bool ping_without_stream;
     size_t recv_bytes_max;
     size_t send_bytes_max;
@@ -50,13 +46,21 @@ struct net_channel_options {
     void *arg;
 };
 
-/* Begins to connect.  An error here (bad address) means no events follow. */
+/* Starts connecting. If this returns an error, such as for an invalid address, no events follow. */
 int net_channel_open(const struct net_channel_options *opts, struct net_channel **out);
+/* Closes and frees the channel, which may be NULL, without calling on_down. Open calls end with
+ * UNAVAILABLE "grpc: the client connection is closing", at the latest when the current callback
+ * returns.
+ *
+ * May be called from on_down and from callbacks caused by received data. From an on_done caused by
+ * a deadline or a cancellation, defer it to the end of the loop iteration. */
 void net_channel_destroy(struct net_channel *ch);
-/* For grpc_client_start and grpc_client_request; valid while the channel is. */
+/* Returns the client for grpc_client_start and grpc_client_request, or NULL once the channel is
+ * down. */
 struct grpc_client *net_channel_client(struct net_channel *ch);
+/* Returns whether the server has responded and the channel is not down yet. */
 bool net_channel_is_up(const struct net_channel *ch);
-/* When the server's certificate ends, in seconds since the epoch; 0: it has shown none. */
+/* Returns the expiry of the server's certificate in Unix seconds, or 0 if it presented none. */
 int64_t net_channel_peer_cert_expiry_s(const struct net_channel *ch);
 
 #endif

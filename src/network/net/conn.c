@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/conn: one accepted connection: protocol choice, reading with bounds, flushing, timers, end.
+ * One accepted connection: protocol detection, reading, flushing, timeouts and closing.
  *
  *     accepted --(TLS)--> first bytes --"PRI * HTTP/2.0"--> H2
  *                              |-- "GET / HTTP/1.1" ------> H1
- *                              +-- anything else ---------> closed without a byte
+ *                              +-- anything else ---------> closed without a response
  *
- * A connection dies in one place only: env's on_close.  Until then `link.is_closing` keeps events
- * away; sessions are destroyed when closing begins, never from inside one of their callbacks.
+ * A connection is freed only after env's on_close. Until then, transport.is_closing suppresses
+ * events. Its sessions are destroyed when closing begins, never from one of their own callbacks.
  */
 #include <string.h>
 
@@ -21,7 +21,7 @@ static const struct net_transport_ops transport_ops;
 
 static void timer_fire(struct env_timer *t);
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void reject(struct net_server *s, struct env_conn *conn)
 {
@@ -53,7 +53,7 @@ static const struct env_conn_events rejected_events = {
     .on_close = rejected_close,
 };
 
-/* Who says nothing after connecting has less time than who is in the middle of a request head. */
+/* The timeout for the first byte is shorter than the one for completing the headers. */
 static uint64_t silence_deadline_ms(const struct net_server *s)
 {
     uint64_t max_ms = s->opts.header_timeout_ms;
@@ -145,8 +145,8 @@ static void count_bytes(struct net_conn *c)
     c->transport.bytes_in = c->transport.bytes_out = 0;
 }
 
-/* Each call that ends is told to whoever knows it, so that a client's tens of thousands take more
- * than one turn.  False: there are more. */
+/* Destroys the sessions. Each canceled call notifies its service, so a connection with many calls
+ * is queued for cancellation in batches, and false is returned. */
 static bool sessions_destroy(struct net_conn *c)
 {
     struct net_server *s = c->server;
@@ -204,7 +204,7 @@ static void on_closed(struct net_transport *transport, int err)
     struct net_conn *c = container_of(transport, struct net_conn, transport);
     c->is_socket_closed = true;
     net_handshake_end(c);
-    transport->tls = NULL; /* it goes now, and requests may have a while to live */
+    transport->tls = NULL; /* it is destroyed next, and requests may outlive it */
     conn_end(c);
 }
 
@@ -222,13 +222,13 @@ void net_conns_cancel_calls(struct net_server *s)
         net_server_schedule_flush(s);
     }
     if (is_done && c->is_socket_closed) {
-        conn_end(c); /* the server may go with its last one */
+        conn_end(c); /* may free the server if this was its last connection */
     } else if (is_done) {
         (void)sessions_destroy(c);
     }
 }
 
-/* ---- protocol choice ---- */
+/* ---- protocol detection ---- */
 
 static const char h2_preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
@@ -311,7 +311,8 @@ static bool start_h1(struct net_conn *c)
     return true;
 }
 
-/* On a port that serves both, a TLS record begins with 22 (handshake). True: bytes were used. */
+/* On a port that serves both TLS and plaintext, detects TLS by the first byte. Returns true if it
+ * consumed `bytes`. */
 static bool maybe_start_tls(struct net_conn *c, struct slice bytes)
 {
     if (c->is_tls_decided) {
@@ -334,7 +335,7 @@ static bool maybe_start_tls(struct net_conn *c, struct slice bytes)
     return true;
 }
 
-/* etcd closes such a connection in silence; that the scheme is wrong should be found in the log. */
+/* Detects a TLS client on a plaintext port. etcd closes silently; we log the wrong scheme. */
 static bool is_tls_on_plain(struct net_conn *c, struct slice bytes)
 {
     if (c->listener->opts.tls != NULL || c->sniffed.len > 0 ||
@@ -373,7 +374,7 @@ static void detect_protocol(struct net_conn *c, struct slice bytes)
     buf_deinit(&sniffed);
 }
 
-/* After a TLS handshake ALPN decides; without ALPN it is HTTP/1 (client-api 4.1). */
+/* With TLS, ALPN selects the protocol, and the default is HTTP/1 (client-api 4.1). */
 static void on_ready(struct net_transport *transport)
 {
     struct net_conn *c = container_of(transport, struct net_conn, transport);
@@ -399,7 +400,7 @@ static void session_recv(struct net_conn *c, struct slice bytes)
 {
     if (c->proto == PROTO_H2) {
         if (grpc_conn_recv(c->h2, bytes) != 0) {
-            net_conn_flush(c); /* a GOAWAY that says why */
+            net_conn_flush(c); /* send any queued GOAWAY */
             net_conn_close(c, NET_CLOSE_FLUSH_MS);
         }
         return;
@@ -431,8 +432,8 @@ static void on_bytes(struct net_transport *transport, struct slice bytes)
     }
 }
 
-/* What was answered already leaves first; what is not, is given up: as Go's server, which takes the
- * end of input for the end of the client. */
+/* Like Go's server, treats the end of input as a disconnect: flushes finished responses and cancels
+ * the rest. */
 static void on_eof(struct net_transport *transport)
 {
     struct net_conn *c = container_of(transport, struct net_conn, transport);
@@ -461,7 +462,8 @@ static const struct net_transport_ops transport_ops = {
 
 /* ---- writing ---- */
 
-/* One gathering and one write.  Returns its bytes; 0: nothing to write, or an error that closed. */
+/* Collects output and writes it. Returns the bytes written, or 0 if there were none or the
+ * connection closed. */
 static size_t flush_once(struct net_conn *c, size_t max)
 {
     struct http_out *out = &c->server->scratch.out;
@@ -492,7 +494,7 @@ static bool session_is_done(const struct net_conn *c)
 
 static void set_pause(struct net_conn *c)
 {
-    /* Where no more is written no more is read: answers would only gather behind it. */
+    /* Backpressure: stop reading when writing stops, or responses would pile up. */
     bool is_full = net_transport_queued(&c->transport) >= LIMIT_UNSENT_SOCKET;
     bool no_read = c->h1 != NULL ? !h1_server_wants_read(c->h1)
                                  : c->h2 != NULL && grpc_conn_has_pending_input(c->h2);
@@ -511,15 +513,14 @@ void net_conn_flush(struct net_conn *c)
     count_bytes(c);
     while (bytes > 0 && sent < budget &&
            net_transport_queued(&c->transport) < LIMIT_UNSENT_SOCKET) {
-        bytes = flush_once(c, budget - sent); /* until the session has no more */
+        bytes = flush_once(c, budget - sent); /* until the session has no more output */
         sent += bytes;
     }
     if (c->transport.is_closing) {
         return;
     }
     if (sent >= budget) {
-        net_conn_mark_dirty(
-            c); /* there may be more: behind the others, and what they send meanwhile */
+        net_conn_mark_dirty(c); /* continue after the other connections */
     }
     net_conn_charge_unsent(c);
     count_bytes(c);
@@ -530,14 +531,14 @@ void net_conn_flush(struct net_conn *c)
     if (c->req != NULL) {
         net_http_req_maybe_writable(c->req);
     } else if (c->h1 != NULL) {
-        net_conn_rearm(c); /* after an answer from outside of recv the next head may have begun */
+        net_conn_rearm(c); /* an asynchronous response may have started the next request */
     }
     if (c->is_eof || is_broken || session_is_done(c)) {
         net_conn_close(c, NET_CLOSE_FLUSH_MS);
         return;
     }
     if (c->h2 != NULL && grpc_conn_has_pending_input(c->h2)) {
-        net_conn_mark_dirty(c); /* the others first */
+        net_conn_mark_dirty(c); /* continue after the other connections */
     }
     set_pause(c);
 }
@@ -553,7 +554,7 @@ void net_conn_rearm(struct net_conn *c)
         bool was_in_body = c->is_in_body;
         c->is_in_body = c->h1 != NULL && c->req != NULL && h1_server_is_receiving(c->h1);
         if (c->is_in_body && was_in_body && c->body_bytes < LIMIT_REQUEST_PROGRESS_BYTES) {
-            /* A byte a minute is no progress. */
+            /* Too little progress: keep the deadline. */
         } else if (c->is_in_body) {
             c->body_bytes = 0;
             c->header_deadline_ms = env_mono_ms(env) + LIMIT_REQUEST_STALL_MS;

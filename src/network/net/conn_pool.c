@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/conn_pool: see pool.h.
+ * Pool of keep-alive HTTP connections.
  *
- *     take --> in use (events go to the user) --give--> idle (a list, oldest first) --take--> ...
- *                     `--drop                             `-- closed by the other end, or after a
- * while
+ *     acquire --> in use --release--> idle --acquire--> in use ...
+ *                   `--close            `--closed by the peer, or after IDLE_MS
+ *
+ * The idle list is ordered oldest first. Client events are forwarded only while a connection is in
+ * use.
  */
 #include "net/conn_pool.h"
 
@@ -19,17 +21,17 @@ struct net_conn_pool {
     size_t idle_count;
     size_t in_use;
     bool is_stopped;
-    struct env_timer timer; /* runs while there are idle ones */
+    struct env_timer timer; /* runs while there are idle connections */
 };
 
 struct net_pooled_conn {
-    struct list_node node; /* pool->idle */
+    struct list_node node; /* in pool->idle */
     struct net_conn_pool *pool;
     struct net_http_client *client;
     char *url;
     const struct net_http_client_events *events; /* NULL: idle */
     void *arg;
-    uint64_t idle_since_ms; /* since when */
+    uint64_t idle_since_ms;
     bool is_reused;
 };
 
@@ -47,7 +49,7 @@ static void idle_close(struct net_pooled_conn *c)
     conn_free(c);
 }
 
-/* ---- events: the user's while there is one ---- */
+/* ---- event forwarding ---- */
 
 static void on_response(void *arg, const struct h1_head *head)
 {
@@ -90,7 +92,7 @@ static const struct net_http_client_events pool_events = {
     .on_down = on_down,
 };
 
-/* ---- idle ones ---- */
+/* ---- idle connections ---- */
 
 static void timer_start(struct net_conn_pool *pool)
 {
@@ -112,7 +114,7 @@ static void tick(struct env_timer *timer)
     }
 }
 
-/* The newest first: it is the least likely to have been closed. */
+/* Removes and returns the newest matching connection, which is the least likely to be stale. */
 static struct net_pooled_conn *idle_find(struct net_conn_pool *pool, const char *url)
 {
     struct net_pooled_conn *found = NULL;
@@ -129,7 +131,7 @@ static struct net_pooled_conn *idle_find(struct net_conn_pool *pool, const char 
     return found;
 }
 
-/* ---- taking and giving ---- */
+/* ---- acquire and release ---- */
 
 int net_pooled_conn_acquire(struct net_conn_pool *pool, const struct net_pooled_conn_options *opts,
                             struct net_pooled_conn **out)
@@ -200,7 +202,7 @@ void net_pooled_conn_release(struct net_pooled_conn *c)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct net_conn_pool *net_conn_pool_create(struct env *env)
 {

@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/conn_pool: connections of questions (http_request.h) that stay open for the next question to the same
- * URL: a follower that forwards renewals would else make a TLS handshake for each.
+ * Pool of keep-alive HTTP connections for http_request.h, keyed by URL.
  *
- * Ownership   The owner of a pool destroys it when no connection of it is taken. A taken connection
- *             is given back or dropped, once; without a pool it is only ever dropped. Thread the
- *             loop of env.
- * Limits      LIMIT_HTTP_IDLE_CONNS idle ones; each for 2 s, below the 5 s after which Go's
- *             servers close.
- * Failure     A connection that the other end has closed meanwhile may be taken before that is
- *             known: then the question fails with nothing heard, and net_pooled_conn_is_reused tells that a
- *             new one is worth trying.
+ * Without it, a follower that forwards lease renewals would need a TLS handshake for each one. The
+ * pool keeps up to LIMIT_HTTP_IDLE_CONNS idle connections for 2 s each, below the 5 s after which
+ * Go servers close them. The peer may still have closed one unnoticed. The request then fails
+ * without a response, and net_pooled_conn_is_reused shows that a retry is worthwhile.
+ *
+ * Ownership: each acquired connection is released or closed exactly once, before the pool is
+ * destroyed.
+ * Thread: the event loop of `env`.
  */
 #ifndef NET_CONN_POOL_H
 #define NET_CONN_POOL_H
@@ -20,30 +19,36 @@
 struct net_conn_pool;
 struct net_pooled_conn;
 
+/* Creates an empty pool. */
 struct net_conn_pool *net_conn_pool_create(struct env *env);
-/* Idle ones are closed, and none is kept from now on. */
+/* Closes the idle connections and stops keeping new ones. */
 void net_conn_pool_stop(struct net_conn_pool *pool);
-void net_conn_pool_destroy(struct net_conn_pool *pool); /* stopped; NULL: nothing */
+/* Frees a stopped pool, which may be NULL. */
+void net_conn_pool_destroy(struct net_conn_pool *pool);
 
 struct net_pooled_conn_options {
     struct env *env;
     const struct net_tls_factory *tls; /* for https URLs */
-    const char *url;                   /* checked */
+    const char *url;                   /* must be valid */
     uint64_t timeout_ms;               /* for connecting */
     bool must_be_new;
     const struct net_http_client_events *events;
     void *arg;
 };
 
-/* pool NULL: always a new one.  Errors of net_http_client_dial. */
+/* Returns an idle connection to opts->url or dials a new one. With a NULL pool it always dials.
+ * Errors are those of net_http_client_dial. */
 MUST_USE int net_pooled_conn_acquire(struct net_conn_pool *pool,
                                      const struct net_pooled_conn_options *opts,
                                      struct net_pooled_conn **out);
+/* Returns the connection's HTTP client. */
 struct net_http_client *net_pooled_conn_client(struct net_pooled_conn *c);
-/* It has answered a question before. */
+/* Returns whether the connection has served an earlier request. */
 bool net_pooled_conn_is_reused(const struct net_pooled_conn *c);
-/* After a complete answer, outside the client's events: kept if it can take another question. */
+/* Returns the connection to its pool, or closes it if it cannot be kept. Call after a complete
+ * response, outside the client's callbacks. */
 void net_pooled_conn_release(struct net_pooled_conn *c);
-void net_pooled_conn_close(struct net_pooled_conn *c); /* NULL: nothing */
+/* Closes the connection, which may be NULL. */
+void net_pooled_conn_close(struct net_pooled_conn *c);
 
 #endif

@@ -1,20 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/eviction: a place for a new connection, for HTTP requests that are not complete, and for answers
- * that wait for their clients.
+ * Connection admission, memory accounting and eviction of clients. A connection is evicted in three
+ * cases:
  *
- * When its address or the server has too many, an idle one of those that are there is closed for
- * it: first one that never asked for anything, else one without a request for LIMIT_IDLE_MS.  So
- * whoever opens connections and does nothing with them keeps nobody out.  Only the loop's own
- * connections are looked at, and few of them: who is found busy goes to the end of the list.
+ * - The connection limit is reached. An idle connection is closed for the new one: preferably one
+ *   that never sent a request, otherwise one that has had none for LIMIT_IDLE_MS. Idle connections
+ *   therefore cannot lock others out.
+ * - A resource is overcommitted, because a client under its fair share was admitted at the limit.
+ *   The largest consumer over its share is closed.
+ * - Unsent responses use too much memory. Each socket then gets only small writes. Among the
+ *   clients that have not read for LIMIT_UNSENT_STALL_MS, the one with the largest backlog is
+ *   closed. etcd clients reconnect and resume their watches.
  *
- * Where all have come to a bound, whoever has less than his part gets it nevertheless, and who has
- * most is closed.
- *
- * A client that does not read what it has asked for costs memory.  When all together cost too much,
- * no socket gets more than a little at a time, and of those that have taken nothing for
- * LIMIT_UNSENT_STALL_MS the one with the most is closed; etcd's clients come back, and watch on
- * from where they were.
+ * Each search examines at most SCAN_MAX connections and rotates them to the end of the list.
  */
 #include "base/bytes.h"
 #include "base/limits.h"
@@ -35,7 +33,7 @@ static bool is_busy(const struct net_conn *c, uint64_t now_ms)
            (last != 0 && now_ms < last + LIMIT_IDLE_MS);
 }
 
-/* NULL: all that were looked at are busy. */
+/* Returns an idle connection to evict, or NULL if all examined ones are busy. */
 static struct net_conn *idle_find(struct net_conn *new_conn, enum client_quota_status status)
 {
     struct net_server *s = new_conn->server;
@@ -44,7 +42,7 @@ static struct net_conn *idle_find(struct net_conn *new_conn, enum client_quota_s
     for (int i = 0; i < SCAN_MAX; i++) {
         struct net_conn *c = LIST_ENTRY(list_first(&s->conns), struct net_conn, node);
         if (c == new_conn) {
-            break; /* once around */
+            break; /* all others were examined */
         }
         bool is_candidate = status != CLIENT_QUOTA_OVER_ADDRESS ||
                             client_quota_is_same_client(&c->quota, &new_conn->quota);
@@ -98,14 +96,14 @@ bool net_request_memory_charge(struct net_conn *c, struct net_request_memory *b)
 bool net_request_memory_add(struct net_conn *c, struct net_request_memory *b, size_t len)
 {
     size_t received = len == 0 ? 0 : b->received + len;
-    b->received =
-        received > LIMIT_HTTP1_BODY_BYTES ? LIMIT_HTTP1_BODY_BYTES : received; /* no more is kept */
+    /* no more is ever buffered */
+    b->received = received > LIMIT_HTTP1_BODY_BYTES ? LIMIT_HTTP1_BODY_BYTES : received;
     return net_request_memory_charge(c, b);
 }
 
-/* ---- answers that wait for their clients ---- */
+/* ---- unsent responses ---- */
 
-enum { PROGRESS_MIN_BYTES = 16 << 10 }; /* less may be answers to pings */
+enum { PROGRESS_MIN_BYTES = 16 << 10 }; /* smaller amounts may be just ping replies */
 
 static bool is_stalled(struct net_conn *c, uint64_t now_ms)
 {
@@ -122,7 +120,7 @@ static bool is_evictable(struct net_conn *c, enum client_quota_kind kind, uint64
                 : client_quota_check(&c->quota, kind) != CLIENT_QUOTA_OK);
 }
 
-/* Of those few that are looked at. */
+/* Evicts the largest evictable consumer among the next SCAN_MAX connections. */
 static void evict_largest(struct net_server *s, enum client_quota_kind kind)
 {
     uint64_t now_ms = env_mono_ms(s->env);
@@ -170,8 +168,8 @@ void net_conn_charge_unsent(struct net_conn *c)
     size_t unsent = queued + c->h2_response_bytes + (c->h1 != NULL ? h1_server_queued(c->h1) : 0) +
                     (c->h2 != NULL ? grpc_conn_control_bytes(c->h2) : 0);
     size_t before = c->queued + c->transport.bytes_out;
-    c->drained +=
-        before > queued ? before - queued : 0; /* less: some of it has come back (os/send_queue) */
+    /* the queue can grow when an offloaded write returns data (os/send_queue.c) */
+    c->drained += before > queued ? before - queued : 0;
     c->queued = queued;
     if (unsent != c->unsent) {
         client_quota_release(&c->quota, CLIENT_QUOTA_UNSENT_BYTES, c->unsent);

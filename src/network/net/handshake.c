@@ -1,38 +1,40 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/handshake: TLS handshakes of accepted connections: their arithmetic, their bounds.
+ * Offloads and limits the TLS handshakes of accepted connections.
  *
- * Problem     A flight of a handshake costs a millisecond of arithmetic and more, for clients
- *             choose how large the keys are that they show; the main loop owes heartbeats. And a
- *             client may begin thousands and finish none.
- * Design      What came of a flight is worked on by the net lane: its connection is not read
- *             meanwhile, and the TLS object is the flight's until it lands; then all goes on on the
- *             loop. LIMIT_TLS_FLIGHTS are on the lane, the others wait here, first come first
- *             served, and can still be taken back.
- *             Time: a deadline a connection (conn.c). Number: all of them stand in a list, oldest
- *             first; above LIMIT_TLS_HANDSHAKES the oldest is closed, because one that will be
- *             finished takes milliseconds.
- * Invariants  I1 a TLS object is one thread's at any time. I2 a server has stopped only when
- *             nothing flies any more.
- * Thread      the loop; handshake_job_run the net lane, lookup_run the work lane.
+ * A handshake step costs a millisecond of CPU or more, depending on the key size that the client
+ * chooses, and the main thread must keep sending heartbeats. Each step therefore runs as a job on
+ * the network worker (ENV_THREAD_NET). The job owns the TLS object, and the connection is not read
+ * until it completes. At most LIMIT_TLS_FLIGHTS jobs are submitted. The rest wait in a FIFO queue,
+ * where they can still be canceled.
+ *
+ * A client may start thousands of handshakes and finish none. Each has a deadline (conn.c), and
+ * above LIMIT_TLS_HANDSHAKES the oldest is closed, because a legitimate one takes only
+ * milliseconds.
+ *
+ * Invariants:
+ * - I1: only one thread at a time uses a TLS object.
+ * - I2: the server has not stopped while a handshake job is running.
+ *
+ * Thread: main; handshake_job_run on the network worker, lookup_run on the worker pool.
  */
 #include "base/limits.h"
 #include "net/internal.h"
 
-/* ---- flights ---- */
+/* ---- handshake jobs ---- */
 
 struct net_handshake_job {
     struct env_job job;
-    struct list_node node; /* of server->handshake_queue */
+    struct list_node node; /* in server->handshake_queue */
     struct net_server *server;
-    struct net_conn *conn; /* NULL: gone */
+    struct net_conn *conn; /* NULL: closed */
     struct net_tls *tls;
     struct buf in;
     struct buf plain;
     struct buf cipher;
     int err;
     bool is_running;
-    const char *reject_reason; /* given up while it runs, to be told; NULL: nothing to tell */
+    const char *reject_reason; /* logged when the job is discarded; may be NULL */
 };
 
 static void handshake_job_free(struct net_handshake_job *f)
@@ -61,7 +63,7 @@ static void submit_handshake_jobs(struct net_server *s)
     }
 }
 
-/* Nobody waits for it. */
+/* Frees a job whose connection has closed, together with its TLS object. */
 static void handshake_job_discard(struct net_handshake_job *f)
 {
     if (f->reject_reason != NULL) {
@@ -80,7 +82,7 @@ static void handshake_job_done(struct env_job *job)
     submit_handshake_jobs(s);
     if (c == NULL) {
         handshake_job_discard(f);
-        net_server_on_conn_freed(s); /* it may have been the last thing */
+        net_server_on_conn_freed(s); /* shutdown may be waiting for this job */
         return;
     }
     c->handshake_job = NULL;
@@ -117,13 +119,13 @@ static void handshake_job_detach(struct net_conn *c)
     }
 }
 
-/* ---- names ---- */
+/* ---- reverse DNS lookups ---- */
 
 struct net_lookup {
     struct env_job job;
-    struct list_node node;     /* of server->lookups */
-    struct net_server *server; /* NULL: gone */
-    struct net_conn *conn;     /* NULL: gone */
+    struct list_node node;     /* in server->lookups */
+    struct net_server *server; /* NULL: destroyed */
+    struct net_conn *conn;     /* NULL: closed */
     bool (*has_name)(const char *address, const char *names, size_t names_len);
     struct buf address;
     struct buf names;
@@ -198,7 +200,7 @@ static void lookup_detach(struct net_conn *c)
     }
 }
 
-/* ---- all of them ---- */
+/* ---- tracking ---- */
 
 void net_handshakes_init(struct net_server *s)
 {
@@ -213,7 +215,7 @@ void net_handshakes_deinit(struct net_server *s)
            s->handshake_jobs == 0);
     ensure(list_is_empty(&s->lookups));
     if (s->lookup != NULL) {
-        s->lookup->server = NULL; /* it ends by itself */
+        s->lookup->server = NULL; /* lookup_done frees it */
     }
 }
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/http_client: see http_client.h.
+ * HTTP/1.1 client connection, optionally through a proxy.
  *
- * As a channel, it lives on as a shell after destroy until its env_conn is closed, its deferred
- * call has run and no event of it is being told.
+ * A destroyed client stays allocated until its socket is closed, its deferred flush has run and no
+ * callback is active.
  */
 #include "net/http_client.h"
 
@@ -24,13 +24,13 @@ struct net_http_client {
     void *arg;
     struct h1_client *h1;
     char *host;
-    struct env_timer timer;     /* limit of connecting */
-    bool is_proxied;            /* without TLS: targets are absolute */
+    struct env_timer timer;     /* connect timeout */
+    bool is_proxied;            /* plaintext through a proxy: targets are absolute URLs */
     struct net_tls *tunnel_tls; /* starts when the proxy has accepted CONNECT; NULL: not waiting */
     struct buf tunnel_head;     /* the CONNECT request until it is sent, then the response */
     char tunnel_error[64];
     int close_err;
-    int callback_depth; /* depth of events being told */
+    int callback_depth; /* freeing is deferred while this is positive */
     bool is_up;
     bool is_open;
     bool is_blocked;
@@ -163,7 +163,7 @@ static void tunnel_request(struct net_http_client *c)
     buf_clear(&c->tunnel_head);
 }
 
-/* The client speaks first in TLS, so nothing follows the response's head. */
+/* Reads the proxy's response. The client sends first in TLS, so no data follows the headers. */
 static void tunnel_receive(struct net_http_client *c, struct slice bytes)
 {
     enum { STATUS_AT = sizeof("HTTP/1.1 ") - 1 };
@@ -187,7 +187,7 @@ static void tunnel_receive(struct net_http_client *c, struct slice bytes)
     net_transport_feed(&c->transport, SLICE_NULL);
 }
 
-/* ---- link events ---- */
+/* ---- transport events ---- */
 
 static void timer_fire(struct env_timer *t)
 {
@@ -274,7 +274,7 @@ static const struct net_transport_ops transport_ops = {
     .on_closed = on_closed,
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 int net_http_client_open(const struct net_http_client_options *o, struct net_http_client **out)
 {

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/http_h1: HTTP requests over an HTTP/1.1 session: one at a time, conn->req.
+ * The HTTP/1.1 backend for handler requests. A connection has one request at a time, conn->req.
  */
 #include "net/internal.h"
 
-/* conn->req is forgotten before the session learns of the answer's end, because it may start the
- * next request at once. */
+/* Clears conn->req. This must precede ending the response, because the session may start the next
+ * request immediately. */
 static struct h1_server *detach(struct net_http_req *req)
 {
     if (req->conn->req == req) {

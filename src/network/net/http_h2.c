@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/http_h2: HTTP requests on streams of a TLS connection that is also gRPC's.
+ * The HTTP/2 backend for handler requests, which share a TLS connection with gRPC.
  *
- * Ownership   A struct h2_req lives from the stream's begin to its on_close; the net_http_req in it
- *             ends earlier, when it is over.
+ * A struct h2_req exists from the start of its stream until on_close. Its net_http_req can end
+ * earlier.
  */
 #include <ctype.h>
 #include <stdio.h>
@@ -25,25 +25,25 @@ struct span {
 struct h2_req {
     struct net_conn *conn;
     struct h2_stream *stream; /* NULL: closed */
-    struct net_http_req *req; /* NULL: not begun, or over */
-    struct buf text;          /* of the request's headers */
+    struct net_http_req *req; /* NULL before the headers end and after the response */
+    struct buf text;          /* names and values of the request headers */
     struct span *spans;
     struct h1_header *headers;
     size_t count;
     size_t cap;
     struct buf out;
     size_t out_offset;
-    size_t out_counted; /* of it, in conn->pages */
+    size_t out_counted; /* this stream's part of conn->h2_response_bytes */
     bool is_head;
-    bool is_finished; /* the answer */
+    bool is_finished; /* the response is complete */
     bool is_paused;
     size_t unconsumed;
     struct net_request_memory memory;
-    struct env_timer idle_timer; /* the request is not complete */
-    size_t progress_bytes;       /* since it was started */
+    struct env_timer idle_timer; /* runs while the request is incomplete */
+    size_t progress_bytes;       /* received since the timer started */
 };
 
-/* What waits in r->out, as its connection knows it. */
+/* Updates the connection's total of queued response bytes. */
 static void count_output(struct h2_req *r)
 {
     size_t queued = r->out.len - r->out_offset;
@@ -58,7 +58,7 @@ static struct env_exec *exec_of(const struct h2_req *r)
     return r->conn->server->env->exec;
 }
 
-/* More of the request has come, and it is not all: it must go on. */
+/* Starts the idle timeout, or restarts it after enough progress. */
 static void idle_timer_update(struct h2_req *r, size_t bytes)
 {
     r->progress_bytes += bytes;
@@ -79,7 +79,7 @@ static void on_idle_timeout(struct env_timer *t)
 {
     struct h2_req *r = container_of(t, struct h2_req, idle_timer);
     if (r->is_paused) {
-        idle_timer_update(r, 0); /* it waits for us */
+        idle_timer_update(r, 0); /* the handler causes the delay */
         return;
     }
     client_quota_log_rejection(&r->conn->quota, CLIENT_QUOTA_PARTIAL_BYTES, CLIENT_QUOTA_STALLED,
@@ -93,7 +93,7 @@ static void on_header(void *user, struct h2_stream *st, struct slice name, struc
     (void)st;
     struct h2_req *r = user;
     if (r->headers != NULL || r->count >= H2_REQ_HEADERS_MAX) {
-        return; /* trailers, or more than anybody needs */
+        return; /* ignore trailers and excess headers */
     }
     ARRAY_RESERVE(r->spans, r->count, r->cap, 16);
     r->spans[r->count++] = (struct span){r->text.len, name.len, r->text.len + name.len, value.len};
@@ -139,7 +139,8 @@ static void on_headers_end(void *user, struct h2_stream *st, bool is_end)
     r->req->stream = r;
     r->req->memory = &r->memory;
     r->memory.headers = r->text.cap + r->cap * (sizeof(*r->spans) + sizeof(*r->headers));
-    /* Some bytes ask for a page of a hundred kilobytes. */
+    /* A tiny request can produce a 100 KB response, so reject new requests while much output is
+     * queued. */
     if (!net_request_memory_charge(r->conn, &r->memory) ||
         r->conn->h2_response_bytes >= LIMIT_CONN_OUT_BYTES) {
         h2_stream_reset(st, H2_REFUSED_STREAM);
@@ -252,11 +253,11 @@ void net_h2_request_begin(struct net_conn *c, struct h2_stream *st)
     h2_stream_set_ops(st, &stream_ops, r);
 }
 
-/* ---- answer ---- */
+/* ---- response ---- */
 
 enum { H2_RESPONSE_HEADERS_MAX = 56 };
 
-/* Lower case, and none of the headers that HTTP/2 forbids. */
+/* Submits the response headers in lower case, without those that HTTP/2 forbids. */
 static void submit(struct h2_req *r, int status, const struct h1_header *headers, size_t count,
                    bool has_body)
 {

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/http_handler: requests of HTTP handlers, whatever the HTTP version: choice of the handler, whole
- * bodies, headers added to every answer, queries.
+ * Dispatches HTTP requests to handlers, independently of the HTTP version: routing, buffered bodies
+ * and common response headers.
  *
- * A request is freed when it is over (answered or gone) and no handler's callback is running.
+ * A request is freed when it has finished (by a response or a disconnect) and no handler callback
+ * is running.
  */
 #include <stdio.h>
 #include <string.h>
@@ -17,7 +18,7 @@ enum { REQ_HEADERS_MAX = 48 };
 
 static void split_target(struct net_http_req *req, struct slice target)
 {
-    /* "http://host/path" is legal for a server too (RFC 9112 3.2.2). */
+    /* A server must accept the absolute form "http://host/path" (RFC 9112 3.2.2). */
     if (slice_has_prefix(target, SLICE_LIT("http://")) ||
         slice_has_prefix(target, SLICE_LIT("https://"))) {
         const uint8_t *host = memmem(target.data, target.len, "//", 2);
@@ -54,7 +55,7 @@ void net_http_req_free(struct net_http_req *req)
     mem_free(req);
 }
 
-/* ---- choosing and calling the handler ---- */
+/* ---- dispatch ---- */
 
 static const struct net_listen_options *options_of(const struct net_http_req *req)
 {
@@ -191,7 +192,7 @@ void net_http_req_maybe_writable(struct net_http_req *req)
     }
 }
 
-/* ---- what a request is ---- */
+/* ---- request properties ---- */
 
 struct slice net_http_method(const struct net_http_req *req)
 {
@@ -288,9 +289,9 @@ void *net_http_user(const struct net_http_req *req)
     return req->user;
 }
 
-/* ---- answering ---- */
+/* ---- responses ---- */
 
-/* "Mon, 02 Jan 2006 15:04:05 GMT"; by hand, because strftime asks the locale. */
+/* Formats "Mon, 02 Jan 2006 15:04:05 GMT". Avoids strftime, which depends on the locale. */
 static size_t date_write(char out[32], int64_t wall_ns)
 {
     static const char days[7][4] = {"Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"};
@@ -330,7 +331,6 @@ static size_t headers_convert(struct net_http_req *req, const struct net_http_he
     return n;
 }
 
-/* The handler has let go. */
 static void mark_finished(struct net_http_req *req)
 {
     req->is_finished = true;

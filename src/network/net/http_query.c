@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/http_query: query strings: pairs between '&', percent-decoding, '+' is a blank.
+ * Query string parser: pairs separated by '&', with percent-encoding and '+' for a space.
  */
 #include <string.h>
 
@@ -8,7 +8,7 @@
 #include "base/err.h"
 #include "net/http.h"
 
-/* False: a '%' without two hex digits; the pair is skipped, as Go's parser does. */
+/* Returns false for a '%' without two hex digits. The caller then skips the pair, as Go does. */
 static bool decode(struct slice s, struct buf *out)
 {
     buf_clear(out);

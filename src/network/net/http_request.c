@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/http_request: see http_request.h.
+ * HTTP request with failover across URLs.
  *
- *     url 0 --failed--> url 1 --failed--> ... --> on_answer(err)
- *        `--status-->  on_answer(status, body)
+ *     url 0 --failed--> url 1 --failed--> ... --> on_response(err)
+ *        `--accepted status--> on_response(status, body)
  *
- * Every step is made from a timer, so that on_answer and destroying the client never happen inside
- * one of the client's events.
+ * Every transition runs from a timer, so that neither the callback nor the destruction of the
+ * client happens inside a client event.
  */
 #include "net/http_request.h"
 
@@ -27,16 +27,16 @@ struct net_request_handle {
     struct buf body;
     struct buf token;
     struct net_pooled_conn *conn;
-    struct env_timer timer; /* the limit of an attempt, and the next step */
+    struct env_timer timer; /* attempt timeout; also triggers the next step */
     struct buf response_body;
     int status;
     uint64_t cluster_id;
     char date[DATE_MAX];
     size_t date_len;
     size_t url_index;
-    int err;              /* of the attempt that is over */
-    bool is_attempt_done; /* the attempt: what comes of it is decided by the timer */
-    bool must_be_new;     /* the connection: an old one was closed */
+    int err;              /* result of the finished attempt */
+    bool is_attempt_done; /* the timer will handle the result */
+    bool must_be_new;     /* a pooled connection was stale: dial a new one */
 };
 
 static void timer_start(struct net_request_handle *a, uint64_t ms)
@@ -53,7 +53,7 @@ static void attempt_done(struct net_request_handle *a, int err)
     }
 }
 
-/* ---- events of the connection ---- */
+/* ---- connection events ---- */
 
 static void on_response(void *arg, const struct h1_head *head)
 {
@@ -189,7 +189,7 @@ static void conn_end(struct net_request_handle *a, bool has_response)
     a->conn = NULL;
 }
 
-/* The attempt is over, or its time is. */
+/* The attempt has finished or timed out. */
 static void timer_fire(struct env_timer *timer)
 {
     struct net_request_handle *a = container_of(timer, struct net_request_handle, timer);

@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/http_request: one HTTP question to another member over its peer URLs: /members, /version, /leases,
- * /members/promote, /members/hashkv (peer-protocol 2.13, 6.2).
+ * One HTTP request to another member, with failover across its peer URLs.
  *
- * Design      The URLs are tried in order, each for at most url_timeout_ms, until one gives an
- *             answer that is wanted: status 200, or one of the statuses that end the asking. With a
- *             pool a connection may have been used before; when it turns out to be closed before a
- *             byte of the answer came, the same URL is asked once more over a new one. So only
- *             questions that may be asked twice have a pool.
- * Ownership   The asker holds the ask until on_answer; cancel ends it without on_answer.
- * Thread      the loop of env. Limits LIMIT_HTTP_RESPONSE_BYTES.
- * Failure     on_answer with err != 0: no URL answered; the last reason.
+ * Used for /members, /version, /leases, /members/promote and /members/hashkv (peer-protocol 2.13,
+ * 6.2). The URLs are tried in order, each for at most url_timeout_ms, until one returns an
+ * acceptable status. The response body is limited to LIMIT_HTTP_RESPONSE_BYTES.
+ *
+ * If a pooled connection turns out to be closed before the response begins, the request is repeated
+ * once on a new connection to the same URL. Use a pool only for idempotent requests.
+ *
+ * Thread: the event loop of `env`.
  */
 #ifndef NET_HTTP_REQUEST_H
 #define NET_HTTP_REQUEST_H
@@ -23,32 +22,37 @@
 struct net_request_handle;
 
 struct net_response {
-    int err; /* 0: there is a status */
+    int err; /* 0, or the last attempt's error if all URLs failed */
     int status;
-    uint64_t cluster_id; /* X-Etcd-Cluster-Id; 0: none or unreadable */
-    struct slice body;   /* borrowed */
-    struct slice date;   /* the header Date, borrowed; empty: none */
-    size_t url_index;    /* which of the URLs answered */
+    uint64_t cluster_id; /* X-Etcd-Cluster-Id; 0: absent or invalid */
+    struct slice body;   /* valid during the callback */
+    struct slice date;   /* Date header, or empty; valid during the callback */
+    size_t url_index;    /* the URL that responded */
 };
 
 struct net_request {
     struct env *env;
-    struct net_conn_pool *pool; /* NULL: a connection of its own */
+    struct net_conn_pool *pool; /* NULL: use a new connection */
     const struct net_tls_factory *tls;
     const struct strv *urls;  /* copied */
-    const char *method;       /* "GET", "POST": static */
+    const char *method;       /* static string: "GET" or "POST" */
     const char *path;         /* copied */
     struct slice body;        /* copied */
-    const char *content_type; /* static; NULL: none */
-    uint64_t cluster_id;      /* sent when not 0 */
-    struct slice token;       /* Authorization; copied; empty: none */
+    const char *content_type; /* static string; NULL: none */
+    uint64_t cluster_id;      /* sent unless 0 */
+    struct slice token;       /* Authorization header; copied; empty: none */
     uint64_t url_timeout_ms;
-    bool accepts_any_status; /* the first answer counts; else only 200, 404 and 412 */
-    void (*on_response)(void *arg, const struct net_response *a); /* from a call of its own */
+    bool accepts_any_status; /* otherwise only 200, 404 and 412 end the failover */
+    /* never called from net_request_start */
+    void (*on_response)(void *arg, const struct net_response *a);
     void *arg;
 };
 
+/* Starts a request. on_response runs exactly once unless the request is canceled, and the handle is
+ * freed when it returns. Without URLs the error is ERR_NOT_FOUND. */
 struct net_request_handle *net_request_start(const struct net_request *request);
+/* Cancels the request and frees the handle, which may be NULL. on_response is not called. Must not
+ * be called from on_response. */
 void net_request_cancel(struct net_request_handle *a);
 
 #endif

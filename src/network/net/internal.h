@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/internal: what server.c, conn.c, http_handler.c and http_h2.c share.
+ * Structures and functions shared by the files of the network server.
  */
 #ifndef NET_INTERNAL_H
 #define NET_INTERNAL_H
@@ -11,10 +11,10 @@
 #include "net/server.h"
 
 enum {
-    NET_SNIFF_MAX = 8192,        /* longest first line of HTTP/1 */
-    NET_FLUSH_BYTES = 256 << 10, /* of a connection in one turn */
+    NET_SNIFF_MAX = 8192,        /* longest first line of an HTTP/1 connection */
+    NET_FLUSH_BYTES = 256 << 10, /* per connection and loop iteration */
     NET_CLOSE_FLUSH_MS = 5000,
-    NET_CANCEL_BATCH = 1024, /* in one turn, of connections that are closed */
+    NET_CANCEL_BATCH = 1024, /* calls of closed connections canceled per loop iteration */
 };
 
 struct net_listener {
@@ -26,27 +26,29 @@ struct net_listener {
 };
 
 enum net_proto {
-    PROTO_NONE, /* first bytes not seen yet */
+    PROTO_NONE, /* not detected yet */
     PROTO_H1,
     PROTO_H2,
 };
 
-/* Memory of an HTTP request. The client is charged for `bytes` or for `head` + `held`, whichever is more. */
+/* Memory of an HTTP request, in bytes. The client is charged `received` or `headers` + `buffered`,
+ * whichever is larger. */
 struct net_request_memory {
-    size_t received; /* received, while the request is not complete */
-    size_t headers;  /* its headers, for as long as they are stored */
-    size_t buffered; /* its buffered body, or what its handler keeps */
-    size_t charged;  /* in the connection's share */
+    size_t received; /* so far, while the request is incomplete */
+    size_t headers;  /* while they are stored */
+    size_t buffered; /* the buffered body, or memory declared by the handler */
+    size_t charged;  /* to the connection's quota */
 };
 
 struct net_conn {
     struct net_transport transport;
-    struct list_node node;           /* of server->conns */
-    struct list_node dirty_node;     /* of server->dirty */
-    struct list_node handshake_node; /* of server->shakes: its TLS handshake is not over */
-    struct list_node closing_node;   /* of server->ending: very many calls of it are still to end */
-    struct net_handshake_job *handshake_job; /* the net lane has link.tls, or will have */
-    struct net_lookup *lookup;               /* the handshake waits for a name server */
+    struct list_node node;           /* in server->conns */
+    struct list_node dirty_node;     /* in server->dirty */
+    struct list_node handshake_node; /* in server->handshakes until the TLS handshake ends */
+    /* in server->closing while its calls are canceled in batches */
+    struct list_node closing_node;
+    struct net_handshake_job *handshake_job; /* queued or running; it owns transport.tls */
+    struct net_lookup *lookup;               /* the handshake waits for this DNS lookup */
     struct net_server *server;
     struct net_listener *listener;
     char *peer;
@@ -55,25 +57,25 @@ struct net_conn {
     struct buf sniffed;
     struct grpc_conn *h2;
     struct h1_server *h1;
-    struct net_http_req *req; /* HTTP/1: the request being answered */
+    struct net_http_req *req; /* HTTP/1: the current request */
     struct env_timer timer;
-    uint64_t header_deadline_ms;              /* 0: no request head is awaited */
-    uint64_t tick_ms;                         /* HTTP/2 keepalive; 0: none */
-    uint64_t last_request_ms;                 /* the last HTTP/1 request began; 0: none yet */
+    uint64_t header_deadline_ms; /* for the handshake, headers or body progress; 0: none */
+    uint64_t tick_ms;            /* next HTTP/2 keepalive check; 0: none */
+    uint64_t last_request_ms;    /* HTTP/1: start of the latest request; 0: none yet */
     struct net_request_memory request_memory; /* HTTP/1 */
-    size_t h2_response_bytes; /* HTTP/2: bytes of answers of handlers that wait in it */
-    size_t body_bytes;        /* HTTP/1: of a body, since header_deadline_ms was set */
+    size_t h2_response_bytes;                 /* HTTP/2: output queued by HTTP handlers */
+    size_t body_bytes; /* HTTP/1: received since header_deadline_ms was set */
     bool is_in_body;
-    size_t unsent;       /* bytes that wait here and for the socket, in the share */
-    size_t queued;       /* of them for the socket */
-    size_t drained;      /* by the socket, since drained_ms */
-    uint64_t drained_ms; /* when the client had last taken something worth the name */
-    bool has_unsent;     /* something waited when it was counted last */
-    bool has_received;   /* a byte came, of TLS: since the handshake */
+    size_t unsent;       /* bytes queued in the session and the socket; charged to the quota */
+    size_t queued;       /* the socket's part of `unsent` */
+    size_t drained;      /* bytes that the socket has sent since drained_ms */
+    uint64_t drained_ms; /* last time that the client made progress reading */
+    bool has_unsent;     /* at the previous accounting */
+    bool has_received;   /* data has arrived; with TLS, after the handshake */
     bool is_tls_decided;
     bool is_eof;
     bool is_draining;
-    bool is_socket_closed; /* the link is: it goes when its calls have ended */
+    bool is_socket_closed; /* the struct is freed when its calls have ended */
 };
 
 struct net_server {
@@ -84,20 +86,20 @@ struct net_server {
     struct list conns;
     struct list dirty;
     struct list closing;
-    uint64_t flush_deadline_ms; /* of the turn: who has written something stops there */
-    struct list handshakes;     /* the oldest first */
+    uint64_t flush_deadline_ms; /* the current flush stops at this time */
+    struct list handshakes;     /* oldest first */
     size_t handshake_count;
     struct list handshake_queue;
-    size_t handshake_jobs;     /* those that run */
-    struct list lookups;       /* waiting for lookup */
-    struct net_lookup *lookup; /* the one that runs */
+    size_t handshake_jobs;     /* submitted to the network worker */
+    struct list lookups;       /* queued DNS lookups */
+    struct net_lookup *lookup; /* the running DNS lookup */
     struct net_scratch scratch;
     struct net_server_stats stats;
     bool is_deferred;
     bool is_draining;
     bool is_stopping;
-    bool is_destroyed;            /* freed by the deferred function */
-    struct env_timer drain_timer; /* draining: who has not answered is told for good */
+    bool is_destroyed;            /* the deferred flush frees the server */
+    struct env_timer drain_timer; /* ends the wait for clients to acknowledge the drain */
     void (*on_drained)(void *arg);
     void *drained_arg;
     struct env_timer grace_timer;
@@ -105,48 +107,59 @@ struct net_server {
     void *stopped_arg;
 };
 
-/* server.c */
+/* Rechecks whether draining or stopping is complete. */
 void net_server_on_conn_freed(struct net_server *s);
-/* Between two turns. */
+/* Schedules the flush at the end of the loop iteration. */
 void net_server_schedule_flush(struct net_server *s);
 
-/* conn.c */
+/* Takes ownership of an accepted socket, or closes it if it is not admitted. */
 void net_conn_accept(struct net_listener *l, struct env_conn *conn);
+/* Adds the connection to the next flush. */
 void net_conn_mark_dirty(struct net_conn *c);
+/* Processes pending input, writes output, and closes the connection if it is done. */
 void net_conn_flush(struct net_conn *c);
+/* Starts the graceful shutdown of one connection. */
 void net_conn_drain(struct net_conn *c);
-/* Calls of connections that are closed, some in each turn: the last thing in it. */
+/* Cancels one batch of calls of closed connections. Must be the last step of a flush, because it
+ * can free the server. */
 void net_conns_cancel_calls(struct net_server *s);
+/* Ends the sessions and closes the socket, flushing for at most `flush_ms`. Idempotent. */
 void net_conn_close(struct net_conn *c, uint64_t flush_ms);
-/* eviction.c: the new connection c counts; false: there is no room for it. */
+/* eviction.c: charges a new connection to the quota, evicting an idle one if necessary. Returns
+ * false if it must be rejected. */
 bool net_conn_admit(struct net_conn *c);
-/* len more bytes have come of a request that is not complete; 0: it is complete, or gone.  False:
- * it is too much, together with all the others. */
+/* Charges `len` more received bytes of an incomplete request. 0 resets the count when the request
+ * is complete or abandoned. Returns false if the client is over its quota. */
 bool net_request_memory_add(struct net_conn *c, struct net_request_memory *b, size_t len);
-/* Updates the charge after a field of `b` has changed. Returns false if it grew and the client is over
- * its share. */
+/* Updates the charge after a field of `b` has changed. Returns false if it grew and the client is
+ * over its quota. */
 bool net_request_memory_charge(struct net_conn *c, struct net_request_memory *b);
-/* Between two turns: whoever has most gives way, if others have come for their part. */
+/* Evicts the largest consumer of each overcommitted resource. */
 void net_evict_clients(struct net_server *s);
-/* Bytes that may be gathered for its socket now. */
+/* Returns how many bytes the connection may write now. If response memory is scarce, may also evict
+ * a stalled client. */
 size_t net_conn_flush_budget(struct net_conn *c);
-/* After writing. */
+/* Updates the charge for unsent output and the client's read progress. */
 void net_conn_charge_unsent(struct net_conn *c);
-/* A request head came or was answered: the header timer follows. */
+/* Sets the connection's timer for its current state. */
 void net_conn_rearm(struct net_conn *c);
 
-/* handshake.c */
+/* Initializes the server's handshake lists. */
 void net_handshakes_init(struct net_server *s);
+/* Detaches a running DNS lookup. All handshakes must have ended. */
 void net_handshakes_deinit(struct net_server *s);
+/* Tracks a new handshake. At the limit, closes the oldest one. */
 void net_handshake_begin(struct net_conn *c);
-void net_handshake_end(struct net_conn *c); /* any number of times */
+/* Stops tracking the handshake and detaches its jobs. Idempotent. */
+void net_handshake_end(struct net_conn *c);
+/* Queues the reverse DNS check. net_transport_dns_check_done follows. */
 void net_handshake_check_dns(struct net_conn *c);
-/* Bytes of the handshake: net_transport_handshake_done follows. */
+/* Queues handshake bytes for the network worker. net_transport_handshake_done follows. */
 void net_handshake_offload(struct net_conn *c, struct slice bytes);
-/* Given up: said in the log.  The connection is to be closed. */
+/* Logs that the handshake is abandoned. The caller closes the connection. */
 void net_handshake_reject(struct net_conn *c, const char *reason);
 
-/* http_handler.c: what an HTTP version does for a request. */
+/* http_handler.c: the operations that each HTTP version implements for a request. */
 struct net_http_backend {
     void (*respond)(struct net_http_req *req, int status, const struct h1_header *headers,
                     size_t count, struct slice body);
@@ -164,38 +177,44 @@ struct net_http_backend {
 struct net_http_req {
     const struct net_http_backend *backend;
     struct net_conn *conn;
-    struct net_request_memory *memory;      /* of the connection (HTTP/1) or the stream */
-    const struct net_http_handler *handler; /* NULL: none found, or the filter answered */
+    struct net_request_memory *memory;      /* of the connection (HTTP/1) or the stream (HTTP/2) */
+    const struct net_http_handler *handler; /* NULL: no match, or the filter responded */
     void *user;
     struct slice method, target, path, query;
     const struct h1_header *headers;
     size_t header_count;
-    struct buf body; /* is_whole */
+    struct buf body; /* for handlers with buffers_body */
     bool is_response_started;
-    bool is_finished; /* answered, or gone */
+    bool is_finished; /* the response has ended or the client disconnected */
     bool is_blocked;
     bool is_upgraded;
-    bool is_in_callback; /* inside a handler's callback: freed when it returns */
+    bool is_in_callback; /* defers freeing until the handler's callback returns */
     void *stream;        /* HTTP/2 */
 };
 
+/* Creates a request. The slices and headers are borrowed and must outlive it. */
 struct net_http_req *net_http_req_create(struct net_conn *c, const struct net_http_backend *b,
                                          struct slice method, struct slice target,
                                          const struct h1_header *headers, size_t count);
+/* Runs the filter and selects the handler. Like the next two functions, it may free the request. */
 void net_http_req_start(struct net_http_req *req);
+/* Delivers or buffers body bytes. */
 void net_http_req_body(struct net_http_req *req, struct slice bytes);
+/* Reports the end of the request body. */
 void net_http_req_end(struct net_http_req *req);
-/* The peer has gone: tells the handler if it still owes an answer. */
+/* Reports a disconnect to the handler of an unfinished request, and frees the request. */
 void net_http_req_disconnected(struct net_http_req *req);
-/* After output was taken: on_writable if it is owed. */
+/* Calls on_writable if the handler is blocked and the output has drained enough. */
 void net_http_req_maybe_writable(struct net_http_req *req);
+/* Frees the request without notifying its handler. */
 void net_http_req_free(struct net_http_req *req);
-/* net_http_respond with exactly these headers. */
+/* Like net_http_respond, but without Date and the listener's extra headers. */
 void net_http_req_respond(struct net_http_req *req, int status, const struct h1_header *headers,
                           size_t count, struct slice body);
 
 /* http_h1.c, http_h2.c */
 extern const struct h1_server_ops net_h1_ops;
+/* Takes over an HTTP/2 stream that carries a non-gRPC request. */
 void net_h2_request_begin(struct net_conn *c, struct h2_stream *st);
 
 #endif

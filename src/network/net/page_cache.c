@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Per-iteration cache of an HTTP response body; see page_cache.h.
+ */
 #include "net/page_cache.h"
 
 /* Allocated separately, because a deferred call cannot be canceled and may outlive the cache. */

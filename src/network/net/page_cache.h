@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/page_cache: keeps an expensive HTTP response body for one iteration of the event loop.
+ * Caches an expensive HTTP response body for one iteration of the event loop.
  *
- * A request of 30 bytes can ask for a page that takes a millisecond to render, and one iteration can
- * read thousands of such requests. They are concurrent, so they share one rendering.
+ * A 30-byte request can cost a millisecond of rendering, and one iteration can read thousands of
+ * such requests. They are concurrent, so they share one rendering.
  */
 #ifndef NET_PAGE_CACHE_H
 #define NET_PAGE_CACHE_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/server: listeners, the list of connections, the flush at the end of a turn, stopping.
+ * The server object: listeners, the flush at the end of each loop iteration, and shutdown.
  */
 #include "base/limits.h"
 #include "net/internal.h"
@@ -46,7 +46,7 @@ void net_server_destroy(struct net_server *s)
         net_listener_close(LIST_ENTRY(n, struct net_listener, node));
     }
     if (s->is_deferred) {
-        s->is_destroyed = true; /* a deferred call cannot be taken back */
+        s->is_destroyed = true; /* a deferred call cannot be canceled */
         return;
     }
     server_free(s);
@@ -80,7 +80,7 @@ const char *net_listener_name(const struct net_listener *l)
     return l->listener == NULL ? "" : l->listener->ops->local_name(l->listener);
 }
 
-/* The struct stays: its connections read the options. */
+/* The struct is not freed, because its connections still read the options. */
 void net_listener_close(struct net_listener *l)
 {
     if (l->listener != NULL) {
@@ -106,7 +106,7 @@ const struct net_server_stats *net_server_stats(const struct net_server *s)
     return &s->stats;
 }
 
-/* ---- the end of a turn ---- */
+/* ---- flushing ---- */
 
 static void flush_dirty(void *arg);
 static void maybe_drained(struct net_server *s);
@@ -130,8 +130,7 @@ static void flush_dirty(void *arg)
     struct list batch;
     net_evict_clients(s);
     list_init(&batch);
-    list_splice_back(&batch,
-                     &s->dirty); /* who gets dirty again meanwhile waits for the next turn */
+    list_splice_back(&batch, &s->dirty); /* newly dirty connections wait for the next flush */
     s->flush_deadline_ms = env_mono_ms(s->env) + LIMIT_FLUSH_MS_PER_ITER;
     while (!list_is_empty(&batch) && env_mono_ms(s->env) < s->flush_deadline_ms) {
         struct net_conn *c = LIST_ENTRY(list_first(&batch), struct net_conn, dirty_node);
@@ -140,7 +139,7 @@ static void flush_dirty(void *arg)
     }
     env_record_lap(s->env, "writing to connections");
     maybe_drained(s);
-    if (!list_is_empty(&batch)) { /* first in the next turn */
+    if (!list_is_empty(&batch)) { /* out of time: these go first in the next iteration */
         list_splice_back(&batch, &s->dirty);
         list_splice_back(&s->dirty, &batch);
         net_server_schedule_flush(s);
@@ -158,7 +157,7 @@ void net_conn_mark_dirty(struct net_conn *c)
     net_server_schedule_flush(s);
 }
 
-/* ---- stopping ---- */
+/* ---- shutdown ---- */
 
 static void maybe_stopped(struct net_server *s)
 {
@@ -175,7 +174,8 @@ static void maybe_stopped(struct net_server *s)
 void net_server_on_conn_freed(struct net_server *s)
 {
     if (s->on_drained != NULL) {
-        net_server_schedule_flush(s); /* one look for all that go in this turn */
+        /* check once for all connections closed in this iteration */
+        net_server_schedule_flush(s);
     }
     maybe_stopped(s);
 }

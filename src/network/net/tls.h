@@ -1,14 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/tls: the seam between a connection and a TLS implementation: bytes in, bytes out, no sockets.
+ * Abstract TLS interface for connections. It works on memory buffers and has no sockets.
  *
- * src/network/tls (or what wraps it) fills struct net_tls_ops; the connection feeds it what came
- * from the socket and writes what it gives.  One struct net_tls per connection.
+ * tls_profile.h implements it with src/network/tls. A factory creates one struct net_tls per
+ * connection, and the connection destroys it. After a negative result, the connection writes `out`
+ * (an alert) and closes.
  *
- * Ownership   net_tls is created by the factory for one connection and destroyed by it.
- * Thread      net.
- * Failure     a negative return ends the connection after `out` (an alert) was written.
- * See         tls_profile.h: the seam filled by src/network/tls.
+ * Thread: one at a time per object. A server runs handshake steps on the network worker.
  */
 #ifndef NET_TLS_H
 #define NET_TLS_H
@@ -18,34 +16,35 @@
 struct net_tls;
 
 struct net_tls_ops {
-    /* Takes ciphertext; appends plaintext to in and what must be sent to out.  ERR_END: the other
-     * side has closed in order; what is in `in` came before. */
+    /* Consumes ciphertext. Appends plaintext to `in` and bytes to send to `out`. ERR_END means that
+     * the peer closed cleanly after the data in `in`. */
     int (*feed)(struct net_tls *t, struct slice bytes, struct buf *in, struct buf *out);
-    /* Encrypts; appends to out.  Only after is_ready. */
+    /* Appends the encrypted parts to `out`. Requires is_ready. */
     int (*encrypt)(struct net_tls *t, const struct slice *parts, size_t count, struct buf *out);
-    /* close_notify, best effort. */
+    /* Appends close_notify to `out`, best effort. */
     void (*shutdown)(struct net_tls *t, struct buf *out);
     bool (*is_ready)(const struct net_tls *t);
-    /* "h2", "http/1.1" or "" when nothing was selected; after is_ready. */
+    /* Returns "h2", "http/1.1", or "" if no protocol was selected. Requires is_ready. */
     const char *(*alpn)(const struct net_tls *t);
-    /* Common name of the verified peer certificate or "". */
+    /* Returns the common name of the verified peer certificate, or "". */
     const char *(*peer_common_name)(const struct net_tls *t);
-    /* The other side has shown a certificate, and it was verified.  NULL: never. */
+    /* Returns whether the peer presented a certificate that was verified. NULL: always false. */
     bool (*is_verified)(const struct net_tls *t);
     /* See net_http_peer_may_be_client and net_http_peer_is_valid_for.  Required with is_verified. */
     bool (*may_be_client)(const struct net_tls *t);
     bool (*is_valid_for)(const struct net_tls *t, const char *address);
-    /* When the certificate ends that the other side has shown, in seconds since the epoch; 0: none.
-     * NULL: never. */
+    /* Returns the expiry of the peer's certificate in Unix seconds, or 0 if there is none. May be
+     * NULL. */
     int64_t (*peer_cert_expiry_s)(const struct net_tls *t);
-    /* Why the last call failed, for the log. */
+    /* Returns why the last call failed, for the log. */
     const char *(*error_text)(const struct net_tls *t);
-    /* Accepted side: the handshake is given up, say so in the log. */
+    /* Server only: logs that the handshake is abandoned. */
     void (*reject)(struct net_tls *t, const char *reason);
-    /* Accepted side: the handshake is over but for a question that blocks: has host, an address,
-     * one of names (NUL behind each)?  NULL: never. */
+    /* Server only: returns true if the handshake only needs a reverse DNS check that the address
+     * *host has one of `names` (NUL-terminated strings). May be NULL. */
     bool (*needs_dns_check)(const struct net_tls *t, const char **host, struct buf *names);
-    /* Yes: is_ready; the next feed goes on, also with no bytes.  No: failed. */
+    /* Reports the result of that check. After a match the object is ready, and the next feed, even
+     * an empty one, processes buffered input. Otherwise it has failed. */
     void (*dns_check_done)(struct net_tls *t, bool is_match);
     void (*destroy)(struct net_tls *t);
 };
@@ -54,8 +53,8 @@ struct net_tls {
     const struct net_tls_ops *ops;
 };
 
-/* Makes the TLS side of one new connection; peer is env_conn's peer_name.  For clients: appends the
- * ClientHello when first fed with no bytes. NULL refuses the connection. */
+/* Creates the TLS object for a new connection, or returns NULL to reject it. `peer` is the remote
+ * address. A client object produces its ClientHello on the first feed, which has no bytes. */
 struct net_tls_factory {
     struct net_tls *(*create)(void *arg, const char *peer);
     void *arg;

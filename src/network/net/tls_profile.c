@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Adapts tls/conn.h to the net_tls interface and logs rejected handshakes.
+ */
 #include "net/tls_profile.h"
 
 #include "base/err.h"
@@ -10,7 +13,7 @@ struct profile_conn {
     struct tls_conn *conn;
     char *peer;
     bool is_rejected;
-    bool admitted_clients; /* source->admits_clients when the connection was accepted */
+    bool admitted_clients; /* profile->admits_clients when the connection was accepted */
 };
 
 static struct profile_conn *conn_of(const struct net_tls *t)

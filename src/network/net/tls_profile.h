@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/tls_profile: the TLS seam of tls.h filled by src/network/tls: one source a listener or kind
- * of dialling.
+ * Implements the interface of tls.h with src/network/tls. There is one profile per listener or kind
+ * of outgoing connection.
  *
- * Ownership   The source is the caller's and outlives everything that was given its factory; the
- *             context stays the caller's too (connections count it).
- * Thread      factory.create: any net thread; the source is read only.
- * Failure     A failed handshake of an accepted connection is one log line, as etcd's: "rejected
- *             connection on client endpoint" with remote-addr, server-name, names of the
- *             certificate and error.
+ * A failed handshake on an accepted connection logs one line, as in etcd: "rejected connection on
+ * client endpoint", with remote-addr, server-name, the certificate's names and the error.
+ *
+ * Ownership: the caller owns the profile and its context. The profile must outlive all users of its
+ * factory. Each connection takes its own reference to the context.
+ * Thread: factory.create only reads the profile and may run on any event loop.
  */
 #ifndef NET_TLS_PROFILE_H
 #define NET_TLS_PROFILE_H
@@ -19,16 +19,19 @@
 #include "tls/conn.h"
 
 struct net_tls_profile {
-    struct net_tls_factory factory; /* &source->factory goes to listeners and channels */
+    struct net_tls_factory factory; /* pass its address to listeners and channels */
     struct tls_context *context;
-    const char *alpn;    /* "h2", "http/1.1" or NULL */
-    bool is_peer;        /* accepted connections: "peer endpoint" in the log */
-    bool checks_address; /* accepted: etcd's check of the certificate's addresses */
-    /* Peer listener: client certificates pass its context.  A reload changes it, on any thread. */
+    const char *alpn; /* "h2", "http/1.1" or NULL */
+    bool is_peer;     /* server: logged as "peer endpoint" */
+    /* server: the certificate must match the remote address, as in etcd */
+    bool checks_address;
+    /* Peer listener: whether client certificates also pass its context. A reload may change this
+     * from any thread. */
     atomic_bool admits_clients;
 };
 
-/* Sets factory; everything else is the caller's to fill. */
+/* Zeroes the profile and sets its factory and context. The caller then sets the other fields. The
+ * profile must not move. */
 void net_tls_profile_init(struct net_tls_profile *s, struct tls_context *context);
 
 #endif

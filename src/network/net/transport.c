@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/transport: see transport.h.
+ * A socket with optional TLS; see transport.h.
  */
 #include "net/transport.h"
 
@@ -43,7 +43,7 @@ static void become_up(struct net_transport *t)
 
 /* ---- receiving ---- */
 
-/* A question about names is out: nothing is read until it is answered. */
+/* Starts the reverse DNS check if the handshake needs one. Reading pauses until it completes. */
 static void maybe_start_dns_check(struct net_transport *t)
 {
     const char *host;
@@ -97,7 +97,7 @@ static void tls_feed(struct net_transport *t, struct slice bytes)
     handle_feed_result(t, err, buf_slice(&s->plain), buf_slice(&s->cipher));
 }
 
-/* Reads again, and first what came meanwhile. */
+/* Resumes reading and first processes the input that arrived in the meantime. */
 static void resume_reading(struct net_transport *t)
 {
     struct buf backlog = t->backlog;
@@ -190,7 +190,7 @@ static void on_close(void *arg, int err)
     t->is_closing = true;
     t->conn = NULL;
     buf_deinit(&t->backlog);
-    t->ops->on_closed(t, err); /* the link may be gone now */
+    t->ops->on_closed(t, err); /* may free the transport */
     if (tls != NULL) {
         tls->ops->destroy(tls);
     }
@@ -203,7 +203,7 @@ static const struct env_conn_events transport_events = {
     .on_close = on_close,
 };
 
-/* A client's first event is on_drain: connected (env.h). */
+/* The first on_drain of an outgoing connection means that it is connected (env.h). */
 static void on_connected(void *arg)
 {
     struct net_transport *t = arg;
@@ -226,7 +226,7 @@ static const struct env_conn_events connect_events = {
     .on_close = on_close,
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void transport_init(struct net_transport *t, struct net_tls *tls,
                            struct net_scratch *scratch, const struct net_transport_ops *ops)
@@ -269,12 +269,12 @@ void net_transport_start_tls(struct net_transport *t, struct net_tls *tls)
 
 /* ---- sending ---- */
 
-/* One of the two. */
+/* Output owned by the socket during a zero-copy write. Either `out` or `cipher` is used. */
 struct write_buffer {
     struct env_pinned_buf base;
     struct http_out out;
     struct buf cipher;
-    struct slice cipher_slice; /* of cipher */
+    struct slice cipher_slice; /* all of `cipher` */
 };
 
 static void write_buffer_drop(struct env_pinned_buf *base)
@@ -320,8 +320,8 @@ void net_transport_write(struct net_transport *t, struct http_out *out)
     }
     if (t->tls != NULL) {
         buf_clear(&t->scratch->cipher);
-        buf_reserve(&t->scratch->cipher,
-                    out->bytes + out->bytes / 64); /* it may have been given away */
+        /* a zero-copy write may have taken the buffer */
+        buf_reserve(&t->scratch->cipher, out->bytes + out->bytes / 64);
         if (t->tls->ops->encrypt(t->tls, out->parts, out->count, &t->scratch->cipher) < 0) {
             net_transport_close(t, 0);
             return;

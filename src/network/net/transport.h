@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * net/transport: one env_conn with or without TLS on it: plain bytes in, plain slices out.
+ * A socket (env_conn) with optional TLS. Its owner reads and writes plaintext.
  *
- * Ownership   Embedded in its owner's struct.  on_closed is the last event, exactly once after
- *             attach; the owner may die in it, and must live until it.
- * Thread      net.
+ * Ownership: the struct is embedded in its owner. After a successful attach or connect, on_closed
+ * runs exactly once, as the final event. The owner must stay alive until then and may free itself
+ * there.
+ * Thread: the event loop that owns the socket.
  */
 #ifndef NET_TRANSPORT_H
 #define NET_TRANSPORT_H
@@ -16,21 +17,22 @@
 struct net_transport;
 
 struct net_transport_ops {
-    /* Connected, and the TLS handshake, if any, is over. */
+    /* The socket is connected and the TLS handshake, if any, is complete. */
     void (*on_ready)(struct net_transport *t);
     void (*on_bytes)(struct net_transport *t, struct slice bytes);
     void (*on_eof)(struct net_transport *t);
     void (*on_drain)(struct net_transport *t);
     void (*on_closed)(struct net_transport *t, int err);
-    /* Bytes of a handshake are there for tls->ops->feed, on any thread; net_transport_handshake_done brings back
-     * what came of it.  Until then the TLS object is the callee's, for good when the link is closed
-     * meanwhile.  NULL: the link does it at once. */
+    /* Offloads a handshake step. The owner passes `bytes` to tls->ops->feed on any thread, then
+     * calls net_transport_handshake_done. It owns the TLS object until then, and must destroy it if
+     * the transport closes first. NULL: the handshake runs inline. */
     void (*on_handshake_data)(struct net_transport *t, struct slice bytes);
-    /* The handshake waits for net_transport_dns_check_done to tls->ops->asks.  NULL: the answer is no. */
+    /* The handshake needs a reverse DNS check (tls->ops->needs_dns_check) and waits for
+     * net_transport_dns_check_done. NULL: the check fails. */
     void (*on_dns_check)(struct net_transport *t);
 };
 
-/* Shared by the links of one loop. */
+/* Scratch buffers that the transports of one event loop can share. */
 struct net_scratch {
     struct http_out out;
     struct buf plain;
@@ -42,45 +44,50 @@ struct net_transport {
     struct net_tls *tls;
     const struct net_transport_ops *ops;
     struct net_scratch *scratch;
-    struct buf backlog; /* came while a flight or a question was out; nothing is read meanwhile */
+    struct buf backlog; /* received during an offloaded step or a DNS check */
     bool is_up;
-    bool is_offloaded; /* tls is not ours */
+    bool is_offloaded; /* the owner has the TLS object */
     bool awaits_dns_check;
-    bool is_connected; /* TCP */
+    bool is_connected; /* at the TCP level */
     bool is_paused;
     bool is_closing;
     uint64_t bytes_in;
     uint64_t bytes_out;
 };
 
+/* Initializes empty buffers. */
 void net_scratch_init(struct net_scratch *s);
+/* Frees the buffers. */
 void net_scratch_deinit(struct net_scratch *s);
 
-/* An accepted connection; tls NULL or the server side, taken over.  on_ready comes at once without
- * TLS. */
+/* Wraps an accepted socket and takes ownership of `tls`. If `tls` is NULL, on_ready runs
+ * immediately. */
 void net_transport_attach(struct net_transport *t, struct env_conn *conn, struct net_tls *tls,
                           struct net_scratch *scratch, const struct net_transport_ops *ops);
-/* Begins to connect; tls is taken over, also on failure. */
+/* Starts connecting. Takes ownership of `tls`, which may be NULL, even on failure. */
 MUST_USE int net_transport_connect(struct net_transport *t, struct env *env, const char *addr,
                                    uint64_t timeout_ms, struct net_tls *tls,
                                    struct net_scratch *scratch,
                                    const struct net_transport_ops *ops);
-/* TLS after the first bytes told so (ports that serve both). */
+/* Starts TLS on a plaintext transport, after protocol detection or a proxy tunnel. Takes ownership
+ * of `tls`. */
 void net_transport_start_tls(struct net_transport *t, struct net_tls *tls);
-/* For start_tls: bytes that came before. */
+/* Processes `bytes` as if just received. Used for input read before net_transport_start_tls. */
 void net_transport_feed(struct net_transport *t, struct slice bytes);
-/* The results of feed, after on_handshake_data; the link may be closing. */
+/* Delivers the results of an offloaded feed. The transport may be closing. */
 void net_transport_handshake_done(struct net_transport *t, int err, struct slice plain,
                                   struct slice cipher);
-/* Yes: the connection goes on; no: it is closed.  Not from inside on_dns_check. */
+/* Continues the handshake if the DNS check matched, and closes the connection otherwise. */
 void net_transport_dns_check_done(struct net_transport *t, bool is_match);
-/* Why TLS has failed, "" when it has not; also from inside on_closed. */
+/* Returns why TLS failed, or "". Also valid inside on_closed. */
 const char *net_transport_tls_error(const struct net_transport *t);
-/* Everything in out, in one write; out may be empty afterwards. */
+/* Writes all of `out` in one call. May take over its buffers and leave it empty. */
 void net_transport_write(struct net_transport *t, struct http_out *out);
+/* Returns the bytes that the socket has not sent yet. */
 size_t net_transport_queued(const struct net_transport *t);
+/* Stops or resumes reading. */
 void net_transport_pause(struct net_transport *t, bool paused);
-/* No more on_bytes; what was written is flushed for at most flush_ms. */
+/* Stops reading, flushes queued output for at most `flush_ms`, and closes. on_closed follows. */
 void net_transport_close(struct net_transport *t, uint64_t flush_ms);
 
 #endif

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/file: a store that is a folder, above all one on a share.
+ * The file:// store: a directory, typically on a network file system.
  *
- * Problem     A share whose server is gone holds whoever touches it for ever, and cannot be asked
- *             whether it does.
- * Design      Each call is a job of ENV_THREAD_BACKUP (file_task.h).  Nobody waits for a job: when
- *             its time is up the call is answered, and the job stays behind until the share lets
- *             it go.  Meanwhile new calls are refused at once, so that nothing piles up.
- * Invariants  I1  A job belongs to the store until `done`, answered or not.
- *             I2  The store lives as long as one of its jobs.
- * Thread      main loop; file_task_* on the lane.
- * Limits      LIMIT_OBJECT_CALLS jobs, the abandoned ones too.
+ * If the file server is unreachable, any access can block forever, and there is no way to test for
+ * that. Each call therefore runs as a job on the backup worker (file_task.h). On timeout the call
+ * fails while its job stays blocked. New calls then fail immediately until the job returns, so that
+ * jobs do not pile up. At most LIMIT_OBJECT_CALLS jobs exist, including abandoned ones.
+ *
+ * Invariants:
+ * - I1: the store owns a job until its `done` callback, whether or not the call has completed.
+ * - I2: the store stays allocated while it has jobs.
+ *
+ * Thread: main; the file_task_* functions run on the backup worker.
  */
 #include <stdio.h>
 
@@ -21,9 +22,9 @@ struct file_store {
     struct objstore base;
     struct env *env;
     char *url;
-    char *root; /* within url */
+    char *root; /* points into `url` */
     size_t jobs;
-    size_t timed_out_jobs; /* of them: answered because their time was up */
+    size_t timed_out_jobs; /* jobs whose call has timed out */
     bool is_closed;
     bool has_put;
 };
@@ -32,7 +33,7 @@ struct file_job {
     struct env_job job;
     struct objstore_pending pending;
     struct file_store *store;
-    void (*run)(struct file_task *t); /* NULL: refused */
+    void (*run)(struct file_task *t); /* NULL: rejected without being submitted */
     bool is_timed_out;
     struct file_task task;
 };
@@ -57,7 +58,7 @@ static void job_free(struct file_job *j)
     mem_free(j);
 }
 
-/* ---- a call ---- */
+/* ---- jobs ---- */
 
 static void on_timeout(struct objstore_pending *p)
 {
@@ -97,7 +98,7 @@ static void job_done(struct env_job *job)
     s->timed_out_jobs -= j->is_timed_out ? 1 : 0;
     s->jobs--;
     job_free(j);
-    store_maybe_free(s); /* a call that is still there keeps it open */
+    store_maybe_free(s); /* the store cannot be closed yet if `c` is set */
     if (c != NULL) {
         c->on_done(c);
     }
@@ -129,7 +130,7 @@ static void job_submit(struct file_job *j, void (*run)(struct file_task *t),
     s->env->exec->ops->submit(s->env->exec, ENV_THREAD_BACKUP, &j->job);
 }
 
-/* ---- the table ---- */
+/* ---- operations ---- */
 
 static void file_put(struct objstore *o, const char *name, struct rcbuf *body,
                      struct objstore_call *c)

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/file_list: the files below a folder, in the order of their whole names.
+ * Lists the files below a directory, sorted by full name.
  *
- * A folder "a" stands behind a file "a-b", because '-' is smaller than '/'.  So each name of a
- * folder is looked at twice, once as a file and once with a slash behind it, in the order of both;
- * what it is is asked of the disk when its turn has come, so a page out of a large folder costs the
- * names of that page.
+ * The directory "a/" sorts after the file "a-b", because '-' is less than '/'. Each entry is
+ * therefore sorted twice, as a file and with a trailing slash. Its real type is read with stat only
+ * when the walk reaches it, so one page of a large directory needs stat calls only for that page.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,7 +21,7 @@ struct entry {
     struct env_stat stat;
 };
 
-/* An entry as a file or as a folder. */
+/* An entry, treated as either a file or a directory. */
 struct item {
     struct entry *entry;
     bool as_dir;
@@ -35,7 +34,7 @@ struct directory {
     size_t count, cap;
 };
 
-/* ---- names of one folder ---- */
+/* ---- reading one directory ---- */
 
 static bool is_temp_name(const char *name)
 {
@@ -50,8 +49,8 @@ static const char *path_in(const struct directory *f, const char *name, struct b
     return buf_cstr(out);
 }
 
-/* Of a put that was killed.  One under way elsewhere that is a day old will fail and be repeated.
- */
+/* Removes the temporary file of an interrupted put after a day. If that put is still running
+ * elsewhere, it fails and is retried. */
 static void remove_if_stale(const struct directory *f, const char *name)
 {
     struct env *env = f->task->env;
@@ -61,7 +60,7 @@ static void remove_if_stale(const struct directory *f, const char *name)
     if (env->disk->ops->stat(env->disk, path_in(f, name, &path), &st) == 0 && st.mtime_ms != 0 &&
         now_ms - st.mtime_ms > STALE_TEMP_MS) {
         (void)env->disk->ops->unlink(env->disk, buf_cstr(&path));
-        if (f->name[0] != '\0') { /* it may have been all that kept the folder */
+        if (f->name[0] != '\0') { /* the directory may be empty now */
             (void)env->disk->ops->rmdir(env->disk, file_task_path(f->task, f->name, &path));
         }
     }
@@ -95,11 +94,11 @@ static int item_compare(const void *left, const void *right)
     return c != d ? c - d : (int)a->as_dir - (int)b->as_dir;
 }
 
-/* ---- the walk ---- */
+/* ---- traversal ---- */
 
 static int dir_walk(struct file_task *t, const char *name);
 
-/* False: all that it can give has been given by earlier answers. */
+/* Returns false if earlier pages already covered this name and everything below it. */
 static bool is_after_cursor(const struct file_task *t, const char *full_name, bool as_dir)
 {
     return strcmp(full_name, t->after) > 0 ||
@@ -117,7 +116,8 @@ static int entry_stat(struct directory *f, struct entry *e)
     buf_deinit(&path);
     e->has_stat = true;
     e->exists = err == 0;
-    bool is_gone = err == ERR_NOT_FOUND || err == ERR_INVALID; /* or a loop of links */
+    /* ERR_INVALID: a symbolic link loop */
+    bool is_gone = err == ERR_NOT_FOUND || err == ERR_INVALID;
     return err == 0 || is_gone ? 0 : file_task_fail(f->task, err, "look at", e->name);
 }
 
@@ -164,14 +164,14 @@ static int items_visit(struct directory *f)
     return err;
 }
 
-/* Calls itself once a '/' of a name, whose length has a bound. */
+/* Recurses once per path component, so the name length limit bounds the depth. */
 static int dir_walk(struct file_task *t, const char *name)
 {
     struct env_disk *disk = t->env->disk;
     struct directory f = {.task = t, .name = name};
     struct buf path = BUF_INIT;
     int err = disk->ops->list(disk, file_task_path(t, name, &path), on_name, &f);
-    if (err == ERR_NOT_FOUND) { /* removed since, or never there */
+    if (err == ERR_NOT_FOUND) { /* removed concurrently, or never created */
         err = file_task_root_check(t);
     } else if (err != 0) {
         err = file_task_fail(t, err, "list", name);

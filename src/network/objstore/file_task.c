@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Put, get and remove for the file:// store; see file_task.h.
+ */
 #include "objstore/file_task.h"
 
 #include <inttypes.h>
@@ -111,7 +114,7 @@ static void dirs_grant_group_access(const struct file_task *t)
     buf_deinit(&path);
 }
 
-/* The folders of t->name below the root. */
+/* Creates the parent directories of t->name below the root. */
 static int dirs_create(struct file_task *t)
 {
     struct env_disk *disk = t->env->disk;
@@ -151,8 +154,8 @@ static int file_write(struct file_task *t, const char *path, struct slice body)
     return err;
 }
 
-/* The name stands only when the folder is synced: else it is taken back, so that a caller who hears
- * of an error and tries again does not find it there. */
+/* Renames the file into place and syncs the directory. If the sync fails, removes the file again,
+ * so that a retry does not find a name that is not durable. */
 static int file_publish(struct file_task *t, const char *tmp, const char *path)
 {
     struct env_disk *disk = t->env->disk;
@@ -190,7 +193,7 @@ static int put_as(struct file_task *t, const char *tmp, const char *path)
     } else if (err != 0) {
         err = file_task_fail(t, err, "write", t->name);
     }
-    (void)disk->ops->unlink(disk, tmp); /* gone already if all went well */
+    (void)disk->ops->unlink(disk, tmp); /* already renamed on success */
     return err;
 }
 
@@ -280,7 +283,7 @@ void file_task_get(struct file_task *t)
     buf_deinit(&path);
 }
 
-/* Folders that are empty now go, up to the root; the first that is not ends it. */
+/* Removes empty parent directories, stopping at the root or the first non-empty one. */
 static void dirs_prune(struct file_task *t, const char *path)
 {
     struct env_disk *disk = t->env->disk;

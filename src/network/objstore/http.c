@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Pooled HTTP client for the S3 store and its credential provider.
+ */
 #include "objstore/http.h"
 
 #include <stdio.h>
@@ -14,22 +17,22 @@ struct objstore_http {
     const char *host;
     const struct net_tls_factory *tls;
     const struct objstore_proxy *proxy;
-    struct list idle; /* the last used first */
+    struct list idle; /* most recently used first */
     size_t idle_count;
 };
 
 struct objstore_http_conn {
-    struct list_node node; /* of idle */
+    struct list_node node; /* in http->idle */
     struct objstore_http *http;
     struct net_http_client *client;
     struct objstore_http_request *request; /* NULL: idle */
-    struct env_timer chunk_timer;          /* the next piece of the body, in the next turn */
-    uint64_t idle_since_ms;                /* since when */
-    bool is_reused;                        /* it has answered before */
-    bool has_response;                     /* this ask has had a head */
+    struct env_timer chunk_timer; /* sends the next body chunk in the next loop iteration */
+    uint64_t idle_since_ms;
+    bool is_reused;    /* has served an earlier request */
+    bool has_response; /* the current response's headers have arrived */
 };
 
-/* ---- the date ---- */
+/* ---- Date header ---- */
 
 int64_t http_date_parse(struct slice text)
 {
@@ -69,7 +72,8 @@ static void conn_destroy(struct objstore_http_conn *c)
     mem_free(c);
 }
 
-/* The ask is over for the connection, which is kept if it can be. */
+/* Detaches and returns the request. The connection becomes idle if it can be reused, and is closed
+ * otherwise. */
 static struct objstore_http_request *conn_release(struct objstore_http_conn *c)
 {
     struct objstore_http *h = c->http;
@@ -88,7 +92,7 @@ static struct objstore_http_request *conn_release(struct objstore_http_conn *c)
     return req;
 }
 
-/* ---- the request ---- */
+/* ---- request ---- */
 
 static void body_send(struct objstore_http_conn *c)
 {
@@ -145,7 +149,7 @@ static void request_begin(struct objstore_http_conn *c, struct objstore_http_req
     }
 }
 
-/* ---- the answer ---- */
+/* ---- response ---- */
 
 static void on_response(void *arg, const struct h1_head *head)
 {
@@ -172,7 +176,7 @@ static void request_fail(struct objstore_http_conn *c, int err)
     req->on_end(req, err);
 }
 
-/* Room for more bytes behind those that are there. */
+/* Ensures capacity for `more` body bytes. Returns false above response_max or if out of memory. */
 static bool response_reserve(struct objstore_http_request *req, size_t more)
 {
     size_t len = req->response == NULL ? 0 : req->response->len;
@@ -231,7 +235,7 @@ static void on_down(void *arg, int err)
     (void)snprintf(req->tls_error, sizeof(req->tls_error), "%s",
                    net_http_client_tls_error(c->client));
     if (c->is_reused && !c->has_response && conn_open(c->http, req) == 0) {
-        conn_destroy(c); /* closed while it was idle: the ask goes on elsewhere */
+        conn_destroy(c); /* stale: the request now runs on a new connection */
         return;
     }
     request_fail(c, err);
@@ -245,7 +249,7 @@ static const struct net_http_client_events client_events = {
     .on_down = on_down,
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static int conn_open(struct objstore_http *h, struct objstore_http_request *req)
 {

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/http: requests to one server, one answer each, over connections that are kept.
+ * HTTP client with a pool of keep-alive connections to one server. Responses are buffered
+ * completely.
  *
- * Ownership   struct objstore_http_request is the caller's, and what it points to stays until on_end, or
- *             until objstore_http_cancel.  The answer is freed by objstore_http_request_deinit.
- * Thread      main loop.  on_end is the last thing that happens to an ask.
- * Limits      response_max, OBJECT_HTTP_*.  Time is the caller's.
- * Failure     err of on_end: no complete answer.  A connection that the server has closed while it
- *             was idle is replaced once, silently: so a request may arrive twice.
+ * If a reused connection turns out to be closed, the request is retried once on a new one, so the
+ * server may receive it twice. The caller enforces timeouts.
+ *
+ * Ownership: the caller owns the request. It and everything it points to must stay valid until
+ * on_end or objstore_http_cancel.
+ * Thread: main.
  */
 #ifndef OBJSTORE_HTTP_H
 #define OBJSTORE_HTTP_H
@@ -17,17 +18,18 @@
 #include "objstore/proxy.h"
 
 enum {
-    OBJSTORE_HTTP_IDLE = 32,       /* connections kept, ... */
-    OBJSTORE_HTTP_IDLE_MS = 15000, /* ... for so long: then who stands between may have forgotten
-                                    * them, and says nothing */
-    OBJSTORE_HTTP_CHUNK_BYTES = 128 << 10 /* of a body, in a turn of the loop */
+    OBJSTORE_HTTP_IDLE = 32, /* maximum number of idle connections */
+    /* After this idle time, a middlebox may have silently dropped the connection. */
+    OBJSTORE_HTTP_IDLE_MS = 15000,
+    OBJSTORE_HTTP_CHUNK_BYTES = 128 << 10 /* request body written per loop iteration */
 };
 
 struct objstore_http;
 struct objstore_http_conn;
 
 struct objstore_http_request {
-    /* By the caller. */
+    /* Set by the caller. on_end is the final event; a nonzero `err` means that there is no complete
+     * response. */
     const char *method;
     const char *target;
     const struct h1_header *headers;
@@ -35,30 +37,33 @@ struct objstore_http_request {
     struct slice body;
     size_t response_max;
     void (*on_end)(struct objstore_http_request *req, int err);
-    /* The answer. */
+    /* Response. */
     int status;
-    int64_t date_s;         /* the server's clock; 0: not told */
+    int64_t date_s;         /* Date header in Unix seconds; 0: absent */
     char region[32];        /* x-amz-bucket-region */
-    struct rcbuf *response; /* NULL: without content */
-    char tls_error[128];    /* what TLS says to an error */
-    /* Inside. */
+    struct rcbuf *response; /* body; NULL: empty */
+    char tls_error[128];    /* why TLS or the proxy tunnel failed, or "" */
+    /* Private. */
     struct objstore_http_conn *conn;
     size_t sent;
 };
 
-/* addr: "host:port"; host: the header; tls: NULL for plain; all, and proxy, outlive it. */
+/* Creates a client for `addr` ("host:port") that sends `host` as the Host header. `tls` is NULL for
+ * plaintext. All arguments must outlive the client. */
 struct objstore_http *objstore_http_create(struct env *env, const char *addr, const char *host,
                                            const struct net_tls_factory *tls,
                                            const struct objstore_proxy *proxy);
-/* No ask may be open. */
+/* Closes all connections and frees the client. No request may be in flight. */
 void objstore_http_destroy(struct objstore_http *h);
-/* An error: nothing was begun, and on_end does not come. */
+/* Starts a request and frees its previous response. If this returns an error, on_end is not
+ * called. */
 MUST_USE int objstore_http_send(struct objstore_http *h, struct objstore_http_request *req);
-/* Fine when it has ended. */
+/* Aborts the request without calling on_end. Does nothing if it is not in flight. */
 void objstore_http_cancel(struct objstore_http_request *req);
+/* Frees the response body. */
 void objstore_http_request_deinit(struct objstore_http_request *req);
 
-/* "Sun, 20 Dec 2026 04:51:49 GMT" as seconds since the epoch; 0: something else. */
+/* Converts "Sun, 20 Dec 2026 04:51:49 GMT" to Unix seconds. Returns 0 for any other format. */
 int64_t http_date_parse(struct slice text);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/objstore: what all stores have in common: names, and a call before and after its answer.
+ * Code common to all object stores: name validation, dispatch, timeouts and results.
  */
 #include "objstore/internal.h"
 
@@ -41,7 +41,7 @@ static void result_clear(struct objstore_call *c)
     c->error[0] = '\0';
 }
 
-/* ---- for the stores ---- */
+/* ---- helpers for store implementations ---- */
 
 static void on_timer(struct env_timer *timer)
 {
@@ -112,7 +112,7 @@ const char *objstore_getenv(const struct objstore_options *o, const char *name)
     return value == NULL || value[0] == '\0' ? NULL : value;
 }
 
-/* ---- for the callers ---- */
+/* ---- public API ---- */
 
 static void call_begin(struct objstore_call *c)
 {
@@ -174,7 +174,7 @@ int objstore_open(const struct objstore_options *o, struct objstore **out, struc
     if (strncmp(o->url, "s3://", 5) == 0) {
         return objstore_s3_open(o, out, error);
     }
-    /* What it is instead may have a password in it. */
+    /* Do not repeat the URL, which may contain a password. */
     buf_append_cstr(error, "the URL of a store begins with file:// or s3://");
     return ERR_INVALID;
 }

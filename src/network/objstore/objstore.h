@@ -1,35 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/objstore: a place outside the cluster that keeps named bytes: put, get, list, remove.
+ * Asynchronous client for the object store that holds backups: put, get, list and remove.
  *
- * Problem     Backups go to a share or to S3.  Both hang, lie about what they have just taken, and
- *             need secrets; who makes backups must see none of it but an error and its reason.
- * Design      Four verbs, asynchronous, over one table of functions: file.c (a folder, on
- *             ENV_THREAD_BACKUP), sim/bucket.c (one that lies under a seed).  An object is written
- *             once and never changed.  Nothing is tried twice in here: the caller knows when it is
- *             worth it.
- * Names       Parts of letters, digits, '-', '_' and '.', joined by '/'; no part begins with '.';
- *             at most LIMIT_OBJECT_NAME_BYTES.  Always whole: what list gives is what get takes.
- *             What has a name of another form is not seen.
- * Ownership   struct objstore_call is the caller's; between the verb and on_done (or the return of
- *             objstore_cancel) it stays where it is.  The answers in it are freed by
- *             objstore_call_deinit, and by the next verb with it.  Names are copied; a put has its
- *             own reference to the body, which nobody changes any more.
- * Thread      The main loop.  on_done comes once, later, never from inside a verb; in it the call
- *             may be used again or freed, and the store closed.
- * Limits      LIMIT_OBJECT_*: bytes of an object, names of an answer, calls open at once.
- * Failure     call.err, one of these, and call.why: a sentence for people with the URL, the cause
- *             and the next step, never a secret.
- *             ERR_NOT_FOUND  get: there is no such object
- *             ERR_EXISTS     put: the name is taken and was left as it is.  Behind a put without
- *                            an answer this is how one learns that it had worked
- *             ERR_ACCESS     refused: credentials, policy, object lock, read-only
- *             ERR_NO_SPACE   the store is full, or a quota is
- *             ERR_NET        not reachable: no answer in time, overloaded, share not mounted, no
- *                            such bucket.  A put or remove may have worked, or may work later
- *             ERR_TOO_LARGE  get: above LIMIT_OBJECT_BYTES
- *             ERR_IO         anything else
- * See         docs/glossary.md: store, object; test/unit/objstore.
+ * The implementations are file.c (a directory), s3.c and the simulator's faulty sim/bucket.c. Real
+ * stores can hang, return stale results and need credentials. The caller sees only an error code
+ * and a message, and decides whether to retry. Objects are immutable.
+ *
+ * A name consists of components joined by '/', and has at most LIMIT_OBJECT_NAME_BYTES. A component
+ * has letters, digits, '-', '_' and '.', and does not start with '.'. Listings return full names
+ * and omit invalid ones.
+ *
+ * The caller owns each struct objstore_call and must not move it until on_done runs or
+ * objstore_cancel returns. on_done runs once, never from inside the starting function. It may reuse
+ * or free the call and close the store. Results are freed by objstore_call_deinit or the next
+ * operation. Names are copied.
+ *
+ * Errors in objstore_call.err:
+ *
+ *     ERR_NOT_FOUND  get: no such object
+ *     ERR_EXISTS     put: the name exists and was left unchanged. After a put with an
+ *                    unknown outcome, this shows that it succeeded.
+ *     ERR_ACCESS     denied: credentials, policy, object lock or a read-only store
+ *     ERR_NO_SPACE   the store is full, or a quota is exhausted
+ *     ERR_NET        unavailable: timeout, overload, not mounted, or no such bucket.
+ *                    A put or remove may have taken effect, or may do so later.
+ *     ERR_TOO_LARGE  get: the object exceeds LIMIT_OBJECT_BYTES
+ *     ERR_IO         anything else
+ *
+ * Limits: LIMIT_OBJECT_BYTES per object, LIMIT_OBJECT_NAMES per listing, LIMIT_OBJECT_CALLS
+ * concurrent calls.
+ * Thread: main.
+ * See test/unit/objstore.
  */
 #ifndef OBJSTORE_OBJSTORE_H
 #define OBJSTORE_OBJSTORE_H
@@ -40,31 +41,33 @@
 
 struct objstore;
 
+/* One entry of a listing. */
 struct objstore_entry {
-    char *name;     /* of a folder: with its '/' */
-    uint64_t bytes; /* of an object: how long it is; of a folder: 0 */
+    char *name;     /* a directory name ends with '/' */
+    uint64_t bytes; /* object size; 0 for a directory */
 };
 
 enum { OBJSTORE_ERROR_BYTES = 512 };
 
+/* One operation and its result. Zero it before its first use. */
 struct objstore_call {
-    /* Set by the caller, before each verb. */
+    /* Set by the caller before each operation. */
     void (*on_done)(struct objstore_call *c);
     void *arg;
-    uint64_t timeout_ms; /* 0: LIMIT_OBJECT_CALL_MS; then ERR_NET */
-    /* The answer. */
+    uint64_t timeout_ms; /* then ERR_NET; 0: LIMIT_OBJECT_CALL_MS */
+    /* Result. */
     int err;
-    char error[OBJSTORE_ERROR_BYTES]; /* "" without an error */
-    int64_t server_time_ms; /* the store's clock when it answered, since the epoch; 0: not told */
-    struct rcbuf *bytes;    /* get; who wants to keep it takes a reference */
-    struct objstore_entry *entries; /* list: ascending by bytes */
+    char error[OBJSTORE_ERROR_BYTES]; /* URL, cause and advice, never a secret; "" on success */
+    int64_t server_time_ms;           /* the store's clock in Unix milliseconds; 0: unknown */
+    struct rcbuf *bytes;              /* get: the contents; take a reference to keep them */
+    struct objstore_entry *entries;   /* list: sorted bytewise by name */
     size_t count;
-    bool has_more; /* list: there are names behind the last; go on with after = that one */
-    /* The store's: NULL when nothing is under way.  A call begins zeroed. */
+    bool has_more; /* list: continue with `after` set to the last name */
+    /* Private to the store. NULL unless the call is in flight. */
     void *pending;
 };
 
-/* What a store has to do; called by the functions below, which have looked at the names. */
+/* Operations of a store implementation. The functions below validate names before calling them. */
 struct objstore_ops {
     void (*put)(struct objstore *o, const char *name, struct rcbuf *body, struct objstore_call *c);
     void (*get)(struct objstore *o, const char *name, struct objstore_call *c);
@@ -77,49 +80,55 @@ struct objstore_ops {
 
 struct objstore {
     const struct objstore_ops *ops;
-    const char *url; /* for texts: without what stood behind '?' */
-    /* A URL that opens the same store on another machine; it has no secrets.  NULL: `url` does. */
+    const char *url; /* for messages; without the query parameters */
+    /* A URL without secrets that opens the same store on another machine. NULL: use `url`. */
     const char *location;
-    /* The server rejects conditional writes, so two simultaneous puts of one name may both succeed. */
+    /* The server rejects conditional writes, so concurrent puts of one name may both succeed. */
     bool lacks_conditional_put;
 };
 
 struct objstore_options {
     struct env *env;
-    /* "file:///mnt/backups/prod": the folder must be there, so that a share that is not mounted is
-     * seen.  "s3://bucket/prefix?region=eu-central-1", with "&endpoint=https://host:9000" for
-     * others than Amazon's. */
+    /* "file:///mnt/backups/prod" or "s3://bucket/prefix?region=eu-central-1". The directory must
+     * exist, so that a missing mount is detected. For S3 services other than AWS, add
+     * "&endpoint=https://host:9000". */
     const char *url;
-    /* Both may be NULL or "". */
-    const char *credentials_file; /* as of the AWS tools; none: variables, then the machine's */
-    const char *ca_file;          /* of an https endpoint; none: those of the system */
-    const char *(*get_env)(const char *name); /* os_getenv; NULL: there are none */
+    /* In AWS format. NULL or "": use the environment, the profile, then the instance role. */
+    const char *credentials_file;
+    const char *ca_file; /* for https; NULL or "": the system's CAs */
+    /* usually os_getenv; NULL: an empty environment */
+    const char *(*get_env)(const char *name);
 };
 
-/* Reads the URL and local settings, asks nothing of the store.  ERR_INVALID: *why says what is wrong. */
+/* Parses the URL and reads local settings, without contacting the store. Returns 0, or ERR_INVALID
+ * with the reason appended to `error`. */
 MUST_USE int objstore_open(const struct objstore_options *options, struct objstore **out,
                            struct buf *error);
-/* No call may be open.  Never waits, even for a share that hangs. */
+/* Closes the store. No call may be in flight. Never blocks, even on a hung file system. */
 void objstore_close(struct objstore *o);
 
-/* The object appears whole or not at all. */
+/* Creates an object atomically. Takes its own reference to `body`, which must not be modified
+ * afterward or exceed LIMIT_OBJECT_BYTES. */
 void objstore_put(struct objstore *o, const char *name, struct rcbuf *body,
                   struct objstore_call *c);
+/* Reads a whole object into c->bytes. */
 void objstore_get(struct objstore *o, const char *name, struct objstore_call *c);
-/* What lies below the folder `under` ("" or "0001-9f2c/log", without a slash at its end), behind
- * the name `after` (NULL: from the first on), LIMIT_OBJECT_NAMES at most.  With `folders` only the
- * folders directly below it.  A folder that is not there is empty. */
+/* Lists up to LIMIT_OBJECT_NAMES objects below the directory `parent`, recursively. `parent` is ""
+ * or a name such as "0001-9f2c/log", without a trailing slash. Only names greater than `after` are
+ * returned; NULL starts at the beginning. With `dirs_only`, lists the direct subdirectories
+ * instead. A missing directory is empty. */
 void objstore_list(struct objstore *o, const char *parent, const char *after, bool dirs_only,
                    struct objstore_call *c);
-/* A missing one is fine. */
+/* Removes an object. Succeeds if it does not exist. */
 void objstore_remove(struct objstore *o, const char *name, struct objstore_call *c);
 
-/* No on_done comes any more; what was asked may still happen.  Fine when nothing is under way. */
+/* Cancels the call, so that on_done does not run. The operation may still take effect. Does nothing
+ * if the call is not in flight. */
 void objstore_cancel(struct objstore *o, struct objstore_call *c);
-/* Frees the answer; nothing may be under way. */
+/* Frees the result. The call must not be in flight. */
 void objstore_call_deinit(struct objstore_call *c);
 
-/* Of the rule above. */
+/* Returns whether `name` follows the rules above. */
 bool objstore_name_is_valid(const char *name);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/proxy: see the header.
+ * HTTP proxy selection; see proxy.h.
  */
 #include "objstore/proxy.h"
 

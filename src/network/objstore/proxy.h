@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/proxy: selects an HTTP proxy from HTTPS_PROXY, HTTP_PROXY and NO_PROXY.
+ * Selects an HTTP proxy from HTTPS_PROXY, HTTP_PROXY and NO_PROXY.
  *
- * The variables are read as Go's net/http reads them, in upper or lower case.  NO_PROXY is a
+ * The variables are read as Go's net/http reads them, in upper or lower case. NO_PROXY is a
  * comma-separated list of "*", domains (with their subdomains; ".example.com" matches only those),
- * IP addresses and CIDR blocks, each name or address with an optional port.  One difference: a
- * loopback server is reached through a proxy that is itself on loopback.
+ * IP addresses and CIDR blocks. Each name or address may have a port. Unlike in Go, a loopback
+ * server is reached through a proxy that is itself on loopback.
  *
- * Thread      any; no I/O.
- * See         test/unit/objstore/s3_config_test.c
+ * Thread: any; no I/O.
+ * See test/unit/objstore/s3_config_test.c.
  */
 #ifndef OBJSTORE_PROXY_H
 #define OBJSTORE_PROXY_H
@@ -20,10 +20,12 @@ struct objstore_proxy {
     char *authorization; /* value of Proxy-Authorization, a secret; NULL: none */
 };
 
-/* Selects the proxy for the server at `addr` ("host:port").  Returns 0, or ERR_INVALID with the
- * reason appended to *why, which never repeats the variable's value.  *out is always initialized. */
+/* Selects the proxy for the server at `addr` ("host:port"). Returns 0, or ERR_INVALID with the
+ * reason appended to `error`, which never repeats the variable's value. *out is always
+ * initialized. */
 MUST_USE int objstore_proxy_select(const struct objstore_options *o, const char *addr, bool is_tls,
                                    struct objstore_proxy *out, struct buf *error);
+/* Frees the strings and resets *p to a direct connection. */
 void objstore_proxy_deinit(struct objstore_proxy *p);
 
 #endif

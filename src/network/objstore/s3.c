@@ -1,19 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/s3: a store that is a bucket of S3, or of something that speaks like it.
+ * The s3:// store: a bucket on Amazon S3 or a compatible service.
  *
- * Problem     Libraries for it are large, or sign in a way that strict servers refuse; and none
- *             runs in the simulator.  What backups need of S3 is four requests.
- * Design      A call goes to the backup lane first, which reads the credentials and hashes the
- *             body; then it is a signed request (s3_request.c) and its answer (s3_error.c).  It
- *             is asked again by itself only when the server has said what was wrong with the form:
- *             our clock, headers that it does not know, a page of a list without any name of ours.
- * Invariants  I1  A call is on the lane, or waits for credentials, or has a request under way, or
- *                 is being answered.
- *             I2  The store lives as long as one of its calls is on the lane.
- * Thread      main loop; job_run on the lane.
- * Limits      LIMIT_OBJECT_CALLS, those that were given up on the lane too; S3_TRIES requests a
- *             call, pages of lists beside.
+ * Backups need only four requests. Existing libraries are large or produce signatures that strict
+ * servers reject, and none runs in the simulator.
+ *
+ * A call first runs on the backup worker, which reads the credentials and hashes the body. It then
+ * sends a signed request (s3_request.c) and interprets the response (s3_error.c). It is retried
+ * only for clock skew or an unsupported header, up to S3_TRIES attempts. A listing also continues
+ * past pages without valid names. At most LIMIT_OBJECT_CALLS calls run at once, including abandoned
+ * ones on the worker.
+ *
+ * Invariants:
+ * - I1: a call is on the worker, waiting for credentials, waiting for a response, or being
+ *   completed.
+ * - I2: the store stays allocated while one of its calls is on the worker.
+ *
+ * Thread: main; job_run on the backup worker.
  */
 #include "objstore/s3.h"
 
@@ -42,7 +45,7 @@ static void store_maybe_free(struct s3_store *s)
     mem_free(s);
 }
 
-/* ---- the end of a call ---- */
+/* ---- completion ---- */
 
 static void call_free(struct s3_call *call)
 {
@@ -59,7 +62,7 @@ static void call_free(struct s3_call *call)
     mem_free(call);
 }
 
-/* Not on the lane. */
+/* Completes a call that is not on the worker. */
 static void call_end(struct s3_call *call)
 {
     struct objstore_call *c = objstore_pending_detach(&call->pending);
@@ -68,7 +71,8 @@ static void call_end(struct s3_call *call)
     c->on_done(c);
 }
 
-/* The call is the caller's again; what is on the lane ends in job_done. */
+/* Detaches and returns the caller's struct. A call that is on the worker is freed later, in
+ * job_done. */
 static struct objstore_call *call_abandon(struct objstore_pending *p)
 {
     struct s3_call *call = container_of(p, struct s3_call, pending);
@@ -91,7 +95,7 @@ static void on_timeout(struct objstore_pending *p)
     c->on_done(c);
 }
 
-/* ---- the request ---- */
+/* ---- request ---- */
 
 static void on_response(struct objstore_http_request *req, int err);
 
@@ -111,7 +115,8 @@ static void call_send(struct s3_call *call)
     }
 }
 
-/* True: there is a reason to ask once more, in another form. */
+/* Adjusts the clock skew or the PUT mode after an error response. Returns true if the request
+ * should be retried. */
 static bool call_prepare_retry(struct s3_call *call, const struct s3_error *e)
 {
     struct s3_store *s = call->store;
@@ -134,7 +139,7 @@ static bool call_prepare_retry(struct s3_call *call, const struct s3_error *e)
     return true;
 }
 
-/* A PUT has succeeded in this form.  A weaker one is used for S3_PUT_FALLBACK_MS, and never silently. */
+/* Remembers the mode of a successful PUT. A downgrade is logged and lasts S3_PUT_FALLBACK_MS. */
 static void put_mode_adopt(struct s3_store *s, const struct s3_call *call)
 {
     if (call->put_mode > s->put_mode) {
@@ -151,9 +156,9 @@ static void put_mode_adopt(struct s3_store *s, const struct s3_call *call)
     s->base.lacks_conditional_put = call->put_mode == S3_PUT_MODE_NO_CONDITION;
 }
 
-/* ---- the answer ---- */
+/* ---- response ---- */
 
-/* False: this page had no name of ours, the next one is asked for. */
+/* Returns false if the page had no valid names and the next one must be requested. */
 static bool process_list_page(struct s3_call *call)
 {
     struct slice xml = call->http.response == NULL ? SLICE_NULL : rcbuf_slice(call->http.response);
@@ -204,7 +209,7 @@ static void on_response(struct objstore_http_request *req, int err)
     call_end(call);
 }
 
-/* ---- the lane ---- */
+/* ---- worker job ---- */
 
 static void job_run(struct env_job *job)
 {
@@ -255,7 +260,7 @@ static void job_done(struct env_job *job)
     }
 }
 
-/* ---- the table ---- */
+/* ---- operations ---- */
 
 static struct s3_call *call_create(struct objstore *o, enum s3_op op, const char *name)
 {
@@ -327,9 +332,9 @@ static void s3_close(struct objstore *o)
 
 static const struct objstore_ops s3_ops = {s3_put, s3_get, s3_list, s3_remove, s3_cancel, s3_close};
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
-/* For the bucket, or for who gives out credentials. */
+/* Creates the TLS context if the bucket or the credential provider needs one. */
 static int tls_open(struct s3_store *s, const char *ca_file, struct buf *error)
 {
     struct s3_credential_provider *provider = s3_credential_chain_provider(s->credential_chain);
@@ -350,7 +355,8 @@ static int tls_open(struct s3_store *s, const char *ca_file, struct buf *error)
     return 0;
 }
 
-/* A wrong URL is an error.  A wrong default from the environment is a problem of the store. */
+/* An invalid URL is returned as an error. An invalid default from the environment is only recorded
+ * in config->error. */
 static int endpoint_resolve(const char *url, struct s3_config *config, struct s3_endpoint *out,
                             struct buf *error)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/s3: what the files of the S3 store share; private to them.
+ * Structures and functions shared by the files of the S3 store.
  */
 #ifndef OBJSTORE_S3_H
 #define OBJSTORE_S3_H
@@ -15,11 +15,12 @@
 
 enum { S3_TRIES = 5, S3_HEADERS_MAX = 8, S3_PUT_FALLBACK_MS = 3600000 };
 
-/* Which optional headers a PUT has.  Some servers answer them with 501. */
+/* Which optional headers a PUT carries. Some servers reject them with 501. */
 enum s3_put_mode {
     S3_PUT_MODE_FULL,
-    S3_PUT_MODE_NO_CHECKSUM,  /* the signed x-amz-content-sha256 still protects the body */
-    S3_PUT_MODE_NO_CONDITION, /* nor If-None-Match; a GET checks first that the name is free */
+    S3_PUT_MODE_NO_CHECKSUM, /* the signed x-amz-content-sha256 still protects the body */
+    /* also without If-None-Match; a GET first checks that the name is free */
+    S3_PUT_MODE_NO_CONDITION,
 };
 
 struct s3_store {
@@ -30,20 +31,20 @@ struct s3_store {
     struct tls_context *tls;
     struct net_tls_profile tls_profile;
     struct objstore_http *http;
-    size_t jobs;                /* calls on the lane */
-    size_t calls;               /* all that are not freed */
-    int64_t skew_s;             /* the server's clock against ours, if that mattered once */
-    enum s3_put_mode put_mode;  /* that last worked */
-    uint64_t put_mode_until_ms; /* then the full form is tried again */
+    size_t jobs;                /* calls on the backup worker */
+    size_t calls;               /* allocated calls, including abandoned ones */
+    int64_t skew_s;             /* server clock minus ours; set after a skew error */
+    enum s3_put_mode put_mode;  /* the mode that last succeeded */
+    uint64_t put_mode_until_ms; /* after this, the full mode is tried again */
     struct objstore_proxy proxy;
-    struct buf config_error; /* of the settings (s3_config.h): every call fails with it */
-    struct buf route;        /* for messages: the address, and the proxy's */
+    struct buf config_error; /* if not empty, every call fails with it (s3_config.h) */
+    struct buf route;        /* for messages: the server's address and any proxy */
     bool is_closed;
 };
 
 enum s3_op { S3_PUT, S3_GET, S3_LIST, S3_REMOVE };
 
-/* What a request is made of, while it is under way. */
+/* Buffers that back the HTTP request while it is in flight. */
 struct s3_request {
     struct buf path;
     struct buf query;
@@ -60,31 +61,34 @@ struct s3_call {
     struct objstore_pending pending;
     struct s3_store *store;
     enum s3_op op;
-    char name[LIMIT_OBJECT_NAME_BYTES + 1]; /* list: the folder */
+    char name[LIMIT_OBJECT_NAME_BYTES + 1]; /* list: the directory */
     char after[LIMIT_OBJECT_NAME_BYTES + 2];
     struct rcbuf *body;
     bool is_on_worker;
     uint8_t body_hash[SHA256_BYTES];
     struct s3_credentials credentials;
-    struct buf identity_token; /* for who gives credentials */
+    struct buf identity_token; /* for the credential provider */
     struct s3_credential_waiter waiter;
     unsigned tries;
     enum s3_put_mode put_mode;
-    bool was_unsupported; /* a 501 was seen */
-    bool
-        is_checking_existence; /* S3_PUT_MODE_NO_CONDITION: the request is the GET before the PUT */
+    bool was_unsupported;       /* a 501 was seen */
+    bool is_checking_existence; /* the current request is the GET before an unconditional PUT */
     struct s3_list_page page;
     struct s3_request request;
     struct objstore_http_request http;
     struct objstore_call result;
 };
 
-/* ---- s3_request.c: fills k->ask, signed ---- */
+/* ---- s3_request.c ---- */
+/* Builds call->http and signs it for the Unix time `now_s`. */
 void s3_request_build(struct s3_call *call, int64_t now_s);
+/* Frees the request's buffers. */
 void s3_request_deinit(struct s3_request *r);
 
-/* ---- s3_error.c: fills k->answer with an error ---- */
+/* ---- s3_error.c ---- */
+/* Sets call->result for a request that got no complete response. */
 void s3_fail_unreachable(struct s3_call *call, int err);
+/* Sets call->result for an error response. Removing a missing object is not an error. */
 void s3_fail_rejected(struct s3_call *call, const struct s3_error *e);
 
 #endif

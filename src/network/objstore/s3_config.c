@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/s3_config: see the header.
+ * AWS settings from the environment and from profiles; see s3_config.h.
  */
 #include "objstore/s3_config.h"
 
@@ -43,7 +43,7 @@ struct slice s3_config_value(struct slice text, const char *section, const char 
     return found;
 }
 
-/* ---- the two files ---- */
+/* ---- config and credentials files ---- */
 
 struct aws_file {
     struct buf path;
@@ -59,7 +59,7 @@ struct loader {
     struct s3_config *out;
 };
 
-/* A service often cannot read its home directory, so a file at the default path may be unreadable. */
+/* Ignores errors at the default path, because a service often cannot read its home directory. */
 static int file_load(const struct loader *l, struct aws_file *f, const char *variable,
                      const char *name)
 {
@@ -172,7 +172,8 @@ static bool has_profile(struct aws_file *f)
     return has;
 }
 
-/* Only if neither --backup-credentials-file nor AWS_ACCESS_KEY_ID provides them. */
+/* Selects the credential source if neither --backup-credentials-file nor AWS_ACCESS_KEY_ID is
+ * set. */
 static void credentials_find(struct loader *l)
 {
     struct s3_config *c = l->out;
@@ -206,7 +207,7 @@ void s3_config_load(const struct objstore_options *o, struct s3_config *out)
     buf_printf(&l.config.section, strcmp(l.profile, "default") == 0 ? "%s" : "profile %s",
                l.profile);
     buf_append_cstr(&l.credentials.section, l.profile);
-    /* s3_credential_chain reports an unreadable credentials file. */
+    /* The credential chain reports an unreadable credentials file. */
     (void)file_load(&l, &l.credentials, "AWS_SHARED_CREDENTIALS_FILE", "credentials");
     if (file_load(&l, &l.config, "AWS_CONFIG_FILE", "config") != 0) {
         buf_printf(&out->error, "cannot read AWS_CONFIG_FILE %s: %s", buf_cstr(&l.config.path),

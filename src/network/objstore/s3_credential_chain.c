@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Credential source selection; see s3_credential_chain.h.
+ */
 #include "objstore/s3_credential_chain.h"
 
 #include "objstore/internal.h"
@@ -10,8 +13,8 @@ struct s3_credential_chain {
     char *url;
     char *file; /* NULL: none */
     char *profile;
-    struct s3_credentials from_env;          /* out of variables; used without a file */
-    struct s3_credential_provider *provider; /* used without either; may be NULL */
+    struct s3_credentials from_env;          /* used if there is no file */
+    struct s3_credential_provider *provider; /* used if there is neither; may be NULL */
 };
 
 static char *copy(const char *text)

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/s3_credential_chain: where the credentials of a store come from, and which are good now.
+ * Selects the source of an S3 store's credentials.
  *
- * Design      The first of these that is there: the file that was named; AWS_ACCESS_KEY_ID and its
- *             like; the profile (s3_config.h); what the machine gives out (s3_credential_provider.h).  A file
- *             is read again for each request, so that whoever renews it need not tell anybody.
- * Thread      main loop; read: the backup lane.
- * Failure     ERR_ACCESS, with a text that names the file and never what is in it.
+ * The first available source is used: the configured credentials file, AWS_ACCESS_KEY_ID and
+ * related variables, the AWS profile (s3_config.h), or temporary credentials
+ * (s3_credential_provider.h). A file is reread for each request, so rotating it needs no restart.
+ *
+ * Thread: main, except for s3_credential_chain_read.
  */
 #ifndef OBJSTORE_S3_CREDENTIAL_CHAIN_H
 #define OBJSTORE_S3_CREDENTIAL_CHAIN_H
@@ -16,13 +16,18 @@
 
 struct s3_credential_chain;
 
+/* Selects the source. `url` is copied for messages, and `region` selects the STS endpoint. */
 struct s3_credential_chain *s3_credential_chain_create(const struct objstore_options *o,
                                                        struct s3_config *config, const char *url,
                                                        const char *region);
+/* Frees the chain and its provider. */
 void s3_credential_chain_destroy(struct s3_credential_chain *chain);
-/* NULL: read gives the credentials themselves; else what it puts into proof goes to this one. */
+/* Returns the provider of temporary credentials, or NULL if none is used. */
 struct s3_credential_provider *
 s3_credential_chain_provider(const struct s3_credential_chain *chain);
+/* Reads static credentials into *out. With a provider, instead reads its token file, if any, into
+ * `identity_token`. Returns 0, or ERR_ACCESS with a message in `result` that never includes file
+ * contents. Blocks, so it runs on the backup worker. */
 MUST_USE int s3_credential_chain_read(const struct s3_credential_chain *chain,
                                       struct s3_credentials *out, struct buf *identity_token,
                                       struct objstore_call *result);

@@ -1,4 +1,10 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Temporary credentials from STS, a container endpoint or IMDS.
+ *
+ * IMDS takes three requests: a session token, the role name, and the credentials. The other sources
+ * take one. At most one refresh runs at a time, and all waiters receive its result.
+ */
 #include "objstore/s3_credential_provider.h"
 
 #include <stdio.h>
@@ -15,7 +21,7 @@
 #define CONTAINER_URL "http://169.254.170.2"
 
 enum kind { KIND_IMDS, KIND_CONTAINER, KIND_WEB_IDENTITY };
-enum step { STEP_TOKEN, STEP_ROLE, STEP_CREDENTIALS }; /* the first two: KIND_IMDS */
+enum step { STEP_TOKEN, STEP_ROLE, STEP_CREDENTIALS }; /* the first two are only for IMDS */
 enum { RESPONSE_BYTES_MAX = 64 << 10, HEADERS_MAX = 2 };
 
 struct s3_credential_provider {
@@ -26,15 +32,15 @@ struct s3_credential_provider {
     bool is_tls;
     char *path;       /* KIND_CONTAINER */
     char *token_file; /* NULL: none */
-    char *env_token;  /* out of a variable; NULL: none */
+    char *env_token;  /* identity token from the environment; NULL: none */
     char *role;       /* KIND_WEB_IDENTITY */
     char *session;
-    struct objstore_proxy proxy; /* KIND_WEB_IDENTITY; the other addresses are link-local */
+    struct objstore_proxy proxy; /* only for STS; the other addresses are link-local */
     bool allows_imds_v1;
     struct objstore_http *http;
     struct s3_credentials credentials;
     struct list waiters;
-    /* A question under way. */
+    /* State of the running refresh. */
     enum step step;
     bool is_refreshing;
     struct env_timer timer;
@@ -42,17 +48,18 @@ struct s3_credential_provider {
     struct h1_header headers[HEADERS_MAX];
     struct buf target;
     struct buf body;
-    struct buf token; /* of IMDSv2; or the proof */
+    struct buf token; /* the IMDSv2 session token or the identity token */
 };
 
-/* ---- who gives ---- */
+/* ---- source selection ---- */
 
 static char *copy(const char *text)
 {
     return text == NULL ? NULL : mem_strdup(text);
 }
 
-/* url: "http://host:port/path"; the path is kept where it means something. */
+/* Sets the address and path from "http://host:port/path". Only the container source uses the
+ * path. */
 static bool set_url(struct s3_credential_provider *p, const char *url)
 {
     const char *host = strstr(url, "://"), *slash = host == NULL ? NULL : strchr(host + 3, '/');
@@ -119,7 +126,7 @@ static bool configure(struct s3_credential_provider *p, const struct objstore_op
            set_url(p, imds == NULL ? IMDS_URL : imds);
 }
 
-/* ---- the end of a question ---- */
+/* ---- completion ---- */
 
 static bool is_valid_for(const struct s3_credential_provider *p, int64_t seconds)
 {
@@ -128,7 +135,8 @@ static bool is_valid_for(const struct s3_credential_provider *p, int64_t seconds
            (p->credentials.expiry_s == 0 || p->credentials.expiry_s - now_s > seconds);
 }
 
-/* why NULL: there are new ones.  Old ones that are still good do as well. */
+/* Ends the refresh. `error` is NULL on success. After a failure, waiters still get the old
+ * credentials if they have not expired. */
 static void notify_waiters(struct s3_credential_provider *p, const char *error)
 {
     struct list waiters;
@@ -148,7 +156,7 @@ static void notify_waiters(struct s3_credential_provider *p, const char *error)
 static void start_step(struct s3_credential_provider *p, enum step step, const char *path,
                        struct slice suffix);
 
-/* Continues with the token in g->token; without one, that is IMDSv1. */
+/* Requests the role name with the session token in p->token. Without a token this is IMDSv1. */
 static void request_role(struct s3_credential_provider *p)
 {
     p->env->exec->ops->timer_start(p->env->exec, &p->timer,
@@ -170,7 +178,7 @@ static void on_timeout(struct env_timer *t)
     notify_waiters(p, error);
 }
 
-/* ---- questions ---- */
+/* ---- requests ---- */
 
 static void on_end(struct objstore_http_request *req, int err);
 
@@ -221,7 +229,8 @@ static void start_step(struct s3_credential_provider *p, enum step step, const c
     }
 }
 
-/* A name or token goes into the next request: one line, of plain characters. */
+/* Role names and tokens are inserted into the next request, so they must be printable ASCII without
+ * spaces. */
 static bool is_printable(struct slice s)
 {
     for (size_t i = 0; i < s.len; i++) {
@@ -313,7 +322,7 @@ void s3_credential_provider_invalidate(struct s3_credential_provider *p)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct s3_credential_provider *s3_credential_provider_create(const struct objstore_options *o,
                                                              struct s3_config *config,

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Parsers for AWS credentials; see s3_credentials.h.
+ */
 #include "objstore/s3_credentials.h"
 
 #include <openssl/crypto.h>
@@ -34,7 +37,7 @@ void s3_credentials_copy(struct s3_credentials *to, const struct s3_credentials 
     to->expiry_s = from->expiry_s;
 }
 
-/* They go into headers. */
+/* Credentials are used in HTTP headers, so they must be printable ASCII without spaces. */
 static bool is_printable(const struct buf *b)
 {
     for (size_t i = 0; i < b->len; i++) {
@@ -103,9 +106,9 @@ int s3_credentials_parse_ini(struct slice text, const char *profile, struct s3_c
     return validate_and_move(&found, out);
 }
 
-/* ---- what machines and STS give ---- */
+/* ---- IMDS, container and STS responses ---- */
 
-/* "2026-12-20T12:00:00Z"; 0: something else, so that it is never taken for old. */
+/* Parses "2026-12-20T12:00:00Z". Returns 0, meaning no expiry, for any other format. */
 static int64_t time_parse(struct slice text)
 {
     char copy[32];

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/s3_credentials: credentials of AWS out of the forms in which they come.
+ * AWS credentials and their parsers for INI, JSON and XML.
  *
- * Ownership   The struct owns its texts; deinit wipes them.  No text of an error repeats one.
- * Thread      any; pure.
+ * The struct owns its buffers, and a zeroed struct is empty. The parsers replace *out on success.
+ * They return ERR_NOT_FOUND if a key is missing or a value is not printable ASCII.
+ *
+ * Thread: any; the functions are pure.
  */
 #ifndef OBJSTORE_S3_CREDENTIALS_H
 #define OBJSTORE_S3_CREDENTIALS_H
@@ -12,22 +14,25 @@
 #include "base/err.h"
 
 struct s3_credentials {
-    struct buf access_key_id; /* the key's id */
+    struct buf access_key_id;
     struct buf secret_key;
     struct buf session_token; /* empty: none */
-    int64_t expiry_s;         /* since the epoch; 0: for good */
+    int64_t expiry_s;         /* Unix seconds; 0: never */
 };
 
+/* Wipes and frees the credentials. */
 void s3_credentials_deinit(struct s3_credentials *s);
-void s3_buf_wipe(struct buf *b); /* any text with secrets; frees it */
+/* Wipes and frees a buffer that holds secrets. */
+void s3_buf_wipe(struct buf *b);
+/* Replaces *to with a copy of *from. */
 void s3_credentials_copy(struct s3_credentials *to, const struct s3_credentials *from);
 
-/* The section [profile] of a file as the AWS tools have it in ~/.aws/credentials.  ERR_NOT_FOUND:
- * it has none, or one without both keys. */
+/* Parses the section [profile] of a file in the format of ~/.aws/credentials. */
 MUST_USE int s3_credentials_parse_ini(struct slice text, const char *profile,
                                       struct s3_credentials *out);
-/* What machines and containers answer, and what STS does. */
+/* Parses a response from IMDS or a container endpoint. Also returns JSON syntax errors. */
 MUST_USE int s3_credentials_parse_json(struct slice text, struct s3_credentials *out);
+/* Parses a response from STS. */
 MUST_USE int s3_credentials_parse_xml(struct slice text, struct s3_credentials *out);
 
 #endif

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Parser for s3:// URLs; see s3_endpoint.h.
+ */
 #include "objstore/s3_endpoint.h"
 
 #include "objstore/objstore.h"
@@ -18,7 +21,7 @@ static bool has_only(struct slice s, const char *extra)
     return true;
 }
 
-/* The part before the first c, which is taken off with it. */
+/* Returns the part of *s before the first `c`, and advances *s past that character. */
 static struct slice cut(struct slice *s, char c)
 {
     const uint8_t *at = s->len == 0 ? NULL : memchr(s->data, c, s->len);
@@ -46,7 +49,7 @@ bool s3_endpoint_parse(struct slice url, bool *out_is_tls, struct slice *out_hos
         return false;
     }
     struct slice rest = host;
-    if (host.data[0] == '[') { /* the colons of an IPv6 address name no port */
+    if (host.data[0] == '[') { /* skip the colons of an IPv6 address */
         (void)cut(&rest, ']');
     }
     bool has_port = rest.len > 0 && memchr(rest.data, ':', rest.len) != NULL;
@@ -63,7 +66,7 @@ bool s3_endpoint_parse(struct slice url, bool *out_is_tls, struct slice *out_hos
     return true;
 }
 
-/* ---- the URL ---- */
+/* ---- URL ---- */
 
 struct parameters {
     struct slice region;
@@ -102,7 +105,8 @@ static int reject(struct s3_endpoint *p, struct buf *error, const char *text)
     return ERR_INVALID;
 }
 
-/* Amazon's own names; a bucket with a dot has no certificate of the form *.s3... */
+/* Builds the AWS host name. A bucket name with a dot needs path style, because the wildcard
+ * certificate does not cover it. */
 static void amazon_fill(struct s3_endpoint *p)
 {
     struct buf host = BUF_INIT, addr = BUF_INIT, path = BUF_INIT;

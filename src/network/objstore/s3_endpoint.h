@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/s3_endpoint: where the bucket of an s3:// URL is.
+ * Resolves an s3:// URL to the host, path and options of its bucket.
  *
- *     s3://bucket/prefix?region=eu-central-1                     Amazon
- *     s3://bucket/prefix?endpoint=https://minio.example:9000     others: the bucket is in the path
- *     ...&style=virtual                                          others: it is in the host's name
- *     ...&sse=aws:kms&sse-kms-key-id=alias/backups               server-side encryption; or AES256
+ *     s3://bucket/prefix?region=eu-central-1                   AWS
+ *     s3://bucket/prefix?endpoint=https://minio.example:9000   other service, path style
+ *     ...&style=virtual                                        virtual-hosted style
+ *     ...&sse=aws:kms&sse-kms-key-id=alias/backups             server-side encryption
  *
- * Thread      any; pure.
+ * `sse` may also be AES256 or aws:kms:dsse.
+ *
+ * Thread: any; the functions are pure.
  */
 #ifndef OBJSTORE_S3_ENDPOINT_H
 #define OBJSTORE_S3_ENDPOINT_H
@@ -16,33 +18,35 @@
 #include "base/err.h"
 
 struct s3_endpoint {
-    char *url; /* for texts: without parameters */
+    char *url; /* for messages; without parameters */
     char *bucket;
-    char *prefix; /* what stands before our names: "" or "prefix/" */
+    char *prefix; /* prepended to object names: "" or "prefix/" */
     char *region;
-    char *host;       /* of the header: without the port that the scheme has anyway */
-    char *addr;       /* host:port, to be dialled */
-    char *path;       /* what stands before root in a request's target: "/" or "/bucket/" */
+    char *host;       /* Host header, without a default port */
+    char *addr;       /* "host:port" to connect to */
+    char *path;       /* precedes the prefix in a request path: "/" or "/bucket/" */
     char *sse;        /* x-amz-server-side-encryption; "": none */
     char *sse_key_id; /* "": the bucket's default key */
-    char *location;   /* the URL with all parameters that are in effect */
+    char *location;   /* the URL with all effective parameters */
     bool is_tls;
 };
 
-/* For parameters that the URL does not have; each may be NULL. */
+/* Defaults for parameters that the URL omits. Each may be NULL. */
 struct s3_endpoint_defaults {
     const char *region; /* NULL: us-east-1 */
     const char *endpoint;
     const char *style;
 };
 
-/* ERR_INVALID: *why has a text that repeats
- * nothing which might be a secret. */
+/* Parses `url`, which starts with "s3://", into *out, which owns its strings. Returns 0, or
+ * ERR_INVALID with a message appended to `error` that repeats no possible secret. */
 MUST_USE int s3_endpoint_resolve(const char *url, const struct s3_endpoint_defaults *defaults,
                                  struct s3_endpoint *out, struct buf *error);
+/* Frees the strings. */
 void s3_endpoint_deinit(struct s3_endpoint *p);
 
-/* "https://host:port" into its parts, *out_host without a default port; false: it is something else. */
+/* Parses "http[s]://host[:port]", or returns false. *out_host points into `url` and omits a default
+ * port. The caller frees *out_addr ("host:port"). */
 bool s3_endpoint_parse(struct slice url, bool *out_is_tls, struct slice *out_host, char **out_addr);
 
 #endif

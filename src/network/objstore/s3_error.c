@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/s3_error: what a store has refused, in words that say what to do.
+ * Maps S3 failures to objstore error codes and to messages with advice.
  */
 #include "objstore/s3.h"
 
@@ -11,7 +11,7 @@ struct error_rule {
     const char *advice;
 };
 
-/* The first that fits. */
+/* The first matching rule applies. */
 static const struct error_rule error_rules[] = {
     {0, "NoSuchBucket", ERR_NET, "make the bucket, or correct its name"},
     {0, "NoSuchKey", ERR_NOT_FOUND, "it was never there, or somebody has removed it"},
@@ -21,7 +21,7 @@ static const struct error_rule error_rules[] = {
     {0, "ExpiredToken", ERR_ACCESS, "renew the credentials"},
     {0, "InvalidToken", ERR_ACCESS, "renew the credentials"},
     {0, "RequestTimeTooSkewed", ERR_ACCESS, "set the clock of this machine"},
-    {0, "AccessDenied", ERR_ACCESS, NULL}, /* rights[] */
+    {0, "AccessDenied", ERR_ACCESS, NULL}, /* uses permission_advice */
     {0, "QuotaExceeded", ERR_NO_SPACE, "make room there, or keep backups for a shorter time"},
     {0, "XMinioStorageFull", ERR_NO_SPACE, "make room there, or keep backups for a shorter time"},
     {507, NULL, ERR_NO_SPACE, "make room there, or keep backups for a shorter time"},
@@ -94,7 +94,7 @@ void s3_fail_rejected(struct s3_call *call, const struct s3_error *e)
         r++;
     }
     if (call->op == S3_REMOVE && r->err == ERR_NOT_FOUND) {
-        return; /* that was the wish */
+        return; /* removing a missing object succeeds */
     }
     (void)objstore_result_fail(
         &call->result, r->err, "%s: cannot %s %s: %d%s%s%s%s; %s", s->base.url, op_name(call),

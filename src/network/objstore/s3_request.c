@@ -1,9 +1,12 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Builds and signs the HTTP request for an S3 call.
+ */
 #include "objstore/s3.h"
 
 #include "base/base64.h"
 
-/* Names are in the order that the signature wants. */
+/* Parameters are added in sorted order, as SigV4 requires. */
 static void list_query(const struct s3_call *call, struct buf *out)
 {
     struct buf prefix = BUF_INIT, after = BUF_INIT;
@@ -18,7 +21,7 @@ static void list_query(const struct s3_call *call, struct buf *out)
     sigv4_query_add(out, "prefix", buf_slice(&prefix));
     if (call->after[0] != '\0') {
         buf_printf(&after, "%s%s", call->page.prefix, call->after);
-        if (call->page.dirs_only) { /* behind all that is in the folder: '0' follows on '/' */
+        if (call->page.dirs_only) { /* skip the directory's contents: '0' follows '/' in ASCII */
             after.data[after.len - 1] = '0';
         }
         sigv4_query_add(out, "start-after", buf_slice(&after));
@@ -35,7 +38,7 @@ static void header_add(struct s3_call *call, const char *name, struct slice valu
     }
 }
 
-/* Sorted by name, as the signature wants them. */
+/* Headers are added in sorted order, as SigV4 requires. */
 static void headers_fill(struct s3_call *call)
 {
     struct s3_request *r = &call->request;
@@ -73,7 +76,8 @@ void s3_request_build(struct s3_call *call, int64_t now_s)
     sha256_hex(call->is_checking_existence ? empty_hash : call->body_hash, r->body_hash);
     buf_printf(&r->path, "%s", p->path);
     if (call->op == S3_LIST) {
-        r->path.len -= r->path.len > 1 ? 1 : 0; /* "/bucket", as everybody asks */
+        /* "/bucket" without a slash, as other clients send it */
+        r->path.len -= r->path.len > 1 ? 1 : 0;
         list_query(call, &r->query);
     } else {
         buf_printf(&r->path, "%s%s", p->prefix, call->name);
@@ -90,7 +94,7 @@ void s3_request_build(struct s3_call *call, int64_t now_s)
         .body_hash = r->body_hash,
     };
     sigv4_sign(&key, r->time, &to_sign, &r->authorization);
-    /* The client writes the host by itself: its place is free. */
+    /* The HTTP client adds Host itself, so reuse that slot. */
     r->headers[0] = (struct h1_header){SLICE_LIT("authorization"), buf_slice(&r->authorization)};
     buf_printf(&r->target, "%s%s%s", buf_cstr(&r->path), r->query.len == 0 ? "" : "?",
                buf_cstr(&r->query));

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Scanner for S3's XML responses; see s3_xml.h.
+ */
 #include "objstore/s3_xml.h"
 
 #include <stdio.h>
@@ -6,9 +9,9 @@
 #include "base/gocompat.h"
 #include "objstore/internal.h"
 
-/* "<tag attributes>text": one after the other, whatever stands in whatever. */
+/* A tag and the text after it. Attributes and nesting are ignored. */
 struct element {
-    struct slice tag; /* "/Contents" for an end */
+    struct slice tag; /* "/Contents" for a closing tag */
     struct slice text;
 };
 
@@ -44,7 +47,7 @@ struct slice s3_xml_element(struct slice xml, const char *name)
     return SLICE_NULL;
 }
 
-/* ---- a page of a list ---- */
+/* ---- listings ---- */
 
 struct entry {
     struct slice name;
@@ -64,7 +67,7 @@ static void entry_add(const struct s3_list_page *page, const struct entry *e,
         return;
     }
     memcpy(name, s.data, s.len);
-    /* A folder is a name with a slash behind it. */
+    /* A directory name must end with a slash. */
     size_t len = page->dirs_only && name[s.len - 1] == '/' ? s.len - 1 : s.len;
     name[len] = '\0';
     if (!objstore_name_is_valid(name) || (page->dirs_only && len == s.len)) {
@@ -84,7 +87,8 @@ int s3_xml_parse_list(struct slice xml, struct s3_list_page *page, struct objsto
     struct entry entry = {SLICE_NULL, 0};
     uint64_t size;
     bool is_list = false, is_in_entry = false;
-    /* Files are Contents with a Key, folders CommonPrefixes with a Prefix. */
+    /* Objects are Contents elements with a Key. Directories are CommonPrefixes elements with a
+     * Prefix. */
     const char *entry_tag = page->dirs_only ? "CommonPrefixes" : "Contents";
     const char *end = page->dirs_only ? "/CommonPrefixes" : "/Contents";
     const char *name = page->dirs_only ? "Prefix" : "Key";
@@ -112,9 +116,10 @@ int s3_xml_parse_list(struct slice xml, struct s3_list_page *page, struct objsto
     return is_list ? 0 : ERR_MALFORMED;
 }
 
-/* ---- an error ---- */
+/* ---- errors ---- */
 
-/* For a part of a sentence: what is not plain text becomes a blank, and a full stop goes. */
+/* Copies text for use inside a message. Replaces unprintable bytes with spaces and drops a final
+ * period. */
 static void text_copy(char *out, size_t size, struct slice text)
 {
     size_t len = text.len < size - 1 ? text.len : size - 1;
@@ -129,7 +134,7 @@ void s3_xml_parse_error(struct slice xml, struct s3_error *out)
 {
     text_copy(out->code, sizeof(out->code), s3_xml_element(xml, "Code"));
     struct slice message = s3_xml_element(xml, "Message");
-    /* Proxies answer in HTML. */
+    /* Proxies respond in HTML. */
     text_copy(out->message, sizeof(out->message),
               message.len > 0 ? message : s3_xml_element(xml, "title"));
 }

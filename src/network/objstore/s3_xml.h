@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/s3_xml: what S3 says in XML: a page of a list, and why it has refused something.
+ * Parses S3's XML responses: listing pages and errors.
  *
- * Design      A scanner for the few elements that are wanted, no XML library: a name that needs
- *             more (escapes, other alphabets) is not one of ours and is skipped.
- * Thread      any; pure.
- * See         test/fuzz/s3_xml_fuzz.c
+ * This is a scanner for a few elements, not an XML parser. A key that needs escapes or non-ASCII
+ * characters is not a valid object name and is skipped.
+ *
+ * Thread: any; the functions are pure.
+ * See test/fuzz/s3_xml_fuzz.c.
  */
 #ifndef OBJSTORE_S3_XML_H
 #define OBJSTORE_S3_XML_H
@@ -13,24 +14,27 @@
 #include "objstore/objstore.h"
 
 struct s3_list_page {
-    const char *prefix; /* what stands before our names in the bucket: "" or "prefix/" */
-    const char *after;  /* names up to this one are skipped */
+    const char *prefix; /* stripped from keys: "" or "prefix/" */
+    const char *after;  /* names up to and including this one are skipped */
     bool dirs_only;
-    bool is_truncated; /* there is a next page: ask with `token` */
+    bool is_truncated; /* another page follows; request it with `token` */
     struct buf token;
 };
 
-/* Appends names to the answer of a call, ascending.  ERR_MALFORMED: no list at all. */
+/* Appends the entries of a ListObjectsV2 response to `result` in ascending order, and updates
+ * is_truncated and token. Returns ERR_MALFORMED if it is not a listing. */
 MUST_USE int s3_xml_parse_list(struct slice xml, struct s3_list_page *page,
                                struct objstore_call *result);
 
 struct s3_error {
-    char code[64]; /* "NoSuchKey"; "" when the answer says nothing that can be read */
+    char code[64]; /* such as "NoSuchKey"; "" if the response has none */
     char message[256];
 };
 
+/* Extracts the code and message of an error response as printable ASCII. For HTML, the message is
+ * the title. */
 void s3_xml_parse_error(struct slice xml, struct s3_error *out);
-/* The text of the first element of this name; empty without one. */
+/* Returns the text of the first element called `name`, or an empty slice. It points into `xml`. */
 struct slice s3_xml_element(struct slice xml, const char *name);
 
 #endif

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * AWS Signature Version 4; see sigv4.h.
+ */
 #include "objstore/sigv4.h"
 
 #include <openssl/evp.h>
@@ -60,7 +63,7 @@ static void signed_names(const struct sigv4_request *r, struct buf *out)
     }
 }
 
-/* What the signature is about, in the form that both ends make of it. */
+/* Hashes the canonical request, which the server reconstructs to verify the signature. */
 static void canonical_request_hash(const struct sigv4_request *r, char out[SHA256_HEX_BYTES])
 {
     struct buf text = BUF_INIT;
@@ -81,7 +84,7 @@ static void canonical_request_hash(const struct sigv4_request *r, char out[SHA25
     buf_deinit(&text);
 }
 
-/* The secret never signs itself: each step narrows what the key is good for. */
+/* Derives the signing key. Each HMAC narrows its scope: to the date, the region and the service. */
 static void derive_signing_key(const struct sigv4_key *key, const char *time,
                                uint8_t out[SHA256_BYTES])
 {

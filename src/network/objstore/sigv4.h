@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/sigv4: the signature of AWS (version 4) of one HTTP request.
+ * AWS Signature Version 4 for HTTP requests.
  *
- * Thread      any; pure.
- * See         "Signature Calculations for the Authorization Header" in Amazon's S3 reference,
- *             whose examples are test/unit/objstore/sigv4_test.c.
+ * Thread: any; the functions are pure.
+ * See "Signature Calculations for the Authorization Header" in the Amazon S3 API reference.
+ * test/unit/objstore/sigv4_test.c runs its examples.
  */
 #ifndef OBJSTORE_SIGV4_H
 #define OBJSTORE_SIGV4_H
@@ -15,7 +15,7 @@
 enum { SIGV4_TIME_BYTES = 17, SHA256_HEX_BYTES = 2 * SHA256_BYTES + 1 };
 
 struct sigv4_key {
-    const char *access_key_id; /* goes over the wire */
+    const char *access_key_id; /* not secret; sent in the request */
     const char *secret;
     const char *region;
     const char *service;
@@ -23,24 +23,27 @@ struct sigv4_key {
 
 struct sigv4_request {
     const char *method;
-    const char *path;                /* escaped as it is sent */
-    const char *query;               /* escaped as it is sent, sorted; "" without */
-    const struct h1_header *headers; /* to be signed: names in small letters, sorted; host among
-                                      * them, x-amz-date with the time below */
+    const char *path;  /* escaped, exactly as sent */
+    const char *query; /* escaped and sorted, exactly as sent; "": none */
+    /* The headers to sign, sorted by lower-case name. They must include host and x-amz-date. */
+    const struct h1_header *headers;
     size_t count;
     const char *body_hash; /* SHA-256 in hex */
 };
 
-/* "20130524T000000Z", the value of x-amz-date. */
+/* Formats Unix seconds as an x-amz-date value, such as "20130524T000000Z". */
 void sigv4_time(int64_t seconds, char out[SIGV4_TIME_BYTES]);
-/* One more "name=value"; escaped as AWS does, all but the plainest characters. */
+/* Appends "name=value" to a query, percent-encoding all but the unreserved characters of the
+ * value. */
 void sigv4_query_add(struct buf *query, const char *name, struct slice value);
-/* The value of the header Authorization, appended. */
+/* Appends the value of the Authorization header to `out`. `time` must equal the x-amz-date
+ * header. */
 void sigv4_sign(const struct sigv4_key *key, const char *time, const struct sigv4_request *r,
                 struct buf *out);
 
+/* Formats a digest as NUL-terminated lower-case hex. */
 void sha256_hex(const uint8_t hash[SHA256_BYTES], char out[SHA256_HEX_BYTES]);
-/* Of bytes that are at hand. */
+/* Computes the SHA-256 of `bytes`. */
 void sha256_of(struct slice bytes, uint8_t out[SHA256_BYTES]);
 
 #endif

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Certificate chain verification with OpenSSL; see chain.h.
+ */
 #include "tls/chain.h"
 
 #include <arpa/inet.h>
@@ -151,9 +154,9 @@ static bool attach_issuer(X509_STORE_CTX *ctx, STACK_OF(X509) * candidates)
     return false;
 }
 
-/* OpenSSL takes a leaf for self-signed if it has its issuer's subject and lacks key identifiers, and
- * stops building the chain.  cfssl and `openssl x509 -req` issue such certificates when the CA and
- * the member are given the same name.  This callback completes the chain.  OpenSSL then runs all its
+/* OpenSSL treats a leaf as self-signed if it has its issuer's subject and lacks key identifiers,
+ * and stops building the chain. cfssl and `openssl x509 -req` issue such certificates when the CA
+ * and the member have the same name. This callback completes the chain. OpenSSL then runs all its
  * checks on it: signatures, CA flags, purpose, constraints and validity periods. */
 static int on_verify_error(int is_ok, X509_STORE_CTX *ctx)
 {
@@ -235,9 +238,9 @@ static void set_parameters(X509_STORE_CTX *ctx, const struct tls_verify_options 
     X509_STORE_CTX_set_verify_cb(ctx, on_verify_error);
 }
 
-/* OpenSSL picks one of several anchors with the issuer's name by key identifier, and does not try the
- * others.  During a CA rotation both CAs often have one name, and older certificates have no
- * identifiers.  So each of those anchors is tried as the only one. */
+/* Tries each anchor with the issuer's name as the only one. OpenSSL selects among them by key
+ * identifier and does not try the others. During a CA rotation both CAs often have the same name,
+ * and older certificates have no identifiers. */
 static bool retry_same_name_anchors(const struct tls_verify_options *opts, X509_STORE_CTX *failed)
 {
     X509 *rejected = X509_STORE_CTX_get_current_cert(failed);

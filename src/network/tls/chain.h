@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * tls/chain: certificate chain verification.  X509_verify_cert decides; this file sets its
- * parameters and maps its errors to the texts that etcd prints.
+ * Certificate chain verification and host name matching.
  *
- * Design      Purpose and host are always set, because OpenSSL checks neither by default.  Every
- *             certificate in the CA file is a trust anchor, including an intermediate.
- * Thread      any.
- * See         README.md for the exceptions and the differences from Go;
- *             test/unit/tls/verdict_test.c.
+ * OpenSSL's X509_verify_cert decides. This file sets its parameters and maps its errors to the
+ * texts that etcd prints. The purpose and the host are checked explicitly, because OpenSSL checks
+ * neither by default. Every certificate in the CA file is a trust anchor, including an
+ * intermediate.
+ *
+ * Thread: any.
+ * See README.md for the exceptions and the differences from Go; test/unit/tls/verdict_test.c.
  */
 #ifndef TLS_CHAIN_H
 #define TLS_CHAIN_H
@@ -31,9 +32,9 @@ struct tls_verify_options {
     const char *host;  /* DNS name or IP address that the leaf must be valid for; NULL: any */
 };
 
-/* Verifies leaf against j->roots.  shown holds the other certificates from the handshake; it may be
- * NULL and may include leaf.  All arguments are borrowed.  Unless the result is TLS_VERIFY_OK, the reason
- * is appended to error. */
+/* Verifies `leaf` against opts->roots. `presented` holds the other certificates from the handshake;
+ * it may be NULL and may include `leaf`. All arguments are borrowed. Unless the result is
+ * TLS_VERIFY_OK, the reason is appended to `error`. */
 enum tls_verify_result tls_verify_chain(const struct tls_verify_options *opts, X509 *leaf,
                                         STACK_OF(X509) * presented, struct buf *error);
 

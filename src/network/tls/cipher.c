@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Cipher suite and TLS version settings; see cipher.h.
+ */
 #include "tls/cipher.h"
 
 enum cipher_kind { CIPHER_12, CIPHER_13, CIPHER_H2 };
@@ -15,7 +18,7 @@ static const struct cipher ciphers[] = {
 #undef CIPHER
 };
 
-/* Go's preference without AES hardware aside: AEAD with ECDHE, then CBC with ECDHE. */
+/* Go's preference order with AES hardware: ECDHE with AEAD, then ECDHE with CBC. */
 static const char default_list[] =
     "ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:"
     "ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305:"
@@ -31,7 +34,7 @@ static const struct cipher *find(struct slice name)
     return NULL;
 }
 
-/* The next name of a comma list; false at its end. */
+/* Reads the next name of a comma-separated list. Returns false at the end. */
 static bool next_name(const char **at, struct slice *out)
 {
     if (*at == NULL) {

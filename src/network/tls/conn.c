@@ -1,4 +1,10 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * One TLS connection: handshake, checks of the peer, decryption and encryption.
+ *
+ * OpenSSL does its I/O through a custom BIO without a buffer of its own. It reads from `input` and
+ * appends to `output`, which point to the caller's buffers for the duration of a call.
+ */
 #include "tls/conn.h"
 
 #include <openssl/err.h>
@@ -17,28 +23,28 @@ enum {
 struct tls_conn {
     struct tls_context *context;
     struct tls_state *state;
-    SSL *ssl; /* made with the first bytes, so that a silent connection costs nothing */
+    SSL *ssl; /* created on the first feed, so a silent connection is cheap */
     struct tls_peer *tracked_peer;
-    X509 *rejected;     /* verified but not allowed: for the log */
-    struct slice input; /* rest of what is being fed */
+    X509 *rejected;     /* verified, but its name is not allowed; kept for the log */
+    struct slice input; /* unread part of the current feed */
     struct buf *output; /* where the BIO writes */
-    struct buf peer;    /* address, then its host is in host */
-    struct buf host;    /* client: the name to verify; server: the remote address */
+    struct buf peer;    /* remote address, as given */
+    struct buf host;    /* client: the name to verify; server: the remote host */
     struct buf common_name;
     struct buf server_name;
     struct buf error;
-    struct buf backlog; /* ciphertext that came with the end of the handshake, while asking */
+    struct buf backlog; /* ciphertext received while awaiting the DNS check */
     const char *preferred_alpn;
     const char *alpn;
     bool is_server;
     bool checks_address;
-    bool awaits_dns_check; /* tls_conn_needs_dns_check */
+    bool awaits_dns_check; /* see tls_conn_needs_dns_check */
     bool is_ready;
     bool is_verified;
     bool is_failed;
 };
 
-/* ---- the BIO ---- */
+/* ---- BIO ---- */
 
 static int bio_read(BIO *b, char *out, int len)
 {
@@ -88,7 +94,7 @@ static const char *text_of(const struct buf *b)
     return b->len == 0 ? "" : buf_cstr((struct buf *)(uintptr_t)b);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct tls_conn *tls_conn_of(SSL *ssl)
 {
@@ -140,7 +146,7 @@ static int64_t now_ns(struct tls_conn *t)
     return clock->ops->wall_ns(clock);
 }
 
-/* SNI has no dot at the end. */
+/* SNI names have no trailing dot. */
 static bool set_sni(SSL *ssl, struct slice host)
 {
     struct buf name = BUF_INIT;
@@ -150,13 +156,13 @@ static bool set_sni(SSL *ssl, struct slice host)
     return ok;
 }
 
-/* Name to ask for and to verify. */
+/* Sets up the client side: SNI and ALPN. */
 static int begin_client(struct tls_conn *t)
 {
     const char *host = buf_cstr(&t->host);
     bool is_ip = tls_is_ip(host);
     SSL_set_connect_state(t->ssl);
-    if (host[0] == '\0' && t->state->verifies) { /* OpenSSL would take any name */
+    if (host[0] == '\0' && t->state->verifies) { /* there is no name to verify */
         buf_append_cstr(&t->error, "tls: either ServerName or InsecureSkipVerify must be specified "
                                    "in the tls.Config");
         return ERR_INVALID;
@@ -203,7 +209,8 @@ static int fail(struct tls_conn *t, int err)
     return err;
 }
 
-/* The reason is what a callback has left, a certificate, or OpenSSL's queue. */
+/* Fails the connection. An error text set by a callback takes precedence over OpenSSL's error
+ * queue. */
 static int fail_ssl(struct tls_conn *t)
 {
     int reason = ERR_GET_REASON(ERR_peek_error());
@@ -219,7 +226,7 @@ static int fail_ssl(struct tls_conn *t)
     return fail(t, ERR_MALFORMED);
 }
 
-/* ---- callbacks of the handshake ---- */
+/* ---- handshake callbacks ---- */
 
 static bool supports_version(const struct tls_config *conf, unsigned v)
 {
@@ -228,7 +235,8 @@ static bool supports_version(const struct tls_config *conf, unsigned v)
     return is_12 || is_13;
 }
 
-/* The versions that a client without the extension means by its highest. */
+/* Without the supported_versions extension, a client offers all versions up to `highest`. Lists
+ * them and returns whether one is supported. */
 static bool check_legacy(struct tls_conn *t, unsigned highest, struct buf *list)
 {
     bool ok = false;
@@ -255,14 +263,14 @@ static bool check_versions(struct tls_conn *t, SSL *ssl, struct buf *list)
     return ok;
 }
 
-/* The server name, and a good text when the versions do not fit. */
+/* Records the SNI name, and produces Go's error text if there is no common TLS version. */
 int tls_conn_on_hello(SSL *ssl, int *alert, void *arg)
 {
     (void)arg;
     struct tls_conn *t = tls_conn_of(ssl);
     const unsigned char *ext;
     size_t len;
-    /* list of (type, length, name); Go takes the first host name too. */
+    /* The extension is a list of (type, length, name). Like Go, use the first host name. */
     if (SSL_client_hello_get0_ext(ssl, TLSEXT_TYPE_server_name, &ext, &len) == 1 && len > 5 &&
         len - 5 <= SERVER_NAME_MAX && ext[2] == TLSEXT_NAMETYPE_host_name &&
         t->server_name.len == 0) {
@@ -295,8 +303,8 @@ static void alpn_error(struct tls_conn *t, const unsigned char *in, unsigned in_
     buf_append_cstr(&t->error, "])");
 }
 
-/* As Go: our protocol if it is offered; http/1.1 needs no selection; anything else has no answer.
- */
+/* As in Go: select our protocol if it is offered, accept http/1.1 without a selection, and reject
+ * anything else. */
 int tls_conn_on_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len,
                      const unsigned char *in, unsigned int in_len, void *arg)
 {
@@ -322,8 +330,8 @@ int tls_conn_on_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len
     return SSL_TLSEXT_ERR_ALERT_FATAL;
 }
 
-/* What stands for the alert that Go sends: a server tells a client more than the other way round.
- */
+/* Returns the X509 error that makes OpenSSL send the same alert as Go. Only a server reveals the
+ * specific reason. */
 static int alert_code(const struct tls_conn *t, enum tls_verify_result v)
 {
     return !t->is_server                       ? X509_V_ERR_CERT_REJECTED
@@ -378,8 +386,8 @@ static int check_crl(struct tls_conn *t, X509 *leaf)
     return fail(t, ERR_ACCESS);
 }
 
-/* etcd: an address of the certificate is the remote one, or one of its names leads to it, which
- * only a name server can tell. */
+/* As in etcd, the remote address must be among the certificate's IP addresses, or belong to one of
+ * its DNS names. The caller checks the latter. A certificate with neither passes. */
 static int check_address(struct tls_conn *t, X509 *leaf)
 {
     struct buf ips = BUF_INIT, dns = BUF_INIT;
@@ -432,7 +440,8 @@ void tls_conn_dns_check_done(struct tls_conn *t, bool is_match)
     buf_deinit(&dns);
 }
 
-/* A ticket proves what was verified when it was given; days have passed since. */
+/* A resumed session skips verification, and the certificate may have expired since the ticket was
+ * issued. */
 static int check_resumed(struct tls_conn *t, X509 *leaf)
 {
     struct buf reason = BUF_INIT;
@@ -481,7 +490,7 @@ static int become_ready(struct tls_conn *t)
     return err;
 }
 
-/* ---- feeding ---- */
+/* ---- decryption ---- */
 
 static bool wants_more(struct tls_conn *t, int rc)
 {
@@ -516,7 +525,7 @@ static int read_all(struct tls_conn *t, struct buf *in)
     return 0;
 }
 
-/* Plain text on a TLS port is told by its first byte; like Go, nothing is answered. */
+/* Detects plaintext on a TLS port by its first byte. As in Go, no alert is sent. */
 static int check_first_byte(struct tls_conn *t, struct slice bytes)
 {
     if (t->ssl != NULL || !t->is_server || bytes.len == 0 || bytes.data[0] == HANDSHAKE_TYPE ||
@@ -547,7 +556,7 @@ int tls_conn_feed(struct tls_conn *t, struct slice bytes, struct buf *in, struct
         return 0;
     }
     t->output = out;
-    if (t->backlog.len > 0) { /* answered */
+    if (t->backlog.len > 0) { /* the DNS check has completed */
         buf_append_slice(&t->backlog, bytes);
         bytes = buf_slice(&t->backlog);
     }
@@ -566,7 +575,7 @@ int tls_conn_feed(struct tls_conn *t, struct slice bytes, struct buf *in, struct
     return err;
 }
 
-/* ---- sealing ---- */
+/* ---- encryption ---- */
 
 static int encrypt_one(struct tls_conn *t, const uint8_t *data, size_t len)
 {
@@ -577,8 +586,8 @@ static int encrypt_one(struct tls_conn *t, const uint8_t *data, size_t len)
     return 0;
 }
 
-/* Fills records: a piece goes straight from where it is as far as it fills whole ones; the rest is
- * gathered at stage, which lies behind everything that sealing can append to out. */
+/* Encrypts the parts as full records. Whole records are encrypted without a copy. Remainders are
+ * combined in `stage`, which lies beyond all output that this call can append. */
 static int encrypt_parts(struct tls_conn *t, const struct slice *parts, size_t count,
                          uint8_t *stage)
 {
@@ -615,7 +624,7 @@ int tls_conn_encrypt(struct tls_conn *t, const struct slice *parts, size_t count
     for (size_t i = 0; i < count; i++) {
         bytes += parts[i].len;
     }
-    /* One reserve for all: the BIO's appends do not move the stage. */
+    /* Reserve everything at once, so that the BIO's appends do not move the staging area. */
     size_t encrypted_max = bytes + (bytes / RECORD_BYTES + 2) * RECORD_OVERHEAD;
     ERR_clear_error();
     buf_reserve(out, encrypted_max + RECORD_BYTES);

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * TLS context: reference counting, tracking of live peers' certificates, and reloading.
+ */
 #include "tls/context.h"
 
 #include <openssl/crypto.h>
@@ -11,15 +14,15 @@
 struct tls_context {
     atomic_uint refs;
     struct env *env;
-    struct tls_config conf; /* texts are owned */
-    CRYPTO_RWLOCK *lock;    /* state and peers */
+    struct tls_config conf; /* owns its strings */
+    CRYPTO_RWLOCK *lock;    /* protects state, peers and reload_error */
     struct tls_state *state;
     struct list peers;
     size_t peer_count;
-    /* Only reload touches these. */
-    uint8_t current_digest[SHA256_BYTES];  /* digest of the contents of state */
-    uint8_t rejected_digest[SHA256_BYTES]; /* of the contents that were refused last */
-    struct buf reload_error; /* why the latest reload failed; empty: it did not. Under the lock. */
+    /* Only reloads modify these. */
+    uint8_t current_digest[SHA256_BYTES];  /* of the files that `state` was built from */
+    uint8_t rejected_digest[SHA256_BYTES]; /* of the most recently rejected contents */
+    struct buf reload_error;               /* why the latest reload failed; empty if it succeeded */
 };
 
 /* ---- configuration ---- */
@@ -70,7 +73,7 @@ static void config_free(struct tls_config *c)
     names_free(&c->allowed_hosts);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static int read_files(struct tls_context *c, struct tls_files *out, struct buf *error)
 {
@@ -264,7 +267,7 @@ void tls_context_peer_remove(struct tls_context *c, struct tls_peer *p)
     }
 }
 
-/* ---- renewing ---- */
+/* ---- reloading ---- */
 
 static bool store_verifies(struct tls_context *c, struct tls_state *s, const struct tls_peer *p)
 {
@@ -277,7 +280,8 @@ static bool store_verifies(struct tls_context *c, struct tls_state *s, const str
     return ok;
 }
 
-/* What a live connection has shown counts only if the present CAs (and the clock) still take it. */
+/* Checks that the new CAs verify every live peer certificate. Certificates that fail under the
+ * current CAs too, such as expired ones, are ignored. */
 static int check_peers(struct tls_context *c, struct tls_state *new_state, struct buf *error)
 {
     int err = 0;
@@ -321,7 +325,8 @@ static int replace_state(struct tls_context *c, const struct tls_files *files, s
     return 0;
 }
 
-/* Told once: true when these contents, or this failure to read, were refused before. */
+/* Records a rejected digest. Returns true if it equals the previous one, so that it is reported
+ * only once. */
 static bool is_known_bad(struct tls_context *c, const uint8_t digest[SHA256_BYTES])
 {
     bool is_known = memcmp(c->rejected_digest, digest, SHA256_BYTES) == 0;
@@ -338,7 +343,8 @@ static int reject_unreadable(struct tls_context *c, int err, const struct buf *r
     return is_known_bad(c, digest) ? 0 : err;
 }
 
-/* What was refused is tried each time: the peer that it would have cut off may be gone. */
+/* Applies the files if they have changed. Rejected contents are retried each time, because the peer
+ * that blocked them may have disconnected. */
 static int apply_files(struct tls_context *c, const struct tls_files *files, bool *out_changed,
                        struct buf *reason)
 {

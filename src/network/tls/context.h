@@ -1,25 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * tls/context: what all connections of one kind share: certificate, key, trusted CAs, revocation
- * list, cipher suites, names that are allowed; and how they are renewed while connections live.
+ * TLS configuration shared by many connections, with certificate rotation at run time.
  *
- * Problem     Certificates are renewed under a running member.  A file that is half written, or a
- *             new CA that does not know the present peers, must not cut anybody off.
- * Design      A context points to one immutable state (an SSL_CTX and what belongs to it), made
- *             from the contents of the files.  tls_context_reload reads the files again; when their
- *             bytes differ it makes a new state, checks it, and swaps the pointer: handshakes that
- *             begin later use it, connections that live keep theirs.  Session tickets die with
- *             their state, so a resumed session never survives a change of CAs.
- *             With keeps_peers the context knows the certificates of its live connections, and a
- *             new set of CAs that does not verify one of them is refused.
- * Invariants  I1  The state is never changed after it was published.
- *             I2  A failed reload changes nothing.
- * Ownership   Counted; connections hold their context and their state.
- * Thread      any: create, reload (one at a time) and connections may be on different threads.
- * Limits      LIMIT_TLS_FILE_BYTES a file; LIMIT_TLS_TRACKED_CERTS certificates looked at in a reload.
- * Failure     ERR_* with etcd's (Go's) text appended: "open x: no such file or directory",
- *             "tls: private key does not match public key".
- * See         cli.md 1.3 (security), peer-protocol 2.14; test/unit/tls/context_test.c.
+ * A context holds a certificate, a key, trusted CAs, a CRL, cipher suites and allowed names. It
+ * points to an immutable state (an SSL_CTX and related data) built from the files. If their
+ * contents change, tls_context_reload builds a new state, validates it and swaps the pointer. New
+ * connections use it, and existing ones keep the old state. Session tickets belong to a state, so
+ * no session is resumed after a change of CAs.
+ *
+ * A half-written file or a wrong CA must not cut off a running member. With protects_live_peers,
+ * the context tracks up to LIMIT_TLS_TRACKED_CERTS certificates of live connections and rejects new
+ * CAs that do not verify them.
+ *
+ * Invariants:
+ * - I1: a published state never changes.
+ * - I2: a failed reload leaves the current state in use.
+ *
+ * Ownership: reference-counted. Connections hold their context and their state.
+ * Errors: an ERR_* result appends etcd's text to `error`, such as "tls: private key does not match
+ * public key". Files are limited to LIMIT_TLS_FILE_BYTES.
+ * Thread: any, but only one reload at a time.
+ * See cli.md 1.3 (security), peer-protocol 2.14; test/unit/tls/context_test.c.
  */
 #ifndef TLS_CONTEXT_H
 #define TLS_CONTEXT_H
@@ -28,7 +29,7 @@
 
 enum tls_side { TLS_SERVER, TLS_CLIENT };
 
-/* Values of min_version and max_version; 0: no bound of its own (at least 1.2). */
+/* Values of min_version and max_version. The minimum is never below TLS 1.2. */
 enum tls_version { TLS_VERSION_ANY, TLS_VERSION_12 = 12, TLS_VERSION_13 = 13 };
 
 struct tls_names {
@@ -36,52 +37,58 @@ struct tls_names {
     size_t count;
 };
 
-/* All texts may be NULL for none; they are copied. */
+/* Strings are copied and may be NULL. */
 struct tls_config {
     enum tls_side side;
     const char *cert_file;
     const char *key_file;
-    const char *ca_file;  /* server: makes client certificates mandatory; client: "" the system's */
-    const char *crl_file; /* server: DER or PEM; serials only, as in etcd */
-    bool needs_peer_cert; /* server: also without a CA file (then the system's CAs) */
-    bool skips_verify;    /* client: any certificate will do */
-    bool protects_live_peers; /* a reload must verify the certificates of live connections */
-    const char *server_name;  /* client: the name to verify instead of the host that is dialled */
-    const char *ciphers;      /* comma list of Go's names, checked before */
+    /* server: makes client certificates mandatory; client: default is the system's CAs */
+    const char *ca_file;
+    const char *crl_file;     /* server: DER or PEM; only serial numbers are used, as in etcd */
+    bool needs_peer_cert;     /* server: even without ca_file, using the system's CAs */
+    bool skips_verify;        /* client: accept any certificate */
+    bool protects_live_peers; /* new CAs must verify the certificates of live connections */
+    const char *server_name;  /* client: name to verify instead of the dialed host */
+    const char *ciphers;      /* comma-separated Go names, already validated */
     enum tls_version min_version;
     enum tls_version max_version;
-    struct tls_names allowed_cns;   /* of the other side's certificate; one must match */
-    struct tls_names allowed_hosts; /* the same, by host name verification */
+    /* if not empty, the peer's common name must be one of these */
+    struct tls_names allowed_cns;
+    /* or its certificate must be valid for one of these hosts */
+    struct tls_names allowed_hosts;
 };
 
 struct tls_context;
 
-/* Reads the files.  env: disk and wall clock. */
+/* Reads the files and creates a context with one reference. `env` provides the disk and the wall
+ * clock. */
 MUST_USE int tls_context_create(struct env *env, const struct tls_config *conf,
                                 struct tls_context **out, struct buf *error);
+/* Adds a reference and returns `c`. */
 struct tls_context *tls_context_ref(struct tls_context *c);
-void tls_context_unref(struct tls_context *c); /* NULL is allowed */
-/* Common name of its own certificate, appended; nothing when there is none. */
+/* Drops a reference and frees the context with the last one. `c` may be NULL. */
+void tls_context_unref(struct tls_context *c);
+/* Appends the common name of the context's own certificate, if it has one. */
 void tls_context_common_name(struct tls_context *c, struct buf *out);
-/* When its own certificate ends, in seconds since the epoch; 0: there is none. */
+/* Returns the expiry of the context's own certificate in Unix seconds, or 0 if there is none. */
 int64_t tls_context_cert_expiry_s(struct tls_context *c);
 /* Returns whether c verifies the other side's certificate. */
 bool tls_context_verifies(struct tls_context *c);
-/* Returns whether certificates meant for `other` may pass c as well.  That is so if c does not verify
- * certificates, or if it has no allowed names and either trusts the system's CAs or has a CA that is
- * equal to, above or below a CA of other.  other may be NULL.  Verifies one signature per CA, so do
- * not call it on the event loop. */
+/* Returns whether certificates meant for `other`, which may be NULL, can also pass `c`. That is so
+ * if `c` does not verify certificates. It is also so if `c` has no allowed names, and trusts either
+ * the system's CAs or a CA that is equal to, above or below a CA of `other`. Verifies one signature
+ * per CA, so do not call it on the event loop. */
 bool tls_context_admits(struct tls_context *c, struct tls_context *other);
-/* Reads the files again.  0: *out_changed says whether they differ and are in use now.  ERR_*: the
- * old ones stay; the same bad contents are told once (then 0, unchanged) unless is_asked, but tried
- * again each time. */
+/* Rereads the files, which blocks. On success, *out_changed is true if new contents are now in use.
+ * On error, the old state stays. The same bad contents are retried on each call, but reported only
+ * once unless `is_explicit`; repeats return 0 with no change. */
 MUST_USE int tls_context_reload(struct tls_context *c, bool is_explicit, bool *out_changed,
                                 struct buf *error);
-/* Returns true, and appends the reason to `out_reason`, if the latest reload rejected the files. Any thread. */
+/* Returns true, and appends the reason to `out_reason`, if the latest reload rejected the files. */
 bool tls_context_is_reload_rejected(struct tls_context *c, struct buf *out_reason);
 
-/* The system's CAs are read once a process, as in Go, by the first handshake that wants them: more
- * than a hundred certificates, which takes 60 ms.  Now instead: for who has no time later. */
+/* Loads the system's CAs now. Otherwise the first handshake that needs them does so, once per
+ * process as in Go. This takes about 60 ms. */
 void tls_system_roots_prepare(void);
 
 #endif

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Strict DER reader; see der.h.
+ */
 #include "tls/der.h"
 
 static bool read_length(struct slice *cursor, size_t *out)
@@ -74,7 +77,7 @@ bool der_oid(struct slice *cursor, struct slice *out)
     if (!der_read(cursor, DER_OID, &id) || id.len == 0 || id.data[id.len - 1] >= 0x80) {
         return false;
     }
-    for (size_t i = 0; i < id.len; i++) { /* a component has no zeros in front */
+    for (size_t i = 0; i < id.len; i++) { /* reject components with leading zeros */
         if (id.data[i] == 0x80 && (i == 0 || id.data[i - 1] < 0x80)) {
             return false;
         }

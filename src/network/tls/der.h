@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * tls/der: a minimal, strict DER reader: definite lengths in their shortest form only.
+ * A minimal, strict DER reader. It accepts only definite lengths in their shortest form.
  *
- * Design      A cursor is a slice that shrinks; a failed read leaves it as it was.
- * Thread      any.
- * See         backup/cms.c, the only user.  Certificates are parsed by OpenSSL.
+ * The cursor is a slice that advances with each read. After a failed read, parsing should stop.
+ * Certificates are parsed by OpenSSL; the only user is backup/cms.c.
+ *
+ * Thread: any.
  */
 #ifndef TLS_DER_H
 #define TLS_DER_H
@@ -22,7 +23,8 @@ enum {
     DER_CONSTRUCTED = 0x20,
 };
 
-/* Reads one element with this tag.  out borrows its contents.  False: other tag, or malformed. */
+/* Reads one element with this tag and points *out at its contents. Returns false, leaving the
+ * cursor unchanged, for another tag or malformed input. */
 MUST_USE bool der_read(struct slice *cursor, uint8_t tag, struct slice *out);
 /* Reads a non-negative integer that fits in 63 bits. */
 MUST_USE bool der_number(struct slice *cursor, int64_t *out);

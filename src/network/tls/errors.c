@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * tls/errors: OpenSSL's errors in Go's words, which etcd's log and clients show.
+ * Maps OpenSSL errors to Go's texts, which etcd's logs and clients show. Also extracts the host
+ * from an address.
  */
 #include <openssl/err.h>
 
@@ -46,7 +47,7 @@ void tls_error_text(struct buf *out)
 {
     unsigned long e = ERR_peek_error();
     int reason = ERR_GET_REASON(e);
-    if (e == 0) { /* no error: the other side has closed */
+    if (e == 0) { /* an empty queue means that the peer closed */
         buf_append_cstr(out, "EOF");
         return;
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * tls/files: contents of certificate, key, CA and CRL files, and what is in them.
+ * Reads and parses certificate, key, CA and CRL files.
  */
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -10,7 +10,7 @@
 
 /* ---- reading ---- */
 
-/* "open /x: no such file or directory", as Go says it. */
+/* Formats the error as Go does: "open /x: no such file or directory". */
 static void read_error(struct env_disk *d, const char *path, int err, struct buf *error)
 {
     const char *why =
@@ -61,7 +61,7 @@ static BIO *memory_of(struct slice s)
     return b;
 }
 
-/* A key with a password has no place in a server: ask nobody. */
+/* Password callback that keeps OpenSSL from prompting on the terminal. */
 static int no_password(char *out, int size, int is_write, void *arg)
 {
     (void)out;
@@ -113,7 +113,7 @@ static bool is_key_block(struct slice type)
            (type.len >= end.len && slice_equal(slice_skip(type, type.len - end.len), end));
 }
 
-/* Types of the blocks that were not what was looked for. */
+/* The PEM blocks that were skipped, for error messages. */
 struct skipped {
     struct buf types;
     size_t count;
@@ -159,8 +159,8 @@ static X509 *parse_cert(const struct block *b, struct buf *error)
     return NULL;
 }
 
-/* In a certificate file blocks of other types are passed over; in a CA file Go takes every block
- * for a certificate. */
+/* As in Go, a certificate file may contain other block types, but every block of a CA file is
+ * parsed as a certificate. */
 int tls_pem_certs(struct slice pem, bool is_ca, STACK_OF(X509) * *out, struct buf *error)
 {
     STACK_OF(X509) *certs = sk_X509_new_null();

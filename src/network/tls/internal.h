@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * tls/internal: what the files of this folder share.
+ * Declarations shared by the files of the TLS module.
  */
 #ifndef TLS_INTERNAL_H
 #define TLS_INTERNAL_H
@@ -16,21 +16,24 @@
 
 enum tls_file { TLS_FILE_CERT, TLS_FILE_KEY, TLS_FILE_CA, TLS_FILE_CRL, TLS_FILE_COUNT };
 
-/* Contents of the files; one without a name has none.  Wiped when freed: a key is among them. */
+/* Contents of the configured files. They are wiped when freed, because one is a private key. */
 struct tls_files {
     bool has[TLS_FILE_COUNT];
     struct buf text[TLS_FILE_COUNT];
 };
 
+/* Reads each file whose path is not empty. On error, nothing stays allocated. */
 MUST_USE int tls_files_read(struct env_disk *d, const char *const paths[TLS_FILE_COUNT],
                             struct tls_files *out, struct buf *error);
+/* Wipes and frees the contents. */
 void tls_files_deinit(struct tls_files *f);
 
-/* Certificates of a PEM text in their order.  For a certificate file (Go's tls.X509KeyPair) none is
- * an error, for a CA file it is an empty set. */
+/* Parses the certificates of a PEM text, in order. Finding none is an error for a certificate file
+ * (as in Go's tls.X509KeyPair), but not for a CA file. */
 MUST_USE int tls_pem_certs(struct slice pem, bool is_ca, STACK_OF(X509) * *out, struct buf *error);
+/* Parses the first private key of a PEM text. */
 MUST_USE int tls_pem_key(struct slice pem, EVP_PKEY **out, struct buf *error);
-/* DER or PEM. */
+/* Parses a CRL in DER or PEM format. */
 MUST_USE int tls_crl_parse(struct slice text, X509_CRL **out, struct buf *error);
 
 /* ---- state: immutable after tls_state_create ---- */
@@ -40,23 +43,26 @@ struct tls_state {
     SSL_CTX *ssl;
     BIO_METHOD *bio;
     X509_CRL *crl; /* NULL: none */
-    /* OpenSSL's own callback, asked for whatever has nothing to do with certificates. */
+    /* OpenSSL's default security callback, used for all checks except those on certificates. */
     int (*default_security_cb)(const SSL *, const SSL_CTX *, int, int, int, void *, void *);
     const struct tls_config *conf;
-    bool verifies; /* the other side's certificate is asked for and checked ... */
-    bool has_cas;  /* ... by CAs of ssl, not by the system's */
+    bool verifies; /* the peer's certificate is required and verified */
+    bool has_cas;  /* the CAs come from a file, not from the system */
 };
 
+/* Builds a state with one reference. `conf` must outlive it. */
 MUST_USE int tls_state_create(const struct tls_config *conf, const struct tls_files *files,
                               struct tls_state **out, struct buf *error);
+/* Adds a reference and returns `s`. */
 struct tls_state *tls_state_ref(struct tls_state *s);
+/* Drops a reference. `s` may be NULL. */
 void tls_state_unref(struct tls_state *s);
-/* Who vouches for the other side; NULL: nobody needs to. */
+/* Returns the trust anchors, or NULL if verification is off. May load the system's CAs. */
 X509_STORE *tls_state_roots(const struct tls_state *s);
 
 /* ---- context ---- */
 
-/* A certificate that live connections have shown, with its chain. */
+/* A certificate used by live connections, with its chain. */
 struct tls_peer {
     struct list_node node;
     size_t uses;
@@ -64,42 +70,56 @@ struct tls_peer {
     STACK_OF(X509) * chain; /* may be NULL */
 };
 
-struct tls_state *tls_context_state(struct tls_context *c); /* counted */
+/* Returns a new reference to the current state. */
+struct tls_state *tls_context_state(struct tls_context *c);
+/* Returns the context's env. */
 struct env *tls_context_env(struct tls_context *c);
+/* Tracks a live connection's certificate. Returns NULL if tracking is off or at its limit. */
 struct tls_peer *tls_context_peer_add(struct tls_context *c, X509 *leaf, STACK_OF(X509) * chain);
+/* Reverses tls_context_peer_add. `p` may be NULL. */
 void tls_context_peer_remove(struct tls_context *c, struct tls_peer *p);
 
 /* ---- connections ---- */
 
+/* Creates the BIO method that connects OpenSSL to a tls_conn's buffers. */
 BIO_METHOD *tls_bio_method(void);
+/* Returns the connection that owns `ssl`. */
 struct tls_conn *tls_conn_of(SSL *ssl);
-/* Callbacks of the SSL_CTX. */
+/* SSL_CTX callback for the ClientHello. */
 int tls_conn_on_hello(SSL *ssl, int *alert, void *arg);
+/* SSL_CTX callback for ALPN selection. */
 int tls_conn_on_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len,
                      const unsigned char *in, unsigned int in_len, void *arg);
+/* SSL_CTX callback for certificate verification. `arg` is the tls_state. */
 int tls_conn_on_verify(X509_STORE_CTX *ctx, void *arg);
 
 /* ---- verify ---- */
 
-/* One of the allowed names, if there are any, is the certificate's. */
+/* Returns whether the certificate matches an allowed name, or no names are configured. */
 bool tls_is_allowed(const struct tls_config *conf, X509 *leaf);
-/* Appends why tls_matches_host failed, in Go's words. */
+/* Appends Go's error text for a failed tls_matches_host. */
 void tls_host_error(X509 *leaf, const char *host, struct buf *out);
-/* The first of leaf and chain that the list revokes. */
+/* Returns the first revoked certificate among `leaf` and `chain`, or NULL. */
 X509 *tls_find_revoked(X509_CRL *crl, X509 *leaf, STACK_OF(X509) * chain);
+/* Appends the certificate's serial number in hex. */
 void tls_serial_hex(X509 *cert, struct buf *out);
-/* Addresses and names of the certificate as texts, separated by separator. */
+/* Appends the certificate's IP addresses, each enclosed in `quote`. Returns how many it has. */
 size_t tls_san_ips(X509 *cert, const char *separator, const char *quote, struct buf *out);
+/* Like tls_san_ips for DNS names. Names that are unsafe to print are counted but not appended. */
 size_t tls_san_dns(X509 *cert, const char *separator, const char *quote, struct buf *out);
+/* Appends the subject's common name. Returns false if it is missing or invalid. */
 bool tls_common_name(X509 *cert, struct buf *out);
 
-/* ---- text ---- */
+/* ---- errors and addresses ---- */
 
-/* What the error queue of this thread says, in Go's words where Go has some. */
+/* Appends the first error in this thread's OpenSSL error queue, using Go's text where there is
+ * one. */
 void tls_error_text(struct buf *out);
 
-/* "127.0.0.1" of "127.0.0.1:2379", "::1" of "[::1]:2379", "b" of "unix:/a/b". */
+/* Appends the host of an address: "127.0.0.1" for "127.0.0.1:2379", "::1" for "[::1]:2379", "b" for
+ * "unix:/a/b". */
 void tls_host_of(const char *addr, struct buf *out);
+/* Returns whether `host` is an IPv4 or IPv6 address. */
 bool tls_is_ip(const char *host);
 
 #endif

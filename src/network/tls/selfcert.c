@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Self-signed certificate generation; see selfcert.h.
+ */
 #include "tls/selfcert.h"
 
 #include <openssl/err.h>
@@ -30,7 +33,8 @@ static bool add_ext(X509 *cert, int nid, const char *value)
     return ok;
 }
 
-/* Built as objects: a host name must not be read as configuration text. */
+/* Builds the names as ASN.1 objects, so that a host name is never parsed as OpenSSL
+ * configuration. */
 static bool add_hosts(X509 *cert, const struct tls_selfcert_options *o)
 {
     GENERAL_NAMES *names = sk_GENERAL_NAME_new_null();
@@ -85,7 +89,7 @@ static bool fill(X509 *cert, EVP_PKEY *key, const struct tls_selfcert_options *o
            X509_sign(cert, key, EVP_sha512()) > 0;
 }
 
-/* The text of a BIO that was written to, as a file. */
+/* Writes the contents of a memory BIO to a file. */
 static int write_bio(struct env *env, const char *path, BIO *b, uint32_t mode, struct buf *error)
 {
     char *data = NULL;
@@ -104,7 +108,8 @@ static int write_pair(struct env *env, X509 *cert, EVP_PKEY *key, const char *ce
     int err = ERR_NOMEM;
     if (c != NULL && k != NULL && PEM_write_bio_X509(c, cert) == 1 &&
         PEM_write_bio_PrivateKey_traditional(k, key, NULL, NULL, 0, NULL, NULL) == 1) {
-        /* The key first: a start that ends between the two makes both again. */
+        /* Write the key first. After a crash between the two writes, the next start regenerates
+         * both. */
         err = write_bio(env, key_path, k, 0600, error);
     }
     if (err == 0) {

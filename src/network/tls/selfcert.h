@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * tls/selfcert: --auto-tls, --peer-auto-tls: a self-signed certificate, made once, as etcd makes
- * it.
+ * Generates the self-signed certificate for --auto-tls and --peer-auto-tls, as etcd does.
  *
- * Design      <dir>/cert.pem and key.pem (mode 0600): ECDSA over P-521, organization "etcd", the
- *             hosts as alternative names.  What is there is kept, also when it has run out: etcd
- *             wants the files removed for new ones.
- * Thread      any, at start.
- * Failure     ERR_* with the text appended; an existing pair is never touched.
- * See         cli.md 1.3; test/unit/tls/selfcert_test.c.
+ * The files are <dir>/cert.pem and <dir>/key.pem (mode 0600). The key is ECDSA P-521, the
+ * organization is "etcd", and the hosts are subject alternative names. As in etcd, an existing pair
+ * is kept even if it has expired. Remove the files to get a new one.
+ *
+ * Thread: any, at startup.
+ * See cli.md 1.3; test/unit/tls/selfcert_test.c.
  */
 #ifndef TLS_SELFCERT_H
 #define TLS_SELFCERT_H
@@ -17,13 +16,14 @@
 
 struct tls_selfcert_options {
     const char *dir;
-    const char *const *hosts; /* "127.0.0.1:2379", as listened on */
+    const char *const *hosts; /* listen addresses, such as "127.0.0.1:2379" */
     size_t host_count;
-    unsigned years; /* of validity, > 0 */
-    bool is_client; /* usable for dialling too */
+    unsigned years; /* validity period; must be positive */
+    bool is_client; /* also valid for client authentication */
 };
 
-/* Paths are freed by the caller.  Logs what it makes. */
+/* Creates and logs the pair unless both files exist. Returns 0 and the two paths, which the caller
+ * frees, or an ERR_* with the reason appended to `error`. */
 MUST_USE int tls_selfcert(struct env *env, const struct tls_selfcert_options *opts, char **out_cert,
                           char **out_key, struct buf *error);
 

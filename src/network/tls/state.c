@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * tls/state: one SSL_CTX made from the contents of the files, never changed afterwards.
+ * Builds the immutable TLS state, an SSL_CTX, from the contents of the configured files.
  */
 #include <openssl/err.h>
 #include <pthread.h>
@@ -9,11 +9,11 @@
 #include "tls/internal.h"
 
 enum {
-    SECURITY_LEVEL = 1, /* of the handshake; certificates are judged by tls_verify_chain */
+    SECURITY_LEVEL = 1, /* for the handshake; tls_verify_chain checks certificates */
     RSA_BITS_MIN = 1024,
 };
 
-/* AES-128 first, as Go: the fastest of the three with AES instructions. */
+/* AES-128 comes first, as in Go. It is the fastest of the three with AES instructions. */
 static const char tls13_suites[] =
     "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
 
@@ -26,7 +26,7 @@ static int openssl_failed(struct buf *error)
 
 /* ---- certificate and key ---- */
 
-/* The keys that Go has for TLS. */
+/* The key types that Go supports for TLS. */
 static bool is_usable(int kind)
 {
     return kind == EVP_PKEY_RSA || kind == EVP_PKEY_EC || kind == EVP_PKEY_ED25519;
@@ -47,7 +47,8 @@ static int check_pair(X509 *leaf, const EVP_PKEY *key, struct buf *error)
     return ok ? 0 : ERR_MISMATCH;
 }
 
-/* etcd starts with a key that no handshake can be made with, and serves nobody. */
+/* Rejects keys with which no handshake can succeed. etcd starts with them and then serves no
+ * client. */
 static bool can_sign(const EVP_PKEY *key, struct buf *error)
 {
     char curve[64] = "";
@@ -114,7 +115,7 @@ static void system_roots_read(void)
 {
     system_roots = X509_STORE_new();
     ensure(system_roots != NULL);
-    (void)X509_STORE_set_default_paths(system_roots); /* without files there are none */
+    (void)X509_STORE_set_default_paths(system_roots); /* the store may stay empty */
     ERR_clear_error();
 }
 
@@ -133,7 +134,7 @@ X509_STORE *tls_state_roots(const struct tls_state *s)
     return system_roots;
 }
 
-/* Every certificate of the file is an anchor by itself, as in Go's pool. */
+/* Every certificate in the file is a trust anchor, as in Go's certificate pool. */
 static int load_cas(struct tls_state *s, const struct tls_files *f, struct buf *error)
 {
     STACK_OF(X509) *cas = NULL;
@@ -174,8 +175,8 @@ static int load_trust(struct tls_state *s, const struct tls_files *f, struct buf
 
 /* ---- security level ---- */
 
-/* Certificates are judged by tls_verify_chain, and our own are shown as they are: whoever looks at them
- * judges.  The level holds for all the rest of the handshake. */
+/* Exempts certificates from the security level. tls_verify_chain checks the peer's, and the peer
+ * checks ours. The level applies to the rest of the handshake. */
 static int on_security(const SSL *ssl, const SSL_CTX *ctx, int op, int bits, int nid, void *other,
                        void *arg)
 {
@@ -196,7 +197,7 @@ static void set_security(struct tls_state *s)
     SSL_CTX_set_security_callback(s->ssl, on_security);
 }
 
-/* ---- the rest ---- */
+/* ---- protocol settings ---- */
 
 static int proto(enum tls_version v)
 {
@@ -207,7 +208,7 @@ static int set_ciphers(SSL_CTX *ctx, const struct tls_config *conf, struct buf *
 {
     struct buf list = BUF_INIT;
     tls_ciphers_openssl(conf->ciphers, &list);
-    /* With suites of TLS 1.3 only, TLS 1.2 has none left. */
+    /* If only TLS 1.3 suites are listed, TLS 1.2 is disabled. */
     bool is_none = list.len == 0;
     bool ok = SSL_CTX_set_ciphersuites(ctx, tls13_suites) == 1;
     if (is_none) {
@@ -229,7 +230,7 @@ static int set_up(struct tls_state *s, struct buf *error)
     SSL_CTX_set_options(ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION |
                                  SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
     SSL_CTX_set_mode(ctx, SSL_MODE_NO_AUTO_CHAIN);
-    /* Resumption by tickets only: no table of sessions that grows. */
+    /* Resume only with tickets, so that there is no growing session cache. */
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_num_tickets(ctx, 1);
     if (SSL_CTX_set_session_id_context(ctx, session_context, sizeof(session_context) - 1) != 1 ||

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * tls/verify: allowed names, revocation, and a certificate's names as text for messages.
+ * Checks allowed names and revocation, and formats a certificate's names for messages.
  */
 #include <arpa/inet.h>
 #include <openssl/err.h>
@@ -34,7 +34,7 @@ bool tls_common_name(X509 *cert, struct buf *out)
     if (at < 0) {
         return false;
     }
-    /* Go keeps the last one of several. */
+    /* If there are several, Go uses the last one. */
     for (int next = at; next >= 0;) {
         at = next;
         next = X509_NAME_get_index_by_NID(subject, NID_commonName, at);
@@ -46,7 +46,7 @@ bool tls_common_name(X509 *cert, struct buf *out)
         ERR_clear_error();
         return false;
     }
-    /* A NUL inside would make two names look alike: such a name is none. */
+    /* Reject an embedded NUL, which would make different names compare equal. */
     bool ok = memchr(text, '\0', (size_t)len) == NULL;
     if (ok) {
         buf_append(out, text, (size_t)len);
@@ -73,7 +73,7 @@ bool tls_is_allowed(const struct tls_config *conf, X509 *leaf)
     return ok;
 }
 
-/* ---- alternative names as texts ---- */
+/* ---- subject alternative names ---- */
 
 static bool ip_text(const ASN1_OCTET_STRING *ip, char *out)
 {
@@ -90,7 +90,7 @@ static void append_item(struct buf *out, struct slice item, size_t n, const char
                (const char *)item.data, quote);
 }
 
-/* Only names that cannot break out of a quoted text. */
+/* Returns whether the name can be placed in a quoted string without escaping. */
 static bool is_clean(struct slice s)
 {
     for (size_t i = 0; i < s.len; i++) {
@@ -101,7 +101,8 @@ static bool is_clean(struct slice s)
     return true;
 }
 
-/* All names of the kind are counted: a strange one is a name as well. */
+/* Returns the number of names of this kind, including those that are unsafe to print and are left
+ * out. */
 static size_t append_names(X509 *cert, int kind, const char *separator, const char *quote,
                            struct buf *out)
 {
@@ -141,7 +142,8 @@ size_t tls_san_dns(X509 *cert, const char *separator, const char *quote, struct 
 
 /* ---- revocation ---- */
 
-/* Digits of a serial number: Go compares neither signs nor zeros in front. */
+/* Returns the magnitude of a serial number. Go ignores the sign and leading zeros when
+ * comparing. */
 static struct slice serial_of(const ASN1_INTEGER *n)
 {
     struct slice s = text_of(n);
@@ -151,7 +153,7 @@ static struct slice serial_of(const ASN1_INTEGER *n)
     return s;
 }
 
-/* Not by OpenSSL's search: that passes over entries that speak of another authority. */
+/* Searches linearly, because OpenSSL's lookup skips entries that belong to another issuer. */
 static bool is_revoked(X509_CRL *crl, const X509 *cert)
 {
     STACK_OF(X509_REVOKED) *list = X509_CRL_get_REVOKED(crl);
@@ -182,9 +184,10 @@ void tls_serial_hex(X509 *cert, struct buf *out)
     buf_append_hex(out, serial_of(X509_get0_serialNumber(cert)));
 }
 
-/* ---- texts ---- */
+/* ---- error messages ---- */
 
-/* Whatever is in it; only a NUL is written as \0, so that the text does not end there. */
+/* Appends the item verbatim, except that NUL is written as \0 so that it does not end the
+ * message. */
 static void append_raw(struct buf *out, struct slice item, size_t n)
 {
     buf_append_cstr(out, n == 0 ? "" : ", ");
@@ -197,7 +200,7 @@ static void append_raw(struct buf *out, struct slice item, size_t n)
     }
 }
 
-/* As Go joins them. */
+/* Joins the names with ", ", as Go does, and returns their number. */
 static size_t join_names(X509 *leaf, int kind, struct buf *out)
 {
     GENERAL_NAMES *names = names_of(leaf);
@@ -217,7 +220,8 @@ static size_t join_names(X509 *leaf, int kind, struct buf *out)
     return n;
 }
 
-/* A common name that would have matched once. */
+/* Returns whether the certificate has no alternative names and would match under the legacy common
+ * name rule. */
 static bool relies_on_common_name(X509 *leaf, const char *host)
 {
     struct buf cn = BUF_INIT;
@@ -231,7 +235,7 @@ static bool relies_on_common_name(X509 *leaf, const char *host)
 
 void tls_host_error(X509 *leaf, const char *host, struct buf *out)
 {
-    enum { NAMES_MAX = 100 }; /* above, Go only counts them */
+    enum { NAMES_MAX = 100 }; /* from this many on, Go prints only the count */
     struct buf names = BUF_INIT;
     bool is_ip = tls_is_ip(host);
     size_t n = join_names(leaf, is_ip ? GEN_IPADD : GEN_DNS, &names);

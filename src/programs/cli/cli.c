@@ -52,7 +52,7 @@ void cli_path_text(const struct cli_ctx *ctx, size_t depth, struct buf *out)
     }
 }
 
-/* ---- finding the command ---- */
+/* ---- command lookup ---- */
 
 static const struct cli_cmd *skip_unavailable(const struct cli_app *app, const struct cli_cmd *c)
 {
@@ -90,7 +90,8 @@ const struct cli_cmd *cli_sub_find(const struct cli_app *app, const struct cli_c
     return matches == 1 ? only : NULL;
 }
 
-/* True when s is a flag whose value is the next argument. */
+/* Returns true if `s` is a flag whose value is the next argument. Unknown flags are assumed to take
+ * one. */
 static bool consumes_next_arg(const struct cli_ctx *ctx, struct slice s)
 {
     if (s.len < 2 || s.data[0] != '-' || memchr(s.data, '=', s.len) != NULL) {
@@ -107,8 +108,8 @@ static bool consumes_next_arg(const struct cli_ctx *ctx, struct slice s)
     return f == NULL || !cli_flag_is_boolean(f);
 }
 
-/* Index of the first word that is neither a flag nor a flag's value; count when there is none.
- * A value flag with one argument or none behind it ends the search, as in the reference. */
+/* Returns the index of the first argument that is neither a flag nor a flag's value, or `count`. As
+ * in cobra, the search stops at a value flag that is followed by at most one argument. */
 static size_t first_positional(const struct cli_ctx *ctx, const struct slice *args, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
@@ -161,7 +162,7 @@ size_t cli_distance(struct slice typed, struct slice name)
     return name.len <= SHORT && distance > 1 ? CLI_SUGGEST_DISTANCE_MAX + 1 : distance;
 }
 
-/* A word of other tools; false: none that is known. */
+/* Appends the suggestion for a command name from another tool. Returns false if there is none. */
 static bool suggest_from_table(const struct cli_app *app, struct slice typed, struct buf *reason)
 {
     for (const struct cli_suggestion *w = app->suggestions; w != NULL && w->typed != NULL; w++) {
@@ -223,7 +224,7 @@ int cli_find(struct cli_ctx *ctx, const struct slice *args, size_t count, struct
     }
 }
 
-/* ---- one command line ---- */
+/* ---- parsing and validation ---- */
 
 static int check_args(const struct cli_ctx *ctx, struct buf *reason)
 {
@@ -251,7 +252,8 @@ static int check_args(const struct cli_ctx *ctx, struct buf *reason)
     return ERR_INVALID;
 }
 
-/* `backup lst`: etcd's tools show the help of `backup`, and say that all went well. */
+/* Rejects an unknown subcommand such as `backup lst`, except under etcd's names: etcd's tools print
+ * the parent's help and exit with 0. */
 static int check_sub(const struct cli_ctx *ctx, struct buf *reason)
 {
     const struct cli_cmd *cmd = cli_cmd_of(ctx);
@@ -310,7 +312,8 @@ static void update_nearest_flag(void *arg, const struct cli_flag *f, bool is_inh
 static void append_usage_after_error(struct cli_ctx *ctx, struct buf *reason)
 {
     const struct cli_cmd *cmd = cli_cmd_of(ctx);
-    if (ctx->app->suggestions == NULL || cmd->run == NULL) { /* of a group: its commands */
+    /* a command group lists its subcommands */
+    if (ctx->app->suggestions == NULL || cmd->run == NULL) {
         cli_usage(ctx, &ctx->err);
         buf_append_byte(&ctx->err, '\n');
         if (ctx->app->is_error_repeated) {
@@ -377,7 +380,7 @@ static void append_error_line(struct cli_ctx *ctx, struct buf *reason)
     }
 }
 
-/* `help [command]`: always done here; false. */
+/* Runs `help [command]`. Always returns false, because the caller has nothing left to run. */
 static bool run_help(struct cli_ctx *ctx, int *out_rc)
 {
     struct buf reason = BUF_INIT;

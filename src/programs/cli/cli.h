@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cli/cli: command line parser driven by tables; behaves as etcd's tools do (cli.md 2.1, 2.2, 3.1).
+ * Table-driven command-line parser that behaves like etcd's tools (cli.md 2.1, 2.2, 3.1).
  *
- * Problem     Scripts written for etcdctl must run verbatim: abbreviated command names, flags mixed
- *             with arguments, exact error texts, exit codes and places of output.
- * Design      A tree of struct cli_cmd (constant tables) describes commands and flags.  cli_parse
- *             finds the command, parses the flags and either says "run it" or has written help or
- *             an error.  --help, `options`, completion scripts and man pages come from the same
- *             tables.  In help texts '@' stands for the name of the program.
- * Ownership   Arguments and values are slices into what the caller passed; everything else lives
- *             in the ctx until cli_deinit.
- * Thread      any, one at a time.
- * Failure     Nothing here exits or prints: text goes to ctx->out and ctx->err.
- * See         test/unit/cli/cli_test.c; cli.md 2.1.
+ * Scripts written for etcdctl must run unchanged. That includes abbreviated command names, flags
+ * mixed with arguments, error messages, exit codes and the choice of stdout or stderr.
+ *
+ * A constant tree of struct cli_cmd describes the commands and flags. Help, completion scripts and
+ * man pages are generated from the same tree. In help texts, '@' stands for the program name.
+ *
+ * Usage: call cli_init() and cli_parse(), run the command or print the parser's output, then call
+ * cli_deinit(). The parser never prints or exits; it appends to `ctx->out` and `ctx->err`.
+ *
+ * Ownership: arguments and values point into the caller's input. Everything else belongs to the
+ * context until cli_deinit().
+ * Thread: any, one per context at a time.
+ * See test/unit/cli/cli_test.c.
  */
 #ifndef CLI_CLI_H
 #define CLI_CLI_H
@@ -30,27 +32,28 @@ enum { CLI_DEPTH_MAX = 4, CLI_FLAGS_MAX = 64, CLI_STRINGS_MAX = 1024 };
 enum cli_type {
     CLI_BOOL,
     CLI_STRING,
-    CLI_INT,   /* 64 bit */
-    CLI_INT64, /* the same; etcd keeps them apart, so do we */
+    CLI_INT,   /* 64 bits, like Go's int */
+    CLI_INT64, /* Go's int64; parsed like CLI_INT */
     CLI_UINT64,
     CLI_UINT32,
     CLI_DURATION,
-    CLI_STRINGS, /* CSV; repeated flags append */
+    CLI_STRINGS, /* comma-separated; repeating the flag appends */
 };
 
 struct cli_flag {
     const char *name;
     char shorthand; /* 0 = none */
     enum cli_type type;
-    const char *default_text; /* as text; NULL = zero value */
+    const char *default_text; /* NULL = the type's zero value */
     const char *help;
     bool is_required;
     bool is_hidden;
-    const char *choices; /* for completion, blank separated; NULL = none */
+    const char *choices; /* space-separated values for completion; currently unused */
 };
 
 struct cli_ctx;
 
+/* Which positional arguments a command accepts. */
 enum cli_args {
     CLI_ARGS_ANY,
     CLI_ARGS_ONE,   /* exactly one */
@@ -58,55 +61,58 @@ enum cli_args {
 };
 
 struct cli_cmd {
-    const char *use; /* "get [options] <key> [range_end]"; the first word is the name */
+    const char *use; /* usage line, such as "get [options] <key>"; starts with the name */
     const char *brief;
-    const char *detail;                /* NULL = brief */
+    const char *detail;                /* long description; NULL = use `brief` */
     const char *example;               /* NULL = none */
-    const char *group;                 /* id of a struct cli_group, or NULL */
-    const struct cli_flag *flags;      /* own flags; ends with a NULL name */
-    const struct cli_flag *persistent; /* own and handed down */
-    const struct cli_cmd *subs;        /* ends with a NULL use */
-    int (*run)(struct cli_ctx *ctx);   /* NULL: the command only groups others */
-    const void *user_data;             /* of the caller, for run */
+    const char *group;                 /* ID of a struct cli_group, or NULL */
+    const struct cli_flag *flags;      /* local flags; terminated by a NULL name */
+    const struct cli_flag *persistent; /* flags that subcommands inherit */
+    const struct cli_cmd *subs;        /* subcommands; terminated by a NULL `use` */
+    int (*run)(struct cli_ctx *ctx);   /* NULL if the command only groups subcommands */
+    const void *user_data;             /* for use by `run` */
     enum cli_args args;
-    bool is_hidden;        /* works, but help does not show it */
-    bool is_cairn_only;    /* Cairn's own: not there under etcd's names */
-    bool is_without_flags; /* no "[flags]" in the usage line */
-    bool is_help;          /* `help [command]`, handled here */
-    bool is_silenced;      /* usage errors print no "Error:" line */
+    bool is_hidden;        /* omitted from help */
+    bool is_cairn_only;    /* does not exist under etcd's program names */
+    bool is_without_flags; /* omit "[flags]" from the usage line */
+    bool is_help;          /* the `help [command]` command, run by the parser */
+    bool is_silenced;      /* on the root: print no "Error:" line for usage errors */
 };
 
-/* What people take for a command, because another tool has it, and what does it here. */
+/* A command name that users know from other tools, and the command to suggest instead. */
 struct cli_suggestion {
     const char *typed;
     const char *replacement;
 };
 
+/* A heading under which the root's help lists commands. */
 struct cli_group {
     const char *id;
     const char *title;
 };
 
+/* Description of one program. */
 struct cli_app {
-    const char *name; /* as help and errors show it: etcdctl, cairnctl, ... */
+    const char *name; /* shown in help and errors: etcdctl, cairnctl, ... */
     const struct cli_cmd *root;
-    const struct cli_group *groups; /* ends with a NULL id; NULL = none */
-    const char *help_footer;        /* line behind every help text, or NULL */
-    const char *env_prefix;         /* "ETCDCTL", or NULL */
-    /* Ends with a NULL word.  With it a mistake is answered for people: what may have been meant, not all of the help.
-     * NULL: as etcd's tools do. */
+    const struct cli_group *groups; /* terminated by a NULL id; NULL = none */
+    const char *help_footer;        /* line printed after every help text, or NULL */
+    const char *env_prefix;         /* such as "ETCDCTL", or NULL */
+    /* Terminated by a NULL `typed`. If set, a usage error prints a short hint instead of the full
+     * usage text. NULL behaves like etcd's tools. */
     const struct cli_suggestion *suggestions;
-    bool is_etcd; /* called by etcd's name: commands that are Cairn's own are not there */
-    bool is_help_usage_only;   /* etcdutl: help is the usage alone */
-    bool is_error_repeated;    /* etcdutl: the error line comes again behind the usage */
-    bool is_root_flags_hidden; /* etcdctl: root flags are shown by `options` only */
+    bool is_etcd;              /* started under etcd's name (compat_mode.h) */
+    bool is_help_usage_only;   /* etcdutl: help omits the description */
+    bool is_error_repeated;    /* etcdutl: the error is repeated after the usage */
+    bool is_root_flags_hidden; /* etcdctl: only `options` lists the root's flags */
 };
 
+/* The value of one flag. `is_changed` is true if it was set explicitly. */
 struct cli_value {
     const struct cli_flag *flag;
     bool is_changed;
     bool bool_value;
-    int64_t number; /* INT, INT64, UINT32, UINT64 (bits), DURATION in ns */
+    int64_t number; /* integer types (unsigned ones as bits); durations in ns */
     struct slice text;
     struct slice *list;
     size_t list_count;
@@ -114,81 +120,104 @@ struct cli_value {
 
 struct cli_ctx {
     const struct cli_app *app;
-    const struct cli_cmd *path[CLI_DEPTH_MAX]; /* root first */
+    /* the command and its ancestors, root first */
+    const struct cli_cmd *path[CLI_DEPTH_MAX];
     size_t depth;
     struct slice *args;
     size_t arg_count;
-    struct slice unknown_flag; /* the name that ended cli_parse; empty: something else did */
-    size_t args_before_dash;   /* how many arguments came before `--`; SIZE_MAX: there was none */
-    struct cli_value values[CLI_FLAGS_MAX]; /* all flags the command knows */
+    struct slice unknown_flag; /* the unknown long flag that failed the parse, if any */
+    size_t args_before_dash;   /* SIZE_MAX if there was no `--` */
+    struct cli_value values[CLI_FLAGS_MAX]; /* one for each flag that the command accepts */
     size_t value_count;
     struct arena arena;
-    struct buf out; /* standard output and error of the parser */
+    struct buf out; /* text for stdout; `err` is for stderr */
     struct buf err;
-    void *user; /* of the caller, for run() */
+    void *user; /* for use by `run` */
 };
 
+/* Initializes a context for `app`, which must outlive it. */
 void cli_init(struct cli_ctx *ctx, const struct cli_app *app);
+/* Frees everything that the context allocated. */
 void cli_deinit(struct cli_ctx *ctx);
 
-/* args without the program name.  True: run cli_cmd_of(ctx)->run(ctx).  False: ctx->out and
- * ctx->err hold what to print and *out_rc the exit status. */
+/* Parses `args`, which exclude the program name.
+ *
+ * Returns true if the caller should run cli_cmd_of(ctx)->run(ctx). Returns false after help or a
+ * usage error; the caller then prints `ctx->out` and `ctx->err` and exits with `*out_rc`. */
 bool cli_parse(struct cli_ctx *ctx, const struct slice *args, size_t count, int *out_rc);
 
+/* Returns the parsed command. */
 static inline const struct cli_cmd *cli_cmd_of(const struct cli_ctx *ctx)
 {
     return ctx->path[ctx->depth - 1];
 }
 
-/* "etcdctl member add" */
+/* Appends the first `depth` names of the command path, such as "etcdctl member add". */
 void cli_path_text(const struct cli_ctx *ctx, size_t depth, struct buf *out);
 
-/* NULL if the command has no such flag. */
+/* Returns the value of flag `name`, or NULL if the command has no such flag. */
 struct cli_value *cli_value_find(struct cli_ctx *ctx, const char *name);
-/* The flag must be one of the command's. */
+/* Returns the value of flag `name`. This and the next four functions abort if the command has no
+ * such flag. */
 const struct cli_value *cli_value(const struct cli_ctx *ctx, const char *name);
+/* Returns the value of a CLI_BOOL flag. */
 bool cli_bool(const struct cli_ctx *ctx, const char *name);
+/* Returns the value of an integer flag, or of a duration flag in nanoseconds. */
 int64_t cli_number(const struct cli_ctx *ctx, const char *name);
+/* Returns the value of a CLI_STRING flag. */
 struct slice cli_text(const struct cli_ctx *ctx, const char *name);
+/* Returns true if the flag was set on the command line or in the environment. */
 bool cli_is_changed(const struct cli_ctx *ctx, const char *name);
-/* A copy with a NUL, in ctx's arena. */
+/* Returns a NUL-terminated copy of `s`, which is valid until cli_deinit(). */
 char *cli_cstr(struct cli_ctx *ctx, struct slice s);
 
-/* Sets one value from text; 0 or ERR_INVALID with Go's reason appended to reason. */
+/* Parses `text` into `v` and marks it as changed. `v` may keep pointing into `text`. On
+ * ERR_INVALID, appends Go's message to `reason`. Returns ERR_LIMIT above CLI_STRINGS_MAX list
+ * elements. */
 MUST_USE int cli_value_set(struct cli_ctx *ctx, struct cli_value *v, struct slice text,
                            struct buf *reason);
-/* The value as Go prints it with %v. */
+/* Appends the value as Go's %v prints it. */
 void cli_value_format(const struct cli_value *v, struct buf *out);
 
-/* Environment variables PREFIX_FLAG_NAME for the flags that the command inherits (cli.md 2.2).
- * environ: NULL-terminated "NAME=value" list; ignore: names that are no flags but known, NULL
- * terminated.  Returns the name of a variable whose flag is also given (fatal), or NULL; unknown
- * and empty ones are reported one by one. */
+/* Sets the command's inherited flags from PREFIX_FLAG_NAME variables (cli.md 2.2). Invalid values
+ * are ignored.
+ *
+ * environ_list  NULL-terminated "NAME=value" strings.
+ * ignore        NULL-terminated variable names that are valid but are not flags.
+ * on_unknown    called for each other variable with the prefix that is unknown or empty.
+ *
+ * If a flag is also given on the command line, it wins under Cairn's names. Under etcd's names that
+ * is fatal, and the function returns the variable's name. Otherwise it returns NULL. */
 const char *cli_env_apply(struct cli_ctx *ctx, const char *const *environ_list,
                           const char *const *ignore,
                           void (*on_unknown)(void *arg, const char *entry), void *arg);
-/* "PREFIX_NAME=value" lines of the inherited flags, sorted (--debug). */
+/* Appends a sorted "PREFIX_NAME=value" line for each inherited flag (--debug). */
 void cli_env_dump(const struct cli_ctx *ctx, struct buf *out);
 
-/* Help of the parsed command; usage part alone; the table of flags. */
+/* Appends the full help of the parsed command. */
 void cli_help(const struct cli_ctx *ctx, struct buf *out);
+/* Appends the usage section of that help: synopsis, examples, subcommands and flags. */
 void cli_usage(const struct cli_ctx *ctx, struct buf *out);
+/* Appends the table of global flags. */
 void cli_root_flags(const struct cli_app *app, struct buf *out);
-/* One page in man's format (section 1) for the whole tool. */
+/* Appends a section 1 man page for the whole program. `intro` is roff text for its DESCRIPTION. */
 void cli_man(const struct cli_app *app, const char *intro, struct buf *out);
-/* Its section of commands alone. */
+/* Appends only the COMMANDS section of the man page. */
 void cli_man_commands(const struct cli_app *app, struct buf *out);
-/* Script for bash, zsh, fish or powershell; false for any other name. */
+/* Appends the completion script for bash, zsh, fish or powershell. Returns false for any other
+ * `shell`. */
 bool cli_completion(const struct cli_app *app, struct slice shell, struct buf *out);
 
-/* Length of the command's name in use. */
+/* Returns the length of the command's name, the first word of `cmd->use`. */
 size_t cli_name_len(const struct cli_cmd *cmd);
-/* "  How it is used: cairnctl get --help" */
+/* Appends a hint such as "  How it is used: cairnctl get --help". */
 void cli_usage_hint(const struct cli_ctx *ctx, struct buf *out);
-/* Letters between word and name, none when one begins with the other; above CLI_SUGGEST_DISTANCE_MAX: something else is meant. */
+/* The largest cli_distance() at which a name is suggested. */
 enum { CLI_SUGGEST_DISTANCE_MAX = 2 };
+/* Returns the case-insensitive edit distance between a typed word and a known name, or 0 if one is
+ * a prefix of the other. Names of up to 4 characters tolerate only one edit. */
 size_t cli_distance(struct slice typed, struct slice name);
-/* text with '@' replaced by the program's name. */
+/* Appends `text`, with each '@' replaced by the program name. */
 void cli_expand(const struct cli_app *app, struct buf *out, const char *text);
 
 #endif

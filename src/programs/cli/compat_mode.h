@@ -1,20 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cli/compat_mode: who speaks.  The one place that decides it.
+ * Selects etcd compatibility mode from the name under which the program was started.
  *
- * Problem     Scripts know etcd's programs byte for byte: output, texts, exit statuses. People
- *             want to be told what is wrong and what to do about it.
- * Design      The name under which a program was started says whom it talks to: etcd, etcdctl and
- *             etcdutl are etcd's in all that they print and do; cairn, cairnctl and cairnutl speak
- *             to a person, and stay parseable in a pipe.
- * Thread      any.
+ * Scripts depend on the exact output and exit codes of etcd's programs. As etcd, etcdctl or
+ * etcdutl, a program reproduces them. As cairn, cairnctl or cairnutl, it explains errors and
+ * suggests fixes, and its output stays parseable in a pipe.
  */
 #ifndef CLI_COMPAT_MODE_H
 #define CLI_COMPAT_MODE_H
 
 #include <stdbool.h>
 
-/* The program goes by one of etcd's names. */
+/* Returns true if the base name of argv[0] starts with "etcd". Thread: any. */
 bool compat_mode_is_etcd(int argc, char *const *argv);
 
 #endif

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cli/complete: completion scripts and the man page, both out of the command tables.
+ * Generates shell completion scripts and the man page from the command tables.
  */
 #include "cli/internal.h"
 
 #include "base/err.h"
 
-/* ---- walking the tree
- * ----------------------------------------------------------------------------- */
+/* ---- command tree traversal ---- */
 
 struct cmd_walk {
     const struct cli_app *app;
@@ -50,7 +49,7 @@ static void append_flag(void *arg, const struct cli_flag *f, bool is_inherited)
     buf_printf(arg, " --%s", f->name);
 }
 
-/* Sub-commands and flags, blank separated. */
+/* Appends the visible subcommands and all flags, each preceded by a space. */
 static void append_candidates(const struct cmd_walk *p)
 {
     const struct cli_cmd *sub = cli_sub_first(p->app, current_cmd(p));
@@ -62,8 +61,7 @@ static void append_candidates(const struct cmd_walk *p)
     cli_each_flag(p->path, p->depth, append_flag, p->out);
 }
 
-/* ---- scripts
- * -------------------------------------------------------------------------------------- */
+/* ---- completion scripts ---- */
 
 static void bash_path_case(struct cmd_walk *p)
 {
@@ -163,10 +161,9 @@ bool cli_completion(const struct cli_app *app, struct slice shell, struct buf *o
     return true;
 }
 
-/* ---- man page
- * ------------------------------------------------------------------------------------- */
+/* ---- man page ---- */
 
-/* Text with what roff would take for itself escaped. */
+/* Appends `text` with '@' expanded and roff's special characters escaped. */
 static void append_roff(const struct cli_app *app, struct buf *out, const char *text)
 {
     struct buf expanded = BUF_INIT;
@@ -264,7 +261,7 @@ void cli_man(const struct cli_app *app, const char *intro, struct buf *out)
     buf_printf(out, "\n.SH SYNOPSIS\n\\fB%s\\fR [\\fIglobal flags\\fR] \\fIcommand\\fR ",
                app->name);
     buf_append_cstr(out, "[\\fIflags\\fR] [\\fIarguments\\fR]\n.SH DESCRIPTION\n");
-    cli_expand(app, out, intro); /* already in roff */
+    cli_expand(app, out, intro); /* already roff */
     buf_append_byte(out, '\n');
     cli_man_commands(app, out);
     buf_append_cstr(out, ".SH GLOBAL FLAGS\n");

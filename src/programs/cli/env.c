@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cli/env: values from environment variables (cli.md 2.2).
+ * Reads flag values from environment variables (cli.md 2.2).
  */
 #include "cli/internal.h"
 
@@ -30,7 +30,7 @@ static void inherited_add(void *arg, const struct cli_flag *f, bool is_inherited
     }
 }
 
-/* The value of NAME in "NAME=value" lists; NULL when it is not there. */
+/* Returns the value of `name` in a list of "NAME=value" strings, or NULL. */
 static const char *env_lookup(const char *const *list, const char *name)
 {
     size_t n = strlen(name);
@@ -52,7 +52,7 @@ static struct cli_value *value_find(struct cli_ctx *ctx, const struct cli_flag *
     return NULL;
 }
 
-/* True when the variable belongs to one of the flags and was used. */
+/* Returns true if `name` is the variable of an inherited flag. */
 static bool env_is_known(const struct cli_ctx *ctx, const struct inherited *in, struct slice name)
 {
     bool is_known = false;
@@ -88,7 +88,7 @@ const char *cli_env_apply(struct cli_ctx *ctx, const char *const *environ_list,
         env_name(ctx->app, in.flags[i]->name, &name);
         const char *text = env_lookup(environ_list, buf_cstr(&name));
         if (text != NULL && v->is_changed && !ctx->app->is_etcd) {
-            text = NULL; /* what was typed counts */
+            text = NULL; /* the command line takes precedence */
         }
         if (text != NULL && v->is_changed) {
             buf_deinit(&reason);
@@ -97,7 +97,7 @@ const char *cli_env_apply(struct cli_ctx *ctx, const char *const *environ_list,
             return conflict;
         }
         if (text != NULL && text[0] != '\0') {
-            /* A value that does not parse is passed over without a word, as the reference does. */
+            /* An invalid value is silently ignored, as in etcdctl. */
             (void)!cli_value_set(ctx, v, slice_cstr(text), &reason);
         }
         buf_deinit(&reason);

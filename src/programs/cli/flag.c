@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cli/flag: flags and their values: lookup, parsing, text in and out.
+ * Looks up flags, and parses and formats their values.
  */
 #include "cli/internal.h"
 
@@ -92,7 +92,7 @@ bool cli_default_text(const struct cli_flag *f, struct buf *out)
 
 /* ---- values ---- */
 
-/* Takes the next CSV field of *s into *field.  The reference uses RFC 4180 quoting. */
+/* Consumes the next CSV field of `*s`, up to the comma. Quoting follows RFC 4180, as in pflag. */
 static int csv_next(struct slice *s, struct arena *arena, struct slice *field, struct buf *reason)
 {
     if (s->len == 0 || s->data[0] != '"') {
@@ -297,7 +297,8 @@ static int set_from_arg(struct cli_ctx *ctx, const struct cli_flag *f, struct sl
     return err;
 }
 
-/* args[*at] is "--name..."; *at is moved to the last argument used. */
+/* Parses args[*at], which is "--name" or "--name=value". Advances `*at` to the last argument
+ * used. */
 static int parse_long(struct cli_ctx *ctx, const struct slice *args, size_t count, size_t *at,
                       struct buf *reason)
 {
@@ -341,7 +342,7 @@ static int short_error(struct buf *reason, const char *what, char c, struct slic
     return ERR_INVALID;
 }
 
-/* args[*at] is "-abc". */
+/* Parses args[*at], which is a group of shorthands such as "-abc". */
 static int parse_short(struct cli_ctx *ctx, const struct slice *args, size_t count, size_t *at,
                        struct buf *reason)
 {

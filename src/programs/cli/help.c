@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cli/help: help, usage and flag tables in the layout of etcdctl 3.7 (cli.md 2.1).
+ * Formats help, usage and flag tables in the layout of etcdctl 3.7 (cli.md 2.1).
  */
 #include "cli/internal.h"
 
@@ -63,7 +63,7 @@ void cli_flag_table(const struct cli_flag *const *flags, size_t count, const str
 struct flag_list {
     const struct cli_flag *flags[CLI_FLAGS_MAX];
     size_t count;
-    bool is_inherited; /* which half is wanted */
+    bool is_inherited; /* collect inherited flags instead of local ones */
     bool is_root_hidden;
     const struct cli_cmd *root;
 };
@@ -94,7 +94,7 @@ static struct flag_list flags_of(const struct cli_ctx *ctx, bool is_inherited)
                           .root = ctx->app->root};
     cli_each_flag(ctx->path, ctx->depth, flag_list_add, &l);
     if (l.is_root_hidden && ctx->depth == 1 && !is_inherited) {
-        l.count--; /* the root's own --help, always last, is hidden as well */
+        l.count--; /* also hide the root's --help, which is always last */
     }
     l.count = cli_flags_sort(l.flags, l.count);
     return l;
@@ -122,7 +122,7 @@ static size_t subs_of(const struct cli_app *app, const struct cli_cmd *cmd,
     return count;
 }
 
-/* Commands of one group (NULL: all), one a line. */
+/* Lists the subcommands of `group`, or all if it is NULL, one per line. */
 static void usage_commands(const struct cli_app *app, const struct cli_cmd *cmd, const char *group,
                            struct buf *out)
 {
@@ -189,7 +189,7 @@ void cli_usage(const struct cli_ctx *ctx, struct buf *out)
     if (own.count > 0) {
         buf_append_cstr(out, "\n\nFlags:\n");
         cli_flag_table(own.flags, own.count, app, out);
-        out->len--; /* the table's last newline */
+        out->len--; /* remove the table's final newline */
     }
     if (inherited.count > 0) {
         buf_append_cstr(out, "\n\nGlobal Flags:\n");

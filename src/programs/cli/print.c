@@ -33,8 +33,7 @@ int print_raw(struct printer *p, struct slice raw)
     return 0;
 }
 
-/* ---- fields
- * -------------------------------------------------------------------------------------- */
+/* ---- fields format ---- */
 
 void print_field_i64(struct buf *out, const char *name, int64_t v)
 {
@@ -67,12 +66,12 @@ void print_field_id(struct printer *p, const char *name, uint64_t v, bool is_pad
 {
     if (!p->is_hex) {
         if (is_padded) {
-            print_field_i64(p->out, name, (int64_t)v); /* leases are signed */
+            print_field_i64(p->out, name, (int64_t)v); /* lease IDs are signed */
         } else {
             print_field_u64(p->out, name, v);
         }
     } else if (is_padded) {
-        /* Go prints a negative number in hex with its sign. */
+        /* Go prints a negative hex number with a minus sign. */
         bool is_negative = (int64_t)v < 0;
         buf_printf(p->out, "\"%s\" : %s%0*" PRIx64 "\n", name, is_negative ? "-" : "",
                    is_negative ? 15 : 16, is_negative ? 0 - v : v);

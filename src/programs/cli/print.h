@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cli/print: responses as text in the five formats of etcdctl (cli.md 2.5).
+ * Prints responses in etcdctl's five output formats (cli.md 2.5).
  *
- * Problem     Scripts parse these outputs: order of fields, what is left out, every blank counts.
- * Design      One function a response; inside, one branch a format.  JSON of the small messages is
- *             one walk over protobuf-c's descriptors, because Go's names and rules follow from the
- *             .proto files; KV messages have a walk of their own over the zero-copy structs.
- *             protobuf is the received bytes.
- * Ownership   Text goes to p->out; the caller writes it where it belongs.
- * Thread      any.
- * Failure     ERR_UNSUPPORTED: this response is not known in this format; print_unsupported gives
- *             the text (exit status 4).
- * See         cli.md 2.5; test/unit/cli/print_test.c (texts captured from etcdctl 3.7.1).
+ * Scripts parse this output, so field order, omitted fields and spacing match etcdctl exactly.
+ * There is one function per response type. It appends to `p->out`, which the caller writes.
+ *
+ * `raw` is the response as received, which the protobuf format prints unchanged. Functions that
+ * return int return ERR_UNSUPPORTED if etcdctl does not support the format for that response. The
+ * caller then reports print_unsupported() and exits with status 4.
+ *
+ * Thread: any.
+ * See test/unit/cli/print_test.c, whose expected output was captured from etcdctl 3.7.1.
  */
 #ifndef CLI_PRINT_H
 #define CLI_PRINT_H
@@ -33,36 +32,45 @@ struct printer {
     enum print_format format;
     bool is_hex;
     bool is_value_only;  /* get --print-value-only */
-    bool is_interactive; /* at a terminal, under our own names: tables that fit it */
-    bool
-        is_default_format; /* the same, and nobody asked for a format: simple becomes a table if it can */
+    bool is_interactive; /* on a terminal under Cairn's names: use compact tables */
+    /* Also interactive, and no format was requested: print a table instead of simple if
+     * possible. */
+    bool is_default_format;
     struct buf *out;
-    struct buf *err; /* `endpoint health` alone writes there */
+    struct buf *err; /* stderr; used only by `endpoint health` */
 };
 
-/* False for an unknown name. */
+/* Parses a value of --write-out. Returns false for an unknown name. */
 bool print_format_parse(struct slice name, enum print_format *out);
-/* "table not supported as output format" */
+/* Appends the error message, such as "table not supported as output format". */
 void print_unsupported(const struct printer *p, struct buf *out);
 
-/* raw: the message as received, for protobuf. */
+/* Prints the response of `get`. */
 MUST_USE int print_get(struct printer *p, struct slice raw, const struct wire_range_resp *r);
+/* Prints the response of `put`. */
 MUST_USE int print_put(struct printer *p, struct slice raw, const struct wire_put_resp *r);
+/* Prints the response of `del`. */
 MUST_USE int print_del(struct printer *p, struct slice raw, const struct wire_delete_resp *r);
+/* Prints the response of `txn`. */
 MUST_USE int print_txn(struct printer *p, struct slice raw, const struct wire_txn_resp *r);
-/* protobuf is encoded anew: etcdctl leaves out what is the stream's (watch id, reason). */
+/* Prints one watch response. The protobuf format re-encodes it without the watch ID and cancel
+ * reason, as etcdctl does. */
 MUST_USE int print_watch(struct printer *p, const struct wire_watch_resp *r);
 
+/* Prints the response of `member list`. */
 MUST_USE int print_member_list(struct printer *p, struct slice raw,
                                const Etcdserverpb__MemberListResponse *r);
-/* name and peer_urls as the user gave them: simple shows how to start the new member. */
+/* Prints the response of `member add`. The simple format includes the new member's settings,
+ * built from the user's `name` and `peer_urls`. It returns ERR_MALFORMED if the response has no
+ * member. */
 MUST_USE int print_member_add(struct printer *p, struct slice raw,
                               const Etcdserverpb__MemberAddResponse *r, struct slice name,
                               struct slice peer_urls);
-/* The lines of settings for the new member alone. */
+/* Appends only the ETCD_* settings for starting the new member. `r->member` must be set. */
 void print_member_settings(struct buf *out, const Etcdserverpb__MemberAddResponse *r,
                            struct slice name, struct slice peer_urls);
-/* what: "removed from", "updated in", "promoted in". */
+/* Prints a MemberRemove, MemberUpdate or MemberPromote response. `action` is "removed from",
+ * "updated in" or "promoted in". */
 MUST_USE int print_member_change(struct printer *p, struct slice raw, uint64_t id,
                                  const char *action, const ProtobufCMessage *r);
 
@@ -80,57 +88,75 @@ struct print_hashkv {
     const char *endpoint;
     const Etcdserverpb__HashKVResponse *resp;
 };
+/* Prints `n` results of `endpoint health`. The simple format writes failures to `p->err`. */
 MUST_USE int print_endpoint_health(struct printer *p, const struct print_health *rows, size_t n);
+/* Prints `n` results of `endpoint status`. */
 MUST_USE int print_endpoint_status(struct printer *p, const struct print_status *rows, size_t n);
+/* Prints `n` results of `endpoint hashkv`. */
 MUST_USE int print_endpoint_hashkv(struct printer *p, const struct print_hashkv *rows, size_t n);
 
+/* Prints the response of `alarm list` or `alarm disarm`. */
 MUST_USE int print_alarm(struct printer *p, struct slice raw, const Etcdserverpb__AlarmResponse *r);
+/* Prints the response of `move-leader`. `from` and `to` are member IDs. */
 MUST_USE int print_move_leader(struct printer *p, struct slice raw, uint64_t from, uint64_t to,
                                const Etcdserverpb__MoveLeaderResponse *r);
-/* what: "validate", "enable", "cancel". */
+/* Prints the response of `downgrade`. `action` is "validate", "enable" or "cancel". */
 MUST_USE int print_downgrade(struct printer *p, struct slice raw, const char *action,
                              const Etcdserverpb__DowngradeResponse *r);
 
-/* A lease's id in hex; as Go has it, a signed number in 16 characters. */
+/* Appends a lease ID like Go's %016x: 16 characters, including a minus sign if it is negative. */
 void print_lease_id(struct buf *out, int64_t id);
+/* Prints the response of `lease grant`. */
 MUST_USE int print_lease_grant(struct printer *p, const Etcdserverpb__LeaseGrantResponse *r);
+/* Prints the response of `lease revoke` for lease `id`. */
 MUST_USE int print_lease_revoke(struct printer *p, int64_t id,
                                 const Etcdserverpb__LeaseRevokeResponse *r);
+/* Prints one response of `lease keep-alive`. */
 MUST_USE int print_lease_keep_alive(struct printer *p,
                                     const Etcdserverpb__LeaseKeepAliveResponse *r);
+/* Prints the response of `lease timetolive`. `has_keys` is the --keys flag. */
 MUST_USE int print_lease_time_to_live(struct printer *p,
                                       const Etcdserverpb__LeaseTimeToLiveResponse *r,
                                       bool has_keys);
+/* Prints the response of `lease list`. */
 MUST_USE int print_lease_list(struct printer *p, const Etcdserverpb__LeaseLeasesResponse *r);
 
-/* Answers that are a header and a sentence: user and role changes.  sentence is simple's line. */
+/* Prints a response that has only a header, such as that of a user or role change. The simple
+ * format prints `simple_text`. */
 MUST_USE int print_change(struct printer *p, struct slice raw, const ProtobufCMessage *r,
                           const Etcdserverpb__ResponseHeader *header, const char *simple_text);
+/* Prints the response of `auth status`. */
 MUST_USE int print_auth_status(struct printer *p, struct slice raw,
                                const Etcdserverpb__AuthStatusResponse *r);
+/* Prints the response of `user get`. */
 MUST_USE int print_user_get(struct printer *p, struct slice raw, const char *user,
                             const Etcdserverpb__AuthUserGetResponse *r);
+/* Prints the response of `user list`. */
 MUST_USE int print_user_list(struct printer *p, struct slice raw,
                              const Etcdserverpb__AuthUserListResponse *r);
+/* Prints the response of `role get`. */
 MUST_USE int print_role_get(struct printer *p, struct slice raw, const char *role,
                             const Etcdserverpb__AuthRoleGetResponse *r);
+/* Prints the response of `role list`. */
 MUST_USE int print_role_list(struct printer *p, struct slice raw,
                              const Etcdserverpb__AuthRoleListResponse *r);
 
-/* etcdutl */
+/* ---- etcdutl ---- */
 struct print_db_status {
     uint32_t hash;
     int64_t revision;
     int64_t total_key;
     int64_t total_size;
-    const char *version; /* "" = none; NULL: 3.5's form without the column */
+    const char *version; /* "" = none; NULL omits the column, as etcd 3.5 does */
 };
 struct print_db_hashkv {
     uint32_t hash;
     int64_t hash_revision;
     int64_t compact_revision;
 };
+/* Prints the result of `snapshot status`. */
 MUST_USE int print_db_status(struct printer *p, const struct print_db_status *s);
+/* Prints the result of `hashkv`. */
 MUST_USE int print_db_hashkv(struct printer *p, const struct print_db_hashkv *h);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cli/print_auth: users, roles, authentication, and leases.
+ * Prints auth, user, role and lease responses.
  */
 #include <inttypes.h>
 
@@ -35,7 +35,7 @@ int print_change(struct printer *p, struct slice raw, const ProtobufCMessage *r,
     return 0;
 }
 
-/* The formats of an answer that has neither fields nor a table, but for the simple one. */
+/* Handles the formats other than simple for a response that has no fields or table form. */
 static int print_json_or_protobuf(struct printer *p, struct slice raw, const ProtobufCMessage *r)
 {
     switch (p->format) {
@@ -186,10 +186,9 @@ int print_role_list(struct printer *p, struct slice raw,
     return 0;
 }
 
-/* ---- leases
- * -------------------------------------------------------------------------------------- */
+/* ---- leases ---- */
 
-/* protobuf output of the lease commands is the header alone. */
+/* The protobuf output of lease commands contains only the header. */
 static int lease_protobuf(struct printer *p, const Etcdserverpb__ResponseHeader *h)
 {
     if (h != NULL) {

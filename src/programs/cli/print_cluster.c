@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cli/print_cluster: members, endpoints, alarms, leadership, downgrade, and the tables of etcdutl.
+ * Prints member, endpoint, alarm, move-leader and downgrade responses, and the results of etcdutl.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,8 +12,7 @@
 
 typedef Etcdserverpb__Member member;
 
-/* ---- members
- * ------------------------------------------------------------------------------------- */
+/* ---- members ---- */
 
 static void join(struct buf *out, char *const *list, size_t count, const char *separator)
 {
@@ -57,7 +56,7 @@ static void fields_members(struct printer *p, const Etcdserverpb__MemberListResp
     }
 }
 
-/* --hex: ids as strings of hex digits, both always there. */
+/* With --hex, both IDs are hex strings and are printed even if they are 0. */
 static void hex_header(struct buf *out, const Etcdserverpb__ResponseHeader *h)
 {
     buf_printf(out, "{\"cluster_id\":\"%" PRIx64 "\",\"member_id\":\"%" PRIx64 "\"", h->cluster_id,
@@ -73,7 +72,7 @@ static void hex_header(struct buf *out, const Etcdserverpb__ResponseHeader *h)
 
 static void hex_member(struct buf *out, const member *m)
 {
-    /* The rest of the object is the plain one without its id. */
+    /* Print the ID here and take the other fields from the regular JSON encoding. */
     member rest = *m;
     struct buf text = BUF_INIT;
     rest.id = 0;
@@ -194,7 +193,7 @@ int print_member_add(struct printer *p, struct slice raw, const Etcdserverpb__Me
 int print_member_change(struct printer *p, struct slice raw, uint64_t id, const char *action,
                         const ProtobufCMessage *m)
 {
-    /* Remove, update and promote answer with the same fields. */
+    /* The remove, update and promote responses have the same layout. */
     const Etcdserverpb__MemberRemoveResponse *r = (const void *)m;
     switch (p->format) {
     case PRINT_PROTOBUF: return print_raw(p, raw);
@@ -208,8 +207,7 @@ int print_member_change(struct printer *p, struct slice raw, uint64_t id, const 
     return 0;
 }
 
-/* ---- endpoints
- * ----------------------------------------------------------------------------------- */
+/* ---- endpoints ---- */
 
 static void health_json(struct buf *out, const struct print_health *h)
 {
@@ -292,7 +290,7 @@ int print_endpoint_health(struct printer *p, const struct print_health *rows, si
     return 0;
 }
 
-/* [{"Endpoint":"..","NAME":{..}}, ..] */
+/* Appends one element of [{"Endpoint":"..","<name>":{..}}, ..]. The caller closes the array. */
 static void json_row(struct buf *out, bool is_first, const char *endpoint, const char *name,
                      const ProtobufCMessage *m)
 {
@@ -356,7 +354,7 @@ static void status_fields(struct printer *p, const struct print_status *row)
     buf_append_byte(p->out, '\n');
 }
 
-/* What a person looks for, in less than 120 columns. */
+/* Prints the most useful columns in a table narrower than 120 characters. */
 static int print_compact_status(struct printer *p, const struct print_status *rows, size_t n)
 {
     static const char *const headings[] = {"ENDPOINT", "ID",    "ROLE", "VERSION", "SIZE",
@@ -461,8 +459,7 @@ int print_endpoint_hashkv(struct printer *p, const struct print_hashkv *rows, si
     return table_or_simple(p, &t);
 }
 
-/* ---- maintenance
- * --------------------------------------------------------------------------------- */
+/* ---- maintenance ---- */
 
 static const char *alarm_name(int32_t alarm, char *scratch, size_t size)
 {
@@ -505,7 +502,7 @@ int print_alarm(struct printer *p, struct slice raw, const Etcdserverpb__AlarmRe
     return 0;
 }
 
-/* Answers that fields and table do not know. */
+/* Prints a response that has no fields or table form. */
 static int print_plain_response(struct printer *p, struct slice raw, const ProtobufCMessage *m,
                                 const char *simple_text)
 {
@@ -540,8 +537,7 @@ int print_downgrade(struct printer *p, struct slice raw, const char *action,
     return err;
 }
 
-/* ---- etcdutl
- * ------------------------------------------------------------------------------------- */
+/* ---- etcdutl ---- */
 
 int print_db_status(struct printer *p, const struct print_db_status *s)
 {

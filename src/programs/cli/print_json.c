@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cli/print_json: JSON by the rules of Go's encoding/json over the generated structs: names of the
- * .proto, ascending field numbers, zero and empty left out, bytes in base64, enums as numbers,
- * 64-bit numbers bare.
+ * Encodes protobuf-c messages as Go's encoding/json encodes etcd's generated structs.
+ *
+ * Fields have their .proto names and appear in field number order. Zero and empty fields are
+ * omitted. Bytes are base64, enums are numbers, and 64-bit integers are not quoted.
  */
 #include "base/base64.h"
 #include "base/json.h"
@@ -63,7 +64,7 @@ void print_json_header_flat(struct buf *out, const Etcdserverpb__ResponseHeader 
     }
 }
 
-/* One value at `at`, which is known not to be left out. */
+/* Appends the single value stored at `at`. */
 static void json_value(struct buf *out, const ProtobufCFieldDescriptor *f, const void *at)
 {
     switch (f->type) {
@@ -93,7 +94,7 @@ static void json_value(struct buf *out, const ProtobufCFieldDescriptor *f, const
         print_json_message(out, *(const ProtobufCMessage *const *)at);
         break;
     case PROTOBUF_C_TYPE_FLOAT:
-    case PROTOBUF_C_TYPE_DOUBLE: ensure(false); break; /* etcd's API has none */
+    case PROTOBUF_C_TYPE_DOUBLE: ensure(false); break; /* not used in etcd's API */
     }
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cli/print_kv: get, put, del, txn.
+ * Prints get, put, del, txn and watch responses, directly from the zero-copy structs of wire.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,8 +12,7 @@
 
 enum { TXN_PRINT_DEPTH = WIRE_TXN_DEPTH_MAX };
 
-/* ---- simple
- * -------------------------------------------------------------------------------------- */
+/* ---- simple format ---- */
 
 static void simple_bytes(struct printer *p, struct slice s)
 {
@@ -76,8 +75,7 @@ static void simple_txn(struct printer *p, const struct wire_txn_resp *r)
     }
 }
 
-/* ---- fields
- * -------------------------------------------------------------------------------------- */
+/* ---- fields format ---- */
 
 static void fields_kv(struct printer *p, const char *prefix, const struct wire_kv *kv)
 {
@@ -139,8 +137,7 @@ static void fields_txn(struct printer *p, const struct wire_txn_resp *r)
     }
 }
 
-/* ---- json
- * ---------------------------------------------------------------------------------------- */
+/* ---- JSON format ---- */
 
 static void json_bytes(struct buf *out, bool *is_first, const char *name, struct slice s)
 {
@@ -196,7 +193,7 @@ static void json_true(struct buf *out, bool *is_first, const char *name, bool v)
     }
 }
 
-/* "{" and the header if there is one. */
+/* Opens an object and appends the header, if there is one. */
 static void json_open(struct buf *out, bool *is_first, bool has_header,
                       const struct wire_header *header)
 {
@@ -268,7 +265,7 @@ static void json_op(struct buf *out, const struct wire_op_resp *op, int depth)
 static void json_txn(struct buf *out, const struct wire_txn_resp *r, int depth)
 {
     bool is_first;
-    ensure(depth <= TXN_PRINT_DEPTH); /* the decoder refuses deeper ones */
+    ensure(depth <= TXN_PRINT_DEPTH); /* the decoder rejects deeper nesting */
     json_open(out, &is_first, r->has_header, &r->header);
     json_true(out, &is_first, "succeeded", r->succeeded);
     if (r->response_count > 0) {
@@ -282,8 +279,7 @@ static void json_txn(struct buf *out, const struct wire_txn_resp *r, int depth)
     buf_append_byte(out, '}');
 }
 
-/* ---- the face
- * ------------------------------------------------------------------------------------ */
+/* ---- public functions ---- */
 
 int print_get(struct printer *p, struct slice raw, const struct wire_range_resp *r)
 {
@@ -341,8 +337,7 @@ int print_txn(struct printer *p, struct slice raw, const struct wire_txn_resp *r
     return 0;
 }
 
-/* ---- watch
- * ------------------------------------------------------------------------------------ */
+/* ---- watch ---- */
 
 static void append_type(struct buf *out, int32_t type)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cli/print_table: tables with box characters, as etcdctl 3.7 draws them (cli.md 2.5 table).
+ * Draws tables with box-drawing characters, like etcdctl 3.7 (cli.md 2.5, table).
  */
 #include "cli/print_internal.h"
 

@@ -20,7 +20,7 @@ void text_quote_rune(struct buf *out, uint32_t rune)
     struct buf quoted = BUF_INIT;
     buf_append_rune(&bytes, rune);
     gocompat_quote(&quoted, buf_slice(&bytes));
-    /* The same escapes between other quotes. */
+    /* Reuse the string escapes; only the two quote characters differ. */
     buf_append_byte(out, '\'');
     if (rune == '"') {
         buf_append_byte(out, '"');

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cli/print_text: what the tools need of text beside base/gocompat: blanks and widths of UTF-8, bytes
- * in hex, parsers that give Go's error text.
+ * Text helpers for the command-line tools, in addition to base/gocompat: UTF-8 widths, hex output,
+ * and parsers with Go's error messages.
  *
- * Thread      any.  Appends to out; no failure but the end of memory.
- * See         test/unit/cli/print_text_test.c
+ * Thread: any.
+ * See test/unit/cli/print_text_test.c.
  */
 #ifndef CLI_PRINT_TEXT_H
 #define CLI_PRINT_TEXT_H
@@ -16,23 +16,26 @@
 #include "base/gocompat.h"
 #include "base/slice.h"
 
-/* %q of one character: single quotes. */
+/* Appends a character in single quotes, like Go's %q. */
 void text_quote_rune(struct buf *out, uint32_t rune);
-/* \x66\x6f for every byte. */
+/* Appends each byte as an escape, such as \x66\x6f. */
 void text_hex_bytes(struct buf *out, struct slice s);
 
-/* Decodes one character; returns its length in bytes, 1 with *out_rune = 0xfffd and *out_ok false
- * for a bad byte.  s must not be empty. */
+/* Decodes the first UTF-8 character of the non-empty `s` and returns its length in bytes. For an
+ * invalid byte it returns 1, with `*out_rune` = 0xfffd and `*out_ok` false. */
 size_t text_rune(struct slice s, uint32_t *out_rune, bool *out_ok);
-/* Characters, not bytes. */
+/* Returns the number of UTF-8 characters in `s`. */
 size_t text_width(struct slice s);
 
-/* On failure ERR_INVALID and Go's error text appended to reason:
- * strconv.ParseInt: parsing "x": invalid syntax. */
+/* Parses like Go's strconv.ParseInt; `base` 0 detects a prefix. This and the following parsers
+ * return ERR_INVALID and append Go's message to `reason`, such as `strconv.ParseInt: parsing "x":
+ * invalid syntax`. */
 MUST_USE int text_parse_i64(struct slice s, int base, int64_t *out, struct buf *reason);
+/* Parses like Go's strconv.ParseUint. */
 MUST_USE int text_parse_u64(struct slice s, int base, uint64_t *out, struct buf *reason);
+/* Parses like Go's strconv.ParseBool. */
 MUST_USE int text_parse_bool(struct slice s, bool *out, struct buf *reason);
-/* Nanoseconds. */
+/* Parses like Go's time.ParseDuration, into nanoseconds. */
 MUST_USE int text_parse_duration(struct slice s, int64_t *out_ns, struct buf *reason);
 
 #endif

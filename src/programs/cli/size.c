@@ -35,7 +35,7 @@ int size_parse(struct slice text, int64_t *out)
     }
     memcpy(copy, text.data, text.len);
     if (strspn(copy, "0123456789.") == 0 || strpbrk(copy, "xXeEpP") != NULL) {
-        return ERR_INVALID; /* strtod takes more than people mean */
+        return ERR_INVALID; /* reject the hex and exponent forms that strtod accepts */
     }
     double number = strtod(copy, &end);
     end += *end == ' ';

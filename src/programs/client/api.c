@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * client/api: the public library (include/cairn/client.h) over client and the real env: the one
- * file of this folder that sees os.
+ * The public client library (include/cairn/client.h).
  *
- * Ownership   A result, its arena and the received bytes are one allocation unit (struct held).
+ * Each cairn_client has its own event loop, which runs only during calls. This is the only file in
+ * this directory that uses the os module.
  */
 #include "cairn/client.h"
 
@@ -23,13 +23,13 @@ struct cairn_client {
     struct client *client;
     struct client_runner runner;
     struct client_error error;
-    struct tls_context *tls; /* NULL: plain text */
+    struct tls_context *tls; /* NULL for plain text */
     struct net_tls_profile tls_profile;
     uint64_t timeout_ms;
-    struct arena scratch; /* of one call */
+    struct arena scratch; /* temporary memory of one call */
 };
 
-/* What stands behind a struct cairn_result. */
+/* A cairn_result together with the memory that it points into. They are freed together. */
 struct result_storage {
     struct cairn_result result;
     struct arena arena;
@@ -54,8 +54,7 @@ static int fail(struct cairn_client *c, int code, const char *text)
     return code;
 }
 
-/* ---- life
- * ---------------------------------------------------------------------------------------- */
+/* ---- lifecycle ---- */
 
 static void loop_run(void *arg)
 {
@@ -176,7 +175,7 @@ void cairn_client_close(struct cairn_client *c)
     }
     if (c->client != NULL) {
         client_destroy(c->client);
-        os_loop_run_for(c->env, 0); /* connections are given back by the loop */
+        os_loop_run_for(c->env, 0); /* lets the loop finish closing the connections */
     }
     os_env_destroy(c->env);
     tls_context_unref(c->tls);
@@ -190,8 +189,7 @@ const char *cairn_client_error(const struct cairn_client *c)
     return c->error.text.len == 0 ? "" : (const char *)c->error.text.data;
 }
 
-/* ---- asking
- * -------------------------------------------------------------------------------------- */
+/* ---- call helpers ---- */
 
 static int call_unary(struct cairn_client *c, const char *method, struct slice body, bool is_read,
                       struct buf *reply)
@@ -230,7 +228,7 @@ void cairn_result_free(struct cairn_result *r)
     }
 }
 
-/* fill(h) reads h->raw into h->result; ERR_*. */
+/* Makes a unary call. `fill` decodes h->raw into h->result and returns 0 or an ERR_* code. */
 static int call_for_result(struct cairn_client *c, const char *method, struct slice body,
                            bool is_read, int (*fill)(struct result_storage *h),
                            struct cairn_result **out)
@@ -268,10 +266,9 @@ static int call_pb(struct cairn_client *c, const char *method, const ProtobufCMe
     return code;
 }
 
-/* ---- keys: requests
- * ------------------------------------------------------------------------------ */
+/* ---- KV requests ---- */
 
-/* The end of the range of keys with this prefix, in the scratch arena. */
+/* Converts the prefix *key to a key range. The range end is allocated in the scratch arena. */
 static void prefix_range(struct cairn_client *c, struct slice *key, struct slice *end)
 {
     *end = wire_prefix_end(*key, arena_alloc(&c->scratch, key->len));
@@ -350,8 +347,7 @@ static bool wire_ops(struct cairn_client *c, const struct cairn_op *in, size_t c
     return true;
 }
 
-/* ---- keys: results
- * ------------------------------------------------------------------------------- */
+/* ---- KV results ---- */
 
 static struct cairn_header header_of(const struct wire_header *h)
 {
@@ -407,7 +403,7 @@ static int result_of_op(struct arena *a, struct cairn_result *r, const struct wi
     case WIRE_OP_RANGE: return result_of_range(a, r, &op->range);
     case WIRE_OP_PUT: return result_of_put(a, r, &op->put);
     case WIRE_OP_DELETE: return result_of_delete(a, r, &op->del);
-    case WIRE_OP_TXN: /* the library sends none */
+    case WIRE_OP_TXN: /* the library sends no nested transactions */
     case WIRE_OP_NONE: break;
     }
     return ERR_MALFORMED;
@@ -457,8 +453,7 @@ static int fill_txn(struct result_storage *h)
     return err;
 }
 
-/* ---- keys: calls
- * --------------------------------------------------------------------------------- */
+/* ---- KV calls ---- */
 
 int cairn_get(struct cairn_client *c, const struct cairn_get *req, struct cairn_result **out)
 {
@@ -527,8 +522,7 @@ int cairn_compact(struct cairn_client *c, int64_t revision, bool is_physical)
     return code;
 }
 
-/* ---- cluster
- * ------------------------------------------------------------------------------------- */
+/* ---- cluster and maintenance ---- */
 
 static struct cairn_header pb_header(const Etcdserverpb__ResponseHeader *h)
 {
@@ -689,8 +683,7 @@ int cairn_health(struct cairn_client *c)
     return has_alarm ? fail(c, GRPC_FAILED_PRECONDITION, "the cluster has an alarm") : 0;
 }
 
-/* ---- snapshot and any other call
- * ------------------------------------------------------------------- */
+/* ---- snapshot and generic calls ---- */
 
 struct snapshot_sink {
     int (*on_chunk)(void *arg, struct cairn_bytes chunk);

@@ -16,20 +16,21 @@ enum {
 };
 
 enum link_state {
-    LINK_IDLE, /* never tried, or the pause is over */
+    LINK_IDLE, /* not connected; connects when a call needs it */
     LINK_CONNECTING,
     LINK_UP,
-    LINK_DRAINING, /* GOAWAY: running calls end on it, no new ones */
-    LINK_BACKOFF,  /* failed; the timer makes it idle */
+    LINK_DRAINING, /* after GOAWAY: running calls finish, and no new ones start */
+    LINK_BACKOFF,  /* failed; the timer makes it idle again */
 };
 
+/* The connection to one endpoint. */
 struct link {
     struct client *client;
     struct client_endpoint endpoint;
-    struct net_channel *channel; /* connecting, up, draining */
+    struct net_channel *channel; /* set while connecting, up or draining */
     struct env_timer timer;
     uint64_t backoff_ms;
-    struct buf failure; /* of its newest connection that failed */
+    struct buf failure; /* reason for the last connection failure */
     enum link_state state;
 };
 
@@ -38,17 +39,17 @@ enum call_state { CALL_WAITING, CALL_RUNNING, CALL_BACKOFF, CALL_ENDED };
 struct client_call {
     struct list_node node;
     struct client *client;
-    struct client_call_options opts; /* body points into own memory */
+    struct client_call_options opts; /* opts.body points to `body` below */
     struct env_timer deadline;
     struct env_timer backoff;
-    struct grpc_client_call *inner; /* running */
-    uint64_t deadline_ms;           /* 0: none */
+    struct grpc_client_call *inner; /* the current attempt, while running */
+    uint64_t deadline_ms;           /* 0 for no deadline */
     unsigned attempts;
     bool has_message;
-    bool is_paused; /* paused by the owner */
+    bool is_paused; /* by client_call_pause */
     bool is_half_closed;
-    bool is_committed; /* on_writable was told */
-    unsigned logins;   /* it was made again after each */
+    bool is_committed; /* on_writable was called, so no more retries */
+    unsigned logins;   /* retries after authenticating again */
     enum call_state state;
     uint8_t body[];
 };
@@ -57,14 +58,14 @@ struct client {
     struct client_conf conf;
     struct list calls;
     char *token;
-    char *user; /* for a new token; NULL: none */
+    char *user; /* for renewing the token; may be NULL */
     char *password;
-    struct client_call *login; /* under way */
+    struct client_call *login; /* the in-flight Authenticate call, or NULL */
     char *user_agent;
-    struct link *last_failed; /* NULL: none has */
-    uint64_t first_call_ms;   /* the first call; 0: none yet */
-    bool was_up;              /* an endpoint was reached */
-    size_t next;              /* link to take next */
+    struct link *last_failed; /* NULL until a link fails */
+    uint64_t first_call_ms;   /* 0 until the first call */
+    bool was_up;              /* an endpoint has been reached at least once */
+    size_t next;              /* round-robin position in `links` */
     bool is_dispatch_scheduled;
     bool is_destroyed;
     size_t link_count;
@@ -77,8 +78,7 @@ static void link_connect(struct link *l);
 static void link_close(struct link *l);
 static void call_end(struct client_call *call, const struct client_status *status);
 
-/* ---- life
- * ---------------------------------------------------------------------------------------- */
+/* ---- lifecycle ---- */
 
 static void on_link_timer(struct env_timer *t);
 
@@ -93,7 +93,7 @@ static int links_init(struct client *c, const struct client_conf *conf)
         }
         c->link_count++;
         l->timer.fire = on_link_timer;
-        /* Nothing that should be secret goes out in plain text. */
+        /* Never send in plain text what was meant to be encrypted. */
         if (l->endpoint.tls == CLIENT_TLS_REQUIRED && conf->tls == NULL) {
             return ERR_UNSUPPORTED;
         }
@@ -136,7 +136,7 @@ void client_destroy(struct client *c)
     LIST_FOREACH (&c->calls, node) {
         struct client_call *call = LIST_ENTRY(node, struct client_call, node);
         call->state = CALL_ENDED;
-        ensure(exec != NULL); /* without an env there are no calls */
+        ensure(exec != NULL); /* there are no calls without an env */
         exec->ops->timer_stop(exec, &call->deadline);
         exec->ops->timer_stop(exec, &call->backoff);
     }
@@ -152,7 +152,7 @@ void client_destroy(struct client *c)
     }
     if (!c->is_dispatch_scheduled) {
         client_free(c);
-    } /* else the deferred function does it */
+    } /* otherwise on_dispatch frees it */
 }
 
 void client_token_set(struct client *c, const char *token)
@@ -197,8 +197,7 @@ bool client_is_idle(const struct client *c)
     return list_is_empty(&c->calls);
 }
 
-/* ---- links
- * --------------------------------------------------------------------------------------- */
+/* ---- links ---- */
 
 static void failure_begin(struct link *l)
 {
@@ -241,7 +240,7 @@ static void on_down(void *arg, int err, const char *text)
     exec->ops->timer_start(exec, &l->timer, l->backoff_ms);
     l->backoff_ms =
         l->backoff_ms * 2 > CLIENT_RECONNECT_MAX_MS ? CLIENT_RECONNECT_MAX_MS : l->backoff_ms * 2;
-    schedule_dispatch(c); /* for those that do not wait for it */
+    schedule_dispatch(c); /* lets no_wait calls fail */
 }
 
 static const struct net_channel_events link_events = {on_up, on_goaway, on_down};
@@ -295,7 +294,7 @@ static void link_close(struct link *l)
     }
 }
 
-/* The next link in turn that can take a call, or NULL.  Connects those that are idle. */
+/* Returns the next link that is up, round-robin, or NULL. Also starts connecting all idle links. */
 static struct link *link_pick(struct client *c)
 {
     struct link *found = NULL;
@@ -314,8 +313,7 @@ static struct link *link_pick(struct client *c)
     return found;
 }
 
-/* ---- calls
- * --------------------------------------------------------------------------------------- */
+/* ---- calls ---- */
 
 static void on_inner_message(void *arg, struct grpc_client_call *inner, struct slice msg)
 {
@@ -342,7 +340,7 @@ static int error_of(const struct grpc_status *status)
     return err_rpc_from_text((const char *)status->message.data, status->message.len);
 }
 
-/* The token came from outside, with the client or with the call: a new one is not ours to get. */
+/* The caller supplied the token, for the client or for this call, so the client cannot renew it. */
 static bool has_external_token(const struct client_call *call)
 {
     const struct client *c = call->client;
@@ -358,11 +356,11 @@ static bool needs_other_member(const struct grpc_status *status)
                             SLICE_LIT("cairn: the data of this member differs from the majority"));
 }
 
-/* Refused before anything was done: a write, too, may be made again. */
+/* The request was rejected without any effect, so even a write may be retried. */
 static bool is_retryable_rejection(const struct client_call *call, const struct grpc_status *status)
 {
     int err = error_of(status);
-    /* AUTH_OLD_REVISION: users have changed since a certificate's name was read. */
+    /* AUTH_OLD_REVISION: the auth store changed after the certificate's user was looked up. */
     return (needs_other_member(status) && call->client->link_count > 1) ||
            (err == ERR_RPC_AUTH_OLD_REVISION && call->client->user == NULL &&
             !has_external_token(call));
@@ -378,7 +376,7 @@ static bool may_retry(const struct client_call *call, const struct grpc_status *
             (call->opts.is_read || !status->is_sent));
 }
 
-/* 25 ms, plus or minus a tenth, so that many clients do not return together. */
+/* Returns 25 ms with about 10 % jitter, so that clients do not retry in lockstep. */
 static uint64_t jittered_backoff_ms(struct client *c)
 {
     uint8_t random;
@@ -387,8 +385,8 @@ static uint64_t jittered_backoff_ms(struct client *c)
     return CLIENT_BACKOFF_MS - 2 + random % 5;
 }
 
-/* A server resets a call when its own clock says that our time is over, a moment before ours does.
- */
+/* The server resets a call when the deadline expires on its own clock, which can be slightly before
+ * it does on ours. */
 static bool is_deadline_reset(const struct client_call *call, const struct grpc_status *status)
 {
     return status->code == GRPC_CANCELLED && call->deadline_ms != 0 &&
@@ -402,12 +400,12 @@ static void end_by_deadline(struct client_call *call)
                                            .is_deadline = true});
 }
 
-/* ---- a new token ---- */
+/* ---- token renewal ---- */
 
 static bool needs_new_token(const struct client_call *call, const struct grpc_status *status)
 {
     int err = error_of(status);
-    /* No name: authentication was turned on after a login that had nothing to bring. */
+    /* USER_EMPTY: authentication was enabled after a login that returned no token. */
     return call->client->user != NULL && call->logins < CLIENT_LOGINS_MAX && !call->has_message &&
            !has_external_token(call) &&
            (err == ERR_RPC_INVALID_AUTH_TOKEN || err == ERR_RPC_AUTH_OLD_REVISION ||
@@ -427,7 +425,7 @@ static void on_token(void *arg, struct slice msg)
     }
 }
 
-/* With or without a new token those that wait go on. */
+/* Waiting calls resume whether or not the login succeeded. */
 static void on_login_done(void *arg, const struct client_status *status)
 {
     struct client *c = arg;
@@ -455,8 +453,8 @@ bool client_token_renew(struct client *c)
                                          .on_message = on_token,
                                          .on_done = on_login_done,
                                          .arg = c});
-    ensure(c->login != NULL);             /* a request of a few bytes: as any other allocation */
-    c->login->logins = CLIENT_LOGINS_MAX; /* needs none itself */
+    ensure(c->login != NULL);             /* a small allocation, so failure is fatal */
+    c->login->logins = CLIENT_LOGINS_MAX; /* a login must not trigger another login */
     buf_deinit(&body);
     return true;
 }
@@ -470,7 +468,7 @@ static void on_inner_done(void *arg, struct grpc_client_call *inner,
     (void)inner;
     call->inner = NULL;
     if (call->state != CALL_RUNNING) {
-        return; /* cancelled by us */
+        return; /* canceled locally */
     }
     if (is_deadline_reset(call, status)) {
         end_by_deadline(call);
@@ -594,7 +592,7 @@ static struct client_call *first_waiting(struct client *c)
 {
     LIST_FOREACH (&c->calls, node) {
         struct client_call *call = LIST_ENTRY(node, struct client_call, node);
-        /* While a login is under way its new token is waited for. */
+        /* During a login, all other calls wait for the new token. */
         if (call->state == CALL_WAITING && (c->login == NULL || call == c->login)) {
             return call;
         }
@@ -602,7 +600,7 @@ static struct client_call *first_waiting(struct client *c)
     return NULL;
 }
 
-/* Nobody was there from the first call on, and that for longer than our patience. */
+/* Returns whether no endpoint has been reachable in the fail_fast_ms since the first call. */
 static bool should_fail_fast(const struct client *c)
 {
     return c->conf.fail_fast_ms != 0 && !c->was_up &&
@@ -621,7 +619,7 @@ static struct client_call *first_no_wait(struct client *c)
     return NULL;
 }
 
-/* No endpoint is there or about to be: calls that do not wait for one are over. */
+/* If no link is up or connecting, fails the calls that must not wait for one. */
 static void fail_no_wait_calls(struct client *c)
 {
     struct client_call *call;
@@ -636,6 +634,7 @@ static void fail_no_wait_calls(struct client *c)
     }
 }
 
+/* Starts the waiting calls on the links that are up. */
 static void dispatch(struct client *c)
 {
     struct client_call *call;
@@ -657,7 +656,8 @@ static void on_dispatch(void *arg)
     }
 }
 
-/* Later in this turn: never inside a callback of a channel. */
+/* Defers dispatch to the end of the loop iteration, so that it never runs inside a channel's
+ * callback. */
 static void schedule_dispatch(struct client *c)
 {
     struct env_exec *exec = c->conf.env->exec;
@@ -702,7 +702,7 @@ void client_call_cancel(struct client_call *call)
                                            .text = SLICE_LIT("context canceled")});
 }
 
-/* A request above our own limit ends here, with the reference's text. */
+/* Fails a request that exceeds send_bytes_max, with the text of etcd's client. */
 static void on_too_large(struct env_timer *t)
 {
     struct client_call *call = container_of(t, struct client_call, backoff);
@@ -753,8 +753,7 @@ struct client_call *client_call_start(struct client *c, const struct client_call
     return call;
 }
 
-/* ---- text
- * ---------------------------------------------------------------------------------------- */
+/* ---- status text ---- */
 
 const char *client_code_name(enum grpc_code code)
 {

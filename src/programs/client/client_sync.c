@@ -168,7 +168,7 @@ int client_login(struct client *c, const struct client_runner *r, const char *us
         client_token_set(c, token);
     }
     if (err == 0 || err == ERR_RPC_AUTH_NOT_ENABLED) {
-        client_credentials_set(c, user, password); /* it may be turned on while we live */
+        client_credentials_set(c, user, password); /* authentication may be enabled later */
     }
     mem_free(token);
     buf_deinit(&body);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * client/dial_tls: see dial_tls.h.
+ * TLS setup for a client. See dial_tls.h.
  */
 #include "client/dial_tls.h"
 

@@ -4,7 +4,7 @@ client_lib = static_library('cairn_client', files('client.c', 'client_sync.c', '
 client_dep = declare_dependency(link_with: client_lib, include_directories: inc,
   dependencies: [base_dep, env_dep, wire_dep, net_dep])
 
-# The public library: include/cairn/client.h and nothing else is visible.
+# The public library. It exports only the functions of include/cairn/client.h.
 if not is_static
   cairnclient_lib = shared_library('cairnclient', files('api.c'), include_directories: inc,
     dependencies: [client_dep, proto_dep, os_dep], version: meson.project_version(), soversion: '0',

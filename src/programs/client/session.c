@@ -7,7 +7,7 @@ enum { FIELD_TTL = 3, TTL_MAX_S = 1 << 30 };
 
 struct client_session {
     struct client_session_options opts;
-    struct client_call *call; /* a renewal under way */
+    struct client_call *call; /* the in-flight renewal, or NULL */
     struct env_timer renew;
     struct env_timer expiry;
     bool is_lost;
@@ -24,7 +24,7 @@ static void mark_lost(struct client_session *s)
     }
 }
 
-/* The TTL of an answer; 0 when there is none. */
+/* Returns the TTL of a response in seconds, or 0 if it is missing or invalid. */
 static int64_t ttl_of(struct slice msg)
 {
     struct wire_scan scan;
@@ -66,7 +66,7 @@ static void on_done(void *arg, const struct client_status *status)
     if (status->code == GRPC_UNAVAILABLE || status->code == GRPC_INTERNAL) {
         exec->ops->timer_start(exec, &s->renew, CLIENT_SESSION_RETRY_MS);
     } else {
-        mark_lost(s); /* an answer that another try would not change */
+        mark_lost(s); /* a permanent error */
     }
 }
 
@@ -83,7 +83,7 @@ static void renew(struct client_session *s)
                                                     .on_message = on_message,
                                                     .on_done = on_done,
                                                     .arg = s});
-    ensure(s->call != NULL); /* a request of a few bytes: as any other allocation */
+    ensure(s->call != NULL); /* a small allocation, so failure is fatal */
     buf_deinit(&body);
 }
 
@@ -118,7 +118,7 @@ void client_session_close(struct client_session *s)
         return;
     }
     struct env_exec *exec = s->opts.env->exec;
-    s->is_lost = true; /* nobody is told any more */
+    s->is_lost = true; /* suppresses on_lost */
     if (s->call != NULL) {
         client_call_cancel(s->call);
     }

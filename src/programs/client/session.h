@@ -1,14 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * client/session: a lease that is renewed until it is lost: what locks and elections hang on.
+ * Session that keeps a lease alive, as locks and elections require.
  *
- * Design      A renewal is a LeaseKeepAlive stream of one request and one answer, sent again a
- *             third of the TTL after the last answer, and tried on other endpoints while it fails.
- *             Without an answer until the TTL is over the lease counts as lost, whatever the server
- *             thinks. Ownership The caller owns the session; nothing is revoked by closing it.
- * Thread      the loop of the client's env.
- * Failure     on_lost, once; then no renewal follows.
- * See         client-api 3; cli.md 2.4 lease, lock, elect.
+ * Each renewal is a LeaseKeepAlive stream with one request and one response. The next renewal
+ * starts a third of the TTL after the last response, and failures are retried on other endpoints.
+ * If no response arrives within the TTL, the lease counts as lost, even if the server still has it.
+ *
+ * Thread: the client's event loop. See client-api 3; cli.md 2.4 lease, lock, elect.
  */
 #ifndef CLIENT_SESSION_H
 #define CLIENT_SESSION_H
@@ -23,16 +21,22 @@ struct client_session_options {
     struct client *client;
     struct env *env;
     int64_t lease;
-    uint64_t first_timeout_ms; /* for the first answer */
-    /* msg: a LeaseKeepAliveResponse with a TTL above 0.  May be NULL. */
+    uint64_t first_timeout_ms; /* the lease counts as lost if the first response takes longer */
+    /* Called after each renewal with the encoded LeaseKeepAliveResponse, whose TTL is above 0. May
+     * be NULL. */
     void (*on_renewed)(void *arg, struct slice msg);
+    /* Called at most once, when the lease is lost. */
     void (*on_lost)(void *arg);
     void *arg;
 };
 
+/* Starts renewing an existing lease. The caller owns the session. */
 struct client_session *client_session_open(const struct client_session_options *opts);
+/* Stops renewing and frees the session, without revoking the lease. Accepts NULL. */
 void client_session_close(struct client_session *s);
+/* Returns whether the lease has been lost. */
 bool client_session_is_lost(const struct client_session *s);
+/* Returns the lease ID. */
 int64_t client_session_lease(const struct client_session *s);
 
 #endif

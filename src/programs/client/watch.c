@@ -10,11 +10,11 @@ struct client_watch {
     struct list_node node;
     struct client_watcher *watcher;
     enum watch_state state;
-    int64_t id;       /* ACTIVE */
-    int64_t next_rev; /* revision to go on from; 0: from now on */
+    int64_t id;       /* assigned by the server; valid while ACTIVE */
+    int64_t next_rev; /* revision to resume from; 0 means from now on */
     bool prev_kv;
     bool progress_notify;
-    unsigned logins; /* asked again after each */
+    unsigned logins; /* create retries after authenticating again */
     void *arg;
     struct buf key;
     struct buf range_end;
@@ -23,23 +23,23 @@ struct client_watch {
 struct client_watcher {
     struct client *client;
     struct env *env;
-    struct client_call *call; /* NULL: no stream */
+    struct client_call *call; /* the stream, or NULL */
     struct env_timer backoff;
     unsigned failures; /* consecutive streams that ended without a response */
     struct list watches;
     struct list responses;
     size_t response_count;
-    size_t orphans; /* creates sent for watches that were stopped since */
+    size_t orphans; /* pending creates of watches that have since been stopped */
     bool is_paused;
     bool wants_progress;
-    bool is_renewing; /* the stream under way has an old token */
+    bool is_renewing; /* the current stream has a stale token */
     void (*on_ready)(void *arg);
     void *arg;
 };
 
 static void send_next_request(struct client_watcher *w);
 
-/* ---- answers ---- */
+/* ---- response queue ---- */
 
 static struct client_watch_response *response_new(const struct client_watch *watch)
 {
@@ -106,7 +106,7 @@ static void watch_free(struct client_watch *watch)
     mem_free(watch);
 }
 
-/* Its last answer; the watch is gone. */
+/* Queues `a` as the watch's final response and frees the watch. */
 static void watch_end(struct client_watch *watch, struct client_watch_response *a,
                       struct slice reason)
 {
@@ -151,7 +151,7 @@ static void create_encode(const struct client_watch *watch, struct buf *out)
     wire_close_message(out, start, 1);
 }
 
-/* ---- the stream ---- */
+/* ---- stream ---- */
 
 static void on_message(void *arg, struct slice msg);
 static void on_done(void *arg, const struct client_status *status);
@@ -159,7 +159,7 @@ static void on_done(void *arg, const struct client_status *status);
 static void send(struct client_watcher *w, struct slice msg)
 {
     if (w->call != NULL) {
-        /* Not on a connection: the end of the stream makes all watches anew. */
+        /* Failure is ignored: when the stream ends, all watches are created again. */
         (void)!client_call_send(w->call, msg);
         return;
     }
@@ -173,7 +173,7 @@ static void send(struct client_watcher *w, struct slice msg)
                                                               .on_message = on_message,
                                                               .on_done = on_done,
                                                               .arg = w});
-    ensure(w->call != NULL); /* a request of a few bytes: as any other allocation */
+    ensure(w->call != NULL); /* a small allocation, so failure is fatal */
 }
 
 static void send_cancel(struct client_watcher *w, int64_t id)
@@ -186,7 +186,7 @@ static void send_cancel(struct client_watcher *w, int64_t id)
     buf_deinit(&body);
 }
 
-/* A member checks the token of the stream at each create. */
+/* A member checks the stream's token on every create request. */
 static bool is_token_error(struct slice reason)
 {
     static const char *const texts[] = {
@@ -195,7 +195,7 @@ static bool is_token_error(struct slice reason)
     return slice_equal_cstr(reason, texts[0]) || slice_equal_cstr(reason, texts[1]);
 }
 
-/* All watches again, on another stream, which has the new token. */
+/* Creates all watches again on a new stream, which will carry the new token. */
 static void restart_with_new_token(struct client_watcher *w)
 {
     struct env_exec *exec = w->env->exec;
@@ -215,7 +215,7 @@ static void on_created(struct client_watcher *w, const struct wire_watch_resp *r
         return;
     }
     if (watch == NULL) {
-        return; /* nobody asked */
+        return; /* no create is pending */
     }
     if (r->canceled && is_token_error(r->cancel_reason) && watch->logins < CLIENT_LOGINS_MAX &&
         client_token_renew(w->client)) {
@@ -250,7 +250,7 @@ static struct client_watch_response *response_copy(const struct client_watch *wa
     struct client_watch_response *a = response_new(watch);
     buf_append_slice(&a->raw, msg);
     int err = wire_watch_resp_decode(buf_slice(&a->raw), &a->arena, &a->resp);
-    ensure(err == 0); /* the same bytes were decoded before */
+    ensure(err == 0); /* on_message has already decoded these bytes */
     return a;
 }
 
@@ -266,7 +266,7 @@ static void end_by_server(struct client_watch *watch, struct client_watch_respon
     }
 }
 
-/* msg to one watch. */
+/* Queues a copy of `msg` for one watch. */
 static void deliver(struct client_watch *watch, struct slice msg)
 {
     struct client_watch_response *a = response_copy(watch, msg);
@@ -286,7 +286,7 @@ static void on_message(void *arg, struct slice msg)
     arena_init(&scratch, 0);
     if (wire_watch_resp_decode(msg, &scratch, &r) != 0) {
         arena_deinit(&scratch);
-        return; /* not from a server of this API; the stream goes on */
+        return; /* ignore a malformed response and keep the stream */
     }
     w->failures = 0;
     if (r.created) {
@@ -357,13 +357,14 @@ static void on_backoff_expired(struct env_timer *t)
 {
     struct client_watcher *w = container_of(t, struct client_watcher, backoff);
     if (w->is_renewing && w->call != NULL) {
-        client_call_cancel(w->call); /* its end makes all watches anew, after another pause */
+        /* on_done then recreates all watches after another backoff */
+        client_call_cancel(w->call);
     } else {
         send_next_request(w);
     }
 }
 
-/* ---- the face ---- */
+/* ---- public functions ---- */
 
 struct client_watcher *client_watcher_create(struct client *c, struct env *env,
                                              void (*on_ready)(void *arg), void *arg)

@@ -1,24 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * client/watch: watches that outlive their connection; answers are taken, not pushed.
+ * Watches that resume on another endpoint after a connection failure.
  *
- * Problem     A member goes down in the middle of a watch: it must go on elsewhere, right after the
- *             last revision seen, and a slow reader must hold the server back instead of filling
- *             memory.
- * Design      One Watch stream for all watches of a watcher. Creates are sent one at a time, so
- *             that the next `created` belongs to the one that was asked. When the stream ends for a
- *             reason that may pass (UNAVAILABLE, INTERNAL) all watches are created again from their
- *             next revision. Answers queue up to CLIENT_WATCH_QUEUE_MAX, then the stream is paused.
+ * All watches of a watcher share one Watch stream. Create requests are sent one at a time, so each
+ * `created` response belongs to the pending watch. When the stream ends with a transient status
+ * (UNAVAILABLE, INTERNAL), every watch is created again at the revision after the last one that it
+ * saw.
  *
- *                 NEW -> ASKED -> ACTIVE       the stream's end: back to NEW, or the last answer
+ *     NEW -> CREATING -> ACTIVE      when the stream ends: back to NEW, or a final response
  *
- * Invariants  I1  every event comes once, in the order of revisions.
- *             I2  after an answer with is_end the watch is gone.
- * Ownership   The watcher owns its watches; answers taken belong to the caller.
- * Thread      the loop of the client's env.
- * Limits      CLIENT_WATCH_QUEUE_MAX answers, and what the stream's window lets through.
- * Failure     a watch that cannot go on ends with an answer that says why.
- * See         client-api 3; cli.md 2.4 watch; test/e2e/ctl_watch_test.py.
+ * The caller pulls responses from a queue. At CLIENT_WATCH_QUEUE_MAX responses the stream is
+ * paused, so a slow reader applies backpressure to the server instead of filling memory.
+ *
+ * Invariants:
+ * - I1 Every event is delivered once, in revision order.
+ * - I2 A watch is freed as soon as its response with is_end is queued.
+ *
+ * Thread: the client's event loop. See client-api 3; cli.md 2.4 watch; test/e2e/ctl_watch_test.py.
  */
 #ifndef CLIENT_WATCH_H
 #define CLIENT_WATCH_H
@@ -36,41 +34,45 @@ struct client_watcher;
 struct client_watch;
 
 struct client_watch_options {
-    struct slice key; /* copied */
+    struct slice key; /* copied, like range_end */
     struct slice range_end;
-    int64_t revision; /* 0: from now on */
+    int64_t revision; /* first revision to watch; 0 watches from now on */
     bool prev_kv;
     bool progress_notify;
-    void *arg; /* stands in the answers */
+    void *arg; /* identifies the watch in its responses; must be unique per watcher */
 };
 
 struct client_watch_response {
     struct list_node node;
-    void *arg;                   /* of the watch */
-    struct wire_watch_resp resp; /* points into raw and arena */
-    struct buf raw;              /* as received */
+    void *arg;                   /* the watch's `arg` */
+    struct wire_watch_resp resp; /* points into `raw` and `arena` */
+    struct buf raw;              /* the encoded response */
     struct arena arena;
-    struct buf error; /* why it ended, when is_end */
+    struct buf error; /* with is_end: why the watch ended */
     bool is_end;
 };
 
-/* on_ready: an answer waits, in a callback of the loop. */
+/* Creates a watcher. on_ready is called from the event loop each time a response is queued. */
 struct client_watcher *client_watcher_create(struct client *c, struct env *env,
                                              void (*on_ready)(void *arg), void *arg);
-/* Before the client's. */
+/* Frees the watcher with its watches and queued responses. Call it before destroying the client.
+ * Accepts NULL. */
 void client_watcher_destroy(struct client_watcher *w);
 
+/* Starts a watch, which the watcher owns. Failures arrive as a response with is_end. */
 struct client_watch *client_watch_start(struct client_watcher *w,
                                         const struct client_watch_options *opts);
-/* No answer of it is taken any more. */
+/* Cancels and frees a watch that has not ended, and discards its queued responses. */
 void client_watch_stop(struct client_watch *watch);
-/* Asks for a progress notice, which all watches get. */
+/* Requests a progress notification, which all watches receive. */
 void client_watcher_request_progress(struct client_watcher *w);
 
-/* The oldest answer, or NULL.  `created` answers do not come. */
+/* Removes and returns the oldest response, or NULL. The caller owns it. `created` responses are not
+ * delivered. */
 struct client_watch_response *client_watcher_pop(struct client_watcher *w);
+/* Frees a response. Accepts NULL. */
 void client_watch_response_free(struct client_watch_response *a);
-/* A notice without events. */
+/* Returns whether the response is a progress notification. */
 bool client_watch_is_progress(const struct client_watch_response *a);
 
 #endif

@@ -15,20 +15,20 @@
 #include "tls/cipher.h"
 
 enum {
-    REQUEST_TIMEOUT_MS = 5000, /* T without the elections */
+    REQUEST_TIMEOUT_MS = 5000, /* the request timeout is this plus two election timeouts */
     WATCH_PROGRESS_MS = 600000,
     WATCH_PROGRESS_MIN_MS = 100,
 };
 enum { ELECTION_MS_MAX = 50000, ELECTION_TICKS_MIN = 5, SAMPLING_RATE_MAX = 1000000 };
 #define NS_PER_HOUR INT64_C(3600000000000)
 enum { AUDIT_BYTES_MIN = 1 << 20 };
-#define SLOW_REQUEST_NS 300000000 /* etcd takes 0 for its default */
+#define SLOW_REQUEST_NS 300000000 /* the default, which etcd also uses for 0 */
 #define BACKUP_INTERVAL_MIN_NS 1000000000
 #define BACKUP_INTERVAL_MAX_NS 3600000000000
 
 /* ---- checks ---- */
 
-/* "host:port" -> host without brackets, port. */
+/* Splits "host:port", removing the brackets of an IPv6 host. */
 static void split_address(struct slice addr, struct buf *host, struct buf *port)
 {
     size_t len = addr.len;
@@ -94,7 +94,7 @@ static int check_advertised(const struct flags *f, enum flag_id id, const char *
     return err;
 }
 
-/* Any way of discovery empties the default of --initial-cluster. */
+/* Any discovery flag disables the default of --initial-cluster. */
 static bool has_cluster(const struct flags *f)
 {
     bool has_discovery = flag_text(f, FLAG_ID_DISCOVERY_ENDPOINTS)[0] != 0 ||
@@ -166,9 +166,8 @@ static bool is_periodic(const struct flags *f)
     return strcmp(flag_text(f, FLAG_ID_AUTO_COMPACTION_MODE), "periodic") == 0;
 }
 
-/* Nanoseconds or revisions, 0 = off; a text with a unit means its nanoseconds in both modes.
- * ERR_INVALID: etcd's text.  What is below 0 or above 292 years etcd takes, and then compacts all
- * the time or never. */
+/* A value with a unit means its nanoseconds in both modes. etcd accepts values below 0 or above 292
+ * years, and then compacts constantly or never; they are rejected here. */
 int config_retention(const struct flags *f, int64_t *out, struct buf *error)
 {
     const char *text = flag_text(f, FLAG_ID_AUTO_COMPACTION_RETENTION);
@@ -357,7 +356,7 @@ void config_warn_deprecated(const struct flags *f)
     }
 }
 
-/* In etcd's order: of several mistakes the same one is told. */
+/* The checks run in etcd's order, so that the same error is reported first. */
 int config_check(const struct flags *f, struct buf *error)
 {
     static int (*const checks[])(const struct flags *, struct buf *) = {
@@ -394,9 +393,9 @@ int config_check(const struct flags *f, struct buf *error)
     return err != 0 ? err : backup_retention_parse(flag_text(f, FLAG_ID_BACKUP_KEEP), &keep, error);
 }
 
-/* ---- the address that peers are dialled from ---- */
+/* ---- source address for dialing peers ---- */
 
-/* An IP that other machines can answer to. */
+/* Returns true for an IP address that is neither loopback nor unspecified. */
 static bool is_routable_ip(const char *host)
 {
     struct in_addr v4;
@@ -443,7 +442,7 @@ void config_infer_local_address(struct config *c)
     }
 }
 
-/* ---- the checks of step 2 ---- */
+/* ---- checks of step 2 ---- */
 
 int config_check_listeners(const struct config *c, struct buf *error)
 {
@@ -494,7 +493,7 @@ int config_check_cluster(const struct config *c, bool is_initialized, struct buf
     return err;
 }
 
-/* ---- from flags to the configuration ---- */
+/* ---- building the configuration ---- */
 
 static void copy_urls(const struct strv *from, struct node_urls *out)
 {
@@ -505,7 +504,8 @@ static void copy_urls(const struct strv *from, struct node_urls *out)
     }
 }
 
-/* "http://localhost:2380" -> the default host with the port that is listened on. */
+/* If the listen host is 0.0.0.0, replaces a default advertise URL such as "http://localhost:2380"
+ * with the default host and the listen port. */
 static void apply_default_host(struct config *c, enum flag_id id, const struct strv *listen,
                                const char *default_host, struct strv *advertise)
 {
@@ -536,8 +536,8 @@ static char *join_with_commas(const struct strv *s)
     return text;
 }
 
-/* With only a name given, the default cluster is rebuilt around it; v3 discovery begins with this
- * member alone. */
+/* If only --name is given, the default initial cluster is rebuilt with that name. v3 discovery
+ * starts with this member alone. */
 static char *derive_cluster(const struct config *c)
 {
     const struct flags *f = c->flags;
@@ -595,8 +595,8 @@ static uint64_t positive_ns(const struct flags *f, enum flag_id id, uint64_t oth
     return ns > 0 ? (uint64_t)ns : otherwise;
 }
 
-/* Large ones pay for branches, which are a hundredth of the file: a get should not read them twice.  It
- * grows only by pages that are read again. */
+/* The default is a twelfth of the memory limit, so that the branch pages of a large database, about
+ * 1 % of the file, stay cached. The cache grows only when pages are read again. */
 static size_t page_cache_size(const struct flags *f)
 {
     uint64_t configured = flag_uint(f, FLAG_ID_PAGE_CACHE);
@@ -652,7 +652,7 @@ static void build_driver(const struct config *c, struct driver_config *d)
     };
 }
 
-/* A bad text is told later (config_check_cluster). */
+/* An invalid value is reported later, by config_check_cluster. */
 static void build_retention(const struct flags *f, struct service_options *s)
 {
     struct buf error = BUF_INIT;
@@ -676,7 +676,7 @@ static unsigned bcrypt_cost(const struct flags *f)
     return AUTH_BCRYPT_COST_DEFAULT;
 }
 
-/* What gates switch, the checks of the others' data, and T. */
+/* Sets the feature gates, corruption checks, auth settings, retention and the request timeout. */
 static void build_checks(const struct flags *f, struct node_config *m)
 {
     const char *gates = flag_text(f, FLAG_ID_FEATURE_GATES);
@@ -723,7 +723,7 @@ enum httpapi_console_mode config_console(const struct config *c, bool is_etcd_na
     return strcmp(text, "read") == 0 ? HTTPAPI_CONSOLE_READ : HTTPAPI_CONSOLE_OFF;
 }
 
-/* What the HTTP side is told. */
+/* Sets the options of the HTTP endpoints. */
 static void build_http(const struct flags *f, struct config *c, struct node_config *m)
 {
     flag_list(f, FLAG_ID_CORS, &c->cors);
@@ -747,7 +747,7 @@ static void build_backup(const struct flags *f, struct node_config *m)
     struct buf reason = BUF_INIT;
     int err =
         backup_retention_parse(flag_text(f, FLAG_ID_BACKUP_KEEP), &m->backup_retention, &reason);
-    ensure(err == 0); /* config_check */
+    ensure(err == 0); /* validated by config_check */
     buf_deinit(&reason);
     m->repairs_without_quorum = flag_bool(f, FLAG_ID_REPAIR_WITHOUT_QUORUM);
     m->allows_insecure_extensions = flag_bool(f, FLAG_ID_BACKUP_PLAIN_PEERS);
@@ -773,7 +773,7 @@ static void build_connections(const struct flags *f, struct node_config *m)
     m->net.reuse_address = flag_bool(f, FLAG_ID_SOCKET_REUSE_ADDRESS);
 }
 
-/* What is no member's. */
+/* Sets the options that belong to the process rather than the member. */
 static void build_process(const struct flags *f, struct server_config *s)
 {
     s->is_existing = strcmp(flag_text(f, FLAG_ID_INITIAL_CLUSTER_STATE), "existing") == 0;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * config/config: from flags to a server's configuration: derived defaults, the checks at start with
- * etcd's texts (cli.md 1.6), and the lines that say what is started.
+ * Turns parsed flags into the server's configuration: validation with etcd's messages (cli.md 1.6),
+ * derived defaults, and the startup log lines.
  *
- * Ownership   struct config owns the lists and texts that server_config points to, next to flags.
- * Thread      main, at start. Failure ERR_INVALID with the text appended.
+ * Ownership: server_config points to strings and lists that struct config or its flags own.
+ * Thread: main, at startup.
+ * Errors: ERR_INVALID unless stated otherwise, with the message appended to `error`.
  */
 #ifndef CONFIG_CONFIG_H
 #define CONFIG_CONFIG_H
@@ -17,17 +18,19 @@
 enum { CONFIG_IP_MAX = 46 };
 
 struct server_config {
-    struct node_config member; /* events, arg and bounds are set by the server */
-    uint64_t slow_request_ns;  /* a unary call above it is told */
+    struct node_config member; /* the server sets its events, arg and bounds */
+    uint64_t slow_request_ns;  /* slower unary calls are logged */
     bool is_metrics_extensive;
-    const char *audit_log; /* "": none */
+    const char *audit_log; /* path; "": none */
     bool audit_reads;
-    uint64_t audit_bytes_max;    /* of its file */
-    uint32_t audit_files_max;    /* old ones */
-    const char *feature_gates;   /* the checked list; of the flags, outlives the server */
-    struct server_tls *tls;      /* what is watched for new files; NULL: none */
-    bool is_existing;            /* --initial-cluster-state=existing: a first start joins */
-    void (*on_ready)(void *arg); /* the member serves; arg of server_create */
+    uint64_t audit_bytes_max; /* size at which the file is rotated */
+    uint32_t audit_files_max; /* rotated files to keep */
+    /* the validated list; owned by the flags, which outlive the server */
+    const char *feature_gates;
+    struct server_tls *tls; /* watched for renewed certificates; NULL: no TLS */
+    bool is_existing;       /* --initial-cluster-state=existing: the first start joins a cluster */
+    /* called when the member serves clients, with the arg of server_create */
+    void (*on_ready)(void *arg);
 };
 
 struct config {
@@ -43,58 +46,73 @@ struct config {
     struct strv discovery_endpoints;
     char *data_dir;
     char *initial_cluster;
-    char *advertise_peer;   /* with commas */
-    char *advertise_client; /* with commas */
+    char *advertise_peer;   /* advertise_peer_urls, comma-separated */
+    char *advertise_client; /* advertise_client_urls, comma-separated */
     bool uses_default_host;
-    char local_address[CONFIG_IP_MAX]; /* "": the kernel's choice */
+    /* source address for dialing peers; "": the kernel chooses */
+    char local_address[CONFIG_IP_MAX];
     struct server_config server;
 };
 
-/* What --logger, --log-outputs, the rotation, --log-level and --log-format must be: before the log
- * is opened.  ERR_UNSUPPORTED: etcd says this text as it is on stderr and dies. */
+/* Validates --logger, --log-outputs, log rotation, --log-level and --log-format, before the log
+ * is opened. ERR_UNSUPPORTED means that etcd panics: print the message to stderr unchanged and
+ * exit. */
 MUST_USE int config_check_log(const struct flags *f, enum log_level *out_level, struct buf *error);
-/* The rotation of the one file in --log-outputs; bytes_max 0: none. */
+/* Parses the rotation settings for the file in --log-outputs. out->bytes_max is 0 if rotation is
+ * off. */
 MUST_USE int config_log_rotation(const struct flags *f, struct os_log_rotation *out,
                                  struct buf *error);
-/* The other checks of step 1, with the warnings among them.  ERR_NOT_FOUND: the advertised client
- * URLs are missing, which etcd says twice. */
+/* Runs the remaining checks of step 1 (cli.md 1.6) and logs their warnings. ERR_NOT_FOUND means
+ * that the advertised client URLs are missing, for which etcd logs a second line. */
 MUST_USE int config_check(const struct flags *f, struct buf *error);
+/* Logs a warning for each deprecated flag that was given. */
 void config_warn_deprecated(const struct flags *f);
+/* Logs a warning if the configuration file has unknown keys. */
 void config_log_unknown_keys(const struct flags *f);
-/* After config_check.  Replaces the host of default advertise URLs where a listen URL is 0.0.0.0:
- * default_host, "" for none. */
+/* Builds the configuration from flags that passed config_check and that outlive `out`. If a listen
+ * URL has the host 0.0.0.0, a default advertise URL gets `default_host` ("": none). Returns
+ * ERR_LIMIT if a list has too many URLs. */
 MUST_USE int config_build(struct flags *f, const char *default_host, struct config *out,
                           struct buf *error);
-/* True when config_build has used the default host. */
+/* Returns true if config_build put the default host into an advertise URL. */
 bool config_uses_default_host(const struct config *c);
-/* --console; by itself it is there for this machine alone, and not where an etcd stood. */
+/* Resolves --console. `auto` enables the read-only console only if all client listeners are local
+ * and the program was not started as etcd. */
 enum httpapi_console_mode config_console(const struct config *c, bool is_etcd_name);
+/* Frees the configuration, but not its flags. */
 void config_deinit(struct config *c);
-/* The checks of step 2 that need no file: their failure ends the start with "discovery failed". */
+/* Checks that no address is both a gRPC and an HTTP-only client listener. Part of step 2, whose
+ * errors end the start with "discovery failed". */
 MUST_USE int config_check_listeners(const struct config *c, struct buf *error);
+/* Runs the other checks of step 2: the initial cluster (unless the member `is_initialized`),
+ * retention, learners and metrics TLS. */
 MUST_USE int config_check_cluster(const struct config *c, bool is_initialized, struct buf *error);
 
-/* --discovery-srv: the initial cluster out of SRV records.  Blocks while name servers are asked. */
+/* Sets the initial cluster from the SRV records of --discovery-srv. Blocks on DNS. Returns
+ * ERR_NOT_FOUND if there are no records or none for this member. */
 MUST_USE int config_discover_srv(struct config *c, struct buf *error);
-/* What discovery has found takes the place of the initial cluster. */
+/* Replaces the initial cluster with a copy of `cluster`, the result of discovery. */
 void config_cluster_set(struct config *c, const char *cluster);
 
-/* --auto-compaction-retention: nanoseconds or revisions, 0 = off; ERR_INVALID with etcd's text. */
+/* Parses --auto-compaction-retention into nanoseconds (periodic mode) or revisions. 0 means off. */
 MUST_USE int config_retention(const struct flags *f, int64_t *out, struct buf *error);
 
-/* local_address: with the gate SetMemberLocalAddr the first usable IP of the advertised peer URLs;
- * etcd's lines about it. */
+/* If the gate SetMemberLocalAddr is on, sets local_address to the first usable IP of the advertised
+ * peer URLs, and logs as etcd does. */
 void config_infer_local_address(struct config *c);
 
-/* The lines before the listeners are bound, "starting an etcd server" and "now serving ...". */
+/* Logs the lines that etcd logs before it binds its listeners. */
 void config_log_listeners(const struct config *c);
+/* Logs "starting an etcd server" with all settings. */
 void config_log_starting(const struct config *c, bool is_initialized);
-/* quota_bytes: the one that rules, which `cairnctl quota --set` may have put above the flag. */
+/* Logs the quota and "now serving ...". `quota_bytes` is the effective quota, which `cairnctl quota
+ * --set` may have raised above the flag. */
 void config_log_serving(const struct config *c, uint64_t member_id, int64_t quota_bytes);
-/* "closing etcd server", "closed etcd server". */
+/* Logs `msg`, which is "closing etcd server" or "closed etcd server", with etcd's fields. */
 void config_log_closing(const struct config *c, const char *msg);
 
-/* The limit that is meant: asked, or the default when that is 0. */
+/* Returns the memory limit in bytes: `configured`, or three quarters of the available total if that
+ * is 0. */
 uint64_t config_memory_limit(uint64_t configured);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * config/config_log: the lines that say what is started, with etcd's texts and fields (cli.md 1.8).
+ * Logs the configuration at startup and shutdown, with etcd's messages and fields (cli.md 1.8).
  */
 #include <string.h>
 
@@ -13,7 +13,7 @@
 #include "config/redact.h"
 
 #define QUOTA_NAME "v3-applier"
-#define QUOTA_BYTES_RECOMMENDED 8589934592 /* above: a warning */
+#define QUOTA_BYTES_RECOMMENDED 8589934592 /* a larger quota logs a warning */
 enum { REQUEST_BYTES_RECOMMENDED = 10 << 20 };
 
 static void append_text(struct buf *out, const char *key, const char *text)
@@ -125,7 +125,8 @@ static void append_rest(struct buf *out, const struct config *c)
 {
     const struct flags *f = c->flags;
     int64_t keep = c->server.member.service.compaction_retention;
-    append_bool(out, "initial-corrupt-check", false); /* whatever the gate says, as etcd 3.7 */
+    /* regardless of the gate, as in etcd 3.7 */
+    append_bool(out, "initial-corrupt-check", false);
     append_flag(out, f, "corrupt-check-time-interval", FLAG_ID_CORRUPT_CHECK_TIME);
     append_flag(out, f, "compact-check-time-interval", FLAG_ID_COMPACT_HASH_CHECK_TIME);
     append_flag(out, f, "auto-compaction-mode", FLAG_ID_AUTO_COMPACTION_MODE);
@@ -146,10 +147,11 @@ static void append_rest(struct buf *out, const struct config *c)
     append_flag(out, f, "discovery-user", FLAG_ID_DISCOVERY_USER);
     append_flag(out, f, "downgrade-check-interval", FLAG_ID_DOWNGRADE_CHECK_TIME);
     append_flag(out, f, "max-learners", FLAG_ID_MAX_LEARNERS);
-    append_text(out, "v2-deprecation", "write-only"); /* whatever the flag says, as etcd 3.7 */
+    /* regardless of the flag, as in etcd 3.7 */
+    append_text(out, "v2-deprecation", "write-only");
 }
 
-/* All fields at once: they are text of our own, in etcd's order. */
+/* The fields are preformatted as one JSON fragment, in etcd's order. */
 void config_log_starting(const struct config *c, bool is_initialized)
 {
     struct buf out = BUF_INIT;
@@ -240,7 +242,7 @@ void config_log_closing(const struct config *c, const char *msg)
                  c->advertise_client_urls.count));
 }
 
-/* etcd says nothing here; but a key that is misspelt may be the one that closes the door. */
+/* etcd ignores unknown keys silently, but a misspelled key may be a security setting. */
 void config_log_unknown_keys(const struct flags *f)
 {
     const struct strv *keys = &f->unknown_keys;

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * config/discovery_srv: --discovery-srv: the initial cluster out of SRV records, with etcd's texts.
+ * DNS discovery (--discovery-srv): builds the initial cluster from SRV records, with etcd's
+ * messages.
  *
- * Each record is a member.  The one whose address is an advertised peer URL of ours has our name,
- * the others are 0, 1, ...: ids come from URLs, and names are told later by the members themselves.
+ * Each record is a member. The record that resolves to one of this member's advertised peer URLs
+ * gets its name, and the others are named 0, 1, and so on. Member IDs depend on URLs, not names,
+ * and each member publishes its real name later.
  */
 #include <string.h>
 
@@ -12,7 +14,7 @@
 #include "os/os.h"
 #include "config/config.h"
 
-/* Addresses of the advertised peer URLs, in their order; "" for a unix socket. */
+/* Resolves the advertised peer URLs, in order. A Unix socket gives "". */
 static int resolve_own(const struct strv *urls, struct strv *out, struct buf *error)
 {
     for (size_t i = 0; i < urls->count; i++) {
@@ -43,7 +45,7 @@ struct srv_lookup {
     int next_name;
 };
 
-/* Our URL at this address, or NULL. */
+/* Returns this member's URL that resolves to `address`, or NULL. */
 static const char *own_url(const struct srv_lookup *s, const char *address)
 {
     const char *url = NULL;
@@ -55,7 +57,7 @@ static const char *own_url(const struct srv_lookup *s, const char *address)
     return url;
 }
 
-/* One record: a pair more in *found, or the reason why not in *why. */
+/* Adds the record's name=URL pair to *found, or stores in *reason why it is unusable. */
 static void add_record(struct srv_lookup *s, const struct os_srv *srv, struct strv *found,
                        struct buf *reason)
 {
@@ -90,7 +92,7 @@ static void add_record(struct srv_lookup *s, const struct os_srv *srv, struct st
     buf_deinit(&pair);
 }
 
-/* The members of one service, added to *found; ERR_NOT_FOUND when there are none. */
+/* Adds the members of one service to *found. Returns ERR_NOT_FOUND if there are none. */
 static int lookup_service(struct srv_lookup *s, struct strv *found, struct buf *error)
 {
     struct os_srv_list *list = mem_alloc(sizeof(*list));
@@ -136,7 +138,7 @@ static void log_lookup(const struct srv_lookup *s, const struct strv *found, str
     buf_deinit(&msg);
 }
 
-/* Both services; errors, if any, a line each. */
+/* Looks up the TLS and the plain service. Appends one line to `errors` for each that fails. */
 static void lookup_all(const struct config *c, struct strv *found, struct buf *errors)
 {
     static const char *const kinds[][2] = {{"https", "etcd-server-ssl"}, {"http", "etcd-server"}};

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * config/feature_gates: feature gates (cli.md 1.5): a list of name=bool, checked with etcd's texts.
+ * Feature gates (cli.md 1.5): a list of name=bool items, validated with etcd's messages.
  */
 #include <string.h>
 
@@ -10,10 +10,10 @@
 
 static const struct gate {
     const char *name;
-    bool is_beta; /* alpha else */
+    bool is_beta; /* otherwise alpha */
     bool def;
 } gates[] = {
-    /* Sorted: the start-up line and help show them so. */
+    /* Sorted by name, the order in which they are displayed. */
     {"AllAlpha", false, false},
     {"AllBeta", true, false},
     {"CompactHashCheck", false, false},
@@ -38,7 +38,7 @@ static struct slice trimmed(struct slice s)
     return s;
 }
 
-/* The next item of *list, split at its first '='; false at the end. */
+/* Consumes the next item of *list and splits it at the first '='. Returns false at the end. */
 static bool next_item(const char **list, struct slice *name, struct slice *value, bool *has_value)
 {
     while (**list != 0) {
@@ -69,7 +69,7 @@ static const struct gate *find_gate(struct slice name)
     return NULL;
 }
 
-/* etcd reads the whole list first, then looks at the names. */
+/* Like etcd, checks the syntax of the whole list before the names. */
 int gates_check(const char *list, struct buf *reason)
 {
     struct slice name, text;
@@ -101,7 +101,7 @@ int gates_check(const char *list, struct buf *reason)
     return 0;
 }
 
-/* The last item of that name decides. */
+/* The last item with the gate's name wins. */
 static bool lookup(const char *list, const char *gate, bool *out)
 {
     struct slice name, text;

@@ -21,7 +21,7 @@ static const struct flag_spec specs[] = {
 #undef IGNORED
 #undef REFUSED
 
-/* Booleans that old scripts still give: taken without a word (cli.md 1.1). */
+/* Obsolete boolean flags that old scripts still pass. They are ignored silently (cli.md 1.1). */
 static const char *const ignored_names[] = {
     "cluster-active-size",
     "cluster-remove-delay",
@@ -132,7 +132,7 @@ static void append_unique(struct buf *out, const char *text)
     strv_deinit(&once);
 }
 
-/* The uniform text of a value, or why it is none. */
+/* Appends the canonical text of a value to `out`, or the cause of its rejection to `reason`. */
 static int parse_text(const struct flag_spec *s, const char *text, enum flag_source source,
                       struct buf *out, struct buf *reason)
 {
@@ -170,7 +170,7 @@ int flag_set(struct flags *f, enum flag_id id, const char *text, enum flag_sourc
     struct buf canonical = BUF_INIT;
     int64_t number = 0;
     if (s->type == FLAG_URLS && text[0] == 0) {
-        v->source = source; /* given, but the value stays: etcd's way */
+        v->source = source; /* as in etcd, the flag counts as given but keeps its value */
         return 0;
     }
     int err = parse_text(s, text, source, &canonical, reason);
@@ -179,7 +179,7 @@ int flag_set(struct flags *f, enum flag_id id, const char *text, enum flag_sourc
     }
     if (err == 0) {
         if (s->type == FLAG_GATES && v->text[0] != 0) {
-            struct buf combined = BUF_INIT; /* repeated gates add up */
+            struct buf combined = BUF_INIT; /* repeated gates accumulate */
             buf_printf(&combined, "%s,%s", v->text, buf_cstr(&canonical));
             buf_deinit(&canonical);
             canonical = combined;
@@ -303,7 +303,7 @@ static bool is_ignored_variable(const char *name)
     return false;
 }
 
-/* A flag as the command line names it: by its present name, or by an old one. */
+/* A flag as the user named it: by its current name or by a deprecated alias. */
 struct flag_ref {
     const char *name;
     enum flag_id id;
@@ -356,7 +356,7 @@ static int set_from_command(struct flags *f, const struct flag_ref *n, const cha
     return err;
 }
 
-/* One flag word; *used: 1, or 2 with the word behind it. */
+/* Parses one flag. Sets *used to 1, or to 2 if the next argument is its value. */
 static int parse_one(struct flags *f, const char *arg, const char *next, size_t *used,
                      struct buf *error)
 {

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * config/flags: values of all flags from command line, environment or file, as etcd takes them.
+ * The server's flag values, read from the command line, the environment or a file with etcd's
+ * rules.
  *
- * Design      One table (flags.def) says name, type, default, file key and support of each flag;
- *             the parser, the environment, the file, --help and the man page are made from it. A
- *             value is kept as text and, for numbers, as a number. Syntax is Go's `flag`, not
- *             GNU's.
- * Ownership   struct flags owns its texts. Thread any, at start.
- * Failure     ERR_INVALID with etcd's text appended to *error.
- * See         cli.md 1.1-1.5; test/unit/config/flags_test.c.
+ * One table (flags.def) gives the name, type, default, file key and support of each flag. The
+ * parsers, --help and the man page are all driven by it. A value is stored as text and, for numeric
+ * types, also as a number. The syntax is that of Go's `flag` package, not GNU's.
+ *
+ * Ownership: struct flags owns its strings.
+ * Thread: any, at startup.
+ * Errors: ERR_INVALID unless stated otherwise, with etcd's message appended to `error` or `reason`.
+ * See cli.md 1.1-1.5; test/unit/config/flags_test.c.
  */
 #ifndef CONFIG_FLAGS_H
 #define CONFIG_FLAGS_H
@@ -31,7 +33,7 @@ enum flag_type {
     FLAG_URLS,
     FLAG_ORIGINS, /* URLs, or * */
     FLAG_STRINGS,
-    FLAG_UNIQUE, /* strings, sorted, each once; those of a file stay as they are */
+    FLAG_UNIQUE, /* strings, sorted and deduplicated unless they come from a file */
     FLAG_GATES,
 };
 
@@ -60,44 +62,48 @@ enum flag_source { FLAG_BY_DEFAULT, FLAG_BY_ENV, FLAG_BY_COMMAND, FLAG_BY_FILE }
 
 struct flag_value {
     char *text;
-    int64_t number; /* BOOL 0/1; INT; UINT bits; DURATION in ns */
+    int64_t number; /* BOOL: 0 or 1; UINT: the bit pattern; DURATION: nanoseconds */
     enum flag_source source;
 };
 
 enum {
-    FLAG_DEPRECATED_COUNT = 23, /* --experimental-* names (flags_deprecated.c) */
+    FLAG_DEPRECATED_COUNT = 23, /* the --experimental-* aliases (flags_deprecated.c) */
     FLAG_UNKNOWN_KEYS_MAX = 100,
 };
 
 struct flags {
     struct flag_value values[FLAG_COUNT];
-    bool is_set_by_current_name[FLAG_COUNT];  /* given by its present name */
-    size_t alias_uses[FLAG_DEPRECATED_COUNT]; /* how often this old name was given */
-    bool alias_value[FLAG_DEPRECATED_COUNT];  /* of a gate */
-    struct strv command_names;                /* names used on the command line, each once */
-    struct strv unknown_keys;                 /* of the file: without effect; so many are told */
+    bool is_set_by_current_name[FLAG_COUNT];  /* not through a deprecated alias */
+    size_t alias_uses[FLAG_DEPRECATED_COUNT]; /* how often each deprecated alias was given */
+    bool alias_value[FLAG_DEPRECATED_COUNT];  /* the last value, for aliases of feature gates */
+    struct strv command_names; /* flag names used on the command line, without duplicates */
+    struct strv unknown_keys;  /* ignored keys of the file, at most FLAG_UNKNOWN_KEYS_MAX */
 };
 
 struct flag_spec {
     enum flag_group group;
-    const char *name; /* "" = only in the file, as in etcd */
+    const char *name; /* "": available only in the file, as in etcd */
     enum flag_type type;
     const char *def;
-    const char *file_key; /* "" = none */
+    const char *file_key; /* "": not available in the file */
     const char *choices;  /* separated by | */
     enum flag_support support;
     const char *help;
 };
 
+/* Returns the flag's row of flags.def. */
 const struct flag_spec *flag_spec(enum flag_id id);
-/* Defaults. */
+/* Sets all flags to their defaults. */
 void flags_init(struct flags *f);
+/* Frees the values. */
 void flags_deinit(struct flags *f);
 
-/* argv without the program.  ERR_INVALID: usage error, exit 2.  ERR_UNSUPPORTED: a word that is no
- * flag, exit 1 by way of the log.  ERR_END: --help or -h. */
+/* Parses the command line, without the program name. Returns:
+ * - ERR_INVALID for a usage error (exit status 2);
+ * - ERR_UNSUPPORTED for an argument that is not a flag (logged, exit status 1);
+ * - ERR_END for --help or -h. */
 MUST_USE int flags_parse(struct flags *f, char *const *argv, size_t count, struct buf *error);
-/* True for a setting that etcd does not have: every row of flags.def after --help. */
+/* Returns true for a setting that etcd does not have: every row of flags.def after --help. */
 bool flag_is_extension(enum flag_id id);
 /* Finds the setting of an environment variable: ETCD_<NAME> for every flag, and CAIRN_<NAME> for
  * extensions. Returns false for any other variable. */
@@ -107,56 +113,71 @@ bool flag_of_variable(const char *variable, enum flag_id *out);
  * is on the command line. ERR_INVALID: bad value, described in *error. */
 MUST_USE int flags_apply_variable(struct flags *f, const char *name, const char *value,
                                   struct buf *error);
-/* A YAML or JSON file; everything else goes back to its default.  ERR_UNSUPPORTED: etcd says this
- * text as it is on stderr, not in the log. */
+/* Resets all flags except --config-file to their defaults, and applies a YAML or JSON file.
+ * ERR_UNSUPPORTED means that etcd prints the message to stderr unchanged, instead of logging it. */
 MUST_USE int flags_apply_file(struct flags *f, struct slice content, struct buf *error);
 
-/* Sets one value; on failure the reason ("parse error", "invalid value", ...) is appended. */
+/* Parses and sets one value. On failure, appends the cause ("parse error", "invalid value", ...) to
+ * `reason`. */
 MUST_USE int flag_set(struct flags *f, enum flag_id id, const char *text, enum flag_source source,
                       struct buf *reason);
+/* Returns the value as text. It is valid until the flag is set again. */
 const char *flag_text(const struct flags *f, enum flag_id id);
+/* Returns the value of a BOOL flag. */
 bool flag_bool(const struct flags *f, enum flag_id id);
+/* Returns the value of an INT flag, or a DURATION in nanoseconds. */
 int64_t flag_int(const struct flags *f, enum flag_id id);
+/* Returns the value of an unsigned flag. */
 uint64_t flag_uint(const struct flags *f, enum flag_id id);
-uint64_t flag_ms(const struct flags *f, enum flag_id id); /* DURATION */
+/* Returns a DURATION in milliseconds, or 0 if it is negative. */
+uint64_t flag_ms(const struct flags *f, enum flag_id id);
+/* Returns true if the flag was set from any source, even to its default. */
 bool flag_is_given(const struct flags *f, enum flag_id id);
-/* The items of a list, split as Go does: an empty text that was given is one empty item, which
- * nothing matches; only what was not given is no list at all. */
+/* Appends the items of a list flag to `out`, split as Go does: an explicitly empty value is one
+ * empty item, which matches nothing. Only an unset, empty flag has no items. */
 void flag_list(const struct flags *f, enum flag_id id, struct strv *out);
+/* Returns true if flag_list would return at least one item. */
 bool flag_has_items(const struct flags *f, enum flag_id id);
+/* Returns true if the value's text equals the default. */
 bool flag_is_default(const struct flags *f, enum flag_id id);
 
-/* Old names, by number: of the flag's value, or of one feature gate. */
+/* Finds the index of a deprecated alias, which stands for a flag or for one feature gate. */
 bool flag_deprecated_find(const char *name, size_t len, size_t *out);
+/* Returns the alias's name, without dashes. */
 const char *flag_deprecated_name(size_t alias);
+/* Returns the flag that the alias sets. */
 enum flag_id flag_deprecated_id(size_t alias);
+/* Returns true if the alias takes a boolean. */
 bool flag_deprecated_is_bool(size_t alias);
+/* Like flag_set, through an alias. */
 MUST_USE int flag_deprecated_set(struct flags *f, size_t alias, const char *text,
                                  enum flag_source source, struct buf *reason);
-/* Old and present name given at once: 3.6's text. */
+/* Rejects a setting that was given by both its alias and its current name, with the message of etcd
+ * 3.6. */
 MUST_USE int flags_deprecated_check(const struct flags *f, struct buf *error);
+/* Logs etcd 3.6's warning for each alias that was used. */
 void flags_deprecated_warn(const struct flags *f);
 
-/* The synopsis (stderr) and the list of all flags (stdout). */
+/* Appends the synopsis, with the program name etcd or cairn. */
 void flags_usage(struct buf *out, bool is_etcd);
+/* Appends the list of all flags. */
 void flags_help(struct buf *out);
-/* cairn(1). */
-/* commands: a section of what else the program does, in man's format. */
+/* Appends the man page cairn(1). `commands` is the section about subcommands, in man format. */
 void flags_man(struct slice commands, struct buf *out);
 
-/* Feature gates (cli.md 1.5): checks a list; 0 or ERR_INVALID with the reason. */
+/* Validates a list of feature gates (cli.md 1.5). */
 MUST_USE int gates_check(const char *list, struct buf *reason);
-/* What a checked list says of one gate; where it does not, AllAlpha or AllBeta, then its default.
- */
+/* Returns the state of gate `name` in a validated list. If the list does not name it, AllAlpha or
+ * AllBeta applies, and then its default. */
 bool gate_is_on(const char *list, const char *name);
 struct gate_state {
     const char *name;
-    const char *stage; /* "ALPHA", "BETA" */
+    const char *stage; /* "ALPHA" or "BETA" */
     bool is_on;
 };
-/* The i-th gate, sorted; false at the end. */
+/* Returns gate `i`, in order of name. Returns false after the last one. */
 bool gate_at(const char *list, size_t i, struct gate_state *out);
-/* The gates that were set, sorted, as the start-up line shows them. */
+/* Appends the gates that the list sets, sorted, as the startup log line shows them. */
 void gates_text(const char *list, struct buf *out);
 
 #endif

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * config/flags_deprecated: the --experimental-* names of 3.5.  3.6 takes them with a warning, 3.7 refuses
- * them; a member that is migrated from 3.5 keeps its unit file, so they are taken here at every
- * level, with 3.6's warnings (cli.md 1.4).
+ * The --experimental-* flag names of etcd 3.5.
+ *
+ * etcd 3.6 accepts them with a warning and 3.7 rejects them. A member migrated from 3.5 keeps its
+ * unit file, so Cairn accepts them at every compatibility version, with the warnings of 3.6 (cli.md
+ * 1.4).
  */
 #include <string.h>
 
@@ -13,9 +15,9 @@
 
 static const struct deprecated_flag {
     const char *name;
-    enum flag_id id;     /* of the present name */
-    const char *gate;    /* id is FEATURE_GATES: which of them */
-    const char *warning; /* NULL: 3.6 says nothing */
+    enum flag_id id;     /* the flag that replaces it */
+    const char *gate;    /* the gate's name if id is FLAG_ID_FEATURE_GATES, otherwise NULL */
+    const char *warning; /* NULL: etcd 3.6 logs no warning */
 } deprecated_flags[FLAG_DEPRECATED_COUNT] = {
 #define RENAMED(text, ID)                                                                          \
     {                                                                                              \
@@ -113,7 +115,7 @@ int flag_deprecated_set(struct flags *f, size_t alias, const char *text, enum fl
     return err;
 }
 
-/* How often a list names the gate, and whether one of the items has this value. */
+/* Counts how often `list` names the gate, and sets *out_has if any occurrence has this value. */
 static size_t count_gate(const char *list, const char *gate, bool value, bool *out_has)
 {
     size_t count = 0;
@@ -137,7 +139,7 @@ static const char *bool_text(bool value)
     return value ? "true" : "false";
 }
 
-/* The gate was also named in --feature-gates itself. */
+/* Returns true, with a message, if the gate was also given in --feature-gates. */
 static bool has_gate_conflict(const struct flags *f, size_t alias, struct buf *error)
 {
     const struct deprecated_flag *o = &deprecated_flags[alias];

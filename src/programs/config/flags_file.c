@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * config/flags_file: the configuration file, as Go's encoding/json puts it into etcd's structs.
+ * Maps a configuration file to flags, as Go's encoding/json decodes it into etcd's structs.
  *
- * The objects inside the file (client-transport-security, socket-options ...) are sections: their
- * keys are "outer.inner" in the table of flags.  First every value is put in its place by its type,
- * keys in byte order; then those are read that have a form of their own (gates, URLs), in etcd's
- * order.  So of several mistakes the one is told that etcd tells.
+ * Nested objects (client-transport-security, socket-options, ...) are sections, whose keys appear
+ * as "outer.inner" in the flag table. First, all values are assigned by type, in byte order of
+ * their keys. Then the values with their own syntax (gates, URLs) are parsed, in etcd's order. Of
+ * several errors, the one that etcd reports is therefore reported here too.
  */
 #include <stdio.h>
 #include <string.h>
@@ -20,12 +20,13 @@ enum { KEY_BYTES_MAX = 256 };
 
 struct reader {
     struct flags *flags;
-    struct buf *error;                             /* the first one */
-    const struct yaml_value *deferred[FLAG_COUNT]; /* texts that are read at the end */
-    bool has_bad_section;                          /* peer-transport-security is null */
+    struct buf *error; /* only the first error is kept */
+    /* strings that are parsed in the second phase */
+    const struct yaml_value *deferred[FLAG_COUNT];
+    bool has_bad_section; /* peer-transport-security is null */
 };
 
-/* In this order etcd reads what has a form of its own. */
+/* The flags of the second phase, in etcd's order. */
 static const enum flag_id deferred_flags[] = {
     FLAG_ID_FEATURE_GATES,
     FLAG_ID_LISTEN_PEER_URLS,
@@ -85,7 +86,7 @@ static const char *go_type(enum flag_id id)
     return "string";
 }
 
-/* Where Go keeps a key: its struct and the way to it are part of the error text. */
+/* Appends the Go struct and field path of a key, as Go's error message shows them. */
 static void go_field(const char *key, struct buf *out)
 {
     static const char *const json_keys[] = {
@@ -119,7 +120,7 @@ static void go_field(const char *key, struct buf *out)
     buf_printf(out, "%s.%s.%s", owner, is_json ? "configJSON" : "Config", key);
 }
 
-/* Go keeps the first mistake and goes on. */
+/* Like Go, keeps the first error and continues. */
 static void type_error(struct reader *r, const char *found, const char *key, const char *type)
 {
     struct buf field = BUF_INIT;
@@ -152,9 +153,9 @@ static bool is_deferred_flag(enum flag_id id)
     return false;
 }
 
-/* ---- one value ---- */
+/* ---- values ---- */
 
-/* A value whose type fits but that no flag can hold. */
+/* Sets a value of the right JSON type. The flag may still reject it. */
 static void set_plain(struct reader *r, enum flag_id id, const char *text)
 {
     struct buf reason = BUF_INIT;
@@ -164,7 +165,7 @@ static void set_plain(struct reader *r, enum flag_id id, const char *text)
     buf_deinit(&reason);
 }
 
-/* 1.5, -1 or too large for the field. */
+/* Returns false for a fraction, a negative value of an unsigned field, or an overflow. */
 static bool fits_number(enum flag_id id, const struct yaml_value *v)
 {
     int64_t n;
@@ -190,7 +191,8 @@ static void set_number(struct reader *r, enum flag_id id, const struct yaml_valu
     buf_deinit(&text);
 }
 
-/* Our lists are texts with commas, and a text ends at its first 0. */
+/* Values are stored as C strings and lists are comma-separated, so NUL bytes, and commas in list
+ * items, are rejected. */
 static bool fits_text(struct reader *r, enum flag_id id, const struct yaml_value *v)
 {
     bool has_zero = memchr(v->text.data, 0, v->text.len) != NULL;
@@ -225,7 +227,7 @@ static void set_list(struct reader *r, enum flag_id id, const struct yaml_value 
         if (item->kind != YAML_VALUE_STRING && item->kind != YAML_VALUE_NULL) {
             type_error(r, kind_name(item->kind), flag_spec(id)->file_key, "string");
         } else if (fits_text(r, id, item)) {
-            /* Go decodes over the default: a null leaves what is there. */
+            /* Go decodes over the default, so a null item keeps the default's item. */
             const char *kept = i == 0 ? flag_spec(id)->def : "";
             buf_printf(&list, "%s%s", i > 0 ? "," : "",
                        item->kind == YAML_VALUE_NULL ? kept : (const char *)item->text.data);
@@ -241,7 +243,7 @@ static void set_value(struct reader *r, enum flag_id id, const struct yaml_value
 {
     const char *type = is_list_flag(id) ? "[]string" : go_type(id);
     if (v->kind == YAML_VALUE_NULL) {
-        return; /* the default stays */
+        return; /* null keeps the default */
     }
     if (is_list_flag(id) && v->kind == YAML_VALUE_ARRAY) {
         set_list(r, id, v);
@@ -270,7 +272,7 @@ static const struct section {
     {"discovery-config.client", "clientv3.ConfigSpec"},
     {"discovery-config.client.secure", "clientv3.SecureConfig"},
     {"discovery-config.client.auth", "clientv3.AuthConfig"},
-    {"ClientTLSInfo", "transport.TLSInfo"}, /* fields without a key of their own */
+    {"ClientTLSInfo", "transport.TLSInfo"}, /* Go fields without a JSON tag */
     {"PeerTLSInfo", "transport.TLSInfo"},
 };
 
@@ -284,7 +286,7 @@ static const struct section *find_section(const char *key)
     return NULL;
 }
 
-/* experimental-*: a gate, or another name of a flag. */
+/* Sets an experimental-* key, which is a feature gate or an alias of a flag. */
 static void set_deprecated(struct reader *r, size_t alias, const struct yaml_value *v)
 {
     struct buf reason = BUF_INIT;
@@ -340,7 +342,7 @@ static void apply_object(struct reader *r, const struct yaml_value *object, cons
     }
 }
 
-/* ---- texts with a form of their own ---- */
+/* ---- second phase ---- */
 
 static int deferred_error(struct reader *r, enum flag_id id, const char *text, const char *reason)
 {
@@ -356,7 +358,7 @@ static int deferred_error(struct reader *r, enum flag_id id, const char *text, c
         buf_printf(r->error, "panic: new UniqueURLs should never fail: %s", reason);
         return ERR_UNSUPPORTED;
     }
-    /* etcd names the wrong list here. */
+    /* etcd's message names the wrong flag here. */
     buf_printf(r->error, "unexpected error setting up %s: %s",
                id == FLAG_ID_ADVERTISE_CLIENT_URLS ? "advertise-peer-urls" : flag_spec(id)->name,
                reason);
@@ -370,7 +372,7 @@ static int apply_deferred(struct reader *r)
         enum flag_id id = deferred_flags[i];
         const struct yaml_value *v = r->deferred[id];
         struct buf reason = BUF_INIT;
-        if (v != NULL && v->text.len > 0) { /* an empty text keeps the default */
+        if (v != NULL && v->text.len > 0) { /* an empty string keeps the default */
             const char *text = (const char *)v->text.data;
             err = flag_set(r->flags, id, text, FLAG_BY_FILE, &reason);
             err = err == 0 ? 0 : deferred_error(r, id, text, buf_cstr(&reason));
@@ -384,7 +386,7 @@ static int apply_deferred(struct reader *r)
     return err;
 }
 
-/* All but --config-file itself. */
+/* Resets all flags except --config-file. */
 static void reset_to_defaults(struct flags *f)
 {
     char *config_file = mem_strdup(flag_text(f, FLAG_ID_CONFIG_FILE));

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * config/flags_help: the synopsis the list of flags and the man page, out of the table.
+ * Generates the synopsis, the flag list and the man page from the flag table.
  */
 #include <string.h>
 
@@ -121,7 +121,7 @@ static const char man_tail[] =
     "on. 2: wrong syntax of the command line.\n"
     ".SH SEE ALSO\n.BR cairnctl (1),\n.BR cairnutl (1)\n";
 
-/* Text of ours: backslashes and a leading dot or quote would be commands. */
+/* Escapes text for roff, where backslashes, hyphens and a leading dot or quote are special. */
 static void man_text(struct buf *out, const char *text)
 {
     if (*text == '.' || *text == '\'') {

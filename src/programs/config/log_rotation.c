@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * config/log_rotation: --enable-log-rotation and --log-rotation-config-json, with etcd's texts.
+ * Parses --enable-log-rotation and --log-rotation-config-json, with etcd's messages.
  *
- * Two differences are on purpose: a configuration without any known key crashes etcd and takes the
- * defaults here; a maxsize below 0 makes etcd drop every line, and is the default here too.
+ * There are two intentional differences. A configuration without any known key crashes etcd, and a
+ * negative maxsize makes it drop every line. Cairn uses the defaults in both cases.
  */
 #include "base/err.h"
 #include "base/gocompat.h"
@@ -25,15 +25,16 @@ static const struct {
     [KEY_MAXBACKUPS] = {"maxbackups", JSON_NUMBER, "int"},
     [KEY_LOCALTIME] = {"localtime", JSON_BOOL, "bool"},
     [KEY_COMPRESS] = {"compress", JSON_BOOL, "bool"},
-    [KEY_FILENAME] = {"filename", JSON_STRING, "string"}, /* checked; --log-outputs has it */
+    /* validated only; the path comes from --log-outputs */
+    [KEY_FILENAME] = {"filename", JSON_STRING, "string"},
 };
 
-/* Numbers and booleans of the keys. */
+/* The numeric or boolean value of each key. */
 struct values {
     int64_t of[ARRAY_LEN(keys)];
 };
 
-/* As encoding/json names what it found. */
+/* Returns the name that encoding/json uses for a kind. */
 static const char *kind_name(enum json_kind kind)
 {
     static const char *const names[] = {
@@ -59,7 +60,7 @@ static void read_value(struct json_reader *r, size_t key, struct values *v, stru
         is_valid = gocompat_parse_int(text, 10, 64, &v->of[key]) == 0;
     }
     if (is_valid || error->len > 0) {
-        return; /* of several mistakes the first is told */
+        return; /* only the first error is reported */
     }
     buf_printf(error, "invalid log rotation config: json: cannot unmarshal %s", kind_name(kind));
     if (kind == keys[key].kind) {
@@ -114,7 +115,7 @@ static int parse(const char *text, struct values *v, struct buf *error)
     return error->len == 0 ? 0 : ERR_INVALID;
 }
 
-/* One file at most, and something else than a stream when it stands alone. */
+/* At most one output may be a file, and a single output must be one. */
 static bool are_outputs_rotatable(const char *outputs)
 {
     static const char *const streams[] = {"default", "stderr", "stdout"};

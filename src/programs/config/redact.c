@@ -31,7 +31,7 @@ static bool is_name_of(struct slice name, const char *flag)
     return is_equal;
 }
 
-/* Returns NULL if name is neither a flag nor its variable. */
+/* Returns NULL if `name` is neither a flag nor its variable. */
 static const struct flag_spec *spec_of(struct slice name)
 {
     size_t prefix = slice_has_prefix(name, SLICE_LIT("ETCD_"))    ? strlen("ETCD_")
@@ -96,7 +96,7 @@ static const char *bare_credentials_end(const char *value)
     return colon == NULL || strncmp(colon, "://", strlen("://")) == 0 ? NULL : strrchr(colon, '@');
 }
 
-/* name is empty if the value belongs to no flag. */
+/* `name` is empty if the value belongs to no flag. */
 static void append_value(struct slice name, const char *value, struct buf *out)
 {
     const char *colon = strchr(value, ':'), *at = bare_credentials_end(value);

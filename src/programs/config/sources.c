@@ -25,7 +25,7 @@ const char *config_file_path(const struct flags *f)
 struct env_scan {
     struct flags *flags;
     bool has_file;         /* only Cairn's own settings are read */
-    struct strv names;     /* the ETCD_* and CAIRN_* variables, each once */
+    struct strv names;     /* the ETCD_* and CAIRN_* variables, without duplicates */
     struct strv unused;    /* unknown or empty */
     struct strv conflicts; /* their flag is on the command line */
     struct buf *error;
@@ -114,8 +114,8 @@ static bool takes_precedence(struct env_scan *w, enum flag_id id, const char *na
     return false;
 }
 
-/* etcd takes the values first, sorted by flag, and looks for conflicts then; the last bad value is
- * the one it tells. */
+/* Like etcd, applies the values in sorted order and reports conflicts afterwards. The last invalid
+ * value is the one reported. */
 static void apply_variable(struct env_scan *w, const char *name)
 {
     struct buf error = BUF_INIT;

@@ -12,15 +12,15 @@
 
 enum node_kind { NODE_SCALAR, NODE_SEQUENCE, NODE_MAPPING, NODE_ALIAS };
 
-/* What is written, aliases not yet carried out. */
+/* A YAML node as written, with aliases not yet expanded. */
 struct node {
     enum node_kind kind;
-    struct slice text;      /* of a scalar; the anchor's name of an alias */
-    const char *tag;        /* "" for none */
-    bool is_plain;          /* a scalar without quotes and tag */
-    bool is_expanding;      /* an alias that is being carried out */
-    const struct node *ref; /* of an alias */
-    struct node *first;     /* of a sequence; keys and values in turn of a mapping */
+    struct slice text;      /* a scalar's value, or an alias's anchor name */
+    const char *tag;        /* "": none */
+    bool is_plain;          /* a scalar without quotes or tag */
+    bool is_expanding;      /* an alias that is being expanded; detects cycles */
+    const struct node *ref; /* an alias's target */
+    struct node *first;     /* children; keys and values alternate in a mapping */
     struct node *last;
     struct node *next;
     struct node *prev;
@@ -39,7 +39,7 @@ struct reader {
     size_t anchor_count;
     size_t node_count;
     size_t value_count;
-    size_t aliased_count; /* of them inside an alias */
+    size_t aliased_count; /* values produced by alias expansion */
     size_t alias_depth;
 };
 
@@ -54,9 +54,9 @@ static int fail(const struct reader *r, const char *fmt, ...)
     return ERR_INVALID;
 }
 
-/* ---- from events to nodes ---- */
+/* ---- events to nodes ---- */
 
-/* Line numbers as the Go library counts them: 0 is not shown, scanner errors are one further. */
+/* Reports line numbers as the Go library does: 0 is omitted, and scanner errors add 1. */
 static int syntax_error(const struct reader *r)
 {
     const yaml_parser_t *p = &r->parser;
@@ -96,7 +96,7 @@ static int set_anchor(struct reader *r, const yaml_char_t *name, const struct no
 static int find_anchor(struct reader *r, const yaml_char_t *name, struct node *n)
 {
     n->text = copy_text(r, name, strlen((const char *)name));
-    for (size_t i = r->anchor_count; i > 0; i--) { /* the newest of a name */
+    for (size_t i = r->anchor_count; i > 0; i--) { /* the latest anchor with the name wins */
         if (slice_equal(r->anchors[i - 1].name, n->text)) {
             n->ref = r->anchors[i - 1].node;
             return 0;
@@ -107,7 +107,7 @@ static int find_anchor(struct reader *r, const yaml_char_t *name, struct node *n
 
 static int read_node(struct reader *r, const yaml_event_t *e, size_t depth, struct node **out);
 
-/* Up to the end event of the sequence or mapping. */
+/* Reads nodes up to the end event of the sequence or mapping. */
 static int read_children(struct reader *r, struct node *n, yaml_event_type_t end, size_t depth)
 {
     for (;;) {
@@ -166,7 +166,7 @@ static int read_node(struct reader *r, const yaml_event_t *e, size_t depth, stru
     return set_anchor(r, e->data.scalar.anchor, n);
 }
 
-/* The first document; *out NULL: there is none. */
+/* Reads the first document. Sets *out to NULL if there is none. */
 static int read_document(struct reader *r, struct node **out)
 {
     int err = 0;
@@ -186,7 +186,7 @@ static int read_document(struct reader *r, struct node **out)
     return err;
 }
 
-/* ---- scalars: the words of YAML 1.1 ---- */
+/* ---- YAML 1.1 scalars ---- */
 
 static bool is_one_of(const char *text, const char *const *list, size_t count)
 {
@@ -218,7 +218,7 @@ static bool is_null(const char *t)
     return is_one_of(t, null, ARRAY_LEN(null));
 }
 
-/* ".inf" and the like, which JSON has no word for: as Go writes it, or NULL. */
+/* Returns Go's spelling of .inf, -.inf or .nan, or NULL for any other text. */
 static const char *non_finite_text(const char *t)
 {
     static const char *const nan[] = {".nan", ".NaN", ".NAN"};
@@ -233,7 +233,7 @@ static const char *non_finite_text(const char *t)
     return t[0] == '-' ? "-Inf" : "+Inf";
 }
 
-/* 1.5, 1e9, but not 0x1p3, inf or nan. */
+/* Accepts 1.5 and 1e9, but not 0x1p3, inf or nan. */
 static bool is_float(const char *t, double *out)
 {
     size_t digits = 0;
@@ -248,7 +248,8 @@ static bool is_float(const char *t, double *out)
     return digits > 0 && *end == 0 && isfinite(*out);
 }
 
-/* The JSON text of a number; "_" may stand between digits. */
+/* Appends a number in JSON notation and returns its kind, or returns the string kind. Underscores
+ * are ignored. */
 static enum yaml_value_kind number_kind(const char *t, struct buf *out)
 {
     int64_t n;
@@ -275,7 +276,7 @@ static enum yaml_value_kind number_kind(const char *t, struct buf *out)
     return kind;
 }
 
-/* Of a word without quotes; the text is the word itself where nothing is appended. */
+/* Resolves an unquoted scalar. If nothing is appended to `out`, its text stays as written. */
 static enum yaml_value_kind plain_kind(struct slice text, struct buf *out)
 {
     const char *t = (const char *)text.data;
@@ -310,7 +311,8 @@ static const char *short_tag(enum yaml_value_kind kind)
     return "!!str";
 }
 
-/* The kind that a tag asks for; YAML_VALUE_STRING for every tag that the library does not resolve. */
+/* Returns the kind that a tag requires, or the string kind for tags that the Go library does not
+ * resolve. */
 static enum yaml_value_kind tag_kind(const char *tag)
 {
     static const struct {
@@ -353,7 +355,7 @@ static int convert_scalar(struct reader *r, const struct node *n, struct yaml_va
     return err;
 }
 
-/* ---- from nodes to values ---- */
+/* ---- nodes to values ---- */
 
 struct object {
     struct yaml_value **items;
@@ -377,7 +379,7 @@ static void append_item(struct reader *r, struct object *o, struct yaml_value *v
 
 static int convert_node(struct reader *r, struct node *n, size_t depth, struct yaml_value **out);
 
-/* fmt's %#v. */
+/* Formats a value like Go's %#v. */
 static void append_go_syntax(struct buf *out, const struct yaml_value *v)
 {
     if (v->kind == YAML_VALUE_NULL) {
@@ -405,7 +407,7 @@ static void append_go_syntax(struct buf *out, const struct yaml_value *v)
     buf_append_byte(out, '}');
 }
 
-/* JSON's keys are texts; a word of another kind is written out, these are none. */
+/* JSON keys are strings. Other scalars are converted; null, arrays and objects are rejected. */
 static int check_key(const struct reader *r, const struct yaml_value *key,
                      const struct yaml_value *value)
 {
@@ -432,7 +434,8 @@ static bool is_merge(const struct node *key)
            (key->is_plain || strcmp(key->tag, "tag:yaml.org,2002:merge") == 0);
 }
 
-/* What every value that is looked at costs: an alias of aliases is long before it is many bytes. */
+/* Counts a value against the limits, because nested aliases expand exponentially (billion
+ * laughs). */
 static int count_value(struct reader *r, size_t depth)
 {
     r->value_count++;
@@ -463,7 +466,7 @@ static void alias_close(struct reader *r, struct node *n)
     r->alias_depth--;
 }
 
-/* One mapping, or an alias of one, into an object that has keys already. */
+/* Merges one mapping, or an alias of one, into `out`. */
 static int merge_one(struct reader *r, struct node *n, size_t depth, struct object *out)
 {
     const struct node *map = n->kind == NODE_ALIAS ? n->ref : n;
@@ -488,7 +491,8 @@ static int merge(struct reader *r, struct node *n, size_t depth, struct object *
         return merge_one(r, n, depth, out);
     }
     int err = 0;
-    for (struct node *i = n->last; err == 0 && i != NULL; i = i->prev) { /* the first one wins */
+    /* in reverse, so that the first one wins */
+    for (struct node *i = n->last; err == 0 && i != NULL; i = i->prev) {
         err = merge_one(r, i, depth, out);
     }
     return err;
@@ -526,7 +530,7 @@ static int compare(const void *a, const void *b)
     return order != 0 ? order : (x->order > y->order) - (x->order < y->order);
 }
 
-/* Sorted; of several values for a key the last one. */
+/* Sorts the members by key and keeps the last value of each key. */
 static void finish_object(struct object *o)
 {
     size_t count = 0;
@@ -545,7 +549,8 @@ static int convert_alias(struct reader *r, struct node *n, size_t depth, struct 
 {
     int err = alias_open(r, n);
     if (err == 0) {
-        /* Values are made anew: nodes are only read, but for the marks of aliases. */
+        /* The cast is safe: conversion creates new values and modifies only is_expanding of alias
+         * nodes. */
         err = convert_node(r, (struct node *)(uintptr_t)n->ref, depth + 1, out);
         alias_close(r, n);
     }
@@ -584,7 +589,7 @@ static int convert_node(struct reader *r, struct node *n, size_t depth, struct y
     return err;
 }
 
-/* JSON has no word for some numbers. */
+/* Rejects infinities and NaN, which JSON cannot represent. */
 static int check_numbers(struct reader *r, const struct yaml_value *v)
 {
     int err = 0;

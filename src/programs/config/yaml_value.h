@@ -1,17 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * config/yaml_value: what a configuration file says: YAML (so JSON too) as etcd's library reads it.
+ * Parses a YAML or JSON configuration file into a tree of JSON values, as etcd's YAML library does.
  *
- * Design      libyaml's events become nodes, the nodes values of JSON.  On the way anchors, merge
- *             keys (<<), tags and the plain words of YAML 1.1 (yes, off, ~, 0x10) are resolved, in
- *             the order of go.yaml.in/yaml/v2: a merge wins over the keys before it, the keys
- *             behind it win over the merge.  Only the first document counts.
- * Ownership   Everything lives in the arena; keys and texts end with a 0 that does not count.
- * Limits      YAML_VALUE_DEPTH_MAX levels, YAML_VALUE_NODES_MAX values as written, YAML_VALUE_EXPANDED_MAX with all
- *             aliases carried out, YAML_VALUE_ANCHORS_MAX anchors.
- * Thread      any.
- * Failure     ERR_INVALID with etcd's text appended to *error.
- * See         test/unit/config/flags_test.c, test/fuzz/yaml_config_fuzz.c.
+ * libyaml's events become nodes, and the nodes become values. Anchors, merge keys (<<), tags and
+ * the plain scalars of YAML 1.1 (yes, off, ~, 0x10) are resolved with the precedence of
+ * go.yaml.in/yaml/v2: a merge overrides the keys before it, and later keys override the merge. Only
+ * the first document is read.
+ *
+ * Thread: any.
+ * See test/unit/config/flags_test.c; test/fuzz/yaml_config_fuzz.c.
  */
 #ifndef CONFIG_YAML_VALUE_H
 #define CONFIG_YAML_VALUE_H
@@ -21,6 +18,7 @@
 #include "base/slice.h"
 
 enum {
+    /* Limits for nesting, values as written, values with all aliases expanded, and anchors. */
     YAML_VALUE_DEPTH_MAX = 100,
     YAML_VALUE_NODES_MAX = 100000,
     YAML_VALUE_EXPANDED_MAX = 400000,
@@ -39,13 +37,17 @@ enum yaml_value_kind {
 
 struct yaml_value {
     enum yaml_value_kind kind;
-    struct slice text;               /* of a scalar, as JSON writes it; a string without quotes */
-    struct slice key;                /* inside an object */
-    size_t order;                    /* inside an object: where it was said */
-    const struct yaml_value **items; /* ARRAY; OBJECT: sorted by key, one a key */
+    struct slice text; /* of a scalar, in JSON notation; a string has no quotes */
+    struct slice key;  /* set for a member of an object */
+    size_t order;      /* position among the members of its object */
+    /* of an array, or of an object (sorted by key, without duplicates) */
+    const struct yaml_value **items;
     size_t count;
 };
 
+/* Parses `content`. All values are allocated in `a`; keys and texts have a terminating NUL that
+ * their length excludes. An empty file gives a null value. Returns 0, ERR_NOMEM, or ERR_INVALID
+ * with etcd's message appended to `error`. */
 MUST_USE int yaml_value_parse(struct arena *a, struct slice content, const struct yaml_value **out,
                               struct buf *error);
 

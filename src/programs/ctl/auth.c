@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/auth: auth, user, role: calls, and a sentence each.
+ * The `auth`, `user` and `role` commands.
  */
 #include <strings.h>
 
@@ -22,13 +22,12 @@ CTL_SHOW(auth_status)
 CTL_SHOW(user_list)
 CTL_SHOW(role_list)
 
-/* ---- auth
- * ---------------------------------------------------------------------------------------- */
+/* ---- auth ---- */
 
 static int call_header_only(struct ctl *c, struct client *client, const char *method,
                             const ProtobufCMessage *req, const ProtobufCMessageDescriptor *desc)
 {
-    Etcdserverpb__AuthEnableResponse resp; /* a header alone, as all of them */
+    Etcdserverpb__AuthEnableResponse resp; /* all of these responses have only a header */
     return ctl_rpc_pb(c, client, method, 0, req, desc, &resp.base, NULL);
 }
 
@@ -39,7 +38,7 @@ static int enable(struct ctl *c, struct client *client)
                             &etcdserverpb__auth_enable_response__descriptor);
 }
 
-/* The role root and its grant to the user root, which enabling needs. */
+/* Creates the root role and grants it to the root user, which `auth enable` requires. */
 static int create_root_role(struct ctl *c, struct client *client)
 {
     Etcdserverpb__AuthRoleAddRequest role = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
@@ -90,8 +89,7 @@ const struct ctl_call ctl_auth_status = {
     .show = show_auth_status,
 };
 
-/* ---- passwords
- * ----------------------------------------------------------------------------------- */
+/* ---- passwords ---- */
 
 static int prompt_password_twice(struct ctl *c, const char *user, char **out)
 {
@@ -122,11 +120,11 @@ static int prompt_password_twice(struct ctl *c, const char *user, char **out)
     return rc;
 }
 
-/* The first word of stdin. */
+/* Returns the first word of the next line of stdin. */
 static char *word_from_stdin(struct ctl *c)
 {
     struct buf line = BUF_INIT;
-    (void)!os_read_line(&line, PASSWORD_MAX); /* end of input: an empty password */
+    (void)!os_read_line(&line, PASSWORD_MAX); /* end of input gives an empty password */
     struct slice word = gocompat_trim(buf_slice(&line));
     size_t n = 0;
     while (n < word.len && !gocompat_is_space(word.data[n])) {
@@ -146,10 +144,9 @@ static int read_password(struct ctl *c, const char *user, char **out)
     return prompt_password_twice(c, user, out);
 }
 
-/* ---- users
- * --------------------------------------------------------------------------------------- */
+/* ---- users ---- */
 
-/* Name and password of `user add`, by the order of cli.md 2.4. */
+/* Determines the name and password for `user add`, with the precedence of cli.md 2.4. */
 static int add_credentials(struct ctl *c, char **user, char **password)
 {
     struct slice arg = c->cli->args[0];
@@ -275,8 +272,7 @@ const struct ctl_call ctl_user_revoke_role = {
     .text = "Role $2 is revoked from user $1",
 };
 
-/* ---- roles
- * --------------------------------------------------------------------------------------- */
+/* ---- roles ---- */
 
 const struct ctl_call ctl_role_add = {
     CHANGE("RoleAdd", role_add),
@@ -312,7 +308,7 @@ const struct ctl_call ctl_role_list = {
     .show = show_role_list,
 };
 
-/* KEY [END] of grant-permission and revoke-permission. */
+/* Parses KEY [END] of grant-permission and revoke-permission. */
 static int permission_range(struct ctl *c, const struct slice *args, size_t count,
                             struct slice *key, struct slice *end)
 {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/backup: `backup status` and `backup wait`.  Not available under etcd's names.
+ * `backup status` and `backup wait`. Not available as etcdctl.
  *
- * Design      Everything written before `wait` began is backed up when the repository has the
- *             revision of that moment, in a recovery point that was cut after that moment.  The
- *             second condition covers users and roles, which have no revision.
+ * `wait` returns when the repository has the revision of the moment at which it started, in a
+ * recovery point that was cut after that moment. The second condition covers users and roles, which
+ * have no revision.
  */
 #include "ctl/backup.h"
 
@@ -15,7 +15,7 @@
 enum {
     POLL_MS = 200,
     CUT_MS = 1000,           /* applied changes are in the uploader's database file by then */
-    EXPLAIN_AFTER_MS = 5000, /* `wait` then prints what holds it up */
+    EXPLAIN_AFTER_MS = 5000, /* `wait` then prints what is blocking it */
     WAIT_MAX_MS = 3600000,
 };
 
@@ -24,7 +24,7 @@ static const struct backup_report *shown_report(const struct backup_status *s)
     return s->uploader != NULL ? s->uploader : &s->reports[0];
 }
 
-/* "ok" must mean that it is known to work. */
+/* Reports "ok" only for an area that is known to work. */
 static const char *area_state(const struct backup_status *s, enum backup_area area)
 {
     if (s->areas[area] != BACKUP_OK) {
@@ -100,7 +100,7 @@ static void show(const struct backup_status *s, struct buf *out)
     show_findings(s, BACKUP_NOTE, out);
 }
 
-/* ---- status as JSON; the keys of 0.2.0 stay ---- */
+/* ---- status as JSON; keeps the keys of version 0.2.0 ---- */
 
 static void show_json_findings(const struct backup_status *s, struct buf *out)
 {
@@ -218,7 +218,7 @@ static int wait_run(struct ctl *c, struct ctl_backup *b)
     return rc;
 }
 
-/* ---- the commands ---- */
+/* ---- commands ---- */
 
 static int run(struct ctl *c, const char *usage, int (*body)(struct ctl *c, struct ctl_backup *b))
 {

@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/backup: fetches a cluster's backup status (backup/status.h) for cairnctl's commands.
+ * Fetches a cluster's backup status (backup/status.h) for cairnctl's commands.
  *
- * Design      One member returns the reports of all.  Members that deny it their status (plain peer
- *             URLs) are asked directly.  If the first member runs etcd or has no --backup-to, the
- *             other endpoints and then the other members are tried.
- * Thread      main; runs the loop.
- * Failure     Non-zero results are exit statuses, with ctl->fail set.
+ * One member returns the reports of all. Members that withhold their status from it (plain peer
+ * URLs) are queried directly. If the first member runs etcd or has no --backup-to, the other
+ * endpoints and then the other members are tried.
+ *
+ * The functions block by running the event loop. They return 0, or an exit status with ctl.fail
+ * set.
+ *
+ * Thread: main.
  */
 #ifndef CTL_BACKUP_H
 #define CTL_BACKUP_H
@@ -17,7 +20,7 @@
 
 struct ctl_backup_source {
     uint64_t member_id;
-    struct client *client; /* NULL: unreachable */
+    struct client *client; /* NULL if the member is unreachable */
     struct buf reply;
 };
 
@@ -29,38 +32,41 @@ struct ctl_backup {
     struct ctl *c;
     struct client *default_client;
     bool can_search;
-    struct ctl_backup_source main; /* client NULL: `given` is used */
+    struct ctl_backup_source main; /* if its client is NULL, default_client is used */
     struct ctl_backup_source direct[RAFT_MEMBERS_MAX];
     size_t direct_count;
     struct backup_report reports[RAFT_MEMBERS_MAX + 1];
 };
 
-/* Borrows `client` until ctl_backup_destroy.  can_search: try other members if it has no status. */
+/* Creates a poller that borrows `client` until ctl_backup_destroy. With `can_search`, it tries
+ * other members if that one has no status. */
 struct ctl_backup *ctl_backup_create(struct ctl *c, struct client *client, bool can_search);
+/* Frees the poller and closes the clients that it opened. */
 void ctl_backup_destroy(struct ctl_backup *b);
 
-/* Fetches the status once.  with_revision also fills cluster_revision, which needs a leader.
- * `requests` are enum backup_request bits. */
+/* Fetches the status once. `with_revision` also fills cluster_revision, which needs a leader.
+ * `requests` is a mask of enum backup_request. */
 MUST_USE int ctl_backup_poll(struct ctl_backup *b, bool with_revision, uint64_t requests);
-/* Has every member check its access to the repository, and polls until all results are in.  That
+/* Makes every member check its access to the repository, and polls until all results are in. That
  * takes milliseconds, or up to 15 s if the repository hangs. */
 MUST_USE int ctl_backup_check_access(struct ctl_backup *b);
 /* Requests uploads until the repository has `revision` and everything else written before the call.
- * Fails after max_ms. */
+ * Fails after `max_ms`. */
 MUST_USE int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t max_ms);
 
 /* ---- commands that read the repository (backup_read.c) ---- */
 
-/* Call before backup_cmd_open.  If neither argument `url_at` nor the environment names a
- * repository, appends the cluster's to the arguments. */
+/* Call before backup_cmd_open. If neither the argument at `url_index` nor the environment names a
+ * repository, appends the cluster's repository to the arguments. */
 MUST_USE int ctl_backup_prepare(struct ctl *c, size_t url_index);
 
 /* The `row` of a command that ctl_run_backup_read runs. */
 struct ctl_backup_reader {
-    int (*run)(struct cli_ctx *ctx); /* of cairnutl */
+    int (*run)(struct cli_ctx *ctx); /* cairnutl's implementation */
     size_t url_index;
 };
 
+/* Runs one of cairnutl's backup commands under cairnctl. */
 int ctl_run_backup_read(struct cli_ctx *ctx);
 
 #endif

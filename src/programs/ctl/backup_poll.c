@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/backup_poll: see backup.h.
+ * Fetches the backup status from the members. See backup.h.
  */
 #include "ctl/backup.h"
 
@@ -9,7 +9,7 @@
 
 enum {
     POLL_MS = 120,
-    FRESH_MS = 1500, /* members do not repeat an access check that is younger than a second */
+    FRESH_MS = 1500, /* members reuse an access check that is less than 1 s old */
     ACCESS_WAIT_MS = 15000,
 };
 
@@ -116,7 +116,7 @@ static int poll_main(struct ctl_backup *b, struct slice request)
     return search(b, request) ? 0 : call_status(b->c, b->default_client, request, &b->main.reply);
 }
 
-/* ---- members that must be asked directly ---- */
+/* ---- members that must be queried directly ---- */
 
 static struct ctl_backup_source *direct_source(struct ctl_backup *b, uint64_t id)
 {
@@ -155,7 +155,7 @@ static void use_own_report(struct slice reply, struct backup_report *r)
     mem_free(all);
 }
 
-/* Replaces the placeholder *r with the member's own report, if it can be had. */
+/* Replaces the placeholder *r with the member's own report, if it is available. */
 static void poll_directly(struct ctl_backup *b, struct backup_report *r, struct slice request)
 {
     struct ctl_backup_source *s = direct_source(b, r->state.member_id);
@@ -197,7 +197,7 @@ int ctl_backup_poll(struct ctl_backup *b, bool with_revision, uint64_t requests)
     return rc;
 }
 
-/* A member that is known to fail is not waited for longer than a healthy check takes. */
+/* Waits for a member that is known to fail only as long as a healthy check takes. */
 static bool has_results(const struct backup_status *s, uint64_t waited_ms)
 {
     for (size_t i = 0; i < s->report_count; i++) {

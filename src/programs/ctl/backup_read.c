@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/backup_read: runs the commands of backup_cmds.def under cairnctl, where the repository
- * defaults to the cluster's.  With a URL they need no cluster.
+ * Runs the commands of backup_cmds.def under cairnctl, where the repository defaults to the
+ * cluster's. With a URL, they need no cluster.
  */
 #include "ctl/backup.h"
 
@@ -42,7 +42,7 @@ static int use_cluster_repository(struct ctl *c, struct ctl_backup *b, bool is_r
     if (rc != 0) {
         return rc;
     }
-    /* One member may have a mistyped path; the uploader's is the one that most members use. */
+    /* One member may have a mistyped path. The uploader's path is the one that most members use. */
     const struct backup_report *r =
         s->uploader != NULL && s->uploader->url.len > 0 ? s->uploader : &s->reports[0];
     if (r->location.len == 0 && !slice_has_prefix(r->url, SLICE_LIT("file://"))) {
@@ -50,7 +50,8 @@ static int use_cluster_repository(struct ctl *c, struct ctl_backup *b, bool is_r
                         "members of version 0.2.0 do not report their repository's endpoint");
     }
     append_argument(c->cli, r->location.len > 0 ? r->location : r->url);
-    /* A recent time is only restorable after the next upload.  If that fails, the plan says so. */
+    /* A recent time can be restored only after the next upload. If that fails, the restore plan
+     * reports it. */
     if (is_relative) {
         (void)!ctl_backup_await(b, 0, UPLOAD_WAIT_MS);
         c->fail.rc = 0;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/bundle: see bundle.h.  POSIX ustar; gzip files may stand one behind the other, so every piece
- * is packed for itself.
+ * Writes POSIX ustar. Each chunk is compressed separately, because gzip members can be
+ * concatenated.
  */
 #include "ctl/bundle.h"
 
@@ -13,7 +13,7 @@
 
 enum { BLOCK = 512, NAME_MAX_BYTES = 99 };
 
-/* All texts; numbers are octal. */
+/* All fields are text, and numbers are octal. */
 struct tar_header {
     char name[100], mode[8], uid[8], gid[8], size[12], time[12], checksum[8], type, link[100];
     char magic[6], version[2], user[32], group[32], major[8], minor[8], prefix[155], rest[12];
@@ -37,7 +37,7 @@ void bundle_add(struct bundle *b, const char *name, struct slice content)
     (void)snprintf(h.gid, sizeof(h.gid), "%07o", 0);
     (void)snprintf(h.size, sizeof(h.size), "%011" PRIo64, (uint64_t)content.len);
     (void)snprintf(h.time, sizeof(h.time), "%011" PRIo64, (uint64_t)b->time_s);
-    memset(h.checksum, ' ', sizeof(h.checksum)); /* as which it is part of itself */
+    memset(h.checksum, ' ', sizeof(h.checksum)); /* the checksum covers its own field as spaces */
     for (size_t i = 0; i < sizeof(h); i++) {
         sum += ((const unsigned char *)&h)[i];
     }

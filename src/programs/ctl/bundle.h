@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/bundle: a few texts as one .tar.gz, in memory.
+ * Builds a small .tar.gz archive in memory. Start with a zeroed struct bundle and set time_s.
  *
- * Ownership   The bundle owns its bytes.   Thread any.
- * Limits      Names of at most 99 bytes (asserted: they are ours).
+ * Thread: any.
  */
 #ifndef CTL_BUNDLE_H
 #define CTL_BUNDLE_H
@@ -12,11 +11,13 @@
 
 struct bundle {
     struct buf tar;
-    int64_t time_s; /* that the files carry */
+    int64_t time_s; /* modification time of the files, Unix seconds */
 };
 
+/* Adds a copy of `content` as a file. `name` must be at most 99 bytes long (asserted). */
 void bundle_add(struct bundle *b, const char *name, struct slice content);
-/* Appends the file to out and frees the bundle; false: no memory for the packer. */
+/* Appends the compressed archive to `out` and frees the bundle. Returns false if the compressor
+ * runs out of memory. */
 MUST_USE bool bundle_finish(struct bundle *b, struct buf *out);
 
 #endif

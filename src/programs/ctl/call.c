@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/call: see call.h.
+ * Runs table-driven commands. See call.h.
  */
 #include "ctl/call.h"
 
-/* All of these answer with a header alone; their structs have one layout. */
+/* Responses that have only a header share one struct layout. */
 typedef Etcdserverpb__AuthUserAddResponse header_only;
 _Static_assert(sizeof(header_only) == sizeof(Etcdserverpb__AuthRoleAddResponse) &&
                    sizeof(header_only) == sizeof(Etcdserverpb__AuthEnableResponse),
                "answers of one header have one layout");
 
-/* The string that is field `number` of a request; NULL when it is something else. */
+/* Returns the address of request field `number`, or NULL if it is not a singular string. */
 static char **text_field(const struct ctl_exchange *x, size_t number)
 {
     const ProtobufCMessageDescriptor *d = x->call->request;
@@ -89,7 +89,7 @@ int ctl_run_call(struct cli_ctx *ctx)
     return rc;
 }
 
-/* ---- sentences ---- */
+/* ---- confirmation messages ---- */
 
 static void expand_text(struct buf *out, const struct ctl_exchange *x)
 {

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/call: a command that is one call to the cluster, as a row: what is asked, how the answer
- * is shown.
+ * Table-driven commands that make a single RPC.
  *
- * Design      ctl_run_call does what all of them share, in etcdctl's order:
+ * Such a command is a constant struct ctl_call, which cli_cmd.row points to in cmds.c. ctl_run_call
+ * performs the common steps in etcdctl's order:
  *
- *                 number of arguments -> request, fill -> settings, connect, login -> ask -> show
+ *     check argument count -> build request, fill -> settings, connect, login -> RPC -> show
  *
- *             A command in the tree (ctl_cmds) points at its row with cli_cmd.row.
- * Ownership   What a hook hands on in the exchange lives in the cli's arena; client and buffers are
- *             ctl_run_call's.
- * Failure     Hooks return an exit status, with ctl->fail set.
+ * The `fill` and `show` hooks return 0, or an exit status with ctl.fail set. They allocate from the
+ * CLI's arena. ctl_run_call owns the client and the buffers.
+ *
+ * Thread: main.
  */
 #ifndef CTL_CALL_H
 #define CTL_CALL_H
@@ -21,21 +21,25 @@ struct ctl_exchange;
 
 struct ctl_call {
     const char *method;
-    unsigned flags; /* of enum ctl_rpc_flag */
-    /* The arguments: exactly so many, or this text.  NULL: `fill` looks at them. */
+    unsigned flags; /* mask of enum ctl_rpc_flag */
+    /* The exact number of arguments, and the error text for any other number. If arg_error is NULL,
+     * `fill` checks the arguments. */
     size_t arg_count;
     const char *arg_error;
-    /* The request begins with the arguments, as far as its fields 1, 2, ... are strings. */
-    const ProtobufCMessageDescriptor *request;          /* NULL: `fill` writes x->body */
-    const ProtobufCMessageDescriptor *reply;            /* NULL: `show` reads x->raw */
-    int (*fill)(struct ctl *c, struct ctl_exchange *x); /* the rest of the request; may be NULL */
+    /* Argument i is copied into request field i + 1 if that field is a string. */
+    const ProtobufCMessageDescriptor *request; /* if NULL, `fill` writes x->body */
+    const ProtobufCMessageDescriptor *reply;   /* if NULL, `show` reads x->raw */
+    /* completes the request; may be NULL */
+    int (*fill)(struct ctl *c, struct ctl_exchange *x);
     int (*show)(struct ctl *c, struct ctl_exchange *x);
-    const char *text; /* for show and fill: $1, $2 are the first string fields of the request */
-    /* Of a call that failed: what was not possible ("grant"), and another exit status. */
+    const char *text; /* for the hooks; $1 and $2 stand for request fields 1 and 2 */
+    /* Optional, for a failed RPC: the verb in "failed to VERB lease", and a different exit
+     * status. */
     const char *lease_verb;
     int failed_rc;
 };
 
+/* State of one execution of a ctl_call. */
 struct ctl_exchange {
     const struct ctl_call *call;
     void *req; /* of type call->request */
@@ -43,33 +47,35 @@ struct ctl_exchange {
     struct client *client;
     struct buf raw;
     void *reply;    /* of type call->reply */
-    int64_t number; /* from fill to show */
+    int64_t number; /* passed from `fill` to `show` */
 };
 
-/* cli_cmd.run of all commands that have a row. */
+/* cli_cmd.run of every table-driven command. Returns the exit status. */
 int ctl_run_call(struct cli_ctx *ctx);
-/* For a `fill` whose complaints come behind those about the connection. */
+/* Connects x->client unless it is already connected. For a `fill` hook that needs the client, or
+ * whose errors must come after connection errors. */
 MUST_USE int ctl_call_connect(struct ctl *c, struct ctl_exchange *x);
 
-/* Shows call->text as the sentence behind a change; the reply is a header alone. */
+/* `show` hook for a reply that has only a header. Prints call->text in the simple format, and the
+ * reply in the others. */
 int ctl_show_change(struct ctl *c, struct ctl_exchange *x);
-/* The same in every format. */
+/* `show` hook that prints call->text in every format. */
 int ctl_show_text(struct ctl *c, struct ctl_exchange *x);
 
-/* Method and messages of a row: CTL_METHOD("Auth", "RoleAdd", auth_role_add) */
+/* Sets the method and the message types: CTL_METHOD("Auth", "RoleAdd", auth_role_add). */
 #define CTL_METHOD(service, name, type)                                                            \
     .method = "/etcdserverpb." service "/" name,                                                   \
     .request = &etcdserverpb__##type##_request__descriptor,                                        \
     .reply = &etcdserverpb__##type##_response__descriptor
 
-/* show_NAME for a printer that takes the answer as it came and as it was read. */
+/* Defines the hook show_NAME, which passes the raw and the decoded reply to print_NAME. */
 #define CTL_SHOW(name)                                                                             \
     static int show_##name(struct ctl *c, struct ctl_exchange *x)                                  \
     {                                                                                              \
         return ctl_print_status(c, print_##name(&c->printer, buf_slice(&x->raw), x->reply));       \
     }
 
-/* The rows. */
+/* The table-driven commands. */
 extern const struct ctl_call ctl_alarm_disarm, ctl_alarm_list, ctl_lease_grant, ctl_lease_revoke,
     ctl_lease_time_to_live, ctl_lease_list, ctl_member_add, ctl_member_remove, ctl_member_update,
     ctl_member_list, ctl_member_promote, ctl_auth_disable, ctl_auth_status, ctl_user_add,

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/check: check perf and check datascale: puts from many clients, timed.
+ * `check perf` and `check datascale`, which time puts from many clients.
  *
- * Design      One lane a client, one put at a time in it. perf hands out a put to a free lane at
- *             the rate of the load for 60 s; datascale as many as there are keys, as fast as lanes
- *             get free.
+ * Each worker has its own client and one put in flight. `perf` hands puts to idle workers at the
+ * load's rate for 60 s. `datascale` writes a fixed number of keys as fast as the workers allow.
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -21,7 +20,7 @@ enum {
     SCALE_BYTES = 512,
     TICK_MS = 2,
     CLEANUP_MS = 30000,
-    ERRORS_MAX = 64, /* different texts */
+    ERRORS_MAX = 64, /* distinct error texts */
 };
 
 struct load {
@@ -58,13 +57,13 @@ struct check {
     struct slice prefix;
     size_t key_bytes;
     size_t value_bytes;
-    uint64_t limit; /* puts to do; perf: those of the whole time */
-    uint64_t rate;  /* a second; 0: as fast as it goes */
+    uint64_t limit; /* total puts; unlimited for `perf` */
+    uint64_t rate;  /* puts per second; 0 for unlimited */
     uint64_t start_ns;
-    uint64_t seconds; /* perf; 0: until limit */
+    uint64_t seconds; /* duration of `perf`; 0 for `datascale` */
     uint64_t sent;
     uint64_t done;
-    uint64_t shown; /* of the bar */
+    uint64_t shown; /* last position of the progress bar */
     struct worker *workers;
     size_t worker_count;
     size_t next;
@@ -81,7 +80,7 @@ static uint64_t now_ns(struct check *k)
     return k->c->env->clock->ops->mono_ns(k->c->env->clock);
 }
 
-/* ---- the bar on stderr ---- */
+/* ---- progress bar on stderr ---- */
 
 static void show_bar(struct check *k, uint64_t done, uint64_t total)
 {
@@ -139,7 +138,7 @@ static void on_done(void *arg, const struct client_status *status)
     pump(k);
 }
 
-/* A random number at the head of a key of zero bytes. */
+/* The key is the prefix and a random varint, padded with zero bytes. */
 static void put(struct check *k, struct worker *w)
 {
     struct env_rand *rand = k->c->env->rand;
@@ -165,7 +164,7 @@ static void put(struct check *k, struct worker *w)
                                                                    .on_message = on_message,
                                                                    .on_done = on_done,
                                                                    .arg = w});
-    ensure(call != NULL); /* a request of a kilobyte: as any other allocation */
+    ensure(call != NULL); /* fails only if 1 KiB cannot be allocated */
     buf_deinit(&body);
     buf_deinit(&key);
 }
@@ -182,7 +181,7 @@ static struct worker *idle_worker(struct check *k)
     return NULL;
 }
 
-/* How many puts may have been sent by now. */
+/* Returns how many puts should have been sent by now. */
 static uint64_t puts_due(struct check *k)
 {
     if (k->rate == 0) {
@@ -248,7 +247,7 @@ static void run_load(struct check *k)
     k->stats.seconds = (double)(now_ns(k) - k->start_ns) / 1e9;
 }
 
-/* ---- before and after ---- */
+/* ---- setup and cleanup ---- */
 
 static struct wire_range_req keys_of(struct check *k)
 {
@@ -256,7 +255,7 @@ static struct wire_range_req keys_of(struct check *k)
         .key = k->prefix, .range_end = ctl_prefix_end(&k->c->cli->arena, k->prefix), .limit = 1};
 }
 
-/* quote: what stands around the command in the text. */
+/* `quote` surrounds the suggested command in the error text. */
 static int require_empty_prefix(struct check *k, const char *quote)
 {
     struct ctl *c = k->c;
@@ -352,7 +351,7 @@ static int defrag_all(struct check *k)
     return rc;
 }
 
-/* "FAIL: too many errors" and the errors; false when there were none. */
+/* Prints the failed requests. Returns false if there were none. */
 static bool print_failures(struct check *k)
 {
     if (k->failure_count > 0) {
@@ -365,7 +364,7 @@ static bool print_failures(struct check *k)
     return k->failure_count > 0;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static int find_load(struct ctl *c, const struct load **out)
 {

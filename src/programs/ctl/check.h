@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/check: what the files of `check` share: figures of a load, the memory of a member.
+ * Latency statistics and memory measurement for `check perf` and `check datascale`.
  *
- * Thread      main.
+ * Thread: main.
  */
 #ifndef CTL_CHECK_H
 #define CTL_CHECK_H
@@ -10,18 +10,21 @@
 #include "ctl/ctl.h"
 
 struct ctl_check_stats {
-    uint64_t count; /* requests that went well */
-    double seconds; /* of the whole */
-    double sum;     /* of the times, in seconds, and of their squares */
+    uint64_t count; /* successful requests */
+    double seconds; /* duration of the whole run */
+    double sum;     /* of the latencies, in seconds */
     double sum_squares;
     double slowest;
 };
 
+/* Records the latency of a successful request. */
 void ctl_check_record_latency(struct ctl_check_stats *s, double seconds);
-/* The lines of `check perf`; false: FAIL. */
+/* Appends the result lines of `check perf` for a target of `rate` writes per second. Returns false
+ * for FAIL. */
 bool ctl_check_verdict(const struct ctl_check_stats *s, size_t rate, bool has_failed,
                        struct buf *out);
-/* process_resident_memory_bytes of the first endpoint, 0 after a line that says why not. */
+/* Returns process_resident_memory_bytes of the first endpoint. On failure, prints the reason and
+ * returns 0. */
 double ctl_check_resident_bytes(struct ctl *c);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/check_stats: figures of a load, and the memory of a member out of its /metrics.
+ * Latency statistics for `check`, and a member's memory usage from its /metrics.
  */
 #include <math.h>
 #include <stdlib.h>

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/cmds: the tree of cairnctl's commands and flags; help, man page and completion come from
- * it.  Order is etcdctl's: suggestions for a mistyped name follow it.
+ * The tree of cairnctl's commands and flags. Help, man page and shell completion are generated from
+ * it.
+ *
+ * The order is etcdctl's, because the suggestions for a mistyped command follow it.
  */
 #include "utl/backup_cmd.h"
 #include "ctl/backup.h"
@@ -15,7 +17,7 @@
     {                                                                                              \
         .use = NULL                                                                                \
     }
-/* A command that is a row of ctl/call. */
+/* A table-driven command (ctl/call.h). */
 #define CALL(name) .run = ctl_run_call, .user_data = &ctl_##name
 #define FLAGS_END                                                                                  \
     {                                                                                              \
@@ -254,7 +256,7 @@ static const struct cli_cmd snapshot_cmds[] = {
                "answers,\na follower if there is one.",
      .example = SNAPSHOT_EXAMPLE,
      .run = ctl_run_snapshot_save},
-    /* As etcdctl 3.5 had them: scripts still call them.  Help does not show them. */
+    /* Hidden commands of etcdctl 3.5, which scripts still call. */
     {.use = "status <filename>",
      .brief = "Show what is in a snapshot file (moved to the offline tool)",
      .run = ctl_run_snapshot_status,
@@ -343,7 +345,7 @@ static const struct cli_cmd upgrade_cmds[] = {
     END,
 };
 
-/* In parts: tools that read sources would see comments begin in it. */
+/* Split so that tools that scan the source do not see a comment start in the string. */
 #define PROD_ARGS                                                                                  \
     "--before-delete /registry/namespaces/prod --match '/registry/"                                \
     "*/prod/"                                                                                      \

@@ -6,14 +6,13 @@
 #include "cli/print_text.h"
 #include "os/os.h"
 
-/* Who says no --command-timeout is told within a second that nobody is there.  That is time for a
- * server that was started a moment ago. */
+/* Without --command-timeout, an unreachable cluster is reported within a second. That is long
+ * enough for a server that has just been started. */
 enum { CONNECT_WAIT_MS = 600 };
 
 enum { TRANSIENT_RETRY_MS = 60000, TRANSIENT_POLL_MS = 250 };
 
-/* ---- small helpers
- * ------------------------------------------------------------------------------- */
+/* ---- helpers ---- */
 
 char *ctl_cstr(struct ctl *c, struct slice s)
 {
@@ -41,7 +40,7 @@ void ctl_sleep(struct ctl *c, uint64_t ms)
 
 void ctl_flush(struct ctl *c)
 {
-    /* Nobody is left to tell when the terminal has gone. */
+    /* Write errors are ignored, because they cannot be reported anywhere. */
     if (c->err.len > 0) {
         (void)!os_write(OS_STDERR, buf_slice(&c->err));
         buf_clear(&c->err);
@@ -65,13 +64,13 @@ static uint64_t flag_ms(struct ctl *c, const char *flag)
 
 uint64_t ctl_timeout_ms(struct ctl *c)
 {
-    /* Go's context is over before the call begins; here a fast answer might come in between. */
+    /* In Go, such a context expires before the call starts. With a 1 ms timer, a fast response
+     * could win. */
     return cli_number(c->cli, "command-timeout") < 1000000 ? CLIENT_TIMEOUT_EXPIRED
                                                            : flag_ms(c, "command-timeout");
 }
 
-/* ---- settings
- * ------------------------------------------------------------------------------------ */
+/* ---- settings ---- */
 
 static void on_unknown_env(void *arg, const char *entry)
 {
@@ -185,8 +184,7 @@ int ctl_load_settings(struct ctl *c)
     return rc;
 }
 
-/* ---- connecting
- * ---------------------------------------------------------------------------------- */
+/* ---- connections ---- */
 
 static int open_tls(struct ctl *c, const struct ctl_target *t, const struct net_tls_factory **out)
 {
@@ -217,7 +215,7 @@ static int login(struct ctl *c, const struct ctl_target *t, struct client *clien
     if (t->token != NULL) {
         client_token_set(client, t->token);
     }
-    /* An empty password means no login at all, as in the reference. */
+    /* As in etcdctl, an empty password means no login. */
     if (t->user == NULL || t->password == NULL || t->user[0] == '\0' || t->password[0] == '\0') {
         return 0;
     }
@@ -277,7 +275,7 @@ int ctl_connect_target(struct ctl *c, const struct ctl_target *t, struct client 
 
 int ctl_connect_to(struct ctl *c, const struct slice *endpoints, size_t count, struct client **out)
 {
-    /* --insecure-discovery=false: who was found in a domain has to have its name. */
+    /* With --insecure-discovery=false, server certificates must contain the discovery domain. */
     struct slice domain =
         cli_bool(c->cli, "insecure-discovery") ? SLICE_NULL : cli_text(c->cli, "discovery-srv");
     return ctl_connect_target(
@@ -307,7 +305,7 @@ int ctl_connect(struct ctl *c, struct client **out)
     size_t count = 0;
     for (size_t i = 0; i < c->endpoint_count; i++) {
         struct slice one = gocompat_trim(c->endpoints[i]);
-        if (one.len > 0 || c->endpoint_count == 1) { /* ",a:1": as good as "a:1" */
+        if (one.len > 0 || c->endpoint_count == 1) { /* ",a:1" is the same as "a:1" */
             trimmed[count++] = one;
         }
     }
@@ -352,15 +350,14 @@ int ctl_endpoints(struct ctl *c, struct slice **out, size_t *out_count)
     if (cli_bool(c->cli, "cluster")) {
         return member_urls(c, out, out_count);
     }
-    /* Not what --discovery-srv has found: as etcdctl, which then asks those of --endpoints. */
+    /* Like etcdctl, uses --endpoints here and ignores --discovery-srv. */
     const struct cli_value *v = cli_value(c->cli, "endpoints");
     *out = v->list;
     *out_count = v->list_count;
     return 0;
 }
 
-/* ---- asking
- * -------------------------------------------------------------------------------------- */
+/* ---- RPCs ---- */
 
 static bool is_transient_error(const struct ctl *c)
 {

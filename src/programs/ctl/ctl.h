@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/ctl: what the commands of cairnctl share: settings from flags and environment, connecting,
- * asking, saying what went wrong.
+ * State and helpers shared by the commands of cairnctl: settings from flags and environment,
+ * connections, RPCs and error reporting.
  *
- * Design      A command is a function of struct cli_ctx that returns the exit status.  Failures go
- *             through ctl->fail (text behind "Error: "); output goes to ctl->out and ctl->err,
- *             which ctl_main writes at the end, or ctl_flush before a wait.
- * Ownership   struct ctl lives in ctl_main; clients belong to the command that made them.
- * Thread      main.
+ * A command takes a struct cli_ctx and returns its exit status. The helpers follow the same
+ * convention: they return 0, or an exit status with the text for "Error: " in ctl.fail. They block
+ * by running the event loop. Output is buffered in ctl.out and ctl.err, which the main program
+ * writes at the end. Call ctl_flush before a long wait.
+ *
+ * The main program owns struct ctl. A client belongs to the command that created it.
+ *
+ * Thread: main.
  */
 #ifndef CTL_CTL_H
 #define CTL_CTL_H
@@ -22,19 +25,20 @@
 
 enum { CTL_STDIN_MAX = 1 << 30 };
 
-/* One cluster and how to come in: the command's own, or the destination of make-mirror. */
+/* Endpoints and credentials of one cluster: the command's own, or the destination of
+ * make-mirror. */
 struct ctl_target {
     const struct slice *endpoints;
     size_t count;
-    const char *cert; /* "" = none */
+    const char *cert; /* file path, like `key` and `ca`; "" for none */
     const char *key;
     const char *ca;
-    const char *server_name; /* in the certificates; "" = the host that is dialled */
+    const char *server_name; /* expected in server certificates; "" for the dialed host */
     bool skips_verify;
-    bool is_insecure; /* no TLS unless a file or an endpoint asks for it */
-    const char *user; /* NULL: no login */
+    bool is_insecure; /* use TLS only if a file or an endpoint requires it */
+    const char *user; /* NULL for no login */
     const char *password;
-    const char *token; /* NULL: none */
+    const char *token; /* NULL for none */
     struct client_tls *tls;
 };
 
@@ -45,125 +49,164 @@ struct ctl {
     struct printer printer;
     struct buf out;
     struct buf err;
-    struct client_error error; /* of the last ask */
+    struct client_error error; /* of the last RPC */
     struct cli_failure fail;
-    struct buf advice; /* whole lines below "Error:": the way out; never under etcd's name */
+    struct buf advice; /* complete lines printed below "Error:"; never as etcdctl */
     const char *const *environ_list;
-    bool is_etcd_name; /* run as etcdctl: nothing on the terminal that etcdctl would not print */
-    bool targets_one_member; /* advice: another member would not do */
-    bool is_quiet;           /* fail.rc stands without an "Error:" line */
-    int transient_err; /* an answer that passes by itself: ctl_rpc asks again for a minute; 0: none */
+    bool is_etcd_name;       /* invoked as etcdctl; print only what etcdctl prints */
+    bool targets_one_member; /* advice must not suggest another member */
+    bool is_quiet;           /* exit with fail.rc, but print no "Error:" line */
+    int transient_err;       /* ctl_rpc retries this error for up to a minute; 0 for none */
     struct client_tls tls;
     struct client_tls dest_tls; /* make-mirror's destination */
-    /* Settings, after ctl_load_settings. */
+    /* Valid after ctl_load_settings. */
     const char *user;
     const char *password;
     const char *token;
-    struct slice *endpoints; /* of the cluster: --endpoints, or found by --discovery-srv */
+    struct slice *endpoints; /* from --endpoints or --discovery-srv */
     size_t endpoint_count;
     bool has_env;
     bool has_settings;
 };
 
+/* Returns the state of the running command. */
 static inline struct ctl *ctl_of(struct cli_ctx *ctx)
 {
     return ctx->user;
 }
 
-/* Reads environment variables, checks the TLS flags, asks for a password, chooses the format: once.
- * Non-zero: exit status. */
+/* Applies environment variables, resolves the endpoints, checks the TLS flags, prompts for a
+ * password if needed, and selects the output format. Does nothing after the first success. */
 MUST_USE int ctl_load_settings(struct ctl *c);
-/* Applies the ETCDCTL_* variables, once: part of ctl_load_settings. */
+/* Applies the ETCDCTL_* variables, once. Part of ctl_load_settings. */
 MUST_USE int ctl_apply_env(struct ctl *c);
-/* Fills endpoints: part of ctl_load_settings. */
+/* Sets c->endpoints. Part of ctl_load_settings. */
 MUST_USE int ctl_discover(struct ctl *c);
-/* A client to these endpoints (settings done), logged in when a user is given. */
+/* Creates a client for these endpoints and logs in if a user is given. The settings must be loaded.
+ * The caller destroys *out. */
 MUST_USE int ctl_connect_to(struct ctl *c, const struct slice *endpoints, size_t count,
                             struct client **out);
+/* Like ctl_connect_to, with explicit TLS files and credentials. */
 MUST_USE int ctl_connect_target(struct ctl *c, const struct ctl_target *target,
                                 struct client **out);
-/* "name:password" in two; without a password that is asked for with this prompt. */
+/* Splits "name:password", unless `password` is given separately. Prompts with `prompt` if there is
+ * no password. The results live in the CLI's arena. Does nothing if `user` is empty. */
 MUST_USE int ctl_split_user(struct ctl *c, struct slice user, struct slice password,
                             const char *prompt, const char **out_user, const char **out_password);
-/* ctl_load_settings and ctl_connect_to the endpoints of the cluster. */
+/* Loads the settings and connects to the cluster's endpoints. The caller destroys *out. */
 MUST_USE int ctl_connect(struct ctl *c, struct client **out);
-/* Endpoints of `endpoint` and `defrag`: as given, or with --cluster those of the member list. */
+/* Returns the endpoints for a per-member command such as `defrag`: --endpoints, or with --cluster
+ * the client URLs of all members. The array lives in the CLI's arena. */
 MUST_USE int ctl_endpoints(struct ctl *c, struct slice **out, size_t *out_count);
 
-/* At the end. */
+/* Frees the TLS contexts. Call it after all clients are destroyed. */
 void ctl_tls_close(struct ctl *c);
 
-/* --command-timeout in milliseconds, at least 1. */
+/* Returns --command-timeout in milliseconds, or CLIENT_TIMEOUT_EXPIRED if it is below 1 ms. */
 uint64_t ctl_timeout_ms(struct ctl *c);
 
-/* CTL_RETRYABLE: may be asked again.  As for etcd's client that is also true of granting and revoking a
- * lease, taking back an alarm, and moving the leader. */
+/* CTL_RETRYABLE marks reads and, as in etcd's client, granting and revoking a lease, disarming an
+ * alarm and moving the leader. CTL_NO_TIMEOUT ignores --command-timeout. */
 enum ctl_rpc_flag { CTL_RETRYABLE = 1, CTL_NO_TIMEOUT = 2 };
-/* One call; non-zero: exit status 1 with fail set (c->error has the parts). */
+/* Makes a unary call with the encoded request `body`, and stores the encoded response in `reply`.
+ * `flags` is a mask of enum ctl_rpc_flag. On failure, returns exit status 1 and leaves the details
+ * in c->error. */
 MUST_USE int ctl_rpc(struct ctl *c, struct client *client, const char *method, unsigned flags,
                      struct slice body, struct buf *reply);
-/* The same with generated messages; resp lives in the cli's arena, raw receives the bytes (may be
- * NULL). */
+/* Like ctl_rpc, with protobuf-c messages. `resp`, of type `desc`, points into the CLI's arena.
+ * `raw` receives the encoded response and may be NULL. */
 MUST_USE int ctl_rpc_pb(struct ctl *c, struct client *client, const char *method, unsigned flags,
                         const ProtobufCMessage *req, const ProtobufCMessageDescriptor *desc,
                         ProtobufCMessage *resp, struct buf *raw);
-/* Behind a call that failed with c->error: a line in the log under etcd's name; else the cause in
- * c->error.text, and what to do about it. */
+/* Explains the failure in c->error. As cairnctl, it replaces c->error.text with the cause and sets
+ * c->advice. As etcdctl, it only logs a timeout. */
 void ctl_explain_error(struct ctl *c, struct client *client, const char *method);
-/* The same for a call that was started as such; appends its text to out. */
+/* Like ctl_explain_error, for an asynchronous call. Appends the error text to `out`. */
 void ctl_explain_status(struct ctl *c, const struct client *client, const char *method,
                         const struct client_status *status, struct buf *out);
-/* For commands that would wait without an end: under our own names 1 with fail set when no endpoint
- * can be reached.  etcdctl waits. */
+/* Fails with exit status 1 if no endpoint is reachable, for commands that would otherwise wait
+ * forever. As etcdctl, it always succeeds, because etcdctl waits. */
 MUST_USE int ctl_check_reachable(struct ctl *c, struct client *client);
-/* A reply that does not parse. */
+/* Fails because a response cannot be decoded. Returns the exit status. */
 MUST_USE int ctl_bad_reply(struct ctl *c, int err);
-/* Turns a printer's result into an exit status. */
+/* Converts the result of a print_* function to an exit status. */
 MUST_USE int ctl_print_status(struct ctl *c, int err);
 
-/* Lets the loop run for so long. */
+/* Runs the event loop for `ms` milliseconds. */
 void ctl_sleep(struct ctl *c, uint64_t ms);
-/* Writes out and err now. */
+/* Writes the buffered stderr and stdout. */
 void ctl_flush(struct ctl *c);
-/* NUL-terminated copy in the cli's arena. */
+/* Returns a NUL-terminated copy in the CLI's arena. */
 char *ctl_cstr(struct ctl *c, struct slice s);
-/* 128 and fail set unless the command has exactly n arguments. */
+/* Fails with exit status 128 and `text` unless the command has exactly `n` arguments. */
 MUST_USE int ctl_require_args(struct ctl *c, size_t n, const char *text);
 
+/* The command tree and its help groups (cmds.c), and the flags of undo_cmd.c. */
 extern const struct cli_cmd ctl_root;
 extern const struct cli_group ctl_groups[];
 extern const struct cli_flag ctl_undelete_flags[];
 extern const struct cli_flag ctl_rollback_flags[];
 
+/* The functions below are the cli_cmd.run of their commands and return the exit status. Runs
+ * `get`. */
 int ctl_run_get(struct cli_ctx *ctx);
+/* Runs `txn`. */
 int ctl_run_txn(struct cli_ctx *ctx);
+/* Runs `endpoint health`. */
 int ctl_run_endpoint_health(struct cli_ctx *ctx);
+/* Runs `endpoint status`. */
 int ctl_run_endpoint_status(struct cli_ctx *ctx);
+/* Runs `endpoint hashkv`. */
 int ctl_run_endpoint_hashkv(struct cli_ctx *ctx);
+/* Runs `defrag`. */
 int ctl_run_defrag(struct cli_ctx *ctx);
+/* Runs `snapshot save`. */
 int ctl_run_snapshot_save(struct cli_ctx *ctx);
+/* Runs `snapshot status`. */
 int ctl_run_snapshot_status(struct cli_ctx *ctx);
+/* Runs `snapshot restore`. */
 int ctl_run_snapshot_restore(struct cli_ctx *ctx);
+/* Runs `move-leader`. */
 int ctl_run_move_leader(struct cli_ctx *ctx);
+/* Runs `lease keep-alive`. */
 int ctl_run_lease_keep_alive(struct cli_ctx *ctx);
+/* Runs `watch`. */
 int ctl_run_watch_cmd(struct cli_ctx *ctx);
+/* Runs `lock`. */
 int ctl_run_lock(struct cli_ctx *ctx);
+/* Runs `elect`. */
 int ctl_run_elect(struct cli_ctx *ctx);
+/* Runs `make-mirror`. */
 int ctl_run_make_mirror(struct cli_ctx *ctx);
+/* Runs `check perf`. */
 int ctl_run_check_perf(struct cli_ctx *ctx);
+/* Runs `check datascale`. */
 int ctl_run_check_datascale(struct cli_ctx *ctx);
+/* Runs `auth enable`. */
 int ctl_run_auth_enable(struct cli_ctx *ctx);
+/* Runs `upgrade finish`. */
 int ctl_run_upgrade_finish(struct cli_ctx *ctx);
+/* Runs `member replace`. */
 int ctl_run_member_replace(struct cli_ctx *ctx);
+/* Runs `quota`. */
 int ctl_run_quota(struct cli_ctx *ctx);
+/* Runs `doctor`. */
 int ctl_run_doctor(struct cli_ctx *ctx);
+/* Runs `top`. */
 int ctl_run_top(struct cli_ctx *ctx);
+/* Runs `backup status`. */
 int ctl_run_backup_status(struct cli_ctx *ctx);
+/* Runs `backup wait`. */
 int ctl_run_backup_wait(struct cli_ctx *ctx);
+/* Runs `backup undelete`. */
 int ctl_run_backup_undelete(struct cli_ctx *ctx);
+/* Runs `backup rollback`. */
 int ctl_run_backup_rollback(struct cli_ctx *ctx);
+/* Runs `version`. */
 int ctl_run_version(struct cli_ctx *ctx);
+/* Runs `completion`. */
 int ctl_run_completion(struct cli_ctx *ctx);
+/* Runs `options`. */
 int ctl_run_options(struct cli_ctx *ctx);
 
 #endif

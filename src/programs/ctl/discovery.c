@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/discovery: --discovery-srv: endpoints out of SRV records (cli.md 2.7).
+ * Resolves --discovery-srv to endpoints through DNS SRV records (cli.md 2.7).
  */
 #include "ctl/ctl.h"
 #include "os/os.h"
@@ -14,7 +14,7 @@ static void add_endpoint(void *arg, bool is_secure, const struct os_srv *srv)
         c->endpoints[c->endpoint_count++] = slice_cstr(ctl_cstr(c, buf_slice(&url)));
     } else {
         buf_printf(&c->err, "ignoring discovered insecure endpoint \"%s\"\n", buf_cstr(&url));
-        ctl_flush(c); /* before what may take long */
+        ctl_flush(c); /* the next step may be slow */
     }
     buf_deinit(&url);
 }
@@ -33,7 +33,7 @@ int ctl_discover(struct ctl *c)
             rc = cli_fail(&c->fail, CLI_RC_ERROR, "dns lookup errors: %s", buf_cstr(&error));
         }
     }
-    /* What was found and not wanted leaves those of --endpoints, as in etcdctl. */
+    /* As in etcdctl, falls back to --endpoints if no usable record was found. */
     if (c->endpoint_count == 0) {
         c->endpoints = given->list;
         c->endpoint_count = given->list_count;

@@ -14,14 +14,14 @@ enum { LINE_WIDTH = 100, INDENT = 10 };
 static const char *const severities[] = {
     [DOCTOR_NOTE] = "note", [DOCTOR_WARNING] = "warning", [DOCTOR_CRITICAL] = "critical"};
 
-/* ---- judging ---- */
+/* ---- evaluation ---- */
 
 static bool is_finding(const struct doctor_check *check, double value)
 {
     return check->is_below ? value < check->limit : value > check->limit;
 }
 
-/* A worse row of the same name has spoken. */
+/* An earlier, more severe row with the same name has already matched. */
 static bool is_duplicate(const struct doctor_findings *f, const struct doctor_finding *finding)
 {
     for (size_t i = 0; i < f->count; i++) {
@@ -41,7 +41,7 @@ static void add(struct doctor_findings *f, struct doctor_finding finding)
     }
 }
 
-/* member: NULL for a cluster-wide condition. */
+/* `member` is NULL for a cluster-wide condition. */
 static bool is_covered(const struct doctor_findings *f, const struct doctor_check *condition,
                        const struct doctor_member *member)
 {
@@ -70,7 +70,7 @@ static void add_conditions(struct doctor_findings *f, const struct doctor_state 
     }
 }
 
-/* Equal ones stay in the order of the table. */
+/* A stable sort by severity. */
 static void sort(struct doctor_findings *f)
 {
     for (size_t i = 1; i < f->count; i++) {
@@ -111,7 +111,7 @@ int doctor_exit_status(const struct doctor_findings *f)
     return f->count == 0 ? 0 : (int)f->items[0].check->severity;
 }
 
-/* ---- texts ---- */
+/* ---- message templates ---- */
 
 static void put_duration(struct buf *out, double s)
 {
@@ -137,7 +137,7 @@ static void put_value(struct buf *out, const struct doctor_finding *f)
     }
 }
 
-/* Members change by a quorum only. */
+/* Replacing a member requires a quorum. */
 static void put_lost_disk_advice(struct buf *out, const struct doctor_state *s,
                                  const struct doctor_member *m)
 {
@@ -175,7 +175,7 @@ static void put_placeholder(struct buf *out, const struct doctor_state *s,
     }
 }
 
-/* The template with its names filled in, in one line with single blanks. */
+/* Appends the expanded template as one line, with whitespace collapsed. */
 static void expand_template(struct buf *out, const struct doctor_state *s,
                             const struct doctor_finding *f, const char *template)
 {
@@ -200,9 +200,9 @@ static void expand_template(struct buf *out, const struct doctor_state *s,
     buf_deinit(&expanded);
 }
 
-/* ---- for people ---- */
+/* ---- text output ---- */
 
-/* Words in lines that begin at INDENT; the first one has begun already. */
+/* Wraps text to lines indented by INDENT. The caller has already indented the first line. */
 static void put_wrapped(struct buf *out, struct slice text)
 {
     size_t column = INDENT;
@@ -232,7 +232,7 @@ static void put_member_prefix(struct buf *out, const struct doctor_member *m)
     }
 }
 
-/* What helps three members alike stands once, below the last of them. */
+/* A remedy shared by consecutive findings is printed once, after the last. */
 static bool is_same_as_next_remedy(const struct doctor_state *s, const struct doctor_findings *f,
                                    size_t i, struct slice remedy)
 {
@@ -267,7 +267,7 @@ void doctor_print(const struct doctor_state *s, const struct doctor_findings *f,
     }
 }
 
-/* ---- for programs ---- */
+/* ---- JSON output ---- */
 
 static void put_field(struct buf *out, const char *name, struct slice text)
 {

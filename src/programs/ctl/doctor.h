@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/doctor: what is wrong with a cluster, and the command that mends it.
+ * Evaluates facts about a cluster and reports its problems, each with a remedy. It does no I/O.
  *
- * Design      Collected facts in (struct doctor_state), findings out. A check is a row of one
- *             table (doctor_checks.c): what is measured, from which value on it is a finding, what
- *             is said and what helps. A fact that nobody could find out is NAN and no finding. Of
- *             several rows of one name the first that applies counts for a member: the worse one
- *             stands first. The conditions that members report about themselves are added, unless a
- *             finding of at least the same severity covers them.
- * Ownership   All texts are the caller's and outlive the findings.
- * Thread      any.
- * Limits      DOCTOR_FINDINGS_MAX: further findings are not kept.
- * See         doctor_cmd.c, which collects; test/unit/ctl/doctor_test.c, test/e2e/doctor_test.py
+ * The input is a struct doctor_state, and the output is a list of findings. Each check is a row of
+ * the table in doctor_checks.c, with a measurement, a threshold, a message and a remedy. An unknown
+ * fact is NAN and produces no finding. Among rows with the same name, only the first match counts
+ * for a member, so the more severe row comes first. The conditions that members report about
+ * themselves are added unless a finding of at least the same severity covers them.
+ *
+ * The caller owns all strings, which must outlive the findings. Findings beyond DOCTOR_FINDINGS_MAX
+ * are dropped.
+ *
+ * Thread: any. Tests: test/unit/ctl/doctor_test.c, test/e2e/doctor_test.py.
  */
 #ifndef CTL_DOCTOR_H
 #define CTL_DOCTOR_H
@@ -30,51 +30,51 @@ struct doctor_check;
 
 enum doctor_alarm { DOCTOR_NOSPACE = 1, DOCTOR_CORRUPT = 2 };
 
-/* Numbers are NAN when nobody could find them out. */
+/* Facts about one member. Unknown numbers are NAN. */
 struct doctor_member {
-    uint64_t id;          /* 0: an endpoint that nobody knows the member of */
+    uint64_t id;          /* 0 for an endpoint whose member is unknown */
     const char *name;     /* "" before its first start */
-    const char *endpoint; /* where it was asked */
-    const char *failure;  /* why it did not answer; "": it did */
-    const char *advice;   /* what helps against that */
-    const char *version;  /* that it reports, "3.7.1" */
-    bool is_started;      /* it has told its client URLs */
+    const char *endpoint; /* where it was queried */
+    const char *failure;  /* why it did not respond, or "" */
+    const char *advice;   /* remedy for `failure` */
+    const char *version;  /* as reported, such as "3.7.1" */
+    bool is_started;      /* it has published its client URLs */
     bool is_learner;
-    bool has_status; /* it has answered */
-    unsigned alarms; /* enum doctor_alarm, those about itself */
-    uint64_t leader; /* that it knows; 0: none */
-    double minor;    /* 3.X, that its program can be */
-    double lag;      /* entries that it has not applied, though another had earlier */
+    bool has_status; /* it responded to Status */
+    unsigned alarms; /* mask of enum doctor_alarm, for this member */
+    uint64_t leader; /* as seen by this member; 0 for none */
+    double minor;    /* X of the highest version 3.X that its binary supports */
+    double lag;      /* entries by which it trails another member's earlier applied index */
     double db_bytes;
     double in_use_bytes;
     double quota_bytes;
-    double quota_used_bytes;   /* against the quota, when it is not the whole file: a Cairn's */
-    double clock_offset_s;     /* its clock before ours */
-    double certificate_left_s; /* until its certificate ends */
-    double fsync_p99_s;        /* 99 of 100 syncs of its log are faster */
-    double round_trip_p99_s;   /* 99 of 100 round trips to the slowest peer are faster */
-    double stalled_s;          /* nothing written has become durable for so long */
-    double corrupt_extents;    /* of pages, that its disk did not return, since its start */
-    double unrepaired_extents; /* of them, that have not come back */
-    double fd_usage;           /* open of allowed */
+    double quota_used_bytes;   /* Cairn only, which does not count the whole file */
+    double clock_offset_s;     /* positive if its clock is ahead of the local one */
+    double certificate_left_s; /* until its certificate expires */
+    double fsync_p99_s;        /* WAL fsync latency */
+    double round_trip_p99_s;   /* to the slowest peer */
+    double stalled_s;          /* time for which no write has become durable */
+    double corrupt_extents;    /* found since its start */
+    double unrepaired_extents; /* of those, not yet repaired */
+    double fd_usage;           /* open file descriptors as a fraction of the limit */
     double elections_per_hour;
-    bool has_metrics; /* its /metrics could be read */
+    bool has_metrics; /* its /metrics was readable */
     /* The conditions that the member reports as active (health/conditions.def), each as a check. */
     const struct doctor_check *conditions;
     size_t condition_count;
-    bool has_unread_conditions; /* it has cairnpb.Health, but the call failed */
+    bool has_unread_conditions; /* it implements cairnpb.Health, but the call failed */
 };
 
 struct doctor_state {
     const struct doctor_member *members;
     size_t count;
-    double certificate_left_s;   /* until our own certificate ends */
-    double cluster_minor;        /* of the cluster's version, 3.X */
-    double possible_minor;       /* that all members can be */
-    const char *downgrade;       /* target of a downgrade that is under way; "": none */
+    double certificate_left_s;   /* until the client's own certificate expires */
+    double cluster_minor;        /* X of the cluster version 3.X */
+    double possible_minor;       /* highest X that all members support */
+    const char *downgrade;       /* target of a downgrade in progress, or "" */
     bool is_member_list_missing; /* `members` has only the given endpoints */
     bool is_auth_on;
-    bool is_plain_text; /* passwords go over a network without TLS */
+    bool is_plain_text; /* a non-local endpoint has no TLS */
     /* Findings that were evaluated elsewhere (backup/status.h), as rows with is_verbatim. */
     const struct doctor_check *reported;
     size_t reported_count;
@@ -82,55 +82,56 @@ struct doctor_state {
 
 struct doctor_finding {
     const struct doctor_check *check;
-    const struct doctor_member *member; /* NULL: about the whole cluster */
+    const struct doctor_member *member; /* NULL for the whole cluster */
     double value;
 };
 
 struct doctor_findings {
     size_t count;
-    struct doctor_finding
-        items[DOCTOR_FINDINGS_MAX]; /* the worst first, then in order of the table */
+    struct doctor_finding items[DOCTOR_FINDINGS_MAX]; /* by severity, then in table order */
 };
 
+/* Runs all checks on `s`. The findings point into `s` and into the table. */
 void doctor_evaluate(const struct doctor_state *s, struct doctor_findings *out);
-/* 0 for nothing and notes, 1 for warnings, 2 for what is critical. */
+/* Returns 0 for no findings or only notes, 1 for warnings, and 2 for critical findings. */
 int doctor_exit_status(const struct doctor_findings *f);
 
-/* For people: at most 100 columns wide. */
+/* Appends the findings as text, at most 100 columns wide. */
 void doctor_print(const struct doctor_state *s, const struct doctor_findings *f, struct buf *out);
-/* One object in one line. */
+/* Appends the findings as one line of JSON. */
 void doctor_print_json(const struct doctor_state *s, const struct doctor_findings *f,
                        struct buf *out);
 
-/* ---- the table ---- */
+/* ---- the table of checks ---- */
 
 enum doctor_unit { DOCTOR_COUNT, DOCTOR_FRACTION, DOCTOR_SECONDS };
 
 struct doctor_check {
     const char *name;
     enum doctor_severity severity;
-    /* One of the two.  A finding is what lies above the limit. */
+    /* Exactly one of the two is set. A value above `limit` is a finding. */
     double (*measure_member)(const struct doctor_state *s, const struct doctor_member *m);
     double (*measure_cluster)(const struct doctor_state *s);
     double limit;
-    bool is_below; /* a finding is what lies below the limit */
+    bool is_below; /* a value below `limit` is a finding instead */
     enum doctor_unit unit;
-    /* $V the value, $R why it did not answer, $A what helps against that, $N the member's name, $I its id, $E
-     * its endpoint, $W its version, $X the newest version, $D the target of a downgrade */
+    /* Templates. $V is the value, $R why the member did not respond, $A the advice for that, $L the
+     * advice for a lost disk, $N the member's name, $I its ID, $E its endpoint, $W its version, $X
+     * the newest version, and $D the downgrade target. */
     const char *message;
     const char *remedy;
-    bool is_verbatim; /* '$' in the two texts is an ordinary character */
-    /* A finding of this check makes conditions redundant whose names start with this; or NULL. */
+    bool is_verbatim; /* the two texts are not templates */
+    /* A finding of this check suppresses conditions whose names have this prefix. May be NULL. */
     const char *covers;
-    bool is_cluster_wide; /* of a condition: printed once, whichever members report it */
+    bool is_cluster_wide; /* a condition that is printed once for all members */
 };
 
 extern const struct doctor_check doctor_checks[];
 extern const size_t doctor_check_count;
 
-/* The highest that a member can be: 3.X; NAN: nobody knows. */
+/* Returns X of the highest version 3.X that any member supports, or NAN if it is unknown. */
 double doctor_newest_minor(const struct doctor_state *s);
-/* Members with a vote, and those of them that answer. */
+/* Returns the number of voters, and in *out_responding how many of them responded. */
 size_t doctor_voters(const struct doctor_state *s, size_t *out_responding);
 
 #endif

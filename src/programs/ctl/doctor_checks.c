@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/doctor_checks: the table of doctor's checks, and what each of them measures.
+ * The table of doctor's checks, and the measurement of each.
  */
 #include <math.h>
 #include <string.h>
@@ -13,7 +13,7 @@ double doctor_newest_minor(const struct doctor_state *s)
 {
     double newest = NAN;
     for (size_t i = 0; i < s->count; i++) {
-        newest = fmax(newest, s->members[i].minor); /* fmax passes over NAN */
+        newest = fmax(newest, s->members[i].minor); /* fmax ignores NAN */
     }
     return newest;
 }
@@ -31,7 +31,7 @@ size_t doctor_voters(const struct doctor_state *s, size_t *out_responding)
     return voters;
 }
 
-/* ---- of a member ---- */
+/* ---- per member ---- */
 
 static double as_value(bool condition)
 {
@@ -111,15 +111,15 @@ static double unused_fraction(const struct doctor_state *s, const struct doctor_
 
 static size_t count_clocks_up_to(const struct doctor_state *s, double offset_s)
 {
-    size_t count = 0 <= offset_s; /* ours */
+    size_t count = 0 <= offset_s; /* the local clock */
     for (size_t i = 0; i < s->count; i++) {
         count += s->members[i].clock_offset_s <= offset_s;
     }
     return count;
 }
 
-/* Of all clocks, ours among them: one that is wrong stands alone.  Of two nobody knows which it is,
- * and ours is taken for right. */
+/* The median of all clocks, including the local one, so that a single wrong clock stands out. With
+ * only two clocks, the local one is assumed to be right. */
 static double median_clock_offset(const struct doctor_state *s)
 {
     size_t known = count_clocks_up_to(s, INFINITY);
@@ -192,7 +192,7 @@ static double has_unread_conditions(const struct doctor_state *s, const struct d
     return as_value(m->has_unread_conditions);
 }
 
-/* ---- of the cluster ---- */
+/* ---- per cluster ---- */
 
 static double missing_votes(const struct doctor_state *s)
 {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/doctor_cmd: `doctor`: looks at a cluster (doctor_collector), judges (doctor), prints, and packs what
- * it has seen for a bug report.  Cairn's own; not there under etcd's names.
+ * The `doctor` command: collects facts (doctor_collect.h), evaluates them (doctor.h), prints the
+ * findings, and optionally writes a bundle for a bug report. Not available as etcdctl.
  *
- * The bundle holds what members say of themselves.  No request in here reads a key, and none of the
- * answers holds a password, a token or a file.
+ * The bundle contains what members report about themselves. No request here reads a key, and no
+ * response contains a password, a token or a file.
  */
 #include <stdio.h>
 
@@ -16,7 +16,7 @@
 
 enum { BUNDLE_MODE = 0600 };
 
-/* ---- the bundle ---- */
+/* ---- bundle ---- */
 
 static void add_buf(struct bundle *b, const char *name, struct buf *content)
 {
@@ -92,7 +92,7 @@ static int write_bundle(struct doctor_collector *col, const struct doctor_findin
     return rc;
 }
 
-/* ---- the command ---- */
+/* ---- command ---- */
 
 static int show(struct doctor_collector *col, const struct doctor_findings *f)
 {
@@ -118,14 +118,14 @@ int ctl_run_doctor(struct cli_ctx *ctx)
         return rc;
     }
     rc = doctor_collect(&collector, c);
-    buf_clear(&c->advice); /* it stands in the findings */
+    buf_clear(&c->advice); /* the findings include it */
     if (rc == 0) {
         doctor_evaluate(&collector.state, &findings);
         rc = show(&collector, &findings);
         rc = rc != 0 || path.len == 0 ? rc : write_bundle(&collector, &findings, ctl_cstr(c, path));
         if (rc == 0) {
             rc = doctor_exit_status(&findings);
-            c->is_quiet = rc != 0; /* the findings stand for it */
+            c->is_quiet = rc != 0; /* the findings replace the error line */
         }
     }
     doctor_collector_deinit(&collector);

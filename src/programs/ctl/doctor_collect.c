@@ -14,7 +14,7 @@
 
 enum {
     PROBE_TIMEOUT_MS = 2000,
-    FSYNC_SAMPLES_MIN = 100, /* before a quantile says something */
+    FSYNC_SAMPLES_MIN = 100, /* fewer samples give no meaningful p99 */
     ROUND_TRIP_SAMPLES_MIN = 20,
 };
 
@@ -79,7 +79,7 @@ static int64_t wall_ns(struct ctl *c)
     return c->env->clock->ops->wall_ns(c->env->clock);
 }
 
-/* The header has whole seconds: on average half of one has passed since. */
+/* The Date header is truncated to seconds, so 0.5 s is added on average. */
 static void on_metrics(void *arg, const struct net_response *a)
 {
     struct metrics_fetch *p = arg;
@@ -95,7 +95,7 @@ static void on_metrics(void *arg, const struct net_response *a)
     p->c->runner.stop(p->c->runner.arg);
 }
 
-/* Of the endpoint that has answered; false: it has gone since. */
+/* Builds the base URL of the connected endpoint. Returns false if the connection is down. */
 static bool metrics_url(struct doctor_probe *s, struct buf *out)
 {
     for (size_t i = 0; i < client_endpoint_count(s->client); i++) {
@@ -152,12 +152,12 @@ static void metrics_facts(struct slice metrics, double now_s, struct doctor_memb
     m->unrepaired_extents = metrics_parse_max(metrics, "cairn_db_lost_runs");
     m->fd_usage = metrics_parse_max(metrics, "process_open_fds") /
                   metrics_parse_max(metrics, "process_max_fds");
-    /* Who has just been started has seen one or two, and that is nothing. */
+    /* Count at least one hour, so that the first elections after a start are no finding. */
     m->elections_per_hour = changes / fmax((now_s - started_s) / 3600, 1);
     if (!(m->quota_bytes > 0)) {
         m->quota_bytes = metrics_parse_max(metrics, "etcd_server_quota_backend_bytes");
     }
-    /* A Cairn says it from four fifths of the quota on. */
+    /* Identifies a Cairn member, which exports its usage only from 80 % of the quota on. */
     if (!isnan(metrics_parse_max(metrics, "cairn_loop_stalls_total"))) {
         m->quota_used_bytes = fmax(metrics_parse_max(metrics, "cairn_db_used_bytes"), 0);
     }
@@ -228,7 +228,7 @@ static bool fetch_members(struct doctor_collector *col, Etcdserverpb__MemberList
     Etcdserverpb__MemberListRequest req = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     struct buf raw = BUF_INIT;
     bool has_list = false;
-    req.linearizable = false; /* without a quorum, too */
+    req.linearizable = false; /* must work without a quorum */
     for (size_t i = 0; i < col->probe_count && !has_list; i++) {
         has_list =
             col->probes[i].status != NULL &&
@@ -303,7 +303,7 @@ static void member_init(struct doctor_member *m, struct doctor_probe *s)
     }
 }
 
-/* A member of the list, asked now when it has not spoken yet. */
+/* Adds a member from the list, and probes it unless it has already responded. */
 static void add_member(struct doctor_collector *col, const Etcdserverpb__Member *member)
 {
     struct doctor_member *m = &col->members[col->state.count++];
@@ -316,7 +316,7 @@ static void add_member(struct doctor_collector *col, const Etcdserverpb__Member 
         col->c->targets_one_member = true;
         s = probe_endpoint(col, urls, member->n_clienturls);
         col->c->targets_one_member = false;
-        /* Somebody else answers there: an address that was given to two. */
+        /* Two members advertise the same address. */
         if (s->status != NULL && s->status->header->member_id != member->id) {
             s->failure = "another member answers there";
             s->status = NULL;
@@ -348,7 +348,8 @@ static bool is_url_of(const Etcdserverpb__MemberListResponse *list, const char *
     return is_found;
 }
 
-/* The list, and endpoints that are in nobody's: those of members that are down are among theirs. */
+/* Adds every listed member, and every unreachable endpoint that is not the URL of a listed
+ * member. */
 static void collect_members(struct doctor_collector *col)
 {
     struct ctl *c = col->c;
@@ -377,7 +378,7 @@ static void collect_members(struct doctor_collector *col)
     }
 }
 
-/* By now everybody should have applied what one had when it was asked first. */
+/* By now, every member should have reached the highest applied index of the first round. */
 static void collect_lag(struct doctor_collector *col)
 {
     uint64_t newest = 0;
@@ -396,9 +397,10 @@ static void collect_lag(struct doctor_collector *col)
     }
 }
 
-/* ---- the cluster ---- */
+/* ---- cluster-wide facts ---- */
 
-/* The highest that this member can be; NAN: nobody knows.  An etcd is what it is. */
+/* Returns the highest minor version that the member supports, or NAN. For etcd, that is its own
+ * version. */
 static double highest_minor(struct doctor_collector *col, const struct doctor_member *m)
 {
     struct doctor_probe *probe = probe_of_member(col, m->id);
@@ -427,7 +429,7 @@ static void collect_versions(struct doctor_collector *col)
         double highest = col->members[i].minor;
         lowest = isnan(highest) || highest < lowest ? highest : lowest;
         if (isnan(lowest)) {
-            return; /* one that does not answer holds the cluster where it is */
+            return; /* an unreachable member blocks an upgrade */
         }
     }
     col->state.possible_minor = lowest;
@@ -454,7 +456,7 @@ static void add_backup_findings(struct doctor_collector *col, const struct backu
     col->state.reported_count = s->count;
 }
 
-/* The first member that has a backup status knows that of all. */
+/* Any member with a backup status reports for all members. */
 static void collect_backup(struct doctor_collector *col)
 {
     for (size_t i = 0; i < col->probe_count && col->state.reported == NULL; i++) {
@@ -474,7 +476,7 @@ static bool is_local(const char *endpoint)
            strstr(endpoint, "[::1]:") != NULL || strncmp(endpoint, "unix", 4) == 0;
 }
 
-/* Who may not ask is told that by a cluster that has users. */
+/* An authentication error also proves that authentication is on. */
 static void collect_auth(struct doctor_collector *col, struct client *client)
 {
     struct ctl *c = col->c;
@@ -506,7 +508,7 @@ static void collect_auth_and_downgrade(struct doctor_collector *col)
     }
 }
 
-/* Any member tells of the alarms of all. */
+/* Every member reports the alarms of all members. */
 static void collect_alarms(struct doctor_collector *col)
 {
     for (size_t i = 0; i < col->state.count; i++) {
@@ -534,7 +536,7 @@ int doctor_collect(struct doctor_collector *col, struct ctl *c)
         if (endpoint.len > 0) {
             struct doctor_probe *s = probe_endpoint(col, &endpoint, 1);
             if (s->client == NULL && c->fail.rc == CLI_RC_BAD_ARGS) {
-                return CLI_RC_BAD_ARGS; /* a file that cannot be read, a flag that is wrong */
+                return CLI_RC_BAD_ARGS; /* an unreadable file or an invalid flag */
             }
         }
     }

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/doctor_collect: looks at every member of a cluster: what `doctor` judges.
+ * Collects the facts about every member of a cluster that `doctor` evaluates.
  *
- * Design      The endpoints that were given are asked first; one of them knows the members, and
- *             those that have not spoken yet are asked at their client URLs. Each that answers is
- *             asked again at the end: who has not yet applied by then what another had applied
- *             before is behind. Nothing that fails ends the look; it is a fact that is missing, or
- *             a finding.
- * Ownership   struct doctor_collector lives in the command; texts and pages in the cli's arena.
- * Thread      main.
- * Limits      PROBE_TIMEOUT_MS a question; members one after the other.
+ * It queries the given endpoints, gets the member list from one of them, and queries the remaining
+ * members at their client URLs. At the end it queries each member again: one that has not yet
+ * applied what another had applied earlier is lagging. Members are queried one at a time, most
+ * requests with a timeout of 2 s. A failed request becomes an unknown fact or a finding, and does
+ * not stop the collection.
+ *
+ * Strings and responses live in the CLI's arena.
+ *
+ * Thread: main.
  */
 #ifndef CTL_DOCTOR_COLLECT_H
 #define CTL_DOCTOR_COLLECT_H
@@ -17,15 +18,15 @@
 #include "ctl/ctl.h"
 #include "ctl/doctor.h"
 
-/* One place where something was asked. */
+/* Result of querying one endpoint. */
 struct doctor_probe {
     const char *endpoint;
-    struct client *client;                      /* NULL: none could be made */
-    const Etcdserverpb__StatusResponse *status; /* NULL: no answer */
-    const char *failure;                        /* "" with a status */
+    struct client *client;                      /* NULL if it could not be created */
+    const Etcdserverpb__StatusResponse *status; /* NULL if there was no response */
+    const char *failure;                        /* "" if `status` is set */
     const char *advice;
-    struct slice metrics;  /* of /metrics; empty: none */
-    double clock_offset_s; /* its clock before ours; NAN: not known */
+    struct slice metrics;  /* body of /metrics; empty if unavailable */
+    double clock_offset_s; /* positive if its clock is ahead; NAN if unknown */
     bool is_tls;
 };
 
@@ -33,14 +34,15 @@ struct doctor_collector {
     struct ctl *c;
     struct doctor_probe *probes;
     size_t probe_count;
-    struct slice member_list; /* as it came; empty: nobody told it */
+    struct slice member_list; /* encoded MemberListResponse; empty if unavailable */
     struct doctor_member *members;
     struct doctor_state state;
 };
 
-/* Settings done.  Non-zero: exit status with fail set, for what is wrong with the command itself.
- */
+/* Initializes the collector and fills its `state`. The settings must be loaded. Returns an exit
+ * status, with ctl.fail set, only for invalid flags or files. */
 MUST_USE int doctor_collect(struct doctor_collector *col, struct ctl *c);
+/* Closes the clients. Also required after a failure. */
 void doctor_collector_deinit(struct doctor_collector *col);
 
 #endif

@@ -1,22 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/endpoint: endpoint health, status, hashkv.
+ * `endpoint health`, `endpoint status` and `endpoint hashkv`.
  */
 #include "ctl/ctl.h"
 #include "os/os.h"
 
-/* ---- health: all endpoints at once
- * ---------------------------------------------------------------- */
+/* ---- health: all endpoints in parallel ---- */
 
 struct health;
 
-/* As etcdctl: a read through the cluster, then the alarms.  The last step is ours: what a member
- * says of itself, such as that its disk is full. */
+/* Like etcdctl, does a linearizable read and then lists the alarms. The last step is Cairn's
+ * addition: problems that the member reports about itself, such as a full disk. */
 enum probe_step { STEP_READ, STEP_ALARMS, STEP_STATUS };
 
 struct probe {
     struct health *health;
-    struct client *client; /* NULL once it is over */
+    struct client *client; /* NULL if it could not be created */
     struct print_health row;
     struct buf error;
     uint64_t start_ns;
@@ -27,7 +26,7 @@ struct probe {
 struct health {
     struct ctl *c;
     struct probe *probes;
-    struct print_health *rows; /* in the order in which they are done */
+    struct print_health *rows; /* in order of completion */
     size_t count;
     size_t done;
 };
@@ -64,7 +63,7 @@ static void handle_alarms(struct probe *p, struct slice msg)
     }
 }
 
-/* Of the errors only our own: etcd's were seen in the steps before. */
+/* Uses only Cairn's errors, because the earlier steps cover etcd's. */
 static void handle_status(struct probe *p, struct slice msg)
 {
     Etcdserverpb__StatusResponse resp;
@@ -128,7 +127,7 @@ static void on_done(void *arg, const struct client_status *status)
         return;
     }
     p->row.took_ns = (int64_t)(now_ns(p->health->c) - p->start_ns);
-    /* Permission denied went through the cluster too. */
+    /* "Permission denied" also proves that the cluster processed the read. */
     p->row.is_healthy = status->code == GRPC_OK ||
                         slice_equal_cstr(status->text, err_text(ERR_RPC_PERMISSION_DENIED));
     if (!p->row.is_healthy) {
@@ -153,7 +152,7 @@ static int health_start(struct health *health, const struct slice *endpoints)
         p->row.endpoint = ctl_cstr(c, endpoints[i]);
         rc = ctl_connect_to(c, &endpoints[i], 1, &p->client);
         if (rc == CLI_RC_BAD_CONNECTION) {
-            /* The login or the address failed: this endpoint's result, not the command's. */
+            /* A failed login or a bad address fails only this endpoint. */
             buf_append_slice(&p->error, buf_slice(&c->fail.text));
             probe_done(p);
             rc = 0;
@@ -206,10 +205,9 @@ int ctl_run_endpoint_health(struct cli_ctx *ctx)
     return rc;
 }
 
-/* ---- status and hashkv: one after the other
- * -------------------------------------------------------- */
+/* ---- status and hashkv: one endpoint at a time ---- */
 
-/* Asks one endpoint; a failed call is reported on stderr and leaves 0 with *out_ok false. */
+/* If the RPC fails, reports that on stderr, sets *out_ok to false and still returns 0. */
 static int query_endpoint(struct ctl *c, struct slice endpoint, const char *method,
                           const char *what, const ProtobufCMessage *req,
                           const ProtobufCMessageDescriptor *desc, ProtobufCMessage *resp,
@@ -256,7 +254,7 @@ int ctl_run_endpoint_status(struct cli_ctx *ctx)
     }
     rc = rc != 0 ? rc : ctl_print_status(c, print_endpoint_status(&c->printer, rows, n));
     if (rc == 0 && has_failed) {
-        c->is_quiet = true; /* the lines above stand for it */
+        c->is_quiet = true; /* the errors are already printed */
         rc = CLI_RC_ERROR;
     }
     return rc;
@@ -287,5 +285,5 @@ int ctl_run_endpoint_hashkv(struct cli_ctx *ctx)
         has_failed = has_failed || !is_ok;
     }
     rc = rc != 0 ? rc : ctl_print_status(c, print_endpoint_hashkv(&c->printer, rows, n));
-    return rc == 0 && has_failed ? CLI_RC_ERROR : rc; /* fail has the last reason */
+    return rc == 0 && has_failed ? CLI_RC_ERROR : rc; /* `fail` holds the last error */
 }

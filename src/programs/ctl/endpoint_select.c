@@ -8,8 +8,7 @@
 #include "base/log.h"
 #include "cli/print_text.h"
 
-/* ---- one answer
- * -------------------------------------------------------------------------------------- */
+/* ---- one endpoint ---- */
 
 bool ctl_has_alarm(const Etcdserverpb__StatusResponse *st, uint64_t member, const char *alarm)
 {
@@ -64,10 +63,9 @@ static void on_done(void *arg, const struct client_status *status)
     }
 }
 
-/* ---- all of them
- * ------------------------------------------------------------------------------------- */
+/* ---- all endpoints ---- */
 
-/* A login or an address that fails is this endpoint's matter; anything else the command's. */
+/* A failed login or a bad address fails only this endpoint. Any other error fails the command. */
 static int request_status(struct ctl_endpoint_selector *p, struct ctl_candidate *row)
 {
     struct ctl *c = p->c;
@@ -92,7 +90,7 @@ static int request_status(struct ctl_endpoint_selector *p, struct ctl_candidate 
     return 0;
 }
 
-/* Who has applied much less than another would save an old state. */
+/* A member that is far behind would save stale data. */
 static void mark_laggards(struct ctl_endpoint_selector *p)
 {
     uint64_t newest = 0;
@@ -107,7 +105,8 @@ static void mark_laggards(struct ctl_endpoint_selector *p)
     }
 }
 
-/* Members without a leader do not catch up, so the one that applied the most has the newest data. */
+/* Members without a leader do not catch up, so the one that applied the most has the newest
+ * data. */
 static bool is_better(const struct ctl_candidate *a, const struct ctl_candidate *b)
 {
     if (a->rank != b->rank) {
@@ -119,7 +118,7 @@ static bool is_better(const struct ctl_candidate *a, const struct ctl_candidate 
     return a->rank == CTL_RANK_UNTRUSTED && a->applied > b->applied;
 }
 
-/* Equal ones stay in the order in which they were given. */
+/* A stable sort: equal endpoints keep their order from the command line. */
 static void sort(struct ctl_endpoint_selector *p)
 {
     for (size_t i = 1; i < p->row_count; i++) {

@@ -1,31 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/endpoint_select: which of several endpoints a command takes that is about one member alone and can
- * do with any: it asks all at once how they are.
+ * Ranks the endpoints for a command that can use any single member, such as `snapshot save`. It
+ * requests the status of all endpoints in parallel.
  *
- * Ownership   struct ctl_endpoint_selector lives in the command; ctl_endpoint_selector_deinit gives the clients back.
- * Thread      main.
- * Failure     who does not answer is left out, with a line on stderr.
+ * Thread: main.
  */
 #ifndef CTL_ENDPOINT_SELECT_H
 #define CTL_ENDPOINT_SELECT_H
 
 #include "ctl/ctl.h"
 
-/* The better first. */
+/* Best first. */
 enum ctl_endpoint_rank {
-    CTL_RANK_FOLLOWER, /* the leader has enough to do */
+    CTL_RANK_FOLLOWER, /* preferred, to keep load off the leader */
     CTL_RANK_LEADER,
-    CTL_RANK_LAGGING,     /* a learner, or a follower that has much to catch up with */
-    CTL_RANK_UNTRUSTED,   /* has no leader, so that its data may be old, or is said to be corrupt */
-    CTL_RANK_UNREACHABLE, /* no answer */
+    CTL_RANK_LAGGING,   /* a learner, or a follower that is far behind */
+    CTL_RANK_UNTRUSTED, /* has no leader and may be stale, or has a CORRUPT alarm */
+    CTL_RANK_UNREACHABLE,
 };
 
 struct ctl_candidate {
     const char *endpoint;
-    struct client *client; /* of this endpoint alone, logged in; NULL when that failed */
+    struct client *client; /* for this endpoint only, logged in; NULL if that failed */
     enum ctl_endpoint_rank rank;
-    /* While asking: */
+    /* Private. */
     struct ctl_endpoint_selector *selector;
     struct buf error;
     bool has_status;
@@ -35,20 +33,22 @@ struct ctl_candidate {
 
 struct ctl_endpoint_selector {
     struct ctl *c;
-    struct ctl_candidate *rows; /* the best first, count of them answered */
+    struct ctl_candidate *rows; /* best first; the first `count` have responded */
     size_t count;
     size_t row_count;
-    size_t in_flight; /* and not over yet */
+    size_t in_flight; /* status requests */
 };
 
-/* Asks the endpoints of the cluster (settings done).  Takes --command-timeout at most for those
- * that are silent.  0, or exit status 1 with fail set when nobody answers. */
+/* Initializes the selector and ranks the cluster's endpoints. The settings must be loaded. Waits up
+ * to --command-timeout, and logs each endpoint that does not respond. Returns exit status 1, with
+ * ctl.fail set, if none responds. */
 MUST_USE int ctl_endpoint_select(struct ctl_endpoint_selector *p, struct ctl *c);
+/* Closes the clients. Also required after a failure. */
 void ctl_endpoint_selector_deinit(struct ctl_endpoint_selector *p);
-/* A status tells of this alarm of this member.  Its errors read "memberID:123 alarm:CORRUPT", with
- * one blank or two. */
+/* Returns true if the status lists this alarm for this member. The entries look like "memberID:123
+ * alarm:CORRUPT", with one or two spaces. */
 bool ctl_has_alarm(const Etcdserverpb__StatusResponse *st, uint64_t member, const char *alarm);
-/* "follower" */
+/* Returns a description such as "follower". */
 const char *ctl_endpoint_rank_text(enum ctl_endpoint_rank rank);
 
 #endif

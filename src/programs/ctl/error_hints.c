@@ -5,10 +5,10 @@
 
 #include "base/err.h"
 
-/* ---- connections that failed ---- */
+/* ---- connection errors ---- */
 
 struct cause {
-    const char *pattern; /* stands in the reason */
+    const char *pattern; /* substring of the connection error */
     const char *explanation;
     const char *advice; /* lines of at most 100 columns */
 };
@@ -21,7 +21,7 @@ struct cause {
 #define SPEAK_TLS "  If it speaks TLS: https:// in --endpoints, and --cacert=FILE\n"
 #define PLAIN_TEXT "  Write http:// in --endpoints, and leave out --cacert, --cert and --key.\n"
 
-/* The first sign that is found counts. */
+/* The first match wins. */
 static const struct cause causes[] = {
     {"connection refused", "nothing listens there", START},
     {"no such file or directory", "there is no such socket", START},
@@ -31,7 +31,7 @@ static const struct cause causes[] = {
      "  Write it as HOST:PORT: --endpoints=127.0.0.1:2379\n"},
     {"first record does not look like a TLS", "it speaks plain text, not TLS", PLAIN_TEXT},
     {"authentication handshake failed: EOF", "it does not speak TLS", PLAIN_TEXT},
-    /* A server that closes with our bytes unread. */
+    /* The server closed the connection without reading the TLS hello. */
     {"authentication handshake failed: read: connection reset", "it does not speak TLS",
      PLAIN_TEXT},
     {"certificate signed by unknown authority",
@@ -56,7 +56,7 @@ static const struct cause causes[] = {
      "  in its log.\n"},
 };
 
-/* One that is not up and has not failed is still being tried. */
+/* An endpoint that is neither up nor failed is still connecting. */
 static const char *failure_of(const struct error_hint_endpoint *e)
 {
     return e->failure[0] == '\0' ? "timed out" : e->failure;
@@ -79,7 +79,7 @@ static bool skip_prefix(struct slice *s, const char *prefix)
     return has;
 }
 
-/* Without what only says where in the program it happened. */
+/* Removes the prefixes that only name the layer in which the error occurred. */
 static struct slice strip_prefixes(const char *failure)
 {
     static const char *const prefixes[] = {
@@ -107,7 +107,7 @@ void error_hint_connection_failure(const char *failure, struct buf *out)
     buf_append_cstr(out, cause != NULL ? ")" : "");
 }
 
-/* The same advice once. */
+/* Adds each piece of advice only once. */
 static void advise(const char *failure, bool targets_one_member, struct buf *advice)
 {
     const struct cause *cause = cause_of(failure);
@@ -137,7 +137,7 @@ static void explain_unreachable(const struct error_hint_input *t, struct buf *te
     }
 }
 
-/* ---- answers of a server ---- */
+/* ---- server errors ---- */
 
 #define QUORUM                                                                                     \
     "  More than half of the members have to run and reach each other: `cairnctl doctor` names "   \

@@ -1,16 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/error_hints: why a call to the cluster failed, said to a person: what happened, at which
- * endpoint, what to do next.
+ * Explains why a call to the cluster failed: what happened, at which endpoint, and what to do next.
+ * It does no I/O; error_report.c gathers the facts.
  *
- * Problem     "context deadline exceeded" is the same for a server that is not started, a wrong
- *             certificate and a lost quorum.
- * Design      Facts in, text out.  Two tables: signs in the reasons of connections that failed (the
- *             texts are ours, and Go's), and errors that the server itself has answered.  The
- *             server's own words stay; what a connection says is replaced, with its reason in
- *             brackets.
- * Ownership   Appends to the caller's buffers.   Thread any.
- * See         error_report.c, which gathers the facts; test/unit/ctl/error_hints_test.c.
+ * etcdctl prints "context deadline exceeded" for a stopped server, a wrong certificate and a lost
+ * quorum alike. This file has two tables: substrings of connection errors, which use Go's wording,
+ * and errors returned by the server. A server's error text is kept. A connection error is replaced
+ * by an explanation, with the original in parentheses.
+ *
+ * Thread: any. Tests: test/unit/ctl/error_hints_test.c.
  */
 #ifndef CTL_ERROR_HINTS_H
 #define CTL_ERROR_HINTS_H
@@ -21,23 +19,24 @@
 
 struct error_hint_endpoint {
     const char *addr;
-    const char *failure; /* why its newest connection failed; "": none did */
+    const char *failure; /* error of its latest connection, or "" */
     bool is_up;
 };
 
 struct error_hint_input {
     const struct error_hint_endpoint *endpoints;
     size_t count;
-    int err;                 /* what the server has answered: ERR_RPC_*; 0: nothing that is known */
-    bool is_deadline;        /* the time limit was over */
-    bool has_no_leader;      /* a member that answers says so */
-    bool targets_one_member; /* no other member would do */
+    int err;                 /* the server's ERR_RPC_*, or 0 if none is recognized */
+    bool is_deadline;        /* the call timed out */
+    bool has_no_leader;      /* a reachable member reports no leader */
+    bool targets_one_member; /* do not suggest another member */
 };
 
-/* One line without its end in text, empty when the words that are there already say it best; and
- * whole lines in advice.  Both are cleared first. */
+/* Clears both buffers and fills them. `text` gets the cause as one line without a newline, or stays
+ * empty if the original error should be kept. `advice` gets complete lines. */
 void error_hint_explain(const struct error_hint_input *t, struct buf *text, struct buf *advice);
-/* "nothing listens there (connection refused)": one connection's failure. */
+/* Appends the explanation of one connection error, such as "nothing listens there (connection
+ * refused)". */
 void error_hint_connection_failure(const char *failure, struct buf *out);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/error_report: what a failed call leaves behind: under etcd's names a line in the log, as
- * etcdctl; under our own the cause and the way out (ctl/error_hints).
+ * Reports a failed call. As etcdctl, it logs the same line as etcdctl. As cairnctl, it gathers the
+ * facts from which ctl/error_hints.h produces a cause and advice.
  */
 #include <string.h>
 
@@ -13,7 +13,7 @@
 
 enum { LEADER_TIMEOUT_MS = 1000 };
 
-/* A member that answers is asked whether there is a leader; no answer proves nothing. */
+/* Returns true only if a member responds and reports no leader. */
 static bool has_no_leader(struct ctl *c, struct client *client)
 {
     struct client_error error;
@@ -31,7 +31,7 @@ static bool has_no_leader(struct ctl *c, struct client *client)
     return is_leaderless;
 }
 
-/* text: empty when the words that are there are the best. */
+/* Leaves `text` empty if the original error should be kept. */
 static void explain(struct ctl *c, const struct client *client, struct slice server_text,
                     struct error_hint_input *t, struct buf *text)
 {
@@ -45,7 +45,7 @@ static void explain(struct ctl *c, const struct client *client, struct slice ser
     }
     t->endpoints = list;
     error_hint_explain(t, text, &c->advice);
-    /* Our own answers are for people already: without what gRPC calls them. */
+    /* Cairn's own errors are already readable, so print them without the gRPC prefix. */
     if (text->len == 0 && slice_has_prefix(server_text, SLICE_LIT(CAIRN_PREFIX))) {
         buf_append_slice(text, slice_skip(server_text, strlen(CAIRN_PREFIX)));
     }
@@ -55,7 +55,7 @@ void ctl_explain_error(struct ctl *c, struct client *client, const char *method)
 {
     struct client_error *e = &c->error;
     struct buf text = BUF_INIT;
-    /* The server's clock may be over before ours. */
+    /* The server's deadline may expire before the client's. */
     bool is_timeout = e->is_deadline || e->code == GRPC_DEADLINE_EXCEEDED;
     if (!c->is_etcd_name) {
         struct error_hint_input t = {.is_deadline = is_timeout,
@@ -96,7 +96,8 @@ int ctl_check_reachable(struct ctl *c, struct client *client)
     bool is_up =
         c->is_etcd_name || ctl_rpc(c, client, STATUS, CTL_RETRYABLE, SLICE_NULL, &reply) == 0;
     for (size_t i = 0; i < client_endpoint_count(client) && !is_up; i++) {
-        is_up = client_endpoint_at(client, i).is_up; /* what it thinks of us is said later */
+        /* other errors surface in the command itself */
+        is_up = client_endpoint_at(client, i).is_up;
     }
     buf_deinit(&reply);
     return is_up ? 0 : c->fail.rc;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/kv: get, put, del, txn, compaction.
+ * `get`, `put`, `del`, `txn` and `compaction`.
  */
 #include <inttypes.h>
 
@@ -13,12 +13,11 @@
 
 enum { DEL_WAIT_MS = 2000 };
 
-/* ---- get
- * ----------------------------------------------------------------------------------------- */
+/* ---- get ---- */
 
-/* The parts of a streamed result, one behind the other. */
+/* The messages of a RangeStream response. */
 struct parts {
-    struct buf raw; /* every part's bytes */
+    struct buf raw; /* all messages, concatenated */
     size_t *ends;
     size_t count;
     size_t cap;
@@ -36,7 +35,7 @@ static int parts_add(void *arg, struct slice msg)
     return 0;
 }
 
-/* One response out of the parts: the last header, more and count, and all pairs. */
+/* Merges the messages into one response with all pairs and the last header and count. */
 static int parts_join(const struct parts *p, struct arena *a, struct wire_range_resp *out)
 {
     struct wire_range_resp *list = arena_alloc(a, (p->count + 1) * sizeof(*list));
@@ -119,7 +118,7 @@ static int get_print(struct ctl *c, struct slice raw, const struct wire_range_re
     return ctl_print_status(c, print_get(&c->printer, raw, resp));
 }
 
-/* Whoever looks on may take silence for a key without a value. */
+/* On a terminal, empty output could be mistaken for a key with an empty value. */
 static void hint_if_empty(struct ctl *c, const struct wire_range_req *req,
                           const struct wire_range_resp *resp)
 {
@@ -160,8 +159,7 @@ int ctl_run_get(struct cli_ctx *ctx)
     return rc;
 }
 
-/* ---- put, del, compaction
- * ------------------------------------------------------------------------ */
+/* ---- put, del, compaction ---- */
 
 struct stdin_value {
     const struct ctl *c;
@@ -210,7 +208,7 @@ const struct ctl_call ctl_put = {
     .show = show_put,
 };
 
-/* The pause before a range is deleted, in which the user may interrupt. */
+/* Pauses before a range is deleted, so that the user can interrupt. */
 static void del_wait(struct ctl *c)
 {
     if (c->fail.is_delayed_del) {
@@ -275,17 +273,16 @@ const struct ctl_call ctl_compaction = {
     .show = show_compaction,
 };
 
-/* ---- txn
- * ----------------------------------------------------------------------------------------- */
+/* ---- txn ---- */
 
-/* Lines of stdin, read one by one so that prompts and answers alternate. */
+/* Reads stdin one line at a time, so that prompts and input alternate. */
 struct txn_input {
     struct ctl *c;
     struct buf line;
     bool is_interactive;
 };
 
-/* 0 with the trimmed line, or exit status. */
+/* Reads and trims the next line. Returns 0 or an exit status. */
 static int next_line(struct txn_input *in, struct slice *out)
 {
     buf_clear(&in->line);
@@ -295,7 +292,7 @@ static int next_line(struct txn_input *in, struct slice *out)
                         err == ERR_END ? "EOF" : err_text(err));
     }
     *out = gocompat_trim(buf_slice(&in->line));
-    /* What the parsers return points into the line. */
+    /* Copy the line, because the parsed request points into it. */
     *out = slice_make(ctl_cstr(in->c, *out), out->len);
     return 0;
 }

@@ -63,7 +63,7 @@ int ctl_parse_consistency(struct slice text, struct slice shown, bool *out,
     return CLI_RC_BAD_FEATURE;
 }
 
-/* --prefix, --from-key, RANGE_END: the same for get and del. */
+/* Handles --prefix, --from-key and RANGE_END for `get` and `del`. */
 static int key_range(struct cli_ctx *ctx, struct slice *key, struct slice *end,
                      struct cli_failure *fail)
 {
@@ -124,7 +124,7 @@ static int get_sort(struct cli_ctx *ctx, struct wire_range_req *out, struct cli_
         return cli_fail(fail, CLI_RC_BAD_FEATURE, "bad sort target %.*s", (int)target.len,
                         (const char *)target.data);
     }
-    /* Ascending by key is the order of the store itself. */
+    /* The store already returns keys in ascending order. */
     if (out->sort_target == WIRE_SORT_KEY && out->sort_order == WIRE_SORT_ASCEND) {
         out->sort_order = WIRE_SORT_NONE;
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/lease: lease grant, revoke, timetolive, list, keep-alive.
+ * `lease grant`, `revoke`, `timetolive`, `list` and `keep-alive`.
  */
 #include "client/session.h"
 #include "ctl/call.h"
@@ -120,7 +120,7 @@ static int on_keep_alive(void *arg, struct slice msg)
                           &k->c->cli->arena, &k->resp.base);
 }
 
-/* One renewal: a stream of one request and one answer. */
+/* Renews once, with a stream of one request and one response. */
 static int renew(struct keep_alive *k, struct client *client, int64_t id)
 {
     struct ctl *c = k->c;
@@ -141,7 +141,7 @@ static int renew(struct keep_alive *k, struct client *client, int64_t id)
                                              : err_text(err != 0 ? err : ERR_TRUNCATED));
 }
 
-/* Renewals go on until the lease is lost; each answer is printed as it comes. */
+/* Renews until the lease is lost, and prints each response. */
 struct keep_alive_loop {
     struct ctl *c;
     int rc;

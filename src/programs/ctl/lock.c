@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/lock: lock and elect: the recipes of etcd's client library (keys NAME/LEASE under one
- * prefix; the oldest holds, the others wait for the next older one to go).
+ * `lock` and `elect`, which use the recipes of etcd's client library.
+ *
+ * Each contender creates the key NAME/LEASE. The oldest key holds the lock, and every other
+ * contender waits for the deletion of the next older key.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -9,13 +11,13 @@
 #include "ctl/kv_req.h"
 #include "ctl/runtime.h"
 
-/* Own place in the queue of a name. */
+/* This client's entry in the queue of a lock or election. */
 struct contender {
     struct ctl_runtime run;
     char *prefix; /* "NAME/" */
     char *key;    /* "NAME/<lease>" */
     int64_t create_rev;
-    int64_t revision; /* of the answer that gave the lock */
+    int64_t revision; /* of the response that confirmed the lock */
 };
 
 static char *make_key(struct ctl *c, const char *prefix, bool has_id, int64_t id)
@@ -54,7 +56,7 @@ static int transact(struct contender *p, const struct wire_txn_req *txn, struct 
     wire_txn_req_encode(&body, txn);
     int rc =
         ctl_rpc(c, p->run.client, "/etcdserverpb.KV/Txn", CTL_NO_TIMEOUT, buf_slice(&body), &raw);
-    /* What the answer points into stays with the command. */
+    /* Copy the response to the arena, because `resp` points into it. */
     struct slice kept = slice_make(ctl_cstr(c, buf_slice(&raw)), raw.len);
     int err = rc != 0 ? 0 : wire_txn_resp_decode(kept, &c->cli->arena, resp);
     buf_deinit(&body);
@@ -62,7 +64,8 @@ static int transact(struct contender *p, const struct wire_txn_req *txn, struct 
     return err != 0 ? ctl_bad_reply(c, err) : rc;
 }
 
-/* Enters the queue; *out_owner: the revision at which the oldest key was made, 0 = unknown. */
+/* Creates this client's key. With `wants_owner`, *out_owner is the create revision of the oldest
+ * key, otherwise 0. */
 static int enqueue(struct contender *p, const char *value, bool wants_owner, int64_t *out_owner)
 {
     struct ctl *c = p->run.c;
@@ -100,7 +103,7 @@ static int enqueue(struct contender *p, const char *value, bool wants_owner, int
     return 0;
 }
 
-/* Gives the place up, if it is still ours. */
+/* Deletes the key if it still has the same create revision. */
 static int dequeue(struct contender *p)
 {
     struct ctl *c = p->run.c;
@@ -133,7 +136,7 @@ static bool has_delete(const struct wire_watch_resp *r)
     return false;
 }
 
-/* Until key is deleted, or a signal. */
+/* Waits until `key` is deleted or a signal arrives. */
 static int wait_for_delete(struct contender *p, struct slice key, int64_t revision)
 {
     struct ctl *c = p->run.c;
@@ -162,7 +165,7 @@ static int wait_for_delete(struct contender *p, struct slice key, int64_t revisi
     return rc;
 }
 
-/* Until no key of the prefix is older than ours. */
+/* Waits until no key under the prefix is older than this client's. */
 static int wait_for_predecessors(struct contender *p)
 {
     struct buf raw = BUF_INIT;
@@ -185,7 +188,7 @@ static int wait_for_predecessors(struct contender *p)
     return rc;
 }
 
-/* The own key as a `get`; fails when it is gone. */
+/* Reads this client's key. If it is missing, fails with `lost_text` unless that is NULL. */
 static int get_own_key(struct contender *p, struct buf *raw, struct wire_range_resp *resp,
                        const char *lost_text)
 {
@@ -211,7 +214,8 @@ static int lock(struct contender *p)
     if (rc == 0) {
         p->revision = resp.header.revision;
     } else {
-        struct cli_failure saved_fail = p->run.c->fail; /* what counts, whatever leaving says */
+        struct cli_failure saved_fail =
+            p->run.c->fail; /* report this error, not one from dequeue */
         cli_failure_init(&p->run.c->fail);
         (void)!dequeue(p);
         cli_failure_deinit(&p->run.c->fail);
@@ -221,7 +225,7 @@ static int lock(struct contender *p)
     return rc;
 }
 
-/* Prints the own key, then holds it until a signal or the end of the lease. */
+/* Prints the key, then holds it until a signal arrives or the lease is lost. */
 static int hold(struct contender *p, const char *lost_text, const char *expired_text)
 {
     struct ctl *c = p->run.c;
@@ -257,7 +261,7 @@ static void contender_close(struct contender *p)
 
 /* ---- lock ---- */
 
-/* The program's own end is ours. */
+/* Propagates the program's exit status. */
 static int program_status(struct ctl *c, const struct os_exit *end)
 {
     if (end->code == 0 && end->signo == 0) {
@@ -280,7 +284,8 @@ static int run_locked(struct contender *p, const struct slice *argv, size_t argc
     int rc = ctl_runtime_exec(&p->run, argv, argc, extra, &end);
     rc = rc != 0 ? rc : program_status(c, &end);
     buf_deinit(&key);
-    struct cli_failure saved_fail = c->fail; /* the program's failure counts before the unlock's */
+    /* the program's error takes precedence over the unlock's */
+    struct cli_failure saved_fail = c->fail;
     cli_failure_init(&c->fail);
     int unlock_rc = dequeue(p);
     if (rc != 0) {
@@ -332,7 +337,7 @@ static int campaign(struct contender *p, const char *value)
     return rc != 0 ? rc : hold(p, NULL, "elect: session expired");
 }
 
-/* A pair as a `get` that has it alone. */
+/* Prints a key-value pair like the result of a `get`. */
 static int print_leader(struct ctl *c, const struct wire_header *header, const struct wire_kv *kv)
 {
     struct wire_kv one = *kv;
@@ -351,7 +356,8 @@ static int observer_lost(struct ctl *c)
     return cli_fail(&c->fail, CLI_RC_ERROR, "elect: observer lost");
 }
 
-/* The next answer of the one watch, or NULL with *rc set, or NULL and 0 for a signal. */
+/* Returns the next watch response. Returns NULL on a signal, or with *rc set if the watch has
+ * ended. */
 static struct client_watch_response *next_response(struct contender *p, int *rc)
 {
     struct client_watch_response *a;
@@ -369,7 +375,7 @@ static struct client_watch_response *next_response(struct contender *p, int *rc)
     return a;
 }
 
-/* Waits for the first key under the prefix; its pair goes out.  *out_revision: the pair's. */
+/* Waits for the first put under the prefix and prints it. Returns its key and its mod revision. */
 static int wait_for_leader(struct contender *p, int64_t revision, struct buf *key,
                            int64_t *out_revision)
 {
@@ -400,7 +406,7 @@ static int wait_for_leader(struct contender *p, int64_t revision, struct buf *ke
     return rc;
 }
 
-/* Prints every change of the leader's key until it goes. */
+/* Prints every change of the leader's key until it is deleted. */
 static int follow_leader(struct contender *p, struct slice key, int64_t revision)
 {
     struct client_watch *watch = ctl_runtime_watch(

@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/maintenance: alarm, defrag, move-leader, downgrade.
+ * `alarm`, `defrag`, `move-leader` and `downgrade`.
  */
 #include "base/log.h"
 #include "ctl/call.h"
 #include "ctl/member_query.h"
 #include "cli/print_text.h"
 
-/* ---- alarms
- * -------------------------------------------------------------------------------------- */
+/* ---- alarms ---- */
 
 CTL_SHOW(alarm)
 
@@ -19,7 +18,7 @@ const struct ctl_call ctl_alarm_list = {
     .show = show_alarm,
 };
 
-/* Takes every alarm of the list back, and shows what the server removed. */
+/* Deactivates every alarm in the list, and prints those that the server removed. */
 static int show_disarm(struct ctl *c, struct ctl_exchange *x)
 {
     const Etcdserverpb__AlarmResponse *list = x->reply;
@@ -52,8 +51,7 @@ const struct ctl_call ctl_alarm_disarm = {
     .show = show_disarm,
 };
 
-/* ---- defrag
- * -------------------------------------------------------------------------------------- */
+/* ---- defrag ---- */
 
 static int defrag_one(struct ctl *c, struct slice endpoint, bool *out_ok)
 {
@@ -100,11 +98,10 @@ int ctl_run_defrag(struct cli_ctx *ctx)
     return rc;
 }
 
-/* ---- move-leader
- * --------------------------------------------------------------------------------- */
+/* ---- move-leader ---- */
 
-/* The endpoint whose member leads; NULL client: none of them does.  One that does not answer is in
- * nobody's way when another one leads. */
+/* Connects to the endpoint that is the leader, or sets *out to NULL. An unreachable endpoint is an
+ * error only if no leader is found. */
 static int find_leader(struct ctl *c, const struct slice *endpoints, size_t count,
                        struct client **out, uint64_t *out_id)
 {
@@ -179,7 +176,7 @@ int ctl_run_move_leader(struct cli_ctx *ctx)
         return fail_no_leader(c, c->endpoints, c->endpoint_count);
     }
     if (rc == 0) {
-        /* Under our own names it may be called by its name, too. */
+        /* cairnctl also accepts a member name. */
         rc = c->is_etcd_name ? 0 : ctl_resolve_member(c, client, ctx->args[0], &target);
         bool is_already_leader =
             !c->is_etcd_name && leader == target && c->printer.format == PRINT_SIMPLE;
@@ -194,8 +191,7 @@ int ctl_run_move_leader(struct cli_ctx *ctx)
     return rc;
 }
 
-/* ---- downgrade
- * ----------------------------------------------------------------------------------- */
+/* ---- downgrade ---- */
 
 static int fill_downgrade(struct ctl *c, struct ctl_exchange *x)
 {
@@ -211,7 +207,7 @@ static int fill_downgrade(struct ctl *c, struct ctl_exchange *x)
         return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "target version not provided");
     }
     req->version = ctl_cstr(c, cli->args[0]);
-    return 0; /* validate is 0 */
+    return 0; /* the default action is VALIDATE */
 }
 
 static int fill_enable(struct ctl *c, struct ctl_exchange *x)

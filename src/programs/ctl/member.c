@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/member: member list, add, remove, update, promote.
+ * `member list`, `add`, `remove`, `update` and `promote`.
  */
 #include <strings.h>
 
@@ -27,7 +27,7 @@ int ctl_parse_peer_urls(struct ctl *c, char ***out, size_t *out_count)
     return 0;
 }
 
-/* The reference's client checks the URLs itself, once it is connected. */
+/* etcd's client validates the URLs itself, after connecting. */
 static int check_urls(struct ctl *c, char *const *urls, size_t count)
 {
     struct strv given = {0};
@@ -54,7 +54,7 @@ static int fill_list(struct ctl *c, struct ctl_exchange *x)
 {
     Etcdserverpb__MemberListRequest *req = x->req;
     bool is_serializable;
-    /* The reference names the default of `get` in this message, whatever was given. */
+    /* etcdctl's error message quotes the default of `get`, whatever value was given. */
     int rc = ctl_parse_consistency(cli_text(c->cli, "consistency"), SLICE_LIT("l"),
                                    &is_serializable, &c->fail);
     req->linearizable = rc == 0 && !is_serializable;
@@ -103,7 +103,7 @@ static int fill_add(struct ctl *c, struct ctl_exchange *x)
     return rc;
 }
 
-/* A second member that is not started takes away the first one's majority: nobody expects that. */
+/* Warns if the new member costs the cluster its quorum until it starts, as a second member does. */
 static void print_start_hint(struct ctl *c, const Etcdserverpb__MemberAddResponse *reply)
 {
     size_t voters = 0, started = 0;
@@ -137,7 +137,7 @@ const struct ctl_call ctl_member_add = {
 
 /* ---- remove, update, promote ---- */
 
-/* The id is the first field of all three requests. */
+/* The ID is the first field of all three requests. */
 typedef Etcdserverpb__MemberRemoveRequest by_id;
 _Static_assert(offsetof(by_id, id) == offsetof(Etcdserverpb__MemberUpdateRequest, id) &&
                    offsetof(by_id, id) == offsetof(Etcdserverpb__MemberPromoteRequest, id),
@@ -165,7 +165,7 @@ static int fill_id(struct ctl *c, struct ctl_exchange *x)
     return rc;
 }
 
-/* Under our own names a member may be called by its name, too. */
+/* cairnctl also accepts a member name. */
 static int fill_member(struct ctl *c, struct ctl_exchange *x)
 {
     by_id *req = x->req;
@@ -173,7 +173,7 @@ static int fill_member(struct ctl *c, struct ctl_exchange *x)
     if (rc == 0 && !c->is_etcd_name) {
         rc = ctl_resolve_member(c, x->client, c->cli->args[0], &req->id);
     }
-    /* An id that nobody has is for the server to judge. */
+    /* An unknown ID is sent as it is, and the server rejects it. */
     return rc != 0 || req->id != 0 ? rc : fill_id(c, x);
 }
 
@@ -190,7 +190,7 @@ const struct ctl_call ctl_member_remove = {
     .text = "removed from",
 };
 
-/* Until it has caught up; etcdctl is told at once that it has not. */
+/* cairnctl retries until the learner has caught up. etcdctl fails at once. */
 static int fill_promote(struct ctl *c, struct ctl_exchange *x)
 {
     int rc = fill_member(c, x);

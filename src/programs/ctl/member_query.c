@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/member_query: for commands that speak to each member of the cluster by itself.
+ * Member list, lookup by name, and connections to single members. See member_query.h.
  */
 #include <inttypes.h>
 

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/member_query: what members of Cairn say of themselves beyond etcd's status: the level they are
- * at.  Others answer UNIMPLEMENTED.
+ * Helpers for commands that work with individual members: the member list, lookup by name, direct
+ * connections, and the compatibility version.
  *
- * Ownership   Texts live in the cli's arena.   Thread main.
- * Failure     non-zero: exit status with ctl->fail set.
+ * Results live in the CLI's arena. Functions that can fail return 0, or an exit status with
+ * ctl.fail set.
+ *
+ * Thread: main.
  */
 #ifndef CTL_MEMBER_QUERY_H
 #define CTL_MEMBER_QUERY_H
@@ -12,31 +14,36 @@
 #include "ctl/ctl.h"
 #include "schema/compat_version.h"
 
+/* Returns a Cairn member's versions. etcd responds with UNIMPLEMENTED. */
 #define CTL_METHOD_UPGRADE_STATUS "/cairnpb.Upgrade/Status"
 
 struct ctl_versions {
-    struct semver version; /* X.Y.0 */
-    struct semver highest; /* that its program can be */
+    struct semver version; /* current compatibility version, X.Y.0 */
+    struct semver highest; /* highest version that its binary supports */
     struct semver cluster;
 };
-/* The answer of CTL_METHOD_UPGRADE_STATUS. */
+/* Decodes the response of CTL_METHOD_UPGRADE_STATUS. */
 MUST_USE int ctl_versions_decode(struct ctl *c, struct slice msg, struct ctl_versions *out);
 
-/* --peer-urls cut at commas. */
+/* Splits --peer-urls at commas. Fails if the flag is empty. */
 MUST_USE int ctl_parse_peer_urls(struct ctl *c, char ***out, size_t *out_count);
+/* Fetches the member list with a linearizable read. */
 MUST_USE int ctl_fetch_members(struct ctl *c, struct client *client,
                                Etcdserverpb__MemberListResponse *out);
-/* By its id in hex, else by its name; NULL: there is none, or two have this name. */
+/* Finds a member by hexadecimal ID, or else by name. Returns NULL if there is none or the name is
+ * ambiguous. */
 const Etcdserverpb__Member *ctl_member_find(const Etcdserverpb__MemberListResponse *list,
                                             struct slice name_or_id);
-/* The same in the list that this client is told; *id stays when there is none. */
+/* Fetches the member list and looks up a member like ctl_member_find. Leaves *id unchanged if it is
+ * not found. */
 MUST_USE int ctl_resolve_member(struct ctl *c, struct client *client, struct slice name_or_id,
                                 uint64_t *id);
-/* All members, each with an address: one that was never started is an error.  In the cli's arena. */
+/* Connects to the cluster and fetches the member list. Fails if a member was never started, because
+ * it has no client URL. */
 MUST_USE int ctl_fetch_started_members(struct ctl *c, Etcdserverpb__MemberListResponse *out);
-/* A client to this one only. */
+/* Creates a client for this member only. The caller destroys *out. */
 MUST_USE int ctl_connect_member(struct ctl *c, const Etcdserverpb__Member *m, struct client **out);
-/* "member ID (name) what"; returns the exit status. */
+/* Fails with "member ID (name) " followed by `what`. Returns the exit status. */
 int ctl_fail_member(struct ctl *c, const Etcdserverpb__Member *m, const char *what);
 
 #endif

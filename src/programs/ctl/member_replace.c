@@ -1,18 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/member_replace: member replace: a new member in the place of one that is lost.  Cairn's own; not
- * there under etcd's names.
+ * `member replace`: replaces a lost member with a new one. Not available as etcdctl.
  *
- * Design      What the cluster knows is all the state there is, so a run that was cut off is given
- *             again and goes on where it was:
+ * The command keeps no state outside the cluster, so an interrupted run can be repeated:
  *
- *                 there, silent ---remove---> gone ---add---> waits for its start ---> script
+ *     unreachable --remove--> removed --add--> unstarted learner --> print script
  *
- *             Between the two changes nobody knows the old peer URLs any more: then the command
- *             wants them.  Removed first, because a cluster that has lost a member takes no further
- *             one; as a learner, because an empty member must not count for the quorum.
- * Output      A script for the new member's machine, with comments for people; with -w json the
- *             answer of `member add`.
+ * Between the two changes, the old peer URLs are unknown, so a repeated run then needs --peer-urls.
+ * The removal comes first, because a cluster with an unreachable member rejects additions. The new
+ * member is a learner, because an empty member must not count toward the quorum.
+ *
+ * The output is a commented shell script for the new member's machine. With -w json, it is the
+ * response of `member add`.
  */
 #include <inttypes.h>
 
@@ -26,9 +25,9 @@ struct replace {
     struct ctl *c;
     struct doctor_collector collector;
     Etcdserverpb__MemberListResponse list;
-    const Etcdserverpb__Member *old; /* NULL: it is gone already */
+    const Etcdserverpb__Member *old; /* NULL if it is already removed */
     const char *name;
-    char **urls; /* of the new one */
+    char **urls; /* peer URLs of the new member */
     size_t url_count;
 };
 
@@ -42,8 +41,9 @@ static const struct doctor_member *facts_of(const struct replace *r, uint64_t id
     return NULL;
 }
 
-/* To members that answer and vote, but for one: learners, and who is being removed, change nothing.
- * Without any the endpoints that were given say what is wrong. */
+/* Connects to the reachable voters other than `id`, because learners and the member being removed
+ * cannot make the changes. If there are none, uses the given endpoints, whose errors explain the
+ * problem. */
 static int connect_without(struct replace *r, uint64_t id, struct client **out)
 {
     struct ctl *c = r->c;
@@ -59,7 +59,7 @@ static int connect_without(struct replace *r, uint64_t id, struct client **out)
     return count == 0 ? ctl_connect(c, out) : ctl_connect_to(c, urls, count, out);
 }
 
-/* ---- may it be done? ---- */
+/* ---- safety checks ---- */
 
 static int check_stopped(struct replace *r)
 {
@@ -79,7 +79,7 @@ static int check_stopped(struct replace *r)
                     m->endpoint);
 }
 
-/* The others alone must be a quorum of what is left. */
+/* The reachable voters must be a quorum of the remaining ones. */
 static int check_quorum(struct replace *r)
 {
     struct ctl *c = r->c;
@@ -110,7 +110,7 @@ static int check_quorum(struct replace *r)
     return 0;
 }
 
-/* ---- the two changes ---- */
+/* ---- membership changes ---- */
 
 static int remove_old(struct replace *r, struct client *client)
 {
@@ -119,7 +119,7 @@ static int remove_old(struct replace *r, struct client *client)
     Etcdserverpb__MemberRemoveResponse resp;
     buf_printf(&c->err, "removing %s, %" PRIx64 ", to add it again at %s\n", r->name, r->old->id,
                r->urls[0]);
-    ctl_flush(c); /* whoever is cut off now needs the URL */
+    ctl_flush(c); /* after an interruption, the user needs this URL */
     req.id = r->old->id;
     return ctl_rpc_pb(c, client, SERVICE "MemberRemove", 0, &req.base,
                       &etcdserverpb__member_remove_response__descriptor, &resp.base, NULL);
@@ -156,10 +156,10 @@ static int remove_and_add(struct replace *r, Etcdserverpb__MemberAddResponse *ou
     if (rc != 0) {
         return rc;
     }
-    /* ctrl-C comes before or behind both changes, not between them. */
+    /* Catch signals, so that Ctrl-C cannot stop the command between the two changes. */
     ctl_runtime_init(&run, c, client);
     rc = ctl_runtime_catch_signals(&run);
-    /* Members want to have been connected for some seconds. */
+    /* Members reject changes until they have been connected for a few seconds. */
     c->transient_err = ERR_RPC_UNHEALTHY;
     rc = rc != 0 || r->old == NULL ? rc : remove_old(r, client);
     rc = rc != 0 ? rc : add_new(r, client, out);
@@ -169,9 +169,10 @@ static int remove_and_add(struct replace *r, Etcdserverpb__MemberAddResponse *ou
     return rc;
 }
 
-/* ---- what is to be done ---- */
+/* ---- command ---- */
 
-/* One that was added and never started: of an earlier run.  NULL: none, or more than one. */
+/* Returns the member that an earlier run added and that was never started. Returns NULL unless
+ * there is exactly one. */
 static Etcdserverpb__Member *find_unstarted(const struct replace *r)
 {
     Etcdserverpb__Member *found = NULL;
@@ -228,7 +229,7 @@ static int replace(struct replace *r, Etcdserverpb__MemberAddResponse *out)
     return rc != 0 ? rc : remove_and_add(r, out);
 }
 
-/* Pasted there, or piped into a shell there. */
+/* The script can be pasted or piped into a shell on the new member's machine. */
 static void print_script(struct replace *r, const Etcdserverpb__MemberAddResponse *added)
 {
     struct buf *out = &r->c->out;
@@ -272,7 +273,7 @@ static int show(struct replace *r, const Etcdserverpb__MemberAddResponse *added)
     return rc;
 }
 
-/* Settings done, the members looked at. */
+/* Requires loaded settings and collected facts. */
 static int run(struct replace *r)
 {
     struct ctl *c = r->c;

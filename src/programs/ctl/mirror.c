@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/mirror: make-mirror: copies a prefix to another cluster, then every change.
+ * `make-mirror`: copies a key prefix to another cluster, then replicates every change.
  */
 #include <inttypes.h>
 
@@ -10,17 +10,17 @@
 enum { PAGE_KEYS = 1000, REPORT_MS = 30000 };
 
 struct mirror {
-    struct ctl_runtime run; /* of the source */
+    struct ctl_runtime run; /* for the source cluster */
     struct client *dest;
     struct env_timer report;
     struct slice prefix;
     struct slice dest_prefix;
     size_t ops_max;
-    int64_t total;    /* keys and deletions done */
-    int64_t revision; /* the last one copied */
+    int64_t total;    /* puts and deletes copied */
+    int64_t revision; /* the watch starts after this revision */
     struct wire_op *ops;
     size_t op_count;
-    struct arena arena; /* of what goes out next */
+    struct arena arena; /* for the next request to the destination */
 };
 
 static void on_report(struct env_timer *t)
@@ -32,7 +32,7 @@ static void on_report(struct env_timer *t)
     c->env->exec->ops->timer_start(c->env->exec, &m->report, REPORT_MS);
 }
 
-/* The key with the destination's prefix instead of the source's. */
+/* Replaces the source prefix with the destination prefix. */
 static struct slice dest_key(struct mirror *m, struct slice key)
 {
     size_t cut = m->prefix.len <= key.len ? m->prefix.len : 0;
@@ -48,9 +48,9 @@ static struct slice dest_key(struct mirror *m, struct slice key)
     return slice_make(to, len);
 }
 
-/* ---- everything first ---- */
+/* ---- initial copy ---- */
 
-/* All keys as they are at one revision. */
+/* Copies all keys at one revision. */
 static int copy_base(struct mirror *m)
 {
     struct ctl *c = m->run.c;
@@ -76,7 +76,7 @@ static int copy_base(struct mirror *m)
     return rc;
 }
 
-/* ---- then every change ---- */
+/* ---- replication of changes ---- */
 
 static int flush_ops(struct mirror *m)
 {
@@ -105,7 +105,7 @@ static void add_op(struct mirror *m, const struct wire_event *e)
     m->total++;
 }
 
-/* Events of one revision go as one transaction, cut at ops_max. */
+/* The events of one revision form one transaction, split at ops_max. */
 static int copy_events(struct mirror *m, const struct wire_watch_resp *r)
 {
     int64_t last = 0;
@@ -152,7 +152,7 @@ static int copy_changes(struct mirror *m)
     return rc;
 }
 
-/* ---- the command ---- */
+/* ---- command ---- */
 
 static int connect_dest(struct ctl *c, struct client **out)
 {
@@ -186,8 +186,8 @@ static int mirror(struct mirror *m)
             "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one");
     }
     m->prefix = cli_text(c->cli, "prefix");
-    /* Wherever the copying begins: etcd's forgets the prefix with --rev, and writes over the keys
-     * of others. */
+    /* The prefix is kept with --rev too. etcdctl drops it in that case and overwrites unrelated
+     * keys. */
     m->dest_prefix = has_none || has_dest ? cli_text(c->cli, "dest-prefix") : m->prefix;
     m->ops_max = ops_max == 0 || ops_max > INT32_MAX ? INT32_MAX : ops_max;
     m->revision = revision - 1;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/quota: quota: how much of its quota each member uses, and another quota for all of them
- * while they run.  Cairn's own; not there under etcd's names.
+ * `quota`: shows each member's quota usage, and changes the quota of all running members. Not
+ * available as etcdctl.
  *
- * A quota is each member's own, as etcd's flag is.  All are asked before any is changed: one that is
- * away, or is an etcd, would keep the old one unseen.  Who knows of the first says --running-only.
+ * The quota is per member, like etcd's flag. All members are queried before any is changed, because
+ * one that is down or runs etcd would silently keep its old quota. --running-only skips members
+ * that are down.
  */
 #include <inttypes.h>
 
@@ -16,13 +17,13 @@
 #define SPACE "/cairnpb.Space/"
 
 struct space {
-    int64_t quota; /* < 0: none */
+    int64_t quota; /* bytes; negative for no quota */
     uint64_t used;
     uint64_t file;
-    uint64_t full_in_ms; /* 0: never, as it goes now */
-    bool is_volatile;    /* by the next start */
-    bool is_full;        /* nothing may grow */
-    bool is_unreachable; /* the rest is not known */
+    uint64_t full_in_ms; /* at the current growth rate; 0 for never */
+    bool is_volatile;    /* the quota will not survive a restart */
+    bool is_full;        /* writes that need space are rejected */
+    bool is_unreachable; /* the other fields are unknown */
 };
 
 static int space_decode(struct ctl *c, struct slice msg, struct space *out)
@@ -38,7 +39,7 @@ static int space_decode(struct ctl *c, struct slice msg, struct space *out)
     return s.err != 0 ? ctl_bad_reply(c, s.err) : 0;
 }
 
-/* set 0: only asked. */
+/* Sets the quota, or only reads it if `new_quota` is 0. */
 static int call_member(struct ctl *c, const Etcdserverpb__Member *m, int64_t new_quota,
                        struct space *out)
 {
@@ -87,7 +88,7 @@ static void show(struct ctl *c, const Etcdserverpb__Member *m, const struct spac
         s->is_volatile ? "; it could not be written down: a restart brings the old quota\n" : "\n");
 }
 
-/* A line for each member, so that those before a failure are told, too. */
+/* One line per member, so that the members before a failure are still reported. */
 static void show_json(struct ctl *c, const Etcdserverpb__Member *m, const struct space *s)
 {
     struct buf *out = &c->out;
@@ -108,7 +109,7 @@ static void show_json(struct ctl *c, const Etcdserverpb__Member *m, const struct
                s->is_volatile ? "false" : "true");
 }
 
-/* Below what is used everything would be refused at once. */
+/* A quota below the current usage would reject all writes at once. */
 static int check_new_quota(struct ctl *c, const Etcdserverpb__Member *m, int64_t new_quota,
                            const struct space *s)
 {
@@ -127,7 +128,7 @@ static int check_new_quota(struct ctl *c, const Etcdserverpb__Member *m, int64_t
 static int fetch_space(struct ctl *c, const Etcdserverpb__Member *m, bool may_be_unreachable,
                        struct space *out)
 {
-    if (m->n_clienturls > 0) { /* else it was never started */
+    if (m->n_clienturls > 0) { /* otherwise it was never started */
         int rc = call_member(c, m, 0, out);
         if (rc == 0 ||
             (c->error.code != GRPC_UNAVAILABLE && c->error.code != GRPC_DEADLINE_EXCEEDED)) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/range_pager: see the header.
+ * Paginated Range requests at a fixed revision.
  */
 #include "ctl/range_pager.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/recovery_point: see the header.
+ * Restores a recovery point to a temporary file and opens it.
  */
 #include "ctl/recovery_point.h"
 
@@ -50,7 +50,7 @@ static int file_open(struct ctl_recovery_point *s, struct backup_cmd *b)
     return err;
 }
 
-/* ---- before it was deleted ---- */
+/* ---- --before-delete ---- */
 
 static int on_version(void *arg, const struct backup_key_version *v)
 {
@@ -80,7 +80,8 @@ static int find_deletion(struct ctl_recovery_point *s, struct backup_cmd *b, str
     return err;
 }
 
-/* Back from version to version; ERR_AGAIN: further than this file knows. */
+/* Steps back through the key's versions. Returns ERR_AGAIN if it needs an older revision than this
+ * file has. */
 static int find_version_before_deletion(struct ctl_recovery_point *s, struct backup_cmd *b,
                                         struct slice key)
 {

@@ -1,19 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/recovery_point: keys as they were at a point of a backup: the one that --to means, or the last one
- * before somebody began to delete a key.
+ * Opens a recovery point of a backup for reading: the one that --to selects, or the last one before
+ * the deletion of a key began.
  *
- * Design      The point becomes a file in a folder of its own (utl/tmpdir) and is read from there:
- *             no server, no second terminal.  "Before it was deleted" is found in three steps:
+ * The point is restored to a file in a temporary directory (utl/tmpdir) and read from there,
+ * without a server. The point before a deletion is found in three steps:
  *
- *                 the log backwards        its newest deletion, at D
- *                 the point D - 1          with every version since the image
- *                 version by version back  as long as it is marked as being deleted (utl/kube)
+ * 1. Search the change log backward for the key's newest deletion, at revision D.
+ * 2. Restore revision D - 1, with every version since the base backup.
+ * 3. Step back through the key's versions while Kubernetes marks it as being deleted (utl/kube).
  *
- * Ownership   ctl_recovery_point_deinit gives all of it back, also after a failure.
- * Thread      main; runs the loop of the backup_cmd.
- * Failure     ERR_*, the text in the backup_cmd's why.
- * See         test/e2e/backup_undo_test.py
+ * Thread: main. Tests: test/e2e/backup_undo_test.py.
  */
 #ifndef CTL_RECOVERY_POINT_H
 #define CTL_RECOVERY_POINT_H
@@ -31,9 +28,12 @@ struct ctl_recovery_point {
     struct bolt_tx *tx;
 };
 
-/* b is open.  key empty: the point of --to. */
+/* Restores and opens the point, using the temporary directory `dir`. `b` must be open, and its
+ * event loop is run. An empty `key` selects the point of --to. On failure, returns ERR_* with the
+ * text in the error buffer of `b`. */
 MUST_USE int ctl_recovery_point_open(struct ctl_recovery_point *s, struct backup_cmd *b,
                                      const char *dir, struct slice key);
+/* Closes the file and removes the directory. Also required after a failure. */
 void ctl_recovery_point_deinit(struct ctl_recovery_point *s);
 
 #endif

@@ -98,7 +98,7 @@ int ctl_runtime_range(struct ctl_runtime *r, const struct wire_range_req *req, s
     return err != 0 ? ctl_bad_reply(r->c, err) : rc;
 }
 
-/* ---- programs ---- */
+/* ---- child processes ---- */
 
 static void on_child(void *arg, int signo)
 {
@@ -133,7 +133,7 @@ int ctl_runtime_exec(struct ctl_runtime *r, const struct slice *argv, size_t arg
                                  argv[i].len);
     }
     words[argc] = NULL;
-    ctl_flush(c); /* what came before stands before what the program says */
+    ctl_flush(c); /* earlier output must precede the program's */
     int err = os_signal_watch(c->env, SIGCHLD, on_child, r);
     err = err != 0 ? err : os_spawn(words, env_extra, &pid);
     int rc = err == 0 ? 0 : fail_exec(c, words[0], err);

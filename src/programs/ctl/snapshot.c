@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/snapshot: snapshot save; status and restore as etcdctl 3.5 had them.
+ * `snapshot save`, and the `snapshot status` and `snapshot restore` of etcdctl 3.5.
  *
- * save        FILE.part is written while the stream comes, synced and renamed when the size says
- *             that the checksum is there: FILE appears whole or not at all.
- *             Of several endpoints one is taken that answers, a follower rather than the leader;
- *             when it breaks off, the next, from the start.  Under our own name it is read once more.
+ * `save` writes the stream to FILE.part. Once the size shows that the checksum has arrived, it
+ * syncs and renames the file, so FILE appears atomically. As cairnctl, it verifies the pages first.
+ *
+ * With several endpoints, it uses one that responds and prefers a follower. If the transfer fails,
+ * it restarts from the beginning with the next endpoint.
  */
 #include <inttypes.h>
 
@@ -26,11 +27,11 @@ struct save {
     struct env_file *file;
     uint64_t size;
     uint64_t start_ms;
-    uint64_t shown_ms; /* last progress line, 0 = none */
+    uint64_t shown_ms; /* time of the last progress line, or 0 */
     bool has_begun;
-    bool has_others;  /* to ask when this endpoint fails */
-    bool is_final;    /* another endpoint would not help */
-    char version[32]; /* storage version, "" before 3.6 */
+    bool has_others;  /* other endpoints can be tried */
+    bool is_final;    /* another endpoint would fail too */
+    char version[32]; /* storage version; "" before 3.6 */
 };
 
 static int fail_io(struct ctl *c, const char *what)
@@ -38,7 +39,7 @@ static int fail_io(struct ctl *c, const char *what)
     return cli_fail(&c->fail, CLI_RC_INTERRUPTED, "%s: %s", what, os_last_error_text_go());
 }
 
-/* Only for people who watch a terminal, and only under our own names. */
+/* Only as cairnctl, and only on a terminal. */
 static void show_progress(struct save *s, uint64_t remaining)
 {
     uint64_t now = env_mono_ms(s->c->env);
@@ -94,8 +95,7 @@ static int on_chunk(void *arg, struct slice msg)
     return err;
 }
 
-/* Until the first chunk the official client hands its answer on as it came, not in etcd's own
- * words. */
+/* Before the first chunk, etcd's client returns the raw gRPC error instead of its own text. */
 static int fail_fetch(struct ctl *c, bool has_begun)
 {
     struct client_error *e = &c->error;
@@ -110,7 +110,7 @@ static int fail_fetch(struct ctl *c, bool has_begun)
 static int fetch(struct save *s, struct client *client)
 {
     struct ctl *c = s->c;
-    /* No time limit unless the flag is there: a snapshot takes as long as it takes. */
+    /* No timeout unless the flag is set, because a snapshot can take arbitrarily long. */
     struct client_request req = {
         .method = "/etcdserverpb.Maintenance/Snapshot",
         .is_read = true,
@@ -126,8 +126,8 @@ static int fetch(struct save *s, struct client *client)
     if (c->error.code != GRPC_OK) {
         s->is_final = c->error.is_deadline;
         if (c->error.code == GRPC_FAILED_PRECONDITION || c->error.code == GRPC_PERMISSION_DENIED) {
-            ctl_explain_error(c, client,
-                              req.method); /* advice for a caller without the role root */
+            /* adds advice for a caller without the root role */
+            ctl_explain_error(c, client, req.method);
         }
         return fail_fetch(c, s->has_begun);
     }
@@ -137,7 +137,8 @@ static int fetch(struct save *s, struct client *client)
                                                                  : os_last_error_text_go());
 }
 
-/* The checksum is of what the member has read, who may not know yet what its disk has lost. */
+/* The stream's checksum covers only what the member read, which may include corruption that it has
+ * not detected yet. */
 static int verify_pages(struct save *s)
 {
     char error[BOLT_ERROR_TEXT_BYTES] = "";
@@ -149,7 +150,7 @@ static int verify_pages(struct save *s)
         bolt_close_readonly(tx);
     }
     if (err != ERR_CORRUPT) {
-        return 0; /* what keeps us from looking says nothing against it */
+        return 0; /* other errors do not prove corruption */
     }
     buf_append_cstr(&s->c->advice, "  Take it from another member, and look at this one's disk.\n");
     return cli_fail(&s->c->fail, CLI_RC_INTERRUPTED,
@@ -157,7 +158,7 @@ static int verify_pages(struct save *s)
                     s->endpoint, error);
 }
 
-/* Durable, closed, renamed. */
+/* Verifies, syncs, closes and renames the file. */
 static int finish(struct save *s)
 {
     struct ctl *c = s->c;
@@ -169,7 +170,7 @@ static int finish(struct save *s)
     if (!c->is_etcd_name && verify_pages(s) != 0) {
         return CLI_RC_INTERRUPTED;
     }
-    s->is_final = true; /* whatever fails from here on */
+    s->is_final = true; /* later errors are local */
     if (s->file->ops->sync(s->file) != 0) {
         return fail_io(c, "could not fsync snapshot");
     }
@@ -224,8 +225,8 @@ static int save_to(struct save *s, struct client *client)
     return rc;
 }
 
-/* As with one endpoint, and as etcdctl did up to 3.3: a script that names all members goes on
- * working.  Later ones refuse it. */
+/* etcdctl accepted several endpoints up to 3.3 and rejects them since. Accepting them keeps scripts
+ * that list all members working. */
 static int save_from_any(struct save *s)
 {
     struct ctl *c = s->c;
@@ -276,7 +277,7 @@ int ctl_run_snapshot_save(struct cli_ctx *ctx)
     s.part = ctl_cstr(c, buf_slice(&part));
     buf_deinit(&part);
     if (!c->is_etcd_name && os_is_tty(OS_STDERR)) {
-        log_level_set(LOG_WARN); /* who looks on has the progress, and the result */
+        log_level_set(LOG_WARN); /* a terminal shows the progress and the result instead */
     }
     rc = c->endpoint_count > 1 ? save_from_any(&s) : save_from_one(&s);
     if (rc == CLI_RC_BAD_CONNECTION || rc == CLI_RC_ERROR) {
@@ -291,8 +292,7 @@ int ctl_run_snapshot_save(struct cli_ctx *ctx)
     return rc;
 }
 
-/* ---- 3.5's offline commands
- * ------------------------------------------------------------------------ */
+/* ---- offline commands of etcdctl 3.5 ---- */
 
 static void deprecated(struct ctl *c, const char *what)
 {

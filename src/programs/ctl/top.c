@@ -10,7 +10,7 @@
 
 enum { ROWS_MIN = 16, NUMBER_WIDTH = 9 };
 
-/* ---- making rates ---- */
+/* ---- rates ---- */
 
 void top_init(struct top *t)
 {
@@ -34,7 +34,7 @@ void top_deinit(struct top *t)
     mem_free(t->slow);
 }
 
-/* A text that no key can use to write over the screen. */
+/* Escapes the text, so that a key cannot send control sequences to the terminal. */
 static void put_escaped(struct buf *out, struct slice text)
 {
     struct buf quoted = BUF_INIT;
@@ -66,7 +66,7 @@ static void put_name(struct buf *out, const Cairnpb__TopRow *r)
     } else if (r->prefix.len > 0) {
         put_escaped(out, slice_make(r->prefix.data, r->prefix.len));
     } else {
-        buf_append_cstr(out, "(digits)"); /* keys that begin with one */
+        buf_append_cstr(out, "(digits)"); /* keys that begin with a digit */
     }
 }
 
@@ -82,7 +82,8 @@ static struct top_row *row_find_or_add(struct top_rows *rows, struct buf *name)
     return &rows->items[rows->count++];
 }
 
-/* The same row at the look before; one that has another id began to count behind that. */
+/* Returns the row in the previous sample. A row with a new ID started counting after that sample,
+ * so it gets zeros. */
 static const Cairnpb__TopRow *previous_row(Cairnpb__TopRow *const *rows, size_t count,
                                            const Cairnpb__TopRow *r)
 {
@@ -143,7 +144,7 @@ void top_add(struct top *t, const char *endpoint, const Cairnpb__TopResponse *be
     t->sizes = t->sizes == NULL || now->n_sizes > 0 ? now : t->sizes;
 }
 
-/* ---- order ---- */
+/* ---- sorting ---- */
 
 static double sort_key(const struct top_row *r, enum top_order order)
 {
@@ -183,7 +184,7 @@ void top_sort(struct top *t, enum top_order order)
     }
 }
 
-/* ---- for people ---- */
+/* ---- text output ---- */
 
 static void put_right_aligned(struct buf *out, struct buf *text)
 {
@@ -193,7 +194,7 @@ static void put_right_aligned(struct buf *out, struct buf *text)
     buf_clear(text);
 }
 
-/* As many characters as there is room for. */
+/* Appends at most `width_max` characters, ending with an ellipsis if the text is cut. */
 static void put_truncated(struct buf *out, struct slice text, size_t width_max)
 {
     size_t at = 0, width = 0, cut = 0;
@@ -337,7 +338,7 @@ void top_print(const struct top *t, unsigned columns, size_t rows, struct buf *o
     print_slow(t, columns, rows, out);
 }
 
-/* ---- for programs ---- */
+/* ---- JSON output ---- */
 
 static void json_field(struct buf *out, const char *name, struct slice text)
 {

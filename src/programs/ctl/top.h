@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/top: who costs a cluster what, out of what its members have counted.
+ * Computes and prints the tables of `cairnctl top`: a cluster's load by method, client and key
+ * prefix. It does no I/O.
  *
- * Design      Members only count up; two looks at one member make rates (top_add). Rows of several
- *             members that mean the same are one row. A member that was started anew between the
- *             looks has no rates yet.
- * Ownership   Names are copied; top_deinit frees them.   Thread  any.
- * Limits      Members tell at most some hundred rows each.
- * See         api/top.proto; top_cmd.c, which asks; test/unit/ctl/top_test.c
+ * Members report monotonic counters (api/top.proto), at most a few hundred rows each. top_add turns
+ * two samples of a member into rates, and merges rows with the same name across members. A member
+ * that restarted between the samples contributes no rates.
+ *
+ * Call top_init, top_add for each member, top_sort, a print function, and top_deinit.
+ *
+ * Thread: any. Tests: test/unit/ctl/top_test.c.
  */
 #ifndef CTL_TOP_H
 #define CTL_TOP_H
@@ -23,14 +25,14 @@ enum { TOP_COLUMNS_MIN = 80, TOP_COLUMNS_MAX = 120, TOP_STAGES = 5 };
 
 enum top_order { TOP_BY_CPU, TOP_BY_REQUESTS, TOP_BY_RECEIVED, TOP_BY_SENT };
 
-/* A second. */
+/* Rates per second. `received` and `sent` are in bytes. */
 struct top_row {
     char *name;
-    double cpu; /* of a processor core */
+    double cpu; /* fraction of one core */
     double requests;
     double received;
     double sent;
-    const Cairnpb__TopClient *client; /* of clients; lives as long as the look */
+    const Cairnpb__TopClient *client; /* client rows only; points into the sample */
 };
 
 struct top_rows {
@@ -40,14 +42,14 @@ struct top_rows {
 };
 
 struct top_member {
-    const char *endpoint; /* the caller's */
+    const char *endpoint; /* borrowed */
     uint64_t id;
     double cpu;
 };
 
-/* The longest ones of all members, the slowest first. */
+/* One slow request. top_sort puts the slowest first. */
 struct top_slow {
-    const Cairnpb__TopSlow *request; /* lives as long as the look */
+    const Cairnpb__TopSlow *request; /* points into the sample */
     const char *endpoint;
 };
 
@@ -57,20 +59,24 @@ struct top {
     size_t member_count;
     struct top_slow *slow;
     size_t slow_count;
-    const Cairnpb__TopResponse *sizes; /* all members hold the same keys: of one of them */
+    const Cairnpb__TopResponse *sizes; /* from one member, since all hold the same keys */
 };
 
+/* Initializes empty tables. */
 void top_init(struct top *t);
+/* Frees the tables. */
 void top_deinit(struct top *t);
-/* What one member did between the looks; both live until top_deinit. */
+/* Adds one member's activity between two samples. `endpoint` and both samples must live until
+ * top_deinit. */
 void top_add(struct top *t, const char *endpoint, const Cairnpb__TopResponse *before,
              const Cairnpb__TopResponse *now);
-/* After the last member. */
+/* Sorts the tables. Call it after the last top_add. */
 void top_sort(struct top *t, enum top_order order);
 
-/* Tables for people, in so many columns, with at most so many rows each. */
+/* Appends the tables as text with at most `rows` rows each. `columns` is clamped to
+ * TOP_COLUMNS_MIN..TOP_COLUMNS_MAX. */
 void top_print(const struct top *t, unsigned columns, size_t rows, struct buf *out);
-/* All of it as one object in one line. */
+/* Appends all rows as one line of JSON. */
 void top_print_json(const struct top *t, struct buf *out);
 
 #endif

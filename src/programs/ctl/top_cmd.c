@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/top_cmd: `top`: asks members again and again what their clients cost, and shows it. Cairn's
- * own; not there under etcd's names.
+ * The `top` command: polls the members' usage counters and shows the rates. Not available as
+ * etcdctl.
  *
- * On a terminal the screen is drawn anew after each interval, until it is interrupted; in a pipe,
- * and as JSON, one interval is looked at.
+ * On a terminal, it redraws the screen after each interval until it is interrupted. In a pipe or
+ * with JSON output, it reports one interval.
  */
 #include "ctl/ctl.h"
 #include "ctl/top.h"
@@ -12,16 +12,16 @@
 
 enum {
     INTERVAL_MS_MIN = 100,
-    LARGEST_MAX = 64, /* prefixes by size */
+    LARGEST_MAX = 64, /* largest prefixes requested */
     PIPE_ROWS = 10,
     PIPE_COLUMNS = 100,
     TABLES = 5,
-    TABLE_LINES = 2, /* beside its rows */
+    TABLE_LINES = 2, /* lines per table besides its rows */
 };
 
 #define CLEAR_SCREEN "\x1b[H\x1b[2J"
 
-/* One member, and the last two looks at it. */
+/* One member and its last two samples. */
 struct polled_member {
     const char *endpoint;
     struct client *client;
@@ -33,7 +33,7 @@ struct poller {
     struct ctl *c;
     struct polled_member *members;
     size_t count;
-    unsigned round; /* its lowest bit: which look is the newest */
+    unsigned round; /* its lowest bit is the index of the newest sample */
     enum top_order order;
     struct buf body;
 };
@@ -77,7 +77,7 @@ static bool order_of(struct slice name, enum top_order *out)
     return *out != TOP_BY_CPU || slice_equal_cstr(name, "cpu");
 }
 
-/* Rows of a table, so that all of them fit the screen. */
+/* Returns the rows per table with which all tables fit on the screen. */
 static size_t rows_for(const struct poller *w, unsigned lines)
 {
     size_t rest = w->count + TABLES * TABLE_LINES + 1;

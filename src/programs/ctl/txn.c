@@ -24,15 +24,15 @@ bool ctl_txn_next_line(struct slice *in, struct slice *out_line)
     return true;
 }
 
-/* ---- words
- * --------------------------------------------------------------------------------------- */
+/* ---- words ---- */
 
 static bool is_word_blank(uint8_t c)
 {
     return c == ' ' || c == '\t' || c == '\n' || c == '\f' || c == '\r';
 }
 
-/* Length of the quoted literal that s begins with, both quotes included; 0 when it has no end. */
+/* Returns the length of the quoted literal at the start of `s`, including both quotes, or 0 if it
+ * is unterminated. */
 static size_t quoted_len(struct slice s)
 {
     uint8_t quote = s.data[0];
@@ -47,8 +47,8 @@ static size_t quoted_len(struct slice s)
     return 0;
 }
 
-/* The text of a Go literal ("..." or `...`) in the arena; bad UTF-8 becomes U+FFFD, as when Go
- * scans it. */
+/* Unquotes a Go literal ("..." or `...`) into the arena. As in Go's scanner, invalid UTF-8 becomes
+ * U+FFFD. */
 static bool unquote_literal(struct slice quoted, struct arena *a, struct slice *out)
 {
     struct buf clean = BUF_INIT;
@@ -78,7 +78,7 @@ int ctl_split_words(struct slice line, struct arena *a, struct slice *out, size_
         bool is_quote = c == '"' || c == '\'';
         size_t n = is_quote ? quoted_len(line) : 0;
         if (is_word_blank(c) || (is_quote && n == 0)) {
-            line = slice_skip(line, 1); /* a quote without its partner is dropped */
+            line = slice_skip(line, 1); /* an unmatched quote is dropped */
             continue;
         }
         if (count == max) {
@@ -100,8 +100,7 @@ int ctl_split_words(struct slice line, struct arena *a, struct slice *out, size_
     return 0;
 }
 
-/* ---- compares
- * ------------------------------------------------------------------------------------ */
+/* ---- comparisons ---- */
 
 static size_t blank_at(struct slice s)
 {
@@ -123,7 +122,7 @@ static struct slice skip_blanks(struct slice s)
     return s;
 }
 
-/* Takes a quoted literal from the front of *s. */
+/* Consumes a quoted literal from the start of *s. */
 static bool take_literal(struct slice *s, struct arena *a, struct slice *out)
 {
     *s = skip_blanks(*s);
@@ -150,7 +149,7 @@ static bool take_word(struct slice *s, struct slice *out)
     return n > 0;
 }
 
-/* A blank, or the end of the line. */
+/* Consumes whitespace. Returns false if there is none and the line continues. */
 static bool take_blank(struct slice *s)
 {
     bool has_blank = s->len == 0 || blank_at(*s) > 0;
@@ -165,7 +164,7 @@ struct compare_text {
     struct slice value;
 };
 
-/* Number of parts (key, operator, value) that rest holds: Sscanf("%q) %s %q"). */
+/* Emulates Sscanf("%q) %s %q"). Returns how many of key, operator and value were parsed. */
 static int scan_compare(struct slice rest, struct arena *a, struct compare_text *t)
 {
     if (!take_literal(&rest, a, &t->key)) {
@@ -268,15 +267,14 @@ int ctl_txn_compare(struct slice line, struct arena *a, struct wire_compare *out
             return fail_line(fail, "invalid txn compare request: ", line);
         }
     }
-    /* The reference panics on any other operator. */
+    /* etcdctl panics on an unknown operator. */
     if (!result_of(t.op, &out->result)) {
         return fail_line(fail, "malformed comparison: ", line);
     }
     return 0;
 }
 
-/* ---- requests
- * ------------------------------------------------------------------------------------ */
+/* ---- requests ---- */
 
 static int run_nothing(struct cli_ctx *ctx)
 {
@@ -337,7 +335,8 @@ static int op_of(struct cli_ctx *ctx, struct arena *a, struct wire_op *out,
 
 int ctl_txn_op(struct slice line, struct arena *a, struct wire_op *out, struct cli_failure *fail)
 {
-    size_t max = line.len / 2 + 1; /* words have a blank or a quote between them */
+    /* each word takes at least two bytes with its separator */
+    size_t max = line.len / 2 + 1;
     max = max < CTL_WORDS_MAX ? max : CTL_WORDS_MAX;
     struct slice *words = arena_alloc(a, max * sizeof(*words));
     size_t count = 0;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/undo: see the header.
+ * Plans and encodes the transactions of `backup undelete` and `backup rollback`.
  */
 #include "ctl/undo.h"
 
@@ -10,14 +10,15 @@
 #include "base/err.h"
 #include "base/gocompat.h"
 
-enum { COMPARE_MOD_FIELD = 6 }; /* of etcdserverpb.Compare */
+enum { COMPARE_MOD_FIELD = 6 }; /* field number in etcdserverpb.Compare */
 
-/* ---- which keys ---- */
+/* ---- key patterns ---- */
 
 bool undo_match(struct slice pattern, struct slice key)
 {
     size_t p = 0, k = 0;
-    size_t star = SIZE_MAX; /* behind the last one, which takes what lies before `from` */
+    /* position after the last '*', which matches the key up to `from` */
+    size_t star = SIZE_MAX;
     size_t from = 0;
     while (k < key.len) {
         if (p < pattern.len && pattern.data[p] == '*') {
@@ -48,7 +49,7 @@ struct slice undo_match_prefix(struct slice pattern)
     return slice_make(pattern.data, n);
 }
 
-/* ---- what is to be done ---- */
+/* ---- the plan ---- */
 
 void undo_plan_init(struct undo_plan *p, bool has_deletions)
 {
@@ -192,5 +193,5 @@ int undo_partition_conflicts(struct undo_step *steps, size_t count,
     }
     memcpy(steps + remaining, conflicts, conflict_count * sizeof(*conflicts));
     *out_remaining = remaining;
-    return conflict_count > 0 ? 0 : ERR_MALFORMED; /* something was not as it was seen */
+    return conflict_count > 0 ? 0 : ERR_MALFORMED; /* a failed Txn must have a conflict */
 }

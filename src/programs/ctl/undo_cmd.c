@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/undo_cmd: `backup undelete` and `backup rollback`: keys of a living cluster as they were at a
- * point of its backup.
+ * `backup undelete` and `backup rollback`: revert keys of a running cluster to a recovery point.
  *
- * Problem     After a `kubectl delete namespace` the cluster is well, and a restore of it would
- *             take away everything that was written since.
- * Design      Ordinary transactions: no restart, no new ids, watchers see plain events. What is to
- *             be done comes out of a comparison (ctl/undo) and is shown; --apply does it. A run
- *             that was cut off is given again: what is back already compares as the same.
- * See         test/e2e/backup_undo_test.py
+ * After a mistaken `kubectl delete namespace`, the cluster is healthy, and a full restore would
+ * discard everything written since. These commands use ordinary transactions instead, so there is
+ * no restart, IDs stay the same, and watchers see normal events. They compare both states
+ * (ctl/undo.h) and print the plan, and --apply executes it. An interrupted run can be repeated,
+ * because keys that are already reverted compare as equal.
+ *
+ * Tests: test/e2e/backup_undo_test.py.
  */
 #include <inttypes.h>
 
@@ -48,17 +48,17 @@ struct undo {
     struct ctl_runtime run;
     struct ctl_recovery_point old;
     struct ctl_range_pager current;
-    const struct wire_kv *next; /* of now */
-    struct slice range;         /* what all keys that are wanted begin with */
-    struct slice prefix;        /* those that begin with this, */
-    struct slice match;         /* that are like this, */
-    struct slice key;           /* and this one; empty: says nothing */
+    const struct wire_kv *next; /* next key of `current` */
+    struct slice range;         /* common prefix of all selected keys */
+    struct slice prefix;        /* --prefix */
+    struct slice match;         /* --match */
+    struct slice key;           /* --before-delete; all three are empty if unset */
     struct undo_plan plan;
     size_t done;
-    size_t conflicts; /* not done: somebody has changed them meanwhile */
+    size_t conflicts; /* steps skipped because of a concurrent write */
 };
 
-/* ---- comparing ---- */
+/* ---- comparison ---- */
 
 static bool is_wanted(const struct undo *u, struct slice key)
 {
@@ -68,7 +68,8 @@ static bool is_wanted(const struct undo *u, struct slice key)
            (u->key.len > 0 && slice_equal(u->key, key));
 }
 
-/* Living keys up to this one, which were not there then; end: all that are left. */
+/* Handles the current keys before `key`, which the old state lacks. With `is_end`, handles all
+ * remaining keys. */
 static int compare_new_keys(struct undo *u, struct slice key, bool is_end)
 {
     int rc = 0;
@@ -137,9 +138,9 @@ static void show(struct undo *u)
     }
 }
 
-/* ---- applying ---- */
+/* ---- execution ---- */
 
-/* What the transaction of these steps answers; arena has what resp points at. */
+/* Sends the transaction for these steps. `resp` points into `raw` and `arena`. */
 static int txn_send(struct undo *u, const struct undo_step *steps, size_t count,
                     struct arena *arena, struct buf *raw, struct wire_txn_resp *resp)
 {
@@ -172,7 +173,7 @@ static int txn_send(struct undo *u, const struct undo_step *steps, size_t count,
     return err != 0 ? ctl_bad_reply(u->c, err) : rc;
 }
 
-/* One transaction; again without those that somebody has changed, until all others are done. */
+/* Applies one batch. After a conflict, retries without the conflicting keys. */
 static int batch_apply(struct undo *u, struct undo_step *steps, size_t count)
 {
     struct arena arena;
@@ -223,9 +224,9 @@ static int apply(struct undo *u)
     return rc;
 }
 
-/* ---- the commands ---- */
+/* ---- commands ---- */
 
-/* Before gigabytes are read: does the cluster answer, and me? */
+/* Checks connectivity and read permission before gigabytes are downloaded. */
 static int cluster_check(struct undo *u)
 {
     struct buf body = BUF_INIT;

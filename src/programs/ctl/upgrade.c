@@ -1,14 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/upgrade: upgrade finish: raises a cluster, one minor version at a time, to the newest one
- * that all of its members can be (architecture.md, Levels).  Cairn's own; not there under etcd's
- * names.
+ * `upgrade finish`: raises the cluster one minor version at a time, to the newest version that all
+ * members support (architecture.md, Levels). Not available as etcdctl.
  *
- *     all members -> what each is -> next version -> raise those below it
- *          ^                                                  |
- *          '--------- until the leader has raised the cluster -'
- *
- * Nothing is raised while a member cannot be asked, or is an older etcd: its program comes first.
+ * Each step queries all members, raises those below the next version, and waits until the leader
+ * has raised the cluster version. Nothing is raised while a member is unreachable or runs an older
+ * etcd, whose binary must be replaced first.
  */
 #include <inttypes.h>
 
@@ -29,11 +26,11 @@ struct upgrade {
     struct ctl *c;
     struct upgrade_member *members;
     size_t count;
-    struct semver cluster; /* the highest that a member told */
+    struct semver cluster; /* the highest that any member reported */
     bool has_cairn;
 };
 
-/* ---- asking ---- */
+/* ---- queries ---- */
 
 static struct semver minor_of(struct slice text)
 {
@@ -45,7 +42,7 @@ static struct semver minor_of(struct slice text)
     return v;
 }
 
-/* State{1: version, 2: highest, 3: cluster version} */
+/* Decodes State{1: version, 2: highest, 3: cluster version}. */
 int ctl_versions_decode(struct ctl *c, struct slice msg, struct ctl_versions *out)
 {
     struct wire_scan s;
@@ -75,7 +72,7 @@ static int read_versions(struct ctl *c, struct slice msg, struct upgrade_member 
     return rc;
 }
 
-/* An etcd member says what it is in its status. */
+/* An etcd member reports its version in Maintenance.Status. */
 static int query_etcd(struct ctl *c, struct client *client, struct upgrade_member *m)
 {
     Etcdserverpb__StatusRequest req = ETCDSERVERPB__STATUS_REQUEST__INIT;
@@ -89,7 +86,7 @@ static int query_etcd(struct ctl *c, struct client *client, struct upgrade_membe
     return rc;
 }
 
-/* to NULL: only asked, else raised to that version. */
+/* Raises the member to version `to`, or only queries it if `to` is NULL. */
 static int call_member(struct ctl *c, struct upgrade_member *m, const char *to)
 {
     struct buf body = BUF_INIT, reply = BUF_INIT;
@@ -153,7 +150,7 @@ static int find_members(struct upgrade *u)
 
 /* ---- one step ---- */
 
-/* What holds the cluster back, or 0. */
+/* Fails if an etcd member is older than `next`. */
 static int check_members(struct upgrade *u, struct semver next)
 {
     for (size_t i = 0; i < u->count; i++) {
@@ -179,7 +176,7 @@ static int raise_members(struct upgrade *u, struct semver next)
     buf_printf(&to, "%u.%u", next.major, next.minor);
     for (size_t i = 0; rc == 0 && i < u->count; i++) {
         struct upgrade_member *m = &u->members[i];
-        /* No member is below 3.5: there the act is to leave 3.4. */
+        /* Members never run below 3.5, but a 3.4 cluster still needs the raise to leave 3.4. */
         bool is_raised = semver_compare(m->version, next) >= 0 && next.minor != COMPAT_3_5;
         if (!m->is_cairn || is_raised) {
             continue;
@@ -195,7 +192,7 @@ static int raise_members(struct upgrade *u, struct semver next)
     return rc;
 }
 
-/* The leader raises the cluster within seconds once all members can. */
+/* The leader raises the cluster version within seconds once all members support it. */
 static int wait_for_cluster(struct upgrade *u, struct semver next)
 {
     struct ctl *c = u->c;
@@ -218,7 +215,7 @@ static int wait_for_cluster(struct upgrade *u, struct semver next)
                     u->cluster.major, u->cluster.minor);
 }
 
-/* ---- the command ---- */
+/* ---- command ---- */
 
 static int finish(struct upgrade *u, struct semver target)
 {
@@ -234,7 +231,7 @@ static int finish(struct upgrade *u, struct semver target)
         buf_printf(&c->out, "Cluster version is %u.%u: nothing to raise\n", u->cluster.major,
                    u->cluster.minor);
     }
-    if (rc == 0 && semver_is_undecided(u->cluster)) { /* the leader is about to ask them all */
+    if (rc == 0 && semver_is_undecided(u->cluster)) { /* the leader is about to decide it */
         rc = wait_for_cluster(u, (struct semver){3, 1, 0});
     }
     while (rc == 0 && semver_compare(u->cluster, target) < 0) {

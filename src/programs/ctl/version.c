@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/version: version, completion, options.
+ * `version`, `completion` and `options`.
  */
 #include "ctl/ctl.h"
 #include "base/version.h"
@@ -21,7 +21,7 @@ int ctl_run_completion(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
     bool is_known = cli_completion(ctx->app, ctx->args[0], &c->out);
-    ensure(is_known); /* the parser has checked the name */
+    ensure(is_known); /* the parser has validated the shell name */
     return 0;
 }
 

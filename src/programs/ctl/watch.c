@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ctl/watch: watch, with programs (`-- CMD`) and interactive (`-i`).
+ * The `watch` command, including `-- CMD` and interactive mode (`-i`).
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,7 +11,7 @@
 
 enum { LINE_MAX_BYTES = 1 << 20 };
 
-/* One watch: the `arg` of its answers. */
+/* Passed as `arg` with each response of a watch. */
 struct watch_context {
     struct ctl_watch_req req;
 };
@@ -20,8 +20,8 @@ struct watch_cmd {
     struct ctl_runtime run;
     struct ctl_watch_env env;
     struct os_stdin_reader *lines;
-    int rc;               /* non-zero: the command ends with it */
-    bool has_watch_ended; /* the one watch of the command line ended */
+    int rc;               /* if not 0, the command exits with it */
+    bool has_watch_ended; /* ends the command unless it is interactive */
 };
 
 /* ---- events ---- */
@@ -36,7 +36,8 @@ static char *env_entry(struct arena *a, const char *name, struct slice value)
     return s;
 }
 
-/* `command ["sh" "-c"] error (WHY)` on stderr; then the program ends without more. */
+/* Prints `command ["sh" "-c"] error (REASON)` on stderr. The command then exits without another
+ * message. */
 static int program_failed(struct ctl *c, const struct ctl_watch_req *req, const char *error)
 {
     buf_append_cstr(&c->err, "command [");
@@ -99,7 +100,7 @@ static int show(struct watch_cmd *w, const struct client_watch_response *a)
     return rc;
 }
 
-/* All answers that wait. */
+/* Prints all queued responses. */
 static void show_all(struct watch_cmd *w)
 {
     struct client_watch_response *a;
@@ -123,7 +124,7 @@ static void start(struct watch_cmd *w, const struct ctl_watch_req *req)
                                                            .arg = context});
 }
 
-/* ---- interactive ---- */
+/* ---- interactive mode ---- */
 
 static void on_line(void *arg, struct slice line)
 {
@@ -176,7 +177,7 @@ static int watch_lines(struct watch_cmd *w)
     return w->rc;
 }
 
-/* ---- the command line ---- */
+/* ---- command ---- */
 
 static int watch_one(struct watch_cmd *w, const struct ctl_watch_req *req)
 {

@@ -32,7 +32,7 @@ int ctl_watch_env_check(const struct ctl_watch_env *env, struct cli_failure *fai
     return CLI_RC_BAD_ARGS;
 }
 
-/* Key and range out of the arguments before `--` and the variables. */
+/* Sets the key range from the positional arguments. */
 static int range_of(struct cli_ctx *ctx, const struct slice *args, size_t count,
                     struct ctl_watch_req *out, struct cli_failure *fail)
 {
@@ -42,7 +42,7 @@ static int range_of(struct cli_ctx *ctx, const struct slice *args, size_t count,
     }
     out->key = args[0];
     out->range_end = SLICE_NULL;
-    if (count == 2) { /* with more only the key counts, as in the reference */
+    if (count == 2) { /* like etcdctl, uses only the key if there are more */
         if (is_prefix) {
             return cli_fail(fail, CLI_RC_BAD_ARGS,
                             "`range_end` and `--prefix` are mutually exclusive");
@@ -57,7 +57,7 @@ static int range_of(struct cli_ctx *ctx, const struct slice *args, size_t count,
     return 0;
 }
 
-/* What stands behind `--`; the number of arguments before it in *out_count. */
+/* Separates the command after `--`. *out_count is the number of arguments before it. */
 static int split_exec(const struct cli_ctx *ctx, const struct ctl_watch_env *env, size_t *out_count,
                       struct ctl_watch_req *out, struct cli_failure *fail)
 {
@@ -74,7 +74,8 @@ static int split_exec(const struct cli_ctx *ctx, const struct ctl_watch_env *env
     return 0;
 }
 
-/* The arguments of a watch: those given, or the variables'. */
+/* Takes the key range from the environment variables if they are set, otherwise from the
+ * arguments. */
 static int build_request(struct cli_ctx *ctx, const struct ctl_watch_env *env, size_t count,
                          struct ctl_watch_req *out, struct cli_failure *fail)
 {
@@ -94,7 +95,7 @@ int ctl_watch_req(struct cli_ctx *ctx, const struct ctl_watch_env *env, struct c
     return rc != 0 ? rc : build_request(ctx, env, count, out, fail);
 }
 
-/* ---- lines of -i ---- */
+/* ---- interactive lines ---- */
 
 static enum ctl_watch_line skip(struct cli_failure *fail, const char *before, struct slice line,
                                 const char *after)
@@ -106,7 +107,7 @@ static enum ctl_watch_line skip(struct cli_failure *fail, const char *before, st
     return CTL_WATCH_LINE_SKIP;
 }
 
-/* Moves the request's slices, which live in ctx, into the arena. */
+/* Copies a slice that lives in the temporary cli_ctx to the arena. */
 static struct slice arena_copy(struct arena *a, struct slice s)
 {
     return s.data == NULL ? s : slice_make(arena_strndup(a, s.data, s.len), s.len);
@@ -170,7 +171,8 @@ enum ctl_watch_line ctl_watch_line(struct slice line, const struct ctl_watch_env
                                    struct arena *a, struct ctl_watch_req *out,
                                    struct cli_failure *fail)
 {
-    size_t max = line.len / 2 + 1; /* words have a blank or a quote between them */
+    /* each word takes at least two bytes with its separator */
+    size_t max = line.len / 2 + 1;
     max = max < CTL_WORDS_MAX ? max : CTL_WORDS_MAX;
     struct slice *words = arena_alloc(a, max * sizeof(*words));
     size_t count = 0;

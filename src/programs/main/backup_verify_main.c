@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * main/backup_verify_main: see the header.
+ * The backup verification process. See backup_verify_main.h.
  *
- * Limits      READ_BYTES_PER_S of what is read, which is about 20 MB/s of a database; disk only
- *             when there is room for DISK_SPACE_FACTOR the member's own file; half of the memory that is
- *             free.
+ * It runs next to a member, so its resources are limited. It reads READ_BYTES_PER_S from the
+ * repository, about 20 MB/s of database contents. It needs free disk space of DISK_SPACE_FACTOR
+ * times the member's database, and uses at most half of the available memory.
  */
 #include "main/backup_verify_main.h"
 
@@ -44,7 +44,7 @@ static void on_progress(void *arg, size_t done, size_t count)
     }
 }
 
-/* The member's own file says how large the one that is built will be. */
+/* The member's own database gives the size of the one that will be built. */
 static bool has_disk_space(struct child *c)
 {
     char *dir = env_path_dir(c->file);
@@ -141,7 +141,7 @@ static int run(struct child *c, struct buf *reason)
     return err;
 }
 
-/* "0001-9f2c41d07be6a855/5be0a1c29f2c41d1": the directory and the ID. */
+/* Parses "0001-9f2c41d07be6a855/5be0a1c29f2c41d1": the timeline's directory and its ID. */
 static bool timeline_parse(const char *text, struct child *c)
 {
     char directory[BACKUP_NAME_BYTES];
@@ -156,17 +156,19 @@ int backup_verify_main(int argc, char **argv)
     struct os_log_sink *sink;
     struct buf reason = BUF_INIT;
     struct child c = {.file = argv[argc - 1]};
-    const struct os_options oo = {.no_sync = true}; /* the file is removed again */
+    const struct os_options oo = {.no_sync = true}; /* the file is temporary */
     os_lower_priority();
     os_log_sink_create(OS_LOG_JSON, &sink);
     (void)!os_log_sink_add(sink, "default");
     os_log_sink_install(sink, LOG_INFO);
-    const char *encrypted = os_getenv("ETCD_BACKUP_ENCRYPT_TO"); /* then nothing is built */
+    /* an encrypted backup is not restored, so it needs no disk space */
+    const char *encrypted = os_getenv("ETCD_BACKUP_ENCRYPT_TO");
     bool needs_disk_space = encrypted == NULL || encrypted[0] == '\0';
     enum server_verify_exit rc = SERVER_VERIFY_ERROR;
     if (os_getenv("ETCD_BACKUP_TO") != NULL && timeline_parse(argv[argc - 2], &c) &&
         os_env_create(&oo, &c.env) == 0) {
-        (void)c.env->disk->ops->unlink(c.env->disk, c.file); /* of one that was ended */
+        /* left over from a killed run */
+        (void)c.env->disk->ops->unlink(c.env->disk, c.file);
         rc = !limit_memory()                           ? SERVER_VERIFY_NO_MEMORY
              : needs_disk_space && !has_disk_space(&c) ? SERVER_VERIFY_NO_SPACE
              : run(&c, &reason) != 0                   ? SERVER_VERIFY_ERROR

@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * main/backup_verify_main: `cairn backup-check LIFE FILE`: what a member begins beside itself to check its
- * backup; people take `cairnutl backup check`.
+ * `cairn backup-check TIMELINE FILE`: the child process that a member starts to verify its backup
+ * with a trial restore. Operators use `cairnutl backup check` instead.
  */
 #ifndef MAIN_BACKUP_VERIFY_MAIN_H
 #define MAIN_BACKUP_VERIFY_MAIN_H
 
 #include <stdbool.h>
 
+/* Returns true if the command line is `backup-check` with two arguments. */
 bool backup_verify_is_requested(int argc, char **argv);
-/* Returns an enum server_verify_exit (server/server.h). */
+/* Runs the verification, with FILE as the temporary database. The repository settings come from
+ * the ETCD_BACKUP_* variables. Returns the exit status, an enum server_verify_exit
+ * (server/server.h). */
 int backup_verify_main(int argc, char **argv);
 
 #endif

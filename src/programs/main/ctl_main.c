@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * main/ctl_main: cairnctl, also installed as etcdctl.
+ * Entry point of cairnctl, which is also installed as etcdctl.
  */
 #include "base/log.h"
 #include "ctl/ctl.h"
@@ -48,11 +48,11 @@ static int run(struct ctl *c, struct cli_ctx *cli)
     if (rc != 0) {
         buf_append_slice(&c->err, buf_slice(&c->fail.preamble));
         const char *text = buf_cstr(&c->fail.text);
-        /* One that names a command or a flag says enough. */
+        /* A message that names a command or a flag needs no further hint. */
         bool has_hint =
             c->advice.len > 0 || strchr(text, '`') != NULL || strstr(text, "--") != NULL;
         if (rc == CLI_RC_BAD_ARGS && !c->is_etcd_name && !has_hint) {
-            cli_usage_hint(cli, &c->advice); /* nothing else says what to do next */
+            cli_usage_hint(cli, &c->advice); /* fall back to the command's usage */
         }
         if (!c->is_quiet) {
             buf_append_cstr(&c->err, "Error: ");
@@ -131,7 +131,7 @@ int main(int argc, char **argv)
     }
     int rc = run_cli(env, argc, argv);
     os_log_sink_destroy(sink);
-    os_loop_run_for(env, 0); /* connections are given back by the loop */
+    os_loop_run_for(env, 0); /* lets the event loop free closed connections */
     os_env_destroy(env);
     return rc;
 }

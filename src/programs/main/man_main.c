@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * main/man_main: prints the man page of cairnctl or cairnutl out of their command tables; run while
- * building, so that a page cannot say what the program does not know.
+ * Build tool that prints the man page of cairnctl or cairnutl. The page is generated from the
+ * command tables, so it always matches the program.
  */
 #include <stdio.h>
 #include <string.h>

@@ -46,7 +46,8 @@ static void describe_flag_value(const struct flag_spec *s, struct buf *hint)
     }
 }
 
-/* "invalid value "8GB" for flag -quota-backend-bytes: parse error" */
+/* Finds the flag in a message such as `invalid value "8GB" for flag -quota-backend-bytes: parse
+ * error`. */
 static const struct flag_spec *flag_in_error(const char *error)
 {
     struct buf pattern = BUF_INIT;

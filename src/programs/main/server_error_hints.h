@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * main/server_error_hints: what to write instead, when `cairn` does not take its command line.
+ * Suggests a correction when `cairn` rejects its command line. Hints for later startup errors are
+ * in server/startup_error.c.
  *
- * Design      The text of the error in, one sentence out.  Errors of a start that begins have theirs in server/startup_error.
- * Thread      main.   Ownership   Appends to the caller's buffer; nothing for an error that nobody has thought of.
- * See         test/e2e/user_messages_test.py
+ * See test/e2e/user_messages_test.py.
  */
 #ifndef MAIN_SERVER_ERROR_HINTS_H
 #define MAIN_SERVER_ERROR_HINTS_H
 
 #include "base/buf.h"
 
+/* Appends a one-sentence hint for the message `error` to `hint`, or nothing if it has none. Thread:
+ * main. */
 void server_error_hint(const char *error, struct buf *hint);
 
 #endif

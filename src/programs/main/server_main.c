@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * main/server_main: cairn, also installed as etcd: flags, environment, file, log, start, signals.
+ * Entry point of cairn, which is also installed as etcd: flags, environment, configuration file,
+ * log, startup and signals.
  *
- * Exit status (cli.md 1.7): 0 help and version; 1 configuration, start and fatal errors; 2 syntax;
- * after an orderly stop the program dies by the signal that asked for it.
+ * Exit status (cli.md 1.7): 0 for help and version; 1 for configuration, startup and fatal errors;
+ * 2 for syntax errors. After a graceful shutdown, the process dies by the signal that requested it.
  */
 #include <malloc.h>
 #include <signal.h>
@@ -34,10 +35,10 @@ struct program {
     struct os_log_sink *sink;
     struct flags flags;
     struct server_run run;
-    struct buf error; /* for "failed to verify flags" */
+    struct buf error; /* message for "failed to verify flags" */
     char *config_file;
     int signo;
-    bool is_etcd; /* by its name */
+    bool is_etcd; /* started under the name etcd */
 };
 
 static void write_and_clear(enum os_stream s, struct buf *b)
@@ -46,7 +47,7 @@ static void write_and_clear(enum os_stream s, struct buf *b)
     buf_clear(b);
 }
 
-/* ---- before the log ---- */
+/* ---- command line (before the log is open) ---- */
 
 static int usage_error(struct buf *error, bool is_etcd)
 {
@@ -66,7 +67,8 @@ static int usage_error(struct buf *error, bool is_etcd)
     return RC_USAGE;
 }
 
-/* etcd's goes to both outputs; `cairn --help | less` shows all of it. */
+/* etcd writes the synopsis to stderr and the flags to stdout. cairn writes both to stdout, so that
+ * `cairn --help | less` shows everything. */
 static int show_help(bool is_etcd)
 {
     struct buf out = BUF_INIT;
@@ -108,7 +110,7 @@ static int parse_command(struct program *p, int argc, char **argv)
         return show_help(p->is_etcd);
     }
     if (err == ERR_UNSUPPORTED) {
-        return RC_CONTINUE; /* told by way of the log, from p->error */
+        return RC_CONTINUE; /* p->error is logged later */
     }
     if (err != 0) {
         return usage_error(&p->error, p->is_etcd);
@@ -126,8 +128,8 @@ static void recreate_sink(struct program *p, enum os_log_format format)
     os_log_sink_create(format, &p->sink);
 }
 
-/* People at a terminal get lines for people, unless they say what they want; everybody else gets
- * what he knows from etcd. */
+/* On a terminal, cairn logs in a human-readable format unless the log is configured explicitly.
+ * Otherwise it uses etcd's JSON. */
 static enum os_log_format choose_log_format(const struct program *p)
 {
     const struct flags *f = &p->flags;
@@ -139,7 +141,7 @@ static enum os_log_format choose_log_format(const struct program *p)
     return p->is_etcd || is_explicit ? OS_LOG_JSON : os_log_terminal_format(OS_LOG_JSON);
 }
 
-/* To stderr, whatever the flags say. */
+/* Logs to stderr, regardless of --log-outputs. */
 static void open_plain_log(struct program *p)
 {
     enum os_log_format format = choose_log_format(p);
@@ -153,7 +155,7 @@ static int add_outputs(struct program *p)
     const char *o = flag_text(&p->flags, FLAG_ID_LOG_OUTPUTS);
     struct os_log_rotation rotation;
     int err = config_log_rotation(&p->flags, &rotation, &p->error);
-    ensure(err == 0); /* config_check_log has looked */
+    ensure(err == 0); /* validated by config_check_log */
     if (rotation.bytes_max > 0) {
         os_log_sink_rotate(p->sink, &rotation);
     }
@@ -196,7 +198,7 @@ static int open_log(struct program *p)
     return rc;
 }
 
-/* ---- values ---- */
+/* ---- settings ---- */
 
 static void log_raised_timeout(const struct flags *f, enum flag_id id)
 {
@@ -209,7 +211,7 @@ static void log_raised_timeout(const struct flags *f, enum flag_id id)
     }
 }
 
-/* Flags, environment or file, and the checks of step 1. */
+/* Loads the environment or the file, opens the log, and runs the checks of step 1. */
 static int load_settings(struct program *p, bool *out_is_missing_urls)
 {
     const char *file = config_file_path(&p->flags);
@@ -237,7 +239,7 @@ static int load_settings(struct program *p, bool *out_is_missing_urls)
         rc = err == 0 ? RC_CONTINUE : RC_ERROR;
     }
     if (p->config_file != NULL && rc != RC_CONTINUE) {
-        open_plain_log(p); /* etcd forgets what a bad file says of the log */
+        open_plain_log(p); /* etcd discards the log settings of an invalid file */
     } else if (p->config_file != NULL) {
         log_info("loaded server configuration, other configuration command line flags and "
                  "environment variables will be ignored if provided",
@@ -250,11 +252,11 @@ static int load_settings(struct program *p, bool *out_is_missing_urls)
     return rc;
 }
 
-/* The first line, and why a start ends here. */
+/* Logs the first line, "Running: ", and the configuration error if there is one. */
 static int report_settings(struct program *p, int rc, int argc, char **argv, bool is_missing_urls)
 {
     if (rc != RC_CONTINUE && p->error.len == 0) {
-        return rc; /* a panic or fatal line has said it */
+        return rc; /* already reported by a panic message or a fatal log line */
     }
     struct strv args = {0};
     redact_arguments(argv, (size_t)argc, &args);
@@ -289,7 +291,7 @@ static void on_signal(void *arg, int signo)
 {
     struct program *p = arg;
     if (p->signo != 0) {
-        return; /* a second one changes nothing */
+        return; /* a second signal is ignored */
     }
     p->signo = signo;
     log_info("received signal; shutting down",
@@ -297,7 +299,7 @@ static void on_signal(void *arg, int signo)
     server_run_stop(&p->run);
 }
 
-/* Of all that a file says the quota alone can change while the member runs. */
+/* The quota is the only setting of the file that can change at run time. */
 static void reload_quota(struct program *p)
 {
     struct flags reloaded;
@@ -313,7 +315,8 @@ static void reload_quota(struct program *p)
     buf_deinit(&error);
 }
 
-/* `systemctl reload`: never the end of the member, also where there is nothing to read again. */
+/* Handles SIGHUP (`systemctl reload`). It never stops the member, even if there is nothing to
+ * reload. */
 static void on_hangup(void *arg, int signo)
 {
     struct program *p = arg;
@@ -344,7 +347,8 @@ static void log_console_url(const struct config *c)
     }
 }
 
-/* Before this a signal kills at once: there is nothing to end in order. */
+/* Installs the signal handlers. Until the member serves, a signal kills the process immediately,
+ * because nothing needs a graceful shutdown. */
 static void on_serving(void *run)
 {
     struct program *p = container_of(run, struct program, run);
@@ -358,7 +362,7 @@ static void on_serving(void *run)
     log_console_url(&p->run.config);
 }
 
-/* ---- the program ---- */
+/* ---- main ---- */
 
 static void recreate_env(struct program *p)
 {
@@ -385,7 +389,7 @@ static int run(struct program *p, int argc, char **argv)
     }
     rc = report_settings(p, rc, argc, argv, is_missing_urls);
     if (rc == RC_CONTINUE && p->env != NULL) {
-        recreate_env(p); /* again: a file or a variable may say --unsafe-no-fsync */
+        recreate_env(p); /* the file or a variable may have set --unsafe-no-fsync */
     }
     if (p->env == NULL) {
         log_at_(LOG_FATAL, NULL, "discovery failed", LOG_STR("error", os_last_error_text_go()));
@@ -400,8 +404,9 @@ static int run(struct program *p, int argc, char **argv)
         return rc;
     }
     server_run_init(&p->run, p->env, &p->flags);
-    /* By etcd's name it stands where an etcd stood: its cluster rises as etcd's does when the last
-     * program is replaced.  By its own it is told to (architecture.md, Levels). */
+    /* Started as etcd, the member is a drop-in replacement: the cluster version rises
+     * automatically, as with etcd, once the last member is upgraded. Started as cairn, it rises
+     * only on request (architecture.md, Levels). */
     p->run.is_etcd = p->is_etcd;
     p->run.on_serving = on_serving;
     return server_run(&p->run);
@@ -410,11 +415,11 @@ static int run(struct program *p, int argc, char **argv)
 static void heap_init(void)
 {
     enum { TRIM_THRESHOLD_BYTES = 32 << 20, MMAP_THRESHOLD_BYTES = 6 << 20 };
-    /* One heap for all threads: what the lanes allocate the main loop frees, and an arena a thread
-     * keeps that for itself (measured: 8 of 43 MB under load). */
+    /* Use one malloc arena. The main thread frees what other threads allocate, and per-thread
+     * arenas would retain that memory (measured: 8 of 43 MB under load). */
     (void)mallopt(M_ARENA_MAX, 1);
-    /* Everybody waits while it grows, 4 ms for a large page of a virtual machine.  So it does not give back
-     * what it will need again in a moment, and what is large lies elsewhere. */
+    /* Growing the heap stalls all threads, for 4 ms per huge page in a virtual machine. So keep
+     * freed memory that will soon be needed again, and map large blocks separately. */
     (void)mallopt(M_TRIM_THRESHOLD, TRIM_THRESHOLD_BYTES);
     (void)mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
 }

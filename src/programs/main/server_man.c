@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * main/server_man: prints cairn.1, or with `bash` what bash completes, out of the table of flags;
- * run while building.
+ * Build tool that prints the man page cairn(1), or the bash completion if its argument is `bash`.
+ * Both are generated from the flag table.
  */
 #include <string.h>
 
@@ -16,7 +16,7 @@ static int write_and_free(struct buf *text)
     return err == 0 ? 0 : 1;
 }
 
-/* Words only, and files behind them: a flag's value stands in the next word. */
+/* Completes flag names, and falls back to file names for their values. */
 static int print_completion(void)
 {
     struct buf out = BUF_INIT;

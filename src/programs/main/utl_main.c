@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * main/utl_main: cairnutl, also installed as etcdutl.
+ * Entry point of cairnutl, which is also installed as etcdutl.
  */
 #include "base/log.h"
 #include "cli/failure.h"
@@ -9,14 +9,14 @@
 #include "os/log_sink.h"
 #include "os/os.h"
 
-enum { FRACTION_AT = 19, FRACTION_END = 26 }; /* 2026-01-02T03:04:05.678901Z */
+enum { FRACTION_AT = 19, FRACTION_END = 26 }; /* offsets in 2026-01-02T03:04:05.678901Z */
 
 struct log_target {
     struct env *env;
     enum os_log_format format;
 };
 
-/* etcdutl's console lines: the time without its fraction. */
+/* Writes a log line. Like etcdutl, the console format omits fractional seconds. */
 static void on_line(void *arg, const struct log_line *line)
 {
     const struct log_target *target = arg;
@@ -41,7 +41,7 @@ static void write_all(struct utl *u, int rc)
         buf_append_byte(err, '\n');
     }
     buf_append_slice(&u->cli->out, buf_slice(&u->out));
-    /* Nobody is left to tell when these fail. */
+    /* There is no way to report a failure of these writes. */
     (void)!os_write(OS_STDERR, buf_slice(err));
     (void)!os_write(OS_STDOUT, buf_slice(&u->cli->out));
 }

@@ -31,7 +31,7 @@ int cluster_dial(const struct proxy_cluster *c, struct client **out)
     return dial(c, &c->endpoints, out);
 }
 
-/* ---- sync ---- */
+/* ---- endpoint auto-sync ---- */
 
 static void sync_later(struct proxy_cluster *c)
 {
@@ -128,7 +128,7 @@ static void on_sync(struct env_timer *t)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 int cluster_open(struct proxy_cluster *c, const struct client_conf *conf, uint64_t sync_interval_ms)
 {

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * proxy/cmd: `cairn gateway` and `cairn grpc-proxy`: what stands between clients and a cluster.
+ * Entry point and shared helpers of `cairn gateway` and `cairn grpc-proxy`.
  *
- * Design      Command lines are read as the tools read theirs (cli/cli), not as the server does:
- *             that is how etcd has it.  A command starts what `proxy` offers and runs the loop
- *             until it is stopped; a signal stops it in order, then the program dies by the same.
- * See         cli.md 1.10, 1.11; test/e2e/proxy_test.py.
+ * As in etcd, these commands parse flags like the tools (cli/cli.h), not like the server. A command
+ * starts its proxy and runs the event loop. A signal stops it gracefully, and the process then
+ * exits by the same signal.
+ *
+ * Thread: main. See cli.md 1.10, 1.11; test/e2e/proxy_test.py.
  */
 #ifndef PROXY_CMD_H
 #define PROXY_CMD_H
@@ -23,29 +24,32 @@ struct proxy_program {
     struct os_log_sink *sink;
     int argc;
     char **argv;
-    int signo; /* that stops it; 0: none yet */
+    int signo; /* the signal that requested the stop; 0 if none */
     void (*stop)(void *arg);
     void *arg;
 };
 
 extern const struct cli_cmd proxy_root;
 
-/* The first argument alone says so. */
+/* Returns true if the first argument is `gateway` or `grpc-proxy`. */
 bool proxy_is_command(int argc, char **argv);
+/* Runs the command in `argv` and returns its exit status. */
 int proxy_main(int argc, char **argv);
 
-/* ---- for the commands: return exit statuses ---- */
+/* ---- commands and their helpers ---- */
 
+/* Runs `gateway start` and returns the exit status. cli->user is the struct proxy_program. */
 int proxy_gateway_run(struct cli_ctx *cli);
+/* Runs `grpc-proxy start` in the same way. */
 int proxy_grpc_run(struct cli_ctx *cli);
 
-/* SIGTERM and SIGINT call stop(arg), once; then runs the loop until os_loop_stop. */
+/* Runs the event loop until os_loop_stop. The first SIGTERM or SIGINT calls stop(arg). */
 void proxy_loop(struct proxy_program *p, void (*stop)(void *arg), void *arg);
-/* A text flag, NUL-terminated. */
+/* Returns a string flag's value, NUL-terminated, in the command's arena. */
 const char *proxy_flag_text(const struct proxy_program *p, const char *flag);
-/* How many clients may be connected, each with so many descriptors, without using them all up. */
+/* Returns how many clients may connect without exhausting the file descriptor limit. */
 uint64_t proxy_connections_max(unsigned fds_per_client);
-/* "listen tcp ADDR: bind: address already in use" on stderr; PROXY_RC_ERROR. */
+/* Prints "listen tcp ADDR: bind: REASON" to stderr and returns PROXY_RC_ERROR. */
 int proxy_listen_failed(struct proxy_program *p, const char *addr);
 
 #endif

@@ -1,8 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * proxy/cmd_discovery: --discovery-srv of both proxies: members out of SRV records, and whether
- * they speak TLS with a certificate of the domain (unless --insecure-discovery).
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "base/log.h"
 #include "proxy/cmd_discovery.h"
 #include "os/os.h"
@@ -11,7 +7,7 @@
 
 enum { DIAL_MS = 5000 };
 
-/* ---- looking up ---- */
+/* ---- lookup ---- */
 
 static void on_srv_record(void *arg, bool is_secure, const struct os_srv *srv)
 {
@@ -26,7 +22,7 @@ static void on_srv_record(void *arg, bool is_secure, const struct os_srv *srv)
     buf_deinit(&url);
 }
 
-/* ---- trying ---- */
+/* ---- validation ---- */
 
 struct dial {
     struct proxy_program *program;
@@ -50,7 +46,7 @@ static void on_down(void *arg, int err)
     os_loop_stop(d->program->env);
 }
 
-/* Connects once; why it did not work is appended to error. */
+/* Attempts one TLS handshake. On failure, appends the reason to `error`. */
 static bool verify_tls(struct proxy_program *p, const char *addr, const struct net_tls_factory *tls,
                        struct buf *error)
 {
@@ -76,7 +72,8 @@ static bool verify_tls(struct proxy_program *p, const char *addr, const struct n
     return d.is_up;
 }
 
-/* Keeps those of found that may be used; what is wrong with the others goes to error. */
+/* Copies the endpoints that pass TLS verification to `verified`, and describes the others in
+ * `error`. */
 static void filter_verified(struct proxy_program *p, const struct proxy_discovered *found,
                             const struct net_tls_factory *tls, struct proxy_discovered *verified,
                             struct buf *error)
@@ -129,14 +126,14 @@ static void validate(struct proxy_program *p, const char *domain, const char *ca
     } else {
         log_found(LOG_INFO, "using validated discovered SRV endpoints", domain, &verified, NULL);
     }
-    os_loop_run_for(p->env, 0); /* the connections are given back by the loop */
+    os_loop_run_for(p->env, 0); /* let the loop free the connections */
     tls_context_unref(context);
     buf_deinit(&error);
     proxy_discovered_deinit(f);
     *f = verified;
 }
 
-/* ---- the face ---- */
+/* ---- public functions ---- */
 
 int proxy_discover(struct proxy_program *p, const char *ca, struct proxy_discovered *out)
 {

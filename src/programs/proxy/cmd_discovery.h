@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * proxy/cmd_discovery: members out of SRV records (--discovery-srv).  Blocks: for starts only.
+ * Discovers the endpoints of both proxies from DNS SRV records (--discovery-srv).
  *
- * Failure     PROXY_RC_ERROR with the text on stderr when no record is found.  Members that are
- *             found but not to be trusted are left out with a warning; when none is left, those of
- *             --endpoints count, as in etcd.
- * See         cli.md 1.10; test/e2e/discovery_test.py.
+ * Unless --insecure-discovery is set, an endpoint must present a TLS certificate for the domain, or
+ * it is dropped with a warning. If none remains, the caller falls back to --endpoints, as in etcd.
+ *
+ * Thread: main; blocks, so use it only at startup. See cli.md 1.10; test/e2e/discovery_test.py.
  */
 #ifndef PROXY_CMD_DISCOVERY_H
 #define PROXY_CMD_DISCOVERY_H
@@ -14,14 +14,18 @@
 #include "base/strv.h"
 #include "proxy/targets.h"
 
-/* The same members twice: as URLs, and as host:port with what their records say. */
+/* The same endpoints in two forms: as URLs, and as host:port with SRV priority and weight. */
 struct proxy_discovered {
     struct strv urls;
     struct proxy_targets targets;
 };
 
-/* Nothing is found without --discovery-srv.  ca: file, "" for the system's. */
+/* Adds the discovered endpoints to the zeroed *out; none without --discovery-srv. `ca` is a CA
+ * file, or "" for the system's.
+ *
+ * If the lookup fails, prints the reason to stderr and returns PROXY_RC_ERROR. */
 MUST_USE int proxy_discover(struct proxy_program *p, const char *ca, struct proxy_discovered *out);
+/* Frees both lists. */
 void proxy_discovered_deinit(struct proxy_discovered *f);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * proxy/cmd_gateway: `gateway start`.  Its errors go to stdout, as etcd's do.
+ * The `gateway start` command. Its errors go to stdout, as in etcd.
  */
 #include "base/gocompat.h"
 #include "base/limits.h"
@@ -11,7 +11,7 @@
 #include "proxy/tcpproxy.h"
 #include "server/server.h"
 
-/* host:port without scheme and path; false: it is none. */
+/* Appends the endpoint's host:port, without scheme and path. Returns false if it is invalid. */
 static bool address_of(struct slice endpoint, struct buf *out)
 {
     struct buf url = BUF_INIT, normalized = BUF_INIT;
@@ -48,7 +48,7 @@ static int parse_endpoints(struct cli_ctx *cli, struct proxy_targets *out)
     return 0;
 }
 
-/* The address behind host:port; a host must be there. */
+/* Resolves host:port to an address. The host must not be empty. */
 static int resolve(struct cli_ctx *cli, const char *role, const char *addr, struct buf *out)
 {
     int host_len = (int)(strrchr(addr, ':') - addr);
@@ -59,7 +59,7 @@ static int resolve(struct cli_ctx *cli, const char *role, const char *addr, stru
     return PROXY_RC_ERROR;
 }
 
-/* Who forwards to himself does so for ever. */
+/* Rejects an endpoint that resolves to the listen address, which would loop forever. */
 static int check_loop(struct cli_ctx *cli, const char *listen, const struct proxy_targets *t)
 {
     struct buf own = BUF_INIT;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * proxy/cmd_grpc: `grpc-proxy start`.  Its errors go to stderr, as etcd's do.
+ * The `grpc-proxy start` command. Its errors go to stderr, as in etcd.
  */
 #include "base/log.h"
 #include "proxy/cmd_discovery.h"
@@ -30,7 +30,7 @@ static const struct {
     {"enable-pprof", "there are no Go profiles here; perf and /proxy/metrics show the same"},
 };
 
-/* What is not there is said, not forgotten. */
+/* Rejects unsupported etcd flags instead of ignoring them. */
 static int check_unsupported(struct proxy_program *p)
 {
     for (size_t i = 0; i < ARRAY_LEN(unsupported_flags); i++) {
@@ -85,7 +85,7 @@ static struct grpc_server_options server_options(const struct proxy_program *p)
         .ping_timeout_ms = duration_ms(p, "grpc-keepalive-timeout")};
 }
 
-/* host:port of an URL of pages; NULL: it is none. */
+/* Returns the host:port of the metrics URL, or prints an error and returns NULL. */
 static const char *metrics_address(struct proxy_program *p, const char *url)
 {
     struct buf normalized = BUF_INIT, addr = BUF_INIT;
@@ -149,9 +149,9 @@ static int serve(struct grpc_proxy *g, const struct proxy_options *o)
     server_notify_init();
     server_tls_watch_start(&g->tls.watch, p->env, &g->tls.files);
     proxy_loop(p, stop, g);
-    os_loop_run_for(p->env, 0); /* what was left for the end of a turn */
+    os_loop_run_for(p->env, 0); /* run deferred callbacks */
     proxy_destroy(g->proxy);
-    os_loop_run_for(p->env, 0); /* connections are given back by the loop */
+    os_loop_run_for(p->env, 0); /* let the loop free the connections */
     return 0;
 }
 
@@ -195,7 +195,7 @@ static int start(struct grpc_proxy *g, const struct slice *endpoints, size_t cou
     return serve(g, &o);
 }
 
-/* Found by --discovery-srv, else as given. */
+/* Returns the endpoints found by --discovery-srv, or else those of --endpoints. */
 static int select_endpoints(struct proxy_program *p, const struct slice **out, size_t *out_count)
 {
     const struct cli_value *given = cli_value(p->cli, "endpoints");

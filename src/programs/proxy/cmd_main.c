@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Entry point of both proxy commands: logging, flag parsing, signals and the event loop.
+ */
 #include <signal.h>
 
 #include "base/limits.h"
@@ -37,7 +40,7 @@ void proxy_loop(struct proxy_program *p, void (*stop)(void *arg), void *arg)
     os_loop_run(p->env);
 }
 
-/* A member must not count as dead because there are no descriptors left. */
+/* Reserves some descriptors, so that running out of them never makes a member appear down. */
 uint64_t proxy_connections_max(unsigned fds_per_client)
 {
     enum { RESERVED_FDS = 64 };
@@ -59,9 +62,9 @@ int proxy_listen_failed(struct proxy_program *p, const char *addr)
     return PROXY_RC_ERROR;
 }
 
-/* ---- the command line ---- */
+/* ---- command line ---- */
 
-/* etcd says a syntax error once more behind the usage, without "Error: " and newline. */
+/* etcd repeats a syntax error after the usage text, without "Error: " and without a newline. */
 static void repeat_error(struct cli_ctx *cli)
 {
     static const char mark[] = "Error: ";
@@ -92,7 +95,7 @@ static int run(struct proxy_program *p, const char *name)
     } else if (rc != 0) {
         repeat_error(&cli);
     }
-    /* Nobody is left to tell when these fail. */
+    /* A failure of these writes cannot be reported. */
     (void)!os_write(OS_STDERR, buf_slice(&cli.err));
     (void)!os_write(OS_STDOUT, buf_slice(&cli.out));
     cli_deinit(&cli);

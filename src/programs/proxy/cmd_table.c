@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * proxy/cmd_table: the tables of `gateway` and `grpc-proxy`; help and man page come from them.
+ * Command and flag tables of `gateway` and `grpc-proxy`. Help and the man page are generated from
+ * them.
  */
 #include "proxy/cmd.h"
 

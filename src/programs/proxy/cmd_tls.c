@@ -20,7 +20,7 @@ static int fail_with_error(struct proxy_program *p, struct buf *error)
     return PROXY_RC_ERROR;
 }
 
-/* a,b,c */
+/* Returns --listen-cipher-suites as one comma-separated string. */
 static const char *suites_of(const struct proxy_program *p)
 {
     const struct cli_value *v = cli_value(p->cli, "listen-cipher-suites");
@@ -67,7 +67,7 @@ int proxy_tls_check(struct proxy_program *p)
     return 0;
 }
 
-/* ---- towards clients ---- */
+/* ---- listener ---- */
 
 static int make_self_signed(struct proxy_tls *t, struct proxy_program *p, struct tls_config *conf)
 {
@@ -111,7 +111,7 @@ static void profile_init(struct net_tls_profile *s, struct tls_context *context,
     s->alpn = alpn;
 }
 
-/* What the proxy is for itself: a client that trusts whoever answers there. */
+/* Creates the client context for the proxy's own health check, which skips server verification. */
 static int open_self(struct proxy_tls *t, const struct tls_config *listen, struct buf *error)
 {
     struct tls_config conf = {.side = TLS_CLIENT,
@@ -147,7 +147,7 @@ int proxy_tls_open_clients(struct proxy_tls *t, struct proxy_program *p)
     err = err != 0
               ? err
               : tls_version_parse(proxy_flag_text(p, "tls-max-version"), &conf.max_version, NULL);
-    ensure(err == 0); /* they were checked */
+    ensure(err == 0); /* validated by proxy_tls_check */
     if (conf.cert_file[0] == 0 && conf.key_file[0] == 0) {
         if (!cli_bool(p->cli, "auto-tls")) {
             return 0;
@@ -167,7 +167,7 @@ int proxy_tls_open_clients(struct proxy_tls *t, struct proxy_program *p)
     return 0;
 }
 
-/* ---- towards the cluster ---- */
+/* ---- cluster client ---- */
 
 int proxy_tls_open_cluster(struct proxy_tls *t, struct proxy_program *p, bool is_https)
 {
@@ -186,7 +186,7 @@ int proxy_tls_open_cluster(struct proxy_tls *t, struct proxy_program *p, bool is
         tls_context_create(p->env, &conf, context, &error) != 0) {
         return fail_with_error(p, &error);
     }
-    /* With a name every client of the proxy would be that user. */
+    /* With a common name, every client of the proxy would authenticate as that user. */
     tls_context_common_name(*context, &name);
     if (name.len > 0) {
         buf_printf(&error, "cert has non empty Common Name (%s): %s", buf_cstr(&name),
@@ -198,7 +198,7 @@ int proxy_tls_open_cluster(struct proxy_tls *t, struct proxy_program *p, bool is
     return 0;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 const struct net_tls_factory *proxy_tls_factory(const struct net_tls_profile *s)
 {

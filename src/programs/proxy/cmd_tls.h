@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * proxy/cmd_tls: TLS of `grpc-proxy start`, towards clients and towards the cluster.
+ * TLS configuration of `grpc-proxy start`, for clients and for the cluster.
  *
- * Ownership   The struct outlives the proxy.   Thread main; files are looked at again on a work
- *             thread (server/tls.h).
- * Failure     PROXY_RC_ERROR with etcd's text on the program's stderr, or in the log.
- * See         cli.md 1.11; test/e2e/proxy_test.py.
+ * Errors: functions return PROXY_RC_ERROR after writing etcd's message to stderr or the log.
+ * Ownership: the struct starts zeroed and outlives the proxy.
+ * Thread: main. Certificate files are reloaded on the worker pool (server/tls.h).
+ * See cli.md 1.11; test/e2e/proxy_test.py.
  */
 #ifndef PROXY_CMD_TLS_H
 #define PROXY_CMD_TLS_H
@@ -14,20 +14,25 @@
 #include "server/tls.h"
 
 struct proxy_tls {
-    struct server_tls files; /* contexts: clients, ourselves, cluster */
+    /* three contexts: listener, self-check client, cluster client */
+    struct server_tls files;
     struct server_tls_watch watch;
     struct net_tls_profile clients, metrics, self, cluster;
-    char *auto_cert, *auto_key; /* --auto-tls */
+    char *auto_cert, *auto_key; /* paths of the --auto-tls files */
 };
 
-/* Before anything else: versions, suites, validity. */
+/* Validates the flags for TLS versions, cipher suites and certificate validity. Call it first. */
 MUST_USE int proxy_tls_check(struct proxy_program *p);
+/* Sets up the listener's TLS from --cert-file or --auto-tls. Without either, the listener is
+ * plaintext. */
 MUST_USE int proxy_tls_open_clients(struct proxy_tls *t, struct proxy_program *p);
-/* is_https: the first endpoint says https. */
+/* Sets up TLS for the cluster if a TLS flag is set or the first endpoint is https (`is_https`).
+ * Rejects a certificate with a common name. */
 MUST_USE int proxy_tls_open_cluster(struct proxy_tls *t, struct proxy_program *p, bool is_https);
+/* Frees all contexts. */
 void proxy_tls_close(struct proxy_tls *t);
 
-/* NULL: plain text. */
+/* Returns the profile's factory, or NULL for plaintext. */
 const struct net_tls_factory *proxy_tls_factory(const struct net_tls_profile *s);
 
 #endif

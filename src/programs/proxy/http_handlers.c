@@ -29,7 +29,7 @@ static void on_unknown(void *arg, struct net_http_req *req)
 /* ---- health ---- */
 
 struct health {
-    struct net_http_req *req; /* NULL: gone */
+    struct net_http_req *req; /* NULL after a disconnect */
     struct client_call *call;
 };
 
@@ -54,7 +54,7 @@ static void on_probed(void *arg, const struct client_status *status)
 {
     struct health *h = arg;
     struct buf reason = BUF_INIT;
-    /* Who may not read has been answered by a cluster that works. */
+    /* PERMISSION_DENIED also proves that the cluster works. */
     if (status->code != GRPC_OK && status->code != GRPC_PERMISSION_DENIED) {
         buf_append_cstr(&reason, "GET ERROR:");
         client_status_text(status, &reason);
@@ -80,7 +80,7 @@ static void probe(struct client *client, struct net_http_req *req)
                                               .on_message = on_read,
                                               .on_done = on_probed,
                                               .arg = h});
-    ensure(h->call != NULL); /* a request of a few bytes: as any other allocation */
+    ensure(h->call != NULL); /* fails only if a small allocation does */
 }
 
 static void on_health_gone(void *arg, struct net_http_req *req)
@@ -232,7 +232,7 @@ static void on_proxy_metrics(void *arg, struct net_http_req *req)
     net_http_respond(req, 200, metrics_headers, 1, buf_slice(body));
 }
 
-/* ---- all ---- */
+/* ---- route table ---- */
 
 void proxy_http_init(struct proxy_http *p)
 {

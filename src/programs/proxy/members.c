@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "wire/kv.h"
 
-/* ---- registering ---- */
+/* ---- registration ---- */
 
 static void retry_later(struct proxy_members *m)
 {
@@ -21,7 +21,7 @@ static void on_lost(void *arg)
     retry_later(m);
 }
 
-/* One call without an answer of interest but its status; next(m) when it went well. */
+/* Starts a registration call, or schedules a retry if that fails. */
 static void start_call(struct proxy_members *m, const char *method, struct slice body,
                        void (*on_message)(void *arg, struct slice msg),
                        void (*on_done)(void *arg, const struct client_status *status))
@@ -69,7 +69,7 @@ static void on_put(void *arg, const struct client_status *status)
                                          .arg = m});
 }
 
-/* What etcd's endpoint manager writes, JSON in JSON. */
+/* Encodes the value that etcd's endpoint manager writes. Its Metadata is JSON inside a string. */
 static void record_encode(const struct proxy_members *m, struct buf *out)
 {
     struct buf inner = BUF_INIT;
@@ -84,7 +84,7 @@ static void record_encode(const struct proxy_members *m, struct buf *out)
     buf_deinit(&inner);
 }
 
-/* PREFIX/ with what stands before it in the cluster. */
+/* Appends the namespace and "PREFIX/". */
 static void key_prefix(const struct proxy_members *m, struct buf *out)
 {
     buf_append_slice(out, m->cluster->prefix);
@@ -146,7 +146,7 @@ static void on_retry(struct env_timer *t)
     buf_deinit(&body);
 }
 
-/* ---- the list ---- */
+/* ---- MemberList ---- */
 
 static void member_encode(struct buf *out, struct slice name, struct slice address)
 {
@@ -156,7 +156,7 @@ static void member_encode(struct buf *out, struct slice name, struct slice addre
     wire_close_message(out, start, 2);
 }
 
-/* The name inside Metadata, which is JSON in a string. */
+/* Extracts the name from the JSON in Metadata. */
 static void parse_name(struct slice metadata, struct buf *out)
 {
     struct json_reader r;
@@ -170,7 +170,7 @@ static void parse_name(struct slice metadata, struct buf *out)
     buf_deinit(&key);
 }
 
-/* One record of a proxy; what is none is not shown. */
+/* Appends the Member for one registration. Skips invalid values. */
 static void append_member(struct slice value, struct buf *out)
 {
     struct json_reader r;
@@ -193,9 +193,9 @@ static void append_member(struct slice value, struct buf *out)
     buf_deinit(&name);
 }
 
-/* A MemberList under way. */
+/* A MemberList call in flight. */
 struct listing {
-    struct grpc_call *call; /* NULL: gone */
+    struct grpc_call *call; /* NULL if the client canceled */
     struct client_call *upstream_call;
     struct buf response;
 };
@@ -253,7 +253,7 @@ static void list_registered(struct proxy_members *m, struct grpc_call *call)
                                                           .on_message = on_records,
                                                           .on_done = on_listed,
                                                           .arg = l});
-    ensure(l->upstream_call != NULL); /* a request of a few bytes: as any other allocation */
+    ensure(l->upstream_call != NULL); /* fails only if a small allocation does */
     mem_free(end);
     buf_deinit(&key);
     buf_deinit(&body);
@@ -289,7 +289,7 @@ static const struct grpc_method list_method = {.service = "etcdserverpb.Cluster"
                                                .on_message = on_list,
                                                .on_cancel = on_list_cancel};
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void members_start(struct proxy_members *m, struct grpc_server *server)
 {

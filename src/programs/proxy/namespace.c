@@ -3,7 +3,7 @@
 
 #include "base/err.h"
 
-/* ---- where keys stand (client-api 1.2, 1.3) ---- */
+/* ---- key fields (client-api 1.2, 1.3) ---- */
 
 #define RULES_END                                                                                  \
     {                                                                                              \
@@ -44,7 +44,7 @@ static const struct namespace_rule event[] = {
     {2, NAMESPACE_MESSAGE, kv}, {3, NAMESPACE_MESSAGE, kv}, RULES_END};
 const struct namespace_rule namespace_watch_resp[] = {{11, NAMESPACE_MESSAGE, event}, RULES_END};
 
-/* ---- one walk for both directions ---- */
+/* ---- rewriting, in both directions ---- */
 
 struct rewriter {
     struct slice prefix;

@@ -36,7 +36,7 @@ static int listen_at(struct proxy *p, const char *addr, bool is_http_only)
     return net_server_listen(p->net, addr, &lo, &listener);
 }
 
-/* Through our own port, as a client would. */
+/* Creates the client that /proxy/health uses to read through the proxy's own port. */
 static int dial_self(struct proxy *p)
 {
     struct slice addr = slice_cstr(p->opts.advertise);

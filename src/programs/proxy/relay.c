@@ -15,12 +15,12 @@ struct relay {
     struct list_node node;
     struct relays *all;
     const struct relay_method *method;
-    struct grpc_call *call;            /* NULL: over */
-    struct client_call *upstream_call; /* NULL: not begun, or over */
+    struct grpc_call *call;            /* the client's call; NULL once it has ended */
+    struct client_call *upstream_call; /* NULL until it is started */
     struct grpc_metadata metadata[RELAY_METADATA_MAX];
     size_t metadata_count;
-    bool is_client_paused;   /* the client is not read */
-    bool is_upstream_paused; /* the member is not read */
+    bool is_client_paused;
+    bool is_upstream_paused;
 };
 
 static struct relay **slot_of(struct grpc_call *call)
@@ -39,7 +39,7 @@ static void relay_free(struct relay *r)
     mem_free(r);
 }
 
-/* The client's call is over: answered, or gone. */
+/* Detaches the client's call, which is finished or canceled. */
 static void detach_call(struct relay *r)
 {
     *slot_of(r->call) = NULL;
@@ -59,13 +59,13 @@ static void on_response(void *arg, struct slice msg)
         if (namespace_strip_prefix(r->all->cluster->prefix, r->method->response, msg, &stripped) !=
             0) {
             buf_deinit(&stripped);
-            return; /* no answer of this API; the status follows */
+            return; /* malformed response; the status follows */
         }
         msg = buf_slice(&stripped);
     }
     if (is_unary(r)) {
         struct grpc_call *call = r->call;
-        detach_call(r); /* a member says OK behind it, or nothing that counts */
+        detach_call(r); /* the member's status no longer matters */
         grpc_call_finish_unary(call, msg);
     } else {
         grpc_call_send(r->call, msg);
@@ -108,7 +108,7 @@ static void on_upstream_writable(void *arg)
 
 /* ---- from the client ---- */
 
-/* What belongs to the connection, or is said anew for ours. */
+/* Returns true for headers that the upstream call sets itself. */
 static bool is_hop_header(struct slice name)
 {
     static const char *const own[] = {"content-type", "user-agent", "te"};
@@ -161,7 +161,7 @@ static int start_upstream(struct relay *r, struct slice body)
     };
     r->upstream_call = client_call_start(r->all->cluster->client, &o);
     if (r->upstream_call != NULL && o.is_client_stream) {
-        r->is_client_paused = true; /* until the first message is on its way */
+        r->is_client_paused = true; /* until the upstream call is writable */
         grpc_call_pause(r->call);
     }
     return r->upstream_call == NULL ? ERR_NOMEM : 0;
@@ -169,7 +169,7 @@ static int start_upstream(struct relay *r, struct slice body)
 
 static void send_upstream(struct relay *r, struct slice msg)
 {
-    /* False: the member's call has just ended, its status is on the way. */
+    /* The send fails if the upstream call has just ended; its status follows. */
     if (client_call_send(r->upstream_call, msg) &&
         client_call_queued(r->upstream_call) > RELAY_QUEUE_BYTES) {
         r->is_client_paused = true;
@@ -241,10 +241,10 @@ static void on_half_close(struct grpc_call *call)
 {
     struct relay *r = *slot_of(call);
     if (grpc_call_method(call)->kind != GRPC_KIND_BIDI) {
-        return; /* its one message was sent with the end */
+        return; /* the single request was sent with end-of-stream */
     }
     if (r == NULL) {
-        grpc_call_finish(call); /* nothing was asked */
+        grpc_call_finish(call); /* the client sent no request */
     } else {
         client_call_half_close(r->upstream_call);
     }
@@ -297,7 +297,7 @@ void relays_init(struct relays *r, struct proxy_cluster *cluster, struct grpc_se
 
 void relays_deinit(struct relays *r)
 {
-    LIST_FOREACH (&r->list, n) { /* answered; the members' last word is not waited for */
+    LIST_FOREACH (&r->list, n) { /* already answered; do not wait for the member's status */
         struct relay *one = LIST_ENTRY(n, struct relay, node);
         ensure(one->call == NULL);
         client_call_cancel(one->upstream_call);

@@ -1,21 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * proxy/relay: calls that go through the proxy as they are: one of a client, one to the cluster.
+ * Relays RPCs between clients and the cluster, one upstream call per client call.
  *
- * Problem     A call of any kind must look as if the client had made it at a member itself, while
- *             either side may be slow or go.
- * Design      Message by message, without decoding (but for --namespace, see namespace.h):
+ * Messages are forwarded without decoding, except for --namespace (namespace.h):
  *
- *                 client --request, metadata, deadline, cancel--> client_call --> member
- *                        <--------- answer, status --------------
+ *   client --request, metadata, deadline, cancel--> client_call --> member
+ *          <---------- response, status -----------
  *
- *             An answer that the client does not take stops the reading of the member's stream, and
- *             requests that the member does not take that of the client's.
- * Invariants  I1  with the end of one call the other ends too.
- * Ownership   A relay belongs to its call and lives until the later of both ends.
- * Thread      the loop of the proxy.
- * Limits      RELAY_METADATA_MAX headers; RELAY_QUEUE_BYTES of requests wait; answers as grpc.h.
- * See         cli.md 1.11; test/e2e/proxy_test.py.
+ * Backpressure works in both directions: when one side stops accepting messages, the other side is
+ * paused.
+ *
+ * Invariant I1: when one of the two calls ends, so does the other. A relay lives until both have
+ * ended.
+ * Limits: RELAY_METADATA_MAX headers and RELAY_QUEUE_BYTES of queued requests per call.
+ * Thread: main. See cli.md 1.11; test/e2e/proxy_test.py.
  */
 #ifndef PROXY_RELAY_H
 #define PROXY_RELAY_H
@@ -30,11 +28,11 @@ struct relays {
     struct list list;
 };
 
-/* All methods of methods.def; r outlives the server. */
+/* Adds all methods of methods.def to `server`. `r` must outlive the server's calls. */
 void relays_init(struct relays *r, struct proxy_cluster *cluster, struct grpc_server *server);
-/* The server has no calls any more. */
+/* Cancels the remaining upstream calls. The server must have no calls left. */
 void relays_deinit(struct relays *r);
-/* What is no request at all: INTERNAL. */
+/* Fails a call whose request cannot be parsed, with INTERNAL and gRPC-Go's message. */
 void relay_fail_malformed(struct grpc_call *call);
 
 #endif

@@ -20,10 +20,10 @@ void proxy_targets_deinit(struct proxy_targets *t)
     *t = (struct proxy_targets){0};
 }
 
-/* The targets that may be taken now. */
+/* Summary of the eligible targets. */
 struct candidates {
     uint16_t priority;
-    uint32_t weight; /* of all together */
+    uint32_t weight; /* sum of their weights */
     size_t zero_weight_count;
 };
 
@@ -57,7 +57,7 @@ static uint32_t random_below(struct env_rand *rand, uint32_t n)
     return (uint32_t)(drawn % n);
 }
 
-/* The next in turn; with weights around, only those without one. */
+/* Returns the next eligible target of weight 0. */
 static struct proxy_target *pick_round_robin(struct proxy_targets *t, const struct candidates *c)
 {
     for (;;) {

@@ -10,7 +10,7 @@ struct pair;
 /* One of a pair's two connections. */
 struct side {
     struct pair *pair;
-    struct env_conn *conn; /* NULL: none yet, or gone */
+    struct env_conn *conn; /* NULL before connecting and after closing */
     bool is_eof;
     bool is_closing;
 };
@@ -20,11 +20,11 @@ struct pair {
     struct tcpproxy *proxy;
     struct side client;
     struct side server;
-    struct client_quota share;   /* of the client's address */
-    struct proxy_target *target; /* being connected to; NULL: joined, or there is none */
+    struct client_quota share;   /* quota of the client's address */
+    struct proxy_target *target; /* set only while connecting */
 };
 
-/* Tries a target that is left out. */
+/* Checks whether an inactive target accepts connections again. */
 struct probe {
     struct tcpproxy *proxy;
     struct proxy_target *target;
@@ -37,11 +37,11 @@ struct tcpproxy {
     struct env *env;
     struct env_listener *listener;
     struct proxy_targets targets;
-    struct probe *probes; /* one a target */
+    struct probe *probes; /* one per target */
     struct list pairs;    /* oldest first */
     struct client_quota_table *shares;
     size_t pair_count;
-    size_t probing; /* connections of probes */
+    size_t probing; /* open probe connections */
     uint64_t retry_delay_ms;
     uint32_t connections_max;
     bool is_stopping;
@@ -58,7 +58,7 @@ static void notify_if_stopped(struct tcpproxy *f)
     }
 }
 
-/* ---- targets that are left out ---- */
+/* ---- inactive targets ---- */
 
 static void log_failure(const char *msg, const struct probe *p, int err)
 {
@@ -81,7 +81,7 @@ static void probe_later(struct probe *p)
 static void target_fail(struct tcpproxy *f, struct proxy_target *t, int err)
 {
     struct probe *p = &f->probes[t - f->targets.items];
-    if (!t->is_inactive) { /* else another connection has found it out */
+    if (!t->is_inactive) { /* another connection may have deactivated it already */
         t->is_inactive = true;
         log_failure("deactivated endpoint", p, err);
         probe_later(p);
@@ -97,7 +97,7 @@ static void probe_failed(struct probe *p, int err)
 static void probe_data(void *arg, struct slice bytes)
 {
     (void)arg;
-    (void)bytes; /* it is closing */
+    (void)bytes; /* the probe is closing */
 }
 
 static void probe_drain(void *arg)
@@ -179,7 +179,7 @@ static void on_data(void *arg, struct slice bytes)
     }
     to->ops->write(to, &bytes, 1);
     if (to->ops->queued(to) > TCPPROXY_QUEUE_BYTES) {
-        s->conn->ops->read_pause(s->conn); /* until on_drain of the other */
+        s->conn->ops->read_pause(s->conn); /* until the other side's on_drain */
     }
 }
 
@@ -202,7 +202,7 @@ static void on_drain(void *arg)
     struct side *s = arg;
     struct env_conn *from = other_of(s)->conn;
     if (s == &s->pair->server) {
-        s->pair->target = NULL; /* joined */
+        s->pair->target = NULL; /* connected */
     }
     if (from != NULL) {
         from->ops->read_resume(from);
@@ -228,7 +228,7 @@ static void on_close(void *arg, int err)
 
 static const struct env_conn_events side_events = {on_data, on_eof, on_drain, on_close};
 
-/* To the next target, until one takes it or there is none. */
+/* Connects to the next active target, or closes the client if there is none. */
 static void pair_connect(struct pair *p)
 {
     struct tcpproxy *f = p->proxy;
@@ -295,7 +295,7 @@ static void on_accept(void *arg, struct env_conn *conn)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 int tcpproxy_create(const struct tcpproxy_options *opts, struct tcpproxy **out)
 {

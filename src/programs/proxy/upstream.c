@@ -7,26 +7,26 @@
 
 enum feed_state { FEED_UNSENT, FEED_CREATING, FEED_ACTIVE };
 
-/* A watch of the cluster. */
+/* One watch on the cluster. */
 struct upstream_feed {
-    struct list_node node;       /* of the topic */
-    struct list_node state_node; /* of the upstream's list for its state */
+    struct list_node node;       /* in its topic's list */
+    struct list_node state_node; /* in the upstream's list for its state */
     struct upstream_topic *topic;
     enum feed_state state;
-    int64_t id;       /* ACTIVE */
-    int64_t next_rev; /* 0: from now on */
+    int64_t id;       /* the cluster's watch ID, if FEED_ACTIVE */
+    int64_t next_rev; /* first revision not received; 0 = from now */
     bool is_in_fragment;
-    bool is_synced; /* it has told all there was: what comes is news */
+    bool is_synced; /* it has caught up with the cluster's revision */
     struct list watches;
 };
 
-/* What is watched: a create request without revision and id. */
+/* A create request without start revision and watch ID. */
 struct upstream_topic {
-    struct upstream_topic *chain; /* of the same hash */
+    struct upstream_topic *chain; /* next topic with the same hash */
     uint64_t hash;
     struct buf params;
     struct list feeds;
-    size_t users; /* watches and feeds */
+    size_t users; /* watches and feeds that refer to it */
 };
 
 /* ---- topics ---- */
@@ -115,7 +115,7 @@ static void create_encode(const struct upstream_feed *f, struct buf *out)
     wire_close_message(out, 0, 1);
 }
 
-/* The stream is on a connection: what waits for that. */
+/* Sends the create requests of all unsent feeds, if the stream is connected. */
 static void send_creates(struct upstream *h)
 {
     while (h->is_open && !list_is_empty(&h->unsent)) {
@@ -124,7 +124,8 @@ static void send_creates(struct upstream *h)
         struct buf body = BUF_INIT;
         create_encode(f, &body);
         feed_set_state(h, f, FEED_CREATING);
-        (void)!client_call_send(h->call, buf_slice(&body)); /* lost with the stream: asked again */
+        /* resent if the stream has ended */
+        (void)!client_call_send(h->call, buf_slice(&body));
         buf_deinit(&body);
     }
 }
@@ -143,11 +144,11 @@ static struct upstream_feed *feed_create(struct upstream *h, struct upstream_top
     return f;
 }
 
-/* Nobody is left on it. */
+/* Cancels and frees a feed without watches. */
 static void feed_drop(struct upstream *h, struct upstream_feed *f)
 {
     if (f->state == FEED_CREATING) {
-        return; /* on_created ends it: answers come in the order of requests */
+        return; /* responses are matched by order, so on_created drops it */
     }
     if (f->state == FEED_ACTIVE) {
         struct buf body = BUF_INIT;
@@ -187,7 +188,7 @@ static bool can_join(const struct upstream_feed *f, int64_t next_rev)
     return f->state == FEED_ACTIVE && f->is_synced && !f->is_in_fragment && f->next_rev <= next_rev;
 }
 
-/* One that has told nothing that comes at or behind next, and is not busy with the past. */
+/* Returns a synced feed of the topic that has not passed `next_rev`, or NULL. */
 static struct upstream_feed *feed_find(const struct upstream_topic *t, int64_t next_rev,
                                        const struct upstream_feed *except)
 {
@@ -240,14 +241,15 @@ void upstream_leave(struct upstream *h, struct upstream_watch *w)
     w->topic = NULL;
 }
 
-/* The cluster will send no more on f: r is the last word to everybody. */
+/* Frees a feed that the cluster has canceled, and passes `r` to its watches. */
 static void feed_end(struct upstream *h, struct upstream_feed *f, struct wire_watch_resp *r)
 {
     while (!list_is_empty(&f->watches)) {
         struct upstream_watch *w = LIST_ENTRY(list_first(&f->watches), struct upstream_watch, node);
         detach(w);
         if (r->created && w->is_created) {
-            h->ops->on_broken(w); /* a refusal, but its client has been told another thing */
+            /* the resume was rejected, but the client already got `created` */
+            h->ops->on_broken(w);
             continue;
         }
         topic_release(h, w->topic);
@@ -257,7 +259,8 @@ static void feed_end(struct upstream *h, struct upstream_feed *f, struct wire_wa
     feed_free(h, f);
 }
 
-/* To a feed of the same that is not ahead: the cluster has one watch less. */
+/* Moves the watches of `f` to another feed of the topic that is not ahead of it, if there is
+ * one. */
 static void try_merge(struct upstream *h, struct upstream_feed *f)
 {
     struct upstream_feed *to = f->is_in_fragment ? NULL : feed_find(f->topic, f->next_rev, f);
@@ -277,7 +280,7 @@ static void try_merge(struct upstream *h, struct upstream_feed *f)
 static void on_created(struct upstream *h, struct wire_watch_resp *r)
 {
     if (list_is_empty(&h->creating)) {
-        return; /* nobody asked */
+        return; /* unsolicited */
     }
     struct upstream_feed *f =
         LIST_ENTRY(list_first(&h->creating), struct upstream_feed, state_node);
@@ -302,7 +305,7 @@ static void on_created(struct upstream *h, struct wire_watch_resp *r)
     }
 }
 
-/* msg without its watch_id and the events below from. */
+/* Returns `msg` without its watch_id, the events below `from`, and the namespace prefix. */
 static struct rcbuf *message_filter(const struct upstream *h, struct slice msg,
                                     const struct wire_watch_resp *r, int64_t from)
 {
@@ -328,20 +331,20 @@ static struct rcbuf *message_filter(const struct upstream *h, struct slice msg,
     return filtered;
 }
 
-/* One message on its way to all watches of a feed. */
+/* One response being delivered to the watches of a feed. */
 struct delivery {
     struct slice msg;
     const struct wire_watch_resp *r;
-    struct rcbuf *unfiltered; /* for all who lack the first event already */
-    int64_t first, last;      /* revisions of its events */
-    bool is_continued;        /* the message before was a fragment */
+    struct rcbuf *unfiltered; /* shared by the watches that need all its events */
+    int64_t first, last;      /* revisions of its first and last event */
+    bool is_continued;        /* the previous response was a fragment */
 };
 
 static void deliver_to(struct upstream *h, struct upstream_feed *f, struct upstream_watch *w,
                        struct delivery *d)
 {
     if (d->last < w->next_rev) {
-        return; /* seen, or from the future on */
+        return; /* already seen, or before the watch's start revision */
     }
     bool needs_all = d->first >= w->next_rev;
     struct rcbuf *filtered = needs_all ? NULL : message_filter(h, d->msg, d->r, w->next_rev);
@@ -351,12 +354,12 @@ static void deliver_to(struct upstream *h, struct upstream_feed *f, struct upstr
     if (is_accepted) {
         w->next_rev = f->next_rev > w->next_rev ? f->next_rev : w->next_rev;
     } else {
-        detach(w); /* its owner lets it join again */
+        detach(w); /* the owner rejoins it later */
         w->next_rev = d->first > w->next_rev ? d->first : w->next_rev;
     }
 }
 
-/* All there is up to rev has come on f. */
+/* Records that the feed has received everything up to `rev`. */
 static void feed_advance(struct upstream_feed *f, int64_t rev)
 {
     f->is_synced = true;
@@ -375,7 +378,7 @@ static void events_deliver(struct upstream *h, struct upstream_feed *f, struct s
                          .first = r->events[0].kv.mod_revision,
                          .last = r->events[r->event_count - 1].kv.mod_revision,
                          .is_continued = f->is_in_fragment};
-    /* A revision that is not whole yet counts as not told. */
+    /* A revision that ends in a fragment is not complete yet. */
     f->next_rev = d.last + !r->fragment > f->next_rev ? d.last + !r->fragment : f->next_rev;
     f->is_in_fragment = r->fragment;
     f->is_synced = f->is_synced || r->header.revision == d.last;
@@ -389,7 +392,7 @@ static void events_deliver(struct upstream *h, struct upstream_feed *f, struct s
     h->events_shared += watch_count > 1 ? (watch_count - 1) * r->event_count : 0;
 }
 
-/* A notice without events, to those for whom it is true. */
+/* Delivers a progress notification to the watches that are not ahead of it. */
 static void progress_deliver(struct upstream *h, struct upstream_feed *f, struct slice msg,
                              const struct wire_watch_resp *r)
 {
@@ -398,7 +401,7 @@ static void progress_deliver(struct upstream *h, struct upstream_feed *f, struct
     LIST_FOREACH (&f->watches, n) {
         struct upstream_watch *w = LIST_ENTRY(n, struct upstream_watch, node);
         if (w->next_rev <= r->header.revision + 1) {
-            (void)h->ops->on_events(w, notice, false); /* who has no room gets the next one */
+            (void)h->ops->on_events(w, notice, false); /* a full client gets the next one */
         }
     }
     rcbuf_unref(notice);
@@ -435,7 +438,7 @@ static void on_message(void *arg, struct slice msg)
     arena_init(&scratch, 0);
     if (wire_watch_resp_decode(msg, &scratch, &r) != 0) {
         arena_deinit(&scratch);
-        return; /* not from a server of this API; the stream goes on */
+        return; /* ignore a malformed response */
     }
     h->failures = 0;
     h->header = r.header.revision > 0 ? r.header : h->header;
@@ -453,7 +456,7 @@ static void on_message(void *arg, struct slice msg)
     arena_deinit(&scratch);
 }
 
-/* ---- the stream's life ---- */
+/* ---- stream lifecycle ---- */
 
 static void on_writable(void *arg)
 {
@@ -467,14 +470,14 @@ static void on_writable(void *arg)
     send_creates(h);
 }
 
-/* The feed goes on from where it was, on another stream. */
+/* Prepares a feed to resume on the next stream. */
 static void feed_reset(struct upstream *h, struct upstream_feed *f)
 {
     if (f->is_in_fragment) {
         LIST_FOREACH (&f->watches, n) {
             struct upstream_watch *w = LIST_ENTRY(n, struct upstream_watch, node);
             detach(w);
-            h->ops->on_broken(w); /* half a revision cannot be taken back */
+            h->ops->on_broken(w); /* a partly delivered revision cannot be resumed */
         }
         f->is_in_fragment = false;
     }
@@ -518,7 +521,7 @@ static void on_done(void *arg, const struct client_status *status)
     }
 }
 
-/* A stream is opened with its first request. */
+/* Opens the stream with the first unsent create request, if there is one. */
 static void stream_open(struct upstream *h)
 {
     if (list_is_empty(&h->unsent)) {
@@ -539,7 +542,7 @@ static void stream_open(struct upstream *h)
                                                               .on_writable = on_writable,
                                                               .on_done = on_done,
                                                               .arg = h});
-    ensure(h->call != NULL); /* a request of a few bytes: as any other allocation */
+    ensure(h->call != NULL); /* fails only if a small allocation does */
     feed_set_state(h, f, FEED_CREATING);
     buf_deinit(&body);
     if (h->wants_leader && !h->leaderless.is_active) {
@@ -558,7 +561,7 @@ static void on_leaderless(struct env_timer *t)
     h->ops->on_failed(h, GRPC_UNAVAILABLE, err_text(ERR_RPC_NO_LEADER));
 }
 
-/* What is being asked for, again or for the first time, was not in the cluster's answer. */
+/* A progress notification does not cover feeds that are still being created. */
 bool upstream_watch_is_synced(const struct upstream_watch *w, int64_t rev)
 {
     return w->feed != NULL && w->feed->state == FEED_ACTIVE && w->is_created &&
@@ -574,7 +577,8 @@ void upstream_request_progress(struct upstream *h)
     }
 }
 
-/* A feed whose keys rest must not ask for revisions long compacted when its stream ends. */
+/* Keeps the revisions of idle feeds current, so that they do not resume from a compacted
+ * revision. */
 static void on_progress_due(struct env_timer *t)
 {
     struct upstream *h = container_of(t, struct upstream, progress);
@@ -604,7 +608,7 @@ void upstream_deinit(struct upstream *h)
     struct env_exec *exec = h->cluster->env->exec;
     struct client_call *call = h->call;
     if (call != NULL) {
-        client_call_cancel(call); /* on_done frees the feeds that nobody is on */
+        client_call_cancel(call); /* on_done frees the feeds without watches */
     }
     exec->ops->timer_stop(exec, &h->reconnect);
     exec->ops->timer_stop(exec, &h->leaderless);

@@ -1,25 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * proxy/upstream: one Watch stream to the cluster for many clients, and one watch on it for all who
- * watch the same.  Private to src/programs/proxy; watch.c is the clients' side.
+ * Watch coalescing: many client watches share one Watch stream to the cluster. watch.c is the
+ * client side.
  *
- * Problem     A thousand clients that watch one range must cost the cluster one watch; each must
- *             still see every event once and in order, from the revision that it asked for.
- * Design      A feed is a watch of the cluster.  A client's watch has a feed of its own first, and
- *             so learns which revision is "now"; then it moves to one that is there for the same
- *             range and options (a topic), if it misses nothing by that.  A client that is slow is
- *             taken off its feed; when it has room again it gets one from where it stopped.
+ * A thousand clients that watch the same range should cost the cluster one watch. Each must still
+ * see every event once, in order, from its own start revision.
  *
- *                 join -> FRESH -> ASKED -> ACTIVE -> merged into another, or the last one leaves
- *                           ^--- the stream ended ---'
+ * A *feed* is one watch on the cluster. A *topic* is a range with its watch options. A client's
+ * watch normally starts on its own feed, which determines the current revision. It then moves to
+ * another feed of the same topic if it misses nothing by that. A slow client is detached from its
+ * feed and rejoins from where it stopped.
  *
- * Invariants  I1  all events below feed->next have come on it; watch->next is what its client lacks
- *                 first.  feed->next <= watch->next when a watch joins: nothing is missed.
- *             I2  events below watch->next are cut out for it: nothing comes twice.
- *             I3  no watch leaves or joins a feed between two fragments.
- * Ownership   Watches are their owner's; a control message with `canceled` is the last of one.
- * Thread      the loop of the proxy.
- * See         client-api 2.2; test/unit/proxy/upstream_test.c.
+ *   join -> UNSENT -> CREATING -> ACTIVE -> merged, or its last watch leaves
+ *             ^------ stream ended ---'
+ *
+ * Invariants:
+ * - I1: a feed has received all events below its next_rev. A watch joins only if feed->next_rev <=
+ *   watch->next_rev, so it misses nothing.
+ * - I2: events below watch->next_rev are filtered out, so none is delivered twice.
+ * - I3: no watch moves between feeds in the middle of a fragmented response.
+ *
+ * Ownership: the caller owns watches. A control message with `canceled` is a watch's last.
+ * Thread: main. See client-api 2.2; test/unit/proxy/upstream_test.c.
  */
 #ifndef PROXY_UPSTREAM_H
 #define PROXY_UPSTREAM_H
@@ -32,11 +34,10 @@
 
 enum {
     UPSTREAM_METADATA_MAX = 3,
-    UPSTREAM_BACKOFF_MS = 50,       /* before a stream that ended is opened again */
-    UPSTREAM_BACKOFF_MAX_MS = 1000, /* the pause doubles up to this */
-    UPSTREAM_LEADER_MS =
-        10000, /* without a stream: who wants a leader is told that there is none */
-    UPSTREAM_PROGRESS_MS = 60000, /* between two questions how far everything is */
+    UPSTREAM_BACKOFF_MS = 50,       /* delay before reopening a stream */
+    UPSTREAM_BACKOFF_MAX_MS = 1000, /* the delay doubles up to this */
+    UPSTREAM_LEADER_MS = 10000,     /* time without a stream until require-leader clients fail */
+    UPSTREAM_PROGRESS_MS = 60000,   /* interval of progress requests */
     UPSTREAM_WATCH_ID_ALL = -1,
 };
 
@@ -45,66 +46,70 @@ struct upstream_feed;
 struct upstream_topic;
 
 struct upstream_watch {
-    struct list_node node;      /* of its feed */
-    struct upstream_feed *feed; /* NULL: behind, or not joined yet */
+    struct list_node node;      /* in its feed's list */
+    struct upstream_feed *feed; /* NULL before joining and while detached */
     struct upstream_topic *topic;
-    int64_t next_rev; /* first revision that its client has not seen; 0: from now on */
-    bool is_created;  /* its client knows */
+    int64_t next_rev; /* first revision that the client has not seen; 0 = from now */
+    bool is_created;  /* the client has received `created` */
 };
 
 struct upstream_ops {
-    /* created, or its end: canceled. */
+    /* Delivers `created` or `canceled`. */
     void (*on_control)(struct upstream_watch *w, const struct wire_watch_resp *r);
-    /* A message without watch_id.  False: no room; the watch is behind until it joins again.
-     * is_continued: its client has the beginning of this revision, and must get the rest. */
+    /* Delivers a WatchResponse without watch_id. Return false if the client is full, which detaches
+     * the watch until it joins again. A message with `is_continued` follows a fragment and must be
+     * accepted. */
     bool (*on_events)(struct upstream_watch *w, struct rcbuf *message, bool is_continued);
-    /* Everything up to the header's revision has been told: see upstream_watch_is_synced. */
+    /* Reports a progress notification for the whole stream; see upstream_watch_is_synced. */
     void (*on_progress)(struct upstream *h, const struct wire_watch_resp *r);
-    /* What its client has seen cannot be continued: end its stream, later. */
+    /* The watch cannot be resumed. End its client's stream, but not from within this callback. */
     void (*on_broken)(struct upstream_watch *w);
-    /* The same for all streams of the upstream, with this status. */
+    /* End all client streams of this upstream with the given status. */
     void (*on_failed)(struct upstream *h, enum grpc_code code, const char *text);
 };
 
 struct upstream {
-    struct list_node node; /* of the owner */
-    struct list streams;   /* of the owner */
-    struct buf identity;   /* token, authorization, hasleader: who shares it */
-    struct grpc_metadata metadata[UPSTREAM_METADATA_MAX]; /* inside identity */
+    struct list_node node; /* this list and the next are for the owner */
+    struct list streams;
+    /* token, authorization and hasleader of the clients that share it */
+    struct buf identity;
+    struct grpc_metadata metadata[UPSTREAM_METADATA_MAX]; /* points into `identity` */
     size_t metadata_count;
     bool wants_leader;
     struct proxy_cluster *cluster;
     const struct upstream_ops *ops;
-    struct client_call *call; /* NULL: no stream */
-    bool is_open;             /* it is on a connection */
+    struct client_call *call; /* NULL if there is no stream */
+    bool is_open;             /* the stream has a connection */
     struct env_timer reconnect;
     unsigned failures; /* consecutive streams that ended without a response */
     struct env_timer leaderless;
     struct env_timer progress;
-    struct list unsent, creating, active; /* feeds */
+    struct list unsent, creating, active; /* feeds by state */
     size_t feed_count;
-    struct map by_id;  /* ACTIVE */
-    struct map topics; /* by hash */
+    struct map by_id;  /* active feeds by watch ID */
+    struct map topics; /* by hash of their parameters */
     uint64_t seed;
-    struct wire_header header; /* of the newest message */
-    uint64_t events_shared;    /* sent to one client more than to the first */
+    struct wire_header header; /* of the latest response */
+    uint64_t events_shared;    /* deliveries beyond the first per event (metric) */
 };
 
-/* All but node, streams, identity and metadata. */
+/* Initializes a zeroed upstream. The caller sets node, streams, identity and metadata. */
 void upstream_init(struct upstream *h, struct proxy_cluster *cluster,
                    const struct upstream_ops *ops);
-/* No watch is left. */
+/* Cancels the stream and frees all state. No watch may be left. */
 void upstream_deinit(struct upstream *h);
 
-/* What w watches: range and options of q, whose keys are the cluster's. */
+/* Initializes `w` with the range, options and start revision of `q`, whose keys already include the
+ * namespace. */
 void upstream_watch_init(struct upstream *h, struct upstream_watch *w,
                          const struct wire_watch_req *q);
-/* From w->next on. */
+/* Attaches `w` to a feed that delivers from w->next_rev, creating one if needed. */
 void upstream_join(struct upstream *h, struct upstream_watch *w);
+/* Ends `w`, and cancels its feed if no other watch uses it. */
 void upstream_leave(struct upstream *h, struct upstream_watch *w);
-/* Inside on_progress: its client has seen everything up to rev. */
+/* Within on_progress, returns true if the client has seen everything up to `rev`. */
 bool upstream_watch_is_synced(const struct upstream_watch *w, int64_t rev);
-/* on_progress follows when the cluster has sent everything, or never. */
+/* Sends a progress request. on_progress follows only if the cluster responds to it. */
 void upstream_request_progress(struct upstream *h);
 
 #endif

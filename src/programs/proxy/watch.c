@@ -13,27 +13,27 @@
 struct watch;
 
 struct stream {
-    struct list_node node;          /* of the upstream */
-    struct list_node deferred_node; /* something is left for the end of this turn */
+    struct list_node node;          /* in the upstream's list */
+    struct list_node deferred_node; /* in proxy_watches.deferred */
     struct proxy_watches *all;
     struct upstream *upstream;
     struct grpc_call *call;
     struct map by_id;
     struct list watches;
     int64_t next_id;
-    struct watch *creating; /* being created: answers keep the order of requests */
-    bool is_full;           /* requests wait, and watches that had events */
+    struct watch *creating; /* awaiting `created`; reading pauses to keep responses in order */
+    bool is_full;           /* the client is not accepting responses */
     bool is_broken;
     bool wants_progress;
 };
 
 struct watch {
     struct upstream_watch w;
-    struct list_node node; /* of the stream */
+    struct list_node node; /* in the stream's list */
     struct stream *stream;
     int64_t id;
-    uint32_t weight;   /* in the connection's share */
-    bool is_compacted; /* it is over, but its id is taken until the client cancels */
+    uint32_t weight;   /* units charged to the client's watch quota */
+    bool is_compacted; /* ended, but its ID stays in use until the client cancels it */
 };
 
 static struct stream **slot_of(struct grpc_call *call)
@@ -53,7 +53,7 @@ static uint64_t id_key(const struct stream *s, int64_t id)
 
 static void defer_stream(struct stream *s);
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void respond(struct stream *s, const struct wire_watch_resp *r)
 {
@@ -77,7 +77,7 @@ static void reject_create(struct stream *s, const char *reason)
                                          .cancel_reason = slice_cstr(reason)});
 }
 
-/* The upstream has let go of it. */
+/* Frees a watch that has left the upstream. */
 static void watch_free(struct watch *w)
 {
     struct stream *s = w->stream;
@@ -112,7 +112,7 @@ static void on_control(struct upstream_watch *hw, const struct wire_watch_resp *
     struct stream *s = w->stream;
     struct wire_watch_resp own = *r;
     bool is_rejection = r->created && r->canceled;
-    if (r->created && !is_rejection) { /* a refused one takes no number */
+    if (r->created && !is_rejection) { /* a rejected watch uses no ID */
         w->id = w->id != 0 ? w->id : id_next(s);
         (void)map_put(&s->by_id, id_key(s, w->id), w);
     }
@@ -137,7 +137,7 @@ static bool on_events(struct upstream_watch *hw, struct rcbuf *message, bool is_
     if (s->is_full && !is_continued) {
         return false;
     }
-    wire_append_u64(&id, 2, (uint64_t)w->id); /* fields may come in any order */
+    wire_append_u64(&id, 2, (uint64_t)w->id); /* protobuf fields may come in any order */
     struct grpc_part parts[] = {{rcbuf_slice(message), rcbuf_ref(message)}, {buf_slice(&id), NULL}};
     grpc_call_send_parts(s->call, parts, ARRAY_LEN(parts));
     buf_deinit(&id);
@@ -160,14 +160,14 @@ static void on_progress(struct upstream *h, const struct wire_watch_resp *r)
     LIST_FOREACH (&h->streams, n) {
         struct stream *s = LIST_ENTRY(n, struct stream, node);
         bool is_due = s->wants_progress && is_synced(s, r->header.revision);
-        s->wants_progress = false; /* if not now, the client asks again */
+        s->wants_progress = false; /* if it is not due now, the client must request again */
         if (is_due) {
             respond(s, r);
         }
     }
 }
 
-/* ---- the end of streams ---- */
+/* ---- ending streams ---- */
 
 /* Clients choose their tokens, so the hash is keyed. */
 static uint64_t identity_key(const struct proxy_watches *all, const struct buf *identity)
@@ -219,7 +219,7 @@ static void stream_fail(struct stream *s, enum grpc_code code, const char *text)
     grpc_call_fail_code(call, code, text);
 }
 
-/* h goes with its last stream. */
+/* Fails all streams of `h`. The last one frees `h`. */
 static void on_failed(struct upstream *h, enum grpc_code code, const char *text)
 {
     for (bool is_last = false; !is_last;) {
@@ -229,7 +229,7 @@ static void on_failed(struct upstream *h, enum grpc_code code, const char *text)
     }
 }
 
-/* Requests go on when the stream has room and the last create is answered. */
+/* Resumes reading requests if the stream is writable and no create is pending. */
 static void resume_reading(struct stream *s)
 {
     if (s->creating == NULL && !s->is_full) {
@@ -255,7 +255,7 @@ static void on_deferred(void *arg)
     }
 }
 
-/* Not from within a call of the upstream. */
+/* Defers work on `s` that must not run inside an upstream callback. */
 static void defer_stream(struct stream *s)
 {
     struct env_exec *exec = s->all->cluster->env->exec;
@@ -278,7 +278,7 @@ static void on_broken(struct upstream_watch *hw)
 static const struct upstream_ops upstream_ops = {on_control, on_events, on_progress, on_broken,
                                                  on_failed};
 
-/* ---- who shares an upstream ---- */
+/* ---- sharing upstreams ---- */
 
 static const char *const identity_names[UPSTREAM_METADATA_MAX] = {"token", "authorization",
                                                                   "hasleader"};
@@ -291,7 +291,7 @@ static void identity_encode(const struct grpc_call *call, struct buf *out)
     }
 }
 
-/* The slices of identity, which stays where it is. */
+/* Points the metadata into `identity`, which must not be reallocated afterwards. */
 static void metadata_init(struct upstream *h)
 {
     struct slice left = buf_slice(&h->identity);
@@ -302,7 +302,7 @@ static void metadata_init(struct upstream *h)
                 (struct grpc_metadata){slice_cstr(identity_names[i]), slice_make(left.data, len)};
         }
         left = slice_skip(left, len + 1);
-        h->wants_leader = len > 0; /* the last one counts */
+        h->wants_leader = len > 0; /* hasleader is the last entry */
     }
 }
 
@@ -329,7 +329,8 @@ static struct upstream *upstream_get(struct proxy_watches *all, const struct grp
 
 /* ---- requests ---- */
 
-/* The member sees the proxy as one client, so the proxy shares watches among its own clients. */
+/* Charges a watch to the client's quota. The member sees the proxy as one client, so the proxy
+ * enforces fair shares itself. */
 static bool quota_acquire(struct stream *s, uint32_t weight)
 {
     struct client_quota *share = grpc_call_quota(s->call);

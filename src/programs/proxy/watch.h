@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * proxy/watch: the Watch streams of clients: ids, answers, and room; what they watch is the
- * upstream's.
+ * The clients' Watch streams in the gRPC proxy: watch IDs, responses and flow control.
  *
- * Design      Streams with the same token and wish for a leader share an upstream (upstream.h). A
- *             stream that is full gets no more events; its watches go on from where they were when
- *             it has room, so a slow client costs the others nothing.
- * Ownership   The struct is the proxy's.   Thread the loop of env.
- * Limits      LIMIT_WATCHES over all streams.
- * See         client-api 2.2; test/unit/proxy/upstream_test.c, test/e2e/proxy_test.py.
+ * Streams with the same credentials and require-leader setting share an upstream (upstream.h). A
+ * full stream receives no events. Its watches resume from where they stopped once it is writable,
+ * so a slow client does not delay others.
+ *
+ * Ownership: the proxy owns the struct. Thread: main. Limit: LIMIT_WATCHES over all streams.
+ * See client-api 2.2; test/unit/proxy/upstream_test.c, test/e2e/proxy_test.py.
  */
 #ifndef PROXY_WATCH_H
 #define PROXY_WATCH_H
@@ -20,24 +19,26 @@
 struct proxy_watches {
     struct proxy_cluster *cluster;
     struct list upstreams;
-    struct map by_identity; /* the same upstreams */
+    struct map by_identity; /* the upstreams by hash of their identity */
     uint64_t seed;
-    struct list deferred; /* streams with something left for the end of this turn */
+    struct list deferred; /* streams with work for the end of this loop iteration */
     bool is_deferred;
-    size_t count;           /* watches of clients */
-    uint64_t events_shared; /* of upstreams that are gone */
+    size_t count;           /* client watches */
+    uint64_t events_shared; /* total of the upstreams that were freed */
 };
 
 struct proxy_watches_stats {
-    size_t watches; /* of clients */
-    size_t feeds;   /* of the cluster */
+    size_t watches; /* client watches */
+    size_t feeds;   /* watches on the cluster */
     uint64_t events_shared;
 };
 
+/* Initializes the zeroed `w` and adds the Watch method to `server`. */
 void proxy_watches_init(struct proxy_watches *w, struct proxy_cluster *cluster,
                         struct grpc_server *server);
+/* Returns the current counters, for metrics. */
 struct proxy_watches_stats proxy_watches_count(const struct proxy_watches *w);
-/* Ends all streams: UNAVAILABLE. */
+/* Ends all streams with UNAVAILABLE. */
 void proxy_watches_stop(struct proxy_watches *w);
 
 #endif

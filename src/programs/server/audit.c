@@ -45,7 +45,7 @@ struct record {
     struct service_outcome outcome;
     struct buf user;     /* as of the request's arrival, because a user may delete itself */
     struct buf details;  /* JSON fields: keys and names */
-    struct buf deferred; /* the request, if `what` does not describe it yet */
+    struct buf deferred; /* the request, if `details` does not describe it yet */
 
     /* Set when the call ends. */
     struct buf caller;  /* JSON fields: method and caller */
@@ -101,7 +101,7 @@ static void put_outcome(struct buf *line, const struct service_outcome *o)
     }
 }
 
-/* result is what happened to the request.  The status of the call is added if it differs. */
+/* `result` is what happened to the request. The status of the call is added if it differs. */
 static void put_result(struct buf *line, const struct record *r, const char *result)
 {
     buf_printf(line, ",\"result\":\"%s\"", result);
@@ -127,7 +127,7 @@ static void line_format(const struct server *s, const struct record *r, const ch
     put_outcome(line, &r->outcome);
 }
 
-/* Bypasses the rate limit (A1).  A long line that finds no room is shortened (A3). */
+/* Bypasses the rate limit (A1). A long line that does not fit in the queue is shortened (A3). */
 static void write_always(const struct server *s, const struct record *r, const char *result)
 {
     struct buf line = BUF_INIT;
@@ -196,7 +196,7 @@ static void save_user(struct record *r, struct grpc_call *call)
     }
 }
 
-/* Copies what a line needs from the call, so that the record can outlive it. */
+/* Copies the caller's details from the call, so that the record can outlive it. */
 static void save_caller(struct record *r, struct grpc_call *call, enum grpc_code code)
 {
     const struct grpc_method *m = grpc_call_method(call);
@@ -307,7 +307,8 @@ static bool is_anonymous(const struct server *s, const struct record *r, struct 
            strcmp(grpc_call_method(call)->name, "Authenticate") != 0;
 }
 
-/* A caller that was unknown on arrival is accepted if this member was behind on authentication. */
+/* A caller that was unknown on arrival may still be accepted if this member's auth store was
+ * lagging. */
 static void describe_deferred(struct record *r, struct grpc_call *call)
 {
     const struct grpc_method *m = grpc_call_method(call);

@@ -1,24 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/audit: --audit-log writes one JSON line for each write and each rejected request, and with
- * --audit-log-reads for each read as well.
+ * The audit log. --audit-log writes one JSON line for each write and each rejected request, and
+ * with --audit-log-reads for each read as well.
  *
  *     {"ts":"2026-12-20T14:03:05.123456Z","member":"m1","op":"KV/Put","user":"alice",
  *      "certificate":"","from":"10.0.0.7:41234","key":"/a","result":"OK","revision":17}
  *
- * Design      A record is created when the request arrives, while its bytes are available.  The
- *             result of a write comes from the state machine, not from the response: a client that
- *             resets its stream or times out does not stop its write from being applied.  A record
- *             whose call has ended before its entry is applied is "detached".  It is written when
- *             the entry is applied.  If that takes more than a second, a line with the result
- *             "Unknown" is written first.
- * Invariants  A1 Lines about writes that were applied, or may still be, are never rate-limited.
- *             A2 Every other missing line is counted: as "suppressed" by the rate limit, or as
- *                "lost" by os/async_log.  No request waits for the file.
- *             A3 Long lines never displace short ones, and are shortened instead of dropped.
- * Ownership   struct server_audit is part of struct server.  With the log off, all functions are no-ops.
- * Thread      main loop.
- * See         docs/operations.md, "The audit log"; test/e2e/audit_test.py
+ * A record is created when the request arrives, while its bytes are available. The result of a
+ * write comes from the state machine, not from the response: a client that resets its stream or
+ * times out does not stop its write from being applied. A record whose call has ended before its
+ * entry is applied is "detached". It is written when the entry is applied. If that takes more than
+ * a second, a line with the result "Unknown" is written first.
+ *
+ * Invariants:
+ * - A1 Lines about writes that were applied, or may still be, are never rate-limited.
+ * - A2 Every other missing line is counted: as "suppressed" by the rate limit, or as "lost" by
+ *   os/async_log.h. No request waits for the file.
+ * - A3 Long lines never displace short ones, and are shortened instead of dropped.
+ *
+ * struct server_audit is part of struct server. With the log off, all functions do nothing.
+ *
+ * Thread: main. See docs/operations.md, "The audit log"; test/e2e/audit_test.py.
  */
 #ifndef SERVER_AUDIT_H
 #define SERVER_AUDIT_H
@@ -55,18 +57,21 @@ MUST_USE int server_audit_open(struct server_audit *a, const struct server_confi
                                struct buf *text);
 /* Starts to observe applied entries.  Call it once the member is open, before it serves. */
 void server_audit_start(struct server *s);
-/* Writes what is still unreported and closes the file.  Call it after the last call has ended. */
+/* Writes the remaining records and closes the file. Call it after the last call has ended. */
 void server_audit_close(struct server *s);
 /* Makes the writer thread reopen the file if it was renamed or removed.  Never blocks. */
 void server_audit_reopen(struct server_audit *a);
 
 /* A request has arrived.  msg is borrowed for the call.  server_audit_end must follow. */
 void server_audit_begin(struct server_audit *a, struct grpc_call *call, struct slice msg);
-/* The call has ended with this status. */
+/* The call has ended with this status. Writes its line, or detaches its record. */
 void server_audit_end(struct server *s, struct grpc_call *call, enum grpc_code code);
-/* For service_options.on_range and on_proposal; arg is the server. */
+/* Callback for service_options.on_range: records a key range of a stream. `rejection` is why a
+ * watch was rejected, or NULL. `arg` is the server. */
 void server_audit_range(void *arg, struct grpc_call *call, struct slice key, struct slice end,
                         const char *rejection);
+/* Callback for service_options.on_proposal: links the call to the proposal `id`. 0 means that it
+ * was withdrawn before it reached Raft. `arg` is the server. */
 void server_audit_proposal(void *arg, struct grpc_call *call, uint64_t id);
 
 #endif

@@ -8,7 +8,7 @@
 
 enum { FIELDS_MAX = 4, PATH_DEPTH_MAX = 2 };
 
-/* ---- texts ---- */
+/* ---- strings ---- */
 
 static void put_escaped(struct buf *out, struct slice text)
 {
@@ -17,7 +17,7 @@ static void put_escaped(struct buf *out, struct slice text)
     for (size_t i = 0; i < text.len; i++) {
         uint8_t c = text.data[i];
         if (c == '\\') {
-            buf_append_cstr(out, "\\\\\\\\"); /* two, each escaped for JSON */
+            buf_append_cstr(out, "\\\\\\\\"); /* two backslashes, each escaped for JSON */
         } else if (c == '"') {
             buf_append_cstr(out, "\\\"");
         } else if (c >= 0x20 && c < 0x7f) {
@@ -125,7 +125,8 @@ static bool put_txn(struct buf *out, struct slice msg)
 {
     struct arena a;
     struct wire_txn_req txn;
-    bool is_change = true; /* what cannot be read is refused, and told as such */
+    /* a malformed request is rejected, and logged as a rejected write */
+    bool is_change = true;
     arena_init(&a, 0);
     if (wire_txn_req_decode(msg, &a, &txn) == 0) {
         is_change = has_writes(txn.success, txn.success_count) ||
@@ -155,22 +156,23 @@ void audit_put_summary(struct buf *out, struct slice fields)
     }
 }
 
-/* ---- everything else: by a table ---- */
+/* ---- other requests, driven by a table ---- */
 
-/* Ids as the tools print them, so that they are found: a member's bare, a lease's in 16 digits. */
+/* IDs are formatted as the tools print them, so that they can be searched: members in plain hex,
+ * leases in 16 digits. */
 enum form { FORM_TEXT = 1, FORM_NUMBER, FORM_MEMBER, FORM_LEASE };
 
 struct field {
     const char *name;
     enum form form;
-    uint8_t path[PATH_DEPTH_MAX]; /* numbers of fields, from the message on */
+    uint8_t path[PATH_DEPTH_MAX]; /* protobuf field numbers, outermost first */
 };
 
-enum effect { CHANGES, READS, BY_ACTION /* field 1: 0 only asks */ };
+enum effect { CHANGES, READS, BY_ACTION /* field 1 is 0 for a read */ };
 
 static const struct row {
     const char *service;
-    const char *method; /* NULL: all others */
+    const char *method; /* NULL: all other methods */
     enum effect effect;
     struct field fields[FIELDS_MAX];
 } rows[] = {
@@ -228,13 +230,13 @@ static const struct row {
 };
 
 struct found {
-    enum wire_type type; /* in: another one is another field, as to the services */
+    enum wire_type type; /* input: other wire types are ignored, as the services do */
     uint64_t number;
     struct slice text;
     bool is_found;
 };
 
-/* The last one counts, also of messages that come in pieces. */
+/* Finds the field at `path`. The last occurrence wins, also across repeated embedded messages. */
 static void find_field(struct slice msg, const uint8_t *path, size_t left, struct found *f)
 {
     struct wire_scan s;

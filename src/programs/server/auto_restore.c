@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/auto_restore: runs the automatic restore (auto_restore/auto_restore.h) with this process's flags.
+ * Runs the automatic restore (auto_restore/auto_restore.h) with this process's flags.
  */
 #include "auto_restore/auto_restore.h"
 

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/backup_verify: behind each proof the backup is restored on trial, by a child.
+ * Verifies the backup by a trial restore in a child process, after each quorum hash is stored.
  *
- * Problem     It needs memory for each key and hours of a slow disk, and a member must neither be
- *             killed for it nor wait.
- * Design      `cairn backup-check LIFE FILE` (main/backup_verify_main.c) is this program again, as the
- *             last of all on the machine.  It writes what it finds into the store, from where the
- *             metrics have it; here it is only begun, and ended with the member.
- * Thread      main loop.
+ * A verification needs memory for every key and may read for hours. It must neither get the member
+ * killed nor delay it. The child is this program again, as `cairn backup-check TIMELINE FILE`
+ * (main/backup_verify_main.c), with the lowest priority. It writes its result to the repository,
+ * from which the metrics are derived. This file only starts the child, and kills it when the member
+ * stops.
+ *
+ * Thread: main.
  */
 #include <signal.h>
 #include <stdio.h>
@@ -59,7 +60,7 @@ static void on_timer(struct env_timer *t)
                  "`cairnutl backup check` on another machine",
                  LOG_STR("how", buf_cstr(&text)));
         buf_deinit(&text);
-    } else if (status.code != 0) { /* it has said why */
+    } else if (status.code != 0) { /* the child has logged the reason */
         arm(c, RETRY_MS);
     }
     node_verification_ended(c->member, problem_of(&status));

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/conditions: collects the active conditions (health/conditions.def) that only the process knows:
- * TLS files, memory and the audit log. Runs on the main loop for every probe, so it only reads state.
+ * Collects the active conditions (health/conditions.def) that only the process knows: TLS files,
+ * memory and the audit log. It runs on the main thread for every probe, so it only reads state.
  */
 #include "server/internal.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/data_dir: what is there before a start: names that do not belong, its mode, an old
- * proxy's.
+ * Inspects the data directory before startup, as etcd does: unknown files, its permissions, and the
+ * data of an old v2 proxy.
  */
 #include <string.h>
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/db_resync: the step of a start that waits for another member's database, and what is said of it.
+ * The startup step that replaces a corrupt database with another member's (node/db_resync.h), and
+ * its log messages.
  */
 #include <stdio.h>
 #include <string.h>
@@ -34,7 +35,8 @@ static void log_replaced(const struct server_run *r)
     mem_free(kept);
 }
 
-/* A refusal ends with what a person would have to do. */
+/* An error text ends with advice for the operator, after the last "; ". Returns the length without
+ * it. */
 static int length_without_advice(const char *text)
 {
     const char *last = NULL;
@@ -55,7 +57,7 @@ static int resync(const struct server_run *r, const char *reason)
                   LOG_STR("damage", corruption));
         (void)!os_sd_notify("STATUS=the database is damaged: getting another member's");
         os_loop_run(r->env);
-        os_loop_run_for(r->env, 1); /* the listeners close in the loop */
+        os_loop_run_for(r->env, 1); /* the event loop closes the listeners */
     }
     if (o.err == 0) {
         log_replaced(r);
@@ -66,7 +68,7 @@ static int resync(const struct server_run *r, const char *reason)
     return o.err;
 }
 
-/* What is harmless comes before the refusal's own advice. */
+/* Inserts the less drastic advice `first` before the error's own advice. */
 static void prepend_advice(char *text, const char *first)
 {
     char old[DRIVER_TEXT_BYTES];

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/discovery_v3: see discovery_v3.h.
+ * v3 discovery. discovery_v3.h describes the protocol.
  */
 #include "server/discovery_v3.h"
 
@@ -31,11 +31,11 @@ struct discovery {
     struct client_tls tls;
     struct client *client;
     struct client_runner runner;
-    struct client_error error; /* of the last question */
+    struct client_error error; /* of the last request */
     const char *token;
-    const char *endpoints; /* with commas; for messages */
+    const char *endpoints; /* comma-separated; for messages */
     struct buf size_key;
-    struct buf members_key;            /* the prefix of all */
+    struct buf members_key;            /* the prefix of all member keys */
     struct buf own_key;                /* of this member */
     struct discovered_member *members; /* ascending by create revision */
     size_t member_count;
@@ -49,7 +49,8 @@ struct discovery {
 
 /* ---- keys ---- */
 
-/* Go's path.Join of the registry and the token: a token may have slashes. */
+/* Appends the token's key prefix with the semantics of Go's path.Join, because a token may contain
+ * slashes. */
 static void append_base(struct buf *out, const char *token)
 {
     buf_append_cstr(out, "/_etcd/registry");
@@ -73,7 +74,7 @@ static void make_keys(struct discovery *d, uint64_t id)
     buf_append_cstr(&d->size_key, "/_config/size");
 }
 
-/* ---- who is there ---- */
+/* ---- the member list ---- */
 
 static void clear_members(struct discovery *d)
 {
@@ -131,7 +132,7 @@ static void add_member(struct discovery *d, const struct wire_kv *kv)
              LOG_SLICE("memberInfo", info));
 }
 
-/* ---- asking ---- */
+/* ---- requests ---- */
 
 static void pause_and_retry(struct discovery *d, const char *step)
 {
@@ -157,7 +158,7 @@ static int send_request(struct discovery *d, const char *method, const struct bu
     return err;
 }
 
-/* What stands at a key, or at all that begin with it; *resp lives in reply and a. */
+/* Reads a key or a prefix. `*resp` points into `reply` and `a`. */
 static int get(struct discovery *d, struct buf *key, bool is_prefix, struct buf *reply,
                struct arena *a, struct wire_range_resp *resp)
 {
@@ -179,7 +180,8 @@ static int get(struct discovery *d, struct buf *key, bool is_prefix, struct buf 
     return err;
 }
 
-/* ERR_NOT_FOUND, ERR_INVALID: the user has to do something, the text is in *error. */
+/* Returns ERR_AGAIN for a transient error. ERR_NOT_FOUND and ERR_INVALID need the operator, and are
+ * described in `error`. */
 static int read_size(struct discovery *d, struct buf *error)
 {
     struct buf reply = BUF_INIT;
@@ -228,7 +230,7 @@ static int read_members(struct discovery *d)
     return err;
 }
 
-/* Size and members; ERR_LIMIT when others have all places. */
+/* Reads the size and the members. Returns ERR_LIMIT if the cluster is full without this member. */
 static int check_cluster(struct discovery *d, struct buf *error)
 {
     int err;
@@ -271,7 +273,7 @@ static void register_self(struct discovery *d)
     buf_deinit(&reply);
 }
 
-/* ---- waiting for the others ---- */
+/* ---- waiting for the other members ---- */
 
 static void on_watch_response(void *arg)
 {
@@ -279,8 +281,8 @@ static void on_watch_response(void *arg)
     os_loop_stop(d->env);
 }
 
-/* False: the watch has ended before all were there (a compaction went past it, the user lost its
- * rights). */
+/* Returns false if the watch ended before all members registered, for example after a compaction or
+ * a revoked permission. */
 static bool process_events(struct discovery *d, struct client_watcher *w)
 {
     bool is_end = false;
@@ -325,9 +327,9 @@ static bool wait_peers(struct discovery *d)
     return has_all;
 }
 
-/* ---- the whole ---- */
+/* ---- the protocol ---- */
 
-/* The first ones, as --initial-cluster has them. */
+/* Formats the first `size` members as an --initial-cluster value. */
 static int cluster_text(const struct discovery *d, struct buf *out, struct buf *error)
 {
     struct initial_cluster ic;
@@ -373,7 +375,7 @@ static int login(struct discovery *d, struct buf *error)
     const char *user = flag_text(f, FLAG_ID_DISCOVERY_USER);
     const char *password = flag_text(f, FLAG_ID_DISCOVERY_PASSWORD);
     if (user[0] == '\0' || password[0] == '\0') {
-        return 0; /* as etcd: both or none */
+        return 0; /* as in etcd, both are required */
     }
     int err = client_login(d->client, &d->runner, user, password,
                            flag_ms(f, FLAG_ID_DISCOVERY_DIAL_TIMEOUT), &d->error);
@@ -454,7 +456,7 @@ static void discovery_deinit(struct discovery *d)
 {
     if (d->client != NULL) {
         client_destroy(d->client);
-        os_loop_run_for(d->env, 0); /* connections are given back by the loop */
+        os_loop_run_for(d->env, 0); /* the event loop frees the connections */
     }
     client_tls_close(&d->tls);
     client_error_deinit(&d->error);
@@ -464,7 +466,7 @@ static void discovery_deinit(struct discovery *d)
     buf_deinit(&d->own_key);
 }
 
-/* With the client up: everything from here on is told with the registry's name. */
+/* Runs the protocol on the connected client and logs the outcome. */
 static int join_and_log(struct discovery *d, struct buf *error)
 {
     struct buf cluster = BUF_INIT, reason = BUF_INIT;

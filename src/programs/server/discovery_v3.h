@@ -1,27 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/discovery_v3: v3 discovery: the members of a new cluster find each other through the keys of
- * another one, which may be etcd or Cairn.
+ * v3 discovery: the members of a new cluster find each other through the keys of another etcd or
+ * Cairn cluster.
  *
- *     /_etcd/registry/<token>/_config/size     how many members the new cluster has; the user's
- *     /_etcd/registry/<token>/members/<id>     name=url, written by each member that comes
+ *     /_etcd/registry/<token>/_config/size     the size of the new cluster; set by the operator
+ *     /_etcd/registry/<token>/members/<id>     name=url; written by each member
  *
- * Design      Look whether there is room, write the own key, look again, then watch until there are
- *             as many as the size says.  Those with the lowest create revisions are the cluster, so
- *             all come to the same list, however many come at once.
- * Ownership   config keeps the list as its initial cluster.
- * Thread      main; runs the loop of env, for as long as the others are missing.
- * Limits      SCHEMA_MEMBERS_MAX members of a token.
- * Failure     ERR_* and etcd's text in *error when the token cannot be used.  What may pass (nobody
- *             answers, no permission yet) is tried again for ever, after 2 s, 4 s, ... 256 s.
- * See         cli.md 1.4; docs/operations.md; test/e2e/discovery_v3_test.py.
+ * A member checks that the cluster is not full, writes its key, checks again, and then watches
+ * until enough members have registered. Those with the lowest create revisions form the cluster, so
+ * all members compute the same list even if too many register at once. At most SCHEMA_MEMBERS_MAX
+ * members are read per token.
+ *
+ * See cli.md 1.4; docs/operations.md; test/e2e/discovery_v3_test.py.
  */
 #ifndef SERVER_DISCOVERY_V3_H
 #define SERVER_DISCOVERY_V3_H
 
 #include "config/config.h"
 
-/* config.initial_cluster: this member alone before, the whole cluster after. */
+/* Registers this member and runs the event loop until all members are known.
+ * config->initial_cluster names only this member on entry, and the whole cluster on success.
+ *
+ * Transient errors (no response, no permission yet) are retried forever, after 2 s, 4 s, ... 256
+ * s. If the token cannot be used, returns an error and appends etcd's text to `error`. Thread:
+ * main. */
 MUST_USE int server_discover_v3(struct env *env, struct config *config, struct buf *error);
 
 #endif

@@ -12,7 +12,7 @@
 static const char COUNT[] = "/count";
 static const char MANY[] = "failpoints";
 
-/* A PUT that was answered and is not yet in force. */
+/* A PUT that has been acknowledged but has not taken effect yet. */
 struct arming {
     struct list_node node;
     struct buf name;
@@ -21,16 +21,16 @@ struct arming {
 
 struct failpoint_server {
     struct os_failpoints *points;
-    const char *addr; /* NULL: no port */
+    const char *addr; /* NULL: no HTTP server */
     struct os_thread *thread;
-    /* of the thread */
+    /* Owned by the server's thread. */
     struct env *env;
     struct net_server *net;
     struct net_http_handler handler;
     struct list armings;
 };
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void respond(struct net_http_req *req, int status, const struct buf *body)
 {
@@ -135,7 +135,7 @@ static void arming_free(struct arming *a)
     mem_free(a);
 }
 
-/* Behind the write of the answers of this turn. */
+/* Deferred, so that it runs after this iteration's responses are written. */
 static void arm_pending(void *arg)
 {
     struct failpoint_server *s = arg;
@@ -144,7 +144,7 @@ static void arm_pending(void *arg)
         struct slice bad;
         list_remove(n);
         int err = for_each_term(s, buf_slice(&a->name), buf_slice(&a->terms), arm_one, &bad);
-        ensure(err == 0); /* it was checked */
+        ensure(err == 0); /* validated by put */
         arming_free(a);
     }
 }
@@ -172,7 +172,7 @@ static void put(struct failpoint_server *s, struct net_http_req *req, struct sli
     s->env->exec->ops->defer(s->env->exec, arm_pending, s);
 }
 
-/* ---- the port ---- */
+/* ---- HTTP server ---- */
 
 static void disarm(struct failpoint_server *s, struct net_http_req *req, struct slice name)
 {
@@ -242,7 +242,7 @@ static void thread_teardown(void *arg)
     net_server_destroy(s->net);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static int arm_or_log(void *arg, struct slice name, struct slice terms)
 {
@@ -251,7 +251,7 @@ static int arm_or_log(void *arg, struct slice name, struct slice terms)
         log_error("a failpoint was not armed", LOG_SLICE("name", name), LOG_SLICE("terms", terms),
                   LOG_STR("error", os_failpoint_error_text(err)));
     }
-    return 0; /* as gofail: the others count */
+    return 0; /* as in gofail, the other failpoints are still armed */
 }
 
 static int arm_initial(struct failpoint_server *s, const char *armed, struct buf *text)

@@ -1,21 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/failpoint: gofail's two variables and its HTTP protocol.
+ * Implements gofail's environment variables and HTTP protocol, for fault injection in tests.
  *
- *     GOFAIL_FAILPOINTS='name=terms;name=terms'    armed from the start
- *     GOFAIL_HTTP=host:port                        GET / lists, GET /name, GET /name/count,
- *                                                  PUT /name with terms, PUT /failpoints with many,
+ *     GOFAIL_FAILPOINTS='name=terms;name=terms'    armed at startup
+ *     GOFAIL_HTTP=host:port                        GET / (list), GET /name, GET /name/count,
+ *                                                  PUT /name (terms), PUT /failpoints (several),
  *                                                  DELETE /name
  *
- * Design      The port is served by a thread and a loop of its own: a place that sleeps on the main
- *             loop must still be disarmed.  A PUT is answered before it takes effect, so that who
- *             asks for a panic hears of it.
- * Ownership   failpoint_open .. failpoint_close; NULL when neither variable is set, and then
- *             nothing of this runs.
- * Thread      The main one, before other threads are started and after they have ended.
- * Failure     ERR_INVALID, ERR_* of listen: text says what, the program must not go on: who asks
- *             for faults and gets none would believe a test that did not happen.
- * See         docs/failpoints.md; github.com/etcd-io/gofail, runtime/http.go; test/e2e.
+ * The port has its own thread and event loop, so that a failpoint that sleeps on the main thread
+ * can still be disarmed. A PUT takes effect only after its response is sent, so that a client that
+ * arms a panic still gets the response.
+ *
+ * Thread: main, before other threads start and after they have ended. See docs/failpoints.md;
+ * github.com/etcd-io/gofail, runtime/http.go; test/e2e.
  */
 #ifndef SERVER_FAILPOINT_H
 #define SERVER_FAILPOINT_H
@@ -24,7 +21,13 @@
 
 struct failpoint_server;
 
+/* Arms the initial failpoints and starts the HTTP server. Sets `*out` to NULL if neither variable
+ * is set.
+ *
+ * Returns ERR_INVALID or a listen error, with the reason appended to `text`. The program must then
+ * exit, or a test would pass without its faults. */
 MUST_USE int failpoint_open(struct env *env, struct failpoint_server **out, struct buf *text);
+/* Stops the HTTP server and frees `s`, which may be NULL. */
 void failpoint_close(struct failpoint_server *s);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/join: see join.h.
+ * Sends the HTTP requests of membership/join.h, one at a time.
  */
 #include "server/join.h"
 

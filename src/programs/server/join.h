@@ -1,12 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/join: what a member without a log asks the others before it starts (membership/join), over
- * the network.
+ * Queries the other members over the network before a member's first start. membership/join.h makes
+ * the decisions.
  *
- * Ownership   The result is the caller's (join_result_deinit).
- * Thread      main; runs the loop of env until all is answered, each question with its time-out.
- * Failure     ERR_* and etcd's text in *error.
- * See         peer-protocol 6.1, 6.2.
+ * See peer-protocol 6.1, 6.2.
  */
 #ifndef SERVER_JOIN_H
 #define SERVER_JOIN_H
@@ -14,6 +11,8 @@
 #include "membership/join.h"
 #include "config/config.h"
 
+/* Runs the event loop until every request has completed or timed out. On success, the caller frees
+ * `out` with join_result_deinit. On an error, etcd's text is appended to `error`. Thread: main. */
 MUST_USE int server_join(struct env *env, const struct config *config, struct join_result *out,
                          struct buf *error);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/memory: see memory.h.
+ * Trims memory and enforces the memory limit. memory.h describes the design.
  */
 #include "server/memory.h"
 
@@ -11,9 +11,9 @@
 
 enum {
     CHECK_MS = 1000,
-    GROWN_BYTES = 4 << 20,              /* since the last time: worth to give back */
-    QUIET_NS = CHECK_MS * 1000000 / 20, /* of processor time between two looks */
-    LARGE_BYTES = 32 << 20,             /* from here on a few megabytes ahead are bearable */
+    GROWN_BYTES = 4 << 20,              /* growth that is worth a trim */
+    QUIET_NS = CHECK_MS * 1000000 / 20, /* less CPU time per check counts as idle */
+    LARGE_BYTES = 32 << 20, /* above this size, prefaulting a few megabytes is negligible */
     LOG_INTERVAL_MS = 60000,
 };
 
@@ -29,7 +29,7 @@ static void set_pressure(struct server_memory *m, bool is_under_pressure, uint64
     net_server_set_memory_pressure(m->parts->net, is_under_pressure);
 }
 
-/* After what was free has gone back. */
+/* Starts backpressure if a trim was not enough, and ends it below 7/8 of the limit. */
 static void update_pressure(struct server_memory *m, uint64_t bytes)
 {
     if (bytes > m->limit && m->has_trimmed) {

@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/memory: the process gives back what it no longer needs, and stays below --memory-limit.
+ * Returns unused memory to the system, and keeps the process below --memory-limit.
  *
- * Problem     After a burst of large answers hundreds of megabytes stay with the allocator.  And a
- *             container whose memory is used up is killed, whoever of its clients it was.
- * Design      What all clients may hold together is a part of the limit from the start
- *             (http/client_quota.h).  Once a second the process looks at itself:
- *               - it has grown, and has little to do: free memory goes back to the system;
- *               - it is large, busy and far from the limit: what it will need next is fetched ahead;
- *               - it is above the limit: free memory goes back at once.  If that is not enough, the
- *                 page cache goes, and until there is room again clients that hold much get no
- *                 more: new watches and large answers are refused to them, and who does not read
- *                 what he has asked for is closed, the greediest first.
- *             Keys, their index and what was not written to the file yet never give way.
- * Thread      main loop; giving back and fetching: a work thread.
- * Limits      --memory-limit; 0: three quarters of what the machine or the control group has.
- * See         docs/operations.md, Memory; test/e2e/memory_test.py
+ * After a burst of large responses, the allocator retains hundreds of megabytes, and a container
+ * that exceeds its limit is killed. Client buffers are bounded by a fraction of the limit from the
+ * start (http/client_quota.h). In addition, the process checks its size once per second:
+ * - If it has grown and is mostly idle, free memory is trimmed.
+ * - If it is large, busy and far below the limit, memory is prefaulted.
+ * - If it is above the limit, free memory is trimmed at once. If that is not enough, the page cache
+ *   shrinks and backpressure starts. Clients with large buffers get no new watches or large
+ *   responses, and those that do not read their responses are disconnected, the largest first.
+ *
+ * Keys, their index and the write buffer are never evicted. The default limit is three quarters of
+ * the memory of the machine or the cgroup.
+ *
+ * Thread: main; a worker trims and prefaults. See docs/operations.md, Memory;
+ * test/e2e/memory_test.py.
  */
 #ifndef SERVER_MEMORY_H
 #define SERVER_MEMORY_H
@@ -30,20 +30,22 @@ struct server_memory {
     struct env_timer timer;
     struct env_job job;
     uint64_t limit;
-    uint64_t low_bytes; /* bytes of the process, since memory was given back last */
-    uint64_t cpu_ns;    /* at the last look */
+    uint64_t low_bytes; /* smallest process size since the last trim */
+    uint64_t cpu_ns;    /* at the last check */
     uint64_t last_log_ms;
-    bool is_running;     /* job */
-    bool is_prefaulting; /* it does not give back */
-    bool has_trimmed;    /* giving back was not enough */
+    bool is_running;     /* the job is running */
+    bool is_prefaulting; /* the job prefaults instead of trimming */
+    bool has_trimmed;    /* a trim has run, and no later check was below the limit */
     bool is_under_pressure;
-    void (*on_stopped)(void *arg); /* NULL: it goes on */
+    void (*on_stopped)(void *arg); /* NULL: not stopping */
     void *arg;
 };
 
+/* Starts the periodic check. `limit` is in bytes. `parts` is borrowed until on_stopped. */
 void server_memory_start(struct server_memory *m, struct env *env, const struct node_parts *parts,
                          uint64_t limit);
-/* on_stopped(arg) once, perhaps at once: then the parts may go.  Also when it was never started. */
+/* Stops the check. Calls on_stopped(arg) once when no job runs, possibly before returning. May be
+ * called on a zeroed struct that was never started. */
 void server_memory_stop(struct server_memory *m, void (*on_stopped)(void *arg), void *arg);
 
 #endif

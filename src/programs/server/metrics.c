@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/metrics: fills etcd's families from what the parts count, at each scrape.
+ * Fills etcd's metric families from the counters of the member's components, at each scrape.
  */
 #include <stdio.h>
 
@@ -192,7 +192,7 @@ static void collect_cluster_version(struct server *s, struct metrics *m)
     s->cluster_version_series = now;
 }
 
-/* Go's names, which dashboards ask for, with what comes nearest. */
+/* Dashboards query the Go runtime's metrics, so these report the closest equivalents. */
 static void collect_runtime(struct server *s, struct metrics *m, const struct os_usage *u)
 {
     uint64_t calls = 0;
@@ -251,8 +251,8 @@ static void init_method(struct server *s, size_t i)
                       s->config.is_metrics_extensive, &s->grpc_metrics[i]);
 }
 
-/* Lock and Election have no series before their first call, as in etcd; our own services neither.
- */
+/* As in etcd, Lock and Election have no series before their first call. The same holds for Cairn's
+ * own services. */
 static bool has_series_at_start(const struct grpc_method *gm)
 {
     return strncmp(gm->service, "etcdserverpb.", 13) == 0 ||
@@ -309,7 +309,7 @@ static void collect_leases(struct server *s, struct metrics *m)
                          (double)t->sum_s);
 }
 
-/* What the page of the present level has. */
+/* Hides the metrics that etcd does not have at the current compatibility version. */
 static void hide_by_version(struct server *s, struct metrics *m)
 {
     static const struct {
@@ -336,7 +336,7 @@ static void hide_by_version(struct server *s, struct metrics *m)
     metrics_hide(m, METRIC_DEBUGGING_MVCC_RANGE_TOTAL, level >= COMPAT_3_6);
 }
 
-/* Gates of 3.7. */
+/* Returns true for the gates that etcd 3.7 added. */
 static bool is_new_gate(const char *name)
 {
     return strcmp(name, "FastLeaseKeepAlive") == 0 || strcmp(name, "PriorityRequest") == 0;
@@ -416,7 +416,7 @@ void server_metrics_init(struct server *s)
     metric_set(metrics_with(s->parts->metrics, METRIC_SERVER_ID, id_label), 1);
     const char *version[] = {driver_compat_version(s->parts->driver)->rules->server_version};
     metric_set(metrics_with(s->parts->metrics, METRIC_SERVER_VERSION, version), 1);
-    /* Not Go's: what compiled it. */
+    /* There is no Go version, so report the C compiler. */
     const char *compiler[] = {"gcc-compatible " __VERSION__};
     metric_set(metrics_with(s->parts->metrics, METRIC_SERVER_GO_VERSION, compiler), 1);
     metric_set(metrics_with(s->parts->metrics, METRIC_GO_INFO, compiler), 1);

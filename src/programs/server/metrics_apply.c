@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/metrics_apply: etcd_server_apply_duration_seconds.  What a turn applies is timed as a
- * whole (the core has no clock), so each request counts with its equal part of the time.
+ * Records etcd_server_apply_duration_seconds. The core has no clock, so a Ready is timed as a whole
+ * and each request gets an equal share.
  */
 #include "server/internal.h"
 #include "wire/kv.h"
@@ -13,7 +13,7 @@ static const struct {
     {WIRE_INTERNAL_PUT, "Put"},
     {WIRE_INTERNAL_TXN, "Txn"},
     {WIRE_INTERNAL_DELETE_RANGE, "DeleteRange"},
-    {WIRE_INTERNAL_V2, "PUT"}, /* 3.5's about members and the cluster version */
+    {WIRE_INTERNAL_V2, "PUT"}, /* etcd 3.5 uses it for members and the cluster version */
     {WIRE_INTERNAL_LEASE_GRANT, "LeaseGrant"},
     {WIRE_INTERNAL_LEASE_REVOKE, "LeaseRevoke"},
     {WIRE_INTERNAL_LEASE_CHECKPOINT, "LeaseCheckpoint"},
@@ -42,7 +42,7 @@ static const struct {
     {WIRE_INTERNAL_DOWNGRADE_VERSION_TEST, "DowngradeVersionTest"},
 };
 
-/* NULL: etcd does not time it. */
+/* Returns NULL for request types that etcd does not time. */
 static struct metric_series *series_of(struct server *s, uint32_t which, bool is_ok)
 {
     _Static_assert(ARRAY_LEN(ops) <= SERVER_OPS_MAX, "a series each");

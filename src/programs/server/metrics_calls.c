@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/metrics_calls: what is counted and timed of every gRPC call:
- * etcd_server_client_requests_total, etcd_server_request_duration_seconds,
- * etcd_server_range_duration_seconds and, with --metrics=extensive, grpc_server_handling_seconds.
+ * Metrics of every gRPC call: etcd_server_client_requests_total,
+ * etcd_server_request_duration_seconds, etcd_server_range_duration_seconds and, with
+ * --metrics=extensive, grpc_server_handling_seconds.
  *
- * Series are found once and kept: on the hot path an observation is a few additions.
+ * Series are looked up once and cached, so an observation on the hot path is a few additions.
  */
 #include <stdio.h>
 
 #include "server/internal.h"
 
-/* The series of one API version; clients that come one after the other mostly have the same. */
+/* Returns the series of an API version. One version is cached, because consecutive calls usually
+ * share it. */
 static struct metric_series *client_series(struct server *s, struct slice version, bool is_stream)
 {
     struct server_client_cache *c = &s->client_cache;
@@ -40,7 +41,7 @@ void server_call_started(void *arg, struct grpc_call *call, struct slice msg)
     metric_add(client_series(s, version, is_stream), 1);
 }
 
-/* etcd's name of what a method asks for; NULL: it is not timed. */
+/* Returns etcd's label for the method's request type, or NULL if it is not timed. */
 static const char *request_name(const struct grpc_method *m, char text[SERVER_REQUEST_NAME_MAX])
 {
     const char *const timed[] = {"Range",       "Put",         "DeleteRange", "Txn",

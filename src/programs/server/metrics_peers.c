@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/metrics_peers: etcd_network_*, from what the transport counts of each peer.
- *
- * As in etcd a series begins with the first thing it counts.
+ * Fills the etcd_network_* metrics from the transport's counters for each peer. As in etcd, a
+ * series appears when it first counts something.
  */
 #include <stdio.h>
 
@@ -43,7 +42,7 @@ static void collect_peer(struct metrics *m, const char *local, const struct peer
     }
 }
 
-/* Members, and 0 for those that were. */
+/* Sets 1 for current members and 0 for former ones. */
 static void collect_known(struct server *s, struct metrics *m, const char *local)
 {
     const struct membership *ms = core_members(driver_core(s->parts->driver));

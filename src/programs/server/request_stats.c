@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/request_stats: the line "request stats" for unary calls above
- * --warning-unary-request-duration, and at level debug for all.
+ * Logs etcd's "request stats" line for unary calls slower than --warning-unary-request-duration,
+ * and for all unary calls at level debug.
  *
- * Only the first bytes of a request are kept (grpc_call_summary), so what it asked for is told as far
- * as they go; values are never told, as in etcd.  How many keys an answer has is not counted here:
- * -1, which is what etcd says of most calls.
+ * Only the first bytes of a request are kept (grpc_call_summary), so its description may be
+ * incomplete. As in etcd, values are never logged. Key counts are logged as -1, which etcd does for
+ * most calls.
  */
 #include <stdio.h>
 #include <time.h>
@@ -16,7 +16,7 @@
 #include "wire/kv.h"
 
 enum { TXN_COMPARE = 1, COMPARE_KEY = 3 };
-enum { SLOW_LINES_MAX = 20 }; /* a second */
+enum { SLOW_LINES_MAX = 20 }; /* per second */
 
 void server_format_time(int64_t wall_ns, char out[SERVER_TIME_BYTES])
 {
@@ -43,7 +43,7 @@ static void append_number(struct buf *out, const char *name, uint64_t number)
     buf_append_cstr(out, text);
 }
 
-/* Fields of RangeRequest; DeleteRangeRequest has the first two alike. */
+/* Appends the fields of a RangeRequest. A DeleteRangeRequest shares the first two. */
 static void append_range(struct buf *out, struct slice msg, bool is_delete)
 {
     static const char *const names[] = {
@@ -71,7 +71,7 @@ static void append_put(struct buf *out, struct slice msg)
     }
 }
 
-/* The key that a transaction is about, mostly: that of its first comparison. */
+/* Appends the key of the first comparison, which usually identifies the transaction. */
 static void append_txn(struct buf *out, struct slice msg)
 {
     struct wire_scan s, compare;
@@ -102,7 +102,8 @@ static void append_content(struct buf *out, const struct grpc_method *m,
     }
 }
 
-/* Whoever makes thousands of slow requests may not fill the log, and hold up the loop with it. */
+/* Rate-limits the lines, so that thousands of slow requests cannot flood the log and stall the
+ * event loop. */
 static bool may_log(struct server *s)
 {
     uint64_t now_ms = env_mono_ms(s->config.member.env);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/resolve: names in peer URLs, while a first start compares lists: again every second for at
- * most 30 s, because a name service may come up later than this member (peer-protocol 6.1).
+ * Resolves the host names in peer URLs when a first start compares URL lists. It retries every
+ * second for up to 30 s, because DNS may come up after this member (peer-protocol 6.1).
  */
 #include <string.h>
 

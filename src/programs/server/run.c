@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/run: the steps of a start, in etcd's order.  See run.h.
+ * The startup steps, in etcd's order. See run.h.
  */
 #include "server/run.h"
 
@@ -63,7 +63,7 @@ static int bootstrap_failed(const struct server_run *r, const char *text)
     return start_failed(r, text);
 }
 
-/* ---- what is known without touching anything ---- */
+/* ---- configuration and local checks ---- */
 
 static int make_config(struct server_run *r)
 {
@@ -136,7 +136,7 @@ static int probe_addresses(struct server_run *r)
     if (node_probe_ports(&r->config.server.member, text) != 0) {
         return start_failed(r, text);
     }
-    os_loop_run_for(r->env, 1); /* the probing sockets close in the loop */
+    os_loop_run_for(r->env, 1); /* the event loop closes the probe sockets */
     return SERVER_RUN_CONTINUE;
 }
 
@@ -153,7 +153,7 @@ static int raise_fd_limit(struct server_run *r)
     return SERVER_RUN_CONTINUE;
 }
 
-/* ---- who the members are ---- */
+/* ---- finding the other members ---- */
 
 /* --discovery-srv */
 static int discover_srv(struct server_run *r)
@@ -175,7 +175,7 @@ static int check_cluster(struct server_run *r)
     config_infer_local_address(&r->config);
     if (r->config.local_address[0] != 0) {
         int err = os_env_source_set(r->env, r->config.local_address);
-        ensure(err == 0); /* it was found to be an IP */
+        ensure(err == 0); /* already validated as an IP address */
     }
     config_log_starting(&r->config, r->is_initialized);
     return SERVER_RUN_CONTINUE;
@@ -189,7 +189,7 @@ static int lock_memory(struct server_run *r)
     return SERVER_RUN_CONTINUE;
 }
 
-/* etcd's way out, whatever it was that went wrong with the discovery cluster. */
+/* Logs what etcd logs for any failure of v3 discovery. */
 static int discovery_failed(struct server_run *r)
 {
     const char *raw = flag_text(r->flags, FLAG_ID_DISCOVERY_ENDPOINTS);
@@ -213,7 +213,7 @@ static int discovery_failed(struct server_run *r)
     return SERVER_RUN_ERROR;
 }
 
-/* v3 discovery: waits until all members have come. */
+/* v3 discovery: waits until all members have registered. */
 static int discover_v3(struct server_run *r)
 {
     if (r->config.discovery_endpoints.count == 0) {
@@ -228,20 +228,21 @@ static int discover_v3(struct server_run *r)
         return SERVER_RUN_CONTINUE;
     }
     if (r->config.server.is_existing) {
-        return SERVER_RUN_CONTINUE; /* ask_members refuses it */
+        return SERVER_RUN_CONTINUE; /* join_cluster rejects this combination */
     }
     return server_discover_v3(r->env, &r->config, &r->error) == 0 ? SERVER_RUN_CONTINUE
                                                                   : discovery_failed(r);
 }
 
-/* The worst day, and those that look like it. */
+/* Restores a member without data from its backup, if there is one. */
 static int auto_restore(struct server_run *r)
 {
     return server_auto_restore(r) == 0 ? SERVER_RUN_CONTINUE
                                        : bootstrap_failed(r, buf_cstr(&r->error));
 }
 
-/* A first start with others: who they are, and whether they have begun without us. */
+/* At the first start, queries the other members for the membership and for whether this member was
+ * already bootstrapped. */
 static int join_cluster(struct server_run *r)
 {
     struct server_config *sc = &r->config.server;
@@ -250,7 +251,7 @@ static int join_cluster(struct server_run *r)
     if (r->is_initialized) {
         return SERVER_RUN_CONTINUE;
     }
-    sc->member.has_initial_corrupt_check = false; /* there is nothing yet that could differ */
+    sc->member.has_initial_corrupt_check = false; /* a new member has no data to compare */
     if (is_alone) {
         return SERVER_RUN_CONTINUE;
     }

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/run: a member's life in a process: from values to a member that serves, and to its end.
+ * Runs a member in a process, from checked flags to the exit status.
  *
- * Problem     Of several mistakes the one is told that etcd finds first, nothing is touched before
- *             all that can be known is known, and what was opened is closed in every case.
- * Design      A table of steps, each with a name, one after the other; then the loop runs until the
- *             member has ended.  Which step ended a start can be asked.
- * Ownership   server_run_init .. server_run_deinit; env and flags are the caller's.
- * Thread      main; runs the loop of env.
- * Failure     A line in the log with etcd's text, and the exit status (cli.md 1.7).
- * See         cli.md 1.6-1.9; test/unit/server/run_test.c; test/e2e/flags_test.py.
+ * Startup is a table of named steps. Their order ensures that, of several errors, the one that etcd
+ * finds first is reported, and that the checks run before the data is modified. The event loop then
+ * runs until the member has stopped. A failure is logged with etcd's text and mapped to an exit
+ * status (cli.md 1.7).
+ *
+ * Usage: server_run_init, set the inputs, server_run, server_run_deinit.
+ *
+ * Thread: main. See cli.md 1.6-1.9; test/unit/server/run_test.c; test/e2e/flags_test.py.
  */
 #ifndef SERVER_RUN_H
 #define SERVER_RUN_H
@@ -20,23 +20,24 @@
 #include "server/tls.h"
 
 enum {
-    SERVER_RUN_CONTINUE = -1, /* of a step: the next one */
+    SERVER_RUN_CONTINUE = -1, /* a step succeeded; the other values are exit statuses */
     SERVER_RUN_ERROR = 1,
     SERVER_RUN_PANIC = 2,
 };
 
 struct server_run {
-    /* The caller's; before server_run. */
+    /* Input; set before server_run. */
     struct env *env;
-    struct flags *flags; /* checked */
-    bool is_etcd; /* by its name: etcd's words at an ending, and its cluster rises as etcd's does */
-    void (*on_serving)(void *run); /* before it there is nothing to end in order */
+    struct flags *flags; /* already validated */
+    /* invoked under etcd's name: use etcd's error messages and upgrade automatically */
+    bool is_etcd;
+    void (*on_serving)(void *run); /* from then on, server_run_stop may be called */
 
-    /* To be read. */
-    const char *step; /* where it is, or where the start has ended */
+    /* Output. */
+    const char *step; /* name of the current step, or of the one that failed */
     struct config config;
     struct server_tls tls;
-    bool is_initialized; /* a WAL is there: the member has been started before */
+    bool is_initialized; /* a WAL exists, so the member has run before */
     struct server *server;
 
     /* Private. */
@@ -45,29 +46,35 @@ struct server_run {
     int rc;
 };
 
+/* Initializes `r`. `env` and `flags` are borrowed. */
 void server_run_init(struct server_run *r, struct env *env, struct flags *flags);
-/* Connections have certificates to the end: after env has gone. */
+/* Frees the configuration and the TLS contexts. Call it after destroying the env, whose connections
+ * use them. */
 void server_run_deinit(struct server_run *r);
-/* Returns when the member has ended, or could not start: the exit status. */
+/* Starts the member and runs the event loop. Returns the exit status when the member has stopped or
+ * failed to start. */
 int server_run(struct server_run *r);
-/* From on_serving on. */
+/* Starts a graceful shutdown. Valid only after on_serving. */
 void server_run_stop(struct server_run *r);
 
-/* auto_restore.c: a machine without data and with a backup: begins, or comes back.  ERR_*: neither, and
- * r->error says what to do. */
+/* For a member with a backup but no data: restores it, or decides that the cluster is new. Does
+ * nothing otherwise. On an error, r->error explains what to do. */
 MUST_USE int server_auto_restore(struct server_run *r);
 
-/* db_resync.c: what open gives, with another member's database in the place of a damaged one, once at most.  text:
- * DRIVER_TEXT_BYTES, as open fills it. */
+/* Calls `open` and returns its result. If the database is corrupt or has a resync marker, replaces
+ * it with another member's, at most once. `text` (DRIVER_TEXT_BYTES) receives the error text of
+ * `open`. */
 MUST_USE int server_open_with_resync(struct server_run *r,
                                      int (*open)(struct server_run *r, char *text), char *text);
 
-/* Says why the start ends here, and gives the exit status. */
+/* Logs a fatal startup error and returns the exit status. `etcd_message` is the log message under
+ * etcd's program name. */
 int server_run_failed(const struct server_run *r, const char *etcd_message, const char *text);
 
-/* data_dir.c: steps.  The data directory is looked at, not touched. */
+/* Inspects the data directory without modifying it. Returns SERVER_RUN_CONTINUE or an exit
+ * status. */
 int server_data_dir_check(const struct server_run *r);
-/* To be freed. */
+/* Returns the path of the WAL directory. The caller frees it. */
 char *server_wal_dir(const struct server_run *r);
 
 #endif

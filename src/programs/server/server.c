@@ -11,17 +11,17 @@
 #include "server/tls.h"
 
 enum {
-    FDS_RESERVED = 150, /* log, database, connections to members, as etcd keeps them */
+    FDS_RESERVED = 150, /* for the WAL, the database and outgoing connections, as in etcd */
     PEER_CONNS_MIN = 16,
     PEER_CONNS_MAX = 1024,
-    CLIENT_CONNS_WARN = 4096, /* what a large cluster's nodes and their tools come to */
+    CLIENT_CONNS_WARN = 4096, /* the nodes and tools of a large cluster need about this many */
 };
 
 void server_notify_init(void)
 {
     log_info("notifying init daemon");
     int err = os_sd_notify("READY=1");
-    if (err == 0 || err == ERR_NOT_FOUND) { /* etcd says it without systemd too */
+    if (err == 0 || err == ERR_NOT_FOUND) { /* etcd logs this without systemd too */
         log_info("successfully notified init daemon");
     } else {
         log_error("failed to notify systemd for readiness",
@@ -29,7 +29,7 @@ void server_notify_init(void)
     }
 }
 
-/* ---- what the member says ---- */
+/* ---- node events ---- */
 
 static void on_serving(void *arg)
 {
@@ -84,10 +84,10 @@ const struct node_host server_host = {
     .address_has_name = os_address_has_name,
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
-/* How many connections the ports take, so that descriptors are left for the log and the database:
- * who cannot open the next segment must stop. */
+/* Limits the peer and client connections so that descriptors remain for the WAL and the database. A
+ * member that cannot open its next WAL segment must stop. */
 static void set_connection_limits(struct node_config *mc, uint64_t fds)
 {
     uint64_t left =
@@ -121,7 +121,7 @@ static int open_member(struct server *s, char *text)
     struct node_config mc = s->config.member;
     struct server_resolver resolver;
     server_resolver_init(&resolver, mc.env);
-    mc.driver.resolver = &resolver.base; /* used by the start only */
+    mc.driver.resolver = &resolver.base; /* used only during node_open */
     mc.env->rand->ops->fill(mc.env->rand, &mc.tokens.hash_seed, sizeof(mc.tokens.hash_seed));
     mc.events = &events;
     mc.arg = s;

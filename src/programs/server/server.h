@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/server: a member in a process: what node/node has not and a simulated world needs
- * not: metrics, systemd, TLS files that are renewed.
+ * A running member in a real process. It adds metrics, systemd notification, TLS certificate
+ * rotation, the audit log and memory management to a node (node/node.h).
  *
- * Ownership   server_create .. server_destroy; the env is the caller's. Thread main loop.
- * Failure     server_create: ERR_* and a text for the log; later on_end(code).
- * See         cli.md 1.6-1.9; client-api 4.1, 4.6; test/e2e.
+ * Thread: main. See cli.md 1.6-1.9; client-api 4.1, 4.6; test/e2e.
  */
 #ifndef SERVER_SERVER_H
 #define SERVER_SERVER_H
@@ -16,23 +14,31 @@
 struct server;
 struct server_tls;
 
-/* For node_config. */
+/* The operating system's functions, for node_config.host. */
 extern const struct node_host server_host;
 
-/* on_end(arg, rc) once: 0 after server_stop, 1 after a fatal failure; then destroy. */
+/* Opens the member, binds its sockets and starts it. The env is borrowed. On an error, `text` has
+ * the reason.
+ *
+ * on_end(arg, rc) is called once when the member has stopped. `rc` is 1 after a fatal error and 0
+ * otherwise. Call server_destroy afterwards. */
 MUST_USE int server_create(const struct server_config *config, void (*on_end)(void *arg, int rc),
                            void *arg, struct server **out, char text[DRIVER_TEXT_BYTES]);
+/* Starts a graceful shutdown; on_end follows. */
 void server_stop(struct server *s);
-/* SIGHUP: reads the TLS files again now. */
+/* Handles SIGHUP: reloads the TLS files and reopens the audit log. */
 void server_reload(struct server *s);
-/* The flag of the quota says something else now, perhaps. */
+/* Applies a reloaded quota flag. Does nothing if it is unchanged or if an earlier change is still
+ * in flight. */
 void server_quota_reload(struct server *s, int64_t quota_bytes);
-/* The one that rules; < 0: none. */
+/* Returns the effective quota in bytes, or a negative value if there is none. */
 int64_t server_quota_bytes(const struct server *s);
+/* Returns the member's ID. */
 uint64_t server_member_id(const struct server *s);
+/* Closes the files and frees the server, after on_end. */
 void server_destroy(struct server *s);
 
-/* Tells systemd that the program serves, and the log (cli.md 1.9). */
+/* Sends READY=1 to systemd and logs it (cli.md 1.9). */
 void server_notify_init(void);
 
 /* Exit status of the child process that verifies the backup. */

@@ -6,7 +6,7 @@
 
 #include "os/os.h"
 
-/* What stands behind sign in the error, up to one of ends. */
+/* Returns the text after `pattern`, up to any character of `ends`. */
 static struct slice text_after(const char *error, const char *pattern, const char *ends)
 {
     const char *at = strstr(error, pattern);
@@ -14,7 +14,7 @@ static struct slice text_after(const char *error, const char *pattern, const cha
     return (struct slice){(const uint8_t *)at, strcspn(at, ends)};
 }
 
-/* "listen tcp 10.0.0.1:2379: bind: ...": the address; a port alone is its last part. */
+/* Extracts the address from "listen tcp 10.0.0.1:2379: bind: ...". */
 static struct slice address_of(const char *error)
 {
     struct slice s = text_after(error, "listen tcp ", " ");
@@ -32,7 +32,7 @@ static unsigned port_of(const char *error)
     return at == 0 ? 0 : (unsigned)strtoul((const char *)s.data + at, NULL, 10);
 }
 
-/* The file that an error speaks of: from its first slash on. */
+/* Extracts the path in an error, which starts at its first slash. */
 static struct slice path_of(const char *error)
 {
     const char *at = strchr(error, '/');
@@ -40,7 +40,7 @@ static struct slice path_of(const char *error)
                       : (struct slice){(const uint8_t *)at, strcspn(at, ":;,")};
 }
 
-/* ---- one kind each ---- */
+/* ---- one function per cause ---- */
 
 #define LISTEN_FLAGS "--listen-client-urls, --listen-peer-urls or --listen-metrics-urls"
 
@@ -72,7 +72,7 @@ static void privileged_port(const struct startup_error *f, struct buf *problem, 
     buf_append_cstr(next, "choose one from 1024 on with " LISTEN_FLAGS);
 }
 
-/* The data directory as a whole, or another file. */
+/* Returns the data directory, or the path in the error if that is outside it. */
 static struct slice affected_path(const struct startup_error *f, bool *out_is_data)
 {
     struct slice path = path_of(f->error);
@@ -157,7 +157,7 @@ static void not_added(const struct startup_error *f, struct buf *problem, struct
                f->name, f->advertise_peer);
 }
 
-/* The first sign that is found counts. */
+/* The first matching pattern wins. */
 static const struct {
     const char *pattern;
     void (*explain)(const struct startup_error *f, struct buf *problem, struct buf *next);

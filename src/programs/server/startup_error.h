@@ -1,29 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/startup_error: why a start has ended, said to a person: what is wrong, where, what to do next.
+ * Explains a startup error to the operator: what is wrong, where, and what to do next.
  *
- * Problem     "discovery failed: listen tcp 127.0.0.1:2379: bind: address already in use" names
- *             everything but who has taken the port, and begins with something that did not happen.
- * Design      Facts in, text out.  A table of signs in the texts of errors (Go's and our own), each
- *             with a plain sentence and the next step.  The error itself stays in the line.
- * Ownership   Appends to the caller's buffers.   Thread main, at a start: it may look into /proc.
- * See         test/e2e/user_messages_test.py
+ * etcd's "discovery failed: listen tcp 127.0.0.1:2379: bind: address already in use" starts with
+ * something that did not happen, and does not name the process that holds the port. A table maps
+ * substrings of error texts, Go's and Cairn's, to a plain sentence and a next step. The original
+ * error stays in the log line.
+ *
+ * Thread: main, at startup; it may read /proc. See test/e2e/user_messages_test.py.
  */
 #ifndef SERVER_STARTUP_ERROR_H
 #define SERVER_STARTUP_ERROR_H
 
 #include "base/buf.h"
 
-/* Of the configuration; none may be NULL. */
+/* The error text and the relevant settings. No field may be NULL. */
 struct startup_error {
     const char *error;
     const char *name;
     const char *data_dir;
     const char *initial_cluster;
-    const char *advertise_peer; /* with commas */
+    const char *advertise_peer; /* comma-separated */
 };
 
-/* Both stay empty for an error that nobody has thought of. */
+/* Appends the explanation to `problem` and the next step to `next`. Appends nothing for an unknown
+ * error. */
 void startup_error_explain(const struct startup_error *f, struct buf *problem, struct buf *next);
 
 #endif

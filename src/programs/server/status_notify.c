@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/status_notify: see status_notify.h.
+ * Reports the leader to the log and to systemd. See status_notify.h.
  */
 #include "server/status_notify.h"
 
@@ -11,7 +11,7 @@
 
 enum {
     POLL_MS = 1000,
-    GRACE_MS = 3000, /* an election is no news */
+    GRACE_MS = 3000, /* a normal election is not reported */
     LOG_INTERVAL_MS = 10000,
 };
 
@@ -20,7 +20,7 @@ static struct core *core_of(const struct status_notify *s)
     return driver_core(node_parts(s->member)->driver);
 }
 
-/* Its name; a member that has never been started has none. */
+/* Returns the member's name, or a placeholder if it has never been started. */
 static const char *name_of(const struct status_notify *s, uint64_t id)
 {
     const struct member *m = membership_find(core_members(core_of(s)), id);
@@ -29,7 +29,7 @@ static const char *name_of(const struct status_notify *s, uint64_t id)
 
 /* ---- systemd ---- */
 
-/* Takes text over. */
+/* Sends the status to systemd if it has changed. Takes ownership of `text`. */
 static void set_status(struct status_notify *s, struct buf *text)
 {
     if (slice_equal(buf_slice(text), buf_slice(&s->status))) {
@@ -65,7 +65,7 @@ static void report_leader(struct status_notify *s, uint64_t leader)
     set_status(s, &status);
 }
 
-/* ---- without ---- */
+/* ---- without a leader ---- */
 
 static void append_unreachable(const struct status_notify *s, uint64_t id, struct buf *out)
 {
@@ -80,7 +80,8 @@ static void append_unreachable(const struct status_notify *s, uint64_t id, struc
                st.last_error[0] == '\0' ? "no answer yet" : st.last_error);
 }
 
-/* "waiting for quorum: 1 of 3; m2 https://10.0.0.2:2380: connection refused; ..." */
+/* Appends text such as "waiting for quorum: 1 of 3; m2 https://10.0.0.2:2380: connection refused;
+ * ...". */
 static void append_waiting(const struct status_notify *s, struct buf *out)
 {
     const struct raft_ids *voters = &core_conf(core_of(s))->voters;
@@ -115,7 +116,7 @@ static void report_waiting(struct status_notify *s, uint64_t now_ms)
     set_status(s, &text);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void on_timer(struct env_timer *timer)
 {

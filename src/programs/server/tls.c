@@ -73,7 +73,7 @@ static void log_files(const char *msg, const struct server_tls_files *f, const s
 
 struct auto_tls {
     bool is_wanted;
-    const char *kind; /* "client", "peer": in messages and in the path */
+    const char *kind; /* "client" or "peer"; used in messages and in the path */
     const struct strv *urls[2];
 };
 
@@ -103,7 +103,7 @@ static int make_self_signed(struct env *env, const struct config *c, const struc
     };
     char *cert = NULL, *key = NULL;
     int err = tls_selfcert(env, &o, &cert, &key, error);
-    if (err == 0) { /* etcd forgets CA, CRL and --client-cert-auth here */
+    if (err == 0) { /* like etcd, this discards the CA, the CRL and --client-cert-auth */
         *out = (struct server_tls_files){.cert = cert,
                                          .key = key,
                                          .client_cert = cert,
@@ -144,7 +144,7 @@ static enum tls_version version_of(const struct flags *f, enum flag_id id)
 {
     enum tls_version v;
     int err = tls_version_parse(flag_text(f, id), &v, NULL);
-    ensure(err == 0); /* it was checked */
+    ensure(err == 0); /* already validated */
     return v;
 }
 
@@ -175,7 +175,7 @@ static int check_pairs(const struct server_tls_files *f, struct buf *error)
     return 0;
 }
 
-/* "[a b]" of etcd's %q. */
+/* Rejects both allowlists together. The message formats them like Go's %q. */
 static int check_allowed(const struct strv *cns, const struct strv *hosts, struct buf *error)
 {
     if (cns->count == 0 || hosts->count == 0) {
@@ -194,7 +194,8 @@ static struct tls_names names_of(const struct strv *s)
     return (struct tls_names){(const char *const *)s->items, s->count};
 }
 
-/* A listener's context from files; allowed: what must stand in the other side's certificate. */
+/* Creates a listener's context. `cns` and `hosts` restrict the names in the other side's
+ * certificate. */
 static int open_listen(struct server_tls *t, const struct flags *f,
                        const struct server_tls_files *files, const struct strv *cns,
                        const struct strv *hosts, bool keeps_peers, struct tls_context **out,
@@ -212,7 +213,7 @@ static int open_listen(struct server_tls *t, const struct flags *f,
     return tls_context_create(t->env, &conf, out, error);
 }
 
-/* The pair used for dialling: --client-cert-file, else the server's own. */
+/* Creates a context for dialing, with --client-cert-file or else the server's own certificate. */
 static int open_dial(struct server_tls *t, const struct flags *f,
                      const struct server_tls_files *files, const struct strv *cns,
                      const struct strv *hosts, struct tls_context **out, struct buf *error)
@@ -282,7 +283,7 @@ static int open_peer_listen(struct server_tls *t, const struct config *c, const 
     return err;
 }
 
-/* What must stand in the certificates of peers. */
+/* Returns the names that peer certificates must contain. */
 static void allowed_peers(const struct server_tls *t, const struct flags *f, struct strv *out_cns,
                           struct strv *out_hosts)
 {
@@ -368,7 +369,8 @@ enum server_tls_result server_tls_set_peer_name(struct server_tls *t, struct env
         return SERVER_TLS_OK;
     }
     if (!t->peer.is_self_signed) {
-        tls_system_roots_prepare(); /* the main loop dials */
+        /* now, because the main thread dials and must not block */
+        tls_system_roots_prepare();
     }
     t->peer.dial_name = flag_text(c->flags, FLAG_ID_DISCOVERY_SRV);
     allowed_peers(t, c->flags, &cns, &hosts);
@@ -427,7 +429,7 @@ static int check_client_urls(const struct server_tls *t, const struct config *c,
     return 0;
 }
 
-/* etcd's gateway would dial with that pair; a bad one ends the start. */
+/* etcd's gateway dials with this pair, so an invalid one fails the startup here too. */
 static int check_client_pair(struct server_tls *t, const struct config *c, struct buf *error)
 {
     static const struct strv none = {0};
@@ -516,7 +518,7 @@ enum server_tls_result server_tls_open_client(struct server_tls *t, struct env *
     return SERVER_TLS_OK;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void files_free(struct server_tls_files *f)
 {
@@ -535,13 +537,12 @@ void server_tls_close(struct server_tls *t)
     files_free(&t->peer);
 }
 
-/* Without a certificate of our own there is nothing that changes under us. */
 bool server_tls_is_used(const struct server_tls *t)
 {
     return t->contexts[CONTEXT_CLIENT] != NULL || t->contexts[CONTEXT_PEER] != NULL;
 }
 
-/* ---- renewing ---- */
+/* ---- certificate rotation ---- */
 
 const char *server_tls_context_name(const struct server_tls *t, size_t i)
 {

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * utl/backup: `backup ls`, `get`, `check`, `restore`: what a server with --backup-to has
- * written, and any point of it as a snapshot file or as a member's data directory.
+ * The commands `backup ls`, `log`, `get`, `check` and `restore`. They read the repository that a
+ * server with --backup-to has written.
  *
- * Design      Only reads the store, but for the result of a check.  A restored cluster begins at a
- *             round revision above all that any client has seen, everything before is compacted, so
- *             old watches are told to start anew.  Its ids are made of the point: two machines that
- *             restored different points refuse each other.
+ * Only `check` (its result) and `restore` (its reservation) write to the repository. A restored
+ * cluster starts at a round revision above any that a client has seen, with all earlier revisions
+ * compacted, so old watches must start over. Its IDs are derived from the recovery point, so two
+ * machines that restored different points reject each other.
  */
 #include <inttypes.h>
 
@@ -23,7 +23,7 @@
 #include "restore/target_dir.h"
 #include "wire/kv.h"
 
-/* Of all of them. */
+/* Flags of all backup commands. */
 const struct cli_flag utl_backup_flags[] = {
     BACKUP_CMD_FLAGS,
     {"key", 0, CLI_STRING, NULL, "the same as --backup-key", .is_hidden = true},
@@ -143,7 +143,7 @@ enum { LIMIT_REACHED = 1 };
 
 struct key_log {
     struct backup_cmd c;
-    int64_t remaining; /* versions that are still wanted */
+    int64_t remaining; /* versions still to print */
 };
 
 static int on_version(void *arg, const struct backup_key_version *v)
@@ -219,10 +219,10 @@ static int verify_report(struct backup_cmd *c, const struct backup_verify_result
     int64_t now_s = c->env->clock->ops->wall_ns(c->env->clock) / 1000000000;
     const struct backup_timeline_info *info = &c->timelines[c->chosen];
     if (v->outcome == BACKUP_DIFFERS && info->has_origin && !info->seal.is_accepted) {
-        return ERR_CORRUPT; /* the key is wrong, so this says nothing about the backup */
+        return ERR_CORRUPT; /* the key is wrong, so do not record a failure */
     }
     int err = backup_verify_publish(&c->fetch, info->timeline, v, now_s, &text);
-    if (err != 0) { /* whoever may only read the store has his answer all the same */
+    if (err != 0) { /* a user with read-only access still gets the result */
         log_warn("the result cannot be written into the store, so the members' metrics will not "
                  "show it",
                  LOG_STR("error", buf_cstr(&text)));
@@ -247,7 +247,8 @@ static int verify_report(struct backup_cmd *c, const struct backup_verify_result
     return v->outcome == BACKUP_DIFFERS ? ERR_CORRUPT : 0;
 }
 
-/* Also of a life without a complete image: then the check says what is missing. */
+/* Also accepts a single timeline without a complete base backup, so that verification can report
+ * what is missing. */
 static int check_choose(struct backup_cmd *c)
 {
     int err = backup_cmd_choose_timeline(c);
@@ -338,7 +339,7 @@ static int directory_create(struct backup_cmd *c, const char *file, const char *
     return err;
 }
 
-/* Before gigabytes are read: is there room for a directory? */
+/* Checks that the data directory can be created, before gigabytes are downloaded. */
 static int directory_check(struct backup_cmd *c, const char *dir, const char *name)
 {
     const struct restore_conf conf = {.disk = c->env->disk,

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * utl/backup_cmd: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "utl/backup_cmd.h"
 
 #include <inttypes.h>
@@ -14,7 +11,7 @@
 
 enum { PROGRESS_MS = 2000, DAY_HOURS = 24 };
 
-/* Silent about what is done at once. */
+/* Logs progress every PROGRESS_MS, so a fast download logs nothing. */
 static void on_progress(void *arg, size_t done, size_t count)
 {
     struct backup_cmd *c = arg;
@@ -26,7 +23,7 @@ static void on_progress(void *arg, size_t done, size_t count)
     }
 }
 
-/* One of the server's own settings: CAIRN_<name>, or else its alias ETCD_<name>. */
+/* Returns one of the server's own settings: CAIRN_<name>, or else its alias ETCD_<name>. */
 static const char *setting(const char *name)
 {
     struct buf own = BUF_INIT, alias = BUF_INIT;
@@ -58,7 +55,7 @@ bool backup_cmd_has_url_variable(void)
     return (own != NULL && own[0] != '\0') || (alias != NULL && alias[0] != '\0');
 }
 
-/* Go's durations, and a number of days alone. */
+/* Parses a Go duration, or a number of days such as "2d". */
 static bool seconds_parse(struct slice text, int64_t *out_s)
 {
     uint64_t days;

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * utl/backup_cmd: what commands share that read a backup: its URL, its key, which history, and a
- * point of it as a file.
+ * Common setup of the commands that read a backup repository: URL, keys, timeline and recovery
+ * point.
  *
- * Design      Flags --to and --life, the URL as an argument or out of ETCD_BACKUP_TO, credentials
- *             out of the variables that a member has them from.
- * Ownership   The caller's struct, with env, ctx, out and why set; backup_cmd_close
- *             gives back the rest, also when open has failed.
- * Thread      main; runs the loop of env.
- * Failure     ERR_*, the text in why.
+ * The URL is an argument or comes from CAIRN_BACKUP_TO or ETCD_BACKUP_TO. Credentials come from the
+ * same environment variables as a member's. --to selects the recovery point and --life the
+ * timeline.
+ *
+ * The caller zeroes a struct backup_cmd and sets env, ctx, out and why. It calls backup_cmd_close
+ * at the end, even if backup_cmd_open failed. On error the reason is appended to `why`.
+ *
+ * Thread: main. The calls block and run the event loop of `env`.
  */
 #ifndef UTL_BACKUP_CMD_H
 #define UTL_BACKUP_CMD_H
@@ -36,27 +38,31 @@ struct backup_cmd {
     struct backup_fetch fetch;
     struct backup_timeline_info *timelines;
     size_t timeline_count;
-    size_t chosen; /* of ends: the history that is read */
+    size_t chosen; /* index of the timeline that is read */
     /* Private. */
     struct cms_key *key;
     uint64_t progress_log_ms;
 };
 
-/* Whether CAIRN_BACKUP_TO or ETCD_BACKUP_TO names a repository. */
+/* Returns true if CAIRN_BACKUP_TO or ETCD_BACKUP_TO names a repository. */
 bool backup_cmd_has_url_variable(void);
-/* Resolves a relative --to ("-10m", "-1h30m", "-2d") by this machine's clock, once, and logs the
- * result.  backup_cmd_open does it too.  ERR_INVALID: it is not a duration. */
+/* Replaces a relative --to ("-10m", "-1h30m", "-2d") with an absolute time by this machine's
+ * clock, and logs the result. backup_cmd_open also calls it. Returns ERR_INVALID if it is not a
+ * duration. */
 MUST_USE int backup_cmd_resolve_time(struct env *env, struct cli_ctx *ctx, struct buf *why);
-/* The URL is the argument at that place, when there is one. */
+/* Opens the repository, loads the keys and lists the timelines. The URL is the positional argument
+ * `url_arg_index`, if present. Returns ERR_INVALID if there is no URL, or the error of a key file
+ * or the repository. */
 MUST_USE int backup_cmd_open(struct backup_cmd *c, size_t url_arg_index);
-/* Chooses the history by --life. */
+/* Sets c->chosen to the timeline that --life selects. Errors: those of backup_timeline_choose. */
 MUST_USE int backup_cmd_choose_timeline(struct backup_cmd *c);
-/* The point that --to means, of the history that --life means, as a database file. */
+/* Restores the recovery point that --to and --life select to a new database file at `path`. Errors:
+ * ERR_INVALID for a bad --to, or those of choosing the timeline and of backup_fetch_point. */
 MUST_USE int backup_cmd_fetch_point(struct backup_cmd *c, const char *path,
                                     struct backup_point *out);
 /* Prints "revision 7 of 2026-12-19T22:44:03Z is in WHERE", then the timeline and the age. */
 void backup_cmd_print_point(struct backup_cmd *c, const struct backup_point *p, const char *where);
-/* The exit status that belongs to err. */
+/* Frees the state of `c` and returns the exit status for `err`. */
 int backup_cmd_close(struct backup_cmd *c, int err);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * utl/cmds: the tree of cairnutl's commands, and what runs them.
+ * The command tree of cairnutl, and the commands that only map flags to a function of utl.h.
  */
 #include "utl/cmds.h"
 
@@ -45,7 +45,8 @@ static int print_status(struct utl *u, struct printer *p, int err)
     return CLI_RC_BAD_FEATURE;
 }
 
-/* The file that an argument means: people name a member's directory for the database in it. */
+/* Returns the database file that the first argument names. Under Cairn's name, a data directory
+ * stands for the database in it. */
 static const char *db_path(struct cli_ctx *ctx)
 {
     struct utl *u = utl_of(ctx);
@@ -68,7 +69,7 @@ int utl_run_snapshot_status(struct cli_ctx *ctx)
         return cli_fail(&u->fail, CLI_RC_BAD_ARGS, "snapshot status requires exactly one argument");
     }
     const char *path = db_path(ctx);
-    /* A missing file comes before a bad format. */
+    /* A missing file is reported before a bad output format. */
     int rc = env_exists(u->env->disk, path) ? printer_init(ctx, &p) : 0;
     if (rc != 0) {
         return rc;
@@ -90,7 +91,7 @@ int utl_run_snapshot_restore(struct cli_ctx *ctx)
     return utl_restore_cmd(ctx, u->env, u->is_etcd_name, &u->fail.text);
 }
 
-/* The lock of a running member was not given up in time. */
+/* Reports that the wait for the file lock timed out, usually because the member is running. */
 static int fail_locked(struct utl *u, const char *path)
 {
     log_at_(LOG_PANIC, NULL, "failed to open database", LOG_STR("path", path),

@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * utl/cmds: the command tree of cairnutl.
+ * The command tree of cairnutl, and the entry point of each command.
+ *
+ * Each utl_run_* function expects ctx->user to be a struct utl. It appends its output to `out`,
+ * leaves any error text in `fail`, and returns the exit status.
+ *
+ * Thread: main. The commands block.
  */
 #ifndef UTL_CMDS_H
 #define UTL_CMDS_H
@@ -9,13 +14,15 @@
 #include "cli/failure.h"
 #include "env/env.h"
 
+/* The state of one invocation. */
 struct utl {
     struct cli_ctx *cli;
     struct env *env;
     struct buf out;
     struct cli_failure fail;
+    /* Invoked as etcdutl, so the output must be exactly etcd's. */
     bool is_etcd_name;
-    bool is_quiet; /* no "Error:" line */
+    bool is_quiet; /* print no "Error:" line */
 };
 
 extern const struct cli_cmd utl_root;
@@ -27,19 +34,33 @@ extern const struct cli_flag utl_backup_restore_flags[];
 extern const struct cli_flag utl_backup_mount_flags[];
 extern const struct cli_flag utl_recover_flags[];
 
+/* `snapshot status`: checks a snapshot file and prints its hash, revision and size. */
 int utl_run_snapshot_status(struct cli_ctx *ctx);
+/* `snapshot restore`: creates a data directory from a snapshot file. */
 int utl_run_snapshot_restore(struct cli_ctx *ctx);
+/* `defrag`: defragments the database of a stopped member. */
 int utl_run_defrag(struct cli_ctx *ctx);
+/* `backup check`: verifies a backup and records the result in the repository. */
 int utl_run_backup_check(struct cli_ctx *ctx);
+/* `backup ls`: lists timelines, base backups and the newest recovery points. */
 int utl_run_backup_ls(struct cli_ctx *ctx);
+/* `backup get`: writes a recovery point as a snapshot file. */
 int utl_run_backup_get(struct cli_ctx *ctx);
+/* `backup log`: lists the versions of one key, newest first. */
 int utl_run_backup_log(struct cli_ctx *ctx);
+/* `backup restore`: creates a data directory from a recovery point. */
 int utl_run_backup_restore(struct cli_ctx *ctx);
+/* `backup mount`: serves a recovery point read-only until SIGINT or SIGTERM. */
 int utl_run_backup_mount(struct cli_ctx *ctx);
+/* `recover`: inspects a stopped member, or writes all of its data as a snapshot. */
 int utl_run_recover(struct cli_ctx *ctx);
+/* `hashkv`: prints the hash of the key history in a database file. */
 int utl_run_hashkv(struct cli_ctx *ctx);
+/* `migrate`: changes the storage version of a stopped member. */
 int utl_run_migrate(struct cli_ctx *ctx);
+/* `version`: prints the program and API versions. */
 int utl_run_version(struct cli_ctx *ctx);
+/* `completion`: prints a shell completion script. */
 int utl_run_completion(struct cli_ctx *ctx);
 
 #endif

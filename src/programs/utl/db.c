@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * utl/db: opening a database file, sealing one, and what reads one: snapshot status and hashkv.
+ * Opens database files for the tools, appends the snapshot checksum, and implements `snapshot
+ * status` and `hashkv`.
  */
 #include <inttypes.h>
 
@@ -13,8 +14,7 @@
 
 enum { LOCK_POLL_MS = 50, PROBLEMS_MAX = 1000 };
 
-/* ---- opening
- * ------------------------------------------------------------------------------------- */
+/* ---- opening ---- */
 
 struct lock_wait {
     struct env *env;
@@ -33,7 +33,7 @@ static int on_lock_wait(void *arg, unsigned attempt)
     return 0;
 }
 
-/* bbolt's words where it has some. */
+/* Returns bbolt's text for this error, or NULL if it has none. */
 static const char *open_error_text(int err)
 {
     switch (err) {
@@ -81,7 +81,7 @@ int utl_db_open(struct env *env, const char *path, bool is_read_only, uint64_t l
     return err;
 }
 
-/* ---- sealing ---- */
+/* ---- snapshot checksum ---- */
 
 static int checksum_append(struct env_file *f)
 {
@@ -119,8 +119,7 @@ int utl_db_append_checksum(struct env *env, const char *path, struct buf *reason
     return err;
 }
 
-/* ---- status
- * -------------------------------------------------------------------------------------- */
+/* ---- status ---- */
 
 struct problems {
     struct buf text;
@@ -150,7 +149,7 @@ static int check(struct bolt_tx *tx, struct buf *reason)
     return err;
 }
 
-/* meta/storageVersion; "" when it is not there. */
+/* Reads meta/storageVersion, or "" if it is absent. */
 static int storage_version(struct bolt_tx *tx, char *out, size_t size)
 {
     struct bolt_bucket *meta;
@@ -212,10 +211,9 @@ int utl_status(struct env *env, const char *path, struct utl_status *out, struct
     return err;
 }
 
-/* ---- hashkv
- * -------------------------------------------------------------------------------------- */
+/* ---- hashkv ---- */
 
-/* The reference's own words are etcdserver's without its first one. */
+/* etcdutl prints these errors without the server's "etcdserver: " prefix. */
 static const char *hash_error_text(int err)
 {
     switch (err) {

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * utl/defrag: rewrites the database file of a stopped member without its free space.
+ * Rewrites the database file of a stopped member without its free pages.
  *
- * Design      The new file is written beside the old one, synced and renamed over it; the old one
- *             stays in use, and the temporary file goes, when anything fails.
- * See         storage-formats 7.4; cli.md 3.4
+ * The new file is written next to the old one, synced and renamed over it. If a step before the
+ * rename fails, the old file is unchanged and the temporary file is removed.
+ *
+ * See storage-formats 7.4; cli.md 3.4.
  */
 #include <inttypes.h>
 
@@ -81,7 +82,6 @@ static char *tmp_name(struct env *env, const char *path)
     return text;
 }
 
-/* tmp becomes path, durably. */
 static int rename_durably(struct env_disk *disk, const char *tmp, const char *path)
 {
     int err = disk->ops->rename(disk, tmp, path);

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * utl/kube: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "utl/kube.h"
 
 #include "base/json.h"
@@ -10,7 +7,8 @@
 /* Fields of runtime.Unknown, of every object, and of ObjectMeta. */
 enum { UNKNOWN_RAW = 2, OBJECT_METADATA = 1, METADATA_DELETION = 9 };
 
-/* The last one of that field, as protobuf says; false: none, or the message is broken. */
+/* Finds the last occurrence of a field, as protobuf requires. Returns false if it is absent or the
+ * message is malformed. */
 static bool message_field(struct slice in, uint32_t field, struct slice *out)
 {
     struct wire_scan s;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * utl/member_copy: a stopped member's files, copied, so that something can run on them and the
- * original stays what it is.
+ * Copies the files of a stopped member, so that recovery can run on the copy and leave the original
+ * unchanged.
  */
 #include "base/gocompat.h"
 #include "base/log.h"
@@ -13,15 +13,15 @@ enum { DIR_MODE = 0700, FILE_MODE = 0600, PROGRESS_MS = 2000 };
 struct member_copy {
     struct env *env;
     struct buf *reason;
-    struct strv from; /* files, and beside them where they go */
+    struct strv from; /* source paths; `to` has the destination at the same index */
     struct strv to;
-    const char *from_dir; /* that is looked through */
+    const char *from_dir; /* the directory being listed */
     const char *to_dir;
     uint64_t bytes;
     uint64_t done;
     uint64_t extra_bytes;
     uint64_t progress_log_ms;
-    bool is_space_checked; /* known */
+    bool is_space_checked;
 };
 
 static int fail(struct member_copy *c, int err, const char *what, const char *path)
@@ -30,7 +30,7 @@ static int fail(struct member_copy *c, int err, const char *what, const char *pa
     return err;
 }
 
-/* ---- which ---- */
+/* ---- selecting files ---- */
 
 static bool has_suffix(const char *name, const char *suffix)
 {
@@ -63,7 +63,7 @@ static int on_name(void *arg, const char *name)
     return err;
 }
 
-/* The files of a folder; where they go is made. */
+/* Adds the files of directory `from`, and creates the directory `to`. */
 static int directory_add(struct member_copy *c, const char *from, const char *to)
 {
     struct env_disk *disk = c->env->disk;
@@ -85,7 +85,7 @@ static int free_space_check(struct member_copy *c, const char *path)
     uint64_t free_bytes;
     c->is_space_checked = true;
     if (os_disk_free(path, &free_bytes) != 0 || free_bytes >= needed) {
-        return 0; /* unknown: the disk will say it */
+        return 0; /* if the free space is unknown, a write fails later */
     }
     char *dir = env_path_dir(path);
     buf_append_cstr(c->reason, "a copy of the member's files needs ");

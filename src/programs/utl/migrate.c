@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * utl/migrate: changes the storage version of a stopped member, for a way back to an older etcd
- * without a running cluster.
+ * Changes the storage version of a stopped member, so that an older etcd can open it without a
+ * running cluster.
  *
- * Design      The rule is the servers' own (schema/compat_version): one minor version after the other, and
- *             down only when the log holds nothing newer.  One transaction has all steps.
- * See         storage-formats 2.6; cli.md 3.4
+ * The rule is the same as in a server (schema/compat_version): one minor version at a time, and a
+ * downgrade only if the WAL holds no newer entries. All steps are in one transaction.
+ *
+ * See storage-formats 2.6; cli.md 3.4.
  */
 #include <stdio.h>
 
@@ -50,9 +51,10 @@ int utl_migrate_target(struct slice text, struct semver *out, struct buf *reason
     return 0;
 }
 
-/* ---- the log ---- */
+/* ---- the WAL ---- */
 
-/* The lowest etcd that can read the entries behind the newest snapshot; none = any. */
+/* Returns the oldest etcd version that can read the entries after the newest snapshot. 0.0.0 means
+ * any. */
 static struct semver entries_min_version(const struct wal_contents *c)
 {
     struct semver min = {0, 0, 0};
@@ -83,7 +85,7 @@ static int read_entries(const struct wal_options *o, struct raft_entry_id at,
         *out_min = entries_min_version(&contents);
     }
     wal_contents_deinit(&contents);
-    (void)wal_close(w); /* only read */
+    (void)wal_close(w); /* opened read-only */
     return err;
 }
 
@@ -107,7 +109,7 @@ static int wal_min_version(struct env *env, const char *data_dir, struct semver 
 
 /* ---- the steps ---- */
 
-/* "3.6", as a user gives it. */
+/* Formats a version as "3.6". */
 static void format_minor(struct semver v, char out[SEMVER_TEXT_MAX])
 {
     (void)snprintf(out, SEMVER_TEXT_MAX, "%u.%u", v.major, v.minor);
@@ -128,7 +130,7 @@ static void step_error_describe(int err, struct semver from, struct semver to,
         buf_append_cstr(reason, "cannot create migration plan: changing major storage version is "
                                 "not supported");
     } else {
-        /* The first on the way that is not known. */
+        /* Name the first unsupported version on the path. */
         bool is_up = semver_compare(from, to) < 0;
         from.minor = !is_up                       ? from.minor
                      : from.minor > COMPAT_LATEST ? from.minor + 1
@@ -164,7 +166,7 @@ static int steps_apply(struct bolt_tx *tx, struct semver from, struct semver to,
     }
 }
 
-/* Whatever the file and the log say. */
+/* Sets the version regardless of the database and the WAL. */
 static int version_force(struct bolt_tx *tx, struct semver to, struct buf *reason)
 {
     char text[SEMVER_TEXT_MAX];

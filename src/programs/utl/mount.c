@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * utl/mount: `backup mount`: serves a recovery point read-only to ordinary clients.
+ * `backup mount`: serves a recovery point read-only to ordinary clients.
  *
- * Problem     Whoever looks for what was there at noon has clients that speak to a cluster, and no
- *             machine to spare for one.
- * Design      The point becomes the directory of a cluster of one, with every version since its
- *             image, and a member runs on it in this process that refuses all writes.  No fence:
- *             revisions are those of then.  No leases: nothing may expire in the past.
+ * A user can thus inspect an earlier state with the usual tools and without a spare machine. The
+ * recovery point becomes the data directory of a single-member cluster, with every version since
+ * its base backup. A member that rejects all writes runs on it in this process. Revisions are not
+ * bumped, so they are the original ones. Leases are removed, so no key expires.
  *
- *                 check the address -> DIR/copy/point.db -> DIR/copy/data -> serve -> remove
+ *     check the address -> DIR/copy/point.db -> DIR/copy/data -> serve -> remove
  *
- *             The copy is decrypted, so it is served on a Unix socket in a private directory.  With
- *             --listen, every local user can connect, but web pages of other origins cannot read it.
+ * The copy is decrypted, so it is served on a Unix socket in a private directory. With --listen,
+ * every local user can connect, but web pages of other origins cannot read it.
  *
- * Ownership   The copy is in a folder of its own (utl/tmpdir).  A signal ends the serving, or
- *             before that removes the copy and ends the program.
- * See         test/e2e/backup_mount_test.py
+ * The copy is in a temporary directory (utl/tmpdir.h). SIGINT or SIGTERM stops the member. Before
+ * the member starts, they remove the copy and end the program.
+ *
+ * See test/e2e/backup_mount_test.py.
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -34,7 +34,7 @@
 #include "restore/restore.h"
 
 #define NAME "copy"
-#define PEER_URL "http://127.0.0.1:1" /* nobody listens or asks there: the member is alone */
+#define PEER_URL "http://127.0.0.1:1" /* never used, because there are no peers */
 enum { HEARTBEAT_MS = 100, ELECTION_MS = 1000, TIMEOUT_MS = 7000, SEGMENT_BYTES = 1 << 20 };
 enum { SOCKET_PATH_BYTES_MAX = 100 }; /* sockaddr_un has 108 */
 
@@ -58,11 +58,11 @@ struct mount {
     struct node_config config;
     struct node *member;
     char *url;
-    struct strv origins; /* CORS: its own only */
+    struct strv origins; /* CORS: only the member's own origin */
     struct strv hosts;   /* accepted in the Host header */
     char *data_dir;
     struct backup_point point;
-    char error_text[DRIVER_TEXT_BYTES]; /* why it has failed */
+    char error_text[DRIVER_TEXT_BYTES]; /* the member's error, if it failed */
 };
 
 static bool has_console(const struct mount *m)
@@ -174,7 +174,7 @@ static int serve(struct mount *m)
     return err;
 }
 
-/* ---- what it serves ---- */
+/* ---- data directory and address ---- */
 
 static int directory_create(struct mount *m)
 {
@@ -190,10 +190,10 @@ static int directory_create(struct mount *m)
         .initial_advertise_peer_urls = PEER_URL,
         .data_dir = m->data_dir,
         .wal_dir = "",
-        .is_skip_hash_check = true, /* its pieces had one */
+        .is_skip_hash_check = true, /* verified when the pieces were joined */
     };
     if (err == 0) {
-        log_level_set(LOG_WARN); /* a member has much to say, and nobody administers this one */
+        log_level_set(LOG_WARN); /* a temporary member's info messages are only noise */
         err = restore_snapshot(&conf, m->cmd.why);
         (void)m->cmd.env->disk->ops->unlink(m->cmd.env->disk, file);
     }
@@ -201,7 +201,8 @@ static int directory_create(struct mount *m)
     return err;
 }
 
-/* Absolute if that fits into a socket address and a URL, so that it works from any directory. */
+/* Chooses the socket's URL. The path is absolute if that fits into a socket address and a URL, so
+ * that it works from any directory. */
 static int socket_choose(struct mount *m)
 {
     char *path = tmpdir_path(&m->copy, "socket");
@@ -228,7 +229,7 @@ static int socket_choose(struct mount *m)
     return m->url == NULL ? ERR_INVALID : 0;
 }
 
-/* Other names in the Host header would be DNS rebinding. */
+/* Restricts the Host header to prevent DNS rebinding. */
 static void hosts_allow(struct mount *m)
 {
     struct slice host = url_address(m->url);
@@ -260,7 +261,7 @@ static int address_check(struct mount *m)
     if (err != 0) {
         buf_printf(m->cmd.why, "cannot listen at %s: %s", m->url, os_last_error_text_go());
     }
-    os_loop_run_for(m->cmd.env, 1); /* the probing socket closes in the loop */
+    os_loop_run_for(m->cmd.env, 1); /* the test socket closes in the next loop iteration */
     if (err == 0) {
         log_warn("every user who can connect to this address can read the decrypted backup",
                  LOG_STR("address", m->url));
@@ -293,7 +294,8 @@ int utl_run_backup_mount(struct cli_ctx *ctx)
 {
     struct utl *u = ctx->user;
     struct mount m = {.cmd = {.ctx = ctx, .out = &u->out, .why = &u->fail.text}};
-    if (os_env_create(NULL, &m.cmd.env) != 0) { /* with the threads that a member has */
+    /* a member needs an env with its own threads */
+    if (os_env_create(NULL, &m.cmd.env) != 0) {
         return cli_fail(&u->fail, CLI_RC_ERROR, "cannot start the event loop");
     }
     int err = run(&m);

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * utl/recover: `recover`: a cluster that lost its quorum, out of a disk that is left.
+ * `recover`: rebuilds a cluster that has lost its quorum from a surviving member's disk.
  *
- * Problem     On that day somebody has two or three disks, no cluster, and one chance.
- * Design      With a directory alone it only tells what is there, and which of the survivors to
- *             take.  With a file name it copies the directory, brings everything of its log into
- *             the copy's database (driver/wal_replay), and makes a snapshot of that, which any etcdutl
- *             takes.  The new cluster has other ids: what is left of the old one cannot come back.
+ * Given only a data directory, it reports how far the member's log reaches, so that the operator
+ * can choose the best disk. Given a file name too, it copies the directory, applies the whole log
+ * to the copy's database (driver/wal_replay), and writes that as a snapshot that etcdutl also
+ * accepts. The original is never modified. The new cluster has different IDs, so remaining members
+ * of the old one cannot rejoin.
  */
 #include <inttypes.h>
 
@@ -21,14 +21,15 @@
 #include "restore/new_cluster.h"
 
 enum {
-    REVISION_BUMP = 1000000000, /* above all that a client can have seen, as operations.md has it */
+    /* above any revision that a client can have seen, as in operations.md */
+    REVISION_BUMP = 1000000000,
     PROGRESS_MS = 2000,
     TIME_BYTES = 40,
-    SECONDS_END = 19, /* 2026-01-02T03:04:05.678901Z */
+    SECONDS_END = 19, /* offsets in 2026-01-02T03:04:05.678901Z */
     ZONE_AT = 26,
 };
 
-#define LOCK_NAME "recovering" /* in the directory of the copy */
+#define LOCK_NAME "recovering" /* lock file in the working directory */
 
 const struct cli_flag utl_recover_flags[] = {
     {"wal-dir", 0, CLI_STRING, NULL, "directory of the log (default: inside the data directory)"},
@@ -40,15 +41,15 @@ struct recover {
     struct buf *why;
     struct offline_member_dirs paths;
     struct offline_member member;
-    const char *file; /* to write; NULL: only look */
+    const char *file; /* the snapshot to write; NULL: only inspect */
     struct wal_replay_result replayed;
     uint64_t progress_log_ms;
     bool is_json;
 };
 
-/* ---- text ---- */
+/* ---- formatting ---- */
 
-/* For a shell. */
+/* Appends `word`, quoted for a shell if necessary. */
 static void put_shell_word(struct buf *out, const char *word)
 {
     static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
@@ -94,7 +95,7 @@ static void put_time(struct buf *out, int64_t time_ms)
     buf_printf(out, "%.*s%s", SECONDS_END, text, text + ZONE_AT);
 }
 
-/* By name: ids have an order of their own. */
+/* Lists the members sorted by name instead of by ID. */
 static void put_members(struct buf *out, const struct membership *ms)
 {
     struct strv names = {0};
@@ -111,7 +112,7 @@ static void put_members(struct buf *out, const struct membership *ms)
     strv_deinit(&names);
 }
 
-/* ---- looking ---- */
+/* ---- inspecting ---- */
 
 static void show_json(struct recover *r)
 {
@@ -159,7 +160,6 @@ static void show_summary(struct recover *r)
     }
 }
 
-/* What to do with it. */
 static void show_next_steps(struct recover *r)
 {
     struct buf *out = &r->u->out;
@@ -189,9 +189,10 @@ static void show_next_steps(struct recover *r)
     buf_append_cstr(out, " recovered.db\n");
 }
 
-/* ---- the commands behind it ---- */
+/* ---- the restore commands ---- */
 
-/* On one machine; all come to the same new cluster. */
+/* Appends the `snapshot restore` command for one member. All commands produce the same new
+ * cluster. */
 static int put_command(struct recover *r, struct slice members, const char *name, struct buf *out)
 {
     struct restore_new_cluster next;
@@ -219,13 +220,14 @@ static int put_command(struct recover *r, struct slice members, const char *name
     return 0;
 }
 
-/* Each member's. */
+/* Appends the command of every member. */
 static int put_commands(struct recover *r, struct buf *out)
 {
     struct initial_cluster ic = {0};
     struct buf members = BUF_INIT;
     int err = restore_members_read(r->u->env->disk, r->file, &members, r->why);
-    err = err != 0 ? err : restore_members_resolve(&members, "", "", r->why); /* by name */
+    /* sorts by name */
+    err = err != 0 ? err : restore_members_resolve(&members, "", "", r->why);
     err = err != 0 ? err : initial_cluster_parse(buf_cstr(&members), &ic, r->why);
     for (size_t i = 0; err == 0 && i < ic.count; i++) {
         struct buf command = BUF_INIT;
@@ -314,7 +316,7 @@ static int wal_apply(struct recover *r, const char *dir)
         .on_progress = on_progress,
         .arg = r,
     };
-    log_level_set(LOG_WARN); /* what a member says of itself is of no use here */
+    log_level_set(LOG_WARN); /* hide the temporary member's info messages */
     int err = wal_replay_run(&conf, &r->replayed, text);
     log_level_set(LOG_INFO);
     if (err != 0) {
@@ -324,7 +326,7 @@ static int wal_apply(struct recover *r, const char *dir)
     return err;
 }
 
-/* The copy's database becomes the file. */
+/* Turns the copy's database into the snapshot file. */
 static int snapshot_create(struct recover *r, const char *dir)
 {
     struct env_disk *disk = r->u->env->disk;
@@ -341,7 +343,7 @@ static int snapshot_create(struct recover *r, const char *dir)
     return err;
 }
 
-/* As it is written: whoever goes around it by links means it. */
+/* Compares the paths as text and does not resolve symbolic links. */
 static bool is_inside(const char *path, const char *dir)
 {
     size_t n = strlen(dir);
@@ -368,7 +370,7 @@ static int output_path_check(struct recover *r)
     return 0;
 }
 
-/* Of a `recover` that was killed; nobody else writes there now. */
+/* Removes the files of a `recover` that was killed. The caller holds the lock. */
 static int leftover_remove(struct recover *r, const char *dir, const struct strv *leftovers)
 {
     int err = 0;
@@ -385,7 +387,7 @@ static int leftover_remove(struct recover *r, const char *dir, const struct strv
     return err;
 }
 
-/* Open for as long as the directory is ours. */
+/* Creates and locks the lock file, which stays open while the directory is in use. */
 static int lock_acquire(struct recover *r, const char *dir, struct env_file **out)
 {
     struct env_disk *disk = r->u->env->disk;
@@ -402,9 +404,8 @@ static int lock_acquire(struct recover *r, const char *dir, struct env_file **ou
     return err;
 }
 
-/* The directory of the copy, empty but for a file that this process has locked: by that the next
- * run knows what a killed one has left, and begins anew.  *out is the caller's to close, also on
- * failure; NULL: there is none. */
+/* Prepares the working directory: empty except for a locked file, by which the next run recognizes
+ * the remains of a killed one. The caller closes *out unless it is NULL, even on failure. */
 static int work_dir_acquire(struct recover *r, const char *dir, struct env_file **out)
 {
     struct env_disk *disk = r->u->env->disk;

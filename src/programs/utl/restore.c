@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * utl/restore: `snapshot restore`: from flags to settings of restore/restore.h.
+ * `snapshot restore`: maps its flags to the settings of restore/restore.h.
  */
 #include "backup/fingerprints.h"
 #include "base/log.h"
@@ -35,7 +35,8 @@ static const char *flag_cstr(struct cli_ctx *ctx, const char *flag)
     return arena_strndup(&ctx->arena, s.len == 0 ? "" : (const char *)s.data, s.len);
 }
 
-/* What the flags were for.  Members and addresses stand in the directory now. */
+/* Logs how to start the member. The members and their peer URLs are in the data directory now, so
+ * those flags are not needed. */
 static void next_step_log(const struct restore_conf *conf)
 {
     struct buf next = BUF_INIT;

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * utl/tmpdir: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "utl/tmpdir.h"
 
 #include <signal.h>
@@ -57,7 +54,7 @@ int tmpdir_open(struct tmpdir *s, struct env *env, const char *dir, struct buf *
         }
     }
     mem_free(lock_path);
-    if (err == 0) { /* where they cannot be watched, the next run clears up */
+    if (err == 0) { /* if the handlers cannot be installed, the next run cleans up */
         (void)!os_signal_watch(env, SIGINT, on_signal, s);
         (void)!os_signal_watch(env, SIGTERM, on_signal, s);
     }
@@ -71,7 +68,7 @@ char *tmpdir_path(const struct tmpdir *s, const char *name)
 
 void tmpdir_close(struct tmpdir *s)
 {
-    if (s->lock_file != NULL) { /* the lock goes last: until then nobody else is in there */
+    if (s->lock_file != NULL) { /* unlock last, so that no other command enters in the meantime */
         struct env_disk *disk = s->env->disk;
         char *lock_path = env_path_join(s->dir, LOCK_NAME);
         (void)env_remove_all(disk, s->copy);

@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * utl/tmpdir: a folder for the copy that a command makes and removes again.
+ * A temporary directory for a command's working copy of a database.
  *
- * Problem     Who is killed leaves gigabytes behind; the next run should take them away, and must
- *             never take away what is somebody's.
- * Design      A folder of ours has a mark in it, locked while its command lives.  The copy is all
- *             in one folder beside the mark, and nothing else is ever removed.  SIGINT and SIGTERM
- *             remove it before they end the program, unless its user watches them himself.
+ * A killed command can leave gigabytes behind. The next run must remove them, but must never remove
+ * a user's files. The directory is therefore recognized by a lock file, which stays locked while
+ * the command runs. Only the lock file and one subdirectory are ever removed:
  *
- *                 DIR/cairn-copy.lock     the mark
- *                 DIR/copy/               what tmpdir_path names are in
+ *     DIR/cairn-copy.lock     the lock file
+ *     DIR/copy/               contains all paths from tmpdir_path
  *
- * Ownership   tmpdir_open .. tmpdir_close; env and dir outlive it, and it is not moved.
- * Thread      main (blocking disk calls).
- * Failure     ERR_EXISTS: the folder is not ours; ERR_LOCKED: another command works in it.
+ * SIGINT and SIGTERM remove the directory and end the program, unless the caller installs its own
+ * handlers.
+ *
+ * Thread: main. Blocks on the disk.
  */
 #ifndef UTL_TMPDIR_H
 #define UTL_TMPDIR_H
@@ -27,12 +26,15 @@ struct tmpdir {
     struct env_file *lock_file;
 };
 
-/* The folder of a command that was killed is emptied. */
+/* Creates and locks `dir`, or empties one that a killed command left. `env` and `dir` must outlive
+ * `s`, and `s` must not move.
+ * Errors: ERR_EXISTS (`dir` exists without a lock file), ERR_LOCKED (another command uses it), or
+ * the disk's. */
 MUST_USE int tmpdir_open(struct tmpdir *s, struct env *env, const char *dir, struct buf *why);
-/* Freed by the caller. */
+/* Returns the path of `name` in the directory. The caller frees it with mem_free. */
 char *tmpdir_path(const struct tmpdir *s, const char *name);
-/* Removes the copy, and the folder unless somebody has put something in it.  Also after a failed
- * open, and of a zeroed struct. */
+/* Removes the working copy, and the directory unless it contains other files. Safe after a failed
+ * tmpdir_open and on a zeroed struct. */
 void tmpdir_close(struct tmpdir *s);
 
 #endif

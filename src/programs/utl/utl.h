@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * utl/utl: offline work on files: snapshot status and restore, defrag, hashkv, migrate.  cairnutl
- * is made of these, and cairnctl has the two of etcdctl 3.5.
+ * Offline operations on database files and stopped members: snapshot status and restore, defrag,
+ * hashkv and migrate. cairnutl is built from these, and cairnctl uses the two snapshot commands
+ * that etcdctl 3.5 had.
  *
- * Design      Each is a function of its settings; text for people goes to reason, log lines through
- *             base/log.
- * Thread      any (blocking disk calls).
- * Failure     ERR_* and the text behind "Error: " in reason.
- * See         cli.md 3; storage-formats 5, 6.5, 7.4; test/unit/ctl/utl_*_test.c
+ * On error, a function returns ERR_* and appends the text that follows "Error: " to `reason`. Log
+ * lines go through base/log. `lock_timeout_ms` limits the wait for the database's file lock (0: no
+ * limit); when it expires, the result is ERR_TIMED_OUT.
+ *
+ * Thread: the one that owns `env`, whose loop runs while waiting for a lock. Blocks on the disk.
+ * See cli.md 3; storage-formats 5, 6.5, 7.4; test/unit/utl/utl_test.c.
  */
 #ifndef UTL_UTL_H
 #define UTL_UTL_H
@@ -21,27 +23,30 @@
 
 extern const struct cli_flag utl_restore_flags[];
 
-/* The whole command: flags to settings; returns the exit status, text in reason. */
+/* Runs `snapshot restore` with the flags in `ctx`. Returns the exit status, not an ERR_* code. */
 MUST_USE int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name,
                              struct buf *reason);
 
 struct utl_status {
     uint32_t hash;
     int64_t revision;
-    int64_t total_key;  /* user keys alive at the end */
-    int64_t total_pair; /* pairs of all buckets, what 3.5 calls keys */
+    int64_t total_key;  /* live user keys at the last revision */
+    int64_t total_pair; /* entries in all buckets, which etcd 3.5 reports as keys */
     int64_t total_size;
-    char version[SEMVER_TEXT_MAX]; /* "" = none */
+    char version[SEMVER_TEXT_MAX]; /* storage version; "": none */
 };
 
+/* Checks the structure of a snapshot or database file and summarizes it. Waits for the file lock
+ * without a limit. Returns ERR_CORRUPT if the check fails. */
 MUST_USE int utl_status(struct env *env, const char *path, struct utl_status *out,
                         struct buf *reason);
 
-/* rev 0: newest. */
+/* Computes HashKV of a database file at `rev` (0: the newest). Returns ERR_RPC_COMPACTED or
+ * ERR_RPC_FUTURE_REV for a revision that the file does not have. */
 MUST_USE int utl_hashkv(struct env *env, const char *path, int64_t rev, uint64_t lock_timeout_ms,
                         struct print_db_hashkv *out, struct buf *reason);
 
-/* Rewrites member/snap/db of a stopped member without its free space. */
+/* Rewrites member/snap/db of a stopped member without its free pages. */
 MUST_USE int utl_defrag(struct env *env, const char *data_dir, uint64_t lock_timeout_ms,
                         struct buf *reason);
 
@@ -53,21 +58,24 @@ struct utl_migrate_conf {
     uint64_t lock_timeout_ms;
 };
 
-/* "3.6" as --target-version has it. */
+/* Parses --target-version, such as "3.6". Fails if it is malformed, and with ERR_VERSION if it is
+ * below 3.5. */
 MUST_USE int utl_migrate_target(struct slice text, struct semver *out, struct buf *reason);
-/* Storage version of a stopped member. */
+/* Changes the storage version of a stopped member to conf->target. A downgrade fails if the WAL has
+ * entries that the target cannot read, unless is_forced is set. */
 MUST_USE int utl_migrate(const struct utl_migrate_conf *conf, struct buf *reason);
 
-/* Opens a database file for a tool: read-only or for writing, waits for the lock (timeout 0: for
- * ever); ERR_TIMED_OUT. */
+/* Opens an existing database file, with bbolt's error texts. The caller closes *out with
+ * bolt_db_close. */
 MUST_USE int utl_db_open(struct env *env, const char *path, bool is_read_only,
                          uint64_t lock_timeout_ms, struct bolt_db **out, struct buf *reason);
-/* What makes a database file a snapshot: its checksum behind it, all of it synced.  A failure
- * removes the file. */
+/* Turns a database file into a snapshot: appends its SHA-256 and syncs it. On failure the file is
+ * removed. */
 MUST_USE int utl_db_append_checksum(struct env *env, const char *path, struct buf *reason);
 
-/* The files that a stopped member would start with, into `to` as a data directory, the log inside:
- * by sharing blocks where the file system can, else only with room for them and extra_bytes. */
+/* Copies the files that a stopped member needs to start into the data directory `to`, with the WAL
+ * inside it. Uses reflinks where the file system supports them. Otherwise returns ERR_NO_SPACE
+ * unless the files and `extra_bytes` fit. */
 MUST_USE int utl_member_copy(struct env *env, const struct offline_member_dirs *from,
                              const char *to, uint64_t extra_bytes, struct buf *reason);
 

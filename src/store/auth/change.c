@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auth/change: what applied entries do to users and roles (client-api 2.6.2).
+ * Applies changes to users and roles, and implements UserGet and RoleGet (client-api 2.6.2).
  */
 #include "auth/internal.h"
 
@@ -9,7 +9,7 @@
 #include "base/hash.h"
 #include "wire/kv.h"
 
-/* ---- writing ---- */
+/* ---- persistence ---- */
 
 static void bump_revision(struct auth_store *a)
 {
@@ -34,7 +34,7 @@ static void put_role(const struct auth_store *a, const struct auth_role *r)
     buf_deinit(&row);
 }
 
-/* ---- on, off, logins ---- */
+/* ---- enable, disable, login ---- */
 
 int auth_enable(struct auth_store *a)
 {
@@ -109,8 +109,9 @@ static void invalidate_tokens(const struct auth_store *a, struct slice user)
 
 /* ---- users ---- */
 
-/* An entry of before 3.5 has the password itself, which each of its members hashed with a salt of
- * its own; here the salt comes of the password, so that our members agree. */
+/* Entries from before etcd 3.5 contain the plaintext password, which each etcd member hashed with
+ * its own random salt. Here the salt is derived from the password, so that all members store the
+ * same hash. */
 static int hash_legacy_password(struct slice plain, struct buf *out)
 {
     uint8_t digest[SHA256_BYTES];
@@ -237,7 +238,7 @@ int auth_user_get(const struct auth_store *a, struct slice name, struct buf *out
         return ERR_RPC_USER_NOT_FOUND;
     }
     for (size_t i = 0; out != NULL && i < account->user.role_count; i++) {
-        wire_append_message(out, 2, account->user.roles[i]); /* there, whatever its length */
+        wire_append_message(out, 2, account->user.roles[i]); /* written even if empty */
     }
     return 0;
 }
@@ -280,7 +281,7 @@ int auth_role_delete(struct auth_store *a, struct slice name)
     return 0;
 }
 
-/* A single key, an end above it, or none (one zero byte). */
+/* A valid range has a non-empty key and an end that is empty, "\0" or above the key. */
 static bool is_valid_range(const struct auth_perm *p)
 {
     bool is_open = p->range_end.len == 1 && p->range_end.data[0] == 0;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auth/check: may somebody do that (client-api 2.6.4).
+ * Permission checks (client-api 2.6.4).
  */
 #include "auth/internal.h"
 
@@ -65,7 +65,7 @@ static void build_ranges(const struct auth_store *a, struct auth_account *accoun
     account->ranges_generation = a->generation;
 }
 
-/* 0: he may everything; 1: go by his ranges. */
+/* Returns 0 if all keys are permitted, 1 if the ranges of `*out` must be checked, or an error. */
 static int check_keys(struct auth_store *a, const struct auth_info *info, struct auth_account **out)
 {
     if (!a->is_enabled) {

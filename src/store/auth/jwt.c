@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * auth/jwt: see jwt.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "auth/jwt.h"
 
 #include <inttypes.h>
@@ -11,12 +8,12 @@
 
 struct jwt {
     struct jwt_key key;
-    struct buf secret; /* HMAC */
+    struct buf secret; /* HMAC only */
     int64_t ttl_ns;
     bool is_verify_only;
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static int reject(struct buf *error, const char *text)
 {
@@ -34,7 +31,7 @@ static int load_secret(struct jwt *j, const struct jwt_options *opts, struct buf
     return 0;
 }
 
-/* Both keys are parsed before they are compared: the first refusal is etcd's. */
+/* Parses both keys before comparing them, so that errors are reported in etcd's order. */
 static int load_pair(struct jwt *j, const struct jwt_options *opts, struct buf *error)
 {
     EVP_PKEY *priv = NULL, *pub = NULL;
@@ -102,7 +99,7 @@ void jwt_destroy(struct jwt *j)
     mem_free(j);
 }
 
-/* ---- a token is made ---- */
+/* ---- signing ---- */
 
 static void put_header(const struct jwt *j, struct buf *out)
 {
@@ -153,7 +150,7 @@ int jwt_sign(const struct jwt *j, struct slice user, uint64_t revision, int64_t 
     return err;
 }
 
-/* ---- a token is judged ---- */
+/* ---- verification ---- */
 
 struct parts {
     struct slice header, claims, signature;

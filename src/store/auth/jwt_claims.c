@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auth/jwt_claims: the texts inside a JWT: header and claims.
+ * Parses the JSON header and claims of a JWT.
  *
- * Numbers are doubles, as in Go, so the revision is exact up to 2^53 only, like etcd's.
+ * Numbers are doubles, as in Go, so the revision is exact only up to 2^53, as in etcd.
  */
 #include <math.h>
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 
 /* ---- header ---- */
 
-/* Reads a string; any other value makes *out not set. */
+/* Reads a string. Skips a value of any other type and clears `*out_is_set`. */
 static void read_string(struct json_reader *r, struct buf *out, bool *out_is_set)
 {
     *out_is_set = json_peek(r) == JSON_STRING;
@@ -49,7 +49,7 @@ bool jwt_header_has_alg(struct slice json, const char *alg)
 enum { NUMBER_BYTES_MAX = 512 };
 
 struct number {
-    bool is_present; /* the key is, with whatever value */
+    bool is_present; /* the key exists, with a value of any type */
     bool is_number;
     double value;
 };
@@ -69,9 +69,10 @@ static void read_number(struct json_reader *r, struct number *out)
     }
     memcpy(text, start, len);
     text[len] = '\0';
-    out->value = strtod(text, NULL); /* no setlocale anywhere: the point is a point */
+    /* setlocale is never called, so '.' is the decimal point */
+    out->value = strtod(text, NULL);
     if (!isfinite(out->value)) {
-        (void)json_fail(r, ERR_MALFORMED); /* json.Unmarshal refuses it as well */
+        (void)json_fail(r, ERR_MALFORMED); /* Go's json.Unmarshal rejects it too */
     }
 }
 
@@ -108,10 +109,11 @@ static int read_claims(struct slice json, struct numbers *out, struct buf *user,
     return json_end(&r);
 }
 
-/* A NumericDate in whole seconds, as milliseconds; when_absent also for 0, as golang-jwt. */
+/* Converts a NumericDate to milliseconds, truncated to whole seconds. Like golang-jwt, it treats 0
+ * as absent. Returns false if the claim is not a number. */
 static bool date_ms(struct number n, uint64_t when_absent, uint64_t *out)
 {
-    static const double SECONDS_MAX = 9e15; /* ms in an int64 */
+    static const double SECONDS_MAX = 9e15; /* the milliseconds still fit in an int64 */
     if (n.is_present && !n.is_number) {
         return false;
     }

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auth/jwt_key: keys of --auth-token out of PEM files, with the refusals of Go's x509 and
- * golang-jwt.
+ * Parses the PEM keys of --auth-token, with the error messages of Go's x509 and golang-jwt.
  *
- * As in Go the first PEM block counts and its name does not: the bytes are tried as the forms that
- * the family may have.
+ * As in Go, only the first PEM block is used and its label is ignored. Its bytes are tried in each
+ * format that the key family allows.
  */
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -52,7 +51,7 @@ static int family_id(enum jwt_family family)
                                  : EVP_PKEY_RSA;
 }
 
-/* Go knows the four curves of NIST. */
+/* Go supports only the four NIST curves. */
 static bool is_known_curve(const EVP_PKEY *key)
 {
     static const char *const NAMES[] = {"secp224r1", "prime256v1", "secp384r1", "secp521r1"};
@@ -69,7 +68,7 @@ static bool is_known_curve(const EVP_PKEY *key)
     return false;
 }
 
-/* Takes key: to *out, or freed with the reason in why. */
+/* Moves `key` to `*out` if it belongs to `family`. Otherwise frees it and appends to `error`. */
 static int validate_key(enum jwt_family family, const char *key_kind, EVP_PKEY *key,
                         struct buf *error, EVP_PKEY **out)
 {
@@ -85,7 +84,7 @@ static int validate_key(enum jwt_family family, const char *key_kind, EVP_PKEY *
     return ERR_INVALID;
 }
 
-/* ---- private ---- */
+/* ---- private keys ---- */
 
 static EVP_PKEY *from_pkcs8(const struct block *b)
 {
@@ -96,7 +95,7 @@ static EVP_PKEY *from_pkcs8(const struct block *b)
     return key;
 }
 
-/* PKCS1 or SEC 1. */
+/* PKCS #1 for RSA, SEC 1 for ECDSA. */
 static EVP_PKEY *from_traditional_format(int id, const struct block *b)
 {
     const unsigned char *at = b->data;
@@ -143,7 +142,7 @@ int jwt_parse_private_key(enum jwt_family family, struct slice pem, struct buf *
     return err;
 }
 
-/* ---- public ---- */
+/* ---- public keys ---- */
 
 static EVP_PKEY *from_certificate(const struct block *b)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auth/jwt_signature: the methods of golang-jwt over OpenSSL.
+ * Implements golang-jwt's signing methods with OpenSSL.
  */
 #include <openssl/bn.h>
 #include <openssl/ec.h>
@@ -11,7 +11,7 @@
 
 #include "auth/jwt.h"
 
-enum { SIGNATURE_MAX = 4096 }; /* RSA keys of 32768 bits */
+enum { SIGNATURE_MAX = 4096 }; /* enough for 32768-bit RSA keys */
 
 static const struct jwt_method METHODS[] = {
     {"HS256", JWT_HMAC, EVP_sha256, 0, 0},     {"HS384", JWT_HMAC, EVP_sha384, 0, 0},
@@ -51,7 +51,7 @@ static bool hmac_verify(const struct jwt_key *key, struct slice text, struct sli
     return signature.len == len && CRYPTO_memcmp(signature.data, want, len) == 0;
 }
 
-/* ---- ECDSA: OpenSSL speaks DER, JWT r and s side by side ---- */
+/* ---- ECDSA: OpenSSL uses DER, and JWT the concatenation of r and s ---- */
 
 static bool ecdsa_from_der(const struct jwt_method *m, const uint8_t *der, size_t len,
                            struct buf *out)
@@ -68,7 +68,8 @@ static bool ecdsa_from_der(const struct jwt_method *m, const uint8_t *der, size_
     return is_ok;
 }
 
-/* The length in *out; 0 when the signature has not the method's length. */
+/* Returns the length of the DER encoding, or 0 if `signature` has the wrong length for the
+ * method. */
 static size_t ecdsa_to_der(const struct jwt_method *m, struct slice signature,
                            uint8_t out[SIGNATURE_MAX])
 {
@@ -87,9 +88,9 @@ static size_t ecdsa_to_der(const struct jwt_method *m, struct slice signature,
     return len > 0 ? (size_t)len : 0;
 }
 
-/* ---- all with a key pair ---- */
+/* ---- asymmetric methods ---- */
 
-/* PSS as golang-jwt: made with a salt as long as the digest, taken with any. */
+/* Like golang-jwt, PSS signs with a salt as long as the digest and verifies any salt length. */
 static bool set_padding(const struct jwt_method *m, EVP_PKEY_CTX *ctx, int salt_len)
 {
     return m->family != JWT_RSA_PSS ||
@@ -102,11 +103,11 @@ static const EVP_MD *digest_of(const struct jwt_method *m)
     return m->digest == NULL ? NULL : m->digest();
 }
 
-/* The signature in OpenSSL's form; 0 when OpenSSL refuses. */
+/* Writes the signature in OpenSSL's format. Returns its length, or 0 on failure. */
 static size_t pkey_sign(const struct jwt_key *key, struct slice text, uint8_t out[SIGNATURE_MAX])
 {
     size_t len = SIGNATURE_MAX;
-    EVP_PKEY_CTX *params = NULL; /* belongs to ctx */
+    EVP_PKEY_CTX *params = NULL; /* owned by ctx */
     EVP_MD_CTX *ctx = EVP_MD_CTX_new();
     ensure(ctx != NULL);
     bool is_ok = EVP_DigestSignInit(ctx, &params, digest_of(key->method), NULL, key->pkey) == 1 &&
@@ -165,6 +166,6 @@ bool jwt_signature_verify(const struct jwt_key *key, struct slice text, struct s
         len = ecdsa_to_der(m, signature, der);
     }
     bool is_ok = len > 0 && pkey_verify(key, text, bytes, len);
-    ERR_clear_error(); /* what a client sent must not be found by the next user of TLS */
+    ERR_clear_error(); /* keep stale errors away from this thread's next TLS call */
     return is_ok;
 }

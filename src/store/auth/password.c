@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auth/password: see password.h.
+ * bcrypt through libxcrypt.
  *
- * libxcrypt does the arithmetic, always under "$2y$": with "$2a$" it changes the result for some
- * passwords with bytes above 127 (its guard against an old bug of others), which Go does not.  The
- * letter is not part of what is hashed, so ours is put in its place.
+ * libxcrypt is always called with the prefix "$2y$". With "$2a$" it changes the result for some
+ * passwords with bytes above 127, as a countermeasure to an old bug, and Go does not. The prefix is
+ * not part of the hashed data, so it is replaced afterwards.
  */
 #include "auth/password.h"
 
@@ -33,7 +33,7 @@ static bool is_digit64(uint8_t c)
     return c != 0 && strchr(DIGITS, c) != NULL;
 }
 
-/* Base64 in bcrypt's own alphabet, 16 bytes to 22 digits. */
+/* Encodes 16 bytes as 22 characters of bcrypt's base64 alphabet. */
 static void encode_salt(const uint8_t salt[AUTH_SALT_BYTES], char out[SALT_LEN])
 {
     uint32_t bits = 0;
@@ -58,7 +58,7 @@ static void write_setting(unsigned cost, char out[SETTING_LEN + 1])
     out[SETTING_LEN] = '\0';
 }
 
-/* The 31 digits behind the setting; false when libcrypt refuses. */
+/* Computes the 31 digest characters that follow the setting. Returns false if libcrypt fails. */
 static bool digest(const char *setting, struct slice password, char out[DIGEST_LEN])
 {
     char phrase[AUTH_PASSWORD_MAX + 1];
@@ -105,8 +105,8 @@ int auth_password_hash(struct slice password, unsigned cost, const uint8_t salt[
     return 0;
 }
 
-/* Cost, salt and digest of what Go takes: "$2", any letter or none, "$", two digits, a byte, 53
- * digits, anything. */
+/* Extracts the cost, salt and digest. Accepts what Go accepts: "$2", an optional letter, "$", two
+ * digits, any byte, 53 characters and any suffix. */
 static bool parse_hash(struct slice h, char setting[SETTING_LEN + 1], char out_digest[DIGEST_LEN])
 {
     size_t at = h.len > 2 && h.data[2] == '$' ? 3 : 4;
@@ -134,7 +134,7 @@ bool auth_password_verify(struct slice hash, struct slice password)
 {
     char setting[SETTING_LEN + 1], want[DIGEST_LEN], have[DIGEST_LEN];
     if (password.len > AUTH_PASSWORD_MAX) {
-        password.len = AUTH_PASSWORD_MAX; /* Go compares long ones by their beginning */
+        password.len = AUTH_PASSWORD_MAX; /* Go ignores the rest of a long password */
     }
     return parse_hash(hash, setting, want) && !has_nul(password) &&
            digest(setting, password, have) && CRYPTO_memcmp(want, have, DIGEST_LEN) == 0;

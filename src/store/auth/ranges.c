@@ -28,7 +28,7 @@ void auth_ranges_add(struct auth_ranges *r, struct slice key, struct slice range
         i.hi = slice_make(key.data, key.len + 1);
     }
     if (key.len == 0 || (!i.is_open && slice_compare(key, i.hi) >= 0)) {
-        return; /* an empty key stands behind all others, as in etcd */
+        return; /* as in etcd, an empty key sorts after all others */
     }
     ARRAY_RESERVE(r->items, r->count, r->cap, 8);
     r->items[r->count++] = i;
@@ -40,7 +40,7 @@ static int by_lo(const void *a, const void *b)
     return slice_compare(x->lo, y->lo);
 }
 
-/* Of two intervals, what ends later. */
+/* Returns true if `a` ends before `b`. */
 static bool ends_before(const struct auth_range *a, const struct auth_range *b)
 {
     return !a->is_open && (b->is_open || slice_compare(a->hi, b->hi) < 0);
@@ -66,7 +66,7 @@ void auth_ranges_merge(struct auth_ranges *r)
     r->count = last + 1;
 }
 
-/* The last interval that does not begin above the key, or NULL. */
+/* Returns the last interval that starts at or before `key`, or NULL. */
 static const struct auth_range *range_at(const struct auth_ranges *r, struct slice key)
 {
     size_t lo = 0, hi = r->count;

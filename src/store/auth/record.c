@@ -32,7 +32,8 @@ static void text_set(struct slice *s, struct slice value)
     *s = auth_slice_dup(value);
 }
 
-/* Room for one more; the capacity is always the next power of two. */
+/* Ensures capacity for one more item. The capacity is implicit: `count` rounded up to a power of
+ * two. */
 static void *reserve_one(void *items, size_t count, size_t item)
 {
     bool is_full = (count & (count - 1)) == 0;
@@ -46,7 +47,7 @@ void auth_user_encode(const struct auth_user *u, struct buf *out)
     wire_append_bytes(out, USER_NAME, u->name);
     wire_append_bytes(out, USER_PASSWORD, u->password);
     for (size_t i = 0; i < u->role_count; i++) {
-        wire_append_message(out, USER_ROLES, u->roles[i]); /* there, whatever its length */
+        wire_append_message(out, USER_ROLES, u->roles[i]); /* written even if empty */
     }
     if (u->has_options) {
         struct buf options = BUF_INIT;
@@ -153,7 +154,7 @@ size_t auth_user_role_remove(struct auth_user *u, struct slice role)
             u->roles[kept++] = u->roles[i];
         }
     }
-    /* What is left may stand in a larger array: grown() goes by the count. */
+    /* Rebuild the array, because reserve_one() derives the capacity from the count. */
     u->role_count = 0;
     struct slice *all = u->roles;
     u->roles = NULL;
@@ -271,7 +272,7 @@ void auth_role_deinit(struct auth_role *r)
     *r = (struct auth_role){.perm_count = 0};
 }
 
-/* The first permission whose key is not below this one. */
+/* Returns the position of the first permission whose key is >= `key`. */
 static size_t perm_lower_bound(const struct auth_role *r, struct slice key)
 {
     size_t lo = 0, hi = r->perm_count;

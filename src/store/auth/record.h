@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auth/record: users and roles as they stand in the buckets authUsers and authRoles.  Private to
- * auth.
+ * User and role records, and their protobuf encoding in the authUsers and authRoles buckets.
+ * Private to auth.
  *
- *     User  1 name, 2 password (the bcrypt text), 3 roles, repeated, sorted, 4 options {1
- * no_password} Role  1 name, 2 permissions, repeated, sorted by key {1 type, 2 key, 3 range_end}
+ *   User        1 name, 2 password (bcrypt hash), 3 roles (repeated, sorted), 4 options {1
+ *               no_password}
+ *   Role        1 name, 2 permissions (repeated, sorted by key)
+ *   Permission  1 type, 2 key, 3 range_end
  *
- * Invariants  I1 encoding gives etcd's bytes: ascending numbers, empty fields left out; options are
- *             there, possibly empty, with every user that a release since 3.4 has made.
- * Ownership   Records own their bytes: texts by mem_alloc, with a zero byte behind the end.
- * Thread      any.
- * Failure     ERR_MALFORMED, ERR_TRUNCATED; what was decoded is given back. Memory is bounded by a
- *             multiple of the record's length.
- * See         storage-formats 2.1; test/unit/auth/record_test.c, test/fuzz/auth_record_fuzz.c.
+ * Invariant I1: encoders produce etcd's bytes. Fields are in ascending order and empty ones are
+ * omitted. `options` is present, possibly empty, for every user created by etcd 3.4 or later.
+ *
+ * Records own their strings, which are allocated by auth_slice_dup(). Decoders return ERR_MALFORMED
+ * or ERR_TRUNCATED and then free what they decoded. Their memory use is linear in the input size.
+ *
+ * Thread: any.
+ * See storage-formats 2.1; test/unit/auth/record_test.c, test/fuzz/auth_record_fuzz.c.
  */
 #ifndef AUTH_RECORD_H
 #define AUTH_RECORD_H
@@ -27,9 +30,9 @@
 enum auth_perm_type { AUTH_PERM_READ = 0, AUTH_PERM_WRITE = 1, AUTH_PERM_READWRITE = 2 };
 
 struct auth_perm {
-    int32_t type; /* enum auth_perm_type; an unknown one is kept and permits nothing */
+    int32_t type; /* enum auth_perm_type; an unknown value is kept and grants nothing */
     struct slice key;
-    struct slice range_end; /* empty: the key alone; one zero byte: no end */
+    struct slice range_end; /* empty = the single key; "\0" = no upper bound */
 };
 
 struct auth_role {
@@ -47,31 +50,42 @@ struct auth_user {
     bool no_password;
 };
 
-/* A copy of our own, a zero byte behind it. */
+/* Returns a heap copy of `s`, followed by a NUL byte that is not counted in its length. */
 struct slice auth_slice_dup(struct slice s);
+/* Frees a copy made by auth_slice_dup() and sets `*s` to SLICE_NULL. */
 void auth_slice_free(struct slice *s);
 
+/* Appends `u` as an authpb.User. */
 void auth_user_encode(const struct auth_user *u, struct buf *out);
+/* Decodes an authpb.User. Release it with auth_user_deinit(). */
 MUST_USE int auth_user_decode(struct slice in, struct auth_user *out);
+/* Frees the user's strings and role list. */
 void auth_user_deinit(struct auth_user *u);
-/* Where the role stands, or where it would stand. */
+/* Returns the position of `role` in the sorted list, or where it would be inserted. */
 size_t auth_user_role_position(const struct auth_user *u, struct slice role);
+/* Returns true if the user has `role`. */
 bool auth_user_has_role(const struct auth_user *u, struct slice role);
+/* Inserts a copy of `role` in sorted order. */
 void auth_user_role_add(struct auth_user *u, struct slice role);
-/* All that have this name; how many they were. */
+/* Removes every occurrence of `role` and returns how many there were. */
 size_t auth_user_role_remove(struct auth_user *u, struct slice role);
 
+/* Appends `r` as an authpb.Role. */
 void auth_role_encode(const struct auth_role *r, struct buf *out);
+/* Decodes an authpb.Role. Release it with auth_role_deinit(). */
 MUST_USE int auth_role_decode(struct slice in, struct auth_role *out);
+/* Frees the role's name and permissions. */
 void auth_role_deinit(struct auth_role *r);
-/* As etcd: only the first permission with this key is looked at; it takes the type if it has the
- * same end, else another one comes behind all of that key. */
+/* Adds a copy of `p`. Like etcd, it examines only the first permission with the same key. If that
+ * has the same range end, its type is replaced. Otherwise `p` is inserted after all permissions
+ * with that key. */
 void auth_role_perm_add(struct auth_role *r, const struct auth_perm *p);
+/* Removes the permissions with this key and range end and returns how many there were. */
 size_t auth_role_perm_remove(struct auth_role *r, struct slice key, struct slice range_end);
 
-/* The message inside field 2 of a role, as RoleGet and RoleGrantPermission have it too. */
+/* Appends `p` as an authpb.Permission. */
 void auth_perm_encode(const struct auth_perm *p, struct buf *out);
-/* Slices into the input. */
+/* Decodes an authpb.Permission. Its slices point into `in`. */
 MUST_USE int auth_perm_decode(struct slice in, struct auth_perm *out);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auth/store: life of the store, its tables, who asks.
+ * Lifecycle of the auth store, its user and role tables, and identification of the requesting user.
  */
 #include "auth/internal.h"
 
@@ -43,7 +43,7 @@ void auth_store_destroy(struct auth_store *a)
     mem_free(a);
 }
 
-/* ---- tables, by name ---- */
+/* ---- tables sorted by name ---- */
 
 static size_t account_lower_bound(const struct auth_store *a, struct slice name)
 {
@@ -86,7 +86,8 @@ struct auth_role *auth_role_find(const struct auth_store *a, struct slice name)
     return at < a->role_count && slice_equal(a->roles[at]->name, name) ? a->roles[at] : NULL;
 }
 
-/* An array of pointers with one more at `at`; its capacity is the next power of two. */
+/* Inserts a slot at `at` into an array of pointers. The capacity is `count` rounded up to a power
+ * of two. */
 static void *table_insert_slot(void *items, size_t count, size_t at)
 {
     ensure(at <= count);
@@ -98,7 +99,7 @@ static void *table_insert_slot(void *items, size_t count, size_t at)
     return table;
 }
 
-/* Without the one at `at`; the array keeps a power of two above the count. */
+/* Removes the slot at `at` and shrinks the array when the count reaches a power of two. */
 static void *table_remove_slot(void *items, size_t count, size_t at)
 {
     ensure(at < count);
@@ -158,7 +159,7 @@ void auth_role_remove(struct auth_store *a, struct auth_role *role)
 
 /* ---- loading ---- */
 
-/* The row's key is the name, as etcd goes by it. */
+/* etcd looks users up by the bucket key, so it must equal the name in the record. */
 static int load_user(void *arg, struct slice key, struct slice value)
 {
     struct auth_store *a = arg;
@@ -222,7 +223,8 @@ void auth_store_activate(struct auth_store *a)
     if (a->tokens == NULL) {
         return;
     }
-    auth_tokens_disable(a->tokens); /* a snapshot does not tell whose logins have ended */
+    /* a snapshot does not record which tokens were invalidated */
+    auth_tokens_disable(a->tokens);
     if (a->is_enabled) {
         auth_tokens_enable(a->tokens);
     }
@@ -267,7 +269,7 @@ struct slice auth_role_name_at(const struct auth_store *a, size_t i)
     return a->roles[i]->name;
 }
 
-/* ---- who asks ---- */
+/* ---- authentication ---- */
 
 struct slice auth_bare_token(const struct auth_credentials *creds)
 {
@@ -306,7 +308,6 @@ int auth_identify(const struct auth_store *a, const struct auth_credentials *cre
     return 0;
 }
 
-/* Revoked, granted, added: whatever was is made anew when somebody asks. */
 void auth_store_check(const struct auth_store *a)
 {
     for (size_t i = 0; i < a->account_count; i++) {

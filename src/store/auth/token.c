@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * auth/token: see token.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "auth/token.h"
 
 #include <inttypes.h>
@@ -17,15 +14,15 @@ enum { TTL_DEFAULT_S = 300, MS = 1000 };
 struct auth_tokens {
     enum auth_token_kind kind;
     bool is_enabled;
-    uint64_t ttl_ms;          /* simple */
-    struct token_table table; /* simple: all there are; JWT: verified ones */
+    uint64_t ttl_ms;          /* simple tokens only */
+    struct token_table table; /* all simple tokens, or the verified JWTs */
     struct jwt *jwt;
-    struct jwt_claims claims; /* of the token that is looked at; keeps its memory */
+    struct jwt_claims claims; /* scratch space for verification */
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
-/* A TTL that no monotonic clock will reach must not wrap. */
+/* Caps the TTL so that adding it to the clock cannot overflow. */
 static uint64_t ttl_ms_of(uint64_t ttl_s)
 {
     static const uint64_t TTL_S_MAX = UINT32_MAX;
@@ -79,7 +76,7 @@ void auth_tokens_disable(struct auth_tokens *t)
     token_table_clear(&t->table);
 }
 
-/* ---- a login ---- */
+/* ---- login ---- */
 
 void auth_tokens_prefix(struct auth_tokens *t, struct env_rand *rand, struct buf *out)
 {
@@ -93,7 +90,7 @@ void auth_tokens_prefix(struct auth_tokens *t, struct env_rand *rand, struct buf
         uint8_t bytes[2 * AUTH_TOKEN_PREFIX_LEN];
         rand->ops->fill(rand, bytes, sizeof(bytes));
         for (size_t i = 0; i < sizeof(bytes) && out->len < end; i++) {
-            if (bytes[i] < UNBIASED_END) { /* the rest would make some letters more likely */
+            if (bytes[i] < UNBIASED_END) { /* rejection sampling avoids modulo bias */
                 buf_append_byte(out, (uint8_t)LETTERS[bytes[i] % LETTER_COUNT]);
             }
         }
@@ -123,7 +120,7 @@ int auth_tokens_sign(const struct auth_tokens *t, struct slice user, uint64_t re
                                      : ERR_RPC_AUTH_FAILED;
 }
 
-/* ---- every request ---- */
+/* ---- validation ---- */
 
 bool auth_tokens_index(const struct auth_tokens *t, struct slice token, uint64_t *out_index)
 {
@@ -159,7 +156,7 @@ static bool is_within_validity(uint64_t not_before_ms, uint64_t expiry_ms, struc
     return not_before_ms <= wall_of(now) && wall_of(now) < expiry_ms;
 }
 
-/* Verifies and remembers; NULL when it is not good or it is not its time. */
+/* Returns the new cache entry, or NULL if the JWT is invalid, expired or not yet valid. */
 static struct token_entry *verify_and_cache(struct auth_tokens *t, struct slice token,
                                             struct auth_now now)
 {
@@ -208,7 +205,7 @@ int auth_tokens_lookup(struct auth_tokens *t, struct slice token, uint64_t revis
     return ERR_RPC_INVALID_AUTH_TOKEN;
 }
 
-/* ---- ends ---- */
+/* ---- invalidation and expiry ---- */
 
 void auth_tokens_invalidate_user(struct auth_tokens *t, struct slice user)
 {
@@ -232,7 +229,7 @@ void auth_tokens_tick(struct auth_tokens *t, struct auth_now now)
         if (e->expiry_ms < now_ms) {
             token_table_remove(&t->table, e);
         } else if (is_simple) {
-            break; /* the others were used later */
+            break; /* the remaining tokens expire later */
         }
     }
 }

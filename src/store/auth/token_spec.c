@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * auth/token_spec: see token_spec.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "auth/token_spec.h"
 
 #include <openssl/crypto.h>
@@ -31,7 +28,8 @@ struct params {
     size_t count;
 };
 
-/* The bytes before sep, or all; what is behind it in *rest.  False: sep is not there. */
+/* Splits `s` at the first `sep`, like Go's strings.Cut. Returns false, with all of `s` in `*out`,
+ * if there is none. */
 static bool cut(struct slice s, char sep, struct slice *out, struct slice *rest)
 {
     const uint8_t *at = s.len == 0 ? NULL : memchr(s.data, sep, s.len);
@@ -128,7 +126,7 @@ static int read_ttl(struct slice text, int64_t *out)
     return err;
 }
 
-/* The file's name in why of the log: "open x: No such file or directory". */
+/* Reads a key file. Logs a failure as "open x: No such file or directory". */
 static int read_key(struct env_disk *d, struct slice path, struct buf *out)
 {
     if (path.len == 0) {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auth/token_spec: the text of --auth-token, taken apart (private to auth).
+ * Parses the value of --auth-token, "kind[,name=value]...". Private to auth.
  *
- * "kind[,name=value]..."; of "simple" and "" the parameters are only looked at for their form.
+ * For the kinds "simple" and "", only the syntax of the parameters is checked.
  */
 #ifndef AUTH_TOKEN_SPEC_H
 #define AUTH_TOKEN_SPEC_H
@@ -10,8 +10,8 @@
 #include "auth/jwt.h"
 #include "auth/token.h"
 
-/* *out_jwt is set for AUTH_TOKEN_JWT only.  ERR_INVALID: why has etcd's text; what is behind
- * "invalid auth options" goes to the log, as etcd's does. */
+/* Parses `spec`. For JWT, also reads the key files and sets `*out_jwt`. On ERR_INVALID, appends
+ * etcd's message to `error`. As in etcd, the cause of "invalid auth options" is only logged. */
 MUST_USE int token_spec_open(const char *spec, struct env_disk *disk, struct buf *error,
                              enum auth_token_kind *out_kind, struct jwt **out_jwt);
 

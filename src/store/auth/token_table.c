@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * auth/token_table: see token_table.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "auth/token_table.h"
 
 #include "base/buf.h"

@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * auth/token_table: tokens by text, in the order of their last use (private to auth).
+ * Hash table of tokens with least-recently-used (LRU) eviction. Private to auth.
  *
- * Problem     A million tokens, each asked for with every request, and dropped when they are old;
- *             and clients choose the texts that are looked up.
- * Design      A chained table under a secret seed and a list in order of use. Both kinds of tokens
- *             live here: simple ones, whose equal TTLs make the order of use the order of expiry,
- *             and JWTs that were verified already. The texts that are put in are never a client's
- *             choice (a prefix of a member's own, or something signed); those that are looked up
- *             are, which costs them a chain of random length.
- * Invariants  K1 table and list hold the same entries. K2 bucket_count is a power of two, count <=
- *             count_max.
- * Ownership   The table owns its entries and copies what it is given.
- * Thread      main loop.
- * Limits      count_max of create: then the one that was used longest ago goes.
+ * It stores up to a million simple tokens, or the cache of verified JWTs. Simple tokens all have
+ * the same TTL, so their LRU order is also their expiry order.
+ *
+ * The table uses chaining and a secret seed. Clients choose the strings that are looked up, but not
+ * those that are inserted, which are random or signed. They therefore cannot create long chains.
+ *
+ * Invariants:
+ * K1  The buckets and the LRU list contain the same entries.
+ * K2  bucket_count is a power of two, and count <= count_max.
+ *
+ * The table owns its entries and copies their strings. Thread: main.
  */
 #ifndef AUTH_TOKEN_TABLE_H
 #define AUTH_TOKEN_TABLE_H
@@ -25,34 +24,41 @@
 #include "base/slice.h"
 
 struct token_entry {
-    struct list_node node;    /* in order of use, the oldest first */
-    struct token_entry *next; /* of the same bucket */
-    struct slice text;        /* both behind this struct */
+    struct list_node node;    /* in the LRU list, oldest first */
+    struct token_entry *next; /* in the same bucket */
+    struct slice text;        /* `text` and `user` are stored after this struct */
     struct slice user;
     uint64_t hash;
-    uint64_t expiry_ms;     /* monotonic for simple tokens, wall for JWTs */
-    uint64_t not_before_ms; /* of a JWT: its nbf */
-    uint64_t revision;      /* of a JWT */
+    uint64_t expiry_ms;     /* monotonic for simple tokens, wall clock for JWTs */
+    uint64_t not_before_ms; /* JWT only: the nbf claim */
+    uint64_t revision;      /* JWT only */
 };
 
 struct token_table {
     struct token_entry **buckets;
-    size_t bucket_count; /* a power of two */
+    size_t bucket_count;
     size_t count;
     size_t count_max;
     uint64_t seed;
     struct list lru;
 };
 
+/* Initializes a table for at most `count_max` > 0 tokens. */
 void token_table_init(struct token_table *t, size_t count_max, uint64_t seed);
+/* Frees the entries and the buckets. */
 void token_table_deinit(struct token_table *t);
-/* A new entry, last in order; one with the same text goes first, and at count_max the oldest. */
+/* Inserts a token as the most recently used one. Replaces an entry with the same text, or else
+ * evicts the oldest if the table is full. */
 struct token_entry *token_table_put(struct token_table *t, struct slice text, struct slice user);
-/* NULL when there is none. */
+/* Returns the entry for `text`, or NULL. */
 struct token_entry *token_table_find(const struct token_table *t, struct slice text);
+/* Marks `e` as the most recently used entry. */
 void token_table_touch(struct token_table *t, struct token_entry *e);
+/* Removes and frees `e`. */
 void token_table_remove(struct token_table *t, struct token_entry *e);
+/* Removes all entries. */
 void token_table_clear(struct token_table *t);
+/* Asserts K1 and the size limit. */
 void token_table_check(const struct token_table *t);
 
 #endif

@@ -47,7 +47,7 @@ void backend_file_unref(struct backend_file *f)
     }
 }
 
-/* Buckets that a reader will ask for must exist; a file that has them all is not touched. */
+/* Creates the buckets that are missing. A file that has all of them is not written. */
 static int create_buckets(struct backend *b)
 {
     struct bolt_tx *tx;
@@ -115,7 +115,8 @@ int backend_open(const struct backend_options *opts, struct backend **out)
         goto close_file;
     }
     online_defrag_init(b, opts);
-    b->index_refs.commits = 1; /* none: as the next batch will say, whatever the file does */
+    /* no reference counts as written: the next batch writes none, whatever the file has now */
+    b->index_refs.commits = 1;
     *out = b;
     return 0;
 
@@ -160,9 +161,10 @@ void backend_record_remove(struct backend *b, struct backend_rev rev, uint64_t l
 {
     struct write_buffer_op *op = seq_ring_push(&b->write_buffer.ops);
     const struct index_refs *n = &b->index_refs;
-    /* Or it would be in the index still, and nowhere else. */
+    /* A record removed above the index file's revision would remain in the index file only. */
     ensure(n->current.rev == 0 || rev.main <= n->current.rev || (n->has_next && n->next.rev == 0));
-    ensure(rev.main >= 0); /* 0: no etcd writes it, but a file may hold it, and be compacted */
+    /* etcd never writes revision 0, but a file may contain it and be compacted */
+    ensure(rev.main >= 0);
     *op = (struct write_buffer_op){
         .kind = WRITE_BUFFER_REMOVE_RECORD, .bucket = BACKEND_BUCKET_KEY, .rev = rev};
     b->write_buffer.leaf_bytes += leaf_bytes;
@@ -188,8 +190,9 @@ void backend_delete(struct backend *b, unsigned bucket, struct slice key)
     *op = (struct write_buffer_op){.kind = WRITE_BUFFER_DELETE, .bucket = bucket, .key = k};
 }
 
-/* The last mark if it waits and only moves the index. A mark with changes keeps its own index: were
- * it moved along with each empty step, a WAL that lags behind would never reach it. */
+/* Returns `last` if it is not in a batch yet and has no changes, so that its index can be advanced
+ * in place. A mark with changes keeps its index: if every empty step advanced it, a lagging WAL
+ * would never reach it. */
 static struct write_buffer_mark *empty_mark(const struct backend *b, struct write_buffer_mark *last)
 {
     const struct seq_ring *marks = &b->write_buffer.marks;
@@ -278,8 +281,8 @@ bool backend_is_full(const struct backend *b)
     const struct write_buffer *t = &b->write_buffer;
     uint64_t buffered = (t->records.end - t->records.first) + (t->ops.end - t->ops.first);
     uint64_t bytes = t->bytes;
-    if (b->multistep_end.record_end >
-        t->records.first) { /* others do not wait for one that is large */
+    /* one large entry does not block the entries after it */
+    if (b->multistep_end.record_end > t->records.first) {
         buffered -=
             overlap(t->records.first, b->multistep_start.record_end, b->multistep_end.record_end);
         uint64_t multistep_bytes =
@@ -290,7 +293,8 @@ bool backend_is_full(const struct backend *b)
            buffered > (uint64_t)b->batch_ops * LIMIT_WRITE_BUFFER_BATCHES;
 }
 
-/* Records of clients do not count: who writes much would keep from the compaction that he needs most. */
+/* Client records do not count. Otherwise a heavy write load would starve the compaction that it
+ * depends on. */
 bool backend_compaction_must_wait(const struct backend *b)
 {
     const struct write_buffer *t = &b->write_buffer;
@@ -413,7 +417,7 @@ uint32_t backend_open_views(const struct backend *b)
 
 bool backend_has_readers(const struct backend *b)
 {
-    /* It holds the newest one itself. */
+    /* The backend itself holds one reference to the newest view. */
     return atomic_load(&b->open_views) > 1 || atomic_load(&b->view->refs) > 1;
 }
 

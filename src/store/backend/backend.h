@@ -1,35 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backend/backend: what is applied becomes what is in the file: segments, batches, views.
+ * Storage backend: buffers applied changes, commits them to the bolt file in batches, and serves
+ * reads.
  *
- * Problem     Applying must not wait for the file, readers must not wait for writers, and the file
- *             must never hold the effect of an entry that the own log could still lose.
- * Design      The *tail* is what is applied but not yet in the file. Every core step seals one
- *             immutable segment: records of the `key` bucket in revision order (each already the
- *             stored bytes), operations on the other buckets, and the raft index that it reaches.
- *             A batch is a run of sealed segments; the backend thread writes it in one bolt
- *             transaction together with consistent_index and term (hook on_batch). When it is
- *             durable, the main loop drops those segments and pins a new read transaction. A view
- *             is a pinned bolt read transaction, counted; views cross threads, segments do not: a
- *             work thread reads the file only, so who needs a whole state (hash, snapshot) seals,
- *             waits for the commit, then takes the view.
+ * The write buffer holds what is applied but not yet committed. Each core step seals one immutable
+ * segment: records of the `key` bucket in revision order (already in their stored encoding),
+ * operations on other buckets, and the Raft index reached. A batch is a sequence of sealed
+ * segments. The backend thread writes it in one bolt transaction, together with consistent_index
+ * and term (see on_batch). Once the batch is durable, the main thread drops its segments and
+ * publishes a new view.
  *
- *                 main loop:  append ... seal | append ... seal |      take -> batch
- *                 backend:                                              bolt tx, 2 syncs
- *                 main loop:                                  done: tail shrinks, new view
+ *     main thread:     append ... seal | append ... seal | batch_prepare
+ *     backend thread:                                      batch_commit (2 syncs)
+ *     main thread:                                         batch_finish (new view)
  *
- * Invariants  I1 a batch holds no segment above the durable WAL index given to take (asserted).
- *             I2 one batch is being committed at a time; its segments stay readable until done.
- *             I3 all effects of one entry are in one segment; index is in the same transaction.
- * Ownership   Records and values are copied in; slices handed out by record_get live until
- *             backend_record_release (view) or the next backend_batch_finish (tail): a caller that
- *             keeps bytes over a turn of the loop copies them.
- * Thread      main loop, but for backend_batch_commit (backend lane) and the view reads (any);
- *             asserted.
- * Limits      LIMIT_WRITE_BUFFER_BYTES, LIMIT_WRITE_BUFFER_BATCHES, LIMIT_BATCH_OPS, LIMIT_BATCH_INTERVAL_MS.
- * Failure     A failed commit is final: the member stops. ERR_COLD: the page is not in the cache,
- *             read it on a work thread with backend_view_record_get.
- * See         architecture.md, Storage; storage-formats 1, 2.
+ * A view is a reference-counted bolt read transaction. Views may be passed to other threads; the
+ * write buffer may not. A worker that needs the complete state (hash, snapshot) therefore needs a
+ * seal and a commit before its view is pinned.
+ *
+ * Invariants:
+ * - I1: A batch has no segment above the durable WAL index (asserted), so the file never holds the
+ *   effect of an entry that the WAL could still lose.
+ * - I2: One batch is in flight at a time. Its segments stay readable until it is finished.
+ * - I3: All effects of an entry are in one segment, and its index is in the same transaction.
+ *
+ * Ownership: keys and values are copied in. A returned value is valid until backend_record_release
+ * if it came from a view, or until the next backend_batch_finish if it came from the write buffer.
+ * Copy it to keep it beyond the current loop iteration.
+ *
+ * Thread: main, unless a function states otherwise (asserted).
+ * Limits: LIMIT_WRITE_BUFFER_BYTES, LIMIT_WRITE_BUFFER_BATCHES, LIMIT_BATCH_OPS,
+ * LIMIT_BATCH_INTERVAL_MS.
+ * Errors: a failed commit is fatal. ERR_COLD means that a page is not cached; repeat the read on a
+ * worker thread with backend_view_record_get.
+ * See architecture.md, Storage; storage-formats 1, 2.
  */
 #ifndef BACKEND_BACKEND_H
 #define BACKEND_BACKEND_H
@@ -40,15 +44,17 @@
 enum { BACKEND_REV_BYTES = 17, BACKEND_TOMBSTONE_BYTES = 18 };
 enum { BACKEND_BUCKETS_MAX = 16, BACKEND_BUCKET_KEY = 0 };
 
-/* Key in the `key` bucket: 8 bytes BE main, '_', 8 bytes BE sub, 't' for a tombstone. */
+/* A revision. As a key of the `key` bucket it is encoded as main (8 bytes, big-endian), '_', sub (8
+ * bytes, big-endian), and 't' if it is a tombstone. */
 struct backend_rev {
     int64_t main;
     int64_t sub;
     bool is_tombstone;
 };
 
-/* Number of bytes written: 17 or 18. */
+/* Encodes `rev` as a bucket key and returns its length: 17, or 18 for a tombstone. Thread: any. */
 size_t backend_rev_encode(struct backend_rev rev, uint8_t out[BACKEND_TOMBSTONE_BYTES]);
+/* Decodes a key of the `key` bucket. Returns 0 or ERR_MALFORMED. Thread: any. */
 MUST_USE int backend_rev_decode(struct slice key, struct backend_rev *out);
 
 struct backend;
@@ -57,222 +63,260 @@ struct backend_view;
 
 struct backend_options {
     struct env_disk *disk;
-    const char *path; /* the bolt file; created when missing */
-    /* Bucket ids are indexes into this; [BACKEND_BUCKET_KEY] is the record bucket. */
+    const char *path; /* the bolt file; created if missing */
+    /* A bucket ID is an index into this array, which must outlive the backend. Entry
+     * BACKEND_BUCKET_KEY names the record bucket. */
     const char *const *bucket_names;
     size_t bucket_count;
     /* The key whose put marks a compaction as finished. It is never written before the removals
      * that precede it. Static; NULL: there is none. */
     const char *compaction_end_key;
+    /* 0 selects the default, here and in the next two fields. */
     size_t page_cache_bytes;
     uint64_t batch_interval_ms;
     uint32_t batch_ops;
     bool no_sync; /* --unsafe-no-fsync */
-    /* The file keeps room for the most that was in use in that time, and so much more; 0: default.
-     */
+    /* The file keeps space for the peak usage of the last defrag_window_ms, plus
+     * defrag_spare_bytes. 0 selects the default. */
     uint64_t defrag_window_ms;
     uint64_t defrag_spare_bytes;
-    struct rate_limiter
-        *rate_limiter; /* of pages that move; outlives it; NULL: as fast as it goes */
-    /* As bolt_options. */
+    /* limits page relocation; must outlive the backend; NULL: unlimited */
+    struct rate_limiter *rate_limiter;
+    /* The next six fields are passed on to bolt_options. */
     int (*on_lock_wait)(void *arg, unsigned attempt);
     void *on_lock_wait_arg;
     const struct bolt_item_visitor *items;
     bool force_freelist_scan;
     char *error_text;
     size_t error_text_size;
-    /* Called on the main loop when a batch is taken: adds the operations that must be in every
-     * commit (consistent_index, term, confState) with backend_batch_put. */
+    /* Called on the main thread when a batch is prepared. Uses backend_batch_put to add what every
+     * commit must contain (consistent_index, term, confState). */
     void (*on_batch)(void *arg, struct backend_batch *batch, uint64_t index, uint64_t term);
     void *on_batch_arg;
 };
 
+/* Opens or creates the file and creates missing buckets. Returns 0 or an error of bolt_db_open or
+ * bolt_tx_commit. Blocks, so it must not run on the main thread while the event loop is running. */
 MUST_USE int backend_open(const struct backend_options *opts, struct backend **out);
-/* Waits for nothing: no batch may be under way.  What is not committed is dropped (it is in the
- * WAL); take and commit a last batch before to avoid replay. */
+/* Closes the backend. No batch may be in flight and no view pinned. Uncommitted changes are
+ * dropped, because they are in the WAL; commit a last batch first to avoid replaying them. */
 void backend_close(struct backend *b);
 
-/* ---- changes (into the open segment) ---- */
+/* ---- writes (to the open segment) ---- */
 
-/* A record of len bytes at rev, to be filled by the caller at once; rev above all earlier ones. */
+/* Adds a record at `rev`, which must be above all earlier revisions. Returns `len` bytes that the
+ * caller must fill immediately. */
 uint8_t *backend_record_add(struct backend *b, struct backend_rev rev, size_t len);
-/* Physical removal by compaction.  leaf_bytes: what the commit has to read for it, and for none before. */
+/* Removes a record physically, for compaction. `leaf_bytes` is the size of the leaf pages that the
+ * commit must read for this removal and for no earlier one. */
 void backend_record_remove(struct backend *b, struct backend_rev rev, uint64_t leaf_bytes);
+/* Sets a key in any bucket except BACKEND_BUCKET_KEY. */
 void backend_put(struct backend *b, unsigned bucket, struct slice key, struct slice value);
+/* Deletes a key from any bucket except BACKEND_BUCKET_KEY. A missing key is not an error. */
 void backend_delete(struct backend *b, unsigned bucket, struct slice key);
+/* Like backend_put, but adds the operation to `batch`. For use in on_batch. */
 void backend_batch_put(struct backend_batch *batch, unsigned bucket, struct slice key,
                        struct slice value);
 
-/* Ends the step: everything since the last seal belongs to entries up to index (of term). An empty
- * step only moves the index. now_ms: env_mono_ms, starts the interval of a batch. */
+/* Ends the open segment: all changes since the last seal belong to entries up to `index`, whose
+ * term is `term`. An empty segment only advances the index. `now_ms` (env_mono_ms) starts the batch
+ * interval. */
 void backend_seal(struct backend *b, uint64_t index, uint64_t term, uint64_t now_ms);
-/* What is changed until multistep_end belongs to one entry, which is applied over several steps: no seal
- * takes any of it before. */
+/* Starts an entry that is applied over several steps. Seals exclude its changes until
+ * backend_multistep_end. */
 void backend_multistep_begin(struct backend *b);
+/* Ends the multi-step entry. The next seal includes its changes. */
 void backend_multistep_end(struct backend *b);
 
-/* True when apply must wait: LIMIT_WRITE_BUFFER_BYTES or LIMIT_WRITE_BUFFER_BATCHES reached. */
+/* Returns true if applying must pause (backpressure): LIMIT_WRITE_BUFFER_BYTES or
+ * LIMIT_WRITE_BUFFER_BATCHES is exceeded. */
 bool backend_is_full(const struct backend *b);
-/* True when a compaction must wait: the rest is for clients, who would wait for its commits; or
- * LIMIT_COMMIT_LEAVES_BYTES are reached; or removals are deferred at a corrupt page. */
+/* Returns true if compaction must pause: it has used its share of the write buffer, it has reached
+ * LIMIT_COMMIT_LEAVES_BYTES, or removals are deferred at a corrupt page. */
 bool backend_compaction_must_wait(const struct backend *b);
-/* Memory is short: the page cache gives way. */
+/* Releases part of the page cache. Called under memory pressure. */
 void backend_shrink_cache(struct backend *b);
+/* Returns the bytes in use in the write buffer's slabs. */
 size_t backend_buffer_bytes(const struct backend *b);
-/* Counts everything sealed or being sealed; what was there at position p is durable in the file
- * when backend_committed_position() >= p. */
+/* Returns the number of changes made since opening, sealed or not. The changes before position p
+ * are durable once backend_committed_position() >= p. */
 uint64_t backend_position(const struct backend *b);
+/* Returns the number of changes committed since opening. */
 uint64_t backend_committed_position(const struct backend *b);
-/* When the batch that waits becomes due by its interval, or the next one that moves pages; UINT64_MAX: nothing waits. */
+/* Returns the time at which the next batch is due, by the batch interval or for defragmentation, or
+ * UINT64_MAX if nothing is pending. */
 uint64_t backend_due_ms(const struct backend *b);
-/* Operations and index movement not yet handed over. */
+/* Returns true if there are changes, or an advanced index, that are not in a batch yet. */
 bool backend_is_dirty(const struct backend *b);
-/* A batch is under way. */
+/* Returns true while a batch is in flight. */
 bool backend_is_busy(const struct backend *b);
 
-/* ---- hand-over ---- */
+/* ---- batches ---- */
 
-/* A batch of the sealed segments with index <= durable_index, or NULL: one is under way, nothing to
- * do, or neither interval nor operations are reached and not force.  force makes a batch even if
- * only the index moved. */
+/* Builds a batch from the sealed segments with index <= durable_index. Returns NULL if a batch is
+ * in flight, there is nothing to commit, or neither the batch interval nor the operation limit is
+ * reached. `force` ignores these two limits, and commits even if only the index advanced. */
 struct backend_batch *backend_batch_prepare(struct backend *b, uint64_t durable_index,
                                             uint64_t now_ms, bool force);
-/* Backend lane: one bolt transaction, two syncs; then the view of the new state is opened.  ERR_AGAIN:
- * the disk has no room for the file; call it again later, or end with backend_batch_finish, which fails
- * then. */
+/* Writes the batch in one bolt transaction (two syncs) and opens a view of the new state. ERR_AGAIN
+ * means that the disk is full: call again later, or give up with backend_batch_finish, which then
+ * returns ERR_NO_SPACE. Thread: backend. */
 MUST_USE int backend_batch_commit(struct backend_batch *batch);
-/* Main loop, after commit returned err; 0 publishes it, an error is final.  Frees the batch; returns
- * err. */
+/* Completes and frees the batch. `err` is the result of backend_batch_commit. If it is 0, the new
+ * view is published and the segments are dropped. Returns 0 or an error, which is fatal. */
 int backend_batch_finish(struct backend *b, struct backend_batch *batch, int err);
-/* Highest index whose effects are durable in the file. */
+/* Returns the highest index whose effects are durable in the file. */
 uint64_t backend_committed_index(const struct backend *b);
-/* To be set once after opening, from meta/consistent_index. */
+/* Sets the committed index and term from meta/consistent_index. Call it once, after opening. */
 void backend_committed_index_init(struct backend *b, uint64_t index, uint64_t term);
 
 /* ---- reads ---- */
 
 struct backend_record {
-    struct slice value;    /* stored bytes: an encoded KeyValue */
-    struct bolt_value pin; /* page frame held, or nothing */
+    struct slice value;    /* the stored bytes: an encoded KeyValue */
+    struct bolt_value pin; /* the pinned page; empty if the value is in the write buffer */
 };
 
-/* The record at rev, from the tail or the pages in the cache. ERR_COLD, ERR_NOT_FOUND. Main loop.
- */
+/* Reads the record at `rev` from the write buffer or cached pages. Never blocks. Returns 0,
+ * ERR_COLD or ERR_NOT_FOUND. */
 MUST_USE int backend_record_get(struct backend *b, struct backend_rev rev,
                                 struct backend_record *out);
-/* What is in memory of up to BOLT_MULTI_GET_MAX of them; value.data NULL: record_get says why it is not.  All
- * are to be released, in their order. */
+/* Reads up to BOLT_MULTI_GET_MAX records from memory at once. out[i].value.data is NULL if a record
+ * is unavailable; backend_record_get gives the reason. Release all of `out`, in order. */
 void backend_record_multi_get(struct backend *b, const struct backend_rev *revs, size_t count,
                               struct backend_record *out);
+/* Unpins the record's page and clears `r`. Thread: any. */
 void backend_record_release(struct backend_record *r);
 
-/* The newest view: a reference for the caller.  It shows the state of backend_committed_index(). */
+/* Returns a new reference to the newest view, which shows the state at
+ * backend_committed_index(). */
 struct backend_view *backend_view_pin(struct backend *b);
+/* Drops a reference. The last one ends the read transaction. Thread: any. */
 void backend_view_unpin(struct backend_view *v);
+/* Returns the view's read transaction, which the view owns. Thread: any. */
 struct bolt_tx *backend_view_tx(struct backend_view *v);
+/* Returns the Raft index of the view's state. Thread: any. */
 uint64_t backend_view_index(const struct backend_view *v);
-/* Reads pages from the disk if it must: any thread, one at a time a view. */
+/* Reads the record at `rev`, from the disk if necessary. Returns 0, ERR_NOT_FOUND or a read error.
+ * Thread: any, but one per view at a time. */
 MUST_USE int backend_view_record_get(struct backend_view *v, struct backend_rev rev,
                                      struct backend_record *out);
-/* The value of key in a bucket of the view; ERR_NOT_FOUND. */
+/* Like backend_view_record_get, for `key` in any bucket. */
 MUST_USE int backend_view_get(struct backend_view *v, unsigned bucket, struct slice key,
                               struct backend_record *out);
 
-/* Where records lie in the newest view: leaves of the bucket, in order. */
+/* A leaf page of the record bucket in the newest view. */
 struct backend_leaf {
-    int64_t end; /* records with main below it are in this one or before it; INT64_MAX: all */
+    /* records with main < end are in this leaf or an earlier one; INT64_MAX for the last leaf */
+    int64_t end;
     uint64_t bytes;
 };
 
-/* From the one with rev on; 0: it is not at hand, or not there yet.  Reads next to nothing.  Main loop. */
+/* Lists up to `max` consecutive leaves, starting with the one that holds `rev`, without reading
+ * them. Returns their number, or 0 if a branch page is not cached or `rev` is not committed yet. */
 size_t backend_leaves(struct backend *b, struct backend_rev rev, struct backend_leaf *out,
                       size_t max);
 
-/* ---- history: all records that were not removed, by revision: the newest view, then the tail ---- */
+/* ---- history: the records of the newest view, then those of the write buffer ---- */
 
-/* Revision of the first record that is not in the newest view; INT64_MAX: there is none. */
+/* Returns the main revision of the first record in the write buffer, or INT64_MAX if it has
+ * none. */
 int64_t backend_buffer_first_rev(const struct backend *b);
-/* The first record of the tail at or above from; false: none. The value lives as of record_get. */
+/* Finds the first buffered record at or above `from`. Returns false if there is none. `value` is
+ * valid until the next backend_batch_finish. */
 bool backend_buffer_next(const struct backend *b, struct backend_rev from, struct backend_rev *out,
                          struct slice *value);
-/* The records of the view with main >= from, in order, until each returns what is not 0, which is
- * returned; ERR_END: no more.  Slices live for the call.  Any thread, one at a time a view. */
+/* Calls `each` for the view's records with main >= from, in order. Returns the first non-zero
+ * result of `each`, a read error, or ERR_END after the last record. `value` is valid during the
+ * callback only. Thread: any, but one per view at a time. */
 MUST_USE int backend_view_scan(struct backend_view *v, int64_t from,
                                int (*each)(void *arg, struct backend_rev rev, struct slice value),
                                void *arg);
 
-/* ---- the size of the file (online_defrag.c) ---- */
+/* ---- online defragmentation (online_defrag.c) ---- */
 
-/* A batch that changes nothing but where pages lie, when that is due and backend_batch_prepare had
- * nothing; NULL: not now.  Committed and done like any other. */
+/* Builds a batch without data changes, which only relocates pages or updates the index file
+ * reference. Call it when backend_batch_prepare returned NULL. Returns NULL if none is due. Commit
+ * and finish it like any other batch. */
 struct backend_batch *backend_batch_prepare_maintenance(struct backend *b, uint64_t now_ms);
-/* From now on batches make the file as small as its contents allow; returns the number to ask
- * for.  is_alone: nobody else waits for this disk, so it takes no turns with them, and
- * backend_batch_prepare_maintenance has a batch until it is done. */
+/* Requests that the file be made as small as its contents allow. Returns an ID for
+ * backend_defrag_result. `is_exclusive` means that nothing else uses the disk: the rate limit is
+ * ignored, and backend_batch_prepare_maintenance returns batches until the work is done. */
 uint64_t backend_defrag_request(struct backend *b, bool is_exclusive);
-/* ERR_AGAIN: it goes on, with backend_batch_prepare_maintenance; 0; or why it could not be done. */
+/* Returns ERR_AGAIN while the request is in progress (backend_batch_prepare_maintenance drives it),
+ * then 0 or the error that ended it. */
 int backend_defrag_result(const struct backend *b, uint64_t request_id);
+/* Returns true while a requested defragmentation is pending or running. */
 bool backend_is_defragmenting(const struct backend *b);
 
-/* What was done for it. */
+/* Statistics of defragmentation runs, automatic and requested. */
 struct backend_defrag_stats {
-    uint64_t moved_bytes; /* of pages, ever */
-    uint64_t count;       /* that have ended */
-    /* The last one. */
-    int err;            /* a page that could not be read: it was given up */
-    bool was_requested; /* a squeeze */
+    uint64_t moved_bytes; /* total since opening */
+    uint64_t count;       /* finished runs */
+    /* The remaining fields describe the last run. */
+    int err;            /* non-zero if an unreadable page aborted it */
+    bool was_requested; /* started by backend_defrag_request */
     uint64_t last_moved_bytes;
-    uint64_t from_bytes; /* backend_size_bytes, before and after */
+    /* backend_size_bytes before the run; to_bytes is the size after it */
+    uint64_t from_bytes;
     uint64_t to_bytes;
-    uint64_t held_bytes; /* not in use, but for those who read an older state */
+    uint64_t held_bytes; /* unused pages that older views keep from being reused */
     uint64_t duration_ms;
 };
+/* Returns the statistics. The backend owns them. */
 const struct backend_defrag_stats *backend_defrag_stats(const struct backend *b);
 
-/* ---- the file with an index of the records that belongs to the state (bolt_index_ref) ---- */
+/* ---- reference to the key index file (bolt_index_ref) ---- */
 
-/* Batches name it from the first one on that holds everything applied until now; rev 0: none, from
- * the next one on.  While one is named, no record above its revision is removed. */
+/* Sets the index file that commits refer to, starting with the first batch that contains everything
+ * applied so far. index->rev == 0 clears the reference from the next batch on. While a reference is
+ * set, no record above its revision may be removed (asserted). */
 void backend_index_set(struct backend *b, const struct bolt_index_ref *index);
-/* What batches name. */
+/* Returns the index file reference that batches currently write. */
 struct bolt_index_ref backend_index(const struct backend *b);
-/* How many commits do; 0: what was set last is not named yet. */
+/* Returns the number of commits that wrote the current reference, or 0 if the last
+ * backend_index_set has not taken effect yet. */
 uint64_t backend_index_commits(const struct backend *b);
 
-/* ---- numbers ---- */
+/* ---- integrity and statistics ---- */
 
-/* The file was opened with other records than its last commit had, though no page is damaged. */
+/* Returns true if the records found at open differ from the last commit's rolling checksum,
+ * although no page is corrupt. */
 bool backend_has_record_mismatch(const struct backend *b);
+/* See bolt_db_corruption. */
 struct bolt_corruption backend_corruption(const struct backend *b);
-/* As bolt_db_freelist_state. */
+/* See bolt_db_freelist_state. */
 enum bolt_freelist_state backend_freelist_state(const struct backend *b);
-/* As bolt_page_repair. */
+/* See bolt_page_repair. */
 MUST_USE int backend_page_repair(struct backend *b, const struct bolt_missing_page *missing,
                                  const struct bolt_item *items, size_t count);
-/* Returns true while a compaction is blocked by a corrupt page (deferred.c). Thread: main loop. */
+/* Returns true while a compaction is blocked by a corrupt page (deferred.c). */
 bool backend_has_deferred_removals(const struct backend *b);
-/* hwm * page size, and the part of it that is in use. */
+/* Returns the high-water mark times the page size (etcd's dbSize). */
 uint64_t backend_size_bytes(const struct backend *b);
-/* The dbSize of Status: backend_size_bytes as in etcd, or the length of the file if that is more than
- * 32 MiB larger. Main loop. */
+/* Returns the dbSize for Status: backend_size_bytes as in etcd, or the file length if that is more
+ * than 32 MiB larger. */
 uint64_t backend_reported_size_bytes(const struct backend *b);
-/* As bolt_db_check_file. Backend lane. */
+/* See bolt_db_check_file. Thread: backend. */
 MUST_USE int backend_check_file(struct backend *b);
-/* Reports the state of the disk. While `is_low`, the file shrinks to its contents without the usual delay.
- * `available_bytes` (free pages plus free disk space) bounds the pages that one commit of a compaction
- * rewrites. Main loop. */
+/* Informs the backend about free disk space. While `is_low` is set, the file shrinks to its
+ * contents without the usual delay. `available_bytes` (free pages plus free disk space) bounds the
+ * pages that one commit of a compaction rewrites. */
 void backend_disk_space_set(struct backend *b, bool is_low, uint64_t available_bytes);
+/* Returns the `is_low` last given to backend_disk_space_set. */
 bool backend_is_disk_low(const struct backend *b);
+/* Returns backend_size_bytes minus the free pages (etcd's dbSizeInUse). */
 uint64_t backend_size_in_use_bytes(const struct backend *b);
-/* What its contents take: the newest state in the file, and what waits to go there.  Neither free
- * pages nor those that are only kept for who reads an older state.  Cheap. */
+/* Returns the size of the live data: the newest committed state plus the write buffer. Excludes
+ * free pages and pages kept only for older views. Takes no lock. */
 uint64_t backend_used_bytes(const struct backend *b);
+/* Returns the number of open views, including the backend's own. */
 uint32_t backend_open_views(const struct backend *b);
-/* Somebody has pinned a view, the newest included: it cannot be closed yet. */
+/* Returns true if a caller has pinned any view, in which case the backend cannot be closed yet. */
 bool backend_has_readers(const struct backend *b);
-/* Why the last batch or read failed, for the log. */
+/* Copies the description of the last commit or read failure to `out`, for logging. */
 void backend_error_text(struct backend *b, char *out, size_t size);
-/* Invariants of the tail; aborts on a broken one. */
+/* Asserts the invariants of the write buffer. */
 void backend_check(const struct backend *b);
 
 #endif

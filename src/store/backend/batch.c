@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backend/batch: hand-over of sealed segments to the backend thread and back.
+ * Batches: hands sealed segments to the backend thread, commits them, and publishes the result.
  *
- * Problem     The main loop goes on changing the tail while another thread writes a part of it.
- * Design      A batch is the part of the tail up to a mark, which does
- *             not move and is not dropped before the batch is done. Index and term of the mark go
- *             into the same transaction (on_batch).
- * Invariants  H1 the mark is at or below the durable WAL index: the file is never ahead of the
- *             log. H2 one batch runs; the next begins where it ended.
- * Thread      take and done: main loop; commit: backend lane (asserted).
- * See         test/crash, whose mutant SEAL_PAST_DURABLE breaks H1 and must be caught.
+ * A batch is the part of the write buffer up to a mark. That part neither moves nor is dropped
+ * until the batch is finished, so the main thread can keep appending. The mark's index and term are
+ * written in the same transaction (on_batch).
+ *
+ * Invariants:
+ * - H1: The mark is at or below the durable WAL index, so the file is never ahead of the log.
+ * - H2: One batch is in flight at a time, and the next starts where it ended.
+ *
+ * Thread: prepare and finish on the main thread, commit on the backend thread (asserted).
+ * The mutant SEAL_PAST_DURABLE in test/crash breaks H1 and must be detected.
  */
 #include <string.h>
 
@@ -19,7 +21,8 @@
 #include "base/thread_role.h"
 #include "base/rate_limiter.h"
 
-/* The last mark at or below durable_index that is not handed over yet, or NULL. */
+/* Returns the last mark at or below durable_index, or NULL if there is none or it is already in a
+ * batch. */
 static const struct write_buffer_mark *last_durable_mark(const struct backend *b,
                                                          uint64_t durable_index)
 {
@@ -47,7 +50,7 @@ static bool is_due(const struct backend *b, uint64_t now_ms)
            (b->first_seal_ms != 0 && now_ms + 1 >= b->first_seal_ms + b->batch_interval_ms);
 }
 
-/* ---- the index of the records ---- */
+/* ---- index file reference ---- */
 
 void backend_index_set(struct backend *b, const struct bolt_index_ref *index)
 {
@@ -55,7 +58,8 @@ void backend_index_set(struct backend *b, const struct bolt_index_ref *index)
     struct bolt_index_ref stored = bolt_tx_index(b->view->tx);
     assert_thread(THREAD_MAIN);
     if (b->batched_records == 0 && b->batched_ops == 0 && index->rev == stored.rev &&
-        memcmp(index->id, stored.id, sizeof(stored.id)) == 0) { /* a start goes on with its own */
+        /* at startup, keep the reference that the file already has */
+        memcmp(index->id, stored.id, sizeof(stored.id)) == 0) {
         n->current = *index;
         n->has_next = false;
         return;
@@ -63,8 +67,8 @@ void backend_index_set(struct backend *b, const struct bolt_index_ref *index)
     n->next = *index;
     n->has_next = true;
     n->from_records = index->rev == 0 ? 0 : b->write_buffer.records.end;
-    n->from_ops =
-        index->rev == 0 ? 0 : b->write_buffer.ops.end; /* what left the index leaves the file */
+    /* records removed from the index must be removed from the file first */
+    n->from_ops = index->rev == 0 ? 0 : b->write_buffer.ops.end;
 }
 
 struct bolt_index_ref backend_index(const struct backend *b)
@@ -124,7 +128,8 @@ struct backend_batch *backend_batch_prepare(struct backend *b, uint64_t durable_
     if (m == NULL) {
         return NULL;
     }
-#ifndef CAIRN_MUTANT_SEAL_PAST_DURABLE /* test/crash proves that this rule matters */
+/* test/crash verifies that breaking this rule is detected */
+#ifndef CAIRN_MUTANT_SEAL_PAST_DURABLE
     ensure(m->index <= durable_index);
 #endif
     rate_limiter_on_client_write(b->rate_limiter, m->byte_end - b->write_buffer.dropped);
@@ -228,7 +233,7 @@ static int commit_and_open_view(struct backend_batch *batch)
                                         &batch->view);
 }
 
-/* Most of it is what a compaction removes, or a sweep moves. */
+/* Returns true if the batch relocates pages or consists mostly of compaction removals. */
 static bool is_background_batch(const struct backend_batch *batch)
 {
     uint64_t records = batch->records.end - batch->records.first;

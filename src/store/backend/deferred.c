@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backend/deferred: suspends a compaction's removals at a corrupt page, and resumes them after the repair.
+ * Suspends a compaction's removals at a corrupt page and resumes them after the repair.
  *
- * Problem     A record on a corrupt page cannot be removed. If its removal were skipped and the key's later
- *             tombstone removed, the key would exist again once the page is readable and the member restarts.
- * Design      The failed removal, all later ones and the put that marks the compaction as finished are kept in
- *             order. Every batch retries them. Meanwhile the file looks like one whose compaction was
- *             interrupted, which the next start resumes. Other writes are not affected.
- * Limits      The compaction requests no more removals while some are deferred (backend_compaction_must_wait), so the
- *             list is bounded by its share of the write buffer.
- * Thread      backend lane.
+ * A record on a corrupt page cannot be removed. If its removal were skipped and the key's later
+ * tombstone removed, the key would exist again once the page is readable and the member restarts.
+ *
+ * The failed removal, all later ones and the put that marks the compaction as finished are
+ * therefore kept in order, and every batch retries them. Meanwhile the file looks like one whose
+ * compaction was interrupted, which the next start resumes. Other writes are not affected.
+ *
+ * The compaction requests no more removals while some are deferred (backend_compaction_must_wait),
+ * so the list is bounded by its share of the write buffer.
+ *
+ * Thread: backend.
  */
 #include "backend/internal.h"
 #include "base/array.h"

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backend/internal: the structs that backend, batch, space and view share. Private to backend.
+ * Structs and functions shared by the files of the backend module.
  *
- * Problem     Main loop, backend lane and readers hold the same file at once.
- * Design      Counts say who still needs what: a view holds its file, a batch the tail's bytes.
- *             What was handed to a batch is told by three numbers (taken_*), so that a new batch
- *             begins where the last one ended whether that is done or not.
- * Invariants  committed_index <= batched_index <= sealed_index; batched_records and batched_ops are
- *             never behind the tail's first.
- * Thread      main loop; a batch belongs to the backend lane between take and done.
+ * The main thread, the backend thread and readers use the same file concurrently. A view holds a
+ * reference to its file, and a batch borrows bytes of the write buffer. The batched_* fields record
+ * how much has been handed to batches, so the next batch starts where the last one ended.
+ *
+ * Invariants: committed_index <= batched_index <= sealed_index. batched_records and batched_ops are
+ * never below the write buffer's first sequence numbers.
+ * Thread: main. A batch belongs to the backend thread between prepare and finish.
  */
 #ifndef BACKEND_INTERNAL_H
 #define BACKEND_INTERNAL_H
@@ -19,7 +19,7 @@
 #include "backend/write_buffer.h"
 #include "base/arena.h"
 
-/* An open bolt file, counted: the backend and every view of it hold one reference. */
+/* A reference-counted bolt file. The backend and each view hold one reference. */
 struct backend_file {
     atomic_uint refs;
     struct bolt_db *db;
@@ -31,7 +31,7 @@ struct backend_view {
     struct bolt_tx *tx;
     struct bolt_bucket *buckets[BACKEND_BUCKETS_MAX];
     uint64_t index;
-    struct backend *backend; /* for the count of open views */
+    struct backend *backend; /* for updating open_views */
 };
 
 enum { DEFRAG_WINDOW_SLOTS = 12 };
@@ -39,73 +39,76 @@ enum { DEFRAG_WINDOW_SLOTS = 12 };
 enum defrag_stage {
     DEFRAG_IDLE,
     DEFRAG_RELOCATING,
-    DEFRAG_RECLAIMING, /* for commits that give back what was freed */
+    DEFRAG_RECLAIMING, /* waits for the commits that release the old pages and truncate the file */
 };
 
-/* online_defrag.c: numbers of pages, but for those that say otherwise. */
+/* State of online_defrag.c. Sizes are in pages unless the name gives a unit. */
 struct online_defrag {
     uint64_t window_ms;
     uint64_t spare_pages;
-    struct bolt_stats stats; /* as the last commit left the file */
-    uint64_t peak_pages
-        [DEFRAG_WINDOW_SLOTS]; /* most that was in use, in each part of the memory; 0: not known */
-    uint64_t slot;             /* parts since the clock began; the newest's place is its rest */
+    struct bolt_stats stats; /* as of the last commit */
+    uint64_t
+        peak_pages[DEFRAG_WINDOW_SLOTS]; /* peak usage in each slot of the window; 0: unknown */
+    /* number of the current slot; its array index is slot % DEFRAG_WINDOW_SLOTS */
+    uint64_t slot;
     enum defrag_stage stage;
-    struct bolt_relocation relocation; /* a batch's while it runs */
+    struct bolt_relocation relocation; /* owned by the batch in flight, if there is one */
     unsigned passes;
-    unsigned idle_commits; /* commits of this wait that gave little back */
-    bool is_request_new;   /* a squeeze, and no batch has seen it */
+    unsigned idle_commits; /* commits in DEFRAG_RECLAIMING that reclaimed few pages */
+    bool is_request_new;   /* no batch has worked on the current request yet */
     uint64_t now_ms;
     uint64_t started_ms;
-    uint64_t last_batch_ms;                  /* the last batch */
-    bool is_throttled;                       /* it could not move or cut all that it might have */
-    uint64_t writes_active_until_ms;         /* until then clients are taken to write */
-    uint64_t next_run_ms;                    /* no sweep by itself before */
-    uint64_t next_repair_ms;                 /* nor one for what is damaged */
-    uint64_t repairable;                     /* as of bolt_corruption */
-    enum bolt_freelist_state freelist_state; /* as of bolt_db_freelist_state */
-    bool needs_repair;                       /* the next way over the file is for them, too */
-    uint64_t next_poll_ms;                   /* the same, of what is to be seen */
+    uint64_t last_batch_ms;          /* when the last batch was planned */
+    bool is_throttled;               /* the rate limiter granted less than the last batch wanted */
+    uint64_t writes_active_until_ms; /* clients count as writing until this time */
+    uint64_t next_run_ms;            /* earliest start of the next automatic run */
+    uint64_t next_repair_ms;         /* earliest start of the next run for corrupt pages */
+    uint64_t repairable;             /* copy of bolt_corruption.mendable */
+    enum bolt_freelist_state freelist_state; /* copy of bolt_db_freelist_state */
+    bool needs_repair;                       /* the next pass must also rewrite corrupt pages */
+    uint64_t next_poll_ms; /* while idle, the file is not polled before this time */
     uint64_t requests_made;
-    bool is_exclusive;         /* the last one that was asked for */
-    uint64_t requests_started; /* of those asked */
-    uint64_t requests_done;    /* of those begun */
-    int request_err;           /* of the last one that was done */
-    bool is_disk_low;          /* backend_disk_space_set */
-    uint64_t leaf_bytes_max;   /* that one commit of a compaction may rewrite */
+    bool is_exclusive;         /* of the latest request */
+    uint64_t requests_started; /* <= requests_made */
+    uint64_t requests_done;    /* <= requests_started */
+    int request_err;           /* result of the last finished request */
+    bool is_disk_low;          /* see backend_disk_space_set */
+    uint64_t leaf_bytes_max;   /* leaf bytes that one commit of a compaction may rewrite */
     struct backend_defrag_stats report;
 };
 
-/* What a batch does for the size of the file. */
+/* The defragmentation work of one batch. */
 struct defrag_work {
-    struct bolt_relocation *relocation; /* NULL: it moves nothing */
+    struct bolt_relocation *relocation; /* NULL: no pages are moved */
     uint64_t pages_max;
-    uint64_t keep_bytes; /* as bolt_tx_allow_truncate */
-    bool is_urgent;      /* as bolt_tx_set_urgent */
+    uint64_t keep_bytes; /* passed to bolt_tx_allow_truncate */
+    bool is_urgent;      /* selects bolt_tx_set_urgent */
     bool is_disk_fast;
-    bool is_first; /* of a squeeze */
-    /* Out. */
-    int err; /* ERR_END: the sweep is through */
+    bool is_first; /* first batch of a requested defragmentation */
+    /* Results. */
+    int err; /* ERR_END: the pass is complete */
     uint64_t moved;
-    struct bolt_stats stats; /* behind the commit */
+    struct bolt_stats stats; /* after the commit */
 };
 
-/* What batches name (backend_index_set). */
+/* The index file reference that batches write (backend_index_set). */
 struct index_refs {
     struct bolt_index_ref current;
     struct bolt_index_ref next;
     bool has_next;
-    uint64_t from_records; /* next: not before so many are in the batch or in the file, and */
-    uint64_t from_ops;     /* so many of those */
-    uint64_t commits;      /* that name what is now */
+    /* `next` takes effect in the first batch that reaches this record sequence number */
+    uint64_t from_records;
+    uint64_t from_ops; /* and this operation sequence number */
+    uint64_t commits;  /* commits that wrote `current` */
 };
 
-/* Removals that wait for a corrupt page (deferred.c). */
+/* Removals that wait for the repair of a corrupt page (deferred.c). */
 struct deferred {
     struct backend_rev *revs; /* in the order in which they were requested */
     size_t count;
     size_t cap;
-    struct buf end_value; /* of the latest put to compaction_end_key; empty: none waits */
+    /* value of the latest put to compaction_end_key; empty: none is deferred */
+    struct buf end_value;
     unsigned end_bucket;
 };
 
@@ -120,65 +123,76 @@ struct backend {
 
     struct write_buffer write_buffer;
     struct backend_file *file;
-    struct backend_view *view; /* the newest */
+    struct backend_view *view; /* the newest view */
     struct backend_batch *in_flight;
     uint64_t committed_index;
     uint64_t sealed_index;
     uint64_t sealed_term;
-    bool in_multistep; /* one entry is applied over several steps; */
+    bool in_multistep; /* an entry is being applied over several steps */
     struct write_buffer_mark
-        multistep_start; /* what was there before it, or before the last such one */
-    struct write_buffer_mark multistep_end; /* and when that was over */
-    uint64_t batched_records;               /* sequence numbers already handed over */
+        multistep_start; /* buffer position before the current or last multi-step entry */
+    struct write_buffer_mark multistep_end; /* buffer position after the last multi-step entry */
+    /* sequence number up to which records are in a batch or committed */
+    uint64_t batched_records;
     uint64_t batched_ops;
     uint64_t batched_index;
-    uint64_t first_seal_ms; /* of what is not handed over; 0 = nothing */
+    uint64_t first_seal_ms; /* 1 + time of the oldest seal that is not in a batch; 0: none */
     atomic_uint open_views;
     struct online_defrag defrag;
     struct index_refs index_refs;
     const char *compaction_end_key;
-    struct deferred deferred; /* backend lane */
-    bool has_deferred;        /* main loop: as of the last commit */
+    struct deferred deferred; /* backend thread only */
+    /* the main thread's copy of deferred.count > 0, as of the last commit */
+    bool has_deferred;
 };
 
 struct backend_batch {
     struct backend *backend;
     struct bolt_db *db;
     struct write_buffer_mark mark;
-    struct seq_ring records; /* parts of the tail's */
+    struct seq_ring records; /* slices of the write buffer's rings */
     struct seq_ring ops;
-    struct write_buffer_op *extra; /* from on_batch, bytes in arena */
+    struct write_buffer_op *extra; /* operations from on_batch; their bytes are in `arena` */
     size_t extra_count;
     size_t extra_cap;
     struct arena *arena;
     struct defrag_work defrag;
     struct bolt_index_ref index;
-    struct backend_view *view; /* of the state behind it, opened by the lane: it may read pages */
-    struct bolt_tx *tx;        /* begun, and waits for room on the disk; else NULL */
+    /* the state after the commit; opened on the backend thread, because that may read pages */
+    struct backend_view *view;
+    struct bolt_tx *tx; /* set while the commit waits for disk space */
 };
 
+/* Opens a view of the newest state of `file`, with one reference. May read from the disk. */
 int backend_view_open(struct backend *b, struct backend_file *file, uint64_t index,
                       struct backend_view **out);
+/* Drops a reference. The last one closes the file. */
 void backend_file_unref(struct backend_file *f);
 
-/* deferred.c; backend lane, inside a batch's transaction. */
+/* Retries the deferred removals in order. Thread: backend, inside a batch's transaction, like the
+ * next two functions. */
 MUST_USE int deferred_retry(struct backend *b, struct bolt_bucket *const *buckets);
+/* Removes a record. Defers the removal if its page is corrupt or earlier removals are deferred. */
 MUST_USE int deferred_remove(struct backend *b, struct bolt_bucket *records,
                              struct backend_rev rev);
 /* Returns true if the put marks the end of a compaction and was deferred with its removals. */
 bool deferred_hold_put(struct backend *b, const struct write_buffer_op *op);
+/* Frees the deferred removals. */
 void deferred_deinit(struct deferred *d);
 
+/* Initializes b->defrag. The file must be open. */
 void online_defrag_init(struct backend *b, const struct backend_options *o);
+/* Frees b->defrag. No batch may be in flight. */
 void online_defrag_deinit(struct backend *b);
-/* Is there to be a batch, if nothing else needs one? */
+/* Returns true if defragmentation needs a batch even though there are no changes to commit. */
 bool online_defrag_wants_batch(struct backend *b, uint64_t now_ms);
-/* Of its next batch at the latest; UINT64_MAX: it rests. */
+/* Returns the latest time for the next defragmentation batch, or UINT64_MAX while idle. */
 uint64_t online_defrag_due_ms(const struct backend *b);
-/* A batch that is being taken gets its part; backend lane: last before its commit; when it is done.
- */
+/* Assigns work to a batch that is being prepared. */
 void online_defrag_plan(struct backend *b, struct defrag_work *w, uint64_t now_ms);
+/* Does the work in `tx`, immediately before the commit. Thread: backend. */
 void online_defrag_run(struct defrag_work *w, struct bolt_tx *tx);
+/* Advances the state machine after the batch is committed. */
 void online_defrag_on_commit(struct backend *b, const struct defrag_work *w);
 
 #endif

@@ -1,29 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backend/online_defrag: the file stays near the size of what is in it.
+ * Online defragmentation: keeps the file close to the size of its contents.
  *
- * Problem     Records go, their pages stay in the file. etcd's way out copies everything into a
- *             second file, which needs a person, a disk with room for both, and a pause.
- * Design      Batches move pages: each takes some from behind a target to holes before it, and a
- *             later one cuts the end off (bolt/relocate). Where nothing else is to be committed, batches
- *             of nothing else are made.
+ * Deleting records frees pages but does not shrink the file. etcd's defragmentation copies the
+ * database, which needs an operator, disk space for two files and a pause. Here each batch moves
+ * some pages from beyond a target size into free pages below it (bolt/relocate.c), and later
+ * commits truncate the file. If there is nothing else to commit, batches are made for this purpose
+ * alone.
  *
- *                 RESTS -> MOVES -> WAITS (until old copies are free, and the end is cut)
- *                   ^        ^---------/ once more, when it is still too large
- *                   \-----------------/
+ *     IDLE -> RELOCATING -> RECLAIMING (until old pages are free and truncated)
+ *       ^          ^------------/ another pass if the file is still too large
+ *       \-----------------------/
  *
- *             Behind a start that has not looked for free pages (bolt_db_freelist_state) it waits until they are known.
+ * A run starts automatically when the file is well above its peak usage of the last hour. Space
+ * that every compaction period needs again is thus kept, and a growing database is left alone. Runs
+ * also rewrite corrupt pages whose contents are known. A requested run (Defragment) starts
+ * immediately and shrinks the file as far as possible. If the file was opened without a scan for
+ * free pages (bolt_db_freelist_state), shrinking waits until they are known.
  *
- *             By itself that begins when the file is well above what its contents needed at their
- *             largest in the last hour: what each period of compaction needs again stays, and a
- *             database that grows is left alone. The same sweeps write anew what the disk has damaged and
- *             what is known all the same. A squeeze is the same because somebody asks for
- *             it (Defragment), now, and as small as it can be.
- * Invariants  P1 what is read and written does not depend on it: only where pages lie. P2 a sweep
- *             does not make the file longer (bolt/relocate). P3 it ends: PASSES_MAX ways over the file.
- * Thread      main loop; online_defrag_run: backend lane, while the batch has the sweep.
- * Failure     A page that cannot be read ends the sweep, not the batch: nobody has asked for it.
- * See         architecture.md, Storage; test/unit/backend/online_defrag_test.c
+ * Invariants:
+ * - P1: Only page placement changes, never the data that is read or written.
+ * - P2: Relocation does not grow the file.
+ * - P3: A run ends after at most PASSES_MAX passes.
+ *
+ * An unreadable page aborts the run, but not the batch.
+ *
+ * Thread: main, except for online_defrag_run, which runs on the backend thread while its batch owns
+ * the relocation state.
+ * See architecture.md, Storage; test/unit/backend/online_defrag_test.c.
  */
 #include "backend/internal.h"
 #include "base/bytes.h"
@@ -33,15 +37,17 @@
 #include "base/rate_limiter.h"
 
 enum {
-    BATCH_PAGES_MAX = 1024, /* a batch, at most */
+    BATCH_PAGES_MAX = 1024, /* pages moved per batch */
     PASSES_MAX = 3,
-    IDLE_COMMITS = 3, /* that gave little back: old copies are free after one, cut after two */
+    /* low-gain commits that end a wait; old pages are free after one commit and truncated after
+     * two */
+    IDLE_COMMITS = 3,
     IDLE_GAIN_PAGES = 64,
     WRITES_ACTIVE_MS = 2 * RATE_LIMITER_STEP_MS,
-    LOW_DISK_INTERVAL_MS = 2000, /* between two sweeps while the disk is nearly full */
-    UNUSED_END_BYTES = 96 << 20, /* of the file after its last page: a commit cuts that much off */
-    REPAIR_INTERVAL_MS = 10000,  /* between two sweeps for what is damaged */
-    SLACK_BYTES = 1 << 20,       /* so much, and a tenth, may be left: no further way for it */
+    LOW_DISK_INTERVAL_MS = 2000, /* between runs while the disk is nearly full */
+    UNUSED_END_BYTES = 96 << 20, /* unused space after the last page that justifies a run */
+    REPAIR_INTERVAL_MS = 10000,  /* between runs for corrupt pages */
+    SLACK_BYTES = 1 << 20,       /* this much plus 10 % may remain without another pass */
 };
 
 static uint64_t live_pages(const struct bolt_stats *n)
@@ -50,7 +56,8 @@ static uint64_t live_pages(const struct bolt_stats *n)
     return n->hwm - n->free_pages - n->pending_pages;
 }
 
-/* With what somebody still reads; the rest of what is pending comes back with the next commit. */
+/* Live pages plus those that open views still read. The other pending pages become free with the
+ * next commit. */
 static uint64_t used_pages(const struct bolt_stats *n)
 {
     ensure(n->held_pages <= n->pending_pages);
@@ -63,9 +70,9 @@ static bool is_request_running(const struct online_defrag *s)
     return s->requests_done < s->requests_started;
 }
 
-/* ---- what the file needs ---- */
+/* ---- target size ---- */
 
-/* Holes are not known yet: nothing can be moved there. */
+/* Returns true while the free pages are unknown, so that nothing can be moved. */
 static bool is_freelist_unknown(const struct online_defrag *s)
 {
     return s->freelist_state == BOLT_FREELIST_SCAN_NEEDED ||
@@ -84,7 +91,8 @@ static void record_usage(struct online_defrag *s, uint64_t now_ms)
     *use = used_pages(&s->stats) > *use ? used_pages(&s->stats) : *use;
 }
 
-/* Pages that are left to it; UINT64_MAX: it grows, or is not known for long enough. */
+/* Returns the size, in pages, that the file may keep, or UINT64_MAX if usage is growing or has not
+ * been observed long enough. */
 static uint64_t target_pages(const struct online_defrag *s)
 {
     uint64_t newest = s->peak_pages[s->slot % DEFRAG_WINDOW_SLOTS];
@@ -113,7 +121,8 @@ static void finish_run(struct online_defrag *s, int err)
     s->stage = DEFRAG_IDLE;
     s->next_run_ms = s->now_ms + s->window_ms / DEFRAG_WINDOW_SLOTS;
     if (s->is_disk_low &&
-        s->stats.size_bytes < t->from_bytes) { /* a futile sweep is not repeated soon */
+        /* a run that gained nothing is not repeated soon */
+        s->stats.size_bytes < t->from_bytes) {
         s->next_run_ms = u64_min(s->next_run_ms, s->now_ms + LOW_DISK_INTERVAL_MS);
     }
     t->count++;
@@ -131,7 +140,7 @@ static void finish_run(struct online_defrag *s, int err)
 static void start_run(struct online_defrag *s, enum defrag_stage stage)
 {
     if (s->stage != DEFRAG_IDLE) {
-        ensure(!is_request_running(s)); /* it becomes one */
+        ensure(!is_request_running(s)); /* a request may take over an automatic run */
     }
     s->stage = stage;
     s->passes = 0;
@@ -141,7 +150,8 @@ static void start_run(struct online_defrag *s, enum defrag_stage stage)
     s->report.last_moved_bytes = 0;
 }
 
-/* Where the file should end, and whether it is worth a way over all of it. */
+/* Sets the page at which the file should end. Returns true if the gain justifies a pass over the
+ * whole file. */
 static bool is_too_large(const struct online_defrag *s, uint64_t *out_target)
 {
     uint64_t contents = live_pages(&s->stats);
@@ -159,7 +169,7 @@ static bool is_too_large(const struct online_defrag *s, uint64_t *out_target)
     if (target_size == UINT64_MAX) {
         return false;
     }
-    /* Commits cut the file in steps. On an idle member only a sweep makes them. */
+    /* Commits truncate the file in steps. On an idle member, only a run produces these commits. */
     uint64_t file_pages = s->stats.file_bytes / s->stats.page_size;
     return s->stats.hwm > target_size + target_size / 20 + s->spare_pages ||
            file_pages > target_size + UNUSED_END_BYTES / s->stats.page_size;
@@ -173,7 +183,8 @@ static void start_pass(struct online_defrag *s)
         finish_run(s, 0);
         return;
     }
-    target = is_large ? target : UINT64_MAX; /* nothing lies there: only what is damaged moves */
+    /* no page is beyond this target, so only corrupt pages move */
+    target = is_large ? target : UINT64_MAX;
     s->needs_repair = false;
     bolt_relocation_deinit(&s->relocation);
     bolt_relocation_init(&s->relocation, target);
@@ -181,7 +192,7 @@ static void start_pass(struct online_defrag *s)
     s->passes++;
 }
 
-/* No batch is under way. */
+/* Starts a run if one is requested or due. No batch may be in flight. */
 static void maybe_start_run(struct online_defrag *s, uint64_t now_ms)
 {
     uint64_t target;
@@ -205,14 +216,15 @@ static void maybe_start_run(struct online_defrag *s, uint64_t now_ms)
 
 /* ---- batches ---- */
 
-/* What others find out about the file. */
+/* Fetches the state that other threads (readers, the scrub) update. */
 static void poll_file_state(struct backend *b)
 {
     b->defrag.repairable = bolt_db_corruption(b->file->db).repairable;
     b->defrag.freelist_state = bolt_db_freelist_state(b->file->db);
 }
 
-/* Where nobody writes it need not yield: who has asked for it waits, and etcdctl for five seconds only. */
+/* Truncation is throttled only while clients write, because the requester is waiting and etcdctl
+ * times out after 5 s. */
 static bool should_throttle_truncate(const struct online_defrag *s)
 {
     return is_request_running(s) &&
@@ -256,12 +268,13 @@ void online_defrag_plan(struct backend *b, struct defrag_work *w, uint64_t now_m
         w->pages_max = request_budget(b, BATCH_PAGES_MAX);
         w->relocation = w->pages_max > 0 ? &s->relocation : NULL;
     } else if (should_throttle_truncate(s)) {
-        /* Each commit cuts; the budget says only whether the next one follows at once. */
+        /* Every commit truncates. The budget decides only whether the next commit follows
+         * immediately. */
         (void)request_budget(b, BOLT_TRUNCATE_STEP_BYTES / s->stats.page_size);
     }
 }
 
-/* Where etcd's tests let a defragmentation die, wait or fail. */
+/* The failpoints at which etcd's tests crash, delay or fail a defragmentation. */
 static int defrag_failpoints(void)
 {
     int err = FAILPOINT_ERR(defragOpenFileError);
@@ -287,7 +300,8 @@ void online_defrag_run(struct defrag_work *w, struct bolt_tx *tx)
     }
 }
 
-/* Pages that a commit gave back, in one way or another. */
+/* Returns the pages that a commit released from pending, removed from the high-water mark, or
+ * truncated. */
 static uint64_t reclaimed_pages(const struct bolt_stats *a, const struct bolt_stats *b)
 {
     uint64_t pages = a->pending_pages > b->pending_pages ? a->pending_pages - b->pending_pages : 0;
@@ -317,7 +331,8 @@ void online_defrag_on_commit(struct backend *b, const struct defrag_work *w)
     }
 }
 
-/* The budget holds a step's worth: who waited for a longer interval of batches would lose the rest. */
+/* The rate limiter accumulates budget for one RATE_LIMITER_STEP_MS only. Waiting for a longer batch
+ * interval would waste the rest. */
 uint64_t online_defrag_due_ms(const struct backend *b)
 {
     const struct online_defrag *s = &b->defrag;
@@ -326,8 +341,8 @@ uint64_t online_defrag_due_ms(const struct backend *b)
                : s->last_batch_ms + u64_min(b->batch_interval_ms, RATE_LIMITER_STEP_MS);
 }
 
-/* Asked at each turn of the core.  Numbers change with commits only: while it rests one look each
- * interval does. */
+/* Called on every core step. The statistics change only with commits, so while idle one poll per
+ * batch interval is enough. */
 bool online_defrag_wants_batch(struct backend *b, uint64_t now_ms)
 {
     struct online_defrag *s = &b->defrag;
@@ -338,14 +353,15 @@ bool online_defrag_wants_batch(struct backend *b, uint64_t now_ms)
     s->next_poll_ms = now_ms + b->batch_interval_ms;
     poll_file_state(b);
     maybe_start_run(s, now_ms);
-    /* Who read what is old has gone since, perhaps: a commit tells, and nobody else may make one. */
+    /* Old views may have been closed since. Only a commit detects that, and an idle member makes
+     * none. */
     bool may_be_free = s->stats.held_pages > 0 &&
                        s->now_ms >= s->last_batch_ms + s->window_ms / DEFRAG_WINDOW_SLOTS;
     return (is_request_running(s) && !s->is_throttled) || may_be_free ||
            s->freelist_state == BOLT_FREELIST_SCAN_DONE || s->now_ms >= online_defrag_due_ms(b);
 }
 
-/* ---- life, and what is told ---- */
+/* ---- lifecycle and accessors ---- */
 
 void online_defrag_init(struct backend *b, const struct backend_options *o)
 {
@@ -378,7 +394,7 @@ bool backend_is_disk_low(const struct backend *b)
 
 void online_defrag_deinit(struct backend *b)
 {
-    ensure(b->in_flight == NULL); /* it has the sweep */
+    ensure(b->in_flight == NULL); /* a batch would own the relocation state */
     bolt_relocation_deinit(&b->defrag.relocation);
 }
 
@@ -401,7 +417,7 @@ bool backend_is_defragmenting(const struct backend *b)
     return b->defrag.requests_done < b->defrag.requests_made;
 }
 
-/* Both numbers change with backend_batch_finish: what is in the file then is not in the tail. */
+/* backend_batch_finish updates both terms together, so no data is counted twice. */
 uint64_t backend_used_bytes(const struct backend *b)
 {
     assert_thread(THREAD_MAIN);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backend/rev: keys of the record bucket (storage-formats 2.2).
+ * Encodes and decodes the keys of the record bucket (storage-formats 2.2).
  */
 #include "backend/backend.h"
 #include "base/bytes.h"

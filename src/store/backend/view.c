@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backend/view: a pinned bolt read transaction, counted, and the reads through it.
+ * Views (reference-counted bolt read transactions) and the reads that use them.
  *
- * Problem     A response of gigabytes, a hash and a snapshot read a state that was replaced
- *             hundreds of times before they end.
- * Design      A view is shared by all who began at its state; the last one ends the transaction,
- *             which gives its pages free.
- * Invariants  A view outlives its backend's interest in it, never the file (counted, too).
+ * A very large response, a hash or a snapshot may read one state while hundreds of later commits
+ * happen. All readers that start at the same state share one view. The last of them ends the
+ * transaction, which lets its pages be reused. A view may outlive its role as the backend's newest
+ * view, but not the file, to which it holds a reference.
  */
 #include <string.h>
 
@@ -76,7 +75,7 @@ void backend_record_multi_get(struct backend *b, const struct backend_rev *revs,
     struct slice keys[BOLT_MULTI_GET_MAX];
     struct bolt_value values[BOLT_MULTI_GET_MAX];
     size_t file_slots[BOLT_MULTI_GET_MAX], file_count = 0;
-    assert_thread(THREAD_MAIN); /* the tail */
+    assert_thread(THREAD_MAIN); /* reads the write buffer */
     ensure(count <= BOLT_MULTI_GET_MAX);
     for (size_t i = 0; i < count; i++) {
         const struct write_buffer_record *r = write_buffer_find(&b->write_buffer, revs[i]);
@@ -162,7 +161,7 @@ size_t backend_leaves(struct backend *b, struct backend_rev rev, struct backend_
     for (size_t i = 0; i < n; i++) {
         struct backend_rev end = {.main = INT64_MAX};
         if (leaves[i].end.len > 0 && backend_rev_decode(leaves[i].end, &end) != 0) {
-            n = i; /* no key that we know */
+            n = i; /* not a revision key */
         }
         out[i] = (struct backend_leaf){.end = end.main, .bytes = leaves[i].bytes};
     }

@@ -4,7 +4,7 @@
 #include <string.h>
 
 enum {
-    CHUNK_ELEMENTS = 256, /* elements */
+    CHUNK_ELEMENTS = 256,
     CHUNKS_MIN = 8,
     SLAB_BYTES = 256 * 1024,
 };
@@ -17,13 +17,13 @@ void *seq_ring_at(const struct seq_ring *r, uint64_t seq)
            (size_t)(seq % CHUNK_ELEMENTS) * r->elem_size;
 }
 
-/* Pieces of [from, to); the last one may have room. */
+/* Returns the number of chunks that [from, to) touches. */
 static size_t chunk_count(uint64_t from, uint64_t to)
 {
     return (size_t)((to + CHUNK_ELEMENTS - 1) / CHUNK_ELEMENTS - from / CHUNK_ELEMENTS);
 }
 
-/* Those of [from, to) into a ring of cap of them. */
+/* Copies the pointers to the chunks of [from, to) into a new ring with capacity `cap`. */
 static uint8_t **chunks_copy(const struct seq_ring *r, uint64_t from, uint64_t to, size_t cap)
 {
     uint8_t **chunks = mem_alloc_array(cap, sizeof(*chunks));
@@ -208,7 +208,8 @@ void write_buffer_drop(struct write_buffer *t, const struct write_buffer_mark *u
     struct write_buffer_mark m = *upto;
     ring_drop(&t->records, m.record_end);
     ring_drop(&t->ops, m.op_end);
-    t->dropped = m.byte_end > t->dropped ? m.byte_end : t->dropped; /* a batch that only moves: 0 */
+    /* byte_end is 0 for a maintenance batch */
+    t->dropped = m.byte_end > t->dropped ? m.byte_end : t->dropped;
     t->leaf_bytes_dropped = m.leaf_end > t->leaf_bytes_dropped ? m.leaf_end : t->leaf_bytes_dropped;
     ensure(t->dropped <= t->written);
     while (t->marks.first < t->marks.end) {
@@ -219,7 +220,7 @@ void write_buffer_drop(struct write_buffer *t, const struct write_buffer_mark *u
         }
         ring_drop(&t->marks, t->marks.first + 1);
     }
-    /* The slab that was open at the mark may hold bytes of what came later: it stays. */
+    /* The slab that was open at the mark may also hold later data, so it is kept. */
     while (t->slabs.first + 1 < m.slab_end) {
         slab_release(t, seq_ring_at(&t->slabs, t->slabs.first));
         ring_drop(&t->slabs, t->slabs.first + 1);

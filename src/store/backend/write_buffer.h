@@ -1,22 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backend/write_buffer: what is applied and not yet in the file, in memory. Private to backend.
+ * Write buffer: the changes that are applied but not yet committed. Private to the backend module.
  *
- * Problem     What was applied is read a moment later (a get, prev_kv, a watch), by revision; and
- *             it leaves in order, a batch at a time, while new changes come in behind it.
- * Design      Three queues that only grow at the back and shrink at the front, addressed by
- *             sequence numbers that never repeat: records (revision order, so found by binary
- *             search), operations on other buckets (in order of making), and marks (segment
- *             boundaries: which raft index the sequence numbers below belong to). Bytes live in
- *             slabs, which never move: a slice stays valid until its record is dropped. Elements do
- *             not move either, so that a batch reads them where they are, and one entry with millions
- *             of records makes no pause.
- * Invariants  T1 records ascend by revision, marks by index and by both sequence numbers. T2 a
- *             number in [first, end) has its element (asserted at each access). T3 bytes is the
- *             sum over the slabs.
- * Thread      main loop. A batch has a part of the queues, which stays until write_buffer_drop; that runs
- *             after the batch is done.
- * Limits      LIMIT_WRITE_BUFFER_BYTES, by backend_is_full: apply waits then.
+ * Recent changes are read by revision (gets, prev_kv, watches) and leave in order, one batch at a
+ * time, while new ones are appended. The buffer has three FIFO queues, addressed by sequence
+ * numbers that never repeat:
+ * - records, in revision order, found by binary search;
+ * - operations on other buckets and record removals, in the order in which they were made;
+ * - marks: segment boundaries, which map sequence numbers to a Raft index.
+ *
+ * Bytes are stored in slabs that never move, so a slice is valid until its record is dropped. Queue
+ * elements do not move either. A batch can therefore read them in place, and an entry with millions
+ * of records causes no reallocation pause.
+ *
+ * Invariants:
+ * - T1: Records ascend by revision; marks ascend by index and by both sequence numbers.
+ * - T2: Every sequence number in [first, end) has an element (asserted on each access).
+ * - T3: `bytes` is the sum of the slabs' lengths.
+ *
+ * Thread: main. A batch borrows a slice of the queues; write_buffer_drop runs only after the batch
+ * is finished.
+ * Limits: LIMIT_WRITE_BUFFER_BYTES, enforced through backend_is_full.
  */
 #ifndef BACKEND_WRITE_BUFFER_H
 #define BACKEND_WRITE_BUFFER_H
@@ -35,33 +39,38 @@ struct write_buffer_op {
     unsigned bucket;
     struct slice key;
     struct slice value;
-    struct backend_rev rev; /* WRITE_BUFFER_REMOVE_RECORD */
+    struct backend_rev rev; /* for WRITE_BUFFER_REMOVE_RECORD */
 };
 
+/* The end of a segment: all changes before these positions belong to entries up to `index`. */
 struct write_buffer_mark {
     uint64_t index;
     uint64_t term;
-    uint64_t record_end; /* sequence numbers */
+    uint64_t record_end; /* sequence numbers, like the next two fields */
     uint64_t op_end;
     uint64_t slab_end;
+    /* write_buffer.written and write_buffer.leaf_bytes at the mark. */
     uint64_t byte_end;
     uint64_t leaf_end;
 };
 
-/* Elements of one size addressed by sequence number: [first, end), in a ring of pieces. */
+/* A FIFO of fixed-size elements with sequence numbers [first, end), stored in a ring of chunks. */
 struct seq_ring {
     uint8_t **chunks;
     size_t elem_size;
-    size_t cap; /* pieces, power of two or 0 */
+    size_t cap; /* in chunks; a power of two, or 0 */
     uint64_t first;
     uint64_t end;
 };
 
+/* Appends an uninitialized element and returns it. */
 void *seq_ring_push(struct seq_ring *r);
+/* Returns the element with sequence number `seq`. */
 void *seq_ring_at(const struct seq_ring *r, uint64_t seq);
-/* For another thread: what is in [from, to), while it is not dropped; the ring may grow.  To be ended
- * by seq_ring_slice_deinit. */
+/* Returns a ring that shares the elements [from, to), for use on another thread. It stays valid
+ * while `r` grows, until those elements are dropped. */
 struct seq_ring seq_ring_slice(const struct seq_ring *r, uint64_t from, uint64_t to);
+/* Frees a ring from seq_ring_slice, but not the shared elements. */
 void seq_ring_slice_deinit(struct seq_ring *part);
 
 struct write_buffer_slab {
@@ -75,27 +84,32 @@ struct write_buffer {
     struct seq_ring ops;
     struct seq_ring marks;
     struct seq_ring slabs;
-    uint8_t *spare;      /* one slab of the usual size kept to avoid a malloc */
-    size_t bytes;        /* in all slabs, used part: also what was dropped and lies beside others */
-    uint64_t written;    /* bytes ever */
-    uint64_t dropped;    /* of those */
-    uint64_t leaf_bytes; /* bytes of the file that records were to be removed from, ever */
+    uint8_t *spare; /* one free slab of the standard size, kept to avoid a malloc */
+    /* used bytes of all slabs, including dropped data in slabs that are still live */
+    size_t bytes;
+    uint64_t written;    /* total bytes ever allocated */
+    uint64_t dropped;    /* the part of `written` that was dropped */
+    uint64_t leaf_bytes; /* total size of the leaf pages that record removals have touched */
     uint64_t leaf_bytes_dropped;
 };
 
+/* Initializes an empty buffer. */
 void write_buffer_init(struct write_buffer *t);
+/* Frees the buffer and its contents. */
 void write_buffer_deinit(struct write_buffer *t);
-/* len bytes that do not move. */
+/* Allocates `len` bytes at a stable address. */
 uint8_t *write_buffer_alloc(struct write_buffer *t, size_t len);
+/* Copies `s` into the buffer. */
 struct slice write_buffer_copy(struct write_buffer *t, struct slice s);
-/* The record at rev or NULL. */
+/* Returns the record at `rev`, or NULL. */
 const struct write_buffer_record *write_buffer_find(const struct write_buffer *t,
                                                     struct backend_rev rev);
-/* The first record at or above rev, or NULL. */
+/* Returns the first record at or above `rev`, or NULL. */
 const struct write_buffer_record *write_buffer_lower_bound(const struct write_buffer *t,
                                                            struct backend_rev rev);
-/* Forgets everything up to and including this mark (a copy of it). */
+/* Drops everything up to and including the mark `upto`, which may be a copy. */
 void write_buffer_drop(struct write_buffer *t, const struct write_buffer_mark *upto);
+/* Asserts T1. */
 void write_buffer_check(const struct write_buffer *t);
 
 #endif

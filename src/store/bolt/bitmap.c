@@ -20,7 +20,7 @@ void bitmap_reserve(struct bitmap *b, uint64_t count)
     if (need <= b->word_count) {
         return;
     }
-    /* A half more: hwm rises a few pages a commit. */
+    /* Reserve 50 % extra, because the high-water mark rises by a few pages per commit. */
     need += need / 2;
     b->words = mem_realloc(b->words, need * sizeof(*b->words));
     for (size_t i = b->word_count; i < need; i++) {
@@ -78,7 +78,7 @@ void bitmap_clear(struct bitmap *b, uint64_t i)
     b->words[w] &= ~(UINT64_C(1) << (i % WORD_BITS));
 }
 
-/* First bit that differs from those in `flip` (0: first set, all ones: first clear). */
+/* Finds the first set bit if `flip` is 0, or the first clear bit if it is all ones. */
 static uint64_t next_bit(const struct bitmap *b, uint64_t from, uint64_t limit, uint64_t flip)
 {
     ensure(flip == 0 || flip == UINT64_MAX);

@@ -1,54 +1,55 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/bolt: the bbolt file format, read and write: one file, one writer, many readers.
+ * Reads and writes the bbolt file format: a key/value store in one file, with one writer and many
+ * readers.
  *
- * Problem     The file is a contract with etcd: it opens what we wrote and we open what it wrote.
- *             bbolt maps the file; a bad sector is then a signal, a growing file a remap under the
- *             readers, and the memory in use is nobody's number.
- * Design      Copy-on-write B+trees of pages. A write transaction never changes a page that an
- *             older meta reaches: changed nodes go to free pages, then one of two meta pages is
- *             replaced. Pages come through env_disk.read_at into a bounded cache of page runs
- *             (frames), each validated whole when it is loaded and never doubted later. Freed
- *             pages stay pending until no open read transaction can reach them. The freelist is
- *             never stored (etcd's marker); opening for writing walks all trees once, which also
- *             proves the structure before anything is changed.
+ * The file is compatible with etcd in both directions. Unlike bbolt, this module does not use mmap,
+ * where a bad sector raises a signal, growth needs a remap and memory use is unbounded.
  *
- *             What we write is vouched for from above: a branch has a checksum of each page run that
- *             it points to, a bucket's header one of its root, the meta page one of the root bucket.
- *             So rot is found, and so is a write that the disk lost, tore or put elsewhere. For
- *             bbolt these are bytes between others; what it writes anew has none, and is read as it
- *             is.
+ * The file holds copy-on-write B+trees. A write transaction (tx) writes changed nodes to free pages
+ * and then replaces one of the two meta pages. An extent (a page with its overflow pages) is read
+ * with read_at into a frame of a bounded cache, and validated once on loading. Freed pages stay
+ * pending until no open read tx can reach them. As in etcd, the freelist is not stored. It is
+ * rebuilt by walking all trees, at open or during the first scrub.
  *
- *                 bolt.h: db -> tx -> bucket -> cursor          check, copy, compact
- *                            |      \-> nodes (write tx only) -> spill, rebalance
- *                          freelist  \-> pager -> cache -> env_file
+ * Every parent stores the checksum of its child: a branch for each child extent, a bucket header
+ * for the bucket's root, the meta page for the root bucket. This detects bit flips as well as lost,
+ * torn and misdirected writes. bbolt ignores these bytes. Pages that it rewrites have none and are
+ * only validated structurally.
  *
- * Invariants  I1 a page reachable from a published meta is not written.
- *             I2 a page freed by tx X and allocated by tx A is reused only when no reader has a
- *                txid in [A, X-1], and never by X itself.
- *             I3 data pages are durable before the meta is written.
- *             I4 a frame in the cache is a validated page run.
- *             I5 in what we write, a branch key equals the first key of its child, at every
- *                level.
- *             I6 a run that was written by us is used only if it is, byte for byte, what the page that
- *                points to it vouches for.
- * Ownership   db and tx are created here and ended by close / commit / rollback. Buckets belong to
- *             their tx and die with it. Slices given in are copied (but for _put_ref). Values read
- *             are borrowed: from bolt_bucket_get until bolt_value_release, from a cursor until it
- *             moves or is released. A bolt_value may outlive its tx.
- * Thread      bolt_tx_begin, the end of a read tx and the numbers below: any thread. A write tx:
- *             one thread, never the main loop (asserted, as of opening). A read tx may be used by
- *             several threads AT THE SAME TIME for bolt_bucket_open/get and cursors, each thread
- *             with its own bolt_cursor and bolt_value (state is on the caller's stack, bucket
- *             handles do not change); who ends it must know that nobody uses it any more. So the
- *             main loop reads with BOLT_READ_CACHED, which never touches the disk, and hands the
- *             ERR_COLD ones to a work thread on the same tx. bolt_db_open and bolt_db_close:
- *             nothing else under way.
- * Limits      BOLT_* below; the cache holds page_cache_bytes, more only while pins force it to.
- * Failure     ERR_CORRUPT: the file is damaged; bolt_tx_error / bolt_db_error say which page and
- *             what. ERR_IO while reading: the operation failed, the db goes on. A failed write or
- *             sync is final: writing returns that error for ever, reading goes on.
- * See         storage-formats.md 1, test/unit/bolt.
+ *     db -> tx -> bucket -> cursor                      check, copy, compact
+ *            |      \-> nodes (write tx only) -> rebalance, spill
+ *         freelist  \-> pager -> cache -> env_file
+ *
+ * Invariants:
+ * - I1: A page that is reachable from a published meta page is never written.
+ * - I2: A page allocated by tx A and freed by tx X is reused only when no reader has a txid in [A,
+ *   X-1], and never by X itself.
+ * - I3: Data pages are durable before the meta page is written.
+ * - I4: Every frame in the cache is a validated extent.
+ * - I5: In pages written by this module, a branch key equals the first key of its child.
+ * - I6: An extent written by this module is used only if it matches the checksum in its parent.
+ *
+ * Ownership: a db ends with close, a tx with commit or rollback. Bucket handles belong to their tx.
+ * Keys and values are copied in, except by bolt_bucket_put_ref. Results are borrowed: a bolt_value
+ * until bolt_value_release (it may outlive its tx), a cursor's item until the cursor moves or is
+ * released.
+ *
+ * Thread: any thread may begin and end a read tx and read statistics. A write tx belongs to one
+ * thread, never the main thread (asserted). Several threads may use one read tx at the same time
+ * for bolt_bucket_open, bolt_bucket_get and cursors, each with its own bolt_cursor and bolt_value;
+ * the thread that ends the tx must know that the others are done. The main thread reads with
+ * BOLT_READ_CACHED and hands reads that return ERR_COLD to a worker, on the same tx. Open and close
+ * must not overlap with other calls.
+ *
+ * Limits: the BOLT_* constants. The cache exceeds page_cache_bytes only while pinned frames force
+ * it to.
+ *
+ * Errors: any function that reads pages may return ERR_CORRUPT or ERR_IO. bolt_tx_error and
+ * bolt_db_error then name the page and the cause, and the db stays usable. A failed write or sync
+ * is permanent: all later writes return that error, while reads continue.
+ *
+ * See storage-formats.md 1; test/unit/bolt.
  */
 #ifndef BOLT_BOLT_H
 #define BOLT_BOLT_H
@@ -65,8 +66,9 @@ struct bolt_node;
 
 enum {
     BOLT_KEY_BYTES_MAX = 32768,
-    BOLT_DEPTH_MAX = 40, /* pages from a root to a leaf: every real branch has two children */
-    BOLT_NEST_MAX = 16,  /* buckets in buckets; etcd has one level */
+    /* levels from a root to a leaf; enough because a branch has at least two children */
+    BOLT_DEPTH_MAX = 40,
+    BOLT_NEST_MAX = 16, /* depth of nested buckets; etcd uses one level */
     BOLT_PAGE_SIZE_MIN = 1024,
     BOLT_PAGE_SIZE_MAX = 16 << 20,
     BOLT_PAGE_SIZE_DEFAULT = 4096,
@@ -83,12 +85,13 @@ struct bolt_item {
     bool is_bucket;
 };
 
-/* The items of one bucket, in order: slices live for the call. */
+/* Receives the items of one top-level bucket, in key order. Slices are valid during the callback
+ * only. */
 struct bolt_index_ref;
 struct bolt_item_visitor {
     const char *bucket;
-    /* Asked first, with the index that the state names: false, there is another way to know them.
-     * May be NULL: they are wanted. */
+    /* Called first, with the index file reference from the meta page. Returns false if the caller
+     * can load the items another way. NULL counts as true. */
     bool (*wants_items)(void *arg, const struct bolt_index_ref *named);
     void (*on_item)(void *arg, const struct bolt_item *item);
     void *arg;
@@ -97,56 +100,63 @@ struct bolt_item_visitor {
 struct bolt_options {
     struct env_disk *disk;
     const char *path;
-    bool read_only; /* shared lock; no walk at open */
-    bool create;    /* a missing or empty file is made: temporary name, rename, directory sync */
-    bool no_sync;   /* --unsafe-no-fsync */
+    bool read_only; /* takes a shared lock and skips the walk at open */
+    /* create a missing or empty file atomically (temporary name, rename, directory sync) */
+    bool create;
+    bool no_sync;            /* --unsafe-no-fsync */
     size_t page_cache_bytes; /* 0: LIMIT_PAGE_CACHE_BYTES */
-    uint32_t page_size;      /* of a new file, 0: BOLT_PAGE_SIZE_DEFAULT */
-    /* The file is locked by another process, attempt (from 1) failed: wait (etcd: 50 ms) and return
-     * 0 to try again, or an error to give up with.  NULL: give up at once with ERR_LOCKED. */
+    uint32_t page_size;      /* for a new file; 0: BOLT_PAGE_SIZE_DEFAULT */
+    /* Called when another process holds the file lock; `attempt` counts from 1. Either waits (etcd:
+     * 50 ms) and returns 0 to retry, or returns the error to fail with. NULL: fail immediately with
+     * ERR_LOCKED. */
     int (*on_lock_wait)(void *arg, unsigned attempt);
     void *on_lock_wait_arg;
-    /* Opening for writing reads every page: who needs all items of a bucket next gets them on the
-     * way. Before open has returned 0 they are not proven to be a database's. May be NULL. */
+    /* Receives a bucket's items during the walk at open, which saves a second pass over the file.
+     * The items cannot be trusted until bolt_db_open has returned 0. May be NULL. */
     const struct bolt_item_visitor *items;
-    /* The bucket whose records are counted in each commit (bolt_rolling_checksum), that of items if there are
-     * both; NULL: none, and what others counted is forgotten. */
+    /* The bucket for which commits maintain a bolt_rolling_checksum. Must equal items->bucket if
+     * both are set. If NULL, commits discard the stored checksum. */
     const char *record_bucket;
-    /* Free pages are known when it is open, whatever that takes. Else not always (bolt_db_freelist_state). */
+    /* Always find the free pages at open. Otherwise this may be deferred
+     * (bolt_db_freelist_state). */
     bool force_freelist_scan;
-    /* Filled when open fails: what is wrong with which page of which file.  May be NULL. */
+    /* If open fails, receives a message with the file, page and cause. May be NULL. */
     char *error_text;
     size_t error_text_size;
 };
 
-/* ERR_NOT_FOUND, ERR_LOCKED, ERR_CORRUPT, ERR_CHECKSUM, ERR_VERSION, ERR_IO ... */
+/* Opens and locks the file. Blocks, and may read the whole file. Returns 0, ERR_NOT_FOUND,
+ * ERR_LOCKED, ERR_CORRUPT, ERR_CHECKSUM, ERR_VERSION or an I/O error. */
 MUST_USE int bolt_db_open(const struct bolt_options *opts, struct bolt_db **out);
-/* No transaction may be open; bolt_values must have been released. */
+/* Closes the file. All transactions must have ended and all bolt_values must be released. */
 void bolt_db_close(struct bolt_db *db);
 
-/* Which pages are free is not known of a large file whose items nobody wanted: meanwhile it grows. */
+/* Whether the free pages are known. If the walk at open was skipped, they are unknown until the
+ * first scrub, and the file grows instead of reusing them. */
 enum bolt_freelist_state {
     BOLT_FREELIST_KNOWN,
-    BOLT_FREELIST_SCAN_NEEDED, /* the next bolt_scrub finds them */
-    BOLT_FREELIST_SCAN_DONE,   /* and the next write tx has them */
-    BOLT_FREELIST_SCAN_FAILED, /* damage hides them; another bolt_scrub tries again */
-    BOLT_FREELIST_MISMATCH, /* there are more or fewer than were written: none of them is taken */
+    BOLT_FREELIST_SCAN_NEEDED, /* the next scrub finds them */
+    BOLT_FREELIST_SCAN_DONE,   /* found; the next write tx adopts them */
+    BOLT_FREELIST_SCAN_FAILED, /* corruption prevented the scan; the next scrub tries again */
+    /* their number differs from the count in the meta page; none is reused */
+    BOLT_FREELIST_MISMATCH,
 };
-/* Any thread, without a lock. */
+/* Returns the state of the freelist. Lock-free. */
 enum bolt_freelist_state bolt_db_freelist_state(const struct bolt_db *db);
 
 struct bolt_stats {
     uint32_t page_size;
-    uint64_t txid;         /* last commit */
-    uint64_t hwm;          /* pages, free ones included */
+    uint64_t txid;         /* of the last commit */
+    uint64_t hwm;          /* high-water mark: number of pages, including free ones */
     uint64_t size_bytes;   /* hwm * page_size: etcd's dbSize */
-    uint64_t in_use_bytes; /* size_bytes without free pages; pending ones count as in use */
+    uint64_t in_use_bytes; /* size_bytes minus free pages; pending pages count as in use */
     uint64_t free_pages;
+    /* Freed, but not yet reusable. */
     uint64_t pending_pages;
-    uint64_t held_pages; /* of the pending ones: for who reads an older state */
+    uint64_t held_pages; /* pending pages that an older reader can still reach */
     uint64_t file_bytes;
-    /* Opened with other records than its last commit had (bolt_options.counted), though no page is
-     * damaged: whoever wrote it had an error. */
+    /* The records found at open differ from the rolling checksum of the last commit, although no
+     * page is corrupt. This indicates a bug in the writer. */
     bool has_record_mismatch;
     uint32_t open_readers;
     size_t cache_bytes;
@@ -154,302 +164,349 @@ struct bolt_stats {
     uint64_t cache_misses;
 };
 
+/* Fills `out` with the current statistics. */
 void bolt_db_stats(struct bolt_db *db, struct bolt_stats *out);
-/* Memory is short: pages that nobody uses go, some thousands a call.  Any thread. */
+/* Evicts unpinned pages under memory pressure, at most a few thousand per call. Thread: any. */
 void bolt_db_shrink_cache(struct bolt_db *db);
+/* Returns bolt_stats.size_bytes. */
 uint64_t bolt_db_size_bytes(struct bolt_db *db);
-/* The length of the file, which includes unused space after the last page. Any thread. */
+/* Returns the length of the file, including unused space after the last page. Thread: any. */
 uint64_t bolt_db_file_bytes(struct bolt_db *db);
-/* Checks that the path still names the open file. Not while a commit runs. Returns 0, ERR_NOT_FOUND (removed
- * or renamed), ERR_EXISTS (replaced) or ERR_TRUNCATED. An I/O error during the check returns 0. */
+/* Checks that the path still names the open file. Must not run during a commit. Returns 0,
+ * ERR_NOT_FOUND (removed or renamed), ERR_EXISTS (replaced) or ERR_TRUNCATED. An I/O error during
+ * the check returns 0. */
 MUST_USE int bolt_db_check_file(struct bolt_db *db);
 
-/* Page runs that the disk did not give back as they were written, since opening. */
+/* Counts of corrupt or unreadable extents. */
 struct bolt_corruption {
-    uint64_t detected;   /* ever */
-    uint64_t repairable; /* their contents are known, and wait for a sweep */
-    uint64_t missing; /* their contents are not: somebody else may have them (bolt_missing_page) */
-    bool is_nearly_full; /* not many more can be remembered before some are written anew */
+    uint64_t detected;   /* total since opening */
+    uint64_t repairable; /* contents are known; waiting to be rewritten by a relocation pass */
+    uint64_t missing;    /* contents are unknown; a peer may have them (bolt_page_repair) */
+    bool is_nearly_full; /* the table of corrupt extents is more than half full */
 };
-/* Some of it is still in the file: a copy of that is given to nobody. */
+/* Returns true if the file still contains a corrupt extent. Such a file must not be copied. */
 static inline bool bolt_corruption_is_on_disk(struct bolt_corruption d)
 {
     return d.missing > 0 || d.repairable > 0;
 }
-/* Any thread, without a lock. */
+/* Returns the corruption counts. Lock-free. */
 struct bolt_corruption bolt_db_corruption(const struct bolt_db *db);
+/* Returns bolt_stats.in_use_bytes. */
 uint64_t bolt_db_in_use_bytes(struct bolt_db *db);
+/* Returns the page size in bytes. */
 uint32_t bolt_db_page_size(const struct bolt_db *db);
-/* 0, or the error that ended writing. */
+/* Returns the error that permanently disabled writing, or 0. */
 int bolt_db_failed(struct bolt_db *db);
-/* The last damage or failure seen, "" if none: "path: page 7 (offset 28672): what". */
+/* Copies the last error message to `out`: "path: page 7 (offset 28672): cause", or "" if there was
+ * none. */
 void bolt_db_error(struct bolt_db *db, char *out, size_t size);
 
-/* ---- what our commits say of a state, beside its trees; those of other programs do not ---- */
+/* ---- meta page extension (absent if another program wrote the last commit) ---- */
 
-/* The file with an index of the records that belongs to a state. */
+/* Identifies the key index file that belongs to a committed state. */
 struct bolt_index_ref {
-    uint8_t id[BOLT_INDEX_ID_BYTES]; /* zeros: none */
+    uint8_t id[BOLT_INDEX_ID_BYTES]; /* all zeros: none */
     int64_t rev;
 };
 
-/* All records of one bucket: the sum is of a hash of each, so it depends on no order, and two files
- * that hold the same records have the same. */
+/* Count and checksum of all records of a bucket. `sum` adds up a hash of each record, so files with
+ * the same records have the same sum, whatever their layout or write order. */
 struct bolt_rolling_checksum {
     bool is_known;
     uint64_t count;
     uint64_t sum;
 };
 
+/* Adds a record to the checksum. */
 void bolt_rolling_checksum_add(struct bolt_rolling_checksum *r, struct slice key,
                                struct slice value);
+/* Removes a record that was added before. */
 void bolt_rolling_checksum_remove(struct bolt_rolling_checksum *r, struct slice key,
                                   struct slice value);
 
 /* ---- transactions ---- */
 
-/* ERR_BUSY when a write tx is open already. */
+/* Begins a transaction. For a write tx, returns ERR_BUSY if another is open, ERR_ACCESS if the db
+ * is read-only, or the error of bolt_db_failed. */
 MUST_USE int bolt_tx_begin(struct bolt_db *db, bool is_writable, struct bolt_tx **out);
-/* Writes everything (also when nothing changed: txid moves) and ends the tx, whatever it returns.
- * An error from reading (damage, I/O) leaves the file as it was before the tx. */
+/* Commits and ends the tx, whatever the result. The txid advances even if nothing changed. A read
+ * error leaves the file unchanged. A full disk returns ERR_NO_SPACE and disables writing. */
 MUST_USE int bolt_tx_commit(struct bolt_tx *tx);
-/* The same, but a disk that has no room for the pages does not end it: ERR_AGAIN, the tx stays as it
- * is, and the same call later goes on.  What was written until then are pages that no state names, and
- * no sync has failed, so the same bytes may be written again.  Else bolt_tx_abort_commit. */
+/* Like bolt_tx_commit, but if the disk has no space for the data pages, returns ERR_AGAIN and keeps
+ * the tx open. Call it again later, or call bolt_tx_abort_commit. Retrying is safe: no state refers
+ * to the pages written so far, and no sync has failed. */
 MUST_USE int bolt_tx_try_commit(struct bolt_tx *tx);
-/* After ERR_AGAIN: it ends as a commit whose write has failed. */
+/* Ends the tx after ERR_AGAIN. Disables writing with ERR_NO_SPACE, like any failed commit. */
 void bolt_tx_abort_commit(struct bolt_tx *tx);
-/* And an empty one behind it: whichever meta page is lost later, what was there before this tx does
- * not come back.  For a file that was something else: half a copy, another cluster's or
- * version's. */
+/* Commits the tx and then an empty one, so that neither meta page refers to the earlier state. Use
+ * it when a fallback to that state would be harmful: a partial copy, or the data of another cluster
+ * or version. */
 MUST_USE int bolt_tx_commit_twice(struct bolt_tx *tx);
-/* Ends a read tx, or a write tx without a trace. */
+/* Ends a read tx, or discards a write tx. */
 void bolt_tx_rollback(struct bolt_tx *tx);
+/* Returns the txid of the state that the tx reads or will commit. */
 uint64_t bolt_tx_id(const struct bolt_tx *tx);
-/* What the last commit said, if it was one of ours, and of a write tx: what it will say. */
+/* Returns the index file reference of the tx's state. In a write tx, it is empty until
+ * bolt_tx_index_set. */
 struct bolt_index_ref bolt_tx_index(const struct bolt_tx *tx);
+/* Returns the rolling checksum of the record bucket, including this tx's changes. */
 struct bolt_rolling_checksum bolt_tx_rolling_checksum(const struct bolt_tx *tx);
-/* Write tx: its state names this file.  One that does not say so names none: who changes records
- * without knowing of the index takes it away. */
+/* Sets the index file reference of a write tx. A tx that does not call this clears the reference,
+ * so a writer that is unaware of the index invalidates it. */
 void bolt_tx_index_set(struct bolt_tx *tx, const struct bolt_index_ref *index);
-/* hwm * page size of the state that the tx shows. */
+/* Returns the high-water mark of the tx's state times the page size. */
 uint64_t bolt_tx_size_bytes(const struct bolt_tx *tx);
-/* Of its file. */
+/* Returns bolt_db_corruption for the tx's database. */
 struct bolt_corruption bolt_tx_corruption(const struct bolt_tx *tx);
-/* As bolt_db_error, of this tx. */
+/* Like bolt_db_error, for the last error of this tx. */
 void bolt_tx_error(struct bolt_tx *tx, char *out, size_t size);
 
-/* A look into a file that nobody serves: opens it for reading and begins a transaction. error_text:
- * as of bolt_options, or NULL. */
+/* Opens a file read-only and begins a read tx, for offline inspection. `error_text` is as in
+ * bolt_options and may be NULL. Returns 0 or an error of bolt_db_open. */
 MUST_USE int bolt_open_readonly(struct env_disk *disk, const char *path,
                                 char error_text[BOLT_ERROR_TEXT_BYTES], struct bolt_tx **out);
-/* Both end. */
+/* Ends a tx from bolt_open_readonly and closes its file. */
 void bolt_close_readonly(struct bolt_tx *tx);
 
 /* ---- buckets ---- */
 
-/* How pages are fetched; 0: from the cache or the disk. */
+/* Flags for page reads. With none set, a page comes from the cache or the disk. */
 enum bolt_read_flag {
-    BOLT_READ_CACHED = 1, /* ERR_COLD instead of waiting for the disk */
-    BOLT_READ_SCAN = 2,   /* a long walk: pages read fill free room of the cache, evict nothing */
-    BOLT_READ_LOW_PRIORITY = 4, /* for upkeep (env_prefetch); so is all that a gentle tx reads */
+    BOLT_READ_CACHED = 1,       /* return ERR_COLD instead of blocking on the disk */
+    BOLT_READ_SCAN = 2,         /* long scan: pages fill free cache space but evict nothing */
+    BOLT_READ_LOW_PRIORITY = 4, /* background I/O (env_prefetch); implied in a low-priority tx */
 };
 
-/* A value borrowed from a pinned frame; {0} holds nothing. */
+/* A value borrowed from a pinned frame. {0} is empty. */
 struct bolt_value {
     struct slice value;
     struct bolt_frame *frame;
 };
 
+/* Unpins the frame and clears `v`. */
 void bolt_value_release(struct bolt_value *v);
 
-/* parent NULL: the root.  ERR_NOT_FOUND; ERR_INVALID when the key is no bucket; ERR_COLD. */
+/* Opens bucket `name` in `parent` (NULL: top level). Returns 0, ERR_NOT_FOUND, ERR_INVALID if the
+ * key is not a bucket, ERR_LIMIT beyond BOLT_NEST_MAX, or ERR_COLD. */
 MUST_USE int bolt_bucket_open(struct bolt_tx *tx, struct bolt_bucket *parent, unsigned read_flags,
                               struct slice name, struct bolt_bucket **out);
-/* ERR_EXISTS; ERR_INVALID when the key exists and is no bucket, or name is empty. */
+/* Creates an empty bucket. Returns 0, ERR_EXISTS, ERR_INVALID if `name` is empty or is a plain key,
+ * ERR_TOO_LARGE or ERR_LIMIT. */
 MUST_USE int bolt_bucket_create(struct bolt_tx *tx, struct bolt_bucket *parent, struct slice name,
                                 struct bolt_bucket **out);
+/* Opens the bucket, creating it first if it does not exist. */
 MUST_USE int bolt_bucket_create_if_missing(struct bolt_tx *tx, struct bolt_bucket *parent,
                                            struct slice name, struct bolt_bucket **out);
-/* With all buckets in it; handles to it may not be used any more. */
+/* Deletes a bucket and all buckets nested in it. Their handles become invalid. */
 MUST_USE int bolt_bucket_delete(struct bolt_tx *tx, struct bolt_bucket *parent, struct slice name);
 
-/* ERR_NOT_FOUND (also when the key is a bucket), ERR_COLD. */
+/* Looks up `key`. Release `out` after success. Returns 0, ERR_NOT_FOUND (also if the key is a
+ * bucket) or ERR_COLD. */
 MUST_USE int bolt_bucket_get(struct bolt_bucket *b, unsigned read_flags, struct slice key,
                              struct bolt_value *out);
-/* What the cache has of several keys, in a read tx and without waiting for anybody; value.data NULL:
- * whoever wants to know why asks bolt_bucket_get.  Much faster than one after the other.  All are to be
- * released, in their order: the last of those that share a page holds it. */
 enum { BOLT_MULTI_GET_MAX = 16 };
+/* Looks up `count` <= BOLT_MULTI_GET_MAX keys of a read tx in the page cache, much faster than one
+ * by one. Never blocks. out[i].value.data is NULL if a key is absent or not cached; bolt_bucket_get
+ * tells which. Release all of `out`, in order: among consecutive results on one page, only the last
+ * holds the pin. */
 void bolt_bucket_multi_get(const struct bolt_bucket *b, const struct slice *keys, size_t count,
                            struct bolt_value *out);
-/* ERR_INVALID for an empty key or a key that is a bucket, ERR_TOO_LARGE. */
+/* Sets `key` to `value`. Returns 0, ERR_INVALID if the key is empty or is a bucket, or
+ * ERR_TOO_LARGE. */
 MUST_USE int bolt_bucket_put(struct bolt_bucket *b, struct slice key, struct slice value);
-/* The same without a copy: key and value must live until the tx ends. */
+/* Like bolt_bucket_put, without copying. `key` and `value` must stay valid until the tx ends. */
 MUST_USE int bolt_bucket_put_ref(struct bolt_bucket *b, struct slice key, struct slice value);
-/* A missing key is fine. */
+/* Deletes `key`. A missing key is not an error. Returns ERR_INVALID if the key is a bucket. */
 MUST_USE int bolt_bucket_delete_key(struct bolt_bucket *b, struct slice key);
 
-/* Until the tx ends pages are cut full instead of half full: for large buckets whose keys arrive in
- * order (etcd's `key`, copies).  Leaves are runs of up to 16 KiB, whatever fills them best. */
+/* Makes this tx fill the bucket's pages completely instead of half, with leaves of up to 16 KiB.
+ * Meant for large buckets whose keys arrive in order (etcd's `key`, copies). */
 void bolt_bucket_pack(struct bolt_bucket *b);
+/* Returns the bucket's sequence number (bbolt's Bucket.Sequence). */
 uint64_t bolt_bucket_sequence(const struct bolt_bucket *b);
+/* Sets the bucket's sequence number in a write tx. */
 MUST_USE int bolt_bucket_sequence_set(struct bolt_bucket *b, uint64_t sequence);
 
 /* ---- cursors ---- */
 
-/* One page or node on the way down; index is the element taken. */
+/* One level of a cursor's path from the root. `index` is the selected element. */
 struct bolt_cursor_level {
     const uint8_t *page;
-    struct bolt_frame *frame; /* pinned, or NULL: inline bucket or node */
-    struct bolt_node *node;   /* write tx: in place of page */
+    struct bolt_frame *frame; /* pinned; NULL for a node or an inline page without a frame */
+    struct bolt_node *node;   /* write tx only; replaces `page` */
     uint32_t index;
-    struct slice limit; /* keys here are below it; empty: no limit */
+    struct slice limit; /* exclusive upper bound of the keys on this level; empty: none */
 };
 
-/* Caller-owned, private inside.  init, then any of the moves, then release.  Moves return ERR_END
- * where there is nothing more.  After an error of next or prev (ERR_COLD) the cursor stands where
- * it stood: change the flags and try again.  In a write tx, changing the bucket while a cursor
- * stands in it is fine: it goes on behind its last key. */
+/* An ordered iterator over one bucket. The caller allocates it; the fields are private.
+ *
+ * Call init, then any moves, then release. A move returns ERR_END if there is no such item. After
+ * an error such as ERR_COLD the position is unchanged, so the caller can change read_flags and
+ * retry. In a write tx the bucket may be modified between moves; the cursor then continues from its
+ * last key. */
 struct bolt_cursor {
     struct bolt_tx *tx;
     struct bolt_bucket *bucket;
     unsigned read_flags;
     unsigned depth; /* levels in use; 0: not positioned */
     uint64_t generation;
-    struct slice key; /* where it stands */
+    struct slice key; /* the current key */
     struct bolt_cursor_level levels[BOLT_DEPTH_MAX];
 };
 
-/* bucket NULL: the root, whose items are the buckets. */
+/* Initializes an unpositioned cursor. `bucket` NULL selects the root, whose items are the top-level
+ * buckets. */
 void bolt_cursor_init(struct bolt_cursor *c, struct bolt_tx *tx, struct bolt_bucket *bucket,
                       unsigned read_flags);
+/* Unpins the cursor's pages and leaves it unpositioned. */
 void bolt_cursor_release(struct bolt_cursor *c);
+/* Moves to the first item. */
 MUST_USE int bolt_cursor_first(struct bolt_cursor *c, struct bolt_item *out);
+/* Moves to the last item. */
 MUST_USE int bolt_cursor_last(struct bolt_cursor *c, struct bolt_item *out);
-/* The first item with a key >= key. */
+/* Moves to the first item with a key >= `key`. */
 MUST_USE int bolt_cursor_seek(struct bolt_cursor *c, struct slice key, struct bolt_item *out);
+/* Moves a positioned cursor to the next item. */
 MUST_USE int bolt_cursor_next(struct bolt_cursor *c, struct bolt_item *out);
+/* Moves a positioned cursor to the previous item. */
 MUST_USE int bolt_cursor_prev(struct bolt_cursor *c, struct bolt_item *out);
 
 struct bolt_leaf {
-    struct slice
-        end; /* its keys are below; empty: the bucket ends with it; lives as the cursor's key */
-    uint64_t bytes; /* of its run; as much as a page when that is not known */
+    /* exclusive upper bound of its keys; empty for the last leaf; valid until the cursor is
+     * released */
+    struct slice end;
+    uint64_t bytes; /* size of the extent; one page if unknown */
 };
-/* In a read tx: the leaf that key belongs to, and those behind it that the same branch names; none of them
- * is read.  0: a branch is not at hand, or key is behind the last one.  The cursor holds that branch, and is only to be released. */
+/* Lists the leaf that holds `key` and the following leaves of the same branch, at most `max`,
+ * without reading them. Read tx only. Returns their number, or 0 if a page on the path is
+ * unavailable or `key` is above the last key. Afterwards the cursor may only be released. */
 size_t bolt_cursor_leaves(struct bolt_cursor *c, struct slice key, struct bolt_leaf *out,
                           size_t max);
 
-/* ---- giving back space ---- */
+/* ---- shrinking the file, I/O priority ---- */
 
-/* So much of the file goes with one commit: the next one waits for it, a millisecond where the file system
- * tells the disk what is free (discard). */
+/* The most that one commit truncates. The next commit waits for the truncation, about 1 ms on a
+ * file system that issues discards. */
 #define BOLT_TRUNCATE_STEP_BYTES (UINT64_C(512) << 10)
 
-/* Free pages at the end leave the state with each commit (bolt_stats.size_bytes falls).  The file
- * itself gets shorter only when a write tx allows it, never below keep_bytes: who grows back to a
- * size again and again should keep it. */
+/* Allows the commit to truncate the file, but not below `keep_bytes`. Without this call, a commit
+ * drops free pages at the end from size_bytes but leaves the file length unchanged. Use
+ * `keep_bytes` to retain space that will be needed again. */
 void bolt_tx_allow_truncate(struct bolt_tx *tx, uint64_t keep_bytes);
-/* Its commit is to be over soon, whoever waits for the disk meanwhile. */
+/* Makes the commit finish quickly: it does not yield to WAL writes. */
 void bolt_tx_set_urgent(struct bolt_tx *tx);
-/* Nobody waits for it: whoever is ready on this core goes first, at each page.  sync_often: so does whoever
- * syncs, as its commit takes longer, in more steps; not where a sync takes long. */
+/* Makes a write tx yield the CPU about once per page. With `sync_often`, the commit is also split
+ * into more, smaller steps, which delay WAL syncs less. Do not set it on a disk with slow syncs. */
 void bolt_tx_set_low_priority(struct bolt_tx *tx, bool sync_often);
 
-/* Where a way over all buckets has come to.  Private. */
+/* The position of a resumable pass over all top-level buckets. Private. */
 struct bolt_bucket_iter {
     struct buf bucket;
     struct buf key;
 };
 
-/* One way over all buckets that moves what lies at pages >= target into holes before them, so that
- * the file can end there; and what the disk has damaged to anywhere (bolt_corruption.mendable).  Buckets in
- * buckets stay where they are.  Private inside, but for moved. */
+/* One relocation pass over all top-level buckets. It moves extents at pages >= `target` into free
+ * pages below, so that the file can be truncated, and rewrites repairable corrupt extents. Nested
+ * buckets are not moved. Only `moved` is public. */
 struct bolt_relocation {
     uint64_t target;
-    uint64_t moved; /* pages */
+    uint64_t moved; /* pages moved so far */
     struct bolt_bucket_iter iter;
 };
 
+/* Starts a pass. `target` is the page number at which the file should end. */
 void bolt_relocation_init(struct bolt_relocation *s, uint64_t target);
+/* Frees the pass's position. */
 void bolt_relocation_deinit(struct bolt_relocation *s);
-/* Goes on in a write tx, last before its commit, for about pages_max pages.  ERR_END: it is
- * through. Another error: a page could not be read; what the tx had before can still be committed.
- */
+/* Continues the pass for about `pages_max` pages. Call it in a write tx, immediately before the
+ * commit. Returns 0, ERR_END when the pass is complete, or a read error, after which the tx can
+ * still be committed. */
 MUST_USE int bolt_relocation_step(struct bolt_tx *tx, struct bolt_relocation *s,
                                   uint64_t pages_max);
 
-/* ---- looking after the disk ---- */
+/* ---- scrubbing and repair ---- */
 
-/* One way over all pages that a state reaches, as the disk has them: what it has damaged is known then
- * (bolt_corruption), before somebody needs it.  Each step may read another, newer state: what was written
- * meanwhile lies before or behind.  Private inside, but for the numbers. */
+/* One scrub: reads all reachable pages from the disk and records corruption (bolt_corruption)
+ * before a client needs the data. Each step may use a newer tx; the position is kept by key. Only
+ * the counters are public. */
 struct bolt_scrub {
     uint64_t bytes;         /* read so far */
-    uint64_t corrupt_count; /* runs, whose contents are not known */
-    bool
-        rebuilds_freelist; /* it is the first one (bolt_db_freelist_state), and reads what memory has, too */
-    bool is_for_copy; /* private, as is_complete: used by bolt_copy_read_verified */
+    uint64_t corrupt_count; /* corrupt extents whose contents are unknown */
+    /* this scrub finds the free pages (bolt_db_freelist_state), and may use cached pages */
+    bool rebuilds_freelist;
+    bool is_for_copy; /* private, like is_complete; used by bolt_copy_read_verified */
     bool is_complete;
     struct bolt_bucket_iter iter;
 };
 
+/* Starts a scrub at the first bucket. */
 void bolt_scrub_init(struct bolt_scrub *s);
+/* Frees the scrub's position. */
 void bolt_scrub_deinit(struct bolt_scrub *s);
-/* Goes on for about bytes_max bytes.  ERR_END: it is through.  Any thread that may wait. */
+/* Continues the scrub for about `bytes_max` bytes. Returns 0, ERR_END when it is complete, or an
+ * error. Corrupt extents are counted and skipped. Thread: worker pool. */
 MUST_USE int bolt_scrub_step(struct bolt_tx *tx, struct bolt_scrub *s, uint64_t bytes_max);
-/* All steps at once.  ERR_CORRUPT: something is lost, and bolt_tx_error says what. */
+/* Runs a complete scrub. Returns ERR_CORRUPT if the contents of an extent are missing;
+ * bolt_tx_error names it. */
 MUST_USE int bolt_scrub_all(struct bolt_tx *tx);
 
-/* A leaf of the counted bucket whose contents are lost: it held what there was in a range of keys. */
+/* A corrupt leaf of the record bucket whose contents are unknown. It held all records with keys in
+ * [from, to). */
 struct bolt_missing_page {
     uint64_t page;
-    uint32_t checksum; /* private, as pages */
+    uint32_t checksum; /* private, like `pages` */
     uint8_t pages;
     struct buf from;
-    struct buf to; /* empty: no end */
+    struct buf to; /* empty: no upper bound */
 };
 
+/* Frees the key range. */
 void bolt_missing_page_deinit(struct bolt_missing_page *missing);
-/* The first ones, at most max; reads all branches.  Any thread that may wait. */
+/* Fills `out` with the first missing leaves, at most `max`, and returns their number. The caller
+ * deinitializes each. Reads all branch pages. Thread: any that may block. */
 size_t bolt_missing_pages_find(struct bolt_tx *tx, struct bolt_missing_page *out, size_t max);
-/* Rebuilds a corrupt leaf from `items`: all records of its range, in key order (copied). On success reads
- * are served from the rebuilt page, and the next sweep writes it to a new place.
+/* Rebuilds a corrupt leaf from `items`, all records of its range in key order, which are copied. On
+ * success, reads are served from the rebuilt page, and the next relocation pass writes it to a new
+ * place.
  *
- * ERR_MISMATCH: the page does not match the checksum recorded when it was written. ERR_MALFORMED,
- * ERR_TOO_LARGE: the items cannot have been in this leaf. ERR_NOMEM. Thread: any. */
+ * Returns ERR_MISMATCH if the page does not match the checksum recorded when it was written,
+ * ERR_MALFORMED or ERR_TOO_LARGE if the items cannot have been in this leaf, or ERR_NOMEM. Thread:
+ * any. */
 MUST_USE int bolt_page_repair(struct bolt_db *db, const struct bolt_missing_page *missing,
                               const struct bolt_item *items, size_t count);
 
 /* ---- whole file ---- */
 
-/* What bbolt's Check finds, in its words; on_problem is called for each problem.  0: none;
- * ERR_CORRUPT: some; other errors: could not look.  Leaks ("unreachable unfreed") can be told only
- * of the newest state while no write tx is open, or when the file has a stored freelist. */
+/* Checks the file's consistency like bbolt's Tx.Check, and calls on_problem with bbolt's message
+ * for each problem. Returns 0 if there is none, ERR_CORRUPT if there are problems, or another error
+ * if the check could not run. Leaked pages ("unreachable unfreed") are detected only if the file
+ * has a stored freelist, or if the tx shows the newest state and no write tx is open. */
 MUST_USE int bolt_check(struct bolt_tx *tx, void (*on_problem)(void *arg, const char *text),
                         void *arg);
 
-/* The file as it is for this read tx, as `snapshot save` has it: bolt_tx_size_bytes long, meta 0
- * with its txid T, meta 1 with T-1.  Works while a writer commits.  off + len inside the size. */
+/* Reads bytes [off, off + len) of the file as this read tx sees it, in the format of `snapshot
+ * save`: bolt_tx_size_bytes long, with the tx's txid T in meta page 0 and T-1 in meta page 1. The
+ * range must be within that size. Safe during concurrent commits. */
 MUST_USE int bolt_copy_read(struct bolt_tx *tx, uint64_t off, void *dst, size_t len);
-/* As bolt_copy_read, for a copy that is read from start to end and leaves this process. Each call also
- * verifies about `len` bytes of the tree against their checksums, and the call for the last byte verifies
- * the rest, so a copy with a corrupt page is never completed.
+/* Like bolt_copy_read, for a copy that is read from start to end and leaves this process. Each call
+ * also verifies about `len` bytes of the tree against their checksums, and the call for the last
+ * byte verifies the rest, so a copy with a corrupt page is never completed.
  *
- * progress  from bolt_scrub_init; the same for all calls of one copy.
+ * `progress` comes from bolt_scrub_init and is the same for all calls of one copy.
  *
- * ERR_CORRUPT, ERR_IO: the page is recorded in bolt_corruption and named by bolt_tx_error. Thread: work lane. */
+ * On ERR_CORRUPT or ERR_IO, the page is recorded in bolt_corruption and named by bolt_tx_error.
+ * Thread: worker pool. */
 MUST_USE int bolt_copy_read_verified(struct bolt_tx *tx, struct bolt_scrub *progress, uint64_t off,
                                      void *dst, size_t len);
-/* Pushes it in chunks; a non-zero result of write ends it with that result. */
+/* Passes the whole copy (see bolt_copy_read) to `write` in chunks. Stops at the first non-zero
+ * result of `write` and returns it. Blocks. */
 MUST_USE int bolt_tx_write_to(struct bolt_tx *tx, int (*write)(void *arg, struct slice chunk),
                               void *arg);
 
-/* Copies every bucket in key order into dst (an empty db), leaves full, a commit every
- * pairs_per_commit pairs or BOLT_COMPACT_BYTES. */
+/* Key and value bytes after which bolt_compact_to commits. */
 #define BOLT_COMPACT_BYTES (16u << 20)
+/* Copies all buckets of the read tx `src` in key order into the empty database `dst`, with full
+ * leaves. Commits after every `pairs_per_commit` pairs or BOLT_COMPACT_BYTES. Blocks. */
 MUST_USE int bolt_compact_to(struct bolt_tx *src, struct bolt_db *dst, uint32_t pairs_per_commit);
 
 #endif

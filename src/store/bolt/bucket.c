@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/bucket: buckets by name, and the operations on one.
+ * Bucket handles and the operations on buckets and keys.
  *
- * Problem     A write tx needs one place for the nodes of a tree, whoever asks for the bucket; a
- *             read tx is asked by several threads at once.
- * Design      A handle is made once per (parent, name) and tx, and found again in tx.buckets. A
- *             read tx only adds to that list, under tx.mutex, and never changes a handle.
- * Invariants  H1 of (parent, name) one handle lives. H2 a deleted bucket's handles, and those
- *             inside it, are marked; using one is refused (asserted).
+ * A tx creates one handle per (parent, name) and keeps it in tx.buckets, so all changes to a bucket
+ * use the same nodes. A read tx may be shared by threads: it only appends to that list, under
+ * tx.mutex, and never modifies a handle.
+ *
+ * Invariants:
+ * - H1: There is one live handle per (parent, name).
+ * - H2: The handles of a deleted bucket and of those nested in it are marked and must not be used
+ *   (asserted).
  */
 #include "base/array.h"
 #include "bolt/pager.h"
@@ -34,7 +36,7 @@ static struct bolt_bucket *parent_of(struct bolt_tx *tx, struct bolt_bucket *par
     return parent != NULL ? parent : &tx->root;
 }
 
-/* tx.mutex is held. */
+/* The caller holds tx.mutex. */
 static struct bolt_bucket *handle_find(struct bolt_tx *tx, const struct bolt_bucket *parent,
                                        struct slice name)
 {
@@ -53,7 +55,7 @@ static bool is_record_bucket(const struct bolt_bucket *parent, struct slice name
     return record_bucket != NULL && parent->nesting == 0 && slice_equal_cstr(name, record_bucket);
 }
 
-/* Takes the reference to frame. */
+/* Takes over the reference to `frame`. */
 static struct bolt_bucket *handle_create(struct bolt_bucket *parent, struct slice name,
                                          struct slice value, struct bolt_frame *frame)
 {
@@ -77,7 +79,8 @@ static void handle_destroy(struct bolt_bucket *b)
     mem_free(b);
 }
 
-/* Another thread may have been faster: its handle is the one. */
+/* Adds `b` to the tx. If another thread added the same bucket first, frees `b` and returns that
+ * handle. */
 static struct bolt_bucket *handle_publish(struct bolt_tx *tx, struct bolt_bucket *b)
 {
     ensure(b->tx == tx);
@@ -170,8 +173,8 @@ int bolt_bucket_create_if_missing(struct bolt_tx *tx, struct bolt_bucket *parent
 
 /* ---- deleting a bucket ---- */
 
-/* The page runs of the bucket, gathered before the first one is freed: an error on the way must
- * leave the tx as it was. */
+/* A bucket's extents. All are collected before any is freed, so that a read error leaves the tx
+ * unchanged. */
 struct extents_to_free {
     struct bolt_tx *tx;
     struct page_extent *extents;
@@ -183,7 +186,7 @@ static int collect_extent(void *arg, const struct bolt_frame *frame)
 {
     struct extents_to_free *d = arg;
     ensure(d->tx->is_writable);
-    /* A bucket inside that this tx deleted before: the tree in the file still has it. */
+    /* Skip a nested bucket that this tx has already deleted. The tree on disk still contains it. */
     if (bitmap_get(&d->tx->db->freelist.pending_bits, frame->id)) {
         return 0;
     }
@@ -222,7 +225,7 @@ int bolt_bucket_delete(struct bolt_tx *tx, struct bolt_bucket *parent, struct sl
     }
     struct bolt_node *n;
     err = bucket_leaf_node(b->parent, name, &n);
-    /* Until the commit the tree in the file is whole, whatever nodes there are: free that. */
+    /* The tree on disk is complete until the commit, whatever nodes exist, so free that tree. */
     struct extents_to_free to_free = {.tx = tx};
     if (err == 0 && b->root != 0) {
         const struct walk walk = {.tx = tx, .on_extent = collect_extent, .arg = &to_free};
@@ -345,7 +348,7 @@ int bolt_bucket_delete_key(struct bolt_bucket *b, struct slice key)
 {
     ensure(b->tx->is_writable);
     ensure(b->nesting > 0);
-    /* Look first: a key that is not there must not make nodes, which would be written. */
+    /* Look the key up first. A missing key must not create nodes, because they would be written. */
     struct tree_entry found;
     int err = tree_find(b, 0, key, &found);
     if (err != 0) {
@@ -355,7 +358,7 @@ int bolt_bucket_delete_key(struct bolt_bucket *b, struct slice key)
     if (found.flags != 0) {
         return ERR_INVALID;
     }
-    if (found.node == NULL) { /* only for the first of a leaf: a compaction takes them in order */
+    if (found.node == NULL) { /* once per leaf, because a compaction deletes in key order */
         bool is_exact = false;
         err = bucket_leaf_node(b, key, &found.node);
         found.index = err == 0 ? node_leaf_search(found.node, key, &is_exact) : 0;
@@ -386,7 +389,7 @@ int bolt_bucket_sequence_set(struct bolt_bucket *b, uint64_t sequence)
 {
     ensure(b->tx->is_writable);
     ensure(b->nesting > 0);
-    /* Nodes of its own, so that the commit writes the header. */
+    /* Create a node, so that the commit rewrites the bucket header. */
     struct bolt_node *n;
     int err = bucket_leaf_node(b, SLICE_NULL, &n);
     if (err == 0) {

@@ -33,6 +33,6 @@ void bucket_iter_resume_at(struct bolt_bucket_iter *t, struct slice key)
 {
     bucket_iter_save_key(&t->key, key);
     if (key.len == 0) {
-        buf_append_byte(&t->bucket, 0); /* the first name behind it */
+        buf_append_byte(&t->bucket, 0); /* the smallest name after the current one */
     }
 }

@@ -8,12 +8,13 @@
 #include "base/thread_role.h"
 
 enum { USAGE_MAX = 2, CLOCK_STEPS_MAX = 128, SHRINK_STEPS = 4096, RELEASE_STEPS = 64 };
-/* Steps for a frame that are well spent; and the least, enough to overtake whoever inserts: what
- * nobody pins goes at its third meeting. */
+/* The number of steps per eviction that still counts as efficient, and the minimum number of steps
+ * per call. The minimum outpaces insertion, because an unpinned frame is evicted on the hand's
+ * third visit. */
 enum { CLOCK_STEPS_PER_VICTIM = 8, CLOCK_STEPS_MIN = USAGE_MAX + 2 };
 
-/* Reading what the kernel has in memory costs 2 us, waiting for a disk a hundred: one raises the
- * bound by this much less than the other. */
+/* A read from the kernel's page cache takes about 2 us, a disk read about 100 us. The former raises
+ * the limit by only this fraction of the frame's size. */
 enum { CHEAP_READ_DIVISOR = 8 };
 
 /* ---- frames ---- */
@@ -70,7 +71,7 @@ void cache_init(struct cache *c, size_t budget_bytes)
     list_init(&c->resident);
 }
 
-/* Takes f out; the caller gets the cache's reference and drops it outside of the mutex. */
+/* Removes `f`. The caller receives the cache's reference and drops it after unlocking. */
 static void detach(struct cache *c, struct bolt_frame *f)
 {
     ensure(f->is_cached);
@@ -110,13 +111,13 @@ void cache_deinit(struct cache *c)
     (void)pthread_mutex_destroy(&c->mutex);
 }
 
-/* One step of the hand.  Returns a victim, or NULL and the frame went to the back. */
+/* Advances the hand by one frame. Returns the frame if it was evicted, otherwise NULL. */
 static struct bolt_frame *clock_step(struct cache *c)
 {
     struct bolt_frame *f = LIST_ENTRY(list_first(&c->clock), struct bolt_frame, node);
     unsigned usage = atomic_load_explicit(&f->usage, memory_order_relaxed);
     ensure(f->is_cached);
-    /* Under the mutex nobody can pin what only the cache holds. */
+    /* While the mutex is held, no thread can pin a frame that only the cache references. */
     if (usage == 0 && atomic_load_explicit(&f->refs, memory_order_acquire) == 1) {
         detach(c, f);
         return f;
@@ -129,16 +130,16 @@ static struct bolt_frame *clock_step(struct cache *c)
     return NULL;
 }
 
-/* For what is not held. */
+/* Returns the capacity for frames that are not resident. */
 static size_t clock_capacity(const struct cache *c)
 {
     return (size_t)u64_min(c->limit, c->budget - c->resident_bytes);
 }
 
-/* Makes room for `need` bytes as far as pins allow; collects victims for freeing later.  A write tx
- * pins all that it touches, possibly more than the bound: then a whole round of the hand for each
- * page would be the square of that, under the mutex.  So the hand goes a little way at each call,
- * and less far as long as most of what it meets is pinned. */
+/* Evicts frames until `need` bytes fit, as far as pins allow. The caller frees the victims after
+ * unlocking. A write tx pins every page that it touches, possibly more than the limit, and a full
+ * round of the hand per page would then be quadratic. The steps per call are therefore bounded, and
+ * reduced while most frames are pinned. */
 static void evict(struct cache *c, size_t need, struct list *victims)
 {
     size_t steps_max = c->frames.len * (USAGE_MAX + 1);
@@ -161,7 +162,8 @@ static void evict(struct cache *c, size_t need, struct list *victims)
     }
 }
 
-/* There is no room for a page of this size: more would have saved the reading. */
+/* Raises the limit if a frame of `size` bytes does not fit, because a larger cache might have
+ * avoided the read. */
 static void limit_raise(struct cache *c, size_t size, enum cache_use use)
 {
     size_t left = c->budget - c->limit;
@@ -205,7 +207,7 @@ struct bolt_frame *cache_pin_locked(struct cache *c, struct bolt_frame *f)
     return frame_pin(f);
 }
 
-/* The mutex is held, and let go. */
+/* Called with the mutex held; releases it. */
 static struct bolt_frame *pin_and_unlock(struct cache *c, uint64_t id)
 {
     struct bolt_frame *f = cache_lookup_locked(c, id);
@@ -258,7 +260,7 @@ struct bolt_frame *cache_insert(struct cache *c, struct bolt_frame *f, enum cach
     (void)pthread_mutex_unlock(&c->mutex);
     victims_free(&victims);
     if (existing == NULL) {
-        return f; /* not kept: the caller's pin is the only one */
+        return f; /* not cached; the caller has the only reference */
     }
     if (existing != f) {
         frame_unpin(f);
@@ -311,8 +313,9 @@ void cache_clear_resident(struct cache *c, uint64_t id)
     (void)pthread_mutex_unlock(&c->mutex);
 }
 
-/* The mutex is held, and let go.  What nobody uses goes until so much is left (true), as far as so many
- * steps go: the rest with the next pages that come. */
+/* Lowers the limit and evicts down to `target_bytes`, in at most `steps` steps. Returns true if the
+ * target was reached; otherwise later insertions evict the rest. Called with the mutex held;
+ * releases it. */
 static bool limit_lower(struct cache *c, size_t limit, size_t target_bytes, unsigned steps)
 {
     struct list victims;
@@ -360,7 +363,7 @@ void cache_stats(struct cache *c, size_t *out_bytes, uint64_t *out_hits, uint64_
     (void)pthread_mutex_unlock(&c->mutex);
 }
 
-/* How many there are. */
+/* Checks one list and returns the number of its frames. */
 static size_t list_check_frames(struct cache *c, const struct list *l, size_t want_bytes)
 {
     size_t bytes = 0;

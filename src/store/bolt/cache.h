@@ -1,25 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/cache: validated page runs in memory, found by the number of their first page.
+ * Page cache: validated extents in memory, keyed by their first page number.
  *
- * Problem     Memory must be bounded, readers on several threads must not copy, and a long walk
- *             must not throw out what everybody else uses.
- * Design      A frame is one page run and a count of references; the cache itself holds one. A pin
- *             is taken under the cache's mutex, given back without it. Eviction is a clock over all
- *             frames: a hit sets `usage`, the hand lowers it and takes a frame at 0 that only the
- *             cache holds. A frame loaded by a scan is kept only while there is room. The bound
- *             starts low and rises, up to the budget, when pages have to be read again: who only
- *             writes does not fill memory with pages that nobody asks for. A page number has one
- *             living content at a time (bolt.h I1, I2), so a written run simply replaces the frame
- *             of that number; who still pins the old one keeps it.
- *             Beside the clock, frames are *held* for as long as the newest state has their page: branches, and
- *             what is not of the records. They are few (a branch for each megabyte), every way down needs
- *             them, and when the disk loses one, no other member has it.
- * Invariants  C1 bytes is the sum over the frames of the clock, held_bytes over the others. C2 every cached
- *             frame has refs >= 1.
- * Ownership   frame_create gives one reference; cache_insert and cache_pin give the caller one.
- * Thread      any. Limits CACHE_INITIAL_LIMIT_BYTES, budget; exceeded while the hand meets only
- *             pinned or used frames.  One part in CACHE_RESIDENT_DIVISOR may be held; more goes to the clock.
+ * A frame is a reference-counted extent. The cache holds one reference. Pinning takes the cache
+ * mutex; unpinning does not. Eviction uses the CLOCK algorithm: a hit sets `usage`, and the hand
+ * decrements it and evicts unpinned frames at 0. Frames loaded by a scan are kept only if there is
+ * free space.
+ *
+ * The size limit starts low and rises towards the budget as pages have to be read again, so a
+ * write-only workload does not fill memory. A page number has only one live content at a time
+ * (bolt.h I1, I2). A newly written extent therefore just replaces the frame with its number, and
+ * existing pins keep the old frame alive.
+ *
+ * Resident frames are exempt from eviction while the newest state contains their page. They are the
+ * branch pages and everything outside the record bucket. They are few (one branch per MiB), every
+ * lookup needs them, and no peer can repair them if the disk corrupts them.
+ *
+ * Invariants:
+ * - C1: `bytes` is the total of the frames on the clock, `resident_bytes` that of the others.
+ * - C2: Every cached frame has refs >= 1.
+ *
+ * Ownership: frame_create, cache_insert and cache_pin each give the caller one reference.
+ * Thread: any.
+ * Limits: the limit is exceeded while the hand finds only pinned or recently used frames. At most
+ * budget / CACHE_RESIDENT_DIVISOR is resident; further frames go on the clock.
  */
 #ifndef BOLT_CACHE_H
 #define BOLT_CACHE_H
@@ -34,21 +38,24 @@
 struct bolt_frame {
     atomic_uint refs;
     atomic_uchar usage;
-    bool is_cached;        /* cache's, under its mutex */
-    bool is_resident;      /* the same; before it is cached: it is to be */
-    uint64_t id;           /* first page */
-    uint64_t page_count;   /* of the run */
-    size_t len;            /* bytes of the run */
-    struct list_node node; /* clock or held, under the mutex */
+    bool is_cached;      /* guarded by the cache mutex */
+    bool is_resident;    /* guarded by the cache mutex; set before insertion to request residency */
+    uint64_t id;         /* first page */
+    uint64_t page_count; /* pages in the extent */
+    size_t len;          /* bytes in the extent */
+    struct list_node node; /* in cache.clock or cache.resident; guarded by the cache mutex */
     _Alignas(16) uint8_t data[];
 };
 
 enum cache_use {
-    CACHE_SCAN, /* kept only while there is room */
-    CACHE_TEMPORARY, /* asked for again soon, then never: the bound rises until cache_release_temporary */
-    CACHE_CHEAP_READ, /* the kernel had it: if there is no room, the bound rises a little; not kept when
-                      * another thread is in the cache, which is not waited for */
-    CACHE_DISK_READ, /* it was waited for: the bound rises by as much */
+    CACHE_SCAN, /* kept only if there is free space */
+    /* needed again soon, then never: raises the limit until cache_release_temporary */
+    CACHE_TEMPORARY,
+    /* read from the kernel's page cache: raises the limit slightly if the cache is full; not
+     * inserted if another thread holds the mutex */
+    CACHE_CHEAP_READ,
+    /* read from the disk: raises the limit by the frame's size if the cache is full */
+    CACHE_DISK_READ,
 };
 
 enum { CACHE_INITIAL_LIMIT_BYTES = 2 << 20, CACHE_RESIDENT_DIVISOR = 4 };
@@ -56,22 +63,24 @@ enum { CACHE_INITIAL_LIMIT_BYTES = 2 << 20, CACHE_RESIDENT_DIVISOR = 4 };
 struct cache {
     pthread_mutex_t mutex;
     struct map frames;
-    struct list clock; /* first: under the hand next */
+    struct list clock; /* the hand is at the first frame */
     struct list resident;
     size_t resident_bytes;
     size_t bytes;
-    size_t limit;           /* what bytes is kept below now */
-    size_t temporary_bytes; /* so much of it until cache_release_temporary */
-    size_t budget;          /* greatest bound */
-    size_t steps;           /* of the hand, at most, in the next call */
+    size_t limit;           /* current limit of `bytes` */
+    size_t temporary_bytes; /* the part of `limit` that cache_release_temporary takes back */
+    size_t budget;          /* upper bound of `limit` */
+    size_t steps;           /* maximum steps of the hand in the next eviction */
     uint64_t hits;
     uint64_t misses;
 };
 
-/* NULL when memory ends. data is not set. */
+/* Allocates a frame with uninitialized data. Returns NULL if memory is exhausted. */
 MUST_USE struct bolt_frame *frame_create(uint64_t id, uint64_t page_count, size_t len);
-void frame_unpin(struct bolt_frame *f); /* NULL is allowed */
+/* Drops a reference. Accepts NULL. */
+void frame_unpin(struct bolt_frame *f);
 
+/* Adds a reference and returns `f`. Accepts NULL. */
 static inline struct bolt_frame *frame_pin(struct bolt_frame *f)
 {
     if (f != NULL) {
@@ -80,34 +89,41 @@ static inline struct bolt_frame *frame_pin(struct bolt_frame *f)
     return f;
 }
 
+/* Initializes an empty cache. */
 void cache_init(struct cache *c, size_t budget_bytes);
-/* No frame may be pinned by anybody else. */
+/* Frees the cache. All pins must have been released. */
 void cache_deinit(struct cache *c);
-/* A pinned frame, or NULL. */
+/* Returns the pinned frame of page `id`, or NULL. */
 struct bolt_frame *cache_pin(struct cache *c, uint64_t id);
-/* The same for who may not wait: another thread that is in the cache may have been put to sleep there.
- * false: it is busy. */
+/* Like cache_pin, but returns false instead of waiting for the mutex, whose holder may have been
+ * descheduled. */
 bool cache_try_pin(struct cache *c, uint64_t id, struct bolt_frame **out);
-/* Many pages at once, for the same: from enter (false: it is busy) to leave no frame goes, so that only
- * what is kept needs a pin. */
+/* Locks the cache for several lookups, or returns false if it is busy. No frame is evicted until
+ * cache_unlock, so only frames that the caller keeps need a pin. */
 bool cache_try_lock(struct cache *c);
+/* Unlocks the cache after cache_try_lock. */
 void cache_unlock(struct cache *c);
-struct bolt_frame *cache_lookup_locked(const struct cache *c,
-                                       uint64_t id); /* not pinned, or NULL */
-struct bolt_frame *cache_pin_locked(struct cache *c, struct bolt_frame *f); /* pinned now */
-/* Takes the reference to f, returns a pinned frame of that id: f, or one that was faster. */
+/* Returns the unpinned frame of page `id`, or NULL. The cache must be locked. */
+struct bolt_frame *cache_lookup_locked(const struct cache *c, uint64_t id);
+/* Pins `f` and counts a hit. The cache must be locked. */
+struct bolt_frame *cache_pin_locked(struct cache *c, struct bolt_frame *f);
+/* Inserts `f`, taking over the reference. Returns a pinned frame of that page: `f`, or one that
+ * another thread inserted first. */
 struct bolt_frame *cache_insert(struct cache *c, struct bolt_frame *f, enum cache_use use);
-/* Takes the reference to f: the new content of its page. */
+/* Installs `f` as the new content of its page, taking over the reference. */
 void cache_replace(struct cache *c, struct bolt_frame *f);
-/* f is pinned, and of the newest state: it stays, until that has the page no more (let_go). */
+/* Makes `f`, a pinned frame of the newest state, resident if there is space. */
 void cache_set_resident(struct cache *c, struct bolt_frame *f);
+/* Makes page `id` evictable again. Called when a write tx frees it. */
 void cache_clear_resident(struct cache *c, uint64_t id);
-/* Gives back what nobody uses, a piece a call, and starts again with little. */
+/* Resets the limit to its initial value and evicts a bounded number of unpinned frames. */
 void cache_shrink(struct cache *c);
-/* Who was lent room needs it no more: what he had read goes, while others have their turn. */
+/* Takes back the space added for CACHE_TEMPORARY frames, evicting in small steps and yielding the
+ * CPU in between. */
 void cache_release_temporary(struct cache *c);
+/* Returns the total size and the hit and miss counts. */
 void cache_stats(struct cache *c, size_t *out_bytes, uint64_t *out_hits, uint64_t *out_misses);
-/* Test: walks the invariants. */
+/* Asserts the invariants. For tests. */
 void cache_check(struct cache *c);
 
 #endif

@@ -1,19 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/check: everything that is wrong with a file, in bbolt's words.
+ * Consistency check that reports every problem in a file, with the messages and order of bbolt's
+ * Tx.Check. `etcdutl snapshot status` prints the result.
  *
- * Problem     The pager refuses a damaged page at the first fault; a person wants the whole list,
- *             and `etcdutl snapshot status` prints it: words and order are bbolt's (tx.Check).
- * Design      Pages are read raw, past the cache and its gate. Each run: in bounds, referenced
- *             once, not free, a tree page, elements inside, keys ascending and in the range of the
- *             parent. bbolt looks at a tree three times (pages, keys, buckets inside); here the
- *             texts about keys and the buckets found wait until the tree is done. A branch that is
- *             met again is not entered again, so loops end. Where bbolt panics (a page that names
- *             itself wrongly, elements outside) the check says so and goes on. The free set is the
- *             stored list; without one, ours, if the tx shows the newest state and no write tx is
- *             open; else leaks cannot be told.
- * Limits      KEY_TEXT_BYTES_MAX of waiting texts; later ones are told at once, out of order.
- * See         storage-formats.md 1.11, bbolt tx_check.go; test/unit/bolt/check_test.c
+ * The pager stops at the first error, so pages are read raw instead. Each extent must be in bounds,
+ * referenced once, not free, and a tree page. Its elements must lie inside it, with ascending keys
+ * in the parent's range.
+ *
+ * bbolt traverses a tree three times (pages, keys, nested buckets). This check traverses it once,
+ * and defers key messages and nested buckets until the tree is done. A branch is entered only once,
+ * so cycles end. Where bbolt panics (a wrong page number in a header, elements out of bounds), the
+ * check reports the problem and continues.
+ *
+ * The free pages come from the stored freelist. Without one, the live freelist is used if the tx
+ * shows the newest state and no write tx is open. Otherwise leaks cannot be detected.
+ *
+ * Limits: beyond KEY_TEXT_BYTES_MAX, key messages are reported immediately, out of order.
+ * See storage-formats.md 1.11; bbolt's tx_check.go; test/unit/bolt/check_test.c.
  */
 #include <stdarg.h>
 
@@ -27,35 +30,35 @@ struct check {
     void (*on_problem)(void *arg, const char *text);
     void *arg;
     bool has_problem;
-    bool has_freed;         /* freed is known */
-    bool is_freed_complete; /* and there are no other free pages */
+    bool has_freed;         /* `freed` is filled in */
+    bool is_freed_complete; /* `freed` contains all free pages */
     struct bitmap freed;
     struct bitmap reachable;
     unsigned nesting;
     struct buf text;
-    /* Of the tree that is being looked at. */
+    /* State of the current tree. */
     unsigned depth;
     uint64_t stack[BOLT_DEPTH_MAX];
-    struct buf deferred_texts; /* NUL-terminated ones, waiting */
-    struct buf nested_roots;   /* roots of the buckets in it, struct page_ref each */
+    struct buf deferred_texts; /* NUL-terminated messages about keys */
+    struct buf nested_roots;   /* array of struct page_ref */
 };
 
-/* A key and the frame it lies in. */
+/* A key and the pinned frame that contains it. */
 struct pinned_key {
     struct slice key;
     struct bolt_frame *frame;
 };
 
-/* What an element is compared with. */
+/* The key range that an element must lie in. */
 struct bounds {
-    struct slice min; /* empty: none */
+    struct slice min; /* empty: unbounded */
     struct slice max;
 };
 
 static int check_page(struct check *c, struct page_ref ref, struct bounds bounds,
                       struct pinned_key *last);
 
-/* ---- texts ---- */
+/* ---- messages ---- */
 
 PRINTF_LIKE(2, 3) static void msg_printf(struct check *c, const char *fmt, ...)
 {
@@ -89,7 +92,7 @@ static void msg_emit(struct check *c)
     buf_clear(&c->text);
 }
 
-/* A text about keys: after those about the pages of the tree. */
+/* Queues a message about keys until the tree's messages about pages have been reported. */
 static void msg_defer(struct check *c)
 {
     if (c->deferred_texts.len >= KEY_TEXT_BYTES_MAX) {
@@ -162,7 +165,7 @@ static void check_order(struct check *c, const struct key_position *k, struct bo
 
 /* ---- pages ---- */
 
-/* Marks the run; false when some of it was seen before. */
+/* Marks the extent as reachable. Returns false if any of its pages was already marked. */
 static bool mark_reachable(struct check *c, uint64_t id, uint64_t count)
 {
     bool is_new = true;
@@ -180,7 +183,7 @@ static bool mark_reachable(struct check *c, uint64_t id, uint64_t count)
 static void queue_nested_bucket(struct check *c, struct slice value)
 {
     struct page_ref root = page_bucket_root(value);
-    if (root.id != 0) { /* an inline one was looked at with its page */
+    if (root.id != 0) { /* an inline bucket was checked with its page */
         buf_append(&c->nested_roots, &root, sizeof(root));
     }
 }
@@ -223,7 +226,7 @@ static int check_branch(struct check *c, struct bolt_frame *f, struct bounds bou
     return err;
 }
 
-/* What the run is, and whether it was met before; true: its elements can be looked at. */
+/* Checks an extent's references, type and bounds. Returns true if its elements are safe to read. */
 static bool check_extent(struct check *c, const struct bolt_frame *f, bool *out_is_new)
 {
     unsigned flags = page_flags(f->data);
@@ -255,7 +258,7 @@ static bool check_extent(struct check *c, const struct bolt_frame *f, bool *out_
     return true;
 }
 
-/* Reads the run; *out NULL: it cannot be read as a page, which has been told. */
+/* Reads an extent. If it is invalid, reports that and sets *out to NULL. */
 static int read_extent(struct check *c, uint64_t id, struct bolt_frame **out)
 {
     uint64_t hwm = c->tx->meta.hwm;
@@ -267,7 +270,8 @@ static int read_extent(struct check *c, uint64_t id, struct bolt_frame **out)
         return 0;
     }
     if (id < 2) {
-        (void)mark_reachable(c, id, 1); /* the meta pages are referenced by being there */
+        /* meta pages are already marked, so this reports a second reference */
+        (void)mark_reachable(c, id, 1);
         return 0;
     }
     struct bolt_error detail;
@@ -276,13 +280,13 @@ static int read_extent(struct check *c, uint64_t id, struct bolt_frame **out)
         *out = NULL;
         msg_printf(c, "page %llu: %s", (unsigned long long)id, detail.text);
         msg_emit_with_stack(c);
-        bitmap_set(&c->reachable, id); /* damaged, not leaked */
+        bitmap_set(&c->reachable, id); /* corrupt, not leaked */
         return 0;
     }
     return err;
 }
 
-/* *last gets the last key below, if there is one. */
+/* Checks a subtree and sets *last to its last key, if it has one. */
 static int check_page(struct check *c, struct page_ref ref, struct bounds bounds,
                       struct pinned_key *last)
 {
@@ -298,8 +302,8 @@ static int check_page(struct check *c, struct page_ref ref, struct bounds bounds
     bool is_new;
     if (err == 0 && f != NULL && ref.checksum != 0 &&
         page_checksum(f->data, f->len) != ref.checksum) {
-        msg_printf(c, "page %llu: is not what was written there",
-                   (unsigned long long)id); /* not bbolt's */
+        /* bbolt has no such message */
+        msg_printf(c, "page %llu: is not what was written there", (unsigned long long)id);
         msg_emit_with_stack(c);
     }
     if (err == 0 && f != NULL && check_extent(c, f, &is_new)) {
@@ -314,7 +318,7 @@ static int check_page(struct check *c, struct page_ref ref, struct bounds bounds
     return err;
 }
 
-/* The tree of a bucket, then those of the buckets in it. */
+/* Checks a bucket's tree, and then the trees of its nested buckets. */
 static int check_tree(struct check *c, struct page_ref root)
 {
     struct pinned_key last = {SLICE_NULL, NULL};

@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/commit: a write tx goes to the disk (storage-formats 1.6, steps 4 to 6).
+ * Writes a transaction to disk (storage-formats 1.6, steps 4 to 6).
  *
- * Problem     A power cut may come between any two writes, and the disk may turn their order
- *             round: the file must show the old state or the new one, whole.
- * Order       grow + fsync, data pages, fdatasync, meta page, fdatasync. The meta page that is
- *             replaced is never the one that rules. Then the file may be cut: behind what both meta
- *             pages name, for the older one is the spare.
- * Invariants  M1 no page below 2 is written but by write_meta. M2 the meta written is one txid
- *             above the published one, so it goes into the other of the two.
- * Failure     What is on the disk after an error is not known: the db takes no further write tx
- *             (db_fail).  But for one: no room for a data page. No state names what
- *             was written then, and the next try writes the same bytes to the same places.
- * See         test/crash, whose mutant META_FIRST breaks the order and must be caught.
+ * Power may fail between any two writes and the disk may reorder them, yet the file must show
+ * either the old or the new state. The order is therefore: grow and fsync, data pages, fdatasync,
+ * meta page, fdatasync. The current meta page is never overwritten. Truncation comes last and keeps
+ * the pages of both meta pages, because the older one is the fallback.
+ *
+ * Invariants:
+ * - M1: Only write_meta writes pages 0 and 1.
+ * - M2: The new txid is one above the published one, so it goes to the other meta page.
+ *
+ * After an error the contents of the disk are unknown, and the db accepts no further write tx
+ * (db_fail). The exception is a full disk while data pages are written: no state refers to them,
+ * and a retry writes the same bytes to the same offsets.
+ *
+ * The mutant META_FIRST in test/crash breaks the order and must be detected.
  */
 #include <stdlib.h>
 
@@ -20,9 +23,10 @@
 #include "bolt/node.h"
 #include "bolt/page.h"
 
-/* The log's next sync waits behind all that is in the disk's queue (env/io_priority), and each place costs there,
- * however little is written to it: so a sync comes behind a few of them.  A large commit has larger steps, or it would
- * not end on a disk whose syncs are slow; one of upkeep, which nobody waits for, only when it is very large. */
+/* A WAL sync waits for everything in the disk's queue (env/io_priority.h), and each separate write
+ * adds latency however small it is. Data pages are therefore written in steps of a few writes, each
+ * followed by a sync. Large commits use larger steps, so that they finish on disks with slow syncs.
+ * Low-priority commits do so only if they are very large. */
 enum {
     WRITE_PARTS_MAX = 256,
     STEP_CALLS_MIN = 2,
@@ -36,10 +40,10 @@ enum {
 };
 #define GROW_STEP_BYTES (UINT64_C(16) << 20)
 #define GROW_SMALL_BYTES (UINT64_C(32) << 10)
-/* Less is not worth the beginning, but for a tenth. */
+/* Truncation starts only if it gains this much, or a tenth of the file. */
 #define TRUNCATE_MIN_BYTES (UINT64_C(64) << 20)
 
-/* Small files double, large ones grow by steps, as bbolt's do. */
+/* As in bbolt, small files double and large files grow in fixed steps. */
 static uint64_t grown_size(uint64_t need)
 {
     if (need > GROW_STEP_BYTES) {
@@ -53,7 +57,7 @@ static uint64_t grown_size(uint64_t need)
     return size;
 }
 
-/* Of a call that puts bytes into the file and syncs nothing. */
+/* Maps ERR_NO_SPACE to ERR_AGAIN. Valid only for calls that do not sync. */
 static int retry_if_no_space(int err)
 {
     return err == ERR_NO_SPACE ? ERR_AGAIN : err;
@@ -106,7 +110,7 @@ static int sync_data(struct bolt_tx *tx)
     return db->no_sync ? 0 : db->file->ops->sync_data(db->file);
 }
 
-/* What is written between two syncs. */
+/* Limits and counters of the writes between two syncs. */
 struct write_step {
     uint64_t calls_max;
     uint64_t bytes_max;
@@ -149,7 +153,7 @@ static int step_add(struct bolt_tx *tx, struct write_step *s, uint64_t bytes)
     return sync_data(tx);
 }
 
-/* Neighbouring runs leave in one call. */
+/* Writes the dirty extents in page order, with one call for adjacent extents. */
 static int write_pages(struct bolt_tx *tx)
 {
     struct bolt_db *db = tx->db;
@@ -165,7 +169,7 @@ static int write_pages(struct bolt_tx *tx)
         uint64_t first = d->frames[i]->id;
         uint64_t next = first;
         ensure(first >= 2);
-        ensure(first < tx->meta.hwm); /* never a meta page */
+        ensure(first < tx->meta.hwm); /* M1 */
         while (i < d->len && n < WRITE_PARTS_MAX && step.bytes + bytes < step.bytes_max &&
                d->frames[i]->id == next) {
             bytes += d->frames[i]->len;
@@ -190,7 +194,7 @@ static int write_meta(struct bolt_tx *tx)
     struct bolt_db *db = tx->db;
     uint64_t id = tx->meta.txid % 2;
     uint8_t *page = mem_zalloc(db->page_size);
-    ensure(tx->meta.txid == db->meta.txid + 1); /* the page that rules stays whole */
+    ensure(tx->meta.txid == db->meta.txid + 1); /* M2: the current meta page stays intact */
     meta_encode(&tx->meta, id, page);
     meta_ext_encode(&tx->meta.ext, page);
     struct slice part = slice_make(page, db->page_size);
@@ -199,7 +203,8 @@ static int write_meta(struct bolt_tx *tx)
     return err == 0 ? sync_data(tx) : err;
 }
 
-/* The new contents, for readers of the state to come; older ones cannot reach these numbers. */
+/* Caches the written extents for readers of the new state. Older readers cannot reach these
+ * pages. */
 static void fill_cache(struct bolt_tx *tx)
 {
     for (size_t i = 0; i < tx->dirty.len; i++) {
@@ -214,7 +219,7 @@ int tx_write_out(struct bolt_tx *tx)
     struct bolt_db *db = tx->db;
     ensure(tx->is_writable);
     int err = grow(tx);
-#ifdef CAIRN_MUTANT_META_FIRST /* test/crash proves that the order matters */
+#ifdef CAIRN_MUTANT_META_FIRST /* test/crash verifies that the wrong order is detected */
     err = err == 0 ? write_meta(tx) : err;
 #endif
     if (err == 0) {
@@ -238,14 +243,16 @@ int tx_write_out(struct bolt_tx *tx)
     return 0;
 }
 
-/* What the file keeps behind its pages: growing again a little must cost no sync. */
+/* Returns the file size to keep for `need` bytes. The slack avoids a sync when the file grows
+ * slightly again. */
 static uint64_t kept_size(uint64_t need)
 {
     uint64_t spare = u64_min(need / 4, GROW_STEP_BYTES / 2);
     return grown_size(need + spare);
 }
 
-/* In steps: where the file system tells the disk what is free, the log's next sync stands behind that. */
+/* Truncates in steps, because on a file system that issues discards the next WAL sync waits for
+ * them. */
 static void truncate_to(struct bolt_tx *tx, uint64_t size)
 {
     struct bolt_db *db = tx->db;
@@ -254,7 +261,7 @@ static void truncate_to(struct bolt_tx *tx, uint64_t size)
                                                  io_priority_chunk_size(&db->disk->io_priority));
         yield_to_wal(tx);
         if (db->file->ops->truncate(db->file, next) != 0) {
-            return; /* it stays as long as it is */
+            return; /* a longer file is harmless */
         }
         file_bytes_set(db, next);
     }

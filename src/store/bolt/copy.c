@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/copy: the whole file as a read tx shows it, as bytes (storage-formats 1.9) or rewritten
- * without its free pages (7.4).
+ * Copies the state of a read tx, either byte for byte (storage-formats 1.9) or rewritten without
+ * free pages (storage-formats 7.4).
  */
 #include "base/thread_role.h"
 #include "bolt/internal.h"
@@ -9,16 +9,16 @@
 
 enum { COPY_CHUNK_BYTES = 1 << 20 };
 
-/* ---- bytes ---- */
+/* ---- byte copy ---- */
 
-/* Bytes [off, off + len) of a meta page made for the copy. */
+/* Generates bytes [off, off + len) of meta page `id` for the copy. */
 static void copy_meta(struct bolt_tx *tx, uint64_t id, uint64_t off, uint8_t *dst, size_t len)
 {
     uint8_t page[META_EXT_BYTES] = {0};
     struct meta m = tx->meta;
     ensure(id < 2);
     ensure(off + len <= tx->db->page_size);
-    /* Meta 0 has T, meta 1 T-1: either is a valid fallback. */
+    /* Meta page 0 gets txid T and meta page 1 gets T-1. Both describe the same state. */
     m.txid -= m.txid > 0 ? id : 0;
     meta_encode(&m, id, page);
     meta_ext_encode(&m.ext, page);
@@ -88,7 +88,7 @@ int bolt_tx_write_to(struct bolt_tx *tx, int (*write)(void *arg, struct slice ch
     return err;
 }
 
-/* ---- rewritten ---- */
+/* ---- compacting copy ---- */
 
 struct compact {
     struct bolt_tx *src;
@@ -97,7 +97,8 @@ struct compact {
     uint32_t pairs_max;
     uint32_t pairs;
     size_t bytes;
-    struct slice path[BOLT_NEST_MAX]; /* names of the buckets we are in; pinned by cursors */
+    /* names of the enclosing buckets; cursors pin their bytes */
+    struct slice path[BOLT_NEST_MAX];
     unsigned depth;
 };
 
@@ -124,7 +125,7 @@ static int begin_dst(struct compact *c)
     return bolt_tx_begin(c->dst_db, true, &c->dst);
 }
 
-/* Commits and begins anew when enough has gathered; *b is the current bucket. */
+/* Commits and begins a new tx if a limit is reached, and reopens the current bucket in *b. */
 static int commit_maybe(struct compact *c, struct bolt_bucket **b)
 {
     ensure(c->dst != NULL);
@@ -165,7 +166,7 @@ static int copy_child(struct compact *c, struct bolt_bucket *src, struct bolt_bu
     return err;
 }
 
-/* All items of src (NULL: the root) into the bucket at the path. */
+/* Copies all items of `src` (NULL: the root) into the bucket at c->path. */
 static int copy_bucket(struct compact *c, struct bolt_bucket *src)
 {
     struct bolt_cursor cur;
@@ -178,7 +179,7 @@ static int copy_bucket(struct compact *c, struct bolt_bucket *src)
         if (item.is_bucket) {
             err = copy_child(c, src, dst, item.key);
             if (err == 0) {
-                err = open_path(c, &dst); /* a commit may have come in between */
+                err = open_path(c, &dst); /* the nested copy may have committed */
             }
         } else if (dst == NULL) {
             err = db_report(c->src->db, c->src, ERR_CORRUPT, "a key in the root that is no bucket");
@@ -207,7 +208,8 @@ int bolt_compact_to(struct bolt_tx *src, struct bolt_db *dst, uint32_t pairs_per
     }
     err = copy_bucket(&c, NULL);
     if (err == 0) {
-        return bolt_tx_commit_twice(c.dst); /* half a copy is no state to fall back to */
+        /* a partial copy must not remain as the fallback state */
+        return bolt_tx_commit_twice(c.dst);
     }
     if (c.dst != NULL) {
         bolt_tx_rollback(c.dst);

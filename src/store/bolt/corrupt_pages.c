@@ -6,7 +6,7 @@
 struct corrupt_entry {
     struct list_node node;
     struct page_ref ref;
-    struct bolt_frame *contents; /* NULL: not known */
+    struct bolt_frame *contents; /* NULL: unknown */
     bool is_rewritten;
 };
 
@@ -88,7 +88,8 @@ bool corrupt_pages_find(struct corrupt_pages *d, struct page_ref ref, struct bol
     return is_known;
 }
 
-/* One that no commit has written anew. */
+/* Returns true if the extent has an entry, with or without contents as requested, that no commit
+ * has rewritten. */
 static bool is_unrepaired(struct corrupt_pages *d, uint64_t id, bool has_contents)
 {
     (void)pthread_mutex_lock(&d->mutex);
@@ -132,8 +133,9 @@ void corrupt_pages_on_commit(struct corrupt_pages *d, const struct freelist *f)
     (void)pthread_mutex_lock(&d->mutex);
     LIST_FOREACH (&d->items, n) {
         struct corrupt_entry *entry = LIST_ENTRY(n, struct corrupt_entry, node);
-        if (bitmap_get(&f->pending_bits, entry->ref.id)) { /* for who reads an older state */
-            adjust_counts(d, entry, -1);                   /* 0 from the second time on */
+        /* keep the entry for readers of older states */
+        if (bitmap_get(&f->pending_bits, entry->ref.id)) {
+            adjust_counts(d, entry, -1); /* does nothing once is_rewritten is set */
             entry->is_rewritten = true;
         } else if (entry->is_rewritten || freelist_is_freed(f, entry->ref.id)) {
             remove_entry(d, entry);

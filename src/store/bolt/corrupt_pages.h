@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/corrupt_pages: page runs that the disk does not give back as they were written.
+ * Table of the extents that are corrupt or unreadable on disk.
  *
- * Problem     Nothing of such a run may be used, but the tree above and below it is whole, and what was
- *             in it is often still known: the cache has it, or another member does.
- * Design      An entry a run, with its contents if they are known. Reads are served from them; a sweep
- *             has a commit write the run anew, elsewhere (relocate.c). When nothing reaches the old pages any
- *             more, the entry goes.
- * Invariants  G1 the contents of an entry match the checksum in the run's parent. Contents are never
- *             derived from that checksum: it could not verify them afterwards. G2 mendable counts the
- *             entries with contents that no commit has written anew yet.
- * Ownership   The contents are a pinned frame.
- * Thread      any; a mutex of its own, asked for only where something is damaged.
- * Limits      CORRUPT_PAGES_MAX runs are remembered; more are found again when they are read again.
+ * No byte of such an extent may be used, but its correct contents are often known from the cache or
+ * from a peer. An entry then holds them as a pinned frame and serves reads until a relocation pass
+ * (relocate.c) rewrites the extent elsewhere. The entry is removed when no reader can reach the old
+ * pages.
+ *
+ * Invariants:
+ * - G1: The contents of an entry match the checksum in the extent's parent. Contents are never
+ *   derived from that checksum, because it could not verify them afterwards.
+ * - G2: `repairable` counts the entries with contents that no commit has rewritten yet.
+ *
+ * Thread: any. The table has its own mutex, which lookups take only if the table is not empty.
+ * Limits: CORRUPT_PAGES_MAX entries. Further extents are detected again when they are next read.
  */
 #ifndef BOLT_CORRUPT_PAGES_H
 #define BOLT_CORRUPT_PAGES_H
@@ -32,25 +33,29 @@ struct corrupt_pages {
     atomic_size_t len;
     atomic_size_t repairable;
     atomic_size_t missing;
-    atomic_size_t detected; /* ever */
+    atomic_size_t detected; /* total since opening */
 };
 
+/* Initializes an empty table. */
 void corrupt_pages_init(struct corrupt_pages *d);
-/* Before the cache's. */
+/* Frees the table. Call it before cache_deinit. */
 void corrupt_pages_deinit(struct corrupt_pages *d);
-/* Takes the reference to good; NULL: its contents are not known. */
+/* Records a corrupt extent. Takes over the reference to `contents`, which is NULL if they are
+ * unknown. */
 void corrupt_pages_add(struct corrupt_pages *d, struct page_ref ref, struct bolt_frame *contents);
-/* Is this run known to be damaged?  *out: its contents, pinned, or NULL. */
+/* Returns true if the extent is known to be corrupt. Sets *out to its pinned contents, or NULL. */
 bool corrupt_pages_find(struct corrupt_pages *d, struct page_ref ref, struct bolt_frame **out);
-/* Nobody knows what was in it. */
+/* Returns true if the extent is corrupt and its contents are unknown. */
 bool corrupt_pages_is_missing(struct corrupt_pages *d, uint64_t id);
-/* Is this one to be written anew? */
+/* Returns true if the extent is corrupt, its contents are known, and it still has to be
+ * rewritten. */
 bool corrupt_pages_is_repairable(struct corrupt_pages *d, uint64_t id);
-/* The disk did give it: an error that went by. */
+/* Removes an entry without contents after a successful read: the error was transient. */
 void corrupt_pages_forget(struct corrupt_pages *d, uint64_t id);
-/* Behind a commit. */
+/* Updates or removes the entries whose pages have been freed. Called after each commit. */
 void corrupt_pages_on_commit(struct corrupt_pages *d, const struct freelist *f);
 
+/* Returns true if no extent is known to be corrupt. Lock-free. */
 static inline bool corrupt_pages_is_empty(const struct corrupt_pages *d)
 {
     return atomic_load_explicit(&d->len, memory_order_relaxed) == 0;

@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/cursor: ordered walks over one bucket.
+ * Cursors: ordered iteration over one bucket.
  *
- * Problem     A walk must go on where it stood after a page was not at hand, and in a write tx
- *             after the tree under it has changed; and over a damaged tree it must end.
- * Design      The cursor is the way from the root to an element, one level a page, each pinned.
- *             Moves inside a leaf touch the last level only. Moves to another leaf work on a copy
- *             of the way, so that an error (ERR_COLD) leaves the cursor where it stood. In a write
- *             tx the bucket may have changed since the last move (generation): the cursor then
- *             finds its key again; key bytes live as long as the tx.
- * Invariants  K1 every page entered lies in the key range its parent gives: so keys only rise
- *             (fall), and a walk over a damaged tree ends. K2 a level has its pin, and each pin is
- *             given back once.
+ * A cursor is the path from the root to an element, with one pinned page per level. A move within a
+ * leaf changes only the last level. A move to another leaf works on a copy of the path, so an error
+ * such as ERR_COLD leaves the position unchanged. If a write tx has modified the bucket since the
+ * last move (`generation`), the cursor seeks its key again; key bytes stay valid until the tx ends.
+ *
+ * Invariants:
+ * - K1: Every page entered lies in the key range that its parent assigns. Keys are therefore
+ *   monotonic, and iteration over a corrupt tree terminates.
+ * - K2: Each level holds one pin, which is released exactly once.
  */
 #include "bolt/tree.h"
 
@@ -20,7 +19,7 @@ struct cursor_path {
     struct bolt_cursor_level levels[BOLT_DEPTH_MAX];
 };
 
-/* ---- ways ---- */
+/* ---- paths ---- */
 
 static void path_release(struct cursor_path *path)
 {
@@ -46,7 +45,7 @@ static int check_range(const struct bolt_cursor *c, const struct page_node *p, s
                        struct slice limit)
 {
     uint32_t count = page_node_count(p);
-    /* Nodes may be ahead of their parent's keys until they are spilled. */
+    /* A node's keys may lie outside its parent's separators until it is spilled. */
     if (p->node != NULL || p->frame == NULL || count == 0) {
         return 0;
     }
@@ -60,7 +59,7 @@ static int check_range(const struct bolt_cursor *c, const struct page_node *p, s
     return 0;
 }
 
-/* Enters the child at the index of the last level; its index is left 0. */
+/* Pushes the child that the last level selects, with index 0. */
 static int path_enter(const struct bolt_cursor *c, struct cursor_path *path)
 {
     struct bolt_cursor_level *l = path_last(path);
@@ -111,7 +110,7 @@ static uint32_t path_count(struct cursor_path *path)
     return page_node_count(&at);
 }
 
-/* Down to the first or last leaf below the last level, at its first or last element. */
+/* Descends from the last level to the first or last element of the first or last leaf. */
 static int path_descend(const struct bolt_cursor *c, struct cursor_path *path, bool is_last)
 {
     int err = 0;
@@ -134,7 +133,7 @@ static void path_pop(struct cursor_path *path)
     path->depth--;
 }
 
-/* To the first element of the next leaf that has one. ERR_END. */
+/* Moves to the first element of the next non-empty leaf. Returns ERR_END if there is none. */
 static int path_next_leaf(const struct bolt_cursor *c, struct cursor_path *path)
 {
     ensure(path_at_leaf(path));
@@ -181,7 +180,7 @@ static int path_prev_leaf(const struct bolt_cursor *c, struct cursor_path *path)
     return 0;
 }
 
-/* Towards key, to a leaf or to the branch at that depth. */
+/* Descends towards `key`, and stops at a leaf or at the branch at `depth`. */
 static int path_descend_to(const struct bolt_cursor *c, struct cursor_path *path, struct slice key,
                            unsigned depth)
 {
@@ -255,8 +254,8 @@ static void cursor_set_path(struct bolt_cursor *c, const struct cursor_path *pat
     c->generation = c->bucket->generation;
 }
 
-/* Takes the way if err is 0, else drops it; the cursor's old way goes only in the first case or
- * when is_lost. */
+/* If `err` is 0, makes `path` the cursor's position. Otherwise releases it and leaves the cursor
+ * unchanged. */
 static int finish_move(struct bolt_cursor *c, struct cursor_path *path, int err,
                        struct bolt_item *out)
 {
@@ -302,7 +301,7 @@ int bolt_cursor_seek(struct bolt_cursor *c, struct slice key, struct bolt_item *
     return finish_move(c, &path, err, out);
 }
 
-/* A copy of the cursor's way, with pins of its own. */
+/* Copies the cursor's path and pins its frames again. */
 static void path_copy(const struct bolt_cursor *c, struct cursor_path *path)
 {
     ensure(c->depth <= BOLT_DEPTH_MAX);
@@ -328,7 +327,7 @@ int bolt_cursor_next(struct bolt_cursor *c, struct bolt_item *out)
         err = path_seek(c, &path, key);
         if (err == 0) {
             struct page_node at = level_page_node(path_last(&path));
-            /* The key itself may be gone: then seek stands behind it already. */
+            /* If the key was deleted, the seek has already reached its successor. */
             if (!slice_equal(page_node_key(&at, path_last(&path)->index), key)) {
                 return finish_move(c, &path, 0, out);
             }
@@ -349,7 +348,7 @@ int bolt_cursor_next(struct bolt_cursor *c, struct bolt_item *out)
     return finish_move(c, &path, path_next_leaf(c, &path), out);
 }
 
-/* The element before the one that w stands on; before the end if err was ERR_END. */
+/* Moves the path to the previous element. */
 static int path_step_back(const struct bolt_cursor *c, struct cursor_path *path)
 {
     ensure(path_at_leaf(path));
@@ -399,7 +398,8 @@ size_t bolt_cursor_leaves(struct bolt_cursor *c, struct slice key, struct bolt_l
     struct cursor_path path;
     ensure(!c->tx->is_writable);
     ensure(max > 0);
-    /* Only a leaf tells how deep leaves are, and the last one is in memory: there the keys arrive. */
+    /* Find the tree's depth at the last leaf, which is normally cached because new keys go
+     * there. */
     if (bolt_cursor_last(c, &last) != 0 || slice_compare(key, last.key) > 0) {
         return 0;
     }

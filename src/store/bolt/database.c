@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/internal: opening, creating and closing a file; numbers and error texts.
+ * Opens, creates and closes a database file, and provides its statistics and error messages.
  */
 #include "bolt/internal.h"
 
@@ -16,7 +16,7 @@
 enum {
     DB_FILE_MODE = 0600,
     PROBE_BYTES = 4096,
-    PROBE_COUNT = 15, /* meta 1 is looked for at 1024 << i */
+    PROBE_COUNT = 15, /* meta page 1 is probed at offsets 1024 << i */
     NEW_FILE_PAGES = 4,
 };
 
@@ -72,9 +72,10 @@ int bolt_db_failed(struct bolt_db *db)
     return err;
 }
 
-/* ---- a new file ---- */
+/* ---- creating ---- */
 
-/* storage-formats 1.2: two metas, an empty freelist, an empty leaf. */
+/* Builds an empty database (storage-formats 1.2): two meta pages, an empty freelist and an empty
+ * leaf. */
 static void new_file_build(uint8_t *pages, uint32_t page_size)
 {
     ensure(meta_page_size_is_usable(page_size));
@@ -108,7 +109,8 @@ static int write_new(struct bolt_db *db, const char *path, uint32_t page_size)
     return err;
 }
 
-/* Under a name that start-up deletes, then renamed: never half a database (B6). */
+/* Writes the file under a temporary name, which startup deletes, and then renames it. A crash never
+ * leaves a partial database (B6). */
 static int create_file(struct bolt_db *db, uint32_t page_size)
 {
     if (!meta_page_size_is_usable(page_size)) {
@@ -174,7 +176,7 @@ static int lock_file(struct bolt_db *db, const struct bolt_options *o)
     return err;
 }
 
-/* The page size that a valid meta names, looked for as bbolt does. */
+/* Finds the page size in the first valid meta page, probing the same offsets as bbolt. */
 static int find_page_size(struct bolt_db *db, uint32_t *out)
 {
     uint8_t page[PROBE_BYTES];
@@ -286,7 +288,7 @@ static void copy_error_text(struct bolt_db *db, const struct bolt_options *o, in
 
 int bolt_db_open(const struct bolt_options *o, struct bolt_db **out)
 {
-    assert_thread(THREAD_BACKEND | THREAD_WORKER | THREAD_WAL); /* reads the whole file */
+    assert_thread(THREAD_BACKEND | THREAD_WORKER | THREAD_WAL); /* may read the whole file */
     struct bolt_db *db = mem_zalloc(sizeof(*db));
     db->disk = o->disk;
     db->path = mem_strdup(o->path);
@@ -323,7 +325,7 @@ void bolt_db_close(struct bolt_db *db)
     db_free(db);
 }
 
-/* ---- numbers ---- */
+/* ---- statistics ---- */
 
 void bolt_db_stats(struct bolt_db *db, struct bolt_stats *out)
 {

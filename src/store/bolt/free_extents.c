@@ -47,9 +47,9 @@ void free_extents_add(struct free_extents *r, uint64_t id, uint64_t count)
     r->first = id < r->first ? id : r->first;
 }
 
-/* ---- taking ---- */
+/* ---- allocation ---- */
 
-/* The block as its bits are. */
+/* Computes the summary of block `b` from its bits. */
 static struct free_block summarize_block(const struct free_extents *r, uint64_t b)
 {
     uint64_t begin = b * FREE_BLOCK_PAGES;
@@ -66,7 +66,7 @@ static struct free_block summarize_block(const struct free_extents *r, uint64_t 
     return k;
 }
 
-/* The first run of count pages inside block b, or 0. */
+/* Returns the first extent of `count` free pages inside block `b`, or 0. */
 static uint64_t find_inside(const struct free_extents *r, uint64_t b, uint64_t count)
 {
     uint64_t at = b * FREE_BLOCK_PAGES;
@@ -87,7 +87,7 @@ static uint64_t find_inside(const struct free_extents *r, uint64_t b, uint64_t c
 
 static uint64_t find(struct free_extents *r, uint64_t count)
 {
-    uint64_t before = 0; /* free pages right before the block */
+    uint64_t before = 0; /* free pages immediately before the block */
     for (uint64_t b = r->first / FREE_BLOCK_PAGES; b * FREE_BLOCK_PAGES < r->limit; b++) {
         struct free_block *k = &r->blocks[b];
         if (k->head == FREE_BLOCK_UNKNOWN) {
@@ -103,14 +103,14 @@ static uint64_t find(struct free_extents *r, uint64_t count)
             if (at != 0) {
                 return at;
             }
-            *k = summarize_block(r, b); /* pages were taken since it promised that */
+            *k = summarize_block(r, b); /* allocations have made the bound too high */
         }
         before = k->head == FREE_BLOCK_PAGES ? before + FREE_BLOCK_PAGES : k->tail;
     }
     return 0;
 }
 
-/* Pages [id, end) are not free any more. */
+/* Updates the summary of block `b` after pages [id, end) were allocated. */
 static void update_summary(struct free_extents *r, uint64_t b, uint64_t id, uint64_t end)
 {
     struct free_block *k = &r->blocks[b];
@@ -154,7 +154,7 @@ uint64_t free_extents_allocate(struct free_extents *r, uint64_t count)
     uint64_t id = free_extents_find(r, count);
     if (id != 0) {
         remove_pages(r, id, count);
-        r->first = count == 1 ? id + 1 : r->first; /* it was the lowest */
+        r->first = count == 1 ? id + 1 : r->first; /* it was the lowest free page */
     }
     return id;
 }

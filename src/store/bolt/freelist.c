@@ -39,7 +39,7 @@ static void extent_list_deinit(struct extent_list *l)
     *l = (struct extent_list){0};
 }
 
-/* The whole list is to be looked at; it is empty then. */
+/* Moves the whole list to fl->recheck and leaves `l` empty. */
 static void queue_recheck(struct freelist *fl, struct extent_list *l)
 {
     if (l->len == 0) {
@@ -51,7 +51,7 @@ static void queue_recheck(struct freelist *fl, struct extent_list *l)
     *l = (struct extent_list){0};
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void freelist_init(struct freelist *fl)
 {
@@ -117,7 +117,8 @@ bool freelist_adopt(struct freelist *fl, const struct bitmap *reached)
     }
     bitmap_subtract(&fl->unknown, reached);
     for (size_t i = 0; i < fl->readers_len; i++) {
-        if (fl->readers[i].unreachable_from != 0) { /* nobody has reached them since the opening */
+        /* no state since opening reaches these pages */
+        if (fl->readers[i].unreachable_from != 0) {
             bitmap_union(&fl->readers[i].unreachable, &fl->unknown);
         }
     }
@@ -153,7 +154,8 @@ static void tracked_reader_end(struct freelist *fl, struct tracked_reader *reade
     tracked_reader_deinit(reader);
 }
 
-/* One entry for each open reader; what waited for others is to be looked at. */
+/* Makes fl->readers match the open readers. Extents that waited for a closed reader are queued for
+ * rechecking. */
 static void sync_readers(struct freelist *fl)
 {
     size_t old_len = fl->readers_len;
@@ -184,7 +186,8 @@ static void mark_unreachable(struct tracked_reader *reader, const struct page_ex
     }
 }
 
-/* What was freed before the reader began and waits for others: it does not reach that. */
+/* A reader cannot reach extents that were freed before it began, even if they still wait for other
+ * readers. */
 static void mark_freed_before(struct tracked_reader *reader, const struct extent_list *l)
 {
     for (size_t i = 0; i < l->len; i++) {
@@ -204,13 +207,14 @@ static void build_reader_bitmap(struct freelist *fl, struct tracked_reader *read
     for (size_t i = 0; i < fl->readers_len; i++) {
         mark_freed_before(reader, &fl->readers[i].extents);
     }
-    /* Free in its state, and taken by the one tx since. */
+    /* Pages allocated by the only tx since the reader began were free in its state. */
     for (size_t i = 0; reader->txid + 1 == txid && i < fl->allocated.len; i++) {
         mark_unreachable(reader, &fl->allocated.extents[i]);
     }
 }
 
-/* txid: the newest state; its readers reach nothing that is pending. */
+/* Builds the missing bitmaps. Readers of the newest state, `txid`, need none, because they reach no
+ * pending page. */
 static void build_reader_bitmaps(struct freelist *fl, uint64_t txid)
 {
     size_t map_bytes = (size_t)(fl->free.limit / 8 + 1);
@@ -232,7 +236,8 @@ static bool reaches_page(const struct tracked_reader *reader, uint64_t id)
 static bool reaches(const struct tracked_reader *reader, struct page_extent extent)
 {
     bool is_reached = reaches_page(reader, extent.id);
-    /* Its pages were taken together, so all of them were free in that reader's life, or none. */
+    /* The pages were allocated together, so either all or none of them were free during the
+     * reader's life. */
     ensure(reaches_page(reader, extent.id + extent.count - 1) == is_reached);
     return is_reached;
 }
@@ -249,7 +254,7 @@ static void pending_clear(struct freelist *fl, struct page_extent extent)
     fl->pending_count -= extent.count;
 }
 
-/* To the oldest reader that may reach it, or free. */
+/* Attaches the extent to the oldest reader that can reach it, or frees it. */
 static void release_or_defer(struct freelist *fl, struct page_extent extent)
 {
     for (size_t i = 0; i < fl->readers_len && fl->readers[i].txid < extent.txid; i++) {
@@ -335,14 +340,14 @@ int freelist_free(struct freelist *fl, uint64_t txid, uint64_t id, uint64_t coun
         return ERR_CORRUPT;
     }
     for (uint64_t i = id; i < id + count; i++) {
-        /* Only a tree with a loop leads a tx to its own pages. */
+        /* A tx can meet pages that it allocated itself only in a cyclic tree. */
         if (freelist_is_freed(fl, i) || bitmap_get(&fl->allocated_bits, i)) {
             return ERR_CORRUPT;
         }
     }
     for (uint64_t i = id; i < id + count; i++) {
         bitmap_set(&fl->pending_bits, i);
-        if (bitmap_get(&fl->unknown, i)) { /* it was used, then */
+        if (bitmap_get(&fl->unknown, i)) { /* the page is now known to have been in use */
             bitmap_clear(&fl->unknown, i);
         }
     }

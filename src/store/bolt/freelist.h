@@ -1,30 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/freelist: which pages may be written, and which must wait for readers.
+ * Freelist: tracks which pages may be reused and which must wait for readers.
  *
- * Problem     A page freed by transaction X is still read by every older reader; one pinned
- *             snapshot must not keep everything that was written *and* freed during its life, nor
- *             may it cost memory for each page written meanwhile, or a long pause when it ends.
- * Design      Two bits a page: free, pending. What a tx freed is looked at when the next one
- *             begins: a run goes to the oldest reader that may reach it, and waits there until that
- *             one has ended; then it is looked at again. Runs that nobody reaches are free.
- *             Which pages does a reader not reach? All that are free, at any time in its life. So a
- *             reader that is there when its state is not the newest any more gets one copy of the
- *             free bits, and that answers for the rest of its life.
- *             Runs are taken first-fit from low numbers, so that the end of the file empties.
- *             Of a file that was opened without a look at its pages all are unknown at first, but for
- *             their number: they are not taken, and what a tx frees is known from then on. When those that
- *             are used have been reached, the others are free (freelist_rebuild.h).
- * Invariants  F1 free and pending are disjoint; 0 and 1 are neither. F2 counts equal the bits. F3
- *             each pending run is in exactly one list: freed, loose, or that of a reader that was
- *             open when the last tx began. F4 a page that an open reader reaches is never free. F5 an unknown
- *             page is neither free nor pending, and was not taken since the opening.
- * Thread      the write tx's, and who has the db's mutex while there is none.
- * Limits      Copies take at most FREELIST_MAPS_BYTES, the oldest readers first; one without
- *             reaches everything. A tx gives back FREELIST_RELEASE_PAGES and as many as the one
- *             before has freed, the rest waits for the next.
- * Failure     freeing a page that is free already means a damaged file: ERR_CORRUPT.
- * See         storage-formats.md 1.5, 1.7; test/unit/bolt/freelist_test.c
+ * A page freed by a transaction may still be read by older readers. A long-lived reader must not
+ * retain pages that were both written and freed during its life, cost memory for each such page, or
+ * cause a long pause when it ends.
+ *
+ * Each page has a free bit and a pending bit. Extents freed by a tx are examined when the next tx
+ * begins. An extent is attached to the oldest reader that can reach it, and examined again when
+ * that reader ends. It becomes free once no reader can reach it.
+ *
+ * A reader cannot reach a page that was free at any time during its life. When its state stops
+ * being the newest, it therefore gets one copy of the free bitmap, which stays valid for as long as
+ * it is open.
+ *
+ * Allocation is first-fit from low page numbers, so that the end of the file empties. If the file
+ * was opened without a walk, all pages start as unknown and only the number of free ones is known.
+ * Unknown pages are never allocated (freelist_rebuild.h).
+ *
+ * Invariants:
+ * - F1: Free and pending are disjoint. Pages 0 and 1 are neither.
+ * - F2: The counts match the bitmaps.
+ * - F3: Each pending extent is in exactly one list: `freed`, `recheck`, or that of a reader that
+ *   was open when the last tx began.
+ * - F4: A page that an open reader can reach is never free.
+ * - F5: An unknown page is neither free nor pending, and was not allocated since opening.
+ *
+ * Thread: the write tx's, or the holder of the db mutex while there is no write tx.
+ * Limits: bitmap copies use at most FREELIST_MAPS_BYTES, oldest readers first; a reader without one
+ * is assumed to reach every page. A tx examines FREELIST_RELEASE_PAGES plus as many pages as the
+ * previous tx freed, and leaves the rest to the next.
+ * See storage-formats.md 1.5, 1.7; test/unit/bolt/freelist_test.c.
  */
 #ifndef BOLT_FREELIST_H
 #define BOLT_FREELIST_H
@@ -41,7 +47,7 @@ enum {
 struct page_extent {
     uint64_t id;
     uint64_t count;
-    uint64_t txid; /* that freed it */
+    uint64_t txid; /* of the tx that freed it */
 };
 
 struct extent_list {
@@ -54,71 +60,77 @@ struct extent_list {
 /* A reader that was open when the last write tx began. */
 struct tracked_reader {
     uint64_t txid;
-    struct bitmap unreachable;  /* pages that it does not reach */
-    uint64_t unreachable_from;  /* nor those from here on; 0: it has no copy */
-    struct extent_list extents; /* wait for it */
+    struct bitmap unreachable;  /* pages that it cannot reach */
+    uint64_t unreachable_from;  /* it reaches no page from here on; 0: it has no bitmap */
+    struct extent_list extents; /* pending extents that wait for it */
 };
 
 struct freelist {
     struct free_extents free;
-    struct bitmap unknown; /* free or used */
-    uint64_t unknown_free; /* so many of them are free */
+    struct bitmap unknown; /* pages that may be either free or used */
+    uint64_t unknown_free; /* number of unknown pages that are free */
     struct bitmap pending_bits;
     uint64_t pending_count;
-    struct extent_list freed;     /* by the tx under way, or by the last one */
-    struct extent_list allocated; /* the same */
+    struct extent_list freed;     /* by the current write tx, or the last one */
+    struct extent_list allocated; /* by the current write tx, or the last one */
     struct bitmap allocated_bits;
-    struct extent_list *recheck; /* lists to be looked at */
+    struct extent_list *recheck; /* lists of pending extents that must be examined */
     size_t recheck_len;
     size_t recheck_cap;
-    struct tracked_reader *readers; /* txid ascending */
+    struct tracked_reader *readers; /* in ascending txid order */
     size_t readers_len;
-    uint64_t *open_txids; /* txids of the readers, as they were last told */
+    uint64_t *open_txids; /* from the last freelist_readers_set */
     size_t open_len;
     size_t open_cap;
 };
 
+/* Initializes an empty freelist. */
 void freelist_init(struct freelist *fl);
+/* Frees the freelist. */
 void freelist_deinit(struct freelist *fl);
-/* Pages [0, limit) exist; it falls by freelist_trim only. */
+/* Raises the number of pages to `limit`. */
 void freelist_limit_set(struct freelist *fl, uint64_t limit);
-/* At open: page id is free. */
+/* Marks page `id` as free. Used at open. */
 void freelist_add(struct freelist *fl, uint64_t id);
-/* At open, instead: so many are, which ones nobody knows yet. */
+/* Marks all pages as unknown, of which `free` are free. Used at open instead of freelist_add. */
 void freelist_unknown_set(struct freelist *fl, uint64_t free);
-/* All used ones were reached, in whatever states since the opening: the others are free.  False: their
- * number is wrong, and nothing is changed. When a write tx begins, first. */
+/* Frees all unknown pages that are not in `reached`. Returns false and changes nothing if their
+ * number is not the expected one. Call it when a write tx begins, before
+ * freelist_release_pending. */
 MUST_USE bool freelist_adopt(struct freelist *fl, const struct bitmap *reached);
-/* Free pages, those that are not known yet included. */
+/* Returns the number of free pages, including those that are still unknown. */
 static inline uint64_t freelist_count(const struct freelist *fl)
 {
     uint64_t rest = fl->free.limit - fl->free.count - fl->pending_count;
-    return fl->free.count +
-           (fl->unknown_free < rest ? fl->unknown_free : rest); /* a file may lie */
+    /* the count from the file may be wrong */
+    return fl->free.count + (fl->unknown_free < rest ? fl->unknown_free : rest);
 }
 
-/* When a write tx begins, in this order.  First, with the db's mutex: who is reading. */
+/* Records the open readers. Call it with the db mutex held when a write tx begins. */
 void freelist_readers_set(struct freelist *fl, const struct readers *readers);
-/* Then without it: pending runs that nobody can reach become free.  txid: the newest state. */
+/* Frees the pending extents that no reader can reach. Call it after freelist_readers_set, without
+ * the mutex. `txid` is that of the newest state. */
 void freelist_release_pending(struct freelist *fl, uint64_t txid);
-/* First page of count free ones in a row, or 0. */
+/* Allocates `count` consecutive free pages and returns the first, or 0 if there are none. */
 uint64_t freelist_allocate(struct freelist *fl, uint64_t count);
-/* Is there such a run below the page? */
+/* Returns true if there are `count` consecutive free pages below page `below`. */
 bool freelist_has_run(struct freelist *fl, uint64_t count, uint64_t below);
+/* Counts the free pages below page `below`. */
 uint64_t freelist_count_below(const struct freelist *fl, uint64_t below);
-/* The free pages at the end leave the file: returns the new limit.  Last before a commit. */
+/* Drops the free pages at the end and returns the new limit. Call it last before a commit. */
 uint64_t freelist_trim(struct freelist *fl);
-/* A run taken above the old hwm. */
+/* Records an extent that was allocated above the old high-water mark. */
 void freelist_allocated(struct freelist *fl, uint64_t id, uint64_t count);
-/* txid freed the run; ERR_CORRUPT when a page of it is unknown, free, pending already, or taken by
- * the same tx. */
+/* Makes an extent pending on behalf of tx `txid`. Returns ERR_CORRUPT if a page is out of range,
+ * already free or pending, or allocated by the same tx. */
 MUST_USE int freelist_free(struct freelist *fl, uint64_t txid, uint64_t id, uint64_t count);
-/* Undoes what the tx under way took and freed; pages from old_limit on are forgotten. */
+/* Undoes the current tx's allocations and frees, and restores the limit to `old_limit`. */
 void freelist_rollback(struct freelist *fl, uint64_t old_limit);
-/* Pending pages that wait for a reader who was open when the last write tx began. */
+/* Returns the number of pending pages that wait for a reader. */
 uint64_t freelist_held(const struct freelist *fl);
-/* Free or pending. */
+/* Returns true if the page is free or pending. */
 bool freelist_is_freed(const struct freelist *fl, uint64_t id);
+/* Asserts the invariants. */
 void freelist_check(const struct freelist *fl);
 
 #endif

@@ -4,17 +4,17 @@
 #include "bolt/pager.h"
 #include "bolt/walk.h"
 
-/* So much is left on the disk, and a tenth of the file: else a file that does not know its free pages
- * could find no room to write, though half of it is free. */
+/* The scan is deferred only if the disk has this much free space plus a tenth of the file.
+ * Otherwise the file could fill the disk while it has many unknown free pages. */
 #define DEFERRED_SCAN_FREE_BYTES (UINT64_C(1) << 30)
 
-/* ---- by a walk: all pages below hwm that no tree reaches ---- */
+/* ---- walk at open: every page below the high-water mark that no tree reaches is free ---- */
 
 struct rebuild {
     struct bolt_tx *tx;
     struct bitmap used;
-    struct bolt_rolling_checksum records;  /* of the counted bucket */
-    const struct bolt_item_visitor *items; /* who wants them, too; may be NULL */
+    struct bolt_rolling_checksum records;  /* of the record bucket */
+    const struct bolt_item_visitor *items; /* the caller's visitor; may be NULL */
 };
 
 static void count_item(void *arg, const struct bolt_item *item)
@@ -28,7 +28,8 @@ static void count_item(void *arg, const struct bolt_item *item)
     }
 }
 
-/* What the walk found is the truth from now on; whether it is what was written is another matter. */
+/* Records whether the checksum from the walk differs from the stored one, and uses the former from
+ * now on. */
 static void compare_records(struct bolt_db *db, const struct bolt_rolling_checksum *found)
 {
     const struct bolt_rolling_checksum *want = &db->meta.ext.records;
@@ -51,7 +52,8 @@ static int mark_extent(void *arg, const struct bolt_frame *f)
     return 0;
 }
 
-/* The stored list is not trusted, but its pages are left alone until a commit has replaced it. */
+/* The contents of a stored freelist are not trusted, but its own pages stay in use until a commit
+ * replaces it. */
 static int mark_freelist(struct rebuild *r)
 {
     struct bolt_db *db = r->tx->db;
@@ -117,7 +119,7 @@ static int walk_all(struct bolt_db *db, const struct bolt_item_visitor *items)
     return err;
 }
 
-/* ---- later ---- */
+/* ---- deferred scan ---- */
 
 static bool has_disk_space(const struct bolt_db *db)
 {
@@ -175,7 +177,7 @@ static int mark_reached(void *arg, const struct bolt_frame *f)
     return 0;
 }
 
-/* Buckets in buckets, which no etcd has, in one piece. */
+/* Marks nested buckets in a single step. etcd has none. */
 static int mark_nested_buckets(struct bolt_tx *tx, const uint8_t *p)
 {
     int err = 0;

@@ -1,51 +1,56 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/freelist_rebuild: which pages of a file that was opened for writing are free.
+ * Finds the free pages of a file that was opened for writing.
  *
- * Problem     The file does not say (a list in it would have to be right after any crash), and to reach
- *             all pages that are used reads 8 GB before the first request is answered.
- * Design      Who opens the file needs all records, or does not. If he does, one walk over all trees gives
- *             them and finds the free pages; it also proves the structure before anything is changed. If
- *             he does not, nothing is looked at: no page that was there is written until the first scrub,
- *             beside the work of others, has reached all that are used.
+ * The file stores no freelist, and visiting every used page of an 8 GB file would delay the first
+ * request. There are therefore two methods:
+ * - If the caller needs all records anyway, one walk at open delivers them, finds the free pages
+ *   and validates the structure.
+ * - Otherwise nothing is read at open. No existing page is reused until the first scrub, which runs
+ *   in the background, has visited all used pages.
  *
- *               WANTED -> (bolt_scrub_step ...) -> FOUND -> (the next write tx has them) -> KNOWN
- *                  ^------------ FAILED <----/
+ *     SCAN_NEEDED -> (bolt_scrub_step ...) -> SCAN_DONE -> (next write tx) -> KNOWN
+ *          ^---------- SCAN_FAILED <------------/
  *
- *             No state is held for that. A page whose use is not known is never taken, so it is reached by
- *             all states since the opening, or by none: each step may look at the newest. What is freed
- *             meanwhile is known by that, and used again as ever.
- * Invariants  N1 a page becomes free only when all that are used were reached, and their number is what the
- *             last commit had (words.free). N2 only files that we wrote last are opened so: etcd's are
- *             walked.
- * Thread      freelist_rebuild: who opens. The search: a work thread; db.mutex guards its end. freelist_scan_adopt: the
- *             write tx's.
- * Failure     A branch that is lost hides pages: their number tells, none is adopted, and the next scrub
- *             tries again. A wrong number without damage: they stay as they are, and the next start walks.
- * See         test/unit/bolt/freelist_rebuild_test.c
+ * The scan pins no state. A page of unknown status is never allocated, so either every state since
+ * opening reaches it or none does, and each step may use the newest state. Pages freed in the
+ * meantime are known and are reused as usual.
+ *
+ * Invariants:
+ * - N1: Unknown pages become free only if all used pages were visited and the remaining count
+ *   equals the one in the meta page (ext.free).
+ * - N2: Only files last written by Cairn skip the walk. Files from etcd are always walked.
+ *
+ * A corrupt branch hides used pages. The count then differs, no page is adopted, and the next scrub
+ * tries again. If the count differs without corruption, the pages stay unused and the next start
+ * walks the file.
+ *
+ * Thread: freelist_rebuild runs in bolt_db_open, the scan on a worker thread, and
+ * freelist_scan_adopt on the write tx's thread.
+ * See test/unit/bolt/freelist_rebuild_test.c.
  */
 #ifndef BOLT_FREELIST_REBUILD_H
 #define BOLT_FREELIST_REBUILD_H
 
 #include "bolt/internal.h"
 
-/* At open: a walk, or what is needed for a later search. */
+/* Walks the file now, or prepares the deferred scan. */
 MUST_USE int freelist_rebuild(struct bolt_db *db, const struct bolt_options *o);
 
-/* A scrub begins at the beginning: does it find free pages, too? */
+/* Called when a scrub starts. Returns true if this scrub must also find the free pages. */
 bool freelist_scan_begin(struct bolt_tx *tx);
-/* It goes on; false: not in this database. */
+/* Called for each later step. Returns false if this database has no scan running. */
 bool freelist_scan_resume(struct bolt_tx *tx);
-/* This run is used; scan_nested: and what buckets in it have. */
+/* Marks an extent as used. With `scan_nested`, also marks the trees of the buckets in it. */
 MUST_USE int freelist_scan_mark(struct bolt_tx *tx, const struct bolt_frame *f, bool scan_nested);
-/* So is this one, whose contents are lost. */
+/* Marks an unreadable extent as used. */
 void freelist_scan_mark_missing(struct bolt_tx *tx, struct page_ref ref);
-/* It is through. */
+/* Ends a complete scan. */
 void freelist_scan_finish(struct bolt_db *db, bool has_corruption);
-/* It cannot go on. */
+/* Ends a scan that cannot continue. */
 void freelist_scan_abort(struct bolt_db *db);
 
-/* A write tx begins: what was found is free. */
+/* Adds the result of a finished scan to the freelist. Called when a write tx begins. */
 void freelist_scan_adopt(struct bolt_db *db);
 
 #endif

@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/internal: the insides of database, transaction and bucket, for the files of this folder.
+ * Database, transaction and bucket structs, private to the bolt module.
  *
- * Problem     One writer changes the tree while readers on other threads begin, read and end: what
- *             they share must be small and guarded, and the rest must belong to somebody.
- * Design      A tx has its own copy of the meta page, so a reader sees one state whatever is
- *             committed. Shared are the published meta, the list of readers and the numbers, all
- *             under one mutex that is held for a few instructions, never while the disk works.
- * Invariants  B1 meta is that of the last commit; a write tx is one txid above it. B2 has_writer
- *             is true from begin to the end of a write tx. B3 after a failed write `failed` is set
- *             and no write tx begins.
- * Thread      db.mutex guards: meta, readers, has_writer, failed, error text, numbers. The freelist
- *             belongs to the write tx while has_writer is true.
- *             tx.mutex guards the list of bucket handles and the error text of a read tx.
+ * Each tx has its own copy of the meta page, so a reader sees one state regardless of later
+ * commits. Only the published meta page, the list of readers and the statistics are shared. One
+ * mutex guards them and is never held during I/O.
+ *
+ * Invariants:
+ * - B1: db.meta is that of the last commit. A write tx has the next txid.
+ * - B2: has_writer is true from the start to the end of a write tx.
+ * - B3: After a failed write, `failed` is set and no write tx begins.
+ *
+ * Thread: db.mutex guards meta, readers, has_writer, failed, the error text and the statistics. The
+ * freelist belongs to the write tx while has_writer is true. tx.mutex guards a tx's bucket handles
+ * and error text.
  */
 #ifndef BOLT_INTERNAL_H
 #define BOLT_INTERNAL_H
@@ -28,12 +29,13 @@
 #include "bolt/meta.h"
 #include "bolt/page.h"
 
-/* freelist_rebuild.h */
+/* State of the deferred scan for free pages (freelist_rebuild.h). */
 struct freelist_scan {
     _Atomic(enum bolt_freelist_state) state;
-    struct bitmap reached; /* the searcher's until FOUND, then the write tx's */
-    bool is_running;       /* by a scrub of this database */
-    bool has_corruption;   /* which may hide some */
+    /* pages in use; owned by the scrub until SCAN_DONE, then by the write tx */
+    struct bitmap reached;
+    bool is_running;     /* a scrub of this database has started the scan */
+    bool has_corruption; /* the scan met corruption, which may hide used pages */
 };
 
 struct bolt_db {
@@ -42,54 +44,58 @@ struct bolt_db {
     struct env_file *file;
     bool is_read_only;
     bool no_sync;
-    char *record_bucket; /* bucket, or NULL */
+    char *record_bucket; /* bucket name, or NULL */
     uint32_t page_size;
-    uint64_t file_bytes; /* the writer's; readers of the number take the mutex */
-    bool is_truncating;  /* smaller with each commit */
+    uint64_t file_bytes; /* written by the write tx; other threads read it under the mutex */
+    bool is_truncating;  /* a truncation is in progress, one step per commit */
     struct cache cache;
     struct corrupt_pages corrupt_pages;
 
     pthread_mutex_t mutex;
-    struct meta meta; /* published */
+    struct meta meta; /* the published state */
     struct readers readers;
     struct freelist freelist;
     struct freelist_scan freelist_scan;
-    uint64_t published_free_pages; /* freelist counts when no write tx was open, for the numbers */
+    uint64_t published_free_pages; /* freelist counts as of the last commit, for bolt_db_stats */
     uint64_t published_pending_pages;
     uint64_t published_held_pages;
-    uint64_t stored_freelist_pages; /* of the stored freelist, 0: none; freed by the first commit */
-    bool has_record_mismatch;       /* opened with others than were written */
+    /* size of the stored freelist, which the first commit frees; 0: none */
+    uint64_t stored_freelist_pages;
+    bool has_record_mismatch; /* see bolt_stats */
     bool has_writer;
     int failed;
     char error[BOLT_ERROR_TEXT_BYTES];
 };
 
 struct bolt_bucket {
-    struct list_node node; /* tx.buckets */
+    struct list_node node; /* in tx.buckets */
     struct bolt_tx *tx;
-    struct bolt_bucket *parent; /* NULL: this is the root */
-    struct slice name;          /* owned, behind the struct */
-    uint64_t root;              /* page in the file; 0: inline or not written yet */
-    uint32_t root_checksum;     /* as of page_ref, as root_pages */
+    struct bolt_bucket *parent; /* NULL for the root bucket */
+    struct slice name;          /* allocated together with the struct */
+    uint64_t root;              /* root page; 0: inline or not written yet */
+    uint32_t root_checksum;     /* as in page_ref, like root_pages */
     uint8_t root_pages;
     uint64_t sequence;
-    const uint8_t *inline_page; /* validated; in inline_frame, or in memory of the write tx */
+    /* validated; points into inline_frame or into the write tx's memory */
+    const uint8_t *inline_page;
     struct bolt_frame *inline_frame;
-    unsigned nesting;      /* 0: the root bucket */
-    bool is_record_bucket; /* its records are, in tx.meta.words.records */
+    unsigned nesting;      /* 0 for the root bucket */
+    bool is_record_bucket; /* changes update tx.meta.ext.records */
 
     /* Write tx only. */
-    struct bolt_node *root_node; /* rules over root and inline_page when there */
+    struct bolt_node *root_node; /* if set, overrides root and inline_page */
     bool is_packed;
-    uint64_t generation; /* changes so far: tells cursors */
+    uint64_t generation; /* incremented on each change, so that cursors notice */
     bool is_deleted;
 };
 
+/* Returns the reference to the bucket's root extent. */
 static inline struct page_ref bucket_root(const struct bolt_bucket *b)
 {
     return (struct page_ref){b->root, b->root_checksum, b->root_pages};
 }
 
+/* Sets the reference to the bucket's root extent. */
 static inline void bucket_root_set(struct bolt_bucket *b, struct page_ref root)
 {
     b->root = root.id;
@@ -97,7 +103,8 @@ static inline void bucket_root_set(struct bolt_bucket *b, struct page_ref root)
     b->root_pages = root.pages;
 }
 
-/* Other members can give back leaves with records, and nothing else (missing_pages.c); tools have no others. */
+/* Returns true if the page should stay resident in the cache. Peers can repair only leaves of the
+ * record bucket (missing_pages.c). Offline tools have no peers and set no record bucket. */
 static inline bool db_keeps_resident(const struct bolt_db *db, const uint8_t *page,
                                      bool is_record_bucket)
 {
@@ -112,7 +119,7 @@ struct dirty_list {
 
 struct bolt_tx {
     struct bolt_db *db;
-    struct meta meta; /* read: the state shown.  write: grows towards the next one */
+    struct meta meta; /* read tx: the state that it sees; write tx: the state being built */
     bool is_writable;
     struct bolt_bucket root;
     pthread_mutex_t mutex;
@@ -121,44 +128,50 @@ struct bolt_tx {
 
     /* Write tx only. */
     struct arena arena;      /* keys, values, bucket headers */
-    struct list nodes;       /* all of them, for freeing */
-    struct dirty_list dirty; /* page runs to write */
+    struct list nodes;       /* owns all nodes */
+    struct dirty_list dirty; /* extents to write */
     uint64_t hwm_before;
-    uint64_t keep_bytes;  /* the file is not cut below; UINT64_MAX: not at all */
-    unsigned work;        /* since others had their turn */
-    bool is_urgent;       /* its commit lets nobody go first */
-    bool is_low_priority; /* it is in no hurry ... */
-    bool sync_often;      /* ... and neither is its commit */
-    bool is_spilled;      /* nothing changes any more: to be written */
+    /* the file is not truncated below this size; UINT64_MAX: not at all */
+    uint64_t keep_bytes;
+    unsigned work;        /* tx_work units since the last yield */
+    bool is_urgent;       /* see bolt_tx_set_urgent */
+    bool is_low_priority; /* see bolt_tx_set_low_priority */
+    bool sync_often;      /* see bolt_tx_set_low_priority */
+    bool is_spilled;      /* the dirty list is final; only writing remains */
 };
 
 /* ---- db ---- */
 
-/* Remembers text for bolt_db_error and bolt_tx_error (tx may be NULL); returns err. */
+/* Stores a message for bolt_db_error and, if `tx` is not NULL, for bolt_tx_error. Returns `err`. */
 PRINTF_LIKE(4, 5)
 COLD int db_report(struct bolt_db *db, struct bolt_tx *tx, int err, const char *fmt, ...);
-/* "page N (offset): what" with ERR_CORRUPT. */
+/* Stores "page N (offset M): what" and returns ERR_CORRUPT. */
 COLD int db_report_page(struct bolt_tx *tx, uint64_t id, const char *what);
+/* Permanently disables writing. The first error is kept. */
 void db_fail(struct bolt_db *db, int err);
 
 /* ---- tx ---- */
 
+/* Initializes an empty bucket handle of `tx`. */
 void tx_bucket_init(struct bolt_tx *tx, struct bolt_bucket *b);
-/* A run of count pages for the write tx: free ones, or hwm grows. */
+/* Allocates `count` consecutive pages, from the freelist or by raising the high-water mark. */
 MUST_USE int tx_allocate(struct bolt_tx *tx, uint64_t count, uint64_t *out_id);
-/* The run is pending from now on. */
+/* Frees an extent, which becomes pending. Returns ERR_CORRUPT for a double free. */
 MUST_USE int tx_free_extent(struct bolt_tx *tx, uint64_t id, uint64_t count);
+/* Queues a frame for writing, taking over the reference. */
 void tx_dirty_add(struct bolt_tx *tx, struct bolt_frame *f);
-/* In about half a microsecond: an element or a frame dealt with; a run read or built. */
+/* CPU cost in units of about 0.5 us: handling one element or frame, and reading or building one
+ * extent. */
 enum tx_work { TX_WORK_ELEMENT = 1, TX_WORK_PAGE = 24 };
 enum { TX_WORK_PER_YIELD = 48 };
-/* Behind each piece of it: a gentle tx lets others on its core go first when it has had its turn. */
+/* Accounts for work done. A low-priority tx yields the CPU after every TX_WORK_PER_YIELD units. */
 void tx_maybe_yield(struct bolt_tx *tx, enum tx_work work);
-/* commit.c: grow, write, sync, meta, sync.  ERR_AGAIN: there was no room for the pages, and nothing
- * else has failed: the same again, or db_fail, as after any other error. */
+/* Writes the tx (commit.c): grow, data pages, sync, meta page, sync. ERR_AGAIN means that the disk
+ * is full and the call may be repeated. After any other error, or to give up, call db_fail. */
 MUST_USE int tx_write_out(struct bolt_tx *tx);
-/* commit.c: after tx_write_out: what lies behind both meta pages' states and all readers' leaves
- * the file, when that is much and allowed.  No sync is owed: a longer file is as good. */
+/* Truncates the file after tx_write_out, if that is allowed and worthwhile, keeping every page of
+ * both meta pages and all readers (commit.c). Needs no sync, because a longer file is equally
+ * valid. */
 void tx_truncate(struct bolt_tx *tx);
 
 #endif

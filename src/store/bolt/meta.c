@@ -111,7 +111,8 @@ int meta_validate(const struct meta *m, uint64_t file_bytes, struct bolt_error *
 void meta_ext_encode(const struct meta_ext *w, uint8_t *page)
 {
     uint8_t *p = page + META_EXT_OFFSET;
-    ensure(load_le32(page + 16) == META_MAGIC); /* it is there: the checksum covers it */
+    /* the meta fields must be written first, because the checksum covers them */
+    ensure(load_le32(page + 16) == META_MAGIC);
     memset(p, 0, META_EXT_BYTES - META_EXT_OFFSET);
     store_le32(p, META_EXT_MAGIC);
     store_le32(p + 4, (w->records.is_known ? META_EXT_HAS_RECORDS : 0) |

@@ -1,22 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/meta: the two meta pages: which state of the file rules.
+ * The two meta pages, which select the current state of the file.
  *
- *   in the page:  16 magic u32 | 20 version u32 | 24 pageSize u32 | 28 flags u32 | 32 root u64 |
- *                 40 root sequence u64 | 48 freelist u64 | 56 hwm u64 | 64 txid u64 |
- *                 72 FNV-1a 64 of bytes 16..71
+ * bbolt's part, by byte offset in the page:
  *
- * Behind that, in the same sector, stands what only Cairn knows of a state (struct words). bbolt writes
- * meta pages whole, with zeros there: the first commit of an etcd takes these words away by itself,
- * so they never speak of a state that is not ours.
+ *     16 magic u32      20 version u32    24 pageSize u32    28 flags u32
+ *     32 root u64       40 root sequence u64                 48 freelist u64
+ *     56 hwm u64        64 txid u64       72 FNV-1a 64 of bytes 16..71
  *
- *   in the page:  80 magic u32 | 84 flags u32 | 88 index id, 16 bytes | 104 index revision i64 |
- *                 112 records u64 | 120 sum of the records u64 | 128 sum of the root's page run u32 |
- *                 132 its pages u8 | 133 zeros | 136 pages that no tree reaches u64 | 144 zeros |
- *                 156 CRC-32C of bytes 0..155
+ * Cairn's extension (struct meta_ext) follows in the same sector. bbolt writes whole meta pages
+ * with zeros there, so an extension never describes a state that etcd committed.
  *
- * Thread      any; pure functions of the bytes.
- * See         storage-formats.md 1.2; test/unit/bolt/corruption_test.c
+ *     80 magic u32              84 flags u32            88 index ID, 16 bytes
+ *     104 index revision i64    112 record count u64    120 record sum u64
+ *     128 root checksum u32     132 root pages u8       133 zeros
+ *     136 unreachable pages u64 144 zeros               156 CRC-32C of bytes 0..155
+ *
+ * Thread: any; all functions are pure.
+ * See storage-formats.md 1.2; test/unit/bolt/corruption_test.c.
  */
 #ifndef BOLT_META_H
 #define BOLT_META_H
@@ -26,26 +27,26 @@
 #include "bolt/error.h"
 
 enum {
-    META_OFFSET = 16,            /* behind the page header */
-    META_CHECKSUMMED_BYTES = 56, /* that the checksum covers */
-    META_PAGE_BYTES = 80,        /* of a page that say something to bbolt */
-    META_EXT_BYTES = 160,        /* ... and to us */
+    META_OFFSET = 16,            /* after the page header */
+    META_CHECKSUMMED_BYTES = 56, /* covered by bbolt's checksum */
+    META_PAGE_BYTES = 80,        /* bytes of the page that bbolt uses */
+    META_EXT_BYTES = 160,        /* the same, including the extension */
 };
 #define META_MAGIC 0xED0CDAEDu
 #define META_VERSION 2u
 #define META_NO_FREELIST UINT64_MAX
-#define META_TXID_MAX (UINT64_MAX / 2) /* txids only rise, and never wrap */
+#define META_TXID_MAX (UINT64_MAX / 2) /* txids only increase and must not wrap */
 
 struct free_count {
     bool is_known;
     uint64_t pages;
 };
 
-/* All zeros: nothing is known. */
+/* Cairn's extension of the meta page. All zeros if it is absent. */
 struct meta_ext {
-    struct bolt_index_ref index;          /* the file of the key index that belongs to the state */
-    struct bolt_rolling_checksum records; /* of the bucket that is counted */
-    uint32_t root_checksum;               /* as of page_ref, of the root bucket's run */
+    struct bolt_index_ref index;          /* the key index file that belongs to this state */
+    struct bolt_rolling_checksum records; /* rolling checksum of the record bucket */
+    uint32_t root_checksum; /* of the root bucket's extent; as in page_ref, like root_pages */
     uint8_t root_pages;
     struct free_count free; /* pages that no tree reaches */
 };
@@ -55,33 +56,36 @@ struct meta {
     uint32_t flags;
     uint64_t root;
     uint64_t sequence;
-    uint64_t freelist; /* page, or META_NO_FREELIST */
+    uint64_t freelist; /* page number, or META_NO_FREELIST */
     uint64_t hwm;
     uint64_t txid;
-    struct meta_ext ext; /* by meta_ext_decode only */
+    struct meta_ext ext; /* not set by meta_decode */
 };
 
-/* page holds at least META_PAGE_BYTES. ERR_CORRUPT (magic), ERR_VERSION, ERR_CHECKSUM. */
+/* Decodes a page of at least META_PAGE_BYTES. Returns 0, ERR_CORRUPT (wrong magic), ERR_VERSION or
+ * ERR_CHECKSUM. */
 MUST_USE int meta_decode(const uint8_t *page, struct meta *out);
-/* Magic, version and checksum aside: what a raw txid is compared by. */
+/* Returns the txid field without validating the page. */
 uint64_t meta_raw_txid(const uint8_t *page);
-/* Writes header and meta of page id; the rest of the page is the caller's. */
+/* Writes the page header and meta fields of page `id`. Leaves the rest of the page unchanged. */
 void meta_encode(const struct meta *m, uint64_t id, uint8_t *page);
-/* The rule of 1.2 over both pages; the error is that of page 0. */
+/* Decodes the valid page with the higher txid (storage-formats 1.2). If both are invalid, returns
+ * the error of page 0. */
 MUST_USE int meta_choose(const uint8_t *page0, const uint8_t *page1, struct meta *out);
-/* Fields that the checksum cannot vouch for: page size, root, freelist and hwm against the file. */
+/* Checks the page size, root, txid, freelist and high-water mark against each other and the file
+ * length. Returns 0 or ERR_CORRUPT. */
 MUST_USE int meta_validate(const struct meta *m, uint64_t file_bytes, struct bolt_error *detail);
-/* A power of two in BOLT_PAGE_SIZE_MIN .. BOLT_PAGE_SIZE_MAX. */
+/* Returns true for a power of two from BOLT_PAGE_SIZE_MIN to BOLT_PAGE_SIZE_MAX. */
 bool meta_page_size_is_usable(uint32_t page_size);
-/* Both of a page of at least META_EXT_BYTES, with its meta in it. Words that are not there, or not
- * those of this very meta, are none. */
+/* Writes the extension into a page of at least META_EXT_BYTES. Call it after meta_encode. */
 void meta_ext_encode(const struct meta_ext *w, uint8_t *page);
+/* Reads the extension. Sets `out` to zeros if it is absent or fails its checksum. */
 void meta_ext_decode(const uint8_t *page, struct meta_ext *out);
-/* Sets m->words from the page that meta_choose took `m` from. Each page holds META_EXT_BYTES.
- * An extension of all zeros is absent (bbolt wrote the page). Returns ERR_CORRUPT if any other
+/* Sets m->ext from the page that meta_choose took `m` from. Each page holds META_EXT_BYTES. An
+ * extension of all zeros is absent (bbolt wrote the page). Returns ERR_CORRUPT if any other
  * extension fails its checksum, because the root page could then not be verified. */
 MUST_USE int meta_extension_load(const uint8_t *page0, const uint8_t *page1, struct meta *m);
-/* bbolt's words for an error of meta_decode. */
+/* Returns bbolt's message for an error of meta_decode. */
 const char *meta_error_text(int err);
 
 #endif

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/missing_pages: leaves that are gone from this disk, and their contents out of other hands.
+ * Finds corrupt leaves whose contents are unknown, and rebuilds them from a peer's records.
  *
- * Problem     Other members have the contents of a corrupt leaf, but as records: their files have other pages.
- * Design      The branch above a lost leaf says which keys it held. Records of that range, put into a page
- *             as a commit does it, are the page that was written, to the byte, and the sum that vouches for
- *             it says so. One response is therefore enough, and a wrong one is rejected. Agreement between
- *             peers proves nothing: they may all lag, or all have compacted records that this member still needs.
- * Failure     A branch cannot be asked for.  The cache holds them all (cache.h); one that was lost before
- *             the start stays lost, until the member gets another database.
+ * Peers have the same records, but a different page layout. The parent branch gives the key range
+ * of the leaf. Serializing the records of that range as a commit does reproduces the page byte for
+ * byte, which the parent's checksum confirms. One response is therefore enough, and a wrong one is
+ * rejected. Agreement between peers proves nothing: they may all lag, or all have compacted records
+ * that this member still needs.
+ *
+ * Branch pages cannot be repaired this way, so the cache keeps them resident (cache.h). A branch
+ * that was already corrupt at startup stays so until the member's database is replaced.
  */
 #include "bolt/pager.h"
 #include "bolt/bucket_iter.h"
@@ -40,8 +41,8 @@ static struct slice child_upper_bound(const uint8_t *p, uint32_t i, struct slice
     return i + 1 < page_count(p) ? page_branch_key(p, i + 1) : hi;
 }
 
-/* Levels below the page.  All leaves lie at one depth, so any that can be read tells, also of a branch
- * that has lost all of its own.  -1: none can. */
+/* Returns the number of levels below the page, or -1 if no leaf is readable. All leaves have the
+ * same depth, so any readable one is enough. */
 static int height_of(struct bolt_tx *tx, const uint8_t *p, unsigned depth)
 {
     if (page_is_leaf(p)) {
@@ -49,7 +50,7 @@ static int height_of(struct bolt_tx *tx, const uint8_t *p, unsigned depth)
     }
     int below = -1;
     for (uint32_t i = page_count(p); i-- > 0 && below < 0 && depth < BOLT_DEPTH_MAX;) {
-        struct bolt_frame *f; /* from the end: what was written last is in memory */
+        struct bolt_frame *f; /* start at the end, where pages are most likely cached */
         if (pager_pin(tx, page_branch_child(p, i), BOLT_READ_SCAN, &f) == 0) {
             below = height_of(tx, f->data, depth + 1);
             frame_unpin(f);
@@ -90,7 +91,7 @@ size_t bolt_missing_pages_find(struct bolt_tx *tx, struct bolt_missing_page *out
     return s.count;
 }
 
-/* In order, within the range, and no more than the run had room for. */
+/* Checks that the items are sorted, lie in the leaf's range and fit in its extent. */
 static int check_items(const struct bolt_missing_page *missing, const struct bolt_item *items,
                        size_t count, size_t capacity)
 {

@@ -1,23 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/multi_get: several keys at once, as far as their pages are in the cache.
+ * Looks up several keys at once in the page cache, with software prefetching.
  *
- * Problem     A list reads a thousand records that lie anywhere in the file. Looked up one after the
- *             other, each waits for memory half a dozen times: for every page and key on its way.
- * Design      All go down together, a level at a time, and what the next look needs comes from memory
- *             while the others are looked at. As long as we are in the cache no frame leaves it, so only
- *             leaves are pinned.
+ * A large range request reads a thousand records from all over the file. Separate lookups would
+ * each stall on about six CPU cache misses. Here all keys descend together, one level at a time,
+ * and the next page of each is prefetched while the others are processed. The cache is locked
+ * during the descent, so only the leaves need pins.
  */
 #include "bolt/internal.h"
 
 enum {
     LINE_BYTES = 64,
-    PREFETCH_KEYS_AHEAD = 3,      /* keys: a neighbour is often next, and a value lies between */
-    HEAD_BYTES = 4 * LINE_BYTES,  /* of a page: where its keys are */
-    VALUE_BYTES = 2 * LINE_BYTES, /* of a value; more at once would only queue */
+    PREFETCH_KEYS_AHEAD = 3, /* nearby keys are often requested next, and values lie between them */
+    HEAD_BYTES = 4 * LINE_BYTES, /* the start of a page, where its element headers are */
+    /* the start of a value; further prefetches would only queue up */
+    VALUE_BYTES = 2 * LINE_BYTES,
 };
 
-/* Not looked at yet, but on its way. */
+/* Looks up a frame and prefetches it without reading it. */
 static struct bolt_frame *prefetch_frame(const struct bolt_tx *tx, uint64_t id)
 {
     struct bolt_frame *f = cache_lookup_locked(&tx->db->cache, id);
@@ -28,17 +28,18 @@ static struct bolt_frame *prefetch_frame(const struct bolt_tx *tx, uint64_t id)
     return f;
 }
 
-/* A longer run than this state has is met by a damaged tree only (pager_pin). */
+/* Only a corrupt tree refers to an extent beyond this state's high-water mark (see pager_pin). */
 static bool is_usable(const struct bolt_tx *tx, const struct bolt_frame *f)
 {
     return f != NULL && f->id < tx->meta.hwm && f->page_count <= tx->meta.hwm - f->id;
 }
 
-/* One level further; false: all have ended, at a leaf or where a page is not here (NULL). */
+/* Advances all keys by one level. Returns false once each has reached a leaf or an uncached page
+ * (NULL). */
 static bool step_down(const struct bolt_tx *tx, const struct slice *keys, size_t count,
                       struct bolt_frame **at)
 {
-    /* The way of the key before: a neighbour goes it, too. */
+    /* The previous key's step, which a nearby key usually shares. */
     const struct bolt_frame *from = NULL;
     struct bolt_frame *to = NULL;
     uint32_t child = 0;
@@ -56,7 +57,8 @@ static bool step_down(const struct bolt_tx *tx, const struct slice *keys, size_t
     return from != NULL;
 }
 
-/* Of those in its leaf: it has the pin for all of them, since a locked instruction waits for memory. */
+/* The last of consecutive keys in a leaf holds the pin for all of them, because each atomic
+ * increment stalls on memory. */
 static bool is_last_in_leaf(struct bolt_frame *const *at, size_t count, size_t i)
 {
     return i + 1 == count || at[i + 1] != at[i];
@@ -71,7 +73,7 @@ static void pin_leaves(const struct bolt_bucket *b, const struct slice *keys, si
         at[i] = root;
     }
     for (unsigned depth = 1; step_down(b->tx, keys, count, at); depth++) {
-        if (depth == BOLT_DEPTH_MAX) { /* whoever asks again is told */
+        if (depth == BOLT_DEPTH_MAX) { /* a retry with bolt_bucket_get reports the error */
             memset(at, 0, count * sizeof(*at));
         }
     }
@@ -82,7 +84,8 @@ static void pin_leaves(const struct bolt_bucket *b, const struct slice *keys, si
     }
 }
 
-/* Where it is in its leaf; false: not there.  *k: where the key before it was, if it is the same leaf. */
+/* Finds `key` and stores its index in *k, or returns false. If `is_same_leaf`, *k is the previous
+ * key's index on entry. */
 static bool find_in_leaf(const uint8_t *leaf, struct slice key, bool is_same_leaf, uint32_t *k)
 {
     bool is_exact =

@@ -85,7 +85,7 @@ uint32_t node_leaf_search(const struct bolt_node *n, struct slice key, bool *out
     uint32_t lo = 0;
     uint32_t hi = n->count;
     *out_exact = false;
-    /* Keys mostly arrive in order: look at the end first. */
+    /* Keys mostly arrive in order, so check the end first. */
     if (hi > 0 && slice_compare(n->elements[hi - 1].key, key) < 0) {
         return hi;
     }

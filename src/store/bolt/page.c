@@ -37,8 +37,8 @@ uint32_t page_checksum(const uint8_t *extent, size_t len)
 
 /* ---- search ---- */
 
-/* Keys as numbers: their first 8 bytes, shorter ones with zeros behind.  a < b as numbers means
- * a < b as keys; equal numbers say nothing. */
+/* Returns the first 8 bytes of a key as a big-endian number, padded with zeros. A smaller prefix
+ * implies a smaller key; equal prefixes imply nothing. */
 static uint64_t key_prefix(struct slice key)
 {
     if (key.len >= 8) {
@@ -60,7 +60,7 @@ static int prefix_compare(struct slice a, struct slice b, uint64_t b_prefix)
     return slice_compare(a, b);
 }
 
-/* Where key would stand if the keys were evenly spaced: revisions nearly are. */
+/* Estimates a key's index, assuming evenly spaced keys. Revisions nearly are. */
 static uint32_t interpolate(uint64_t first, uint64_t last, uint64_t prefix, uint32_t count)
 {
     if (prefix <= first || count < 2) {
@@ -80,11 +80,11 @@ static inline uint32_t page_interpolate(const uint8_t *p, uint64_t prefix)
 }
 
 struct bounds {
-    uint32_t lo; /* keys before it are below the one that is looked for */
-    uint32_t hi; /* keys from it on are not */
+    uint32_t lo; /* all elements before it precede the search key */
+    uint32_t hi; /* no element from here on precedes it */
 };
 
-/* Is element i below key, or (or_equal) not above it? */
+/* Returns true if key `i` is < `key`, or <= `key` with `or_equal`. */
 static bool is_before(const uint8_t *p, uint32_t i, struct slice key, uint64_t prefix,
                       bool or_equal)
 {
@@ -92,7 +92,8 @@ static bool is_before(const uint8_t *p, uint32_t i, struct slice key, uint64_t p
     return c < 0 || (or_equal && c == 0);
 }
 
-/* The first element that is not before key: a guess, steps that double around it, then halves. */
+/* Returns the first element that is not before `key`. Interpolates, gallops from the estimate, and
+ * then bisects. */
 static uint32_t page_lower_bound(const uint8_t *p, struct slice key, bool or_equal)
 {
     struct bounds b = {0, page_count(p)};
@@ -217,7 +218,7 @@ static int validate_count(const uint8_t *p, size_t len, struct bolt_error *detai
     return 0;
 }
 
-/* Elements that share bytes: rewritten, such a page could grow without bound. */
+/* Rejects overlapping elements, because rewriting such a page could make it grow without bound. */
 static int validate_total(uint64_t total, size_t len, struct bolt_error *detail)
 {
     return total <= len ? 0

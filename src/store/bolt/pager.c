@@ -3,12 +3,11 @@
 
 #include "bolt/page.h"
 
-/* How the bytes of a page may come. */
 enum read_mode {
     READ_BLOCKING,
-    READ_BACKGROUND, /* upkeep */
+    READ_BACKGROUND, /* low-priority I/O */
     READ_NONBLOCKING,
-    READ_DIRECT, /* as they are on the disk */
+    READ_DIRECT, /* drops the kernel's cached copy first */
 };
 
 static int read_bytes(struct bolt_db *db, enum read_mode mode, void *dst, size_t len, uint64_t off)
@@ -48,7 +47,8 @@ static int frame_alloc(struct bolt_tx *tx, uint64_t id, uint64_t pages, struct b
     return 0;
 }
 
-/* The first page is read: validates the header, then reads the rest of the run behind it. */
+/* Validates the header of the first page, which is already read, and then reads the overflow
+ * pages. */
 static int read_overflow(struct bolt_tx *tx, enum read_mode mode, struct bolt_frame *first,
                          struct bolt_error *detail, struct bolt_frame **out)
 {
@@ -79,7 +79,7 @@ static int read_overflow(struct bolt_tx *tx, enum read_mode mode, struct bolt_fr
     return 0;
 }
 
-/* Its length is known, so one call gets all of it. */
+/* Reads an extent whose length is known with a single call. */
 static int read_known_length(struct bolt_tx *tx, enum read_mode mode, struct page_ref ref,
                              struct bolt_error *detail, struct bolt_frame **out)
 {
@@ -139,9 +139,9 @@ int pager_read_raw(struct bolt_tx *tx, uint64_t id, struct bolt_error *detail,
     return read_raw(tx, READ_BLOCKING, (struct page_ref){.id = id}, detail, out);
 }
 
-/* ---- what is on the disk against what was written ---- */
+/* ---- verification ---- */
 
-/* The whole run, so that no byte of it is believed that was not written there. */
+/* The checksum covers the whole extent, including unused bytes. */
 static int verify_checksum(const struct bolt_frame *f, uint32_t checksum, struct bolt_error *detail)
 {
     uint32_t found = checksum != 0 ? page_checksum(f->data, f->len) : 0;
@@ -190,8 +190,8 @@ static int report_read(struct bolt_tx *tx, uint64_t id, int err, const struct bo
     return db_report(tx->db, tx, err, "page %llu: %s", (unsigned long long)id, err_text(err));
 }
 
-/* The disk has given something else, or nothing: what should be there may be known all the same. Then it
- * is kept with the damage, not by the cache. */
+/* Handles a corrupt or unreadable extent. Records it, and returns its correct contents if the
+ * corruption table or the cache has them. The table then keeps them, so they cannot be evicted. */
 static int recover(struct bolt_tx *tx, struct page_ref ref, int err,
                    const struct bolt_error *detail, struct bolt_frame **out)
 {
@@ -234,7 +234,7 @@ int pager_verify(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **ou
     return err;
 }
 
-/* Upkeep changes a page and does not come back: clients would pay for the memory of all that it has read. */
+/* Background work touches each page only once, so it must not raise the cache limit permanently. */
 static enum cache_use cache_use(const struct bolt_tx *tx, enum read_mode mode, unsigned read_flags)
 {
     if ((read_flags & BOLT_READ_SCAN) != 0) {
@@ -246,8 +246,8 @@ static enum cache_use cache_use(const struct bolt_tx *tx, enum read_mode mode, u
     return mode == READ_NONBLOCKING ? CACHE_CHEAP_READ : CACHE_DISK_READ;
 }
 
-/* Who may not wait for the disk does not wait for another thread either: a copy of his own from the
- * kernel's memory costs some microseconds. */
+/* Waits neither for the disk nor for the cache mutex. If the mutex is busy, a private copy from the
+ * kernel's page cache costs only microseconds. */
 static int pin_nonblocking(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags,
                            struct bolt_frame **out)
 {
@@ -261,7 +261,7 @@ static int pin_nonblocking(struct bolt_tx *tx, struct page_ref ref, unsigned rea
                          (ref.pages > 0 ? ref.pages : 1u) * (size_t)db->page_size);
         }
         if (read_valid(tx, READ_NONBLOCKING, ref, &detail, &f) != 0) {
-            return ERR_COLD; /* who may wait finds out what is wrong */
+            return ERR_COLD; /* the blocking retry diagnoses the cause */
         }
         f = is_cache_available ? cache_insert(&db->cache, f, CACHE_CHEAP_READ) : f;
     }
@@ -304,7 +304,7 @@ int pager_pin(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags, stru
     if (err != 0) {
         return err;
     }
-    /* A newer, longer run under that number can be met only by a damaged tree. */
+    /* Only a corrupt tree can refer to a newer, longer extent with this page number. */
     if (f->page_count > tx->meta.hwm - ref.id) {
         frame_unpin(f);
         return db_report_page(tx, ref.id, "reaches beyond the high-water mark");

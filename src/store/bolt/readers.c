@@ -13,7 +13,7 @@ void readers_deinit(struct readers *r)
     *r = (struct readers){0};
 }
 
-/* Index of the first reader with a txid >= txid. */
+/* Returns the index of the first entry whose txid is >= `txid`. */
 static size_t find(const struct readers *r, uint64_t txid)
 {
     size_t i = r->len;

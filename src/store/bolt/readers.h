@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/readers: the states that open read transactions show, by txid.
+ * The set of open read transactions, grouped by txid.
  *
- * Problem     Any thread begins and ends a reader at any time; the writer must know which pages
- *             they hold while it works for milliseconds without the db's mutex.
- * Design      A short ascending list under that mutex. The writer takes a copy when it begins: who
- *             comes later sees the newest state, in which nothing pending is.
- * Thread      the db's mutex.
+ * It is a short sorted array, guarded by the db mutex. A write tx copies it when it begins and then
+ * works without the mutex. Readers that begin later see the newest state, which reaches no pending
+ * page.
  */
 #ifndef BOLT_READERS_H
 #define BOLT_READERS_H
@@ -16,21 +14,25 @@
 
 struct reader {
     uint64_t txid;
-    uint64_t hwm; /* pages of its state: who copies the file reads all of them */
+    uint64_t hwm; /* pages in its state; a file copy reads all of them */
     uint32_t count;
 };
 
 struct readers {
-    struct reader *items; /* txid ascending */
+    struct reader *items; /* in ascending txid order */
     size_t len;
     size_t cap;
 };
 
+/* Frees the array. */
 void readers_deinit(struct readers *r);
+/* Registers a reader of state `txid`. */
 void readers_add(struct readers *r, uint64_t txid, uint64_t hwm);
+/* Unregisters one reader of state `txid`. */
 void readers_remove(struct readers *r, uint64_t txid);
-/* Of the one with the most pages; 0: nobody reads. */
+/* Returns the largest high-water mark of any reader, or 0 if there is none. */
 uint64_t readers_hwm(const struct readers *r);
+/* Returns the number of open read transactions. */
 uint32_t readers_open(const struct readers *r);
 
 #endif

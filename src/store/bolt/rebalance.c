@@ -1,24 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/rebalance: what deletions leave behind: empty nodes go, thin ones join a neighbour.
+ * Rebalances a tree after deletions: removes empty nodes and merges underfull ones with a sibling.
  *
- * Problem     A compaction empties most pages of a file; left as they are, each would stay a page
- *             for one record.
- * Design      From the leaves up: when a branch is looked at, the nodes below it are done. A child
- *             that lost elements and is thin (size <= page * fill / 2, or leaf <= 1, branch <= 2
- *             elements) joins its left neighbour, the first one its right. What comes out too big
- *             is split again by spill. A leaf of a packed bucket is thin below 80 % of its run. The
- *             root collapses while it is a branch of one.
- * Invariants  Each turn moves on or takes an element away, so it ends. What a joined node borrowed
- *             stays pinned by the frame of the one that is gone.
- * Failure     reading a neighbour can fail; nothing on disk has changed then.
+ * A compaction empties most pages of a file, and without merging many would hold a single record.
+ * The tree is processed bottom-up. A child that lost elements is underfull if its size is <= page
+ * size * fill / 2, or if it has at most 1 element (leaf) or 2 elements (branch). A leaf of a packed
+ * bucket is underfull below 80 % of its extent. An underfull child merges with its left sibling, or
+ * with its right sibling if it is the first. Spilling splits a result that is too large. A root
+ * branch with one child is replaced by that child.
+ *
+ * Keys and values that a merged node borrowed stay pinned by the frame of the removed node. Reading
+ * a sibling can fail; nothing on disk has changed at that point.
  */
 #include "bolt/node.h"
 #include "bolt/pager.h"
 
 enum { UNDERFULL_PERCENT = 25, UNDERFULL_PACKED_PERCENT = 45, UNDERFULL_LEAF_PERCENT = 80 };
 
-/* What is more than a run is cut anew in any case: no more neighbours are needed for that. */
+/* A leaf above the maximum extent size is split anyway and needs no merge. */
 static bool is_packed_leaf_underfull(const struct bolt_node *n, size_t page_size)
 {
     size_t size = node_size(n, 0, n->count);
@@ -47,7 +46,7 @@ static bool is_underfull(const struct bolt_bucket *b, const struct bolt_node *n)
     return true;
 }
 
-/* The node's page is not needed any more; what lies in its frame still is. */
+/* Frees the node's page. Its frame stays pinned, because keys and values may point into it. */
 static int drop_page(struct bolt_tx *tx, struct bolt_node *n)
 {
     ensure(n->id == 0 || n->page_count > 0);
@@ -59,7 +58,8 @@ static int drop_page(struct bolt_tx *tx, struct bolt_node *n)
     return tx_free_extent(tx, id, n->page_count);
 }
 
-/* Joins children left and left + 1 of n.  *out_done false: kinds differ, nothing was done. */
+/* Merges children `left` and `left + 1` of `n`. Sets *out_done to false if they cannot be
+ * merged. */
 static int merge_siblings(struct bolt_tx *tx, struct bolt_node *n, uint32_t left, bool *out_done)
 {
     struct bolt_node *a;
@@ -69,7 +69,7 @@ static int merge_siblings(struct bolt_tx *tx, struct bolt_node *n, uint32_t left
     if (err == 0) {
         err = node_child(tx, n, left + 1, &b);
     }
-    if (err != 0) { /* a neighbour that is lost can wait */
+    if (err != 0) { /* a corrupt sibling only postpones the merge */
         *out_done = false;
         return err == ERR_CORRUPT ? 0 : err;
     }
@@ -77,7 +77,8 @@ static int merge_siblings(struct bolt_tx *tx, struct bolt_node *n, uint32_t left
     if (!*out_done) {
         return 0;
     }
-    if (a->count == 0) { /* not bbolt's: it has no empty leaves, nor trees of uneven depth */
+    /* bbolt itself writes neither empty leaves nor trees of uneven depth */
+    if (a->count == 0) {
         b->is_unbalanced = true;
         node_remove(n, left);
         return drop_page(tx, a);
@@ -86,7 +87,7 @@ static int merge_siblings(struct bolt_tx *tx, struct bolt_node *n, uint32_t left
         node_insert(a, a->count, b->elements[i]);
     }
     b->count = 0;
-    a->is_unbalanced = true; /* may still be thin */
+    a->is_unbalanced = true; /* may still be underfull */
     err = drop_page(tx, b);
     node_remove(n, left + 1);
     return err;
@@ -112,7 +113,7 @@ static int rebalance_node(struct bolt_bucket *b, struct bolt_node *n, unsigned d
     ensure(!n->is_leaf);
     ensure(depth < BOLT_DEPTH_MAX);
     int err = rebalance_children(b, n, depth);
-    /* Each turn moves on, or takes one element away from n. */
+    /* Each iteration either advances or removes an element from `n`, so the loop terminates. */
     uint32_t i = 0;
     while (err == 0 && i < n->count) {
         struct bolt_node *child = n->elements[i].child.node;

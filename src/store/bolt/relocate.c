@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/relocate: what lies behind a page goes into holes before it, a few runs a commit, so that the
- * file can end there.
+ * Moves extents from the end of the file into free pages, a few per commit, so that the file can be
+ * truncated.
  *
- * Problem     A file whose records went keeps its length: new pages go to the lowest holes, but
- *             nobody writes the old ones at the end anew.
- * Design      A sweep goes over the keys of each bucket. A page at the end does not know its
- *             parent, but a branch names its leaves: those behind the target become nodes, and the
- *             commit that is under way writes them to the lowest holes, with the branches above
- *             them. When the old copies are free, a commit takes them off the end (tx.c) and cuts
- *             the file (commit.c).
- * Invariants  V1 a step changes no item. V2 it touches no more pages than are free before the
- *             target, and no run for which there is no hole before it: a sweep does not make the
- *             file longer.
- * Limits      The caller's number of pages, and BRANCHES_MAX branches a step.
- * Failure     A page that cannot be read ends the step; the tx is as good for its commit as before.
- * Thread      the write tx's.
- * See         test/unit/bolt/relocate_test.c
+ * A page does not know its parent, so a pass iterates over the keys of each bucket. Leaves that a
+ * branch places beyond the target are turned into nodes. The current commit then writes them, and
+ * the branches above them, to the lowest free pages. Once the old pages are free, a commit lowers
+ * the high-water mark (tx.c) and truncates the file (commit.c).
+ *
+ * Invariants:
+ * - V1: A step changes no item.
+ * - V2: A step moves no more pages than are free below the target, and no extent for which there is
+ *   no lower free space. Shrinking therefore does not grow the file.
+ *
+ * A step is limited by the caller's page count and by BRANCHES_MAX branches. A read error ends the
+ * step, and the tx can still be committed.
+ *
+ * Thread: the write tx's. See test/unit/bolt/relocate_test.c.
  */
 #include "bolt/pager.h"
 #include "bolt/bucket_iter.h"
@@ -28,12 +28,12 @@ struct step {
     struct bolt_tx *tx;
     struct bolt_relocation *relocation;
     struct bolt_bucket *bucket;
-    struct buf next;      /* first key behind the branch; empty: the bucket ends there */
-    bool path_needs_move; /* a branch on the way down lies behind the target, or is damaged */
+    struct buf next;      /* first key after the current branch; empty: end of the bucket */
+    bool path_needs_move; /* a branch on the path is beyond the target or corrupt */
     bool is_path_corrupt;
-    uint64_t pages; /* moved */
+    uint64_t pages; /* pages moved in this step */
     uint64_t pages_max;
-    uint64_t free_budget; /* free pages before the target that nobody has been promised */
+    uint64_t free_budget; /* free pages below the target that are not reserved yet */
 };
 
 void bolt_relocation_init(struct bolt_relocation *s, uint64_t target)
@@ -47,15 +47,15 @@ void bolt_relocation_deinit(struct bolt_relocation *s)
     bucket_iter_deinit(&s->iter);
 }
 
-/* The disk has something else there, and its contents are known: where it lies then does not matter. */
+/* A corrupt extent with known contents is rewritten wherever it is. */
 static bool is_repairable(const struct step *s, uint64_t id)
 {
     return corrupt_pages_is_repairable(&s->tx->db->corrupt_pages, id);
 }
 
-/* Is there a hole for it?  A long run takes one behind the target, too, as long as that is before
- * it: one value of a megabyte would else keep the end of the file for good.  Then the step is over,
- * or two could be promised the same hole. */
+/* Returns true if there is free space for the extent. A multi-page extent may also move to any
+ * lower position beyond the target; otherwise one 1 MiB value could pin the end of the file
+ * forever. That ends the step, so that two extents do not count on the same space. */
 static bool reserve_destination(struct step *s, const struct bolt_frame *f)
 {
     struct freelist *fl = &s->tx->db->freelist;
@@ -72,7 +72,7 @@ static bool reserve_destination(struct step *s, const struct bolt_frame *f)
     return true;
 }
 
-/* The run that f is the beginning of is written anew, if there is a hole for it. */
+/* Makes the commit rewrite the extent `f`, if it is corrupt or there is free space for it. */
 static int relocate_extent(struct step *s, const struct bolt_frame *f, struct slice separator)
 {
     struct bolt_node *n;
@@ -88,7 +88,8 @@ static int relocate_extent(struct step *s, const struct bolt_frame *f, struct sl
     return err;
 }
 
-/* The page of child i, id 0 when it is a node: the commit writes that anyway. */
+/* Returns the reference to child `i`, or id 0 if the child is a node, which the commit writes
+ * anyway. */
 static struct page_ref child_page(const struct page_node *branch, uint32_t i)
 {
     if (branch->node == NULL) {
@@ -98,7 +99,7 @@ static struct page_ref child_page(const struct page_node *branch, uint32_t i)
     return e->child.node == NULL ? element_ref(e) : (struct page_ref){0};
 }
 
-/* The leaves below a lowest branch, from the i-th on. */
+/* Relocates the leaves of a bottom-level branch, starting with child `i`. */
 static int relocate_leaves(struct step *s, const struct page_node *branch, uint32_t i)
 {
     int err = 0;
@@ -106,7 +107,8 @@ static int relocate_leaves(struct step *s, const struct page_node *branch, uint3
     uint64_t before = s->pages;
     for (; err == 0 && i < count; i++) {
         struct page_ref ref = child_page(branch, i);
-        /* A way that is high itself is written anew with any leaf below it. */
+        /* Rewriting any leaf also rewrites its path. If only the path must move, use the last
+         * leaf. */
         bool is_wanted =
             ref.id >= s->relocation->target || is_repairable(s, ref.id) ||
             (s->path_needs_move && s->pages == before && i + 1 == count && ref.id != 0);
@@ -123,7 +125,7 @@ static int relocate_leaves(struct step *s, const struct page_node *branch, uint3
             err = relocate_extent(s, f, page_node_key(branch, i));
             frame_unpin(f);
         } else if (err == ERR_CORRUPT) {
-            err = 0; /* lost: it stays until somebody has it */
+            err = 0; /* the contents are missing; the leaf stays until it is repaired */
         }
     }
     return err;
@@ -135,8 +137,8 @@ static bool needs_move(const struct step *s, const struct page_node *p)
            (p->frame->id >= s->relocation->target || is_repairable(s, p->frame->id));
 }
 
-/* Down to the lowest branch that the sweep's key belongs to; *out_i: the child there.  A bucket of
- * one leaf: that leaf. */
+/* Descends to the bottom-level branch that covers the pass's key, and sets *out_i to the child
+ * index. If the bucket is a single leaf, returns that leaf. */
 static int find_branch(struct step *s, struct page_node *out, uint32_t *out_i)
 {
     struct page_node at;
@@ -189,7 +191,8 @@ static int relocate_branch(struct step *s)
     return err;
 }
 
-/* What names the buckets is written with each of them that moves; if none did, by itself. */
+/* The root bucket is rewritten whenever another bucket moves. This handles the case in which none
+ * did. */
 static int relocate_root(struct step *s)
 {
     s->bucket = &s->tx->root;
@@ -207,7 +210,8 @@ int bolt_relocation_step(struct bolt_tx *tx, struct bolt_relocation *relocation,
     for (unsigned i = 0; err == 0 && i < BRANCHES_MAX && s.pages < pages_max; i++) {
         buf_clear(&s.next);
         err = bucket_iter_bucket(tx, &relocation->iter, &s.bucket);
-        if (err == 0 && s.bucket->root != 0) { /* inline ones go with the leaf that they are in */
+        /* an inline bucket moves with the leaf that contains it */
+        if (err == 0 && s.bucket->root != 0) {
             err = relocate_branch(&s);
         }
         if (err == 0) {

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/rolling_checksum: a sum over records that depends on no order and no place.
+ * Rolling checksum of a bucket's records, independent of their order and placement.
  *
- * A commit keeps it as it puts and deletes, a walk over the file must come to the same: what is
- * missing or too much shows, though every page is in order.  Against accidents, not against people.
+ * Puts and deletes update it, and a walk over the file must produce the same value. This detects
+ * missing or extra records even if every page is valid. It is not a cryptographic hash.
  */
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "bolt/bolt.h"
 
-/* Each bit of the result depends on every bit of both checksums (the last step of MurmurHash3). */
+/* Mixes both CRCs with MurmurHash3's finalizer, so that each output bit depends on all input
+ * bits. */
 static uint64_t hash(struct slice key, struct slice value)
 {
     uint64_t h = ((uint64_t)crc32c(0, value.data, value.len) << 32 | crc32c(0, key.data, key.len)) ^

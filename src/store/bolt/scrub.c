@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/scrub: reads what nobody reads, so that damage is found while it can be mended.
+ * Scrubber: reads the whole file in the background to find corruption while it can still be
+ * repaired.
  *
- * Problem     Disks forget in places that are not asked for in years, and the cache hides what they have
- *             lost. To read all of a file holds a state, and so the pages that were freed since, for long.
- * Design      By key, like a sweep (relocate.c): a step goes down to where the last one ended, in the state of
- *             now, and reads leaves from there on. Branches on the way are read again by each step, which
- *             is little. What is vouched for from above (bolt.h I6) is compared, the rest validated.
- *             The first way over a file whose free pages are not known finds them, too (freelist_rebuild.h).
- * Failure     What is damaged is remembered in corrupt_pages.h; a step goes on behind it. Other errors end it.
+ * Latent errors hide in data that is rarely read or is served from the cache. Scanning in one tx
+ * would keep freed pages from being reused for a long time, so the scrub proceeds by key, like
+ * relocate.c. Each step descends in the current state to where the last step ended, and reads
+ * leaves from there. The few branches on the path are read again by every step. Extents are
+ * verified against their parent's checksum (bolt.h I6) if there is one, and validated structurally.
+ *
+ * If the free pages are unknown, the first scrub also finds them (freelist_rebuild.h).
+ *
+ * Corrupt extents are recorded (corrupt_pages.h) and skipped. Other errors end the step.
  */
 #include "base/thread_role.h"
 #include "bolt/freelist_rebuild.h"
@@ -19,10 +22,10 @@ struct scrub_step {
     struct bolt_tx *tx;
     struct bolt_scrub *scrub;
     uint64_t bytes_max;
-    uint64_t bytes;        /* of leaves, in this step */
-    struct buf next;       /* key to go on with; empty: the bucket is through */
-    bool is_record_bucket; /* the bucket */
-    bool is_root;          /* what names the buckets: they have had their turn */
+    uint64_t bytes;        /* leaf bytes read in this step */
+    struct buf next;       /* key at which to resume; empty: the bucket is complete */
+    bool is_record_bucket; /* of the current bucket */
+    bool is_root;          /* scanning the root bucket, whose child buckets are already done */
 };
 
 void bolt_scrub_init(struct bolt_scrub *s)
@@ -85,8 +88,7 @@ static int scrub_extent(struct scrub_step *step, struct page_ref ref, struct sli
         step->scrub->corrupt_count++;
     }
     if (rebuilds_freelist && db_keeps_resident(step->tx->db, f->data, step->is_record_bucket)) {
-        cache_set_resident(&step->tx->db->cache,
-                           f); /* as the walk of a start does that reads everything */
+        cache_set_resident(&step->tx->db->cache, f); /* as the walk at open would have done */
     }
     if (page_is_leaf(f->data)) {
         step->bytes += f->len;
@@ -122,7 +124,7 @@ int bolt_scrub_step(struct bolt_tx *tx, struct bolt_scrub *s, uint64_t bytes_max
             err = 0;
         }
     }
-    if (err == ERR_END) { /* what names the buckets, last */
+    if (err == ERR_END) { /* scrub the root bucket last */
         step.is_root = true;
         step.is_record_bucket = false;
         step.bytes_max = UINT64_MAX;

@@ -1,22 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/spill: changed nodes become new page runs, bottom-up; buckets become headers or inline
+ * Spilling: writes modified nodes to new extents, bottom-up, and updates bucket headers and inline
  * pages.
  *
- * Problem     A node may have grown to many pages or shrunk to a few bytes, and the pages made of
- *             it must be such as bbolt makes: it reads them, and cuts them again.
- * Design      Spilling a node gives the list of runs it became (first key, page). Its parent puts
- *             that list in the place of the one element, so separators equal first keys at every
- *             level (bolt.h I5), then is cut into runs itself. A tree whose root became several
- *             runs gets new branches on top until it is one. Cut as bbolt does: more than 4
- *             elements and at least a page; the left part takes at least 2, then up to page *
- *             fill, and leaves 3. But for the leaves of a packed bucket: records of 1 to 3 KB leave
- *             a quarter of a page empty whatever its fill, so those are runs of a few pages, cut
- *             where they fill them best. bbolt reads any shape.
- *             What a run is vouched for with (bolt.h I6) goes up with its number.
- * Invariants  S1 a run is written once, into pages that this tx took. S2 every run built passes
- *             the same gate as one that was read.
- * Failure     see rebalance.c.
+ * Spilling a node yields a list of extents, each with its first key, page number and checksum
+ * (bolt.h I6). The parent replaces the node's element with that list, so separators equal first
+ * keys at every level (bolt.h I5), and is then split in turn. If the root becomes several extents,
+ * new branches are added above them until one remains.
+ *
+ * Nodes are split as in bbolt: only with more than 4 elements and at least a page of data. The left
+ * part takes at least 2 elements, grows up to page size * fill, and leaves at least 3. Leaves of a
+ * packed bucket are the exception. Records of 1 to 3 KB leave a quarter of a single page empty at
+ * any fill factor, so these leaves span several pages and are split where they are fullest. bbolt
+ * reads any shape.
+ *
+ * Invariants:
+ * - S1: An extent is written once, to pages that this tx allocated.
+ * - S2: Every extent that is built passes the same validation as one that is read.
+ *
+ * Nothing on disk has changed if spilling fails.
  */
 #include "base/array.h"
 #include "bolt/node.h"
@@ -24,12 +26,13 @@
 
 enum {
     SPLIT_LEFT_MIN = 2,
-    SPLIT_COUNT_MIN = 5, /* fewer elements stay together */
-    INLINE_DIVISOR = 4,  /* inline up to a quarter of a page */
+    SPLIT_COUNT_MIN = 5, /* a node with fewer elements is not split */
+    INLINE_DIVISOR = 4,  /* a bucket is inlined up to a quarter of a page */
     FILL_PERCENT = 50,
     FILL_PACKED_PERCENT = 90, /* branches of a packed bucket */
 };
-/* Positions are 32 bits: no run may come near that, whatever the number of elements. */
+/* Offsets in an extent are 32 bits wide, so extents must stay well below 4 GiB, however few
+ * elements they have. */
 #define SPLIT_BYTES_MAX ((size_t)2 << 30)
 
 struct spilled_extent {
@@ -50,7 +53,7 @@ static void refs_push(struct spilled_extents *r, struct spilled_extent ref)
     r->items[r->len++] = ref;
 }
 
-/* Of a branch, for a run. */
+/* Returns the branch element that points to an extent. */
 static struct element element_of(const struct spilled_extent *ref)
 {
     struct element e = {.key = ref->key, .checksum = ref->page.checksum, .pages = ref->page.pages};
@@ -58,7 +61,7 @@ static struct element element_of(const struct spilled_extent *ref)
     return e;
 }
 
-/* ---- cutting ---- */
+/* ---- splitting ---- */
 
 static bool fits_unsplit(const struct bolt_node *n, uint32_t lo, size_t page_size)
 {
@@ -71,14 +74,14 @@ static bool fits_unsplit(const struct bolt_node *n, uint32_t lo, size_t page_siz
     for (uint32_t i = lo; i < n->count; i++) {
         size += node_element_size(n, i);
         if (size >= (count < SPLIT_COUNT_MIN ? SPLIT_BYTES_MAX : page_size)) {
-            return i == lo && count == 1; /* one element cannot be cut */
+            return i == lo && count == 1; /* a single element cannot be split */
         }
     }
     return true;
 }
 
-/* Per mille of the run that is used; each 4 KiB more must win 10, and an end that leaves no rest
- * behind may lose 30. */
+/* Scores a split point by the extent's fill in per mille. Each 4 KiB of size costs 10 points, and
+ * leaving no remainder earns 30. */
 static int64_t pack_score(size_t size, size_t extent, bool is_end)
 {
     ensure(size <= extent);
@@ -95,7 +98,7 @@ static uint32_t find_split_packed(const struct bolt_node *n, uint32_t lo, size_t
         size += node_element_size(n, i);
         size_t extent = (size + page_size - 1) / page_size * page_size;
         if (i == lo && extent > extent_max) {
-            extent_max = extent; /* small ones may fill its last page */
+            extent_max = extent; /* small records may fill the last page of an oversized one */
         }
         if (extent > extent_max) {
             break;
@@ -110,7 +113,7 @@ static uint32_t find_split_packed(const struct bolt_node *n, uint32_t lo, size_t
     return end;
 }
 
-/* Where the part that starts at lo ends. */
+/* Returns the end of the part that starts at element `lo`. */
 static uint32_t find_split(const struct bolt_bucket *b, const struct bolt_node *n, uint32_t lo)
 {
     size_t page_size = b->tx->db->page_size;
@@ -168,7 +171,7 @@ static int write_part(struct bolt_bucket *b, const struct bolt_node *n, uint32_t
     struct bolt_error detail;
     err = page_validate(f->data, f->len, id, tx->meta.hwm, &detail);
     if (err != 0) {
-        /* Only a page that changed under us on the disk leads here. */
+        /* This happens only if a source page changed on disk during the tx. */
         return db_report(tx->db, tx, err, "page %llu, about to be written: %s",
                          (unsigned long long)id, detail.text);
     }
@@ -202,7 +205,7 @@ static int write_node(struct bolt_bucket *b, struct bolt_node *n, struct spilled
 static int spill_node(struct bolt_bucket *b, struct bolt_node *n, unsigned depth,
                       struct spilled_extents *out);
 
-/* Replaces every child node of n by the runs that it became. */
+/* Replaces each child node of `n` with the extents that it was written to. */
 static int spill_children(struct bolt_bucket *b, struct bolt_node *n, unsigned depth)
 {
     ensure(!n->is_leaf);
@@ -241,7 +244,7 @@ static int spill_node(struct bolt_bucket *b, struct bolt_node *n, unsigned depth
     return err != 0 ? err : write_node(b, n, out);
 }
 
-/* Branches on top of several runs until one is left. */
+/* Adds branch levels above the extents until a single root remains. */
 static int grow_root(struct bolt_bucket *b, struct spilled_extents *refs)
 {
     int err = 0;
@@ -296,7 +299,8 @@ static bool can_inline(const struct bolt_bucket *b)
     return true;
 }
 
-/* The value of the bucket's element: header, and the page if it is inline now. */
+/* Builds the bucket's value in its parent: the header, followed by the inline page or the root's
+ * checksum entry. */
 static int bucket_value(struct bolt_bucket *b, bool is_inline, struct slice *out)
 {
     const struct bolt_node *n = b->root_node;

@@ -113,7 +113,7 @@ void bucket_from_value(struct bolt_bucket *b, struct slice value, struct bolt_fr
     b->inline_frame = frame;
 }
 
-/* ---- write tx ---- */
+/* ---- write transactions ---- */
 
 static int root_node(struct bolt_bucket *b, struct bolt_node **out)
 {

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/tx: life of transactions, and the pages that a write tx takes and gives back.
+ * Transaction lifecycle, and page allocation for write transactions.
  *
- * Problem     A write that fails must leave no trace, or, when the disk was touched already, no
- *             second try.
- * Design      Until tx_write_out nothing but memory has changed: rollback gives the pages back and
- *             is done. From there on the db is failed for writing. publish is the one moment at
- *             which readers see the new state.
- * Invariants  X1 one write tx at a time, one txid above the published one. X2 hwm falls only
- *             by pages that were free, last before a commit. X3 every page taken is below hwm and
- *             none is a meta page.
+ * Before tx_write_out only memory has changed, so a rollback just returns the allocated pages. A
+ * failure after that point disables writing for the db. Readers see the new state at a single
+ * point, in publish.
+ *
+ * Invariants:
+ * - X1: There is one write tx at a time, with the txid after the published one.
+ * - X2: The high-water mark falls only by free pages, immediately before a commit.
+ * - X3: Every allocated page is below the high-water mark and is not a meta page.
  */
 #include <stdio.h>
 
@@ -31,7 +31,7 @@ static struct bolt_tx *tx_create(struct bolt_db *db, bool is_writable)
     return tx;
 }
 
-/* The db's mutex is held. */
+/* The caller holds the db mutex. */
 static int begin_write(struct bolt_db *db, struct bolt_tx *tx)
 {
     assert_thread(THREAD_BACKEND | THREAD_WORKER | THREAD_WAL);
@@ -200,7 +200,7 @@ void bolt_tx_allow_truncate(struct bolt_tx *tx, uint64_t keep_bytes)
     tx->keep_bytes = keep_bytes;
 }
 
-/* Everything but the writing. */
+/* Prepares the dirty extents and the meta page, without writing anything. */
 static int spill(struct bolt_tx *tx)
 {
     struct bolt_db *db = tx->db;
@@ -225,7 +225,7 @@ static int spill(struct bolt_tx *tx)
     return 0;
 }
 
-/* What is on the disk now is not known: no write is ever tried again. */
+/* The contents of the disk are now unknown, so no write is attempted again. */
 static void fail_commit(struct bolt_tx *tx, int err)
 {
     db_fail(tx->db, err);

@@ -4,13 +4,13 @@
 #include "bolt/page.h"
 #include "bolt/pager.h"
 
-/* Where a page stands, and the keys that it may hold: [lo, hi), empty: no bound. */
+/* The position of a page in the tree. Its keys must be in [lo, hi); an empty bound means none. */
 struct walk_position {
     struct slice lo;
     struct slice hi;
     unsigned depth;
     unsigned nesting;
-    bool is_visited_bucket; /* in the bucket of w->items */
+    bool is_visited_bucket; /* inside the bucket of w->items */
 };
 
 static int walk_page(const struct walk *w, struct page_ref ref, struct walk_position at);

@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/walk: every page run of a tree, with the trees of the buckets in it.
+ * Depth-first traversal of all extents of a tree, including nested buckets.
  *
- * Problem     Opening for writing must know what is free, and deleting a bucket what it had; both
- *             must end on a damaged file.
- * Design      Depth first.  Each run passes the pager's gate, and its keys must lie in the range
- *             that its parent gives it.  on_extent refuses a run that it has seen, which ends loops.
- *             The items of one bucket can be had on the way: who opens a file needs them next.
- * Failure     ERR_CORRUPT with the text remembered; the first error ends the walk.
+ * Used to find the free pages at open and the pages of a deleted bucket. The pager validates each
+ * extent, and its keys must lie in the range that its parent assigns. Cycles end at the depth
+ * limit, or when on_extent rejects an extent that it has already seen. The walk can also report the
+ * items of one bucket.
  */
 #ifndef BOLT_WALK_H
 #define BOLT_WALK_H
@@ -19,10 +17,12 @@ struct walk {
     int (*on_extent)(void *arg, const struct bolt_frame *frame);
     void *arg;
     const struct bolt_item_visitor *items; /* may be NULL */
-    bool
-        sets_resident; /* of the newest state, and its items are the counted ones: cache_set_resident */
+    /* call cache_set_resident; requires the newest state, and `items` for the record bucket */
+    bool sets_resident;
 };
 
+/* Calls w->on_extent for every extent from `root` down. Stops at the first error, whose message is
+ * stored by db_report. */
 MUST_USE int walk_tree(const struct walk *w, struct page_ref root);
 
 #endif

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * lease/lease_copy: all keys of a lease as they were at a moment, for who needs longer than a turn of
- * the loop (lessor_keys_copy).
+ * An immutable point-in-time copy of a lease's keys, created by lessor_keys_copy().
  *
- * Thread      main loop; next: any one thread at a time.
+ * It lets a worker list a large lease without blocking the event loop.
  */
 #ifndef LEASE_LEASE_COPY_H
 #define LEASE_LEASE_COPY_H
@@ -18,12 +17,14 @@ struct lease_block;
 struct lease_copy {
     struct lease_block **blocks;
     size_t block_count;
-    /* Private: the next one. */
+    /* Private: position of the next key. */
     size_t block_index, slot;
 };
 
-/* In byte order; valid as long as the copy.  False: that was the last. */
+/* Returns the next key in byte order, or false at the end. The key is valid until the copy is
+ * released. Thread: any, one at a time. */
 bool lease_copy_next(struct lease_copy *c, struct slice *out_key);
+/* Releases the copy. Thread: main. */
 void lease_copy_release(struct lease_copy *c);
 
 #endif

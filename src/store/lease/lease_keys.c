@@ -10,16 +10,16 @@
 enum { BLOCK_MIN_BYTES = 48 };
 
 struct slot {
-    uint32_t offset; /* of data */
+    uint32_t offset; /* into `data` */
     uint32_t len;
 };
 
 struct lease_block {
-    uint32_t refs; /* the main loop's */
+    uint32_t refs; /* changed only on the main thread */
     uint32_t count;
-    uint32_t cap;   /* of data */
-    uint32_t first; /* where the bytes begin in it */
-    uint32_t live;  /* of them: slots and bytes of keys that are there */
+    uint32_t cap;   /* size of `data` in bytes */
+    uint32_t first; /* offset of the lowest key byte */
+    uint32_t live;  /* bytes used by the slots and keys that are present */
     _Alignas(struct slot) uint8_t data[];
 };
 
@@ -73,7 +73,7 @@ static void block_put(struct lease_block *b, size_t i, struct slice key)
     b->live += (uint32_t)(sizeof(*s) + key.len);
 }
 
-/* Keys [lo, hi) in a block of their own, with so much room for more. */
+/* Copies keys [lo, hi) to a new block with `extra_bytes` of free space. */
 static struct lease_block *block_copy_range(const struct lease_block *b, size_t lo, size_t hi,
                                             size_t extra_bytes)
 {
@@ -88,7 +88,7 @@ static struct lease_block *block_copy_range(const struct lease_block *b, size_t 
     return part;
 }
 
-/* How many keys are below this one; *out_has: it is the next. */
+/* Returns the number of keys below `key`. `*out_found` is true if the next one equals it. */
 static size_t block_find(const struct lease_block *b, struct slice key, bool *out_found)
 {
     size_t lo = 0, hi = b->count;
@@ -109,7 +109,7 @@ static size_t block_find(const struct lease_block *b, struct slice key, bool *ou
     return lo;
 }
 
-/* ---- all of them ---- */
+/* ---- the key set ---- */
 
 void lease_keys_init(struct lease_keys *k)
 {
@@ -125,7 +125,7 @@ void lease_keys_deinit(struct lease_keys *k)
     *k = (struct lease_keys){0};
 }
 
-/* The last block that does not begin above the key, or the first. */
+/* Returns the last block that starts at or before `key`, or else the first block. */
 static size_t find_block(const struct lease_keys *k, struct slice key)
 {
     size_t lo = 0, hi = k->block_count;
@@ -155,17 +155,18 @@ static void replace_block(struct lease_keys *k, size_t at, struct lease_block *b
     k->blocks[at] = b;
 }
 
-/* Where the key goes; the block is this lease's own and has room for it. */
+/* Grows, copies or splits block `*at` so that a key of `len` bytes can be inserted into an unshared
+ * block. Updates `*at` and `*slot` to the insert position. */
 static void prepare_insert(struct lease_keys *k, size_t *at, size_t *slot, size_t len)
 {
     struct lease_block *b = k->blocks[*at];
     size_t needed = sizeof(struct slot) + len;
     if (b->live + needed <= LEASE_BLOCK_BYTES) {
-        size_t extra_bytes = b->live + needed; /* twice as large, so that few are copied often */
+        size_t extra_bytes = b->live + needed; /* double the size to amortize the copies */
         extra_bytes = 2 * extra_bytes > LEASE_BLOCK_BYTES ? LEASE_BLOCK_BYTES - b->live
                                                           : extra_bytes + needed;
         replace_block(k, *at, block_copy_range(b, 0, b->count, extra_bytes));
-    } else if (*slot == b->count) { /* most often keys come in order */
+    } else if (*slot == b->count) { /* keys usually arrive in order */
         insert_block(k, ++*at, block_create(needed));
         *slot = 0;
     } else if (*slot == 0) {
@@ -220,7 +221,7 @@ bool lease_keys_remove(struct lease_keys *k, struct slice key)
         remove_block(k, at);
         return true;
     }
-    if (b->refs > 1 || b->live < b->cap / 4) { /* others have it, or most of it is empty */
+    if (b->refs > 1 || b->live < b->cap / 4) { /* shared, or mostly empty */
         b = block_copy_range(b, 0, b->count, 0);
         replace_block(k, at, b);
     }

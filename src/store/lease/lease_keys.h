@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * lease/lease_keys (private): the keys of one lease, in byte order.
+ * The sorted set of keys attached to one lease. Private to lease.
  *
- * Problem     Most leases have one key, some a million; each change must be cheap, a revoke needs the
- *             order, and whoever lists them must not hold up the loop meanwhile.
- * Design      Blocks of some kilobytes, each with sorted keys; a full one is cut in two.  A copy of
- *             all keys is one more reference to each block: who changes a block that others have
- *             makes his own first.
+ * Most leases have one key, but some have a million. The keys are stored in sorted blocks, and a
+ * full block is split. Blocks are reference-counted and copied on write, so a copy of the whole set
+ * costs one reference per block.
  *
- *               slots (at, len) -> | free | <- bytes, in any order
+ *   block:  slots (offset, len) -> | free space | <- key bytes, in any order
  *
- * Invariants  Y1 keys ascend, within a block and from block to block. Y2 no block is empty. Y3 count is
- *             that of all blocks.
- * Ownership   Keys are copied in.
- * Thread      main loop; lease_copy_next: any.
+ * Invariants:
+ * Y1  Keys ascend within each block and across blocks.
+ * Y2  No block is empty.
+ * Y3  `count` is the total over all blocks.
+ *
+ * Keys are copied in. Thread: main.
  */
 #ifndef LEASE_LEASE_KEYS_H
 #define LEASE_LEASE_KEYS_H
@@ -24,26 +24,30 @@
 #include "base/slice.h"
 #include "lease/lease_copy.h"
 
-enum { LEASE_BLOCK_BYTES = 8192 }; /* one with a larger key has just that */
+enum { LEASE_BLOCK_BYTES = 8192 }; /* a larger key gets a block of its own */
 
 struct lease_keys {
     struct lease_block **blocks;
     size_t block_count;
     size_t block_cap;
     size_t count;
-    /* The block of the last lease_keys_at, and how many keys are before it. */
+    /* Cursor of lease_keys_at(): the last block used and the number of keys before it. */
     size_t cursor_block, keys_before_cursor;
 };
 
+/* Initializes an empty set. */
 void lease_keys_init(struct lease_keys *k);
+/* Releases all blocks. */
 void lease_keys_deinit(struct lease_keys *k);
-/* The key is not there. */
+/* Adds `key`, which must not be present. */
 void lease_keys_add(struct lease_keys *k, struct slice key);
-/* False: not there. */
+/* Removes `key`. Returns false if it is not present. */
 bool lease_keys_remove(struct lease_keys *k, struct slice key);
-/* Cheap when they are asked for one after the other. */
+/* Returns key `i` in byte order. Sequential access takes constant time. */
 struct slice lease_keys_at(struct lease_keys *k, size_t i);
+/* Creates a copy that shares the blocks. */
 void lease_keys_copy(const struct lease_keys *k, struct lease_copy *out);
+/* Asserts Y1 to Y3. */
 void lease_keys_check(const struct lease_keys *k);
 
 #endif

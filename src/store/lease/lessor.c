@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * lease/lessor: see lessor.h.  Two heaps over the leases: by the time they are due for revocation
- * and by the time of their next checkpoint; equal times go by id, so that every run is alike.
+ * The lessor's implementation. Two heaps order the leases by expiry and by next checkpoint. Ties
+ * are broken by ID, so runs are deterministic.
  */
 #include "lease/lessor.h"
 
@@ -28,9 +28,9 @@ struct lease {
     int64_t id;
     int64_t ttl_s;
     int64_t remaining_ttl_s;
-    uint64_t last_checkpoint_seq; /* the newest of this leader, which may be on its way; 0: none */
-    uint64_t expiry_ms;           /* NEVER */
-    size_t times_index;           /* of times */
+    uint64_t last_checkpoint_seq; /* newest checkpoint issued, possibly in flight; 0 = none */
+    uint64_t expiry_ms;           /* NEVER if there is none */
+    size_t times_index;           /* position in lessor.times */
     struct heap_node in_expiry;
     struct heap_node in_checkpoint;
     struct lease_keys keys;
@@ -40,17 +40,17 @@ struct lessor {
     struct lease_ttls ttls;
     struct lessor_options opts;
     struct map by_id;
-    struct list all; /* in order of arrival */
+    struct list all; /* in order of creation */
     size_t count;
-    struct lease_time *times; /* count of them: what lists are made of */
+    struct lease_time *times; /* `count` elements; a dense array for lessor_times() */
     size_t times_cap;
-    struct heap by_expiry; /* or the next try */
+    struct heap by_expiry; /* keyed by expiry, or by the next revocation retry */
     struct heap by_checkpoint;
-    uint64_t checkpoint_seq; /* handed out, and 1 */
+    uint64_t checkpoint_seq; /* number of checkpoints issued, plus 1 */
     bool is_primary;
 
-    /* From promote until all have begun. */
-    struct lease *next_to_restart; /* the next one; NULL: none */
+    /* State of a promotion until all leases have been restarted. */
+    struct lease *next_to_restart; /* NULL = done */
     uint64_t promoted_ms;
     uint64_t extend_ms;
     struct map expiries_per_second;
@@ -64,7 +64,7 @@ static struct lease *next_lease(const struct lessor *l, const struct lease *leas
 
 /* ---- heaps ---- */
 
-/* NEVER takes it out.  Equal times go by id. */
+/* Inserts or moves a heap node. NEVER removes it. */
 static void schedule(struct heap *h, struct heap_node *n, const struct lease *l, uint64_t due_ms)
 {
     if (due_ms == NEVER) {
@@ -85,7 +85,7 @@ static void expiry_schedule(struct lessor *l, struct lease *lease, uint64_t due_
     schedule(&l->by_expiry, &lease->in_expiry, lease, due_ms);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct lessor *lessor_create(const struct lessor_options *opts)
 {
@@ -190,9 +190,9 @@ static void row_put(struct lessor *l, const struct lease *lease)
     buf_deinit(&value);
 }
 
-/* ---- time ---- */
+/* ---- timers ---- */
 
-/* What is left to run when the lease starts now. */
+/* Returns the checkpointed remaining TTL if there is one, and otherwise the full TTL. */
 static int64_t effective_ttl_s(const struct lease *lease)
 {
     return lease->remaining_ttl_s > 0 ? lease->remaining_ttl_s : lease->ttl_s;
@@ -235,10 +235,11 @@ static void clear_all_timers(struct lessor *l)
     }
 }
 
-/* ---- a new primary ---- */
+/* ---- promotion ---- */
 
-/* A second, from this one on, in which fewer than 3/4 of the revoke rate end: they would pile up.
- * What is known of a second is how many end in it or, when it is full, how far to look on. */
+/* Assigns an expiry to the first second at or after `first` that has fewer than 3/4 of
+ * LEASE_REVOKE_RATE, so that revocations do not pile up. For each second the map stores its number
+ * of expiries or, above the limit, how many seconds to skip. */
 static uint64_t reserve_expiry_second(struct lessor *l, uint64_t first)
 {
     const uintptr_t limit = LEASE_REVOKE_RATE * 3 / 4;
@@ -273,7 +274,8 @@ bool lessor_promote_step(struct lessor *l)
     for (size_t i = 0; i < PROMOTE_BATCH && l->next_to_restart != NULL; i++) {
         struct lease *lease = l->next_to_restart;
         l->next_to_restart = next_lease(l, lease);
-        if (lease->expiry_ms == NEVER) { /* else it was granted or renewed meanwhile */
+        /* otherwise it was granted or renewed since the promotion */
+        if (lease->expiry_ms == NEVER) {
             restart_lease(l, lease);
         }
     }
@@ -324,7 +326,8 @@ int lessor_renew(struct lessor *l, int64_t id, uint64_t now_ms, int64_t *out_ttl
         return ERR_AGAIN;
     }
     *out_ttl_s = lease->ttl_s;
-    /* One that is still on its way would shorten, at the next leader, what is promised here. */
+    /* A checkpoint that is applied or in flight would shorten this renewal after a leader
+     * change. */
     if (l->opts.is_checkpointing &&
         (lease->remaining_ttl_s > 0 || lease->last_checkpoint_seq > cleared_seq)) {
         *checkpoint_seq = l->checkpoint_seq;
@@ -362,7 +365,7 @@ size_t lessor_checkpoints(struct lessor *l, uint64_t now_ms, struct lease_checkp
     ensure(h->len == 0 || l->is_primary);
     while (n < max && h->len > 0 && h->slots[0].key <= now_ms) {
         struct lease *lease = container_of(h->slots[0].node, struct lease, in_checkpoint);
-        /* Again, whatever becomes of this one: it was just renewed, or the proposal is lost. */
+        /* Always reschedule, because this checkpoint may be skipped or its proposal lost. */
         schedule(h, &lease->in_checkpoint, lease, now_ms + l->opts.checkpoint_ms);
         if (now_ms >= lease->expiry_ms) {
             continue;
@@ -376,7 +379,7 @@ size_t lessor_checkpoints(struct lessor *l, uint64_t now_ms, struct lease_checkp
     return n;
 }
 
-/* ---- replicated changes ---- */
+/* ---- changes made by applied entries ---- */
 
 static void ttl_count(struct lessor *l, int64_t ttl_s)
 {
@@ -429,7 +432,7 @@ int lessor_remove(struct lessor *l, int64_t id)
     list_remove(&lease->node);
     ensure(l->count > 0);
     l->count--;
-    if (lease->times_index < l->count) { /* the last takes its place */
+    if (lease->times_index < l->count) { /* fill the gap with the last element */
         l->times[lease->times_index] = l->times[l->count];
         lease_find(l, l->times[lease->times_index].id)->times_index = lease->times_index;
     }

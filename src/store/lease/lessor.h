@@ -1,23 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * lease/lessor: leases of one member: grant, renew, revoke, expiry, and which keys hang on which.
+ * The lessor: grants, renews and expires leases, and tracks the keys attached to them.
  *
- * Problem     A lease ends by time, and members' clocks differ: were each to decide for itself,
- *             their keys would. A new leader knows nothing of renewals that the old one took, and
- *             a hundred thousand leases must not all end in its first second.
- * Design      The lease bucket holds id, TTL and remaining TTL; which keys are attached follows
- *             from KeyValue.lease and is told by mvcc (attach, detach). Expiry is decided by the
- *             primary (the raft leader) only, and only as a proposal: lessor_expired lists, raft
- *             revokes. Time is an argument (milliseconds of the monotonic clock).
- * Invariants  I1 the heap holds exactly the leases with an expiry; the earliest is on top. I2 not
- *             primary: no lease has an expiry.
- * Ownership   Keys are copied in. struct lease is the lessor's, valid until the lease is removed.
- * Thread      main loop.
- * Limits      LIMIT_LEASE_TTL_S; LEASE_EXPIRED_MAX a scan, LEASE_REVOKE_RATE a second after
- *             promote.
- * Failure     ERR_RPC_LEASE_* as in client-api 2.3.
- * See         storage-formats 2.1; client-api 2.3; peer-protocol 4.8;
- *             test/unit/lease/lessor_test.c.
+ * The `lease` bucket stores each lease's ID, TTL and checkpointed remaining TTL. Attached keys
+ * follow from KeyValue.lease, and mvcc reports them with lessor_attach() and lessor_detach().
+ *
+ * Members' clocks differ, so only the primary (the Raft leader) tracks expiry. lessor_expired()
+ * lists expired leases, and the caller revokes them through Raft. A new leader does not know about
+ * earlier renewals, so it restarts every TTL. All `now_ms` arguments are monotonic milliseconds.
+ *
+ * Invariants:
+ * I1  The expiry heap contains exactly the leases that have an expiry time.
+ * I2  Only a primary has expiry times.
+ *
+ * Ownership: keys are copied. The lessor owns each struct lease until it is removed.
+ * Limits: LIMIT_LEASE_TTL_S, LEASE_EXPIRED_MAX, LEASE_REVOKE_RATE.
+ * Thread: main.
+ * See storage-formats 2.1; client-api 2.3; peer-protocol 4.8; test/unit/lease/lessor_test.c.
  */
 #ifndef LEASE_LESSOR_H
 #define LEASE_LESSOR_H
@@ -30,12 +29,14 @@
 #include "lease/lease_copy.h"
 
 enum {
-    LEASE_EXPIRED_MAX = 500,  /* leases revoked by one scan, and under way */
-    LEASE_REVOKE_RATE = 1000, /* from so many leases on promote spreads the expiries */
-    LEASE_SCAN_MS = 500,   /* interval of the caller's scans; a full one goes on at the next tick */
-    LEASE_RETRY_MS = 3000, /* an expired lease is listed again after this */
-    LEASE_CHECKPOINT_MS = 300000,  /* interval of checkpoints */
-    LEASE_CHECKPOINT_BATCH = 1000, /* checkpoints in one entry */
+    LEASE_EXPIRED_MAX = 500, /* revocations per scan, and in flight */
+    /* per second; with this many leases, promotion spreads expiries */
+    LEASE_REVOKE_RATE = 1000,
+    /* the caller's scan interval; a full scan resumes at the next tick */
+    LEASE_SCAN_MS = 500,
+    LEASE_RETRY_MS = 3000,         /* delay before an expired lease is listed again */
+    LEASE_CHECKPOINT_MS = 300000,  /* default checkpoint interval */
+    LEASE_CHECKPOINT_BATCH = 1000, /* checkpoints per Raft entry */
 };
 
 struct lease;
@@ -43,72 +44,91 @@ struct lessor;
 
 struct lessor_options {
     struct backend *backend;
-    unsigned bucket_lease; /* backend's id of the bucket `lease` */
-    int64_t min_ttl_s;     /* ceil(1.5 x election timeout) */
-    uint64_t hash_seed; /* ids are chosen by clients: a secret spreads them; 0 in the simulator */
-    bool is_checkpointing;  /* feature LeaseCheckpoint */
-    uint32_t checkpoint_ms; /* 0: LEASE_CHECKPOINT_MS */
+    unsigned bucket_lease;  /* the backend's ID for the `lease` bucket */
+    int64_t min_ttl_s;      /* ceil(1.5 x election timeout) */
+    uint64_t hash_seed;     /* secret, because clients choose IDs; 0 in the simulator */
+    bool is_checkpointing;  /* the LeaseCheckpoint feature gate */
+    uint32_t checkpoint_ms; /* 0 = LEASE_CHECKPOINT_MS */
 };
 
+/* Creates an empty lessor that is not primary. Copies `opts`. */
 struct lessor *lessor_create(const struct lessor_options *opts);
+/* Frees the lessor and its leases. Accepts NULL. */
 void lessor_destroy(struct lessor *l);
 
-/* Before the keys are restored: forget everything, then one call a row of the bucket.
- * ERR_MALFORMED. TTLs below the minimum are raised. */
+/* Removes all leases from memory, before they are reloaded with lessor_load(). */
 void lessor_reset(struct lessor *l);
+/* Loads one key-value pair of the `lease` bucket. Call before mvcc restores the keys. Raises the
+ * TTL to the minimum. Returns ERR_MALFORMED for an invalid or duplicate lease. */
 MUST_USE int lessor_load(struct lessor *l, struct slice key, struct slice value);
 
-/* ---- replicated changes (applied entries) ---- */
+/* ---- changes made by applied entries ---- */
 
-/* ttl_s is raised to the minimum. ERR_RPC_LEASE_NOT_FOUND (id 0), _LEASE_TTL_TOO_LARGE,
- * _LEASE_EXISTS. */
+/* Creates and persists a lease. `*out_ttl_s` is `ttl_s`, raised to the minimum. Returns
+ * ERR_RPC_LEASE_NOT_FOUND (ID 0), ERR_RPC_LEASE_TTL_TOO_LARGE or ERR_RPC_LEASE_EXISTS. */
 MUST_USE int lessor_grant(struct lessor *l, int64_t id, int64_t ttl_s, uint64_t now_ms,
                           int64_t *out_ttl_s);
-/* Removes the lease and its row; its keys were deleted before (mvcc_apply_lease_revoke). */
+/* Removes a lease from memory and from the bucket. Its keys must already be deleted
+ * (mvcc_apply_lease_revoke). Returns ERR_RPC_LEASE_NOT_FOUND. */
 MUST_USE int lessor_remove(struct lessor *l, int64_t id);
-/* Unknown ids are ignored. is_persisted: cluster version >= 3.6 or the persist flag. */
+/* Records the remaining TTL of a lease. Ignores unknown IDs. `is_persisted` also writes it to the
+ * bucket; set it if the cluster version is at least 3.6 or the persist flag is on. */
 void lessor_checkpoint(struct lessor *l, int64_t id, int64_t remaining_ttl_s, bool is_persisted,
                        uint64_t now_ms);
 
 /* ---- keys ---- */
 
+/* Returns true if the lease exists. */
 bool lessor_has(const struct lessor *l, int64_t id);
-/* False: no such lease.  The key is not attached to id before. */
+/* Attaches `key`, which must not be attached to this lease yet. Returns false if the lease does not
+ * exist. */
 bool lessor_attach(struct lessor *l, int64_t id, struct slice key);
-/* Nothing happens when the lease or the key is not there. */
+/* Detaches `key`. Ignores an unknown lease or key. */
 void lessor_detach(struct lessor *l, int64_t id, struct slice key);
-/* Attached keys in byte order; valid until the next attach or detach of this lease. */
+/* Returns the number of attached keys, or 0 for an unknown lease. */
 size_t lessor_key_count(struct lessor *l, int64_t id);
+/* Returns attached key `i` in byte order. It is valid until the lease's next attach or detach. */
 struct slice lessor_key_at(struct lessor *l, int64_t id, size_t i);
-/* The lease is there.  To be ended with lease_copy_release; costs little, also of a million keys. */
+/* Creates a point-in-time copy of the keys of an existing lease. This is cheap even for a million
+ * keys. Release it with lease_copy_release(). */
 void lessor_keys_copy(struct lessor *l, int64_t id, struct lease_copy *out);
 
-/* ---- primary: time ---- */
+/* ---- expiry (primary only) ---- */
 
-/* New leader: every lease starts again with its remaining (or full) TTL + extend_ms.  Some thousand at
- * once: the others have no end until lessor_promote_step, again and again, has said that none is left. */
+/* Restarts the next batch of leases after lessor_promote(). Returns true if more remain. A lease
+ * does not expire until it has been restarted. */
 bool lessor_promote_step(struct lessor *l);
+/* Makes this lessor the primary. Each lease restarts with its checkpointed or full TTL plus
+ * `extend_ms`. Only the first batch is restarted here; call lessor_promote_step() until it returns
+ * false. */
 void lessor_promote(struct lessor *l, uint64_t now_ms, uint64_t extend_ms);
+/* Ends the primary role and clears all expiry times. */
 void lessor_demote(struct lessor *l);
+/* Returns true between lessor_promote() and lessor_demote(). */
 bool lessor_is_primary(const struct lessor *l);
 
-/* 0: renewed for *out_ttl_s; but when *clears is not 0 behind it, it is not renewed yet: propose a
- * checkpoint with remaining 0, and call again with that number when it is applied.  Before the
- * first call *clears is 0. ERR_RPC_NOT_PRIMARY_LESSOR, ERR_RPC_LEASE_NOT_FOUND; ERR_AGAIN: expired,
- * its revocation is under way: wait until it is gone, then answer TTL 0. */
+/* Renews a lease for `*out_ttl_s` seconds. Set `*checkpoint_seq` to 0 before the first call.
+ *
+ * If the call returns 0 and `*checkpoint_seq` is nonzero, the lease is not renewed yet, because a
+ * checkpoint would shorten it after a leader change. Propose a checkpoint with a remaining TTL of
+ * 0. Once it is applied, call again with the same `*checkpoint_seq`.
+ *
+ * Returns ERR_RPC_NOT_PRIMARY_LESSOR, ERR_RPC_LEASE_NOT_FOUND, or ERR_AGAIN if the lease has
+ * expired and is being revoked. After ERR_AGAIN, wait for the revocation and respond with TTL 0. */
 MUST_USE int lessor_renew(struct lessor *l, int64_t id, uint64_t now_ms, int64_t *out_ttl_s,
                           uint64_t *checkpoint_seq);
-/* Ids of expired leases, at most max (<= LEASE_EXPIRED_MAX); each is listed again after
- * LEASE_RETRY_MS if it is still there. */
+/* Writes the IDs of up to min(`max`, LEASE_EXPIRED_MAX) expired leases and returns their number. A
+ * lease that still exists after LEASE_RETRY_MS is listed again. */
 size_t lessor_expired(struct lessor *l, uint64_t now_ms, int64_t *out_ids, size_t max);
-/* When lessor_expired has something next; UINT64_MAX: never. */
+/* Returns when lessor_expired() will next list a lease, or UINT64_MAX if never. */
 uint64_t lessor_next_expiry_ms(const struct lessor *l);
 
 struct lease_checkpoint {
     int64_t id;
     int64_t remaining_ttl_s;
 };
-/* Checkpoints that are due. */
+/* Writes up to `max` checkpoints that are due and returns their number. The caller proposes
+ * them. */
 size_t lessor_checkpoints(struct lessor *l, uint64_t now_ms, struct lease_checkpoint *out,
                           size_t max);
 
@@ -117,29 +137,34 @@ size_t lessor_checkpoints(struct lessor *l, uint64_t now_ms, struct lease_checkp
 struct lease_info {
     int64_t id;
     int64_t granted_ttl_s;
-    int64_t remaining_ttl_s; /* of the last checkpoint, 0 = none */
-    int64_t expires_in_s;    /* truncated; the full TTL when there is no expiry */
+    int64_t remaining_ttl_s; /* from the last checkpoint; 0 = none */
+    int64_t expires_in_s;    /* truncated; the full TTL if there is no expiry time */
 };
 
+/* Fills `out` for lease `id`. Returns ERR_RPC_LEASE_NOT_FOUND. */
 MUST_USE int lessor_info(const struct lessor *l, int64_t id, uint64_t now_ms,
                          struct lease_info *out);
+/* Returns the number of leases. */
 size_t lessor_count(const struct lessor *l);
 
-enum { LEASE_TTL_BUCKETS = 24 /* up to 1, 2, 4, ... s; and one above */ };
-/* TTLs of the leases granted by lessor_grant, for a histogram. */
+enum { LEASE_TTL_BUCKETS = 24 /* upper bounds 1, 2, 4, ... s, plus an overflow bucket */ };
+/* Histogram of the TTLs granted by lessor_grant(). */
 struct lease_ttls {
     uint64_t counts[LEASE_TTL_BUCKETS + 1];
     uint64_t sum_s;
 };
+/* Returns the TTL histogram, which the lessor owns. */
 const struct lease_ttls *lessor_ttls(const struct lessor *l);
 struct lease_time {
-    uint64_t expiry_ms; /* UINT64_MAX: none */
+    uint64_t expiry_ms; /* UINT64_MAX = none */
     int64_t id;
 };
-/* All, in no order; out has room for lessor_count.  Cheap also of a million. */
+/* Copies the ID and expiry of every lease, unordered, to `out`, which must hold lessor_count()
+ * elements. This is a single memcpy. */
 void lessor_times(const struct lessor *l, struct lease_time *out);
-/* By remaining time, equal ones by id.  Any thread. */
+/* Sorts by expiry, then by ID. Thread: any. */
 void lease_times_sort(struct lease_time *times, size_t count);
+/* Asserts the invariants. */
 void lessor_check(const struct lessor *l);
 
 #endif

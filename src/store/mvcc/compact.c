@@ -1,25 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/compact: compaction: logical at once, physical in slices.
+ * Compaction: the logical part is immediate, and the physical part runs in steps.
  *
- * Problem     A compaction may drop millions of records; the loop may stand still for 5 ms, a
- *             reader may still need what goes, and a crash may come between any two slices.
- * Design      mvcc_compact moves the compact revision and puts scheduledCompactRev. The physical
- *             part walks the index: the revisions that it drops are exactly the records to remove,
- *             so the file is not scanned. They are collected and removed in the order of the file
- *             (removal_queue.h). The last slice puts finishedCompactRev.
+ * A compaction may remove millions of records, but a step may block the main thread for at most 5
+ * ms. mvcc_compact advances the compact revision and writes scheduledCompactRev. The physical part
+ * scans the index. The revisions that it drops are exactly the records to remove, so the file is
+ * not scanned. They are removed in file order (removal_queue.h), and the last step writes
+ * finishedCompactRev.
  *
- *               IDLE -> [HASH] -> HELD <-> RUN ... -> IDLE or the next one
+ *   IDLE -> [HASH] -> BLOCKED <-> RUN ... -> IDLE or the next compaction
  *
- *             A crash leaves scheduled > finished and any part of the records; the index restored
- *             from them drops the rest (compact_resume).  A compaction asked for while another is
- *             under way waits; only the newest of those is done, as the ones between have no effect
- *             of their own. They get no hash.
- * Invariants  I1 removal starts when no pin lies below the target; later none can come there. I2
- *             the slice that puts finishedCompactRev comes after all removals.
- * Limits      MVCC_STEP_KEYS looked at, LIMIT_COMPACTION_BATCH removed from MVCC_STEP_BYTES in one
- *             step; REMOVAL_QUEUE_MAX.
- * See         storage-formats 6.4, 8 (C1-C4).
+ * A crash leaves scheduled > finished and an arbitrary subset of the records; compact_resume drops
+ * the rest. Of the compactions requested while one is running, only the newest is executed. The
+ * others would have no further effect and get no hash.
+ *
+ * Invariants:
+ * - I1: removal starts when no pin is below the target, and no such pin can be added later.
+ * - I2: finishedCompactRev is written after all removals.
+ *
+ * Limits per step: MVCC_STEP_KEYS visited, LIMIT_COMPACTION_BATCH removed, MVCC_STEP_BYTES read.
+ * See storage-formats 6.4, 8 (C1-C4).
  */
 #include "base/array.h"
 #include "base/bytes.h"
@@ -30,9 +30,9 @@
 #include "mvcc/internal.h"
 #include "schema/schema.h"
 
-enum { REVS_PER_LEAF_GUESS = 8 }; /* are taken for one leaf where leaves are not known */
-/* A key that changes costs that much more than one that is looked at: 512 of them take half a millisecond. */
-enum { DROP_COST = 7, LEAF_COST = 8 /* none of whose keys has anything to drop */ };
+enum { REVS_PER_LEAF_GUESS = 8 }; /* used when the backend does not know the leaf boundaries */
+/* Scan costs relative to visiting one key. Dropping revisions from 512 keys takes about 0.5 ms. */
+enum { DROP_COST = 7, LEAF_COST = 8 /* skipping a leaf with nothing to drop */ };
 
 void compact_init(struct mvcc_store *s)
 {
@@ -89,7 +89,8 @@ int mvcc_compact(struct mvcc_store *s, int64_t rev)
         s->compaction.next = rev;
         s->compaction.next_prev = prev;
     } else {
-        /* A hash of revision 0 would answer every later HashKV(0) (client-api 8.1). */
+        /* A cached hash for revision 0 would be returned for every later HashKV(0) (client-api
+         * 8.1). */
         start(s, rev, prev, was_finished && rev > 0);
     }
     return 0;
@@ -165,14 +166,14 @@ static void finish(struct mvcc_store *s)
     if (c->next >= 0) {
         int64_t next = c->next;
         c->next = -1;
-        /* Removal is paced here, so an etcd has usually finished the previous compaction and does
-         * cache a hash for this one. The value does not depend on how far removal has come. */
+        /* Removal is rate-limited here, so etcd has usually finished the previous compaction and
+         * does cache a hash for this one. The value does not depend on the progress of removal. */
         start(s, next, c->next_prev, true);
     }
 }
 
-/* The first count revisions of the key leave the index; their records go later, in order.  False:
- * the key left too, pos is not valid. */
+/* Drops the key's oldest `count` revisions and queues their records. Returns false if that removed
+ * the key and invalidated `pos`. */
 static bool key_compact(struct mvcc_store *s, struct keyindex_pos *pos, uint32_t count)
 {
     const struct keyrev *revs = keyview_revs(&pos->view);
@@ -183,7 +184,7 @@ static bool key_compact(struct mvcc_store *s, struct keyindex_pos *pos, uint32_t
     return keyindex_drop(&s->index, pos, count);
 }
 
-/* Looks at a piece of the index; is_collected when its end or the bound of garbage is reached. */
+/* Scans part of the index. Sets is_collected at the end of the index or when the queue is full. */
 static void collect(struct mvcc_store *s)
 {
     struct mvcc_compaction *c = &s->compaction;
@@ -222,7 +223,7 @@ static void collect(struct mvcc_store *s)
     c->is_scan_done = true;
 }
 
-/* The leaf that holds the record; its bytes. */
+/* Advances to the database leaf that holds `rev` and returns its size in bytes. */
 static uint64_t leaf_enter(struct mvcc_store *s, struct backend_rev rev)
 {
     struct compact_leaves *l = &s->compaction.leaves;
@@ -239,9 +240,11 @@ static uint64_t leaf_enter(struct mvcc_store *s, struct backend_rev rev)
     return l->items[l->at].bytes;
 }
 
-/* A leaf is written anew for the first record that it loses, but for what it loses.  How far revisions are
- * apart says nothing of that: where most are gone those that are left lie side by side.  Returns the bytes
- * that are read for this record. */
+/* Charges the removal of one record to *bytes, and returns the bytes read for it.
+ *
+ * The first removal from a leaf is charged for rewriting the leaf, and each removed record is
+ * refunded. The distance between revisions is no substitute, because the survivors of earlier
+ * compactions are adjacent in the file. */
 static uint64_t leaf_charge(struct mvcc_store *s, struct backend_rev rev, uint64_t len,
                             uint64_t *bytes)
 {
@@ -255,7 +258,8 @@ static uint64_t leaf_charge(struct mvcc_store *s, struct backend_rev rev, uint64
     uint64_t refund = u64_min(len, l->charged_bytes);
     l->charged_bytes -= refund;
     *bytes += refund;
-    return len > MVCC_LEAF_BYTES ? u64_max(leaf, len) : leaf; /* not every leaf's size is known */
+    /* the leaf size may be a guess */
+    return len > MVCC_LEAF_BYTES ? u64_max(leaf, len) : leaf;
 }
 
 static size_t remove_batch(struct mvcc_store *s, size_t records_max, uint64_t *bytes)

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/db_read: what this folder reads from a transaction of the file: records, compact revisions,
- * hashes of whole files.
+ * Reads from a database transaction: records, compact revisions, whole-file hashes and digests.
  */
 #include "base/bytes.h"
 #include "base/err.h"
@@ -19,7 +18,7 @@ static struct slice bucket_name(enum schema_bucket bucket)
 
 struct mvcc_tx_source {
     struct bolt_cursor cursor;
-    int64_t from; /* revision; 0: all */
+    int64_t from; /* first revision to return; 0 = all */
     struct mvcc_written read;
     bool is_started;
 };
@@ -79,7 +78,7 @@ void mvcc_tx_source_close(struct mvcc_tx_source *src)
 
 /* ---- meta ---- */
 
-/* A revision under that name, -1 when absent. */
+/* Reads the revision stored under `name`, or -1 if it is absent. */
 static int meta_rev(struct bolt_bucket *meta, const char *name, int64_t *out)
 {
     struct bolt_value v;
@@ -114,7 +113,7 @@ static int meta_read(struct bolt_tx *tx, int64_t *finished, int64_t *scheduled)
     return err != 0 ? err : meta_rev(meta, SCHEMA_META_SCHEDULED_COMPACT, scheduled);
 }
 
-/* The records from a revision on. */
+/* Adds the records at and above revision `from` to the loader's index. */
 static int records_read(struct mvcc_loader *r, struct bolt_tx *tx, int64_t from)
 {
     struct mvcc_tx_source *src;
@@ -130,7 +129,8 @@ static int records_read(struct mvcc_loader *r, struct bolt_tx *tx, int64_t from)
     return err;
 }
 
-/* What the index file has too much, and what it does not have. */
+/* Updates a loaded index file: drops compacted revisions and replays newer records. Falls back to a
+ * full rebuild on error. */
 static int replay_after_index_file(struct mvcc_loader *r, struct bolt_tx *tx, int64_t finished)
 {
     if (finished > 0) {
@@ -219,7 +219,7 @@ int mvcc_hash_file(struct bolt_tx *tx, int64_t rev, int64_t compact_rev,
 
 struct db_hasher {
     struct bolt_tx *tx;
-    bool skips_volatile; /* Maintenance.Hash */
+    bool skips_volatile; /* set for Maintenance.Hash */
     uint32_t crc;
     uint64_t pairs;
 };

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/digest: the hash of one chunk of stored records, for comparing members a little at a time.
+ * Hash of one chunk of stored records, for comparing members incrementally.
  *
- * HashKV reads the whole database at one revision, and its value depends on the etcd version. A digest
- * reads about MVCC_DIGEST_BYTES and needs no state between chunks. It ignores compacted tombstones, which
- * etcd versions retain differently. Members compare digests, so this definition must never change.
+ * HashKV reads the whole database at one revision, and its value depends on the etcd version. A
+ * digest reads about MVCC_DIGEST_BYTES and needs no state between chunks. It ignores compacted
+ * tombstones, which etcd versions retain differently. Members compare digests, so this definition
+ * must never change.
  */
 #ifndef MVCC_DIGEST_H
 #define MVCC_DIGEST_H

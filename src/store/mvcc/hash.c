@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/hash: HashKV and the hash of a compaction (storage-formats 6.5).
+ * HashKV and compaction hashes (storage-formats 6.5).
  */
 #include "mvcc/hash.h"
 
@@ -18,11 +18,12 @@ struct mvcc_hash {
     uint32_t crc;
     int64_t rev;
     int64_t compact_rev;
-    struct revset keep; /* main <= compact_rev only: others are not tested against it */
-    struct buf key;     /* the walk goes on here */
+    struct revset keep; /* only main <= compact_rev; newer records are never tested */
+    struct buf key;     /* where collection resumes */
     bool is_compaction;
-    bool is_keep_empty; /* the whole set, also what lies above compact_rev */
-    bool has_live_key;  /* a key lives at rev */
+    /* etcd's full keep set, including revisions above compact_rev, is empty */
+    bool is_keep_empty;
+    bool has_live_key; /* some key is live at `rev` */
     bool is_collected;
     bool is_attached;
     bool is_running;
@@ -38,7 +39,7 @@ static struct mvcc_hash *hash_create(struct mvcc_store *s, int64_t rev, int64_t 
     h->rev = rev;
     h->compact_rev = compact_rev;
     h->is_keep_empty = true;
-    h->is_collected = compact_rev < 0; /* then nothing is tested against the set */
+    h->is_collected = compact_rev < 0; /* no record will be tested against the set */
     mvcc_pin_add(s, &h->pin, rev);
     s->unattached_hashes++;
     return h;
@@ -92,10 +93,12 @@ void mvcc_hash_cancel(struct mvcc_hash *h)
     atomic_store(&h->is_canceled, true);
 }
 
-/* etcd skips what is not in the keep set, unless that is empty: then it hashes every record that is
- * there, with those that a compaction under way has not removed yet.  Here it is always what a
- * finished compaction leaves: as long as no key lives at rev, those that lived at compact_rev are
- * collected. */
+/* Adds a key's revision to the keep set.
+ *
+ * etcd skips records outside the keep set. If the set is empty, it hashes all records, including
+ * those that a running compaction has not removed yet. Cairn always hashes what a finished
+ * compaction leaves: while the set is empty, it collects the revisions that were live at
+ * compact_rev instead. */
 static void key_collect(struct mvcc_hash *h, const struct keyview *key)
 {
     struct keyrev rev;
@@ -144,8 +147,8 @@ void mvcc_hash_attach(struct mvcc_hash *h)
     h->store->unattached_hashes--;
 }
 
-/* Records come in order.  ERR_END: this one and all others are newer than the hash. ERR_MALFORMED: not a
- * revision key. */
+/* Hashes the next record unless it is compacted. Returns ERR_END if it is above the hash's
+ * revision, or ERR_MALFORMED for an invalid revision key. */
 static int record_add(struct mvcc_hash *h, struct slice key, struct slice value)
 {
     struct backend_rev rev;

@@ -26,19 +26,20 @@ struct mvcc_index_file {
     struct env_disk *disk;
     char *dir;
     struct bolt_index_ref index;
-    struct buf block;    /* head and leaves */
-    size_t written;      /* of it */
-    struct buf next_key; /* the key at which the walk goes on */
+    struct buf block;    /* block header and leaves */
+    size_t written;      /* bytes of `block` written */
+    struct buf next_key; /* where the scan resumes */
     struct {
-        uint32_t count; /* revisions of that key when its head was packed; 0: it is no long one */
+        /* revisions of next_key when its header was packed; 0 if not a long history */
+        uint32_t count;
         uint32_t packed;
     } history;
     uint64_t keys;
-    bool is_scan_done; /* the walk is over */
+    bool is_scan_done; /* all keys are packed */
     bool is_done;
     struct env_file *file;
     uint64_t bytes;
-    uint32_t crc; /* of the block before */
+    uint32_t crc; /* CRC of the previous block */
 };
 
 char *mvcc_index_file_path(const char *dir, const struct bolt_index_ref *index)
@@ -79,7 +80,7 @@ struct mvcc_index_file *mvcc_index_file_begin(struct mvcc_store *s, struct env_d
     return f;
 }
 
-/* The walk goes on at the path, or is over. */
+/* Records where the scan resumes, or that it is done. */
 static void save_position(struct mvcc_index_file *f, const struct keytree_path *path, bool has_key)
 {
     f->is_scan_done = !has_key;
@@ -90,7 +91,7 @@ static void save_position(struct mvcc_index_file *f, const struct keytree_path *
     }
 }
 
-/* The next piece of a long history.  False: there is more of it. */
+/* Packs the next piece of a long history. Returns false if more remains. */
 static bool pack_history(struct mvcc_index_file *f, const struct keytree *tree)
 {
     struct keytree_path path;
@@ -113,7 +114,7 @@ static bool pack_history(struct mvcc_index_file *f, const struct keytree *tree)
     return true;
 }
 
-/* Leaves, as far as the next long history. */
+/* Packs leaves until the block has `bytes` bytes or a long history starts. */
 static void pack_leaves(struct mvcc_index_file *f, const struct keytree *tree, size_t bytes)
 {
     struct keytree_path path;
@@ -186,7 +187,7 @@ static int block_header_encode(struct mvcc_index_file *f, uint8_t *block, size_t
     return 0;
 }
 
-/* No sync of the log waits for more. */
+/* Writes and syncs one small chunk, so that a WAL fsync never waits for more. */
 static int write_chunk(struct mvcc_index_file *f)
 {
     struct slice rest = slice_skip(buf_slice(&f->block), f->written);
@@ -206,7 +207,7 @@ static void close_file(struct mvcc_index_file *f)
     }
 }
 
-/* It gets its name when all of it is durable (X2). */
+/* Writes the end marker, syncs the file and renames it into place (X2). */
 static int finish(struct mvcc_index_file *f)
 {
     uint8_t end[BLOCK_HEADER_BYTES + END_BYTES];
@@ -273,12 +274,12 @@ struct reader {
     struct env_file *file;
     uint64_t at;
     uint64_t size;
-    uint64_t prefetched; /* the device has been told of what is before it */
+    uint64_t prefetched; /* readahead was requested up to this offset */
     uint32_t crc;
     struct buf block;
 };
 
-/* A block is read while the one before becomes leaves. */
+/* Requests readahead, so that the disk reads while blocks are being parsed. */
 static void read_ahead(struct reader *r)
 {
     if (r->file->ops->prefetch != NULL && r->prefetched < r->at + READAHEAD_BYTES / 2) {
@@ -317,7 +318,7 @@ static int read_header(struct reader *r, const struct bolt_index_ref *index)
     return memcmp(expected_header, r->block.data, HEADER_BYTES) == 0 ? 0 : ERR_VERSION;
 }
 
-/* *out_is_end: the last one. */
+/* Reads one block and verifies its checksum. Sets *out_is_end for the end marker. */
 static int read_block(struct reader *r, bool *out_is_end)
 {
     int err = read_next(r, BLOCK_HEADER_BYTES);
@@ -401,7 +402,7 @@ void mvcc_index_file_prune(struct env_disk *disk, const char *dir,
             char *path = env_path_join(dir, names.items[i]);
             bool is_index = strncmp(names.items[i], PREFIX, strlen(PREFIX)) == 0;
             if (is_index && (keep->rev == 0 || strcmp(path, kept) != 0)) {
-                (void)env_remove_large(disk, path); /* the next sweep tries again */
+                (void)env_remove_large(disk, path); /* the next prune retries */
             }
             mem_free(path);
         }

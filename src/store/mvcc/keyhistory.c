@@ -7,7 +7,7 @@
 _Static_assert(sizeof(struct keyrev) == 16, "a base takes the place of one revision");
 _Static_assert(sizeof(struct keyhistory) == 32, "100 bytes a key");
 
-/* create revision and version of the first revision; stands in slots[0]. */
+/* Create revision and version of the first revision. Stored in slots[0]. */
 struct keybase {
     int64_t create_rev;
     int64_t version;
@@ -41,7 +41,7 @@ static struct keyhistory *history_alloc(uint32_t count, bool has_base, size_t ke
     return k;
 }
 
-/* The key stands behind the slots that count and has_base say. */
+/* Stores the key after the slots. `count` and `has_base` must be set. */
 static void key_set(struct keyhistory *k, struct slice prefix, struct slice suffix)
 {
     uint8_t *key = (uint8_t *)(k->slots + slots_of(k->count, k->has_base != 0));
@@ -91,9 +91,8 @@ void keyhistory_destroy(struct keyhistory *k)
     mem_free(k);
 }
 
-/* The revisions [from, count) become the first ones, with room for `room`; base if not NULL.
- * Changed in place: a compaction of a million keys must not leave a million holes for malloc to
- * sort. */
+/* Drops the revisions before `from`, resizes for `new_count` revisions and sets or clears the base.
+ * Works in place, so that compacting a million keys does not fragment the heap. */
 static struct keyhistory *history_reshape(struct keyhistory *k, uint32_t from, uint32_t new_count,
                                           const struct keybase *base)
 {
@@ -155,7 +154,8 @@ struct keyhistory *keyhistory_tombstone(struct keyhistory *k, int64_t main, int6
 {
     ensure(k->version > 0);
     if (!k->has_tombstone) {
-        /* The first generation ends: what the positions do not tell goes into the base. */
+        /* The first generation ends. Save a base if its positions do not imply create revision and
+         * version. */
         struct keybase base = {k->create_rev, k->version - ((int64_t)k->count - 1)};
         if (base.create_rev != k->slots[0].main || base.version != 1) {
             k = history_reshape(k, 0, k->count, &base);
@@ -169,7 +169,7 @@ struct keyhistory *keyhistory_tombstone(struct keyhistory *k, int64_t main, int6
     return k;
 }
 
-/* Number of revisions with main <= at. */
+/* Returns the number of revisions with main <= at. */
 static uint32_t revs_up_to(const struct keyhistory *k, int64_t at)
 {
     const struct keyrev *revs = keyhistory_revs(k);
@@ -190,13 +190,13 @@ static uint32_t revs_up_to(const struct keyhistory *k, int64_t at)
     return lo;
 }
 
-/* create revision and version of the put at i. */
+/* Returns the create revision and version of the put at index i. */
 static struct keybase origin_of(const struct keyhistory *k, uint32_t i)
 {
     const struct keyrev *revs = keyhistory_revs(k);
     uint32_t newer = k->count - 1 - i;
     ensure(i < k->count);
-    /* Behind a tombstone the living generation is whole, so version counts its revisions. */
+    /* The live generation consists of at most the last `version` revisions. */
     if (k->version > (int64_t)newer) {
         return (struct keybase){k->create_rev, k->version - (int64_t)newer};
     }
@@ -235,7 +235,7 @@ uint32_t keyhistory_drop_count(const struct keyhistory *k, int64_t c)
         return 0;
     }
     const struct keyrev *revs = keyhistory_revs(k);
-    /* The generation that ends exactly at c is the first one that ends at or after it. */
+    /* A tombstone exactly at c is kept, as in etcd. */
     uint32_t at_c = n;
     while (at_c > 0 && revs[at_c - 1].main == c) {
         at_c--;
@@ -294,7 +294,7 @@ bool keyhistory_is_valid(const struct keyhistory *k)
 {
     const struct keyrev *revs = keyhistory_revs(k);
     const struct keyrev *last = &revs[k->count - 1];
-    int64_t puts = 0; /* behind the last tombstone */
+    int64_t puts = 0; /* since the last tombstone */
     bool has_tombstone = false;
     for (uint32_t i = 0; i < k->count; i++) {
         bool is_tombstone = keyrev_is_tombstone(&revs[i]);
@@ -316,10 +316,10 @@ bool keyhistory_is_valid(const struct keyhistory *k)
            k->create_rev <= (has_tombstone ? last : revs)->main && k->create_rev >= 0;
 }
 
-/* ---- in a file ---- */
+/* ---- index file format ---- */
 
-/* count u32 | flags u8 | lease i64 | create revision i64 | version i64 | length of the name u32 |
- * base, revisions | name. */
+/* count u32 | flags u8 | lease i64 | create revision i64 | version i64 | suffix length u32 | [base]
+ * | revisions | key suffix */
 enum { SAVED_HEADER_BYTES = 33, HAS_BASE = 1, HAS_TOMBSTONE = 2 };
 
 void keyhistory_save_header(const struct keyhistory *k, size_t prefix_len, struct buf *out)

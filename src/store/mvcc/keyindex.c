@@ -93,7 +93,7 @@ void keyindex_tombstone(struct keyindex *x, struct keyindex_pos *pos, int64_t ma
     keytree_replace(&x->tree, &pos->path, &pos->view, before);
 }
 
-/* What keyview asserts, for bytes of a file. */
+/* Returns true if (main, sub) is newer than the key's last revision. */
 static bool can_follow(const struct keyview *v, int64_t main, int64_t sub)
 {
     const struct keyrev *last = keyview_last(v);
@@ -307,7 +307,8 @@ void keyindex_compact(struct keyindex *x, int64_t c)
     buf_deinit(&key);
 }
 
-/* To the next key of which a compaction leaves something; *out_drop: what it drops of that. */
+/* Advances to the next key that survives compaction at `c`. *out_drop is the number of revisions
+ * that it loses. */
 static bool next_surviving(const struct keyindex *x, struct keyindex_pos *pos, int64_t c,
                            uint32_t *out_drop)
 {
@@ -320,7 +321,7 @@ static bool next_surviving(const struct keyindex *x, struct keyindex_pos *pos, i
     return false;
 }
 
-/* The newest state of both at a revision. */
+/* Returns true if both keys have the same state at revision `at`. */
 static bool is_same_at(const struct keyview *a, const struct keyview *b, int64_t at)
 {
     struct keystate sa = {0};

@@ -6,14 +6,14 @@ enum {
     ENTRY_MAX = PACKED_FIELDS_MAX + PACKED_KEY_MAX,
     POINTER_ENTRY_BYTES = PACKED_FLAGS_BYTES + sizeof(struct keyhistory *),
     PREFIX_MAX = PACKED_KEY_MAX,
-    GROW_DIVISOR = 8, /* of a leaf that grows: an eighth more, and */
+    GROW_DIVISOR = 8, /* a growing leaf reserves an extra 1/8 plus GROW_MIN bytes */
     GROW_MIN = 32,
     SIMD_WIDTH = 8,
 };
 
 _Static_assert(PREFIX_MAX + FANOUT * ENTRY_MAX <= UINT16_MAX, "positions have 16 bits");
 
-/* The key behind the shared bytes. */
+/* Returns key i without the leaf's prefix. */
 static struct slice suffix_at(const struct keyleaf *l, unsigned i)
 {
     const uint8_t *entry = l->data + l->offsets[i];
@@ -25,20 +25,20 @@ static struct slice suffix_at(const struct keyleaf *l, unsigned i)
     return slice_make(entry, (size_t)(end - entry) - packed_fields_bytes(end));
 }
 
-/* ---- looking ---- */
+/* ---- lookup ---- */
 
 static bool has_leaf_prefix(const struct keyleaf *l, struct slice key)
 {
     return slice_has_prefix(key, slice_make(l->data, l->node.prefix_len));
 }
 
-/* The key has the shared bytes. */
+/* Strips the leaf's prefix from a key that has it. */
 static struct slice suffix_of(const struct keyleaf *l, struct slice key)
 {
     return l->node.prefix_len == 0 ? key : slice_skip(key, l->node.prefix_len);
 }
 
-/* tail: behind what is shared. */
+/* Returns true and decodes entry i if its key has this suffix. */
 static bool is_key_at(const struct keyleaf *l, unsigned i, struct slice suffix, struct keyview *out)
 {
     const uint8_t *entry = l->data + l->offsets[i];
@@ -164,7 +164,7 @@ static struct keyleaf *leaf_resize(struct keyleaf *l, size_t cap)
 
 typedef uint16_t offset_vector __attribute__((vector_size(SIMD_WIDTH * 2), aligned(2), may_alias));
 
-/* at[i] += n for all from `next` on; what stands behind the last entry means nothing. */
+/* Adds n to offsets[next..], using SIMD. May also change the unused slots after the last entry. */
 static void offsets_add(struct keyleaf *l, unsigned next, int n)
 {
     unsigned i = next;
@@ -176,7 +176,7 @@ static void offsets_add(struct keyleaf *l, unsigned next, int n)
     }
 }
 
-/* What begins at `from` moves by n bytes; entries from `next` on do so. */
+/* Moves the bytes from offset `from` onward by n, and adjusts offsets[next..]. */
 static struct keyleaf *leaf_shift(struct keyleaf *l, size_t from, unsigned next, int n)
 {
     size_t need = (size_t)((int)l->used + n);
@@ -199,7 +199,8 @@ static void pointer_put(const struct keyhistory *history, uint8_t *out)
     store_le16(out + sizeof(history), PACKED_IS_POINTER);
 }
 
-/* What stands behind the name; a history that no entry can hold gets a record. */
+/* Encodes the part of an entry after its suffix. Creates a keyhistory if the view cannot be
+ * packed. */
 static size_t fields_encode(struct keyview *v, uint8_t *out)
 {
     if (v->history == NULL && packed_fits(v)) {
@@ -217,7 +218,7 @@ static void suffix_put(uint8_t *out, struct slice suffix)
     }
 }
 
-/* Entries [from, to) of src come behind those of l, which may share more or less. */
+/* Appends entries [from, to) of `src` to `l`, whose prefix may be shorter or longer. */
 static void entries_copy(struct keyleaf *l, const struct keyleaf *src, unsigned from, unsigned to)
 {
     size_t prefix_len = l->node.prefix_len;
@@ -242,7 +243,7 @@ static void entries_copy(struct keyleaf *l, const struct keyleaf *src, unsigned 
     }
 }
 
-/* Bytes of [from, to) in a leaf that shares skip. */
+/* Returns the size of entries [from, to) in a leaf with a prefix of `prefix_len` bytes. */
 static size_t entries_bytes(const struct keyleaf *l, unsigned from, unsigned to, size_t prefix_len)
 {
     size_t packed = 0;
@@ -254,7 +255,7 @@ static size_t entries_bytes(const struct keyleaf *l, unsigned from, unsigned to,
     return bytes + packed * l->node.prefix_len - packed * prefix_len;
 }
 
-/* A leaf without keys that shares the first skip bytes of a key. */
+/* Allocates an empty leaf whose prefix is the first `prefix_len` bytes of key_start + key_rest. */
 static struct keyleaf *leaf_with_prefix(struct slice key_start, struct slice key_rest,
                                         size_t prefix_len, size_t bytes)
 {
@@ -271,7 +272,7 @@ static struct keyleaf *leaf_with_prefix(struct slice key_start, struct slice key
     return l;
 }
 
-/* [from, to) as a leaf of their own, as small as it can be. */
+/* Copies entries [from, to) into a new leaf with the longest possible prefix. */
 static struct keyleaf *leaf_copy_range(const struct keyleaf *l, unsigned from, unsigned to)
 {
     struct slice prefix = slice_make(l->data, l->node.prefix_len);
@@ -286,7 +287,7 @@ static struct keyleaf *leaf_copy_range(const struct keyleaf *l, unsigned from, u
 
 /* ---- changes ---- */
 
-/* The new key shares less. */
+/* Rebuilds the leaf with a shorter prefix, for a new key that lacks the current one. */
 static struct keyleaf *leaf_shorten_prefix(struct keyleaf *l, size_t prefix_len)
 {
     struct slice prefix = slice_make(l->data, l->node.prefix_len);
@@ -301,7 +302,7 @@ static struct keyleaf *leaf_shorten_prefix(struct keyleaf *l, size_t prefix_len)
 struct keyleaf *keyleaf_insert(struct keyleaf *l, unsigned i, struct keyview *v)
 {
     uint8_t fields[PACKED_FIELDS_MAX + PACKED_PADDING];
-    struct slice key = v->suffix; /* in one piece: nobody has it yet */
+    struct slice key = v->suffix; /* a new key is not split yet */
     ensure(v->prefix.len == 0);
     ensure(l->node.count < FANOUT);
     if (l->node.count == 0) {
@@ -335,7 +336,8 @@ struct keyleaf *keyleaf_replace(struct keyleaf *l, unsigned i, struct keyview *v
     bool was_pointer = packed_is_pointer(end);
     size_t len = fields_encode(v, fields);
     struct slice suffix = SLICE_NULL;
-    if (v->history == NULL && was_pointer) { /* which may be gone: the view knows its key */
+    /* the old history may be freed, so take the key from the view */
+    if (v->history == NULL && was_pointer) {
         ensure(v->prefix.len == 0);
         suffix = suffix_of(l, v->suffix);
     } else if (v->history == NULL) {
@@ -347,7 +349,7 @@ struct keyleaf *keyleaf_replace(struct keyleaf *l, unsigned i, struct keyview *v
         l = leaf_shift(l, old_end, i + 1, delta);
     }
     if (was_pointer) {
-        suffix_put(l->data + at, suffix); /* an entry has it there */
+        suffix_put(l->data + at, suffix); /* a packed entry already has its suffix */
     }
     memcpy(l->data + at + suffix.len, fields, len);
     return l;
@@ -357,7 +359,8 @@ void keyleaf_remove(struct keyleaf *l, unsigned i)
 {
     size_t end = (size_t)(keyleaf_entry_end(l, i) - l->data);
     size_t after = l->node.count - i - 1u;
-    (void)leaf_shift(l, end, i + 1, (int)l->offsets[i] - (int)end); /* less: it stays where it is */
+    /* shrinking never reallocates */
+    (void)leaf_shift(l, end, i + 1, (int)l->offsets[i] - (int)end);
     memmove(&l->offsets[i], &l->offsets[i + 1], after * sizeof(l->offsets[0]));
     memmove(&l->node.heads[i], &l->node.heads[i + 1], after * sizeof(l->node.heads[0]));
     l->node.count--;
@@ -368,7 +371,7 @@ struct keyleaf *keyleaf_split(struct keyleaf *l, unsigned from, struct keyleaf *
     ensure(from > 0);
     if (from == l->node.count) {
         *out_right = keyleaf_create();
-        return leaf_resize(l, l->used); /* keys in order: nothing more comes here */
+        return leaf_resize(l, l->used); /* ascending inserts: this leaf will not grow */
     }
     struct keyleaf *left = leaf_copy_range(l, 0, from);
     *out_right = leaf_copy_range(l, from, l->node.count);
@@ -392,10 +395,11 @@ struct keyleaf *keyleaf_merge(struct keyleaf *left, struct keyleaf *right)
     return l;
 }
 
-/* ---- in a file ---- */
+/* ---- index file format ---- */
 
-/* keys u8 | shared bytes u16 | bytes of the entries in memory u16 | shared bytes, then each key: an
- * entry's length u16 and the entry, or IS_HISTORY and its record. */
+/* key count u8 | prefix length u16 | size of the entries in memory u16 | prefix | keys
+ *
+ * Each key is a u16 length and a packed entry, or IS_HISTORY and a saved keyhistory. */
 enum { SAVED_HEADER_BYTES = 5, IS_HISTORY = UINT16_MAX };
 
 static void header_save(unsigned keys, struct slice prefix, size_t bytes, struct buf *out)
@@ -446,8 +450,9 @@ void keyleaf_save_long_header(const struct keyhistory *history, struct buf *out)
     keyhistory_save_header(history, 0, out);
 }
 
-/* The next key comes into the leaf as it stands in the file; *out_suffix: its name behind what is shared.  An entry is
- * looked at in the file where it can be (packed P1): who reads what he has just copied waits for the copy. */
+/* Copies the next entry into the leaf and returns its size, or 0 if it is corrupt. Validates the
+ * input rather than the copy where the padding allows it (packed.h, P1), because reading freshly
+ * written bytes stalls the CPU. */
 static size_t entry_load(struct keyleaf *l, struct slice *in, struct slice *out_suffix)
 {
     uint8_t *out = l->data + l->used;
@@ -482,7 +487,8 @@ static size_t entry_load(struct keyleaf *l, struct slice *in, struct slice *out_
     return len;
 }
 
-/* *last: the tail of the key before, then this one's. */
+/* Loads the next key and checks its order. *last is the previous key's suffix on entry and this
+ * key's on return. */
 static bool key_load(struct keyleaf *l, struct slice *in, struct slice *last)
 {
     struct slice before = *last;
@@ -523,7 +529,7 @@ struct keyleaf *keyleaf_load(struct slice *in)
     return l;
 }
 
-/* ---- check ---- */
+/* ---- consistency check ---- */
 
 void keyleaf_check(const struct keyleaf *l)
 {

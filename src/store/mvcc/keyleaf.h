@@ -1,20 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/keyleaf (private): a leaf of the index: up to 64 keys in one piece of memory.
+ * A leaf of the key index: up to 64 keys in one allocation.
  *
- * Problem     A leaf of pointers costs a cache miss for each key that is looked at, and each key an
- *             allocation.
- * Design      What all keys share stands once, then an entry a key (packed.h), in order and without
- *             gaps: a change moves what is behind it, a kilobyte at most. A key with a longer
- *             history is an entry that points to its record (keyhistory.h).
+ * A leaf of pointers would cost one allocation and one cache miss per key. This leaf stores the
+ * common prefix once, followed by the entries (packed.h) in key order without gaps. A change shifts
+ * the later entries, typically up to 1 KiB. An entry that cannot be packed points to a keyhistory.
  *
- *               node: skip count heads | at[] | shared bytes | entry entry entry ...  | spare
+ *   prefix_len count heads[] | offsets[] | prefix | entry entry ... | free space
  *
- * Invariants  L1 keys ascend; each begins with the shared bytes; heads are the 4 bytes behind them.
- *             L2 entry i ends where i + 1 begins, the last one at used.
- * Ownership   Owns its records. Whatever may grow or shrink a leaf gives back where it is then.
- * Thread      as the index.
- * See         test/unit/mvcc/keytree_test.c
+ * A key's *head* is the 4 bytes after the common prefix, as a big-endian integer.
+ *
+ * Invariants:
+ * - L1: keys ascend, each starts with the prefix, and heads[] matches them.
+ * - L2: entry i ends where entry i + 1 starts; the last one ends at `used`.
+ *
+ * Ownership: a leaf owns its histories. Functions that may reallocate a leaf return its new
+ * address.
+ * Thread: the index's. Tests: test/unit/mvcc/keytree_test.c.
  */
 #ifndef MVCC_KEYLEAF_H
 #define MVCC_KEYLEAF_H
@@ -23,9 +25,9 @@
 
 enum { KEYTREE_FANOUT = 64, KEYNODE_HEAD_BYTES = 4 };
 
-/* What leaves and inner nodes begin with. */
+/* Common header of leaves and inner nodes. */
 struct keynode {
-    uint32_t prefix_len; /* bytes that all keys of the node share (inner: separators 1..count-1) */
+    uint32_t prefix_len; /* length of the common prefix (inner nodes: of separators 1..count-1) */
     uint16_t count;
     bool is_leaf;
     uint32_t heads[KEYTREE_FANOUT];
@@ -33,17 +35,18 @@ struct keynode {
 
 struct keyleaf {
     struct keynode node;
-    uint16_t used; /* of data */
-    uint16_t cap;  /* besides what may be read behind the last entry */
+    uint16_t used; /* bytes of `data` in use */
+    uint16_t cap;  /* bytes allocated for `data`, excluding PACKED_PADDING */
     uint16_t offsets[KEYTREE_FANOUT];
     uint8_t data[];
 };
 
-/* What any search looks at: with the shared bytes, if they are as many as usual. */
+/* Bytes that a search reads first: the struct and a prefix of typical length. */
 enum { KEYLEAF_HEAD_BYTES = sizeof(struct keyleaf) + 64 };
 
-/* ---- heads: the first bytes behind what is shared, as a number ---- */
+/* ---- heads ---- */
 
+/* Returns the 4 bytes of `key` after the prefix as an integer, padded with zeros. */
 static inline uint32_t keyhead_of(struct slice key, size_t prefix_len)
 {
     if (key.len >= prefix_len + KEYNODE_HEAD_BYTES) {
@@ -57,19 +60,21 @@ static inline uint32_t keyhead_of(struct slice key, size_t prefix_len)
     return load_be32(b);
 }
 
-/* The first of len heads that is >= head: no branch depends on the data. */
+/* Returns the index of the first head >= `head`, by branchless binary search. */
 static inline unsigned keyheads_lower_bound(const uint32_t *heads, unsigned len, uint32_t head)
 {
     const uint32_t *at = heads;
     ensure(len <= KEYTREE_FANOUT);
     while (len > 1) {
         unsigned half = len / 2;
-        at += half & (0u - (at[half - 1] < head)); /* a choice would become a branch */
+        /* a conditional would compile to a branch */
+        at += half & (0u - (at[half - 1] < head));
         len -= half;
     }
     return (unsigned)(at - heads) + (len == 1 && *at < head ? 1 : 0);
 }
 
+/* Returns the length of the longest common prefix. */
 static inline uint32_t common_prefix_len(struct slice a, struct slice b)
 {
     size_t n = a.len < b.len ? a.len : b.len;
@@ -80,15 +85,15 @@ static inline uint32_t common_prefix_len(struct slice a, struct slice b)
     return (uint32_t)i;
 }
 
-/* ---- looking ---- */
+/* ---- lookup ---- */
 
-/* Where the entry ends. */
+/* Returns a pointer just past entry i. */
 static inline const uint8_t *keyleaf_entry_end(const struct keyleaf *l, unsigned i)
 {
     return l->data + (i + 1u < l->node.count ? l->offsets[i + 1] : l->used);
 }
 
-/* Of an entry that is one. */
+/* Returns the keyhistory that the entry ending at `end` points to. */
 static inline struct keyhistory *keyleaf_history(const uint8_t *end)
 {
     struct keyhistory *history;
@@ -96,6 +101,7 @@ static inline struct keyhistory *keyleaf_history(const uint8_t *end)
     return history;
 }
 
+/* Decodes entry i. */
 static inline void keyleaf_view(const struct keyleaf *l, unsigned i, struct keyview *out)
 {
     const uint8_t *suffix = l->data + l->offsets[i];
@@ -110,41 +116,42 @@ static inline void keyleaf_view(const struct keyleaf *l, unsigned i, struct keyv
     out->suffix = slice_make(suffix, (size_t)(fields - suffix));
 }
 
-/* The position of the key and what stands there, or false. */
+/* Returns true with the key's position and view if the leaf contains it. */
 bool keyleaf_find(const struct keyleaf *l, struct slice key, unsigned *out_at, struct keyview *out);
-/* The first position whose key is >= key. */
+/* Returns the first position whose key is >= `key`. */
 unsigned keyleaf_lower_bound(const struct keyleaf *l, struct slice key);
-/* The first position >= i whose entry has one of these bits; the count: there is none. */
+/* Returns the first position >= i whose entry has any of the flags in `bits`, or the count. */
 unsigned keyleaf_next_flagged(const struct keyleaf *l, unsigned i, unsigned bits);
-/* Over the living keys of [0, end). */
+/* Returns the totals of the live keys at positions [0, end). */
 struct keysum keyleaf_sum(const struct keyleaf *l, unsigned end);
 
-/* ---- changes: the view says what the key at i is to be; its record is the leaf's then ---- */
+/* ---- changes (the leaf takes ownership of the view's history) ---- */
 
+/* Allocates an empty leaf. */
 struct keyleaf *keyleaf_create(void);
-/* With its records. */
+/* Frees the leaf and its histories. */
 void keyleaf_destroy(struct keyleaf *l);
-/* There is room for one more key. */
+/* Inserts a key at position i. The leaf must not be full. */
 struct keyleaf *keyleaf_insert(struct keyleaf *l, unsigned i, struct keyview *v);
-/* The same key; the record that it had is the caller's. */
+/* Replaces entry i with a new view of the same key. The caller owns the previous history. */
 struct keyleaf *keyleaf_replace(struct keyleaf *l, unsigned i, struct keyview *v);
-/* So is the record of a key that leaves. */
+/* Removes entry i. The caller owns its history. */
 void keyleaf_remove(struct keyleaf *l, unsigned i);
-/* Moves [from, count) into a new leaf. */
+/* Moves entries [from, count) into a new leaf, *out_right. Returns the left leaf. */
 struct keyleaf *keyleaf_split(struct keyleaf *l, unsigned from, struct keyleaf **out_right);
-/* The keys of both, right behind left. */
+/* Concatenates two adjacent leaves into a new one and frees both. */
 struct keyleaf *keyleaf_merge(struct keyleaf *left, struct keyleaf *right);
 
-/* The keys of [from, to), for a file. */
+/* Appends entries [from, to) in the index file format. */
 void keyleaf_save(const struct keyleaf *l, unsigned from, unsigned to, struct buf *out);
-/* The first position >= i whose key has more than so many revisions; the count: there is none. */
+/* Returns the first position >= i whose key has more than `revs` revisions, or the count. */
 unsigned keyleaf_next_long_history(const struct keyleaf *l, unsigned i, uint32_t revs);
-/* A leaf of one key, as far as the head of its record (keyhistory_save_header). */
+/* Appends the start of a one-key leaf, up to and including keyhistory_save_header. */
 void keyleaf_save_long_header(const struct keyhistory *history, struct buf *out);
-/* What keyleaf_save wrote; *in moves behind it.  NULL: it is damaged. */
+/* Parses what keyleaf_save wrote and advances *in. Returns NULL if it is corrupt. */
 struct keyleaf *keyleaf_load(struct slice *in);
 
-/* Walks the invariants. */
+/* Asserts L1 and L2. */
 void keyleaf_check(const struct keyleaf *l);
 
 #endif

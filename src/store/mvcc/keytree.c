@@ -3,15 +3,15 @@
 
 enum {
     FANOUT = KEYTREE_FANOUT,
-    MERGE_BELOW = FANOUT / 4,     /* a node with fewer looks for a neighbour ... */
-    MERGE_UP_TO = FANOUT * 3 / 4, /* ... that gives no more than this together */
+    MERGE_BELOW = FANOUT / 4,     /* a node with fewer entries tries to merge with a neighbor */
+    MERGE_UP_TO = FANOUT * 3 / 4, /* maximum size of a merged node */
 };
 
 struct keyinner {
     struct keynode node; /* heads[0] is not used */
     struct keynode *children[FANOUT];
     struct keysum sums[FANOUT];
-    struct slice seps[FANOUT]; /* [0] empty; owned */
+    struct slice seps[FANOUT]; /* owned; seps[0] is empty */
 };
 
 static struct keyleaf *leaf_of(struct keynode *n)
@@ -53,7 +53,7 @@ static void heads_rebuild(struct keynode *n)
     }
 }
 
-/* After a separator came in at slot i. */
+/* Updates the heads after a separator was inserted at slot i. */
 static void head_added(struct keynode *n, unsigned i)
 {
     struct slice sep = sep_at(n, i);
@@ -67,7 +67,7 @@ static void head_added(struct keynode *n, unsigned i)
 
 /* ---- search ---- */
 
-/* Is key below (-1) or above (1) everything that has the prefix of the node, or does it have it? */
+/* Returns 0 if `key` has the node's prefix, otherwise < 0 or > 0 as it sorts before or after it. */
 static int prefix_compare(const struct keynode *n, struct slice first, struct slice key)
 {
     if (key.len < n->prefix_len) {
@@ -76,7 +76,7 @@ static int prefix_compare(const struct keynode *n, struct slice first, struct sl
     return n->prefix_len == 0 ? 0 : memcmp(key.data, first.data, n->prefix_len);
 }
 
-/* The child below which a key belongs: the last one whose separator is <= key. */
+/* Returns the last child whose separator is <= `key`. */
 static unsigned child_of(const struct keynode *n, struct slice key)
 {
     if (n->count <= 1) {
@@ -103,8 +103,8 @@ static unsigned child_of(const struct keynode *n, struct slice key)
     return lo - 1;
 }
 
-/* child_of without a look at the shared prefix, which lies in other memory.  Right for every key
- * that has the prefix; for another the way ends in some leaf, where the key is not found. */
+/* Like child_of, but skips the prefix comparison, which would cost a cache miss. The result is
+ * correct if the key has the prefix; otherwise it leads to a leaf where the key is not found. */
 static unsigned child_guess(const struct keynode *n, struct slice key)
 {
     uint32_t head = keyhead_of(key, n->prefix_len);
@@ -129,7 +129,7 @@ static void descend(const struct keytree *t, struct slice key, struct keytree_pa
     out->at = keyleaf_lower_bound(out->leaf, key);
 }
 
-/* The way of the guesses; the leaf at its end is not looked at. */
+/* Descends with child_guess and returns the leaf without reading it. */
 static struct keynode *descend_optimistic(const struct keytree *t, struct slice key,
                                           struct keytree_path *out)
 {
@@ -175,7 +175,7 @@ bool keytree_find(const struct keytree *t, struct slice key, struct keytree_path
     return keyview_compare(out_view, key) == 0;
 }
 
-/* To the first key of the next leaf. */
+/* Moves to the first key of the next leaf. */
 static bool next_leaf(const struct keytree *t, struct keytree_path *p)
 {
     unsigned i = t->height;
@@ -299,7 +299,7 @@ static struct keysum node_sum(struct keynode *n)
     return sum;
 }
 
-/* before leaves and after comes in below path. */
+/* Replaces `before` by `after` in all totals along `path`. */
 static void sums_change(struct keytree *t, const struct keytree_path *path, struct keysum before,
                         struct keysum after)
 {
@@ -314,7 +314,7 @@ static void sums_change(struct keytree *t, const struct keytree_path *path, stru
     t->live.bytes += after.bytes - before.bytes;
 }
 
-/* The leaf of path is at another place now. */
+/* Updates the path and the parent after the leaf was reallocated. */
 static void leaf_moved(struct keytree *t, struct keytree_path *path, struct keyleaf *leaf)
 {
     path->leaf = leaf;
@@ -340,7 +340,7 @@ static struct slice sep_copy(struct slice s)
     return slice_make(mem_strndup(s.data, s.len), s.len);
 }
 
-/* The shortest separator: a prefix of right's first key that is above left's last. */
+/* Returns the shortest prefix of right's first key that is greater than left's last key. */
 static struct slice sep_between(const struct keyleaf *left, const struct keyleaf *right)
 {
     struct keyview v;
@@ -376,7 +376,7 @@ static void inner_insert(struct keyinner *n, unsigned at, struct slice sep, stru
     head_added(&n->node, at);
 }
 
-/* Moves [from, count) into a new node; out_sep: what stood before them. */
+/* Moves slots [from, count) into a new node. *out_sep receives the separator between the halves. */
 static struct keyinner *inner_split(struct keyinner *n, unsigned from, struct slice *out_sep)
 {
     ensure(from > 0);
@@ -408,8 +408,8 @@ static void root_grow(struct keytree *t, struct slice sep, struct keynode *right
     t->height++;
 }
 
-/* right comes in behind the child that path took, level by level.  sum is its own: the sums along path
- * hold that already. */
+/* Inserts `right` after the path's leaf, splitting ancestors as needed. `sum` is right's total,
+ * which the totals along the path already include. */
 static void split_up(struct keytree *t, struct keytree_path *path, struct slice sep,
                      struct keynode *right, struct keysum sum)
 {
@@ -424,7 +424,7 @@ static void split_up(struct keytree *t, struct keytree_path *path, struct slice 
             return;
         }
         if (at == FANOUT) {
-            /* Keys in order: the full node stays full. */
+            /* Ascending inserts: leave the full node full. */
             struct keyinner *r = inner_create();
             r->children[0] = right;
             r->sums[0] = sum;
@@ -499,7 +499,7 @@ bool keytree_append(struct keytree *t, struct keyleaf *leaf)
     t->key_count += leaf->node.count;
     struct keysum sum = node_sum(&leaf->node);
     sums_change(t, &path, (struct keysum){0, 0}, sum);
-    if (n->count == 0) { /* only the root is so */
+    if (n->count == 0) { /* the tree is empty */
         keyleaf_destroy(path.leaf);
         leaf_moved(t, &path, leaf);
     } else {
@@ -526,7 +526,7 @@ static void inner_remove(struct keyinner *n, unsigned at)
     heads_rebuild(&n->node);
 }
 
-/* sep: what stands between l and r. */
+/* Appends `r` to `l` and frees `r`. `sep` is their separator in the parent. */
 static void inner_merge(struct keyinner *l, struct keyinner *r, struct slice sep)
 {
     unsigned at = l->node.count;
@@ -540,7 +540,7 @@ static void inner_merge(struct keyinner *l, struct keyinner *r, struct slice sep
     mem_free(r);
 }
 
-/* Merges child `left` of p with the one behind it, if together they are small. */
+/* Merges children `left` and `left + 1` if the result is small enough. */
 static bool maybe_merge(struct keyinner *p, unsigned left)
 {
     ensure(left + 1u < p->node.count);
@@ -598,7 +598,7 @@ void keytree_remove(struct keytree *t, struct keytree_path *path, struct keysum 
     shrink_up(t, path);
 }
 
-/* ---- check ---- */
+/* ---- consistency check ---- */
 
 struct check {
     struct buf last; /* greatest key so far */

@@ -1,23 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/keytree: B+tree of keys with their histories, in key order.
+ * B+tree of keys and their histories.
  *
- * Problem     A lookup among millions of keys should touch few cache lines although keys share long
- *             prefixes ("/registry/pods/..."), and a list must know count and bytes of what it
- *             will send before it walks anything.
- * Design      Nodes of 64. Each node knows how many leading bytes all its keys share (skip) and
- *             holds the 4 bytes behind them of every key as a number (head), so a search compares
- *             numbers in a row and looks at a key only for equal heads. Leaves hold the keys
- *             themselves (keyleaf.h); inner nodes own short separators, which need not be keys.
- *             Every inner slot holds count and bytes of the living keys below it. A node that is
- *             split by an insertion at its end stays full: keys that arrive in order fill the nodes.
- * Invariants  I1 keys ascend; separator i <= every key below child i, > every key below child i-1.
- *             I2 heads are right, what is skipped is shared; sums equal the sums of what is below.
- *             I3 only the root may be an empty leaf.
- * Ownership   Owns keys and histories. A path is valid until the tree changes shape (insert,
- *             remove); keytree_replace keeps it valid. A view's key is valid until the next change.
- * Thread      main loop.
- * See         test/unit/mvcc/keytree_test.c.
+ * The tree serves two goals. A lookup among millions of keys with long common prefixes
+ * ("/registry/pods/...") should touch few cache lines. A range request should know its count and
+ * size without a scan.
+ *
+ * Nodes have 64 slots. Each node stores the length of its keys' common prefix and the next 4 bytes
+ * of every key as an integer (the head). A search compares heads and reads a key only when they are
+ * equal. Leaves hold the keys (keyleaf.h). Inner nodes own short separators, which need not be
+ * keys, and the count and size of the live keys below each slot. An insertion at the end of a full
+ * node leaves it full, so ascending keys fill nodes completely.
+ *
+ * Invariants:
+ * - I1: keys ascend. Separator i is <= all keys below child i and > all keys below child i - 1.
+ * - I2: heads, prefixes and subtree totals are up to date.
+ * - I3: only the root may be an empty leaf.
+ *
+ * Ownership: the tree owns keys and histories. A path is valid until the next insert or remove. A
+ * view's key is valid until the next change.
+ * Thread: main. Tests: test/unit/mvcc/keytree_test.c.
  */
 #ifndef MVCC_KEYTREE_H
 #define MVCC_KEYTREE_H
@@ -28,56 +30,63 @@ enum { KEYTREE_HEIGHT_MAX = 12 };
 
 struct keytree {
     struct keynode *root;
-    unsigned height; /* inner nodes above a leaf */
+    unsigned height; /* levels of inner nodes */
+    /* All keys, including deleted ones that are not compacted yet. */
     uint64_t key_count;
     struct keysum live;
 };
 
 struct keytree_path {
     struct keynode *inner[KEYTREE_HEIGHT_MAX];
-    uint8_t child[KEYTREE_HEIGHT_MAX]; /* slot taken */
+    uint8_t child[KEYTREE_HEIGHT_MAX]; /* slot taken in each inner node */
     struct keyleaf *leaf;
-    unsigned at; /* position in leaf: of the key, or where it belongs */
+    unsigned at; /* position of the key in the leaf, or its insertion point */
 };
 
+/* Initializes an empty tree. */
 void keytree_init(struct keytree *t);
+/* Frees all nodes and histories. */
 void keytree_deinit(struct keytree *t);
 
-/* The way to a key and what stands there; false: the way to where it belongs. */
+/* Returns the path to a key and its view, or false with the path to its insertion point. */
 bool keytree_find(const struct keytree *t, struct slice key, struct keytree_path *out,
                   struct keyview *out_view);
-/* The leaves where keys are that are there; another key may belong to another one.  All go down together, so
- * that what each needs next is on its way from memory: in the end the head of its leaf. */
+/* Descends for all keys in lockstep, prefetching each level into the CPU cache. out[i] is the leaf
+ * of keys[i] if that key exists; otherwise it may be any leaf. */
 void keytree_prefetch_leaves(const struct keytree *t, const struct slice *keys, size_t count,
                              const struct keynode **out);
-/* To the first key >= key; false: there is none. */
+/* Moves to the first key >= `key`. Returns false if there is none. */
 bool keytree_seek(const struct keytree *t, struct slice key, struct keytree_path *out);
+/* Moves to the next key. Returns false at the end. */
 bool keytree_next(const struct keytree *t, struct keytree_path *path);
-/* What stands at a path that leads to a key. */
+/* Decodes the key at `path`. */
 static inline void keytree_view(const struct keytree_path *path, struct keyview *out)
 {
     keyleaf_view(path->leaf, path->at, out);
 }
-/* Every key in the leaf of path is below end. */
+/* Returns true if every key in the path's leaf is < `end`. */
 bool keytree_leaf_is_below(const struct keytree_path *path, struct slice end);
-/* Sum over the living keys < key. */
+/* Returns the totals of all live keys < `key`. */
 struct keysum keytree_rank(const struct keytree *t, struct slice key);
-/* The living key in whose record byte number offset of all of them lies; offset < live.bytes. */
+/* Returns the live key that covers byte `offset` when all live keys are laid end to end. Requires
+ * offset < live.bytes. */
 void keytree_at_byte(const struct keytree *t, uint64_t offset, struct keyview *out);
 
-/* Inserts at a path that keytree_find just made for this key, which is in one piece; the path is
- * not valid any more. */
+/* Inserts `v` at the path that keytree_find just returned for its key, and invalidates the path.
+ * v->prefix must be empty. */
 void keytree_insert(struct keytree *t, struct keytree_path *path, struct keyview *v);
-/* What stands at path becomes v (same key); before: keyview_sum of the old one, whose record is the
- * caller's if it is another. */
+/* Replaces the entry at `path` with a new view of the same key. `before` is the old entry's
+ * keyview_sum. The caller owns the old history if it was replaced. */
 void keytree_replace(struct keytree *t, struct keytree_path *path, struct keyview *v,
                      struct keysum before);
-/* The key at path leaves, its record is the caller's; the path is not valid any more. */
+/* Removes the key at `path` and invalidates the path. The caller owns its history. */
 void keytree_remove(struct keytree *t, struct keytree_path *path, struct keysum before);
 
-/* A leaf that comes behind all keys; false: it does not, and is the caller's. */
+/* Appends a leaf and takes ownership. Returns false, leaving it to the caller, unless its keys sort
+ * after all others. */
 bool keytree_append(struct keytree *t, struct keyleaf *leaf);
 
+/* Asserts I1 to I3. */
 void keytree_check(const struct keytree *t);
 
 #endif

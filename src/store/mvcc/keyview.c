@@ -8,7 +8,7 @@ struct keysum keyview_sum(const struct keyview *v)
     return keyview_is_live(v) ? keysum_of(keyview_last(v)->len) : (struct keysum){0, 0};
 }
 
-/* ---- the key ---- */
+/* ---- key ---- */
 
 void keyview_copy_key(const struct keyview *v, struct buf *buf)
 {
@@ -36,7 +36,7 @@ int keyview_compare(const struct keyview *v, struct slice key)
     return c != 0 ? c : slice_compare(v->suffix, slice_make(key.data + n, key.len - n));
 }
 
-/* ---- history ---- */
+/* ---- revisions ---- */
 
 void keyview_from_history(struct keyview *out, struct keyhistory *history)
 {
@@ -49,7 +49,7 @@ void keyview_from_history(struct keyview *out, struct keyhistory *history)
     out->count = history->count;
 }
 
-/* Number of revisions with main <= at, where there is no record. */
+/* Returns the number of inline revisions with main <= at. */
 static uint32_t revs_up_to(const struct keyview *v, int64_t at)
 {
     uint32_t n = v->count;

@@ -1,18 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/keyview (private): a key and its history as a value, in whichever form the index keeps it.
+ * Uniform view of a key and its revisions, whichever way the index stores them.
  *
- * Problem     Most keys have one revision or two and live: a record of their own costs them four
- *             times what they say. Who asks for a history must not see which form it has.
- * Design      The index fills a view. Behind it is a record (keyhistory.h), or no more than a few
- *             revisions of one living generation, which are in the view itself. What is asked of a
- *             history is asked of a view; a change makes the view what the key is to be, and the
- *             tree takes it back (keytree_replace).
- * Invariants  W1 without a record there is no tombstone, version >= count > 0, and create revision
- *             and version of an older revision follow from its place.
- * Ownership   The bytes of the key are borrowed from the index until its next change.
- * Thread      as the index.
- * See         test/unit/mvcc/keyindex_test.c
+ * Most keys are live and have one or two revisions. A keyhistory would quadruple their size, so
+ * they are packed into the leaf (packed.h). A view either points to a keyhistory or holds the few
+ * revisions of a packed key inline. To change a key, modify its view and store it with
+ * keytree_replace.
+ *
+ * Invariant W1: a view without a history has no tombstone, and version >= count > 0. The version of
+ * an older revision follows from its position.
+ * Ownership: the key bytes are borrowed from the index until its next change.
+ * Thread: the index's. Tests: test/unit/mvcc/keyindex_test.c.
  */
 #ifndef MVCC_KEYVIEW_H
 #define MVCC_KEYVIEW_H
@@ -21,64 +19,71 @@
 #include "mvcc/keyhistory.h"
 
 enum {
-    KEYVIEW_REVS_MAX = 4,    /* more make a record */
-    KEYVIEW_REVS_REPACK = 2, /* a record with no more becomes none again */
+    KEYVIEW_REVS_MAX = 4,    /* a key with more revisions needs a keyhistory */
+    KEYVIEW_REVS_REPACK = 2, /* compaction packs a key again when it has at most this many */
 };
 
 struct keyview {
-    struct slice prefix;        /* the key: what it shares with its neighbours, ... */
-    struct slice suffix;        /* ... and the rest */
-    struct keyhistory *history; /* or NULL: revs */
-    int64_t lease;              /* as in struct keyrec */
+    struct slice prefix;        /* the part of the key that is common to its leaf */
+    struct slice suffix;        /* the rest of the key */
+    struct keyhistory *history; /* NULL if the revisions are in `revs` */
+    int64_t lease;              /* this and the next three fields are as in struct keyhistory */
     int64_t create_rev;
     int64_t version;
     uint32_t count;
-    struct keyrev revs[KEYVIEW_REVS_MAX + 1]; /* one more, for a change under way */
+    struct keyrev revs[KEYVIEW_REVS_MAX + 1]; /* one extra slot for a put in progress */
 };
 
-/* Living keys and their bytes as field kvs of a RangeResponse. */
+/* Count of live keys and their encoded size in the `kvs` field of a RangeResponse. */
 struct keysum {
     uint64_t count;
     uint64_t bytes;
 };
 
+/* Returns the `count` revisions, oldest first. */
 static inline const struct keyrev *keyview_revs(const struct keyview *v)
 {
     return v->history != NULL ? keyhistory_revs(v->history) : v->revs;
 }
 
+/* Returns the newest revision. */
 static inline const struct keyrev *keyview_last(const struct keyview *v)
 {
     return keyview_revs(v) + v->count - 1;
 }
 
+/* Returns true unless the newest revision is a tombstone. */
 static inline bool keyview_is_live(const struct keyview *v)
 {
     return v->version > 0;
 }
 
-/* What the sums of the index count for a living key whose newest record is so long. */
+/* Returns the totals for one live key whose newest record is `len` bytes long. */
 static inline struct keysum keysum_of(uint32_t len)
 {
     return (struct keysum){1, 1 + varint_len(len) + (uint64_t)len};
 }
 
+/* Returns the key's contribution to the totals; zero if it is deleted. */
 struct keysum keyview_sum(const struct keyview *v);
 
-/* ---- the key ---- */
+/* ---- key ---- */
 
-/* In one piece: where it lies, or in buf, which is overwritten. */
+/* Returns the key as one slice. Overwrites `buf` if prefix and suffix must be joined. */
 struct slice keyview_key(const struct keyview *v, struct buf *buf);
-/* buf becomes the key. */
+/* Replaces the contents of `buf` with the key. */
 void keyview_copy_key(const struct keyview *v, struct buf *buf);
+/* Compares the view's key with `key`, like memcmp. */
 int keyview_compare(const struct keyview *v, struct slice key);
 
-/* ---- its history: as the functions of keyhistory.h with these names ---- */
+/* ---- revisions ---- */
 
+/* Initializes a view of `history`. */
 void keyview_from_history(struct keyview *out, struct keyhistory *history);
-/* keyview_state_at where it is not simply the newest revision. */
+/* Slow path of keyview_state_at: the key has a history, or `at` precedes its newest revision. */
 bool keyview_state_at_slow(const struct keyview *v, int64_t at, struct keystate *out);
 
+/* Returns the key's state at revision `at`, or false if it did not exist then. */
 static inline bool keyview_state_at(const struct keyview *v, int64_t at, struct keystate *out)
 {
     const struct keyrev *last = &v->revs[v->count - 1];
@@ -89,19 +94,23 @@ static inline bool keyview_state_at(const struct keyview *v, int64_t at, struct 
     return true;
 }
 
+/* See keyhistory_drop_count. */
 uint32_t keyview_drop_count(const struct keyview *v, int64_t c);
+/* See keyhistory_keep_rev. */
 bool keyview_keep_rev(const struct keyview *v, int64_t at, struct keyrev *out, bool *out_any);
 
-/* ---- changes of the value; a record that it makes belongs to whoever takes the view ---- */
+/* ---- changes (a newly created history belongs to the leaf that stores the view) ---- */
 
+/* Initializes a view of a new key with one revision. Borrows `key`. */
 void keyview_init(struct keyview *v, struct slice key, const struct keystate *first, int64_t lease);
+/* Appends a put. */
 void keyview_put(struct keyview *v, int64_t main, int64_t sub, uint32_t len, int64_t lease);
-/* The key lives. */
+/* Appends a tombstone. The key must be live. */
 void keyview_tombstone(struct keyview *v, int64_t main, int64_t sub, uint32_t len);
-/* n < count.  *out_old: a record that is not needed any more, to be destroyed when the index has
- * taken the view; or NULL. */
+/* Drops the oldest n < count revisions. *out_old receives the history if the key no longer needs
+ * one, otherwise NULL. Destroy it after the index has stored the view. */
 void keyview_drop(struct keyview *v, uint32_t n, struct keyhistory **out_old);
-/* It becomes a record, if it is none. */
+/* Creates a keyhistory for the view unless it has one. */
 void keyview_to_history(struct keyview *v);
 
 #endif

@@ -1,4 +1,4 @@
-# backend and bolt are named by who links a program: the unit tests put a fake in their place.
+# Programs link backend and bolt themselves, so that the unit tests can substitute a fake.
 mvcc_lib = static_library('cairn_mvcc',
   files('response_size.c', 'compact.c', 'db_read.c', 'removal_queue.c', 'hash.c', 'index_file.c', 'keyindex.c', 'keyleaf.c', 'keyhistory.c',
     'keytree.c', 'keyview.c', 'packed.c', 'offline_reader.c', 'plan.c', 'plan_send.c', 'plan_sort.c', 'rebuild.c', 'revset.c', 'store.c',

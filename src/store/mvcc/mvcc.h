@@ -1,33 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/mvcc: the multi-version store of one member: key index, writes, range plans, compaction.
+ * The multi-version key-value store of one member: key index, writes, range reads, compaction.
  *
- * Problem     Every member must reach the same revisions and the same stored bytes from the same
- *             entries; readers must see one revision while writers go on; no wait, no page read
- *             and no allocation per request is allowed on the main loop.
- * Design      The key index (memory) knows, for every revision that a reader may still ask for,
- *             where the record is (its revision) and how long its stored KeyValue is. So a range
- *             is a *plan*: what is found, in which order, how many bytes, before any value is
- *             read. Carrying a plan out copies stored bytes behind tag and length. Values come
- *             from the backend; ERR_COLD says that a work thread must read them first: a plan
- *             makes a *slice* for it, a write collects a *value set* before it touches anything.
+ * All members derive the same revisions and stored bytes from the same entries. Readers see one
+ * revision while writes continue. The main thread never waits for a page read.
  *
- *                write:  prefetch -> [ERR_COLD: fetch on a work thread -> prefetch] -> apply
- *                read:   plan -> next ... [ERR_COLD: slice on a work thread] ... next
+ * The in-memory key index holds the location and length of every record that a reader may still
+ * request. A range request therefore starts as a *plan*: the matching keys, their order and the
+ * response size, computed without reading values. Executing the plan copies stored bytes into the
+ * response. ERR_COLD means that a value is not cached and the worker pool must read it. A plan
+ * hands it a *fragment* of the response; a write collects a *value set* before it changes anything.
  *
- * Invariants  I1 a write changes nothing until every value that it needs is at hand.
- *             I2 records leave the backend only after they left the index, and the index drops
- *                what no revision >= compact revision and no pinned revision can see.
- *             I3 the index equals the one rebuilt from the records of the file (mvcc_check).
- * Ownership   Requests are borrowed for the call, but for range plans of many keys, which copy
- *             what they need. A plan is the caller's struct; mvcc_plan_end gives back memory and
- *             pin, once.
- * Thread      main loop (asserted); mvcc_fragment_read and mvcc_fetch_run: work lane.
- * Limits      LIMIT_RESPONSE_BYTES (also of all values for a sort by VALUE),
- *             LIMIT_PLAN_CHUNK_BYTES, LIMIT_COMPACTION_BATCH; MVCC_*_MAX below.
- * Failure     ERR_RPC_* go to the client, ERR_COLD as above; ERR_CORRUPT: the file contradicts the
- *             index, the member must stop.
- * See         storage-formats 2.2, 6; client-api 2.1; architecture.md; test/unit/mvcc.
+ *   write:  prefetch -> [ERR_COLD: fetch on a worker -> prefetch] -> apply
+ *   read:   plan -> next... -> [ERR_COLD: read a fragment on a worker] -> next...
+ *
+ * Invariants:
+ * - I1: a write changes nothing until all values that it needs are in memory.
+ * - I2: a record is removed only after its revision has left the index. The index drops only what
+ *   is invisible at the compact revision and at every pinned revision.
+ * - I3: the index equals the one rebuilt from the records (mvcc_check_records).
+ *
+ * Ownership: requests are borrowed for the call. A plan copies what it needs.
+ * Thread: main, unless stated otherwise. Validation functions are pure.
+ * Limits: LIMIT_RESPONSE_BYTES (also for all values of a sort by VALUE), LIMIT_PLAN_CHUNK_BYTES,
+ * LIMIT_COMPACTION_BATCH.
+ * Errors: ERR_RPC_* is for the client. ERR_CORRUPT means that the file contradicts the index, and
+ * the member must stop.
+ * See storage-formats 2.2, 6; client-api 2.1; architecture.md; test/unit/mvcc.
  */
 #ifndef MVCC_MVCC_H
 #define MVCC_MVCC_H
@@ -45,230 +44,268 @@ struct mvcc_store;
 struct mvcc_values;
 
 enum {
-    MVCC_HASHES_MAX = 10, /* compaction hashes kept (storage-formats 6.5) */
+    MVCC_HASHES_MAX = 10, /* compaction hashes cached (storage-formats 6.5) */
     MVCC_REFILL_ITEMS = 1024,
-    MVCC_STREAM_CHUNK_FIRST = 10, /* client-api 2.1.2 */
+    /* items in the first RangeStream chunk (client-api 2.1.2) */
+    MVCC_STREAM_CHUNK_FIRST = 10,
     MVCC_STREAM_ITEMS_MAX = 1 << 17,
-    MVCC_STEP_KEYS = 4096,     /* keys looked at in one compaction step */
-    MVCC_STEP_BYTES = 8 << 20, /* of leaves that it removes records from, and one more */
-    MVCC_WRITE_KEYS = 2048,    /* keys that a write deletes in one step: 2 ms */
-    MVCC_PREFETCH_KEYS_MAX =
-        8, /* keys looked up together: more of them push each other out again */
-    MVCC_LEAF_BYTES =
-        16 << 10, /* at most, of the leaves that a compaction has the file write anew */
+    MVCC_STEP_KEYS = 4096, /* keys visited per compaction step */
+    /* a compaction step ends after reading this much of the file */
+    MVCC_STEP_BYTES = 8 << 20,
+    MVCC_WRITE_KEYS = 2048,     /* keys deleted per step of a write, about 2 ms */
+    MVCC_PREFETCH_KEYS_MAX = 8, /* larger batches evict each other from the CPU cache */
+    /* most that a compaction step is charged for rewriting one database leaf */
+    MVCC_LEAF_BYTES = 16 << 10,
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
+/* One change to one key. */
 struct mvcc_event {
-    struct backend_rev rev; /* is_tombstone: DELETE */
+    struct backend_rev rev; /* is_tombstone is set for DELETE */
     struct slice key;
-    struct slice stored; /* the record: KeyValue, or KeyValue{key}; lives as the backend says */
+    struct slice stored; /* the record, owned by the backend; only the key for DELETE */
     int64_t create_rev;  /* 0 for DELETE */
     int64_t version;
-    struct backend_rev prev_rev; /* main 0: the key did not exist */
+    struct backend_rev prev_rev; /* main is 0 if the key did not exist */
     uint32_t prev_len;
-    bool is_multistep; /* of a write in steps (ERR_AGAIN): the revision is not there yet */
+    bool is_multistep; /* part of a multi-step write; the revision is not visible yet */
 };
 
 struct mvcc_options {
     struct backend *backend;
     struct lessor *lessor;
-    unsigned bucket_meta;              /* backend's id of the bucket `meta` */
-    const struct compat_state *compat; /* outlives the store; NULL: COMPAT_LATEST */
-    uint32_t refill_items;             /* of a plan, looked ahead; 0: MVCC_REFILL_ITEMS */
-    uint32_t write_keys;               /* 0: MVCC_WRITE_KEYS */
-    /* One call a change, in order of revision; may be NULL. */
+    unsigned bucket_meta; /* the backend's ID for the `meta` bucket */
+    /* compatibility version; outlives the store; NULL = COMPAT_LATEST */
+    const struct compat_state *compat;
+    uint32_t refill_items; /* items that a plan buffers; 0 = MVCC_REFILL_ITEMS */
+    uint32_t write_keys;   /* keys deleted per step; 0 = MVCC_WRITE_KEYS */
+    /* Called once per change, in revision order. May be NULL. */
     void (*on_event)(void *arg, const struct mvcc_event *event);
     void *on_event_arg;
 };
 
-/* An empty store at revision 1. */
+/* Creates an empty store at revision 1. The backend and lessor must outlive it. */
 struct mvcc_store *mvcc_create(const struct mvcc_options *opts);
+/* Frees the store, which may be NULL. No pin, hash or write may be in progress. */
 void mvcc_destroy(struct mvcc_store *s);
 
-/* The records of the `key` bucket in order: 0, ERR_END, or an error. Slices live until the next
- * call. */
+/* Iterator over the records of the `key` bucket, in order. `next` returns 0, ERR_END or an error.
+ * The slices are valid until the next call. */
 struct mvcc_source {
     int (*next)(void *arg, struct slice *key, struct slice *value);
     void *arg;
 };
 
-/* Rebuilds everything (storage-formats 6.3); leases must be loaded before.  No plan may be open.
- * finished / scheduled: main of meta/finishedCompactRev and scheduledCompactRev, -1 when absent.
- * ERR_CORRUPT or ERR_MALFORMED: the file cannot be used; the store is empty then. */
+/* Rebuilds the index from `records`, attaches keys to their leases and resumes an unfinished
+ * compaction (storage-formats 6.3). The leases must be loaded, and no plan may be open.
+ *
+ * finished, scheduled  meta/finishedCompactRev and meta/scheduledCompactRev; -1 if absent.
+ *
+ * Returns ERR_CORRUPT, ERR_MALFORMED or the source's error if the file is unusable; the store is
+ * then empty. */
 MUST_USE int mvcc_restore(struct mvcc_store *s, const struct mvcc_source *records, int64_t finished,
                           int64_t scheduled);
-/* What is known of the records of a file when it has been opened (bolt_options.items of the bucket
- * `key`), so that a start reads it once; or not at all, when there is the index file that its state
- * names (mvcc/index_file).  What is wrong with a record is told by mvcc_restore_tx. */
+/* Builds the key index while the database is being opened (bolt_options.items of the `key` bucket),
+ * so that startup reads the records only once. With a valid index file (mvcc/index_file.h) it skips
+ * that scan. mvcc_restore_tx reports invalid records. Thread: any, one at a time. */
 struct mvcc_loader;
-/* disk, index_dir: where index files are; NULL: they are not looked for. */
+/* Creates a loader. With index_dir == NULL it does not use index files. */
 struct mvcc_loader *mvcc_loader_create(struct env_disk *disk, const char *index_dir);
+/* Callback for opening the database: tries to load the index file `index`. Returns true if that is
+ * not possible and all records must be passed to mvcc_loader_add_record. */
 bool mvcc_loader_needs_records(void *loader, const struct bolt_index_ref *index);
+/* Callback for opening the database: adds the next record of the `key` bucket. */
 void mvcc_loader_add_record(void *loader, const struct bolt_item *item);
-/* records may be NULL. */
+/* Frees the loader, which may be NULL. */
 void mvcc_loader_destroy(struct mvcc_loader *loader);
-/* As mvcc_restore, from them and a transaction of that file; no index is left in records.  An index
- * file that is not right after all does not matter: then all records are read. */
+/* Like mvcc_restore, but moves the index out of `loader` and replays newer records from `tx`. If
+ * that replay fails, it discards the loaded index file and reads all records. */
 MUST_USE int mvcc_restore_tx(struct mvcc_store *s, struct bolt_tx *tx, struct mvcc_loader *loader);
-/* Records, puts and tombstones, and their bytes as they are stored. */
+/* A number of records (puts and tombstones) and their stored size. */
 struct mvcc_written {
     uint64_t records;
     uint64_t bytes;
 };
-/* The index file that a restore was made from; rev 0: none.  *out_err: why one that was named was
- * not used; *out_replayed: the records read besides. */
+/* Returns the index file that the restore used; rev is 0 if it used none.
+ *
+ * out_err       why the database's index file was rejected, or 0.
+ * out_replayed  the records that mvcc_restore_tx read in addition. */
 struct bolt_index_ref mvcc_loader_index_used(const struct mvcc_loader *loader, int *out_err,
                                              struct mvcc_written *out_replayed);
 
-/* The records of a transaction as a source, for this, mvcc_hash_run and mvcc_check_records: one
- * thread at a time; close before the transaction ends. */
+/* An mvcc_source backed by a database transaction. Thread: any, one at a time. */
 struct mvcc_tx_source;
+/* Opens the `key` bucket of `tx`. Returns ERR_CORRUPT if it is missing, or a read error. */
 MUST_USE int mvcc_tx_source_open(struct bolt_tx *tx, struct mvcc_tx_source **out);
+/* Returns the iterator, which is valid until `src` is closed. */
 struct mvcc_source mvcc_tx_source_of(struct mvcc_tx_source *src);
+/* Frees `src`, which may be NULL. Call it before the transaction ends. */
 void mvcc_tx_source_close(struct mvcc_tx_source *src);
 
+/* Returns the current revision. */
 int64_t mvcc_rev(const struct mvcc_store *s);
-/* -1 before the first compaction. */
+/* Returns the compact revision, or -1 before the first compaction. */
 int64_t mvcc_compact_rev(const struct mvcc_store *s);
-/* Keys alive at the newest revision (metric etcd_debugging_mvcc_keys_total). */
+/* Returns the number of live keys (metric etcd_debugging_mvcc_keys_total). */
 uint64_t mvcc_key_count(const struct mvcc_store *s);
-/* What was asked for since the start (metrics etcd_mvcc_*_total): each operation counts, also
- * inside a transaction, and a write transaction of several as one of txns.  Valid as long as the
- * store. */
+/* Operation counters since startup (metrics etcd_mvcc_*_total). Operations inside a Txn count
+ * individually, and a Txn with several operations also counts in `txns`. */
 struct mvcc_counts {
     uint64_t ranges;
     uint64_t puts;
     uint64_t deletes;
     uint64_t txns;
     uint64_t put_bytes; /* keys and values */
-    uint64_t compacted; /* records that compactions have removed */
+    uint64_t compacted; /* records removed by compaction */
     struct mvcc_written written;
 };
+/* Returns the counters. The pointer is valid as long as the store. */
 const struct mvcc_counts *mvcc_counts(const struct mvcc_store *s);
-/* ---- what takes the room (prefix_stats.c) ---- */
+/* ---- space usage ---- */
 
-/* Keys that begin alike, up to their third '/' (their last one, when there are fewer), at the newest
- * revision. "": all keys; a shorter prefix counts what the longer ones below it count, too. */
+/* Live keys that share a prefix, which ends at their third '/', or at the last one if there are
+ * fewer. The totals include longer prefixes; "" covers all keys. */
 struct mvcc_prefix {
     struct slice prefix;
     uint64_t keys;
-    uint64_t bytes; /* with their keys; older revisions are not in it */
+    uint64_t bytes; /* encoded size, including keys but not older revisions */
 };
-/* The heaviest ones, heaviest first, at most max and MVCC_PREFIXES_MAX; whoever has less than a
- * hundredth of all bytes may be missing.  texts is overwritten with what they point to.  The index
- * knows sums: 1 ms, whatever there is. */
 enum { MVCC_PREFIXES_MAX = 64 };
+/* Writes the largest prefixes to `out`, largest first, and returns their number (at most `max` and
+ * MVCC_PREFIXES_MAX). A prefix with less than 1 % of all bytes may be missed. The results point
+ * into `storage`, which is overwritten. Takes about 1 ms for any store size. */
 size_t mvcc_largest_prefixes(const struct mvcc_store *s, struct buf *storage,
                              struct mvcc_prefix *out, size_t max);
-/* Of all keys, as an mvcc_prefix counts. */
+/* Returns the size of all live keys, counted as in struct mvcc_prefix. */
 uint64_t mvcc_live_bytes(const struct mvcc_store *s);
-/* Would it make what lives now larger: a new key, or a value more than spare bytes longer than the
- * newest one?  (For txn: mvcc/txn.h.)  What Kubernetes begins its compactions with never does; with
- * MVCC_ANY_PUT_GROWS every other put does. */
+/* A value for slack_bytes that makes every put count as growth. */
 #define MVCC_ANY_PUT_GROWS INT64_MIN
+/* Returns true if the put creates a key or enlarges its record by more than `slack_bytes`. Always
+ * false for the put with which Kubernetes starts a compaction. See also mvcc_txn_grows. */
 bool mvcc_put_grows(const struct mvcc_store *s, const struct wire_put_req *req,
                     int64_t slack_bytes);
-/* Estimates the bytes that the tombstones of this delete would add to the file. O(log keys). Main loop. */
+/* Estimates the bytes that the tombstones of this delete would add to the file, in O(log n). */
 uint64_t mvcc_tombstone_bytes(const struct mvcc_store *s, const struct wire_delete_req *req);
 
-/* Walks all invariants; aborts on a broken one. Tests and the simulator. */
+/* Asserts all invariants. For tests and the simulator. */
 void mvcc_check(const struct mvcc_store *s);
-/* True when the index equals the one that these records would give. */
+/* Returns true if the index equals the one rebuilt from `records`. */
 bool mvcc_check_records(const struct mvcc_store *s, const struct mvcc_source *records);
 
-/* ---- values: what a request needs, at hand ---- */
+/* ---- value sets ---- */
 
+/* Creates an empty value set, which keeps the records that one request needs in memory. */
 struct mvcc_values *mvcc_values_create(struct mvcc_store *s);
+/* Releases page pins and frees the set, which may be NULL. */
 void mvcc_values_destroy(struct mvcc_values *v);
-/* Forgets all, gives back page pins; keeps memory. */
+/* Empties the set and releases its page pins. Keeps the memory for reuse. */
 void mvcc_values_clear(struct mvcc_values *v);
-/* Bytes are copied. */
+/* Adds a copy of the record at `rev`, unless the set has it. */
 void mvcc_values_add(struct mvcc_values *v, struct backend_rev rev, struct slice stored);
-/* What the last prefetch missed. */
+/* Returns the number of uncached records that the last prefetch found. */
 size_t mvcc_values_missing_count(const struct mvcc_values *v);
 
-/* A job that reads what is missing: create on the main loop after ERR_COLD, run on a work thread,
- * finish on the main loop: adds the bytes to v (NULL: only frees). */
+/* A job that reads the records that a value set lacks. */
 struct mvcc_fetch;
+/* Creates a fetch for the missing records of `v`. Call it after ERR_COLD. */
 struct mvcc_fetch *mvcc_fetch_create(const struct mvcc_values *v);
+/* Reads the records from `view`. Returns ERR_CORRUPT if one is absent, ERR_NOMEM or a read error.
+ * Thread: worker pool. */
 MUST_USE int mvcc_fetch_run(struct mvcc_fetch *f, struct backend_view *view);
+/* Adds the fetched records to `v`, unless it is NULL, and frees the fetch. */
 void mvcc_fetch_finish(struct mvcc_fetch *f, struct mvcc_values *v);
 
 /* ---- writes ---- */
 
-/* Whoever writes these keys soon finds their place in the index in the CPU's cache. */
+/* Prefetches the index entries of up to MVCC_PREFETCH_KEYS_MAX keys into the CPU cache, ahead of
+ * writes to them. */
 void mvcc_prefetch_index(const struct mvcc_store *s, const struct slice *keys, size_t count);
 
-/* Collects the values that applying req needs.  0: apply in the same turn of the loop. ERR_COLD:
- * see mvcc_fetch; then call again.  has_waiter: somebody wants the response (prev_kv, ranges). */
+/* Collects the values that applying `req` needs into `v`.
+ *
+ * has_waiter  a client awaits the response, so values for prev_kv and ranges are needed.
+ *
+ * Returns 0 if the request can be applied in this loop iteration. On ERR_COLD, run an mvcc_fetch
+ * and call again. Other errors: ERR_CORRUPT, backend errors. */
 MUST_USE int mvcc_prefetch_put(struct mvcc_store *s, const struct wire_put_req *req,
                                bool has_waiter, struct mvcc_values *v);
+/* Like mvcc_prefetch_put, for DeleteRange. */
 MUST_USE int mvcc_prefetch_delete(struct mvcc_store *s, const struct wire_delete_req *req,
                                   bool has_waiter, struct mvcc_values *v);
-/* for txn: mvcc/txn.h */
 
-/* One request as one revision.  body: the response behind its header is appended (put: prev_kv;
- * delete: deleted, prev_kvs), or NULL when nobody waits. v may be NULL when prefetch had nothing to
- * do.  Header revision = mvcc_rev() afterwards.  ERR_RPC_LEASE_NOT_FOUND, ERR_RPC_KEY_NOT_FOUND:
- * no effect.  ERR_RPC_RESPONSE_TOO_LARGE: the effect is there, the response cannot be sent.
- * ERR_AGAIN (delete, txn, lease revoke): it deletes very many keys; call it again in a later turn,
- * without a prefetch, until it returns something else.  Readers see the revision before it;
- * no other write may begin. body may be NULL by then. */
+/* Applies a Put as one revision. Afterwards mvcc_rev is the revision for the response header.
+ *
+ * v     the prefetched values; may be NULL if the request needs none.
+ * body  receives the response without its header; NULL if no client is waiting.
+ *
+ * ERR_RPC_LEASE_NOT_FOUND and ERR_RPC_KEY_NOT_FOUND leave the store unchanged. With
+ * ERR_RPC_RESPONSE_TOO_LARGE the write has taken effect, but the response cannot be sent. */
 MUST_USE int mvcc_apply_put(struct mvcc_store *s, const struct wire_put_req *req,
                             struct mvcc_values *v, struct buf *body);
+/* Applies a DeleteRange as one revision. Arguments and ERR_RPC_RESPONSE_TOO_LARGE are as for
+ * mvcc_apply_put.
+ *
+ * Deleting more than mvcc_options.write_keys keys is a multi-step write, which returns ERR_AGAIN.
+ * Repeat the call in later loop iterations, without a prefetch, until it returns something else;
+ * `body` may be NULL by then. Meanwhile readers see the previous revision, and no other write may
+ * start. */
 MUST_USE int mvcc_apply_delete(struct mvcc_store *s, const struct wire_delete_req *req,
                                struct mvcc_values *v, struct buf *body);
-/* A write has returned ERR_AGAIN last. */
+/* Returns true between the steps of a multi-step write. */
 bool mvcc_write_is_suspended(const struct mvcc_store *s);
-/* The newest revision that was written in steps; 0: none.  It may have millions of records. */
+/* Returns the revision of the last multi-step write, or 0. It may have millions of records. */
 int64_t mvcc_last_multistep_rev(const struct mvcc_store *s);
-/* What the answer would be long, at least, if the request were applied now: for who may still
- * refuse it (for txn: mvcc/txn.h). */
+/* Returns a lower bound for the response size if `req` were applied now, so that the proposer can
+ * reject it early. */
 uint64_t mvcc_put_response_bytes(const struct mvcc_store *s, const struct wire_put_req *req);
+/* Like mvcc_put_response_bytes, for DeleteRange. */
 uint64_t mvcc_delete_response_bytes(const struct mvcc_store *s, const struct wire_delete_req *req);
-/* Deletes the keys of the lease in byte order as one revision, and the lease.
- * ERR_RPC_LEASE_NOT_FOUND. */
+/* Deletes the lease's keys in byte order as one revision, then removes the lease. Returns
+ * ERR_RPC_LEASE_NOT_FOUND, or ERR_AGAIN like mvcc_apply_delete. */
 MUST_USE int mvcc_apply_lease_revoke(struct mvcc_store *s, int64_t lease_id);
 
 /* ---- range plans ---- */
 
-/* Holds back compaction: what is visible at rev stays readable. */
+/* Blocks physical compaction above `rev`, so that the state at `rev` stays readable. */
 struct mvcc_pin {
     struct list_node node;
     int64_t rev;
 };
 
+/* Pins `rev`. The caller owns `pin` and must not move it until it is removed. */
 void mvcc_pin_add(struct mvcc_store *s, struct mvcc_pin *pin, int64_t rev);
+/* Releases a pin. */
 void mvcc_pin_remove(struct mvcc_pin *pin);
 
-/* True while a plan, a hash or another reader holds a revision. */
+/* Returns true while a plan, hash or other reader pins a revision. */
 bool mvcc_is_pinned(const struct mvcc_store *s);
 
 struct mvcc_item {
     int64_t main;
     uint32_t sub;
-    uint32_t len; /* of the KeyValue as it is sent */
+    uint32_t len; /* bytes of the KeyValue as sent */
 };
 
 enum mvcc_plan_mode {
-    MVCC_PLAN_SINGLE, /* at most one item, no memory */
-    MVCC_PLAN_LAZY,   /* key order: items are refilled from the index */
-    MVCC_PLAN_SORTED, /* all items in memory */
+    MVCC_PLAN_SINGLE, /* at most one item, stored inline */
+    MVCC_PLAN_LAZY,   /* key order; items are reloaded from the index in batches */
+    MVCC_PLAN_SORTED, /* all items are in memory */
 };
 
+/* The result of a range request and the progress of sending it. The caller owns the struct and must
+ * not move it. */
 struct mvcc_plan {
-    /* Result, valid when built (and sorted). */
+    /* Result; valid once the plan is built and sorted. */
     int64_t header_rev;
     int64_t count;
     bool more;
-    bool is_built;       /* false: call mvcc_plan_build */
-    bool needs_values;   /* true: call mvcc_plan_values, then mvcc_plan_sort_values */
-    bool may_defer_sort; /* in, behind begin: a long sort is a job: */
-    bool needs_sort;     /* true: mvcc_plan_sort_begin, then mvcc_plan_sort_run on a work thread */
+    bool is_built;       /* if false, call mvcc_plan_build */
+    bool needs_values;   /* if true, call mvcc_plan_values, then mvcc_plan_sort_values */
+    bool may_defer_sort; /* input, set after begin: allows a large sort to run on a worker */
+    bool needs_sort;     /* if true, call mvcc_plan_sort_begin, then mvcc_plan_sort_run */
     uint64_t item_count;
-    uint64_t body_bytes; /* kvs, more, count: the response without its header */
+    uint64_t body_bytes; /* size of the response without its header: kvs, more, count */
 
     /* Private. */
     enum mvcc_plan_mode mode;
@@ -279,130 +316,154 @@ struct mvcc_plan {
     int64_t max_mod, min_mod, max_create, min_create;
     int32_t sort_target;
     bool is_descending;
-    bool keys_only;     /* items are made from the index, or were cut out of the value (kv_bytes) */
-    bool strips_values; /* keys_only sorted by VALUE */
-    bool keeps_lease;   /* keys_only of 3.5 and 3.6, but for VALUE: see plan_sort.c */
+    bool keys_only;     /* items are sent from kv_bytes instead of their records */
+    bool strips_values; /* keys_only, sorted by VALUE */
+    bool keeps_lease;   /* keys_only returns the lease (3.5, 3.6); see plan_sort.c */
     bool count_only;
     bool is_open_end;
     bool is_count_known;
-    bool is_limit_first; /* NONE with another target than KEY: the limit comes before the sort */
-    bool is_chunked;     /* RangeStream: no trailer */
-    uint64_t matched;    /* found by the build walk, filters applied */
-    uint64_t kvs_bytes;  /* encoded kvs */
-    uint64_t emitted;    /* items completely sent */
-    uint64_t loaded;     /* items that were in items[] so far */
-    uint64_t stop_at;    /* next stops before this item */
+    /* the limit applies before sorting (no sort, or order NONE without filters) */
+    bool is_limit_first;
+    bool is_chunked;    /* RangeStream: mvcc_plan_next omits the trailer */
+    uint64_t matched;   /* keys that passed the filters */
+    uint64_t kvs_bytes; /* encoded size of kvs */
+    uint64_t emitted;   /* items sent completely */
+    uint64_t loaded;    /* items loaded into items[] so far */
+    uint64_t stop_at;   /* mvcc_plan_next stops when `emitted` reaches this */
     uint64_t stream_limit;
     size_t item_at; /* index in items[] of the item being sent */
     size_t item_offset;
-    size_t trailer_at; /* bytes of it sent */
+    size_t trailer_at; /* trailer bytes sent */
     size_t items_len;
     size_t items_cap;
-    struct mvcc_item *items; /* &inline_item, or heap */
+    struct mvcc_item *items; /* &inline_item or a heap array */
     struct mvcc_item inline_item;
-    struct buf kv_bytes; /* keys_only: the KeyValues of items[], in order */
-    size_t kv_at;        /* where the one being sent starts */
+    struct buf kv_bytes; /* keys_only: the encoded KeyValues of items[], in order */
+    size_t kv_at;        /* offset of the current item in kv_bytes */
     struct buf range_end;
-    struct buf scan_key;              /* build goes on here */
-    struct buf load_key;              /* loading items goes on here */
-    struct plan_rows *rows;           /* while they are sorted */
-    const struct mvcc_values *values; /* looked at before the backend, or NULL */
+    struct buf scan_key;              /* where the build resumes */
+    struct buf load_key;              /* where loading resumes */
+    struct plan_rows *rows;           /* set until the sort is finished */
+    const struct mvcc_values *values; /* consulted before the backend; may be NULL */
 };
 
-/* Revision rules and errors of client-api 2.1.1, in that order: future, compacted; then the plan:
- * ERR_RPC_RESPONSE_TOO_LARGE.  On failure there is nothing to end.  The request was validated by
- * mvcc_range_validate. */
+/* Plans a range request in one call. `req` must have passed mvcc_range_validate.
+ *
+ * Errors, in the order of client-api 2.1.1: ERR_RPC_FUTURE_REV, ERR_RPC_COMPACTED,
+ * ERR_RPC_RESPONSE_TOO_LARGE. Call mvcc_plan_end only after success. */
 MUST_USE int mvcc_plan_range(struct mvcc_store *s, const struct wire_range_req *req,
                              struct mvcc_plan *plan);
-/* The same in slices: begin, then build with a bound of keys until 0 (ERR_AGAIN: more).  After any
- * other error of build the plan is ended. */
+/* Like mvcc_plan_range, but leaves the index scan to mvcc_plan_build. */
 MUST_USE int mvcc_plan_begin(struct mvcc_store *s, const struct wire_range_req *req,
                              struct mvcc_plan *plan);
+/* Visits up to `keys_max` keys. Returns 0 when the plan is built, or ERR_AGAIN to continue. On
+ * ERR_RPC_RESPONSE_TOO_LARGE it has ended the plan. */
 MUST_USE int mvcc_plan_build(struct mvcc_plan *plan, uint64_t keys_max);
+/* Frees the plan's memory and releases its pin. Call exactly once. */
 void mvcc_plan_end(struct mvcc_plan *plan);
 
-/* Sort by VALUE: collect (0 or ERR_COLD, as prefetch), then sort and cut. */
+/* Collects the values of a plan with `needs_values`. Returns 0 or ERR_COLD, like
+ * mvcc_prefetch_put. */
 MUST_USE int mvcc_plan_values(struct mvcc_plan *plan, struct mvcc_values *v);
+/* Sorts with the collected values and applies the limit. Errors: ERR_CORRUPT,
+ * ERR_RPC_RESPONSE_TOO_LARGE. */
 MUST_USE int mvcc_plan_sort_values(struct mvcc_plan *plan, struct mvcc_values *v);
 
-/* The same, and sorts by numbers, of a plan that needs_sort: begin on the main loop copies what the
- * newest view does not show; run reads the rest out of that view.  What run returns is final. */
+/* Prepares a plan with `needs_sort` for a worker by copying the values that are only in the write
+ * buffer. Errors: ERR_NOMEM, ERR_CORRUPT. */
 MUST_USE int mvcc_plan_sort_begin(struct mvcc_plan *plan);
+/* Reads the remaining values from the backend's newest view, sorts and applies the limit. Any error
+ * is final. Thread: worker pool. */
 MUST_USE int mvcc_plan_sort_run(struct mvcc_plan *plan, struct backend_view *view);
 
+/* An output buffer of `cap` bytes, of which `len` are used. */
 struct mvcc_sink {
     uint8_t *data;
     size_t len;
     size_t cap;
 };
 
-/* Goes on writing the body.  0: complete.  ERR_AGAIN: the sink is full.  ERR_COLD: the next item is
- * not in memory: take a slice.  Resumable at any byte. */
+/* Writes more of the response body to `sink`; can resume at any byte.
+ *
+ * Returns 0 when complete, ERR_AGAIN if the sink is full, ERR_COLD if the next item is not cached
+ * (use mvcc_plan_fragment), or ERR_CORRUPT. */
 MUST_USE int mvcc_plan_next(struct mvcc_plan *plan, struct mvcc_sink *sink);
 
-/* The backend that the plan reads from: slices are read through a view of it. */
+/* Returns the plan's backend, from which the caller pins views for fragments. */
 struct backend *mvcc_plan_backend(const struct mvcc_plan *plan);
-/* A piece of the body with holes where pages must be read first. */
+/* A part of the response body, with gaps for the values that are not cached. */
 struct mvcc_fragment;
-/* The next items up to about bytes_max (at least one); the plan moves behind them. ERR_END: no
- * items are left (the trailer may be: mvcc_plan_next). */
+/* Takes the next items, up to about `bytes_max` but at least one, as a fragment that the caller
+ * owns. Returns ERR_END if no item is left; mvcc_plan_next may still have the trailer to write. */
 MUST_USE int mvcc_plan_fragment(struct mvcc_plan *plan, size_t bytes_max,
                                 struct mvcc_fragment **out);
-/* Fills the holes: any thread.  The view must be the backend's newest when the slice was made, or a
- * newer one. */
+/* Fills the gaps from `view`, which must be at least as new as the backend's newest view when the
+ * fragment was created. Returns ERR_CORRUPT or a read error. Thread: worker pool. */
 MUST_USE int mvcc_fragment_read(struct mvcc_fragment *fragment, struct backend_view *view);
+/* Returns the bytes to send. All gaps must be filled. */
 struct slice mvcc_fragment_bytes(const struct mvcc_fragment *fragment);
+/* Frees the fragment, which may be NULL. */
 void mvcc_fragment_destroy(struct mvcc_fragment *fragment);
 
-/* RangeStream (client-api 2.1.2): cuts the next chunk.  The kvs of the chunk are then written with
- * mvcc_plan_next (which returns 0 at its end) or mvcc_plan_fragment. */
+/* One message of a RangeStream (client-api 2.1.2). */
 struct mvcc_chunk {
     uint64_t item_count;
     uint64_t kvs_bytes;
-    bool is_last; /* carries header, more, count: mvcc_plan_trailer */
+    bool is_last; /* the last chunk carries the header and mvcc_plan_trailer */
 };
+/* Selects the next chunk, adapting its size toward `max_request_bytes`. Write its kvs with
+ * mvcc_plan_next, which returns 0 at the end of the chunk, or with mvcc_plan_fragment. */
 void mvcc_plan_chunk(struct mvcc_plan *plan, uint64_t max_request_bytes, struct mvcc_chunk *out);
-/* Fields more and count. At most MVCC_TRAILER_MAX bytes. */
 enum { MVCC_TRAILER_MAX = 16 };
+/* Encodes the fields `more` and `count` and returns their length. */
 size_t mvcc_plan_trailer(const struct mvcc_plan *plan, uint8_t out[MVCC_TRAILER_MAX]);
 
-/* What RangeStream reads differently: a negative revision or limit is 0. */
+/* Applies RangeStream's rule that a negative revision or limit means 0. */
 void mvcc_range_stream_normalize(struct wire_range_req *req);
 
-/* Key and sort options; stream: RangeStream's additional rules. Pure. */
+/* Validates the key and sort options, and RangeStream's extra rules if `is_stream`. Returns 0 or
+ * ERR_RPC_*. */
 MUST_USE int mvcc_range_validate(const struct wire_range_req *req, const struct compat_rules *rules,
                                  bool is_stream);
+/* Returns 0, ERR_RPC_EMPTY_KEY, ERR_RPC_VALUE_PROVIDED or ERR_RPC_LEASE_PROVIDED. */
 MUST_USE int mvcc_put_validate(const struct wire_put_req *req);
+/* Returns 0 or ERR_RPC_EMPTY_KEY. */
 MUST_USE int mvcc_delete_validate(const struct wire_delete_req *req);
 
 /* ---- compaction ---- */
 
-/* Logical compaction, at once.  ERR_RPC_COMPACTED, ERR_RPC_FUTURE_REV. */
+/* Sets the compact revision immediately and schedules the physical removal. Errors:
+ * ERR_RPC_COMPACTED, ERR_RPC_FUTURE_REV. */
 MUST_USE int mvcc_compact(struct mvcc_store *s, int64_t rev);
 
 enum mvcc_compact_state {
     MVCC_COMPACT_IDLE,
-    MVCC_COMPACT_HASH,    /* waits for mvcc_compact_hash_done (mvcc/hash.h) or _skip */
-    MVCC_COMPACT_BLOCKED, /* waits for a pin below the compact revision, or for a hash being prepared
-                        */
-    MVCC_COMPACT_RUN,     /* mvcc_compact_step has work */
+    /* waiting for mvcc_hash_end or mvcc_compact_hash_skip (mvcc/hash.h) */
+    MVCC_COMPACT_HASH,
+    MVCC_COMPACT_BLOCKED, /* waiting for a pin below the target, or for a hash to attach */
+    MVCC_COMPACT_RUN,     /* mvcc_compact_step has work to do */
 };
 
+/* Returns the state of the physical compaction. */
 enum mvcc_compact_state mvcc_compact_state(const struct mvcc_store *s);
-/* Removes at most records_max records (default LIMIT_COMPACTION_BATCH), and no more than the file can write
- * *bytes anew for, whose rest is left there (NULL: any number); below MVCC_LEAF_BYTES that is none.  Seal
- * afterwards.  Returns the number removed.  finishedCompactRev is put with the last ones. */
+/* Runs one step of physical compaction and returns the number of records removed. Seal the backend
+ * afterwards. The last step writes finishedCompactRev.
+ *
+ * records_max  normally LIMIT_COMPACTION_BATCH.
+ * bytes        in/out budget for rewriting database leaves; NULL = unlimited.
+ *              Nothing is removed while it is below MVCC_LEAF_BYTES. */
 size_t mvcc_compact_step(struct mvcc_store *s, size_t records_max, uint64_t *bytes);
-/* Revision of the one whose physical part is not done, or -1. */
+/* Returns the revision of the physical compaction in progress, or -1. */
 int64_t mvcc_compact_target(const struct mvcc_store *s);
-/* It has taken revisions out of the index whose records are still there. */
+/* Returns true if the compaction in progress has started to drop revisions from the index, whose
+ * records may still exist. */
 bool mvcc_compact_has_dropped(const struct mvcc_store *s);
-/* Revision of the newest compaction whose physical part is done (in the open segment), or -1: a
- * client that asked for physical=true waits for this and for the commit. */
+/* Returns the revision of the last finished physical compaction, or -1. It may not be committed
+ * yet; a request with physical=true waits for both. */
 int64_t mvcc_compact_finished_rev(const struct mvcc_store *s);
-/* No record above it was ever removed, as far as this store knows; -1: none at all.  Who holds all
- * changes up to a revision at or above it can go on with the records behind that; from a lower one
- * he would miss deletions, and dead keys would live again. */
+/* Returns the revision above which no record has been removed, or -1 if none ever was. A consumer
+ * that has all changes up to at least this revision can continue from the records. From a lower
+ * revision it would miss deletions. */
 int64_t mvcc_history_rev(const struct mvcc_store *s);
 
 #endif

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * mvcc/offline_reader: see the header.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "mvcc/offline_reader.h"
 
 #include "base/err.h"
@@ -9,7 +6,7 @@
 #include "schema/schema.h"
 
 struct mvcc_offline_reader {
-    struct mvcc_store *store; /* only its index and revisions */
+    struct mvcc_store *store; /* only its index and revisions are used */
     struct bolt_bucket *records;
 };
 
@@ -80,7 +77,7 @@ int mvcc_offline_scan(const struct mvcc_offline_reader *p, struct slice prefix, 
     for (struct keyview v; err == 0 && keyindex_iter_next(&it, &v, &state);) {
         struct slice key = keyview_key(&v, &key_buf);
         if (!slice_has_prefix(key, prefix)) {
-            break; /* they stand together */
+            break; /* keys with the prefix are contiguous */
         }
         /* --bump-revision leaves a record with an empty key, which no client can see or write. */
         err = key.len == 0 ? 0 : on_key(arg, key);

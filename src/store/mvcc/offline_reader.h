@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/offline_reader: the keys of a file that nobody serves, as they were at any revision that it has.
+ * Reads the keys of an offline database file at any revision that is not compacted.
  *
- * Ownership   The tx outlives it; records are given back before it is closed.
- * Thread      one at a time; reads the disk.
- * Limits      An index of all keys in memory, as a member has it.
- * Failure     ERR_CORRUPT and others of reading.
- * See         test/unit/backup/db_builder_test.c
+ * The reader builds the same in-memory index as a member.
+ *
+ * Ownership: the transaction outlives the reader. Release all records before closing it.
+ * Thread: any that may block, one at a time. Errors: ERR_CORRUPT and read errors.
+ * Tests: test/unit/backup/db_builder_test.c.
  */
 #ifndef MVCC_OFFLINE_READER_H
 #define MVCC_OFFLINE_READER_H
@@ -16,22 +16,26 @@
 
 struct mvcc_offline_reader;
 
+/* Reads all records of `tx` and builds the index. */
 MUST_USE int mvcc_offline_open(struct bolt_tx *tx, struct mvcc_offline_reader **out);
+/* Frees the reader. */
 void mvcc_offline_close(struct mvcc_offline_reader *p);
-/* What was before it, nobody can tell: it has been compacted. */
+/* Returns the compact revision, which is the oldest readable one, or -1. */
 int64_t mvcc_offline_compact_rev(const struct mvcc_offline_reader *p);
 
 struct mvcc_offline_record {
-    struct wire_kv kv; /* in the bytes */
+    struct wire_kv kv; /* points into `bytes` */
     struct bolt_value bytes;
 };
 
-/* ERR_NOT_FOUND: it did not live then.  rev >= mvcc_offline_compact_rev. */
+/* Reads `key` at `rev`, which must not be below the compact revision. Returns ERR_NOT_FOUND if the
+ * key did not exist then. */
 MUST_USE int mvcc_offline_get(const struct mvcc_offline_reader *p, struct slice key, int64_t rev,
                               struct mvcc_offline_record *out);
+/* Releases a record returned by mvcc_offline_get. */
 void mvcc_offline_release(struct mvcc_offline_record *r);
-/* The keys with that prefix that lived then, in order, until each returns what is not 0, which is
- * returned. */
+/* Calls `on_key` in order for each key with `prefix` that existed at `rev`. Stops at the first
+ * nonzero result and returns it. */
 int mvcc_offline_scan(const struct mvcc_offline_reader *p, struct slice prefix, int64_t rev,
                       int (*on_key)(void *arg, struct slice key), void *arg);
 

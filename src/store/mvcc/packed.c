@@ -92,7 +92,7 @@ bool packed_is_valid(struct slice entry, size_t prefix_len)
     }
     struct keyview v;
     (void)packed_decode(end, &v);
-    if (v.count == 1) { /* nearly all of millions */
+    if (v.count == 1) { /* fast path for the common case */
         return v.create_rev >= 0;
     }
     for (uint32_t i = 1; i < v.count; i++) {

@@ -1,25 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/packed (private): a living key with few revisions in some 10 bytes and the rest of its name.
+ * Compact encoding of a live key with few revisions: its suffix plus about 10 bytes.
  *
- * Problem     Ten million keys in 500 MB, names included; and the same bytes must do in a file.
- * Design      The rest of the name, then fields as narrow as they can be; the last two bytes say how
- *             narrow. So an entry is read from its end, where one field is a load and a mask, and a
- *             name is compared where it begins, without a look at the fields.
+ * The goal is ten million keys in 500 MB, using the same bytes in memory and in the index file.
+ * Each field uses as few bytes as possible, and the last two bytes hold the widths. Fields are
+ * decoded backward from the end, with one load and one mask each. The suffix is compared from the
+ * start without decoding anything.
  *
- *               name | older revisions (16 each), oldest first | lease (8) | sub | version - 1 |
- *               distance to the create revision | main | len of the newest record | bits
+ *   suffix | older revisions (16 each, oldest first) | lease (8) | sub | version - 1 |
+ *   main - create revision | main | length of the newest record | flags
  *
- *               bits  0-1   bytes of len - 1        8-9    version - 1: 0 1 2 4 bytes
- *                     2-4   bytes of main           10-11  sub: 0 1 2 4 bytes
- *                     5-7   bytes of the distance   12     there is a lease
- *                                                   13-15  older revisions
+ *   flags  0-1  width of the length - 1     8-9    width of version - 1: 0, 1, 2, 4
+ *          2-4  width of main               10-11  width of sub: 0, 1, 2, 4
+ *          5-7  width of main - create      12     has a lease
+ *                                           13-15  number of older revisions
  *
- *             All little-endian. 7 older revisions mean that the key has a record of its own, to
- *             which the 8 bytes before point.
- * Invariants  P1 8 bytes behind an entry can be read, whoever they belong to.
- * Failure     Bytes of a file are validated before anything else looks at them.
- * See         test/unit/mvcc/packed_test.c
+ * All fields are little-endian. A count of 7 older revisions marks a pointer entry: the preceding 8
+ * bytes point to a keyhistory. Functions identify an entry by `end`, the address just past it.
+ *
+ * Invariant P1: the 8 bytes after an entry are readable.
+ * Entries from a file must pass packed_is_valid before any other use.
+ * Tests: test/unit/mvcc/packed_test.c.
  */
 #ifndef MVCC_PACKED_H
 #define MVCC_PACKED_H
@@ -33,31 +34,33 @@ enum {
     PACKED_PADDING = 8, /* P1 */
     PACKED_KEY_MAX = 512,
     PACKED_IS_POINTER = 7 << 13,
-    PACKED_HAS_HISTORY = 7 << 13,                         /* more than one revision, or dead */
-    PACKED_MAY_HAVE_LEASE = 1 << 12 | PACKED_HAS_HISTORY, /* a record says it itself */
+    PACKED_HAS_HISTORY = 7 << 13, /* more than one revision, or deleted */
+    /* pointer entries must be checked individually */
+    PACKED_MAY_HAVE_LEASE = 1 << 12 | PACKED_HAS_HISTORY,
 };
 
-extern const uint64_t packed_masks[9]; /* by number of bytes */
+extern const uint64_t packed_masks[9]; /* packed_masks[n] selects the low n bytes */
 
-/* Here and below: end is where the entry ends. */
+/* Returns true if the entry points to a keyhistory. */
 static inline bool packed_is_pointer(const uint8_t *end)
 {
     return load_le16(end - PACKED_FLAGS_BYTES) == PACKED_IS_POINTER;
 }
 
-/* Of a code of two bits: 0 1 2 4. */
+/* Maps a 2-bit width code to 0, 1, 2 or 4 bytes. */
 static inline unsigned packed_width(unsigned code)
 {
     return (1u << (code & 3)) >> 1;
 }
 
-/* Length of the newest record. */
+/* Returns the length of the key's newest record. */
 static inline uint32_t packed_record_len(const uint8_t *end)
 {
     unsigned width = (load_le16(end - PACKED_FLAGS_BYTES) & 3) + 1u;
     return load_le32(end - PACKED_FLAGS_BYTES - width) & (uint32_t)packed_masks[width];
 }
 
+/* Returns the size of the entry without its suffix. */
 static inline size_t packed_fields_bytes(const uint8_t *end)
 {
     unsigned flags = load_le16(end - PACKED_FLAGS_BYTES);
@@ -66,16 +69,17 @@ static inline size_t packed_fields_bytes(const uint8_t *end)
            (size_t)(flags >> 13) * sizeof(struct keyrev);
 }
 
+/* Moves *p back by `width` bytes and returns the integer there. */
 static inline uint64_t packed_read_back(const uint8_t **p, unsigned width)
 {
     *p -= width;
     return load_le64(*p) & packed_masks[width];
 }
 
-/* The older revisions of an entry whose other fields begin at p. */
+/* Decodes the `count` older revisions that end at `p`. Returns their start. */
 const uint8_t *packed_decode_older(const uint8_t *p, unsigned count, struct keyrev *out);
 
-/* All of a view but its key; returns where the fields begin. */
+/* Decodes everything except the key. Returns the start of the fields. */
 static inline const uint8_t *packed_decode(const uint8_t *end, struct keyview *out)
 {
     const uint8_t *p = end - PACKED_FLAGS_BYTES;
@@ -93,13 +97,12 @@ static inline const uint8_t *packed_decode(const uint8_t *end, struct keyview *o
     return older == 0 ? p : packed_decode_older(p, older, out->revs);
 }
 
-/* Whether this form is for that history, and a name so long. */
+/* Returns true if the view's key and revisions can be packed. */
 bool packed_fits(const struct keyview *v);
-/* The fields of an entry; returns their number of bytes, PACKED_PADDING more may be touched.  The view
- * fits. */
+/* Encodes the fields of a view that fits and returns their size. May overwrite PACKED_PADDING more
+ * bytes. */
 size_t packed_encode(const struct keyview *v, uint8_t *out);
-/* False: bytes that are no entry.  They lie where those of P1 can be read; skip: what its name
- * shares. */
+/* Validates an untrusted entry of a leaf whose prefix is `prefix_len` bytes long. Requires P1. */
 bool packed_is_valid(struct slice entry, size_t prefix_len);
 
 #endif

@@ -1,19 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/plan: range plans: validation, the walk over the index, count, more, bytes.
+ * Range plans: request validation and the index scan that computes count, `more` and the response
+ * size.
  *
- * Problem     A response begins with lengths, so its size must be known before its first byte; yet
- *             a list of a million keys must neither be held in memory nor stop the loop.
- * Design      Three modes. SINGLE: one lookup. LAZY (key order): the walk only counts; the first
- *             refill_items items are kept, later ones are loaded again from the index when they
- *             are needed, so a list of a million keys costs a window, not sixteen megabytes. At
- *             the newest revision, without filters and within the limit, even the walk is left out:
- *             the tree knows count and bytes. SORTED: all matches as rows (plan_sort.c).
- * Invariants  P1 the plan pins its revision, so loading later finds the same items, as many as
- *             were counted (asserted). P2 loaded <= item_count; emitted never goes back. P3 a plan
- *             ends once.
- * Limits      refill_items ahead; LIMIT_RESPONSE_BYTES; LIMIT_PLAN_PIN_MS, which the caller
- *             watches.
+ * A gRPC message starts with its length, so the size must be known before the first byte is sent. A
+ * list of a million keys must neither be held in memory nor block the main thread. There are three
+ * modes:
+ * - SINGLE: one lookup.
+ * - LAZY (key order): the scan keeps the first refill_items items and only counts the rest, which
+ *   are reloaded when needed. At the newest revision, without filters and within the limit, the
+ *   tree's totals replace the scan.
+ * - SORTED: all matches become rows (plan_sort.c).
+ *
+ * Invariants:
+ * - P1: the plan pins its revision, so reloading finds exactly the items that were counted.
+ * - P2: loaded <= item_count, and `emitted` never decreases.
+ * - P3: a plan is ended once.
+ *
+ * The caller enforces LIMIT_PLAN_PIN_MS.
  */
 #include "base/bytes.h"
 #include "base/err.h"
@@ -31,7 +35,8 @@ int mvcc_range_validate(const struct wire_range_req *req, const struct compat_ru
         return ERR_RPC_EMPTY_KEY;
     }
     bool is_order_known = req->sort_order >= WIRE_SORT_NONE && req->sort_order <= WIRE_SORT_DESCEND;
-    /* An unknown target ends 3.5 (client-api 8.1): refused at every level. */
+    /* An unknown target crashes etcd 3.5 (client-api 8.1), so every compatibility version rejects
+     * it. */
     if ((!is_order_known && !rules->accepts_unknown_sort_order) ||
         req->sort_target < WIRE_SORT_KEY || req->sort_target > WIRE_SORT_VALUE) {
         return ERR_RPC_INVALID_SORT_OPTION;
@@ -90,7 +95,8 @@ static bool passes_filters(const struct mvcc_plan *p, const struct keystate *s)
            (p->min_create == 0 || s->create_rev >= p->min_create);
 }
 
-/* Order and target of client-api 2.1.1; unknown numbers sort nothing (3.5's way with an order). */
+/* Sets order, target and mode (client-api 2.1.1). Unknown values do not sort, like an unknown order
+ * in etcd 3.5. */
 static void sort_set(struct mvcc_plan *p, const struct wire_range_req *req)
 {
     bool is_known = req->sort_order >= WIRE_SORT_NONE && req->sort_order <= WIRE_SORT_DESCEND &&
@@ -105,7 +111,7 @@ static void sort_set(struct mvcc_plan *p, const struct wire_range_req *req)
     p->is_limit_first = !is_sorted || (req->sort_order == WIRE_SORT_NONE && !has_filters(p));
 }
 
-/* False: the lease must be taken out of the value. */
+/* Plans a single key. Returns false if its lease must be read from the record. */
 static bool single_build(struct mvcc_plan *p, struct slice key)
 {
     struct keystate state;
@@ -200,7 +206,7 @@ int plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
     }
     struct buf end = BUF_INIT;
     if (r.is_single) {
-        /* keys_only takes the lease out of the value: the interval [key, key\0). */
+        /* keys_only needs the record here, so plan the interval [key, key\0). */
         buf_append_slice(&end, req->key);
         buf_append_byte(&end, 0);
         r.end = buf_slice(&end);
@@ -233,7 +239,7 @@ void mvcc_plan_end(struct mvcc_plan *plan)
     buf_deinit(&plan->scan_key);
     buf_deinit(&plan->load_key);
     plan_rows_destroy(plan);
-    plan->store = NULL; /* a second end would take somebody else's pin */
+    plan->store = NULL; /* makes a second mvcc_plan_end fail its assertion */
     plan->items = NULL;
 }
 
@@ -263,7 +269,7 @@ static void lazy_add(struct mvcc_plan *p, const struct keyview *v, const struct 
     }
 }
 
-/* What lies behind the limit is only counted. */
+/* Returns true once the limit is exceeded and the count is known without scanning further. */
 static bool can_stop_scan(const struct mvcc_plan *p)
 {
     ensure(!p->is_built);
@@ -367,9 +373,9 @@ int mvcc_plan_range(struct mvcc_store *s, const struct wire_range_req *req, stru
     return err != 0 ? err : mvcc_plan_build(plan, UINT64_MAX);
 }
 
-/* ---- loading items again ---- */
+/* ---- reloading items ---- */
 
-/* The items already sent make room. */
+/* Discards the items that were sent. */
 static void items_shift(struct mvcc_plan *p)
 {
     ensure(p->item_at <= p->items_len);
@@ -404,7 +410,7 @@ void plan_load(struct mvcc_plan *plan, uint64_t want)
         struct keystate state;
         struct keyview key;
         bool has_key = keyindex_iter_next(&it, &key, &state);
-        ensure(has_key); /* the pin keeps what was counted */
+        ensure(has_key); /* the pin preserves what was counted (P1) */
         if (!passes_filters(plan, &state)) {
             continue;
         }
@@ -423,7 +429,7 @@ void plan_load(struct mvcc_plan *plan, uint64_t want)
     }
 }
 
-/* ---- what a range inside a txn needs ---- */
+/* ---- prefetch for a range inside a Txn ---- */
 
 int plan_prefetch(struct mvcc_store *s, const struct wire_range_req *req, uint64_t extra,
                   struct mvcc_values *v)
@@ -431,7 +437,8 @@ int plan_prefetch(struct mvcc_store *s, const struct wire_range_req *req, uint64
     ensure(extra <= INT64_MAX);
     struct wire_range_req r = *req;
     bool by_value = r.sort_target == WIRE_SORT_VALUE;
-    /* With its lease, at a revision that an earlier op of the txn may make an old one. */
+    /* An earlier operation of the Txn may overwrite the key, and then only the record has its
+     * lease. */
     bool keeps_lease = s->opts.compat->rules->keys_only_keeps_lease && r.revision > 0;
     if (r.count_only || (r.keys_only && !by_value && !keeps_lease)) {
         return 0;
@@ -445,7 +452,7 @@ int plan_prefetch(struct mvcc_store *s, const struct wire_range_req *req, uint64
     int err = mvcc_plan_range(s, &r, &plan);
     if (err == ERR_RPC_RESPONSE_TOO_LARGE || err == ERR_RPC_COMPACTED ||
         err == ERR_RPC_FUTURE_REV) {
-        return 0; /* will not be executed */
+        return 0; /* the range will not be executed */
     }
     if (err != 0) {
         return err;

@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/plan_send: carrying a plan out: stored bytes behind tag and length, nothing is encoded
- * again.
+ * Serializes a range plan by copying stored records into the response, without re-encoding.
  *
- * Problem     A sink takes as many bytes as its window has, and the next record may be on the disk
- *             only.
- * Design      The plan stands at a byte of an item, so any sink size goes. When the next record is
- *             not in memory a slice is cut: the bytes of the next items at their final places,
- *             what is warm copied at once, what is cold left as holes for a work thread.
- * Invariants  N1 what is sent is as long as body_bytes said, or it ends with ERR_CORRUPT. N2 a
- *             slice is given out when it has no hole left.
+ * The plan tracks a byte offset within the current item, so a sink may have any size. If the next
+ * record is not cached, the caller takes a fragment: the next items at their final offsets, with
+ * cached values copied in and gaps left for the worker pool to fill.
+ *
+ * Invariants:
+ * - N1: the output is exactly body_bytes long, or sending fails with ERR_CORRUPT.
+ * - N2: a fragment's bytes are returned only after all gaps are filled.
  */
 #include "base/array.h"
 #include "base/bytes.h"
@@ -20,10 +19,8 @@
 
 enum { TAG_KVS = 0x12, TAG_MORE = 0x18, TAG_COUNT = 0x20 };
 enum { ITEM_HEADER_MAX = 1 + VARINT_BYTES_MAX, ITEMS_MIN = 16, FRAGMENT_ITEMS_MAX = 65536 };
-enum {
-    PREFETCH_ITEMS = 2,
-    PREFETCH_BYTES = 1088
-}; /* in a longer value the CPU looks ahead by itself */
+/* the hardware prefetcher handles the rest of a longer value */
+enum { PREFETCH_ITEMS = 2, PREFETCH_BYTES = 1088 };
 
 /* ---- items ---- */
 
@@ -98,7 +95,8 @@ static void sink_put(struct mvcc_sink *sink, const uint8_t *src, size_t len, siz
     *offset += n;
 }
 
-/* The bytes of the item being sent; out_ref is to be released.  warm: what lookup_batch has, or NULL. */
+/* Returns the bytes of the current item; release *out_ref afterwards. `cached` is the record from
+ * lookup_batch, or NULL. */
 static int item_bytes(const struct mvcc_plan *p, const struct mvcc_item *item,
                       struct backend_record *cached, struct value_ref *out_ref)
 {
@@ -167,7 +165,7 @@ static bool has_item(struct mvcc_plan *p)
     return true;
 }
 
-/* The records of the next items that fit into room, looked up together. */
+/* Looks up the records of the next items that fit into `capacity` bytes, as one batch. */
 static size_t lookup_batch(const struct mvcc_plan *p, size_t capacity, struct backend_record *out)
 {
     struct backend_rev revs[BOLT_MULTI_GET_MAX];
@@ -186,7 +184,7 @@ static size_t lookup_batch(const struct mvcc_plan *p, size_t capacity, struct ba
     return count;
 }
 
-/* From memory while those before it are copied. */
+/* Prefetches value i into the CPU cache while earlier ones are copied. */
 static void value_prefetch(const struct backend_record *cached, size_t count, size_t i)
 {
     if (i < count) {
@@ -229,7 +227,7 @@ int mvcc_plan_next(struct mvcc_plan *plan, struct mvcc_sink *sink)
     return plan->trailer_at < len ? ERR_AGAIN : 0;
 }
 
-/* ---- slices ---- */
+/* ---- fragments ---- */
 
 struct gap {
     int64_t main;
@@ -244,7 +242,7 @@ struct mvcc_fragment {
     size_t gaps_len;
     size_t gaps_cap;
     size_t gaps_filled;
-    size_t skip; /* bytes of the first item that were sent before */
+    size_t skip; /* bytes of the first item that were already sent */
 };
 
 static void gap_add(struct mvcc_fragment *s, const struct mvcc_item *item)

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/plan_sort: plans whose order is not that of the keys.
+ * Sorting of range plans.
  *
- * Design      The walk gives rows (what the index knows of a match); they are sorted, cut to the
- *             limit and become the plan's items.  Ties keep key order (etcd: any order).  By VALUE
- *             the caller first brings the values; their sum is bounded, because they must be in
- *             memory together.  The same goes for keys_only at a level that sends leases: the index
- *             knows only the lease of a key's newest state, so an older state's comes out of its
- *             value, and such plans are rows also in key order.
+ * The index scan produces one row per match. The rows are sorted, truncated to the limit and
+ * converted to the plan's items. Ties keep key order; etcd leaves their order unspecified.
+ *
+ * Sorting by VALUE needs all values in memory, so their total size is limited. At compatibility
+ * versions where keys_only returns leases, the lease of an older revision must also be read from
+ * its record. Such plans use rows even in key order.
  */
 #include <stdlib.h>
 
@@ -20,7 +20,7 @@
 
 enum {
     ROWS_MIN = 64,
-    ROWS_INLINE_MAX = 2048, /* sorted where they are; above, by a job */
+    ROWS_INLINE_MAX = 2048, /* more rows are sorted on the worker pool */
 };
 
 struct plan_row {
@@ -28,18 +28,18 @@ struct plan_row {
     uint64_t seq;   /* position in key order */
     struct slice value;
     struct mvcc_item item;
-    size_t kv_at;      /* keys_only: in kv */
-    bool needs_record; /* item is the stored record: its value is needed */
+    size_t kv_at;      /* keys_only: offset in plan_rows.kv */
+    bool needs_record; /* the stored record must be read */
 };
 
 struct plan_rows {
     struct plan_row *rows;
     size_t len;
     size_t cap;
-    size_t record_count; /* rows that are */
+    size_t record_count; /* rows with needs_record */
     uint64_t record_bytes;
     struct buf kv;
-    struct arena values; /* a job's copies */
+    struct arena values; /* record copies for a sort on the worker pool */
 };
 
 static int64_t row_number(const struct mvcc_plan *p, const struct keystate *s)
@@ -152,7 +152,7 @@ static void rows_sort(const struct mvcc_plan *p, struct plan_rows *r)
     ensure(r->len > 0);
     int (*order)(const void *, const void *) = p->is_descending ? by_number_desc : by_number;
     if (p->sort_target == WIRE_SORT_KEY && !p->is_descending) {
-        return; /* rows for the sake of their leases: in order as they came */
+        return; /* rows exist only for their leases and are already in order */
     }
     if (p->sort_target == WIRE_SORT_KEY) {
         order = by_key_desc;
@@ -184,7 +184,7 @@ void plan_rows_finish(struct mvcc_plan *plan)
     plan_rows_destroy(plan);
 }
 
-/* ---- what only the values tell ---- */
+/* ---- sorting with values ---- */
 
 int plan_rows_prefetch(const struct mvcc_plan *plan, struct mvcc_values *v)
 {
@@ -203,7 +203,7 @@ int mvcc_plan_values(struct mvcc_plan *plan, struct mvcc_values *v)
     return err != 0 ? err : values_end(v);
 }
 
-/* keys_only: the KeyValue without the value, lease kept. */
+/* Encodes the KeyValue without its value but with its lease, for keys_only. */
 static void row_strip_value(struct plan_rows *r, struct plan_row *row, struct wire_kv *kv)
 {
     ensure(row->needs_record);
@@ -214,7 +214,7 @@ static void row_strip_value(struct plan_rows *r, struct plan_row *row, struct wi
     wire_kv_encode(kv, buf_extend(&r->kv, len));
 }
 
-/* What the stored record tells of a row; its bytes stay where they are. */
+/* Sets the row's value from its record, which stays borrowed. */
 static int row_set_value(struct plan_rows *r, struct plan_row *row, struct slice stored,
                          bool strips_value)
 {
@@ -258,7 +258,7 @@ int mvcc_plan_sort_values(struct mvcc_plan *plan, struct mvcc_values *v)
     return sorted_finish(plan, strips_value);
 }
 
-/* ---- as a job ---- */
+/* ---- sorting on the worker pool ---- */
 
 static int copy(struct plan_rows *r, struct slice bytes, struct slice *out)
 {

@@ -1,21 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/prefetch: the places of several keys in the index at once.
+ * Prefetches the index entries of several keys into the CPU cache.
  *
- * Problem     Whoever looks one key up after the other waits for memory at each step of its way: its
- *             leaf, its entry there, its record, the name and the newest revision in that.
- * Design      All keys take each step together, so that what the next one needs is on its way while
- *             the others take theirs. A guess (keytree_prefetch_leaves): nothing depends on what is found.
+ * A lookup misses the cache at each stage: leaf, entry, history, key bytes and newest revision.
+ * Here all keys advance one stage at a time, so their misses overlap. The search is approximate
+ * (keytree_prefetch_leaves), and no result depends on it.
  */
 #include "base/thread_role.h"
 #include "mvcc/internal.h"
 
-enum { REV_BYTES = 128 }; /* of a record, around its newest revision: there the next one goes */
-enum {
-    MOVED_BYTES = 256
-}; /* behind an entry, which grows: the processor finds the rest by itself */
+/* of a history from its newest revision, where the next one is appended */
+enum { REV_BYTES = 128 };
+/* after an entry that will grow; the hardware prefetcher handles the rest */
+enum { MOVED_BYTES = 256 };
 
-/* Where the entry of a key ends; NULL: there is none. */
+/* Returns the end of the key's likely entry, or NULL. */
 static const uint8_t *entry_end(const struct keynode *n, struct slice key)
 {
     const struct keyleaf *l = (const struct keyleaf *)(const void *)n;

@@ -1,25 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/prefix_stats: which keys take the room: prefixes by the bytes of what is below them; and which
- * writes would take more of it.
+ * Space usage: the largest key prefixes, and whether a write would grow the store.
  *
- * Problem     Whoever has a full database wants to know who filled it, now, among any number of
- *             keys, and the main loop has no time to look at each.
- * Design      The index can say which key lies at a given byte of the whole, and what an interval
- *             weighs. So keys are drawn at even distances of bytes: whoever has more than one such
- *             distance is among them, and is then weighed exactly. No key is walked over, and
- *             nothing is kept up to date for it.
+ * An operator with a full database needs the largest prefixes immediately, and the main thread
+ * cannot scan all keys. The index can find the key at any byte offset and total any interval in
+ * O(log n). Keys are therefore sampled at even byte distances, and each sampled prefix is totaled
+ * exactly. Every prefix larger than the sampling distance is found, and no extra state is
+ * maintained.
  */
 #include "mvcc/internal.h"
 #include "mvcc/txn.h"
 
 enum {
     SAMPLES = 128,
-    SLASHES = 3,        /* "/registry/events/" */
-    PREFIX_BYTES = 256, /* a '/' behind them does not count */
+    SLASHES = 3,        /* as in "/registry/events/" */
+    PREFIX_BYTES = 256, /* slashes beyond this offset are ignored */
 };
 
-/* Up to the third '/', or the last one; *out_is_max_depth: nothing below it is a prefix of its own. */
+/* Returns the key up to its third '/', or its last one. *out_is_max_depth is set if there is no
+ * longer prefix to report. */
 static struct slice prefix_of(struct slice key, bool *out_is_max_depth)
 {
     unsigned slashes = 0;
@@ -34,7 +33,7 @@ static struct slice prefix_of(struct slice key, bool *out_is_max_depth)
     return slice_make(key.data, end);
 }
 
-/* The keys below it; end: PREFIX_BYTES. */
+/* Returns the range of keys with `prefix`. `end` is a buffer of PREFIX_BYTES. */
 static struct keyrange range_of(struct slice prefix, uint8_t *end)
 {
     ensure(prefix.len <= PREFIX_BYTES);
@@ -56,7 +55,8 @@ static bool contains(const struct mvcc_prefix *all, size_t count, struct slice p
     return i < count;
 }
 
-/* In its place; the lightest one leaves when there are too many. */
+/* Inserts in descending order of size, evicting the smallest entry if full. Returns the new
+ * count. */
 static size_t insert(struct mvcc_prefix *all, size_t count, size_t max, struct mvcc_prefix one)
 {
     size_t at = count;
@@ -78,11 +78,13 @@ size_t mvcc_largest_prefixes(const struct mvcc_store *s, struct buf *storage,
     struct buf key = BUF_INIT;
     const struct keytree *t = &s->index.tree;
     const uint64_t total = t->live.bytes;
-    uint64_t covered_bytes = 0; /* bytes up to here need no further look */
+    /* samples below this offset are in a prefix that is already counted */
+    uint64_t covered_bytes = 0;
     size_t count = 0;
     max = max < MVCC_PREFIXES_MAX ? max : MVCC_PREFIXES_MAX;
     buf_clear(storage);
-    buf_reserve(storage, (size_t)SAMPLES * PREFIX_BYTES); /* so that nothing moves */
+    /* the results point into it, so it must not be reallocated */
+    buf_reserve(storage, (size_t)SAMPLES * PREFIX_BYTES);
     for (uint64_t i = 0; i < SAMPLES && total > 0; i++) {
         uint64_t offset = total / SAMPLES * i + total % SAMPLES * i / SAMPLES;
         if (offset < covered_bytes) {
@@ -113,11 +115,12 @@ uint64_t mvcc_live_bytes(const struct mvcc_store *s)
     return s->index.tree.live.bytes;
 }
 
-/* ---- what would take more ---- */
+/* ---- growth estimates ---- */
 
 uint64_t mvcc_tombstone_bytes(const struct mvcc_store *s, const struct wire_delete_req *req)
 {
-    /* The index sums whole records. A key is at most as long as its record, and seldom longer than this. */
+    /* The index totals whole records. A key is no longer than its record, and rarely longer than
+     * KEY_BYTES. */
     enum { KEY_BYTES = 96, OVERHEAD_BYTES = 40 };
     struct keyrange range = keyrange_make(req->key, req->range_end);
     struct keysum sum = write_range_sum(s, &range);
@@ -125,7 +128,7 @@ uint64_t mvcc_tombstone_bytes(const struct mvcc_store *s, const struct wire_dele
     return (sum.bytes < keys ? sum.bytes : keys) + sum.count * OVERHEAD_BYTES;
 }
 
-/* kube-apiserver writes the revision here before it compacts, and the first time makes the key. */
+/* kube-apiserver writes this key, creating it the first time, before each compaction. */
 static bool is_kube_compaction(const struct wire_put_req *req)
 {
     enum { VALUE_MAX = 32 };
@@ -144,7 +147,7 @@ bool mvcc_put_grows(const struct mvcc_store *s, const struct wire_put_req *req, 
     if (req->ignore_value) {
         return false;
     }
-    /* The record also has numbers, up to 50 bytes: to the writer's good. */
+    /* The old record also has up to 50 bytes of metadata, which errs in the client's favor. */
     return !keyindex_get(&s->index, req->key, KEYINDEX_NEWEST, &now) ||
            (int64_t)(req->key.len + req->value.len) > (int64_t)now.len + slack_bytes;
 }

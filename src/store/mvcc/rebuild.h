@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/rebuild: records of a file, in order, into an index (storage-formats 6.3).
+ * Rebuilds the key index from records in revision order (storage-formats 6.3).
  *
- * Problem     Records lie in the order of their writing, so each key is somewhere else in the index: a
- *             start that takes one after the other waits for memory most of its time.
- * Design      A few of them wait, with a copy of their names, and are looked up together (mvcc/prefetch).
- * Thread      one at a time.
- * See         mvcc/store.c, mvcc/db_read.c; test/unit/mvcc/store_test.c, test/fuzz/mvcc_restore_fuzz.c
+ * Consecutive records belong to unrelated keys, so inserting them one by one is dominated by CPU
+ * cache misses. Records are therefore batched, and their index entries are prefetched together
+ * (mvcc/prefetch.c).
+ *
+ * Thread: any, one at a time. Tests: test/unit/mvcc/store_test.c, test/fuzz/mvcc_restore_fuzz.c.
  */
 #ifndef MVCC_REBUILD_H
 #define MVCC_REBUILD_H
@@ -23,25 +23,28 @@ struct rebuild_record {
 
 struct rebuild {
     struct keyindex *index; /* borrowed */
-    int64_t last_main;      /* of the last record, or what it began with */
+    int64_t last_main;      /* main revision of the last record; initially min_main */
     bool skips_known;
     int err;
     size_t count;
     struct rebuild_record batch[MVCC_PREFETCH_KEYS_MAX];
-    struct buf keys; /* of those, one behind the other */
+    struct buf keys; /* the keys of `batch`, concatenated */
 };
 
-/* min_main: no record may be older.  skips_known: the index may have some of them already. */
+/* Starts a rebuild into `x`. Records below `min_main` are invalid. With `skips_known`, records that
+ * the index already has are skipped. */
 void rebuild_init(struct rebuild *r, struct keyindex *x, int64_t min_main, bool skips_known);
-/* Key and value are needed only during the call.  Behind an error it does nothing. */
+/* Adds a record; both slices are borrowed for the call. Does nothing after an error. */
 void rebuild_add(struct rebuild *r, struct slice key, struct slice value);
-/* Something that is no record. */
+/* Fails the rebuild with ERR_CORRUPT, for a bucket entry that is not a record. */
 void rebuild_fail(struct rebuild *r);
-/* Only now the index has them all.  ERR_CORRUPT, ERR_MALFORMED: it is of no use. */
+/* Inserts the last batch. After ERR_CORRUPT or ERR_MALFORMED the index is unusable. */
 MUST_USE int rebuild_finish(struct rebuild *r);
+/* Frees the batch, but not the index. */
 void rebuild_deinit(struct rebuild *r);
 
-/* All of that, over a source; *last_main: in the least it may be, out the last. */
+/* Rebuilds from all of `records`. *last_main is min_main on entry and the last main revision on
+ * return. */
 MUST_USE int rebuild_from(struct keyindex *x, const struct mvcc_source *records, bool skips_known,
                           int64_t *last_main);
 

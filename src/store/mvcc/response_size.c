@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/response_size: estimates from the index what a write would cost if it were applied now: the size of
- * its response, and the work of a Txn.
+ * Estimates the response size of a write and the cost of a Txn, from the index alone.
  *
- * Problem     Every member applies a Txn as a whole and does nothing else meanwhile. A response that
- *             is too large is detected only after the write took effect. So the proposer checks first.
- * Design      The *_answer_bytes functions are lower bounds: they prove that a response cannot be
- *             sent. A range with a limit or filter counts as 0, and so does all that follows a delete.
- *             mvcc_txn_cost errs on the high side, because it protects the cluster from a client.
- *             All results depend on stored data, so the caller must be authorized first.
+ * Every member applies a Txn as a whole and does nothing else meanwhile. An oversized response is
+ * detected only after the write has taken effect. The proposer therefore checks both in advance.
+ *
+ * The *_response_bytes functions are lower bounds: they prove that a response cannot be sent. A
+ * range with a limit or filter counts as 0, and so does everything after a delete. mvcc_txn_cost
+ * errs on the high side, because it protects the cluster from a client. All results depend on
+ * stored data, so the client must be authorized first.
  */
 #include "base/bytes.h"
 #include "base/limits.h"
@@ -70,7 +70,7 @@ uint64_t mvcc_txn_response_bytes(struct mvcc_store *s, const struct wire_txn_req
     return txn_bytes(s, req, &budget);
 }
 
-/* ---- the cost of a Txn ---- */
+/* ---- Txn cost ---- */
 
 /* Work per key, in visits of an index entry. Compares run twice: to prefetch and to apply. */
 enum {
@@ -91,7 +91,7 @@ struct estimate {
 
 struct extent {
     struct keysum live;
-    uint64_t deleted; /* not compacted yet: a walk visits them, too */
+    uint64_t deleted; /* not compacted yet, so a scan visits them too */
 };
 
 static struct extent extent_of(struct estimate *e, struct slice key, struct slice range_end)

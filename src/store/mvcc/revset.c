@@ -13,7 +13,7 @@ struct revset_rev {
     uint64_t sub;
 };
 
-/* For each revision: how far main is above the one before, and sub. */
+/* A sorted run. Each revision is two varints: the delta of main, and sub. */
 struct run {
     struct heap_node node;
     size_t at;
@@ -56,7 +56,7 @@ static uint64_t run_read_varint(struct run *run)
     return v;
 }
 
-/* main: of the revision that it has given last. */
+/* Advances the run, freeing it at its end. `main` is that of its previous revision. */
 static void run_next(struct revset *s, struct run *run, uint64_t main)
 {
     if (run->at == run->len) {

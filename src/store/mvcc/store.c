@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/store: life of a store: create, restore, destroy, check.
+ * Lifecycle of the store: creation, restore, pins and consistency checks.
  */
 #include "mvcc/index_file.h"
 #include "mvcc/internal.h"
@@ -91,7 +91,7 @@ bool mvcc_is_pinned(const struct mvcc_store *s)
 
 /* ---- restore ---- */
 
-/* The newest put of every key decides (storage-formats 6.3). */
+/* Attaches each key to the lease of its newest put (storage-formats 6.3). */
 static void leases_attach(struct mvcc_store *s)
 {
     struct keyindex_pos pos;
@@ -123,7 +123,7 @@ static void restore_begin(struct mvcc_store *s)
     s->hashes_len = 0;
 }
 
-/* The index is there, unless err. */
+/* Completes a restore whose index is built, or resets the store if `err` is set. */
 static int restore_end(struct mvcc_store *s, int err, int64_t last_main, int64_t finished,
                        int64_t scheduled)
 {
@@ -154,7 +154,7 @@ int mvcc_restore(struct mvcc_store *s, const struct mvcc_source *records, int64_
     return restore_end(s, err, last_main, finished, scheduled);
 }
 
-/* ---- what is known when the file is open ---- */
+/* ---- loader ---- */
 
 struct mvcc_loader *mvcc_loader_create(struct env_disk *disk, const char *index_dir)
 {
@@ -222,7 +222,7 @@ int restore_from_loader(struct mvcc_store *s, struct mvcc_loader *r, int64_t fin
     return restore_end(s, err, r->rebuild.last_main, finished, scheduled);
 }
 
-/* ---- check ---- */
+/* ---- consistency checks ---- */
 
 void mvcc_check(const struct mvcc_store *s)
 {
@@ -248,7 +248,8 @@ bool mvcc_check_records(const struct mvcc_store *s, const struct mvcc_source *re
     struct keyindex x;
     keyindex_init(&x);
     int64_t last_main = 1;
-    /* Of one under way some records are gone, and some revisions have left the index. */
+    /* During a compaction the index and the records differ in what it drops, so ignore that
+     * part. */
     int64_t compacted = s->compaction.target >= 0 ? s->compact_rev : -1;
     bool is_equal = rebuild_from(&x, records, false, &last_main) == 0 &&
                     keyindex_equal(&s->index, &x, compacted);

@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/txn: compares, precheck, execution and response of a Txn.
+ * Execution of a Txn and encoding of its response.
  *
- * Design      1. compares: of the txn and of every nested txn on the chosen path, on the state
- *             before it; the answers are a row of bytes (the path) in walk order. 2. precheck of
- *             the path on the same state; an error ends it here. 3. execution in order. Every op
- *             knows the length of its answer before it acts, so the response is written once; only
- *             a nested txn is shifted behind its head. Prefetch does 1 with an answer more
- *             (unknown: a value is cold), then lists what 3 reads.
- * Invariants  I1 after prefetch returned 0, execution meets no cold value.
- * Limits      depth WIRE_TXN_DEPTH_MAX (recursion).
+ * 1. Evaluate the compares of the Txn and of each nested Txn on the chosen path, against the state
+ *    before the Txn. The results form the *path*, one byte per Txn in traversal order.
+ * 2. Precheck the path against the same state. An error ends the Txn here.
+ * 3. Execute the operations in order. Each knows its response length in advance, so the response is
+ *    written once. Only a nested Txn's response is shifted to insert its length.
+ *
+ * The prefetch runs step 1, where a compare is UNKNOWN if its value is not cached, and then
+ * collects the values that step 3 reads.
+ *
+ * Invariant I1: after a successful prefetch, execution needs no uncached value.
+ * Recursion is bounded by WIRE_TXN_DEPTH_MAX.
  */
 #include "mvcc/txn.h"
 
@@ -33,12 +36,12 @@ enum verdict { VERDICT_FALSE, VERDICT_TRUE, VERDICT_UNKNOWN };
 struct txn_run {
     struct mvcc_store *store;
     struct mvcc_values *values;
-    struct buf *body; /* NULL: nobody waits, or the response is too large */
+    struct buf *body; /* NULL if no client is waiting or the response is too large */
     bool is_prefetch;
     bool has_waiter;
     bool is_too_large;
     size_t path_at;
-    uint64_t changes; /* prefetch: keys that earlier ops may change */
+    uint64_t changes; /* prefetch: keys that earlier operations may change */
 };
 
 /* ---- compares ---- */
@@ -139,7 +142,7 @@ static int compare_single(struct txn_run *r, const struct wire_compare *c, enum 
 static int compare_one(struct txn_run *r, const struct wire_compare *c, enum verdict *out)
 {
     struct keyrange range = keyrange_make(c->key, c->range_end);
-    r->store->counts.ranges += !r->is_prefetch; /* etcd compares what a range gives it */
+    r->store->counts.ranges += !r->is_prefetch; /* etcd implements a compare as a range */
     if (range.is_single) {
         return compare_single(r, c, out);
     }
@@ -214,7 +217,7 @@ static struct ops ops_of(const struct wire_txn_req *req, bool succeeded)
                      : (struct ops){req->failure, req->failure_count};
 }
 
-/* Appends the answers of req and of what is nested in its chosen branch. */
+/* Appends the branch taken by `req`, and by each Txn nested in that branch, to the path. */
 static int path_find(struct txn_run *r, const struct wire_txn_req *req)
 {
     enum verdict a;
@@ -273,7 +276,7 @@ static int ops_check(struct txn_run *r, const struct wire_txn_req *req, unsigned
     return err;
 }
 
-/* From the start of the path; leaves it there. */
+/* Prechecks the whole path and rewinds it. */
 static int path_check(struct txn_run *r, const struct wire_txn_req *req)
 {
     int err = 0;
@@ -338,7 +341,7 @@ int mvcc_prefetch_txn(struct mvcc_store *s, const struct wire_txn_req *req, bool
         return err != 0 ? err : values_end(v);
     }
     if (path_check(&r, req) != 0) {
-        return 0; /* execution fails in the same way */
+        return 0; /* execution will fail in the same way */
     }
     err = path_prefetch(&r, req);
     return err != 0 ? err : values_end(v);
@@ -366,7 +369,7 @@ bool txn_op_begin(struct buf *body, enum wire_op_kind kind, int64_t rev, uint64_
         buf_try_reserve(body, OP_PREFIX_MAX + inner) != 0) {
         return false;
     }
-    /* The arms of ResponseOp are numbered as the kinds. */
+    /* The kinds equal the field numbers of ResponseOp's oneof. */
     ensure(kind != WIRE_OP_NONE);
     wire_append_message_head(body, FIELD_RESPONSES, 1 + varint_len(inner) + inner);
     wire_append_message_head(body, (uint32_t)kind, inner);
@@ -374,7 +377,7 @@ bool txn_op_begin(struct buf *body, enum wire_op_kind kind, int64_t rev, uint64_
     return true;
 }
 
-/* False: no response any more. */
+/* Starts an operation's response. Returns false if no response is being built. */
 static bool op_begin(struct txn_run *r, enum wire_op_kind kind, int64_t rev, uint64_t body_bytes)
 {
     if (r->body != NULL && !txn_op_begin(r->body, kind, rev, body_bytes)) {
@@ -392,7 +395,7 @@ void txn_succeeded_append(struct buf *body, bool succeeded)
 _Static_assert(WIRE_OP_RANGE == 1 && WIRE_OP_PUT == 2 && WIRE_OP_DELETE == 3 && WIRE_OP_TXN == 4,
                "kinds are field numbers of ResponseOp");
 
-/* Puts the heads of a nested TxnResponse before what was appended since at. */
+/* Wraps the bytes from offset `at` as a nested TxnResponse by inserting tags and lengths. */
 static void nested_wrap(struct buf *body, size_t at)
 {
     ensure(at <= body->len);
@@ -426,7 +429,7 @@ static int plan_append(struct txn_run *r, struct mvcc_plan *plan)
 
 static int plan_sort_now(struct txn_run *r, struct mvcc_plan *plan)
 {
-    /* What this txn wrote is not in the set yet; it is in memory. */
+    /* Records written by this Txn are not in the set yet, but they are in the write buffer. */
     int err = plan_rows_prefetch(plan, r->values);
     return err != 0 ? err : mvcc_plan_sort_values(plan, r->values);
 }
@@ -533,7 +536,8 @@ static int path_run(struct txn_run *r, const struct wire_txn_req *req)
     return 0;
 }
 
-/* Keys that go, when it may rest between them: one with others in it is carried out at once. */
+/* Returns the number of keys in the branch's range deletes. Returns 0 if it has a nested Txn, which
+ * cannot be suspended. */
 static uint64_t count_range_deletes(const struct mvcc_store *s, const struct wire_txn_req *req)
 {
     ensure(s->txn_path.len > 0);
@@ -589,7 +593,7 @@ int mvcc_apply_txn(struct mvcc_store *s, const struct wire_txn_req *req, struct 
         s->steps.is_too_large = r.is_too_large;
         return write_suspend(s);
     }
-    ensure(err != 0 || r.path_at == s->txn_path.len); /* every answer found its txn */
+    ensure(err != 0 || r.path_at == s->txn_path.len); /* the whole path was consumed */
     ensure(err != ERR_COLD || s->txn_sub == 0);
     write_end(s);
     *out_rev = s->current_rev;

@@ -1,24 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/txn_check: is a Txn valid (client-api 2.1.5, steps 2-5)?
+ * Validation of a Txn (client-api 2.1.5, steps 2-5).
  *
- * Problem     etcd merges sets of puts and interval trees of deletes level by level; one request
- *             may hold a quarter of a million ops in a hundred levels.
- * Design      The rules come down to an order. Walk a branch so: its own deletes, its nested txns
- *             in order (then, else), its own puts. Two puts of one key conflict, and a delete that
- *             comes before a put of a key in its range conflicts with it, unless the two lie in
- *             then and else of the same nested txn. Puts: sorted by key; for neighbours the lists
- *             they stand in are climbed to where they part. Deletes: intervals over the sorted
- *             puts, counted in a Fenwick tree during the walk; those of a "then" are taken out
- *             while its "else" is walked.
- * Limits      depth WIRE_TXN_DEPTH_MAX (recursion).
+ * etcd detects overlapping writes by merging put sets and delete interval trees at each nesting
+ * level. That is too slow for 250,000 operations in 100 levels, so this file uses an equivalent
+ * rule.
+ *
+ * Traverse a branch in this order: its deletes, its nested Txns (success, then failure), its puts.
+ * Two puts of the same key conflict, and so does a put in the range of an earlier delete. The
+ * exception is a pair in opposite branches of one nested Txn.
+ *
+ * Puts are sorted by key, and equal neighbors are traced up to their common ancestor. Deletes
+ * become intervals over the sorted puts, counted in a Fenwick tree during a second traversal. The
+ * deletes of a success branch are subtracted while its failure branch is traversed.
+ *
+ * Recursion is bounded by WIRE_TXN_DEPTH_MAX.
  */
 #include <stdlib.h>
 
 #include "base/err.h"
 #include "mvcc/txn.h"
 
-/* ---- the ops one by one ---- */
+/* ---- individual operations ---- */
 
 static int op_validate(const struct wire_op *op, const struct compat_rules *rules, size_t ops_max);
 
@@ -64,37 +67,37 @@ static int op_validate(const struct wire_op *op, const struct compat_rules *rule
 
 /* ---- overlaps ---- */
 
-/* A branch: which txn of which list it belongs to. */
+/* A node in the tree of branches. */
 struct branch {
-    uint32_t parent; /* branch that the txn stands in */
+    uint32_t parent; /* the branch that contains this branch's Txn */
     uint32_t depth;
-    uint32_t txn; /* number of the txn; then and else share it */
+    uint32_t txn; /* Txn number, shared by its two branches */
 };
 
 struct put {
     struct slice key;
     uint32_t branch;
-    uint32_t seq; /* in walk order */
+    uint32_t seq; /* position in traversal order */
 };
 
 struct del {
     struct slice key;
     struct slice end;
-    uint32_t lo; /* puts sorted by key: [lo, hi) */
+    uint32_t lo; /* covers the sorted puts [lo, hi) */
     uint32_t hi;
 };
 
 struct overlap {
     struct branch *branches;
-    struct put *puts; /* walk order, then sorted */
-    uint32_t *rank;   /* seq -> place in the sorted puts */
-    struct del *dels; /* walk order */
-    int32_t *fenwick; /* places of puts: +1 at lo, -1 at hi */
+    struct put *puts; /* in traversal order at first, later sorted by key */
+    uint32_t *rank;   /* maps seq to the position in the sorted puts */
+    struct del *dels; /* in traversal order */
+    int32_t *fenwick; /* over put positions: +1 at each lo, -1 at each hi */
     uint32_t branches_len;
     uint32_t puts_len;
     uint32_t dels_len;
     uint32_t txns;
-    uint32_t dels_at; /* the second walk: next delete, next put */
+    uint32_t dels_at; /* next delete and next put of the second traversal */
     uint32_t puts_at;
     bool has_conflict;
 };
@@ -154,7 +157,7 @@ static int put_order(const void *x, const void *y)
     return c != 0 ? c : (a->seq < b->seq ? -1 : 1);
 }
 
-/* Do two ops in these branches exclude each other (then and else of one nested txn)? */
+/* Returns true if `a` and `b` descend from opposite branches of one nested Txn. */
 static bool is_exclusive(const struct overlap *o, uint32_t a, uint32_t b)
 {
     const struct branch *br = o->branches;
@@ -186,7 +189,7 @@ static bool puts_conflict(const struct overlap *o)
     return false;
 }
 
-/* The first sorted put with a key >= key (> key if after_equal). */
+/* Returns the first sorted put whose key is >= `key`, or > `key` if `after_equal`. */
 static uint32_t puts_lower_bound(const struct overlap *o, struct slice key, bool after_equal)
 {
     uint32_t lo = 0;
@@ -253,7 +256,7 @@ static void txn_walk(struct overlap *o, const struct wire_txn_req *txn)
     }
 }
 
-/* The walk again, now with the deletes that stand before each put. */
+/* Second traversal: checks each put against the deletes before it. */
 static void dels_walk(struct overlap *o, const struct wire_op *ops, size_t count)
 {
     uint32_t first = o->dels_at;
@@ -281,7 +284,7 @@ static bool dels_conflict(struct overlap *o, const struct wire_op *ops, size_t c
     for (uint32_t i = 0; i < o->dels_len; i++) {
         struct del *d = &o->dels[i];
         d->lo = puts_lower_bound(o, d->key, false);
-        /* A range_end of one zero byte is taken literally here: [key, "\0") holds nothing. */
+        /* A range_end of "\0" is taken literally here, so [key, "\0") is empty. */
         d->hi = d->end.len == 0 ? puts_lower_bound(o, d->key, true)
                                 : puts_lower_bound(o, d->end, false);
     }
@@ -324,7 +327,7 @@ int mvcc_txn_validate(const struct wire_txn_req *req, const struct compat_rules 
     return err != 0 ? err : ops_overlap(req->failure, req->failure_count, scratch);
 }
 
-/* ---- kinds of txns ---- */
+/* ---- classification ---- */
 
 static bool ops_are_ranges(const struct wire_op *ops, size_t count, bool serializable)
 {

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * mvcc/txn_read: see txn_read.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "mvcc/txn_read.h"
 
 #include "base/err.h"
@@ -11,35 +8,35 @@
 #include "mvcc/txn.h"
 
 enum {
-    FETCH_VALUES_MAX = 1024,      /* values that one job reads */
-    STEP_RESPONSE_BYTES = 1 << 20 /* of an answer, in one step */
+    FETCH_VALUES_MAX = 1024,      /* values read per fetch job */
+    STEP_RESPONSE_BYTES = 1 << 20 /* response bytes written per step */
 };
 
 struct mvcc_txn_read {
     struct mvcc_store *store;
     const struct wire_txn_req *req;
     struct buf *response;
-    size_t response_at; /* where it began */
+    size_t response_at; /* length of `response` at begin */
     struct mvcc_values *values;
     struct mvcc_pin pin;
     int64_t rev;
-    int64_t compact_rev; /* then */
+    int64_t compact_rev; /* at begin */
 
-    /* The compare under way. */
+    /* The compare in progress. */
     size_t compare_at;
     bool is_comparing;
     bool has_key;
-    struct buf cursor; /* it goes on here */
+    struct buf cursor; /* where the compare resumes */
 
-    /* The branch. */
+    /* The chosen branch. */
     bool is_chosen;
     const struct wire_op *ops;
     size_t op_count;
-    struct mvcc_plan *plans; /* store NULL: over, or not begun */
+    struct mvcc_plan *plans; /* one per operation; `store` is NULL unless the plan is open */
     size_t built;
     size_t sent;
-    uint64_t sent_bytes; /* of the one being sent */
-    bool has_op_header;  /* its head is in the response */
+    uint64_t sent_bytes; /* of the plan being written */
+    bool has_op_header;  /* the start of its ResponseOp is written */
 };
 
 struct mvcc_txn_read *mvcc_txn_read_begin(struct mvcc_store *s, const struct wire_txn_req *req,
@@ -94,7 +91,7 @@ struct mvcc_plan *mvcc_txn_read_sort(const struct mvcc_txn_read *t)
 
 /* ---- compares ---- */
 
-/* The index knows the lease of a key's newest state only. */
+/* Returns true if the compare needs the record. The index has only the newest lease. */
 static bool needs_value(const struct wire_compare *c, const struct keyview *key,
                         const struct keystate *s)
 {
@@ -102,7 +99,7 @@ static bool needs_value(const struct wire_compare *c, const struct keyview *key,
            (c->target == WIRE_COMPARE_LEASE && !plan_is_newest(key, s));
 }
 
-/* ERR_COLD: the value has to be read. */
+/* Evaluates the compare for one key. Returns ERR_COLD if its record is not cached. */
 static int key_holds(const struct mvcc_txn_read *t, const struct wire_compare *c,
                      const struct keyview *key, const struct keystate *s, bool *out)
 {
@@ -126,7 +123,7 @@ static int key_holds(const struct mvcc_txn_read *t, const struct wire_compare *c
     return err;
 }
 
-/* From the key whose value is cold on: what one job reads. */
+/* Prefetches values from `key` onward for one fetch job, and makes the compare resume at `key`. */
 static int compare_prefetch(struct mvcc_txn_read *t, const struct wire_compare *c,
                             struct keyindex_iter *it, struct keyview key)
 {
@@ -145,7 +142,7 @@ static int compare_prefetch(struct mvcc_txn_read *t, const struct wire_compare *
         has_key = it != NULL && keyindex_iter_next_entry(it, &key);
     }
     int err = values_end(t->values);
-    return err == 0 ? ERR_AGAIN : err; /* warm again meanwhile */
+    return err == 0 ? ERR_AGAIN : err; /* the values were cached in the meantime */
 }
 
 static int compare_single(struct mvcc_txn_read *t, const struct wire_compare *c, bool *out)
@@ -197,7 +194,7 @@ static int compare_step(struct mvcc_txn_read *t, uint64_t *keys_left, bool *out)
     if (!t->is_comparing) {
         t->is_comparing = true;
         t->has_key = false;
-        t->store->counts.ranges++; /* etcd compares what a range gives it */
+        t->store->counts.ranges++; /* etcd implements a compare as a range */
         buf_clear(&t->cursor);
         buf_append_slice(&t->cursor, range.key);
     }
@@ -210,7 +207,7 @@ static int compare_step(struct mvcc_txn_read *t, uint64_t *keys_left, bool *out)
     return err;
 }
 
-/* ---- the branch ---- */
+/* ---- plans ---- */
 
 static int plans_begin(struct mvcc_txn_read *t)
 {
@@ -282,7 +279,7 @@ static int build_plans(struct mvcc_txn_read *t, uint64_t *keys_left)
     return 0;
 }
 
-/* ---- the answer ---- */
+/* ---- response ---- */
 
 static int items_prefetch(struct mvcc_txn_read *t, struct mvcc_plan *p)
 {

@@ -1,18 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/txn_read: a Txn that only reads, in steps.
+ * Executes a read-only Txn in bounded steps.
  *
- * Problem     Such a Txn needs no log, but a hundred ranges or compares over a hundred thousand
- *             keys each take seconds. Whole on the main loop they cost a leader its leadership.
- * Design      It reads one revision, that of its begin, which it pins. A step looks at a bound of
- *             keys and remembers where it was: first the compares, one after the other; then the
- *             plans of the branch that they choose; then their answers, piece by piece. What etcd
- *             compares or sends at that revision is what it would be in one go (txn.h).
- * Invariants  I1 what was begun sees no later change, and no compaction.
- * Ownership   The request and the response belong to the caller, until end.
- * Thread      main loop.
- * Limits      LIMIT_RESPONSE_BYTES.
- * See         client-api 2.1.5; test/unit/mvcc/store_model.c runs each such Txn both ways.
+ * A hundred ranges or compares over 100,000 keys each take seconds. Blocking the main thread that
+ * long would cost a leader its leadership. The Txn therefore pins the revision at which it begins
+ * and works in steps: first the compares, then the plans of the chosen branch, then the response.
+ * The result equals that of mvcc_apply_txn at that revision.
+ *
+ * Invariant I1: later writes and compactions are not visible.
+ * Ownership: the caller keeps the request and the response buffer alive until end.
+ * Thread: main. Limit: LIMIT_RESPONSE_BYTES.
+ * See client-api 2.1.5; test/unit/mvcc/store_model.c runs each such Txn both ways.
  */
 #ifndef MVCC_TXN_READ_H
 #define MVCC_TXN_READ_H
@@ -21,18 +19,23 @@
 
 struct mvcc_txn_read;
 
-/* What is appended to response counts only when a step has returned 0. */
+/* Starts a Txn for which mvcc_txn_is_read_only holds. The TxnResponse is appended to `response`
+ * without its header, and is valid only after a step has returned 0. */
 struct mvcc_txn_read *mvcc_txn_read_begin(struct mvcc_store *s, const struct wire_txn_req *req,
                                           struct buf *response);
-/* 0: done.  ERR_AGAIN: more to do.  ERR_COLD: first a job, then again: mvcc_plan_sort_run of
- * mvcc_txn_read_sort, or, when that is NULL, a fetch for mvcc_txn_read_values.  Else: the answer.
- */
+/* Runs one step that visits up to `keys_max` keys.
+ *
+ * Returns 0 when done, or ERR_AGAIN to continue. On ERR_COLD, first run a job: mvcc_plan_sort_run
+ * on mvcc_txn_read_sort or, if that is NULL, an mvcc_fetch for mvcc_txn_read_values. Any other
+ * error is the result of the Txn. */
 MUST_USE int mvcc_txn_read_step(struct mvcc_txn_read *t, uint64_t keys_max);
+/* Returns the plan that is waiting to be sorted on the worker pool, or NULL. */
 struct mvcc_plan *mvcc_txn_read_sort(const struct mvcc_txn_read *t);
+/* Returns the value set to fetch into after ERR_COLD. */
 struct mvcc_values *mvcc_txn_read_values(const struct mvcc_txn_read *t);
-/* The header's. */
+/* Returns the revision for the response header. */
 int64_t mvcc_txn_read_rev(const struct mvcc_txn_read *t);
-/* NULL: nothing. */
+/* Releases the pin and frees `t`, which may be NULL. */
 void mvcc_txn_read_end(struct mvcc_txn_read *t);
 
 #endif

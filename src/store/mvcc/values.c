@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/values: the value set of one request.
+ * Value sets: the records that one request needs, kept in memory.
  *
- * Problem     A write must not find out halfway that a page is cold; and what was warm a moment ago
- *             may be evicted by a work thread.
- * Design      A set of (revision, bytes). Prefetch takes what is in memory into the set: the first
- *             MVCC_PINNED_MAX as references that keep the page, the others as copies. What is cold is
- *             listed, read by a fetch and added as a copy. References are dropped when the round
- *             ends cold, because bytes of the tail do not outlive the turn; copies stay.
- * Invariants  I1 a slot of the table is 0 or 1 + the position of an entry.
- * Thread      main loop; mvcc_fetch_run: any.
+ * A write must not hit an uncached page halfway through, and a worker may evict a cached page at
+ * any time. The prefetch therefore adds cached records to a hash set: the first MVCC_PINNED_MAX by
+ * pinning their page, the rest as copies. Uncached records are listed, read by a fetch and added as
+ * copies. If a round ends with ERR_COLD, its pins are released, because write buffer contents do
+ * not outlive the loop iteration. Copies stay.
+ *
+ * Invariant I1: a hash slot is 0 or an entry's index plus 1.
+ * Thread: main; mvcc_fetch_run on the worker pool.
  */
 #include "base/array.h"
 #include "base/err.h"
@@ -22,7 +22,7 @@ struct entry {
     int64_t main;
     int64_t sub;
     struct slice bytes;
-    struct backend_record record; /* is_held */
+    struct backend_record record; /* valid if is_pinned */
     bool is_pinned;
 };
 
@@ -98,7 +98,7 @@ static struct entry *entry_find(const struct mvcc_values *v, int64_t main, int64
     if (v->len == 0) {
         return NULL;
     }
-    ensure(v->len < v->slots_cap); /* or the search would not end */
+    ensure(v->len < v->slots_cap); /* guarantees that probing terminates */
     for (size_t i = slot_of(v, main, sub); v->slots[i] != 0; i = (i + 1) & (v->slots_cap - 1)) {
         struct entry *e = &v->entries[v->slots[i] - 1];
         if (e->main == main && e->sub == sub) {
@@ -164,7 +164,7 @@ void mvcc_values_add(struct mvcc_values *v, struct backend_rev rev, struct slice
 
 /* ---- prefetch ---- */
 
-/* Drops the references; they were good for one turn. */
+/* Removes the pinned entries, which are valid for one loop iteration only. */
 static void pinned_entries_remove(struct mvcc_values *v)
 {
     if (v->pinned_count == 0) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/watch: life of a hub and its watchers; what is handed out to the live ones.
+ * Lifecycle of the watchable store and its watchers, and delivery to synced watchers.
  */
 #include "mvcc/watch.h"
 
@@ -43,7 +43,7 @@ void watchable_destroy(struct watchable_store *ws)
         backend_view_unpin(ws->job.view);
     }
     for (int c = 0; c < WATCH_CLASSES; c++) {
-        LIST_FOREACH (&ws->demoted[c], n) { /* nobody is left in it */
+        LIST_FOREACH (&ws->demoted[c], n) { /* their watcher lists are empty */
             mem_free(LIST_ENTRY(n, struct watch_demoted, node));
         }
     }
@@ -60,7 +60,7 @@ void watchable_destroy(struct watchable_store *ws)
 void watchable_attach(struct watchable_store *ws, struct mvcc_store *store)
 {
     assert_thread(THREAD_MAIN);
-    /* What was not handed out yet is read from the new store's history. */
+    /* Undelivered events will be read from the new store's history. */
     watch_events_clear(&ws->pending);
     watch_demote_all(ws, ws->rev + 1);
     watch_demote_held(ws);
@@ -91,7 +91,7 @@ void watchable_on_event(struct watchable_store *ws, const struct mvcc_event *eve
     }
 }
 
-/* ---- live ---- */
+/* ---- synced watchers ---- */
 
 static void deliver_synced(struct watchable_store *ws, struct watch_event *events, size_t from,
                            size_t to)
@@ -115,7 +115,7 @@ static void deliver_synced(struct watchable_store *ws, struct watch_event *event
     watch_match_end(ws);
 }
 
-/* Behind the last event of at most WATCH_RESPONSE_REVS revisions. */
+/* Returns the index just past the events of the next WATCH_RESPONSE_REVS revisions. */
 static size_t group_end(const struct watch_events *es, size_t from)
 {
     size_t revs = 0;
@@ -128,7 +128,7 @@ static size_t group_end(const struct watch_events *es, size_t from)
             break;
         }
     }
-    ensure(i > from); /* a revision is never cut, and each turn takes one */
+    ensure(i > from); /* each group has at least one whole revision */
     return i;
 }
 
@@ -188,7 +188,8 @@ void watcher_add(struct watchable_store *ws, struct watch_stream *s, struct watc
     w->is_active = false;
     w->next_rev = start_rev == 0 ? now + 1 : start_rev;
     if (ws->count == ws->unsynced_count) {
-        /* Nobody has collected what was changed since the last flush; it is not this one's. */
+        /* No watcher was synced, so no events were recorded since the last flush. Skip those
+         * revisions. */
         ws->rev = ws->rev > now ? ws->rev : now;
     }
     w->is_synced = false;

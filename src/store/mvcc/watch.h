@@ -1,31 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/watch: who hears of which change: watchers as cursors into the history of a store.
+ * The watchable store: delivers changes to watchers. Corresponds to etcd's watchableStore.
  *
- * Problem     Every watcher must get every change of its keys from a revision on, in order, once,
- *             and all of one revision together; also from long ago, also when its client is slow;
- *             and neither may cost the writers anything, nor a queue per watcher.
- * Design      A watcher is *live* (it was told everything up to the hub's revision) or *behind*
- *             (it has a cursor, next_rev).  Changes of a turn are collected; flush finds the live
- *             watchers of each by the interval index and hands every watcher its events, encoded
- *             once (twice with prev_kv) and shared.  A watcher whose stream takes nothing any more
- *             falls behind: its cursor is all that it costs.  Who is behind reads the history in
- *             chunks of whole revisions, from the tail or by a job from a view of the file, for
- *             all that are behind at once; who reaches the hub's revision is live again.
+ * Each watcher receives every change to its keys from a start revision, in order and exactly once,
+ * with all events of a revision together. There is no queue per watcher, and slow watchers do not
+ * delay writes.
  *
- *               apply -> event ... -> flush: live -> chunk -> next chunk (tail | job)
+ * A *synced* watcher has received everything up to watchable_rev. The events of one loop iteration
+ * are collected, and a flush matches them against an interval tree of synced watchers. Each event
+ * is encoded once (twice with prev_kv) and shared.
  *
- *             A turn looks at a bounded number of watchers (watch_internal.h).
+ * An *unsynced* watcher has only a cursor, next_rev. A watcher becomes unsynced when its stream is
+ * full. Unsynced watchers share chunks of history, read from the write buffer or by a job from the
+ * file, until they are synced again. Each iteration visits a bounded number of watchers
+ * (watch_internal.h).
  *
- * Invariants  I1 a live watcher got everything up to the hub's revision, and from next_rev on
- *                only.  I2 a watcher behind got everything below next_rev, nothing above.
- *             I3 revisions are never cut.  I4 whose cursor is below the compact revision is told
- *                and taken out.
- * Ownership   Watchers and streams are the caller's structs; remove before they go.
- * Thread      core; watch_job_run: any.
- * Limits      WATCH_CHUNK_* a chunk (one revision may be larger); LIMIT_WATCHES.
- * See         client-api 2.2; architecture.md, Life of a watch event;
- *             test/unit/mvcc/watch_test.c (against a list of all changes).
+ *   each loop iteration:  on_event... -> flush -> catch_up -> [start_job -> run -> job_done]
+ *
+ * Invariants:
+ * - I1: a synced watcher has received all its events from next_rev up to watchable_rev.
+ * - I2: an unsynced watcher has received all its events below next_rev, and no others.
+ * - I3: a revision is never split between deliveries.
+ * - I4: a watcher whose cursor is below the compact revision is notified and deactivated.
+ *
+ * Ownership: the caller owns watchers and streams, and removes them before freeing them.
+ * Thread: main, except watch_job_run. Limit: LIMIT_WATCHES.
+ * See client-api 2.2; architecture.md, Life of a watch event; test/unit/mvcc/watch_test.c.
  */
 #ifndef MVCC_WATCH_H
 #define MVCC_WATCH_H
@@ -35,60 +35,65 @@
 #include "mvcc/watch_index.h"
 
 enum {
-    WATCH_RESPONSE_REVS = 1000, /* in one response, as etcd */
-    /* A chunk is some 0.1 ms of the core's thread, whatever the size of the values. */
+    WATCH_RESPONSE_REVS = 1000, /* revisions per response, as in etcd */
+    /* A chunk costs the main thread about 0.1 ms for any value size. One large revision may exceed
+     * these limits. */
     WATCH_CHUNK_REVS = 256,
     WATCH_CHUNK_BYTES = 256 << 10,
-    /* Looks at watchers, one for each event, in one turn: for the live ones, and for the others;
-     * some 0.2 us each with what it takes to tell them. */
+    /* Watcher-event pairs visited per flush, and per catch-up call. Each costs about 0.2 us
+     * including delivery. */
     WATCH_VISITS_MAX = 1 << 14,
-    WATCH_ACTIVE_MAX = 2048,        /* take part in a chunk */
-    WATCH_REQUEUE_MAX = 2048,       /* of those who fell behind together, get cursors in a turn */
-    WATCH_SMALL_STREAM_MAX = 1024,  /* a stream with no more of them comes first then */
-    WATCH_BLOCKS_MIN_EVENTS = 4096, /* events in a chunk: they are encoded when they are read */
+    WATCH_ACTIVE_MAX = 2048,       /* unsynced watchers that share a chunk */
+    WATCH_REQUEUE_MAX = 2048,      /* demoted watchers requeued per loop iteration */
+    WATCH_SMALL_STREAM_MAX = 1024, /* streams with at most this many watchers are requeued first */
+    /* a chunk with this many events is encoded by the job that reads it */
+    WATCH_BLOCKS_MIN_EVENTS = 4096,
 };
 
 struct watchable_store;
 struct watcher;
 
-/* What a watcher gets at once: Event messages, each behind its tag and length of WatchResponse;
- * several in one buffer if it accepts_blocks. */
+/* The events for one response. Each buffer holds one Event with its WatchResponse tag and length,
+ * or several if the watcher accepts_blocks. */
 struct watch_delivery {
     int64_t header_rev;
-    struct rcbuf *const *events; /* take a reference of what is kept */
-    size_t count;                /* of the buffers */
+    struct rcbuf *const *events; /* borrowed; take a reference to keep one */
+    size_t count;                /* number of buffers */
     size_t event_count;
     size_t bytes;
 };
 
 struct watch_stream_ops {
-    /* False: takes nothing now, the watcher falls behind; watch_stream_unblock follows when it
-     * does again.  Neither may add or remove watchers. */
+    /* Sends events. Returns false if the stream is full; the watcher then becomes unsynced and
+     * catches up after watch_stream_unblock. Neither callback may add or remove watchers. */
     bool (*deliver)(struct watcher *w, const struct watch_delivery *d);
-    /* What it waits for is compacted: it is not watching any more. */
+    /* The watcher's next revision was compacted. It gets no more events but must still be
+     * removed. */
     void (*compacted)(struct watcher *w, int64_t compact_rev);
 };
 
+/* The watchers of one client stream, which share its flow control. */
 struct watch_stream {
     const struct watch_stream_ops *ops;
     struct list watchers;
     size_t count;
-    struct list waiting;          /* behind, until it is their turn */
-    struct list_node in_runnable; /* of the hub: it has such, and is not blocked */
+    struct list waiting; /* unsynced watchers that are not active yet */
+    /* linked while the stream has waiting watchers and is not blocked */
+    struct list_node in_runnable;
     bool is_blocked;
 };
 
 struct watcher {
     struct list_node in_interval;
     struct list_node in_stream;
-    struct list_node in_queue;       /* live, late or ready of the hub, or parked of the stream */
-    struct watch_interval *interval; /* NULL: out (compacted) */
+    struct list_node in_queue;       /* in the list for its state (watch_internal.h) */
+    struct watch_interval *interval; /* NULL after compaction has canceled the watcher */
     struct watch_stream *stream;
     int64_t next_rev;
-    uint32_t batch_first; /* while events are handed out */
+    uint32_t batch_first; /* its chain of watch_refs during a delivery round */
     uint32_t batch_last;
     uint32_t batch_count;
-    bool is_synced; /* or late: watch_internal.h */
+    bool is_synced; /* also set while demoted; see watch_is_in_synced_set */
     bool is_active;
     bool wants_prev;
     bool no_put;
@@ -97,55 +102,69 @@ struct watcher {
     bool has_batch;
 };
 
+/* Creates a watchable store. Call watchable_attach before adding watchers. */
 struct watchable_store *watchable_create(void);
-/* Seeds the priorities of the interval treap. With a known seed, a client could choose keys that turn
- * the tree into a list. Affects no result. Thread: main loop. */
+/* Seeds the priorities of the interval treap. With a known seed, a client could choose keys that
+ * degrade the tree to a list. Affects no result. */
 void watchable_seed(struct watchable_store *ws, uint64_t seed);
-/* No watcher is left, and no job runs. */
+/* Frees the watchable store. It must have no watchers and no running job. */
 void watchable_destroy(struct watchable_store *ws);
-/* The store to follow, at first and when another took its place: all are behind then. */
+/* Sets or replaces the underlying store. All existing watchers become unsynced. */
 void watchable_attach(struct watchable_store *ws, struct mvcc_store *store);
-/* For mvcc_options.on_event. */
+/* Records a change. Call it from mvcc_options.on_event. */
 void watchable_on_event(struct watchable_store *ws, const struct mvcc_event *event);
 
-/* After the changes of a turn, before any bytes of the tail go: hands them out to the live ones. */
+/* Delivers the recorded events to synced watchers. Call it after the writes of a loop iteration,
+ * before the write buffer releases their records. */
 void watchable_flush(struct watchable_store *ws);
-/* Now and then, after a flush: a piece of history for those who are behind.
- * 0; ERR_AGAIN: there is more to hand out; else why history cannot be read. */
+/* Delivers a bounded amount of history to unsynced watchers. Call it after a flush.
+ *
+ * Returns ERR_AGAIN if more work is ready, 0 if idle or waiting for a job or commit, or the error
+ * that prevents reading history. */
 MUST_USE int watchable_catch_up(struct watchable_store *ws);
 
-/* A read of old history, or NULL: run it, then done on the core's thread, then catch up. */
+/* A read of history from the file. */
 struct watch_job;
+/* Returns true if watchable_start_job would return a job. */
 bool watchable_wants_job(const struct watchable_store *ws);
+/* Returns the pending job, or NULL. Run it, then call watchable_job_done and watchable_catch_up. */
 struct watch_job *watchable_start_job(struct watchable_store *ws);
+/* Performs the read. Thread: worker pool. */
 void watch_job_run(struct watch_job *j);
-/* After an error it may be run again. */
+/* Returns the result of the last run. A failed job may be run again. */
 int watch_job_err(const struct watch_job *j);
+/* Accepts the job's result and releases its view. */
 void watchable_job_done(struct watchable_store *ws, struct watch_job *j);
 
 /* ---- streams and watchers ---- */
 
+/* Initializes a stream without watchers. `ops` must outlive it. */
 void watch_stream_init(struct watch_stream *s, const struct watch_stream_ops *ops);
-/* It takes deliveries again: flush soon. */
+/* Reports that the stream accepts deliveries again. The caller should flush and catch up soon. */
 void watch_stream_unblock(struct watchable_store *ws, struct watch_stream *s);
 
-/* start_rev 0: what comes after now.  Key and end as keyrange_make; the caller has set wants_prev,
- * no_put, no_delete, accepts_blocks.  Nothing is delivered before the next flush. */
+/* Adds a watcher for a range, as in keyrange_make; both keys are copied. A start_rev of 0 means
+ * after the current revision. Set wants_prev, no_put, no_delete and accepts_blocks first. Nothing
+ * is delivered before the next flush. */
 void watcher_add(struct watchable_store *ws, struct watch_stream *s, struct watcher *w,
                  struct slice key, struct slice range_end, int64_t start_rev);
+/* Removes a watcher, including one that compaction has canceled. */
 void watcher_remove(struct watchable_store *ws, struct watcher *w);
-/* It was told everything up to watchable_rev, and that is not before its start. */
+/* Returns true if the watcher has received everything up to watchable_rev and does not start at a
+ * future revision. */
 bool watcher_is_synced(const struct watchable_store *ws, const struct watcher *w);
 
-/* Everything up to here was handed out to the live ones. */
+/* Returns the revision up to which synced watchers have received all events. */
 int64_t watchable_rev(const struct watchable_store *ws);
-/* The store's revision now. */
+/* Returns the current revision of the underlying store. */
 int64_t watchable_store_rev(const struct watchable_store *ws);
+/* Returns the number of watchers, excluding those canceled by compaction. */
 size_t watchable_watcher_count(const struct watchable_store *ws);
-/* Events given to watchers since the start. */
+/* Returns the number of events delivered since startup. */
 uint64_t watchable_events_sent(const struct watchable_store *ws);
-/* Watchers behind. */
+/* Returns the number of unsynced watchers. */
 size_t watchable_unsynced_count(const struct watchable_store *ws);
+/* Asserts the invariants. For tests. */
 void watchable_check(const struct watchable_store *ws);
 
 #endif

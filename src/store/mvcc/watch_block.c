@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/watch_block: neighbours of a large chunk, ready to be sent together.
+ * Pre-encoded blocks of events for large history chunks.
  *
- * Problem     One deletion may have a million events, and a revision is never cut: matched and encoded
- *             one by one for each watcher they would hold up the loop for a second.
- * Design      Whoever reads a large chunk, on a work thread, also encodes it, some hundred events a
- *             block, and notes between which keys they lie. A watcher of all of them gets the blocks
- *             as they are, one of none of them passes by; only at the edges events are
- *             looked at. Who wants previous values, or one event at a time, has no use for blocks.
+ * One delete may produce a million events, and a revision is never split. Matching and encoding
+ * them for each watcher would block the main thread for a second. The job that reads a large chunk
+ * therefore also encodes it in blocks of BLOCK_EVENTS and records each block's key range. A watcher
+ * receives or skips whole blocks, and single events are checked only where a block matches partly.
+ * Watchers that need prev_kv or individual events cannot receive blocks.
  */
 #include "mvcc/watch_internal.h"
 
@@ -59,8 +58,8 @@ void watch_blocks_make(struct watch_chunk *c)
 enum watch_cover watch_block_cover(const struct watch_chunk *c, const struct watch_block *b,
                                    const struct watcher *w)
 {
-    bool has_started =
-        w->next_rev <= c->events.items[b->from].rev.main; /* the first is the oldest */
+    /* the first event is the oldest */
+    bool has_started = w->next_rev <= c->events.items[b->from].rev.main;
     ensure(b->from < b->to);
     if (watch_interval_is_disjoint(w->interval, b->min_key, b->max_key)) {
         return WATCH_COVERS_NONE;

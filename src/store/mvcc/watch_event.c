@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/watch_event: a stored record as an Event message, with and without the state before it.
+ * Encodes a stored record as an Event message, with or without prev_kv.
  */
 #include "base/array.h"
 #include "base/bytes.h"
@@ -70,7 +70,7 @@ struct rcbuf *watch_event_plain(const struct watch_event *e)
     return encode(e, NULL);
 }
 
-/* Where the state before the event is; known once. */
+/* Looks up the revision of the event's previous value. Runs once per event. */
 static void prev_find(const struct mvcc_store *s, struct watch_event *e)
 {
     struct keystate state;
@@ -93,7 +93,7 @@ static int prev_encode(const struct mvcc_store *s, struct watch_event *e)
     struct backend_record record;
     int err = backend_record_get(s->opts.backend, e->prev_rev, &record);
     if (err == ERR_NOT_FOUND) {
-        /* Compacted since the event was read. */
+        /* The previous value was compacted after the event was read. */
         e->prev_state = WATCH_PREV_NONE;
         return 0;
     }

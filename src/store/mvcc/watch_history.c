@@ -1,25 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/watch_history: those who are behind: chunks of history, from the tail or from a view.
+ * Catch-up of unsynced watchers from chunks of history.
  *
- * Problem     Ten thousand watchers that come back after an hour want the same hour; read for each
- *             of them it would be read ten thousand times.
- * Design      One chunk at a time for all who are ready, from the lowest cursor on: who is further
- *             ahead takes part when the chunks come there. Every other one begins where he is who
- *             has waited longest. Previous values that are not in memory are read by
- *             a second job; then the chunk is matched anew, because watchers may have come.
- * Invariants  C1 a chunk holds whole revisions, all of [from, to]. C2 a cursor moves past a chunk
- *             when its events were taken, or when it has none in it.
- * Limits      WATCH_CHUNK_REVS, WATCH_CHUNK_BYTES, WATCH_ACTIVE_MAX, WATCH_VISITS_MAX;
- *             CHUNKS_PER_ITERATION.
+ * Ten thousand watchers that reconnect after an hour need the same history, so it is read once for
+ * all active watchers. A chunk starts at the lowest cursor, and watchers with higher cursors join
+ * when the chunks reach them. Every second chunk starts at the cursor of the watcher that has
+ * waited longest.
+ *
+ * A chunk comes from the write buffer, or from a backend view through a job. A second job reads
+ * uncached previous values. The chunk is then matched again, because the watchers may have changed.
+ *
+ * Invariants:
+ * - C1: a chunk holds all events of the revisions [from, to].
+ * - C2: a cursor passes a chunk only after its events were delivered, or if it matches none.
  */
 #include "base/err.h"
 #include "base/thread_role.h"
 #include "mvcc/watch_internal.h"
 
 enum {
-    CHUNKS_PER_ITERATION = 4, /* of the tail: then the loop breathes */
-    STREAM_QUANTUM = 64,      /* watchers of one stream, then it is the next one's turn */
+    CHUNKS_PER_ITERATION = 4, /* then yield to the event loop */
+    STREAM_QUANTUM = 64,      /* watchers activated per stream before moving to the next stream */
 };
 
 void watch_chunk_clear(struct watch_chunk *c)
@@ -36,13 +37,14 @@ void watch_chunk_clear(struct watch_chunk *c)
 
 struct chunk_reader {
     struct watch_chunk *chunk;
-    int64_t last; /* revision being read, 0: none */
+    int64_t last; /* revision being read; 0 before the first */
     size_t revs;
     size_t bytes;
     bool is_full;
 };
 
-/* ERR_END: the chunk is full, at the end of a revision. */
+/* Adds a record to the chunk. Returns ERR_END past its range, or at a revision boundary once it is
+ * full. */
 static int read_one(void *arg, struct backend_rev rev, struct slice stored)
 {
     struct chunk_reader *r = arg;
@@ -67,7 +69,7 @@ static int read_one(void *arg, struct backend_rev rev, struct slice stored)
     return watch_event_add(&r->chunk->events, rev, slice_make(p, stored.len)) ? 0 : ERR_CORRUPT;
 }
 
-/* What was cut off is not part of the chunk. */
+/* Shrinks the range of a full chunk to the revisions that were read. */
 static int read_finish(struct chunk_reader *r, int err)
 {
     ensure(!r->is_full || r->last >= r->chunk->from);
@@ -189,7 +191,7 @@ void watchable_job_done(struct watchable_store *ws, struct watch_job *j)
     }
 }
 
-/* ---- giving ---- */
+/* ---- cancellation ---- */
 
 static void cancel_compacted(struct watchable_store *ws, struct watcher *w)
 {
@@ -204,9 +206,9 @@ static void cancel_compacted(struct watchable_store *ws, struct watcher *w)
     w->stream->ops->compacted(w, mvcc_compact_rev(ws->store));
 }
 
-/* ---- who takes part ---- */
+/* ---- scheduling and delivery ---- */
 
-/* Those who fell behind together get cursors of their own. */
+/* Gives up to WATCH_REQUEUE_MAX demoted watchers their cursors and queues them. */
 static void demoted_requeue(struct watchable_store *ws)
 {
     int left = WATCH_REQUEUE_MAX;
@@ -257,7 +259,8 @@ static void active_fill(struct watchable_store *ws)
     }
 }
 
-/* Who is live again or compacted leaves; whose cursor the next chunk begins at, or NULL. */
+/* Removes active watchers that are synced, compacted or blocked. Returns the watcher at whose
+ * cursor the next chunk starts, or NULL. */
 static struct watcher *active_prune(struct watchable_store *ws)
 {
     struct watcher *chosen = NULL;
@@ -278,7 +281,8 @@ static struct watcher *active_prune(struct watchable_store *ws)
     return chosen;
 }
 
-/* ERR_COLD: previous values are missing, nobody has moved. */
+/* Encodes the matched events that need prev_kv. Returns ERR_COLD, before any delivery, if a
+ * previous value is not cached. */
 static int chunk_encode(struct watchable_store *ws)
 {
     int result = 0;
@@ -317,11 +321,13 @@ static int chunk_send(struct watchable_store *ws)
     return result;
 }
 
-/* Who had nothing in the chunk is past it too; who cannot take it waits for its stream. */
+/* Moves the remaining active cursors past the chunk, and requeues watchers whose stream is
+ * blocked. */
 static void cursors_advance(struct watchable_store *ws)
 {
     ensure(!ws->has_chunk);
-    if (!list_is_empty(&ws->active)) { /* it was his chunk: now he has waited least */
+    /* the chunk was read for the first watcher, so move it to the back */
+    if (!list_is_empty(&ws->active)) {
         struct list_node *first = list_first(&ws->active);
         list_remove(first);
         list_push_back(&ws->active, first);
@@ -336,8 +342,8 @@ static void cursors_advance(struct watchable_store *ws)
     }
 }
 
-/* The first one gets all that there is for him, since a revision is never cut; who comes when so
- * much has been looked at waits for another chunk. */
+/* Matches the chunk against the active watchers until the visit budget is spent, and requeues the
+ * rest. A watcher is always matched completely, because a revision is never split. */
 static void chunk_match(struct watchable_store *ws)
 {
     bool is_full = false;
@@ -373,8 +379,8 @@ static int chunk_deliver(struct watchable_store *ws)
     return err;
 }
 
-/* The next one has a write with millions of records before him that is not in the file yet: then a job
- * reads it. */
+/* Returns true if the watcher's next revision is a multi-step write that is still in the write
+ * buffer. It may have millions of records, so a job reads it after the commit. */
 static bool waits_for_commit(const struct watchable_store *ws, const struct watcher *w)
 {
     int64_t multistep_rev = mvcc_last_multistep_rev(ws->store);
@@ -382,13 +388,14 @@ static bool waits_for_commit(const struct watchable_store *ws, const struct watc
            multistep_rev >= backend_buffer_first_rev(ws->store->opts.backend);
 }
 
-/* The next chunk from the cursor of w on: at once when the tail has it. */
+/* Reads the chunk that starts at the cursor of `w`: directly from the write buffer, or by
+ * requesting a job. */
 static int chunk_read(struct watchable_store *ws, struct watcher *w)
 {
     int64_t buffered_from = backend_buffer_first_rev(ws->store->opts.backend);
     int64_t from = w->next_rev, multistep_rev = mvcc_last_multistep_rev(ws->store);
     ws->is_oldest_next = !ws->is_oldest_next;
-    list_remove(&w->in_queue); /* it takes part, however few can */
+    list_remove(&w->in_queue); /* move it to the front, so that it is always served */
     list_push_front(&ws->active, &w->in_queue);
     ensure(from <= ws->rev);
     ensure(!ws->has_chunk);
@@ -420,8 +427,7 @@ int watchable_catch_up(struct watchable_store *ws)
         if (ws->has_chunk) {
             err = chunk_deliver(ws);
         } else if (next != NULL && waits_for_commit(ws, next)) {
-            return has_demoted(ws) ? ERR_AGAIN
-                                   : 0; /* the batch that brings it there brings a turn, too */
+            return has_demoted(ws) ? ERR_AGAIN : 0; /* the commit triggers another loop iteration */
         } else if (next != NULL) {
             err = chunk_read(ws, next);
         } else if (list_is_empty(&ws->runnable) && !has_demoted(ws)) {

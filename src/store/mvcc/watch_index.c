@@ -7,7 +7,7 @@ enum { WATCH_INDEX_SEED = 5 };
 
 void watch_index_init(struct watch_index *x)
 {
-    *x = (struct watch_index){.generation = 1}; /* a new interval is in none */
+    *x = (struct watch_index){.generation = 1}; /* a new interval has generation 0 */
     prng_init(&x->prng, WATCH_INDEX_SEED);
 }
 
@@ -22,7 +22,7 @@ static struct slice end_of(const struct watch_interval *i)
     return i->is_single ? key_of(i) : slice_make(i->bytes + i->key_len, i->end_len);
 }
 
-/* Ends by what lies below them: a single key ends behind itself, an open end behind all. */
+/* Compares interval ends. A single key ends just after itself, and an open end after all keys. */
 static int end_order(const struct watch_interval *a, const struct watch_interval *b)
 {
     if (a->is_open_end || b->is_open_end) {
@@ -70,7 +70,7 @@ static struct watch_interval *merge(struct watch_interval *a, struct watch_inter
     return b;
 }
 
-/* What is below `at`, and the rest. */
+/* Splits the treap into the intervals before `at` and the rest. */
 static void split(struct watch_interval *i, const struct watch_interval *at,
                   struct watch_interval **below, struct watch_interval **rest)
 {

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/watch_index (private): which live watchers look at a key.
+ * Interval tree that finds the synced watchers of a key.
  *
- * Problem     Ten thousand watchers of one prefix, or a hundred thousand of one key each: a change
- *             must find its own without asking all.
- * Design      A treap over the distinct intervals of live watchers, each with the largest end
- *             below it; the live ones hang on their interval.  Who is not live costs a change
- *             nothing: his interval is in no tree, and only says what he looks at.  Priorities come
- *             from a seeded generator: the same calls give the same tree.
- * Invariants  X1 an interval without live watchers is not in the tree.  X2 top is the largest end
- *             of the subtree.  X3 an interval whose list has watchers of an emptied tree does not
- *             come into another one: a copy does.
- * Ownership   Each watcher has a reference to its interval, the tree has none.
- * Thread      core.   See test/unit/mvcc/watch_test.c.
+ * It is a treap of the distinct intervals of synced watchers, augmented with the largest end in
+ * each subtree. Watchers of the same interval share a node. The interval of an unsynced watcher is
+ * not in the tree, so it costs writes nothing. Priorities come from a seeded generator, which keeps
+ * the tree deterministic.
+ *
+ * Invariants:
+ * - X1: an interval without synced watchers is not in the tree.
+ * - X2: max_end is the interval with the largest end in the subtree.
+ * - X3: an interval that still lists watchers from before watch_index_clear is never reinserted; a
+ *   copy is.
+ *
+ * Ownership: each watcher holds a reference to its interval; the tree holds none.
+ * Thread: main. Tests: test/unit/mvcc/watch_test.c.
  */
 #ifndef MVCC_WATCH_INDEX_H
 #define MVCC_WATCH_INDEX_H
@@ -24,16 +26,16 @@
 struct watch_interval {
     struct watch_interval *left;
     struct watch_interval *right;
-    const struct watch_interval *max_end; /* whose end is the largest of this subtree */
+    const struct watch_interval *max_end; /* the interval with the largest end in this subtree */
     struct list watchers;
-    uint64_t generation; /* of the tree that it is in; another one: in none */
+    uint64_t generation; /* equals the index's generation while it is in the tree */
     uint32_t refs;
     uint32_t priority;
     uint32_t key_len;
     uint32_t end_len;
     bool is_single;
     bool is_open_end;
-    uint8_t bytes[]; /* key, end */
+    uint8_t bytes[]; /* key, then end */
 };
 
 struct watch_index {
@@ -43,30 +45,36 @@ struct watch_index {
     size_t count;
 };
 
+/* Initializes an empty tree. */
 void watch_index_init(struct watch_index *x);
-/* The interval [key, end), in no tree; the caller has a reference. */
+/* Creates the interval [key, end) outside the tree. The caller owns one reference. */
 struct watch_interval *watch_interval_create(struct watch_index *x, struct slice key,
                                              struct slice end, bool is_single, bool is_open_end);
+/* Releases a reference and frees the interval with the last one. */
 void watch_interval_unref(struct watch_interval *i);
+/* Returns true if `key` is in the interval. */
 bool watch_interval_contains(const struct watch_interval *i, struct slice key);
-/* No key of [least, most] is in it. */
+/* Returns true if the interval contains no key of [min_key, max_key]. */
 bool watch_interval_is_disjoint(const struct watch_interval *i, struct slice min_key,
                                 struct slice max_key);
 
-/* Somebody who looks at i becomes live: what his reference is to from now on, and whose list he
- * must enter at once. */
+/* Ensures that the tree has an interval equal to `i`, and returns it. The caller's reference moves
+ * to the result, whose watcher list it must join immediately. */
 struct watch_interval *watch_index_join(struct watch_index *x, struct watch_interval *i);
-/* Somebody has left the list of i. */
+/* Removes `i` from the tree if its last watcher has left. */
 void watch_index_leave(struct watch_index *x, struct watch_interval *i);
-/* All leave at once, though they stay in their lists for now. */
+/* Empties the tree in O(1). Watchers stay in the lists of their intervals. */
 void watch_index_clear(struct watch_index *x);
+/* Returns true if `i` is in the tree. */
 static inline bool watch_index_contains(const struct watch_index *x, const struct watch_interval *i)
 {
     return i->generation == x->generation;
 }
-/* Every interval with the key in it, in order, until fn says false: then so does this. */
+/* Calls `fn` in order for each interval that contains `key`. Stops and returns false if `fn`
+ * does. */
 bool watch_index_find(const struct watch_index *x, struct slice key,
                       bool (*fn)(void *arg, struct watch_interval *i), void *arg);
+/* Asserts X1, X2 and the treap order. */
 void watch_index_check(const struct watch_index *x);
 
 #endif

@@ -1,33 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/watch_internal (private): the inside of a hub, shared by the watch files.
+ * Private state of the watchable store.
  *
- * Problem     Events are matched, encoded, read from the disk and handed out in turns, while
- *             watchers come, go and fall behind between them.
- * Design      At most one chunk of history is in the hands of a job or waits to be given. Who gets
- *             which event is linked through one array (refs) that lives for one round of giving,
- *             so a watcher costs no memory for what it is about to get.
- *             A client may have hundreds of thousands of watchers, and one change may concern all
- *             of them; no turn may look at so many.  A change that concerns too many leaves *all*
- *             live ones behind, at the price of an emptied index and a list: they are *late*
- *             and get their cursors in later turns, those of small streams first.  Who is behind
- *             is parked with its stream; streams take turns to send some into `ready`, for whom
- *             chunks are read, now from the lowest cursor on, so that many go together, now from
- *             that of who has waited longest, so that nobody waits for whoever begins at 1.  Each
- *             of them looks through the chunk himself: what it costs is his, however many others
- *             there are.
+ * A client may have hundreds of thousands of watchers, and one change may match all of them. No
+ * loop iteration may visit that many, so watchers move through these states:
  *
- *                 live -> late -> parked -> ready -> live
- *                   \\---------------^  ^------/
+ *   synced -> demoted -> waiting -> active -> synced
+ *      \-----------------^   ^-------/
  *
- *             A write in steps may have millions of events, of which none may be told before the
- *             last.  They are not collected: whom one concerns is *held* from then on, and so is who
- *             would go live meanwhile; behind the last step they are late. The others stay live.
+ * - demoted: a flush exceeded its budget, so all synced watchers were moved out in O(1) by emptying
+ *   the interval tree. They get their cursors in later iterations, small streams first.
+ * - waiting: unsynced and queued on its stream. Streams are served round-robin.
+ * - active: unsynced and sharing the current chunk. Chunks start alternately at the lowest cursor,
+ *   so that many watchers share them, and at the cursor of the watcher that has waited longest, so
+ *   that none starves. Each active watcher scans the chunk itself.
+ * - held: matched by a multi-step write, or became synced during one. Such a write may have
+ *   millions of events, which are not collected. Held watchers are demoted after its last step; all
+ *   others stay synced.
  *
- * Invariants  U1 behind <= count; a watcher is in one of these lists, by its state. U2 refs and touched are empty between two rounds. U3 a job is
- *             wanted, running or neither; the chunk is its own while it runs. U4 what a job of
- *             another epoch brings is thrown away.
- * Thread      main loop; chunk and view of a running job: the work lane.
+ * At most one chunk exists at a time. During a delivery round, each watcher's events are chained
+ * through one shared array (`refs`), so watchers need no buffers.
+ *
+ * Invariants:
+ * - U1: unsynced_count <= count, and each watcher is in the list for its state.
+ * - U2: `refs` and `matched` are empty between delivery rounds.
+ * - U3: a job is wanted, running or absent. A running job owns the chunk.
+ * - U4: the result of a job from an earlier generation is discarded.
+ *
+ * Thread: main. The worker pool accesses the chunk and view of a running job.
  */
 #ifndef MVCC_WATCH_INTERNAL_H
 #define MVCC_WATCH_INTERNAL_H
@@ -40,13 +40,13 @@ enum watch_prev { WATCH_PREV_UNKNOWN, WATCH_PREV_NONE, WATCH_PREV_UNREAD, WATCH_
 struct watch_event {
     struct backend_rev rev;
     struct slice stored;
-    struct slice key; /* in stored */
+    struct slice key; /* points into `stored` */
     bool is_create;
     enum watch_prev prev_state;
     struct backend_rev prev_rev;
-    struct slice prev;       /* WATCH_PREV_LOADED: of the chunk's memory */
-    struct rcbuf *plain;     /* encoded, or NULL */
-    struct rcbuf *with_prev; /* with prev_kv */
+    struct slice prev;       /* set if WATCH_PREV_LOADED; in the chunk's arena */
+    struct rcbuf *plain;     /* encoded without prev_kv; NULL until needed */
+    struct rcbuf *with_prev; /* encoded with prev_kv; NULL until needed */
 };
 
 struct watch_events {
@@ -58,19 +58,19 @@ struct watch_events {
 struct watch_block {
     uint32_t from; /* events [from, to) */
     uint32_t to;
-    struct slice min_key; /* keys */
+    struct slice min_key; /* smallest and largest key */
     struct slice max_key;
     bool has_puts;
     bool has_deletes;
-    struct rcbuf *plain; /* all of them, encoded */
+    struct rcbuf *plain; /* all its events, encoded without prev_kv */
 };
 
-/* Some revisions of history, whole. */
+/* The events of consecutive whole revisions. */
 struct watch_chunk {
     int64_t from;
-    int64_t to; /* everything in [from, to] is here */
+    int64_t to; /* the chunk covers revisions [from, to] */
     struct watch_events events;
-    struct watch_block *blocks; /* of a large one: over all events */
+    struct watch_block *blocks; /* large chunks only; the blocks cover all events */
     size_t block_count;
     struct arena bytes;
 };
@@ -80,55 +80,57 @@ enum watch_job_kind { WATCH_JOB_SCAN, WATCH_JOB_PREV };
 struct watch_job {
     enum watch_job_kind kind;
     struct backend_view *view;
-    struct watch_chunk *chunk; /* the hub's */
+    struct watch_chunk *chunk; /* owned by the watchable store */
     uint64_t generation;
     size_t blocks_min_events;
     int err;
 };
 
 struct watch_ref {
-    uint32_t event; /* or WATCH_REF_BLOCK | block of the chunk */
-    uint32_t next;  /* of the same watcher; UINT32_MAX: none */
+    uint32_t event; /* event index, or WATCH_REF_BLOCK | block index */
+    uint32_t next;  /* the same watcher's next ref; UINT32_MAX at the end */
 };
 #define WATCH_REF_BLOCK (UINT32_C(1) << 31)
 
-/* Live once: they know everything below rev, and nothing since. */
+/* Watchers that were demoted together. They have received everything below `rev`. */
 struct watch_demoted {
-    struct list_node node; /* of the hub's */
+    struct list_node node; /* in watchable_store.demoted */
     int64_t rev;
     struct list watchers;
 };
 
-enum watch_class { WATCH_SMALL_STREAM, WATCH_LARGE_STREAM, WATCH_CLASSES }; /* streams */
+/* by number of watchers */
+enum watch_class { WATCH_SMALL_STREAM, WATCH_LARGE_STREAM, WATCH_CLASSES };
 
 struct watchable_store {
     struct mvcc_store *store;
     struct watch_index index;
     struct list synced[WATCH_CLASSES];
-    struct list demoted[WATCH_CLASSES]; /* watch_demoted, the oldest first */
-    struct list held[WATCH_CLASSES];    /* while the store is half written */
-    struct list runnable;               /* streams that have parked ones and are not blocked */
+    struct list demoted[WATCH_CLASSES]; /* struct watch_demoted, oldest first */
+    struct list held[WATCH_CLASSES];    /* until the multi-step write ends */
+    struct list runnable;               /* unblocked streams with waiting watchers */
     struct list active;
     size_t active_count;
-    size_t active_max;        /* WATCH_ACTIVE_MAX; tests have less */
+    size_t active_max;        /* WATCH_ACTIVE_MAX; tests lower these three limits */
     size_t visits_max;        /* WATCH_VISITS_MAX */
     size_t blocks_min_events; /* WATCH_BLOCKS_MIN_EVENTS */
-    size_t visits;            /* of this flush, or of this turn of those who are behind */
-    bool is_oldest_next;      /* whose cursor the next chunk begins at */
+    size_t visits;            /* spent in the current flush or catch-up call */
+    bool is_oldest_next;      /* the next chunk starts at the longest-waiting watcher */
     size_t count;
     size_t unsynced_count;
     int64_t rev;
+    /* Incremented when the underlying store is replaced. */
     uint64_t generation;
     uint64_t sent;
     struct watch_events pending;
     struct watch_chunk chunk;
-    bool has_chunk; /* read, not yet handed out */
+    bool has_chunk; /* `chunk` is read but not delivered yet */
     struct watch_job job;
     bool is_job_wanted;
     bool is_job_running;
     int err;
 
-    /* While events are handed out. */
+    /* Scratch space for a delivery round. */
     struct watch_ref *refs;
     size_t refs_len;
     size_t refs_cap;
@@ -141,62 +143,73 @@ struct watchable_store {
 
 /* ---- watch_event.c ---- */
 
-/* False: not a record that the store writes. */
+/* Appends an event that borrows `stored`. Returns false if the record cannot be decoded. */
 bool watch_event_add(struct watch_events *es, struct backend_rev rev, struct slice stored);
+/* Releases the encodings and empties the array. */
 void watch_events_clear(struct watch_events *es);
+/* Also frees the array. */
 void watch_events_deinit(struct watch_events *es);
-/* Encoded for a watcher; ERR_COLD: the previous value must be read first. */
+/* Returns the event's cached encoding, creating it if needed. ERR_COLD: the previous value is not
+ * cached. */
 MUST_USE int watch_event_encoded(const struct mvcc_store *s, struct watch_event *e, bool wants_prev,
                                  struct rcbuf **out);
 
-/* Without the state before it; a reference for the caller. */
+/* Encodes the event without prev_kv. The caller owns the reference. */
 struct rcbuf *watch_event_plain(const struct watch_event *e);
 
 /* ---- watch_block.c ---- */
 
+/* Encodes all events of the chunk in blocks. */
 void watch_blocks_make(struct watch_chunk *c);
+/* Frees the chunk's blocks. */
 void watch_blocks_clear(struct watch_chunk *c);
-/* Which of its events the watcher wants; SOME: look at each. */
+/* How a block matches a watcher. SOME means that each event must be checked. */
 enum watch_cover { WATCH_COVERS_NONE, WATCH_COVERS_SOME, WATCH_COVERS_ALL };
+/* Classifies a block for a watcher. */
 enum watch_cover watch_block_cover(const struct watch_chunk *c, const struct watch_block *b,
                                    const struct watcher *w);
 
 /* ---- watch_send.c ---- */
 
+/* Returns true if the watcher is synced and has not been demoted. */
 static inline bool watch_is_in_synced_set(const struct watchable_store *ws, const struct watcher *w)
 {
     return w->is_synced && watch_index_contains(&ws->index, w->interval);
 }
-/* Collects which live ones get which of events [from, to); false: they are too many. */
+/* Matches events [from, to) against the synced watchers. Returns false if the visit budget runs
+ * out. */
 MUST_USE bool watch_match(struct watchable_store *ws, struct watch_event *events, size_t from,
                           size_t to);
-/* Collects what of the chunk one gets who is behind. */
+/* Matches the chunk against one unsynced watcher. */
 void watch_match_chunk(struct watchable_store *ws, struct watcher *w);
-/* Gives the watcher its collected events: 0, ERR_AGAIN its stream is full, ERR_COLD. */
+/* Delivers the watcher's matched events. Returns ERR_AGAIN if its stream is full, or ERR_COLD. */
 MUST_USE int watch_deliver(struct watchable_store *ws, struct watcher *w,
                            struct watch_event *events, int64_t header_rev);
+/* Ends a delivery round. */
 void watch_match_end(struct watchable_store *ws);
-/* From live to behind at next_rev. */
+/* Makes a watcher unsynced, with a cursor of at least `next_rev`. */
 void watch_mark_unsynced(struct watchable_store *ws, struct watcher *w, int64_t next_rev);
-/* All live ones, at once. */
+/* Demotes all synced watchers in O(1). */
 void watch_demote_all(struct watchable_store *ws, int64_t next_rev);
+/* Makes a watcher that has caught up synced, or holds it during a multi-step write. */
 void watch_mark_synced(struct watchable_store *ws, struct watcher *w);
-/* Holds whom an event of a write in steps concerns. */
+/* Holds the synced watchers that match an event of a multi-step write. */
 void watch_hold(struct watchable_store *ws, const struct mvcc_event *event);
-/* They are late. */
+/* Demotes all held watchers. */
 void watch_demote_held(struct watchable_store *ws);
-/* Behind, until its stream has its turn. */
+/* Moves a watcher to its stream's waiting list. */
 void watch_enqueue(struct watchable_store *ws, struct watcher *w);
-/* It has parked ones: it gets its turn, unless it is blocked. */
+/* Makes the stream runnable if it has waiting watchers and is not blocked. */
 void watch_stream_schedule(struct watchable_store *ws, struct watch_stream *s);
-/* Out of whatever list it waits in. */
+/* Unlinks a watcher from the list for its state. */
 void watch_queue_leave(struct watchable_store *ws, struct watcher *w);
 
-/* No list of live ones has it any more. */
+/* Removes a watcher from the interval tree and counts it as unsynced. */
 void watch_synced_leave(struct watchable_store *ws, struct watcher *w);
 
 /* ---- watch_history.c ---- */
 
+/* Discards the chunk's events, blocks and record bytes. */
 void watch_chunk_clear(struct watch_chunk *c);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/watch_send: which watcher gets which event, and the two sides a watcher can be on.
+ * Watcher state transitions, matching of events to watchers, and delivery.
  */
 #include "base/array.h"
 #include "base/err.h"
@@ -8,11 +8,11 @@
 
 enum {
     REFS_MIN = 64,
-    COMPARES_PER_VISIT = 16, /* compared, cost as much as to give somebody an event */
+    COMPARES_PER_VISIT = 16, /* this many key comparisons cost as much as delivering one event */
 };
 #define REF_END UINT32_MAX
 
-/* ---- sides ---- */
+/* ---- state transitions ---- */
 
 void watch_synced_leave(struct watchable_store *ws, struct watcher *w)
 {
@@ -76,7 +76,7 @@ void watch_demote_all(struct watchable_store *ws, int64_t next_rev)
 void watch_demote_held(struct watchable_store *ws)
 {
     for (int c = 0; c < WATCH_CLASSES; c++) {
-        demote_list(ws, c, &ws->held[c], 0); /* each has his cursor */
+        demote_list(ws, c, &ws->held[c], 0); /* held watchers already have their cursors */
     }
 }
 
@@ -85,7 +85,7 @@ static enum watch_class class_of(const struct watcher *w)
     return w->stream->count > WATCH_SMALL_STREAM_MAX ? WATCH_LARGE_STREAM : WATCH_SMALL_STREAM;
 }
 
-/* A live one has heard of nothing since the last flush. */
+/* Holds a watcher until the multi-step write ends. Its cursor starts after the last flush. */
 static void hold(struct watchable_store *ws, struct watcher *w)
 {
     w->next_rev = w->next_rev > ws->rev ? w->next_rev : ws->rev + 1;
@@ -98,7 +98,7 @@ void watch_mark_synced(struct watchable_store *ws, struct watcher *w)
 {
     ensure(!w->is_synced);
     ensure(w->next_rev > ws->rev);
-    if (mvcc_write_is_suspended(ws->store)) { /* it has not heard of the first half */
+    if (mvcc_write_is_suspended(ws->store)) { /* it has missed the earlier steps of this write */
         hold(ws, w);
         return;
     }
@@ -148,7 +148,7 @@ static bool is_wanted(const struct watcher *w, const struct watch_event *e)
     return w->next_rev <= e->rev.main && (e->rev.is_tombstone ? !w->no_delete : !w->no_put);
 }
 
-/* One that wants it; then the search begins anew, because the index has changed. */
+/* Holds the first matching watcher and stops the search, because that may change the tree. */
 static bool hold_first_match(void *arg, struct watch_interval *i)
 {
     const struct match *m = arg;
@@ -245,7 +245,7 @@ void watch_match_end(struct watchable_store *ws)
     ws->refs_len = 0;
 }
 
-/* ---- giving ---- */
+/* ---- delivery ---- */
 
 static int ref_encoded(const struct watchable_store *ws, const struct watcher *w,
                        struct watch_event *events, uint32_t ref, struct watch_delivery *d,
@@ -261,7 +261,8 @@ static int ref_encoded(const struct watchable_store *ws, const struct watcher *w
     return 0;
 }
 
-/* All of them are encoded, also when one is cold: the others are needed the next time. */
+/* Encodes the watcher's events into ws->out. Continues after ERR_COLD, because the retry needs the
+ * others too. */
 static int out_fill(struct watchable_store *ws, const struct watcher *w, struct watch_event *events,
                     struct watch_delivery *d)
 {

@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/write: puts and deletes: revision, stored bytes, index, lease, event.
+ * Put, delete and lease revocation.
  *
- * Problem     Five places learn of one change: file, index, lease, watchers, response. What fails
- *             halfway would leave members that differ.
- * Design      A write is: begin, any number of changes, end. Every change gets the next
- *             sub-revision of main = current + 1; end moves the current revision if there was one.
- *             The response is written before the change, from the state that it replaces.
- *             A write that deletes very many keys does so in steps, between which the loop does
- *             other things: the changes are there, at a revision that nobody reads yet, and no
- *             seal of the backend takes them.
- * Invariants  I1 the record is in the backend before the index names it. I2 nothing fails after
- *             the first change of a write. I3 a write rests only if write_begin was told of its
- *             deletes: then all of its events are parts.
+ * Each change updates the backend, the index, the lease, the watchers and the response. A failure
+ * halfway would make members diverge. A write consists of write_begin, any number of changes and
+ * write_end. Each change gets the next sub-revision of current_rev + 1, and write_end advances the
+ * revision if there was a change. The response is encoded first, from the state that the change
+ * replaces.
+ *
+ * A write that deletes many keys runs in steps across loop iterations. Its changes are stored at a
+ * revision that readers cannot see yet, and the backend does not seal them until it ends.
+ *
+ * Invariants:
+ * - I1: a record is in the backend before the index refers to it.
+ * - I2: nothing fails after the first change of a write.
+ * - I3: a write is suspended only if write_begin was given its deletes. All its events then have
+ *   is_multistep set.
  */
 #include "base/bytes.h"
 #include "base/err.h"
@@ -57,7 +60,8 @@ void write_resume(struct mvcc_store *s)
     ensure(s->steps.is_suspended);
     s->steps.is_suspended = false;
     s->steps.keys_left = s->opts.write_keys;
-    s->ops_at_begin += op_count(s) - s->steps.ops_at_suspend; /* what others did */
+    /* exclude reads that ran while it was suspended */
+    s->ops_at_begin += op_count(s) - s->steps.ops_at_suspend;
 }
 
 static void steps_end(struct mvcc_store *s)
@@ -97,7 +101,7 @@ void write_end(struct mvcc_store *s)
     s->txn_sub = 0;
 }
 
-/* ---- one change ---- */
+/* ---- single changes ---- */
 
 static void change_end(struct mvcc_store *s, const struct mvcc_event *event)
 {
@@ -114,7 +118,7 @@ static bool is_live(const struct keyindex_pos *pos)
     return pos->is_found && keyview_is_live(&pos->view);
 }
 
-/* The newest put of a living key, else main 0. */
+/* Sets the event's previous revision if the key is live. */
 static void event_prev(struct mvcc_event *event, const struct keyindex_pos *pos)
 {
     ensure(event->prev_rev.main == 0);
@@ -135,7 +139,7 @@ static void lease_move(struct mvcc_store *s, struct slice key, int64_t from, int
         lessor_detach(s->opts.lessor, from, key);
     }
     if (to != 0) {
-        /* A missing lease was refused, but for ignore_lease with a stray one. */
+        /* The lease exists, unless ignore_lease kept a missing one from the restore. */
         (void)lessor_attach(s->opts.lessor, to, key);
     }
 }
@@ -177,7 +181,7 @@ static void delete_one(struct mvcc_store *s, struct keyindex_pos *pos)
     uint8_t *stored = backend_record_add(s->opts.backend, event.rev, len);
     wire_kv_encode(&kv, stored);
     event.stored = slice_make(stored, len);
-    /* The index moves its copy of the key. */
+    /* Use the record's copy of the key, because the index may reallocate its own. */
     event.key = slice_make(stored + (len - kv.key.len), kv.key.len);
     event_prev(&event, pos);
     lease_move(s, event.key, pos->view.lease, 0);
@@ -248,7 +252,7 @@ static int body_check_limit(const struct buf *body, uint64_t more)
     return body->len + more > LIMIT_RESPONSE_BYTES ? ERR_RPC_RESPONSE_TOO_LARGE : 0;
 }
 
-/* Appends the old KeyValue, and finds value and lease of the new one in it. */
+/* Appends prev_kv if requested, and takes *value from the old record for ignore_value. */
 static int put_use_old_value(const struct mvcc_store *s, const struct wire_put_req *req,
                              const struct keystate *state, const struct value_ref *ref,
                              struct buf *body, struct slice *value)
@@ -349,7 +353,7 @@ uint64_t write_delete_body_size(struct keysum sum, bool prev_kv)
     return size + (prev_kv ? sum.bytes : 0);
 }
 
-/* One living key of a range after the other, with its place. */
+/* Moves to the first candidate key of a range. Returns false if there is none. */
 static bool range_first(const struct mvcc_store *s, const struct keyrange *r,
                         struct keyindex_pos *pos)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * schema/boot: one walk over the small buckets at start.
+ * Loads the small buckets at startup.
  */
 #include "base/bytes.h"
 #include "schema/schema.h"
@@ -12,7 +12,7 @@ struct walk {
     on_pair_fn fn;
 };
 
-/* ---- growth: arrays double in the arena; what is left behind goes with it ---- */
+/* ---- arrays double within the arena; old copies are freed with it ---- */
 
 static void *grow_array(struct arena *a, const void *old, size_t count, size_t item)
 {
@@ -23,7 +23,7 @@ static void *grow_array(struct arena *a, const void *old, size_t count, size_t i
     return p;
 }
 
-/* The capacity is always the next power of two. */
+/* The capacity is implicit: `count` rounded up to a power of two. */
 static bool is_at_capacity(size_t count)
 {
     return (count & (count - 1)) == 0;
@@ -104,7 +104,7 @@ static int on_alarm(struct schema_boot *b, struct slice key, struct slice value)
 
 static int on_lease(struct schema_boot *b, struct slice key, struct slice value)
 {
-    (void)key; /* etcd goes by the id in the value */
+    (void)key; /* etcd uses the ID in the value */
     struct schema_lease l;
     if (schema_lease_decode(value, &l) != 0) {
         return ERR_CORRUPT;
@@ -150,12 +150,12 @@ static int on_meta(struct schema_boot *b, struct slice key, struct slice value)
         return read_rev(value, &b->finished_compact_rev);
     }
     if (slice_equal_cstr(key, SCHEMA_META_STORAGE_VERSION)) {
-        /* A text that does not parse counts as absent (2.6). */
+        /* An unparsable version counts as absent (storage-formats 2.6). */
         b->has_storage_version = semver_parse(value, &b->storage_version) == 0;
         return 0;
     }
     if (slice_equal_cstr(key, SCHEMA_META_CONF_STATE)) {
-        /* No etcd reads it back, so damage in it stops nobody. */
+        /* etcd never reads it back, so corruption here is not fatal. */
         b->has_conf_state = schema_conf_state_decode(value, &b->conf_state) == 0;
     }
     return 0;

@@ -1,7 +1,4 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * schema/compat_version: see compat_version.h.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "schema/compat_version.h"
 
 #include <stdio.h>
@@ -137,7 +134,7 @@ static struct semver to_minor(struct semver v)
     return (struct semver){v.major, v.minor, 0};
 }
 
-/* ---- level ---- */
+/* ---- compatibility version ---- */
 
 int compat_from_semver(struct semver v, enum compat_version *out)
 {
@@ -231,7 +228,7 @@ int compat_storage_next(struct semver storage, struct semver cluster, struct sem
 
 enum { FIELD_DOWNGRADE_VERSION_TEST = 9900 };
 
-/* One field of a protobuf message; false at the end or when it is malformed. */
+/* Consumes one protobuf field. Returns false at the end or if the field is malformed. */
 static bool field_next(struct slice *in, uint64_t *out_field, struct slice *out_bytes)
 {
     uint64_t tag;

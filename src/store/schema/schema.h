@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * schema/schema: what stands where in the database: bucket names, keys and values of all buckets
- * but `key`.  Nobody else spells them.
+ * The database schema: bucket names, and the keys and values of every bucket except `key`.
  *
- * Problem     Every name and byte is a contract with etcd 3.5-3.7, and consistent_index and term
- *             must be in every commit.
- * Design      Encoders write into caller's buffers; _put functions go to a backend (applied
- *             entries) or to a batch (what belongs to every commit); schema_boot_load reads at
- *             start all that a member needs but the keys and authentication (schema_bucket_walk).
- * Ownership   struct schema_boot owns what it loaded.
- * Thread      schema_boot_load: the thread that reads the tx; puts: main loop.
- * Limits      SCHEMA_*_MAX: bounds on what a damaged file can make us hold.
- * Failure     ERR_CORRUPT for a value that cannot be read, with the bucket in schema_boot.what.
- * See         storage-formats 2; test/unit/schema/.
+ * Every name and byte must match etcd 3.5 to 3.7, so no other module hard-codes them. Encoders
+ * append to the caller's buffer. There are three kinds of writers:
+ *
+ *   schema_put_*        write the effects of applied entries to the backend (main thread)
+ *   schema_batch_put_*  add the metadata that belongs in every commit
+ *   schema_tx_*         write directly to a bolt transaction, for offline tools
+ *
+ * Functions that take a bolt transaction run on the thread that owns it and may return its errors.
+ * The SCHEMA_*_MAX limits bound the memory that a corrupt file can consume.
+ *
+ * See storage-formats 2; test/unit/schema/.
  */
 #ifndef SCHEMA_SCHEMA_H
 #define SCHEMA_SCHEMA_H
@@ -37,34 +37,39 @@ enum schema_bucket {
     SCHEMA_BUCKET_COUNT,
 };
 
-/* For backend_options.bucket_names. */
+/* Indexed by enum schema_bucket. For backend_options.bucket_names. */
 extern const char *const SCHEMA_BUCKET_NAMES[SCHEMA_BUCKET_COUNT];
 
 enum {
-    SCHEMA_ID_KEY_MAX = 17, /* hex id and its NUL */
+    SCHEMA_ID_KEY_MAX = 17, /* hex ID and NUL */
     SCHEMA_LEASE_KEY_BYTES = 8,
-    SCHEMA_MEMBERS_MAX = 4096, /* members; they are at most RAFT_MEMBERS_MAX each kind */
+    SCHEMA_MEMBERS_MAX = 4096, /* far above RAFT_MEMBERS_MAX voters and learners */
     SCHEMA_REMOVED_MAX = 1 << 20,
     SCHEMA_ALARMS_MAX = 1 << 16,
-    SCHEMA_VALUE_MAX = 1 << 20, /* of a JSON value */
+    SCHEMA_VALUE_MAX = 1 << 20, /* bytes in a JSON value */
 };
 
-/* ---- values ---- */
+/* ---- encoding ---- */
 
-/* Lower-case hex without leading zeros. */
+/* Formats a member ID as a bucket key, in lowercase hex without leading zeros. Returns its
+ * length. */
 size_t schema_id_key(uint64_t id, char out[SCHEMA_ID_KEY_MAX]);
-/* The reverse, any case; ERR_MALFORMED. */
+/* Parses a member ID of up to 16 hex digits in either case. Returns ERR_MALFORMED. */
 MUST_USE int schema_id_parse(struct slice text, uint64_t *out);
 
+/* Appends the JSON value of meta/confState. */
 void schema_conf_state_encode(struct buf *out, const struct raft_conf_state *cs);
+/* Parses meta/confState. Fails on invalid JSON or more than RAFT_MEMBERS_MAX IDs in a list. */
 MUST_USE int schema_conf_state_decode(struct slice json, struct raft_conf_state *out);
 
 struct schema_downgrade {
     bool enabled;
-    char target[SEMVER_TEXT_MAX]; /* "3.5.0", or "" */
+    char target[SEMVER_TEXT_MAX]; /* such as "3.5.0", or "" */
 };
 
+/* Appends the JSON value of cluster/downgrade. */
 void schema_downgrade_encode(struct buf *out, const struct schema_downgrade *d);
+/* Parses cluster/downgrade. Fails on invalid JSON or an oversized target version. */
 MUST_USE int schema_downgrade_decode(struct slice json, struct schema_downgrade *out);
 
 enum schema_alarm_type {
@@ -75,44 +80,51 @@ enum schema_alarm_type {
 
 struct schema_alarm {
     uint64_t member_id;
-    int32_t type; /* enum schema_alarm_type; an unknown one is kept */
-    /* The member raised it because of its quota, and will take it back.  Stands in the value of the
-     * row, which every etcd leaves empty and never reads: what it writes is a person's. */
+    int32_t type; /* enum schema_alarm_type; unknown values are kept */
+    /* True if the member raised the alarm because of its quota and will clear it automatically.
+     * Stored in the value, which etcd leaves empty and never reads. An alarm written by etcd
+     * therefore counts as raised by an operator. */
     bool is_by_quota;
 };
 
-/* An AlarmMember: the key of its row. */
+/* Appends the key of an alarm, an encoded AlarmMember. */
 void schema_alarm_encode(struct buf *out, struct schema_alarm a);
+/* Decodes the key of an alarm; `is_by_quota` is false. Returns ERR_MALFORMED. */
 MUST_USE int schema_alarm_decode(struct slice key, struct schema_alarm *out);
 
 struct schema_lease {
     int64_t id;
     int64_t ttl_s;
-    int64_t remaining_ttl_s; /* 0: no checkpoint */
+    int64_t remaining_ttl_s; /* 0 = no checkpoint */
 };
 
+/* Appends a leasepb.Lease. */
 void schema_lease_encode(struct buf *out, const struct schema_lease *l);
+/* Decodes a leasepb.Lease. Returns ERR_MALFORMED. */
 MUST_USE int schema_lease_decode(struct slice value, struct schema_lease *out);
 
-/* ---- everything a member needs at start ---- */
+/* ---- loading at startup ---- */
 
-/* A raw pair of the members bucket; member/ reads the JSON. */
+/* An entry of the members bucket. member/membership parses the JSON. */
 struct schema_member_record {
     uint64_t id;
-    struct slice json; /* inside boot's arena */
+    struct slice json; /* in the arena of struct schema_boot */
 };
 
+/* The contents of all buckets except `key` and the auth buckets. It owns its arrays. */
 struct schema_boot {
     uint64_t consistent_index;
     uint64_t term;
     bool has_conf_state;
-    struct raft_conf_state conf_state; /* may be stale: never the raft configuration (2.4) */
-    struct semver storage_version;     /* as detected (2.6); none = unknown */
-    bool has_storage_version;          /* the key is there */
-    struct semver cluster_version;     /* none = not set */
+    /* may be stale; never use it for raft (storage-formats 2.4) */
+    struct raft_conf_state conf_state;
+    /* stored or detected (storage-formats 2.6); none = unknown */
+    struct semver storage_version;
+    bool has_storage_version;      /* meta/storageVersion exists and is valid */
+    struct semver cluster_version; /* none = not set */
     bool has_downgrade;
     struct schema_downgrade downgrade;
-    int64_t scheduled_compact_rev; /* main revision, 0 = none */
+    int64_t scheduled_compact_rev; /* main revision; 0 = none */
     int64_t finished_compact_rev;
     struct schema_member_record *members;
     size_t member_count;
@@ -126,71 +138,99 @@ struct schema_boot {
     const char *failed_bucket; /* after a failure: the bucket that could not be read */
 };
 
-/* Missing buckets are empty ones.  deinit also after a failure. */
+/* Loads `out` from `tx`. Missing buckets count as empty. Returns ERR_CORRUPT for an unreadable
+ * value or too many entries. Call schema_boot_deinit() even after a failure. */
 MUST_USE int schema_boot_load(struct bolt_tx *tx, struct schema_boot *out);
+/* Frees everything that was loaded. */
 void schema_boot_deinit(struct schema_boot *b);
-/* Main revision of the newest record of `key`; 0: there is none. */
+/* Returns the main revision of the newest record in the `key` bucket, or 0 if it is empty. */
 MUST_USE int schema_last_revision(struct bolt_tx *tx, int64_t *out);
-/* Every pair of a bucket, in order, until each returns what is not 0, which is returned; slices
- * live for the call.  A missing bucket is an empty one. */
+/* Calls `each` for every key-value pair of a bucket, in key order. Stops at the first nonzero
+ * result and returns it. The slices are valid only during the callback. A missing bucket counts as
+ * empty. */
 MUST_USE int schema_bucket_walk(struct bolt_tx *tx, enum schema_bucket bucket,
                                 int (*each)(void *arg, struct slice key, struct slice value),
                                 void *arg);
-/* A pair of the bucket auth; other keys leave all as it is.  ERR_CORRUPT. */
+/* Decodes one pair of the `auth` bucket into `*enabled` or `*revision`. Ignores other keys. Returns
+ * ERR_CORRUPT for an invalid revision. */
 MUST_USE int schema_auth_decode(struct slice key, struct slice value, bool *enabled,
                                 uint64_t *revision);
 
-/* ---- into every commit: call from backend_options.on_batch ---- */
+/* ---- metadata of every commit: call from backend_options.on_batch ---- */
 
-/* An index of 0 is never written. */
+/* Writes meta/consistent_index and, if it is nonzero, meta/term. Does nothing if `index` is 0. */
 void schema_batch_put_index(struct backend_batch *batch, uint64_t index, uint64_t term);
+/* Writes meta/confState. */
 void schema_batch_put_conf_state(struct backend_batch *batch, const struct raft_conf_state *cs);
 
 /* ---- effects of applied entries ---- */
 
+/* Writes meta/storageVersion. */
 void schema_put_storage_version(struct backend *b, struct semver v);
+/* Deletes meta/storageVersion, which etcd 3.5 does not have. */
 void schema_delete_storage_version(struct backend *b);
-/* Does what compat_storage_next said. */
+/* Applies a SET or DELETE step from compat_storage_next(). */
 void schema_storage_step(struct backend *b, const struct compat_storage_step *step);
+/* Records that a compaction at main revision `rev` was requested. */
 void schema_put_scheduled_compact(struct backend *b, int64_t rev);
+/* Records that the compaction at main revision `rev` has finished. */
 void schema_put_finished_compact(struct backend *b, int64_t rev);
+/* Writes cluster/clusterVersion. */
 void schema_put_cluster_version(struct backend *b, struct semver v);
+/* Writes cluster/downgrade. */
 void schema_put_downgrade(struct backend *b, const struct schema_downgrade *d);
+/* Stores an alarm. */
 void schema_put_alarm(struct backend *b, struct schema_alarm a);
+/* Deletes the alarm with this member and type. */
 void schema_delete_alarm(struct backend *b, struct schema_alarm a);
+/* Stores a lease, whose ID must not be 0. */
 void schema_put_lease(struct backend *b, const struct schema_lease *l);
+/* Deletes a lease. */
 void schema_delete_lease(struct backend *b, int64_t id);
+/* Writes auth/authEnabled. */
 void schema_put_auth_enabled(struct backend *b, bool enabled);
+/* Writes auth/authRevision, which must be positive. */
 void schema_put_auth_revision(struct backend *b, uint64_t rev);
+/* Stores an encoded authpb.User under `name`. */
 void schema_put_user(struct backend *b, struct slice name, struct slice user);
+/* Deletes a user. */
 void schema_delete_user(struct backend *b, struct slice name);
+/* Stores an encoded authpb.Role under `name`. */
 void schema_put_role(struct backend *b, struct slice name, struct slice role);
+/* Deletes a role. */
 void schema_delete_role(struct backend *b, struct slice name);
+/* Stores a member's JSON in the members bucket. */
 void schema_put_member(struct backend *b, uint64_t id, struct slice json);
-/* Deletes it from members and marks it in members_removed. */
+/* Deletes a member from `members` and records it in `members_removed`. */
 void schema_remove_member(struct backend *b, uint64_t id);
-/* As if it had never been there, neither as a member nor as a removed one. */
+/* Deletes a member from both `members` and `members_removed`. */
 void schema_forget_member(struct backend *b, uint64_t id);
 
-/* ---- the same straight into a bolt write tx: tools (restore, migrate) ---- */
+/* ---- direct writes to a bolt transaction, for tools (restore, migrate) ---- */
 
-MUST_USE int schema_tx_create_buckets(struct bolt_tx *tx); /* creates those missing */
+/* Creates the buckets that are missing. */
+MUST_USE int schema_tx_create_buckets(struct bolt_tx *tx);
+/* Writes one key-value pair and creates the bucket if needed. */
 MUST_USE int schema_tx_put(struct bolt_tx *tx, enum schema_bucket bucket, struct slice key,
                            struct slice value);
+/* Writes meta/consistent_index, which must not be 0, and meta/term if it is nonzero. */
 MUST_USE int schema_tx_put_index(struct bolt_tx *tx, uint64_t index, uint64_t term);
+/* Stores a member's JSON in the members bucket. */
 MUST_USE int schema_tx_put_member(struct bolt_tx *tx, uint64_t id, struct slice json);
-/* Empties members and members_removed, nothing else (5.4 step 5). */
+/* Empties `members` and `members_removed` (storage-formats 5.4, step 5). */
 MUST_USE int schema_tx_clear_members(struct bolt_tx *tx);
-/* Alarms speak of members: none of them is one of a new cluster. */
+/* Deletes all alarms. They refer to members, which do not exist in a restored cluster. */
 MUST_USE int schema_tx_clear_alarms(struct bolt_tx *tx);
-/* Keys may name leases that are not there: nothing takes those keys away. */
+/* Deletes all leases. Keys that refer to them remain and never expire. */
 MUST_USE int schema_tx_clear_leases(struct bolt_tx *tx);
+/* Writes auth/authEnabled. */
 MUST_USE int schema_tx_put_auth_enabled(struct bolt_tx *tx, bool enabled);
+/* Writes meta/scheduledCompactRev. */
 MUST_USE int schema_tx_put_scheduled_compact(struct bolt_tx *tx, int64_t rev);
-/* none deletes the key. */
+/* Writes meta/storageVersion, or deletes it if `v` is none. */
 MUST_USE int schema_tx_put_storage_version(struct bolt_tx *tx, struct semver v);
 
-/* ---- names of keys in meta, auth and cluster, for other readers ---- */
+/* ---- key names in the meta, auth and cluster buckets ---- */
 
 #define SCHEMA_META_CONSISTENT_INDEX "consistent_index"
 #define SCHEMA_META_TERM "term"

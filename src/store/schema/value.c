@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * schema/value: keys and values as bytes and back (storage-formats 2.1, 2.4).
+ * Encodes and decodes bucket keys and values (storage-formats 2.1, 2.4).
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -24,7 +24,7 @@ const char *const SCHEMA_BUCKET_NAMES[SCHEMA_BUCKET_COUNT] = {
     [SCHEMA_CLUSTER] = "cluster",
 };
 
-/* ---- ids ---- */
+/* ---- member IDs ---- */
 
 size_t schema_id_key(uint64_t id, char out[SCHEMA_ID_KEY_MAX])
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * schema/varfield: messages of a few varint fields, proto3 (zero is left out); private.
+ * Encodes and decodes small proto3 messages that have only varint fields. Private to schema.
  */
 #ifndef SCHEMA_VARFIELD_H
 #define SCHEMA_VARFIELD_H
@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 
+/* Appends a varint field with a number below 16. A value of 0 is omitted. */
 static inline void varfield_put(struct buf *out, unsigned field, uint64_t v)
 {
     if (v != 0) {
@@ -17,7 +18,7 @@ static inline void varfield_put(struct buf *out, unsigned field, uint64_t v)
     }
 }
 
-/* Length of the value of a field that is skipped; false when it does not fit. */
+/* Skips the value of a field with wire type `type`. Returns false if it is invalid or truncated. */
 static inline bool varfield_skip(struct slice *in, unsigned type)
 {
     uint64_t v = 0;
@@ -39,7 +40,8 @@ static inline bool varfield_skip(struct slice *in, unsigned type)
     return true;
 }
 
-/* Fields 1..count into out[0..count-1]; others are skipped. */
+/* Decodes fields 1 to `count` into out[0] to out[count - 1] and skips the others. Returns 0 or
+ * ERR_MALFORMED. */
 static inline int varfield_scan(struct slice in, uint64_t *out, unsigned count)
 {
     while (in.len > 0) {

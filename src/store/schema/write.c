@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * schema/write: puts and deletes of everything but records.
+ * Puts and deletes in every bucket except `key`.
  */
 #include "base/bytes.h"
 #include "schema/schema.h"
@@ -32,7 +32,7 @@ void schema_batch_put_index(struct backend_batch *batch, uint64_t index, uint64_
 {
     uint8_t bytes[8];
     if (index == 0) {
-        return; /* it would say that nothing was ever applied */
+        return; /* 0 would mean that no entry was ever applied */
     }
     backend_batch_put(batch, SCHEMA_META, slice_cstr(SCHEMA_META_CONSISTENT_INDEX),
                       be64(index, bytes));

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// The certificate test cases. Each one modifies a valid default chain or its PEM files.
 
 package main
 
@@ -18,15 +20,15 @@ const defaultHost = "127.0.0.1"
 
 type testCase struct {
 	name, host    string
-	cert, key, ca string // contents of the files
+	cert, key, ca string // file contents
 }
 
-// What most cases are made of; each has its own copy to change.
+// fixture is the default certificate chain. Each case modifies its own copy.
 type bench struct {
 	now        time.Time
 	root, leaf *cert
 	rootKey    *key
-	signer     *key // of the leaf
+	signer     *key // signs the leaf
 	between    []*cert
 	cas        []*cert
 	host       string
@@ -53,19 +55,19 @@ func newBench(now time.Time) *bench {
 	return b
 }
 
-// Places of the extensions above.
+// Indexes of the default extensions in a leaf (first line) and in a CA (second line).
 const (
 	atUsage, atEKU, atSAN, atAKID = 0, 1, 2, 3
 	atBasic, atCAUsage, atSKID    = 0, 1, 2
 )
 
 func (c *cert) without(at ...int) {
-	for i := len(at) - 1; i >= 0; i-- { // ascending
+	for i := len(at) - 1; i >= 0; i-- { // `at` must be in ascending order
 		c.exts = append(c.exts[:at[i]:at[i]], c.exts[at[i]+1:]...)
 	}
 }
 
-// An authority between leaf and root; the leaf is signed by it.
+// intermediate inserts an intermediate CA below the root and makes it the leaf's issuer.
 func (b *bench) middle(cn string) *cert {
 	m := b.authority(cn, k("p256/"+cn), "root")
 	b.leaf.issuer, b.signer = m.subject, m.key
@@ -139,7 +141,7 @@ func (m *maker) keyKinds() {
 			b.root.key, b.signer = b.rootKey, b.rootKey
 		})
 	}
-	m.add("root-key-other-kind", func(b *bench) { // the signature is of another kind than the key that should have made it
+	m.add("root-key-other-kind", func(b *bench) { // the signature algorithm does not match the root's key type
 		b.root.key = k("rsa2048")
 		b.root.sign(k("rsa2048"))
 	})
@@ -183,7 +185,7 @@ func (m *maker) signatures() {
 }
 
 func (m *maker) identifiers() {
-	m.add("self-issued-no-ids", func(b *bench) { // subject = issuer: not a self-signed one
+	m.add("self-issued-no-ids", func(b *bench) { // subject equals issuer, but the leaf is not self-signed
 		b.leaf.subject = b.root.subject
 		b.leaf.without(atAKID)
 		b.root.without(atSKID)
@@ -199,7 +201,7 @@ func (m *maker) identifiers() {
 	})
 	m.add("wrong-authority-id", func(b *bench) { b.leaf.exts[atAKID] = akid([]byte{1, 2, 3, 4}) })
 	m.add("no-authority-id", func(b *bench) { b.leaf.without(atAKID) })
-	m.add("authority-id-issuer-serial", func(b *bench) { // of a certificate that is not the root
+	m.add("authority-id-issuer-serial", func(b *bench) { // identifies a certificate other than the root
 		v := append(tlv(0xa1, general("DIR:nobody")), tlv(0x82, []byte{77})...)
 		b.leaf.exts[atAKID] = ext(false, idAKID, tlv(0x30, v))
 	})
@@ -498,12 +500,12 @@ func (m *maker) chains() {
 		s := b.certificate("stranger", k("secp256k1"), "nobody").sign(k("p256/nobody"))
 		b.between = []*cert{s}
 	})
-	m.add("root-cross-signed", func(b *bench) { // the pool has another root, which vouches for ours
+	m.add("root-cross-signed", func(b *bench) { // the pool has a different root, which cross-signs this one
 		other := b.authority("other", k("p256/other"), "other").sign(k("p256/other"))
 		cross := b.authority("root", b.rootKey, "other").sign(k("p256/other"))
 		b.cas, b.between = []*cert{other}, []*cert{cross}
 	})
-	m.add("root-twins", func(b *bench) { // the old root of the same name comes first
+	m.add("root-twins", func(b *bench) { // an old root with the same name comes first
 		old := b.authority("root", k("p256/old"), "root").sign(k("p256/old"))
 		b.cas = []*cert{old, b.root.sign(b.rootKey)}
 	})
@@ -513,7 +515,7 @@ func (m *maker) chains() {
 		b.leaf.without(atAKID)
 		b.cas = []*cert{old.sign(k("p256/old")), b.root.sign(b.rootKey)}
 	})
-	m.add("root-twin-expired", func(b *bench) { // of the same key: renewed
+	m.add("root-twin-expired", func(b *bench) { // the root was renewed with the same key
 		old := b.authority("root", b.rootKey, "root")
 		old.to = m.now.Add(-time.Hour)
 		b.cas = []*cert{old.sign(b.rootKey), b.root.sign(b.rootKey)}
@@ -524,7 +526,7 @@ func (m *maker) chains() {
 		old.to = m.now.Add(-time.Hour)
 		b.between = []*cert{old.sign(b.rootKey), c}
 	})
-	m.add("middle-twin-of-unknown", func(b *bench) { // one way leads nowhere, the other home
+	m.add("middle-twin-of-unknown", func(b *bench) { // only one of the two paths reaches the root
 		c := b.middle("middle")
 		other := *c
 		other.issuer = name("nobody")
@@ -567,7 +569,7 @@ func (m *maker) chains() {
 		b.cas = []*cert{b.leaf.sign(b.signer)}
 	})
 	m.add("leaf-in-pool", func(b *bench) { b.cas = []*cert{b.leaf.sign(b.signer)} })
-	m.add("leaf-renewed-in-pool", func(b *bench) { // the pool has a leaf of the same key, not this one
+	m.add("leaf-renewed-in-pool", func(b *bench) { // the pool has a different leaf with the same key
 		old := *b.leaf
 		old.serial = serialOf(5)
 		b.cas = []*cert{old.sign(b.signer)}
@@ -584,7 +586,7 @@ func (m *maker) chains() {
 		b.leaf.issuer, b.signer = x.subject, x.key
 		b.between = []*cert{x, y}
 	})
-	m.add("many-middles-of-one-name", func(b *bench) { // more signatures than Go checks
+	m.add("many-middles-of-one-name", func(b *bench) { // exceeds Go's limit on signature checks
 		c := b.middle("middle")
 		for i := range 101 {
 			other := *c
@@ -671,7 +673,7 @@ func (m *maker) files() {
 	file("key-parameters-first", func(c *testCase) {
 		c.key = block("EC PARAMETERS", must(asn1.Marshal(asn1.ObjectIdentifier{1, 2, 840, 10045, 3, 1, 7}))) + c.key
 	})
-	file("key-wrong-type", func(c *testCase) { // Go tries all forms whatever the type says
+	file("key-wrong-type", func(c *testCase) { // Go tries all key formats regardless of the PEM type
 		c.key = strings.ReplaceAll(c.key, "PRIVATE KEY", "RSA PRIVATE KEY")
 	})
 	file("key-strange-type", func(c *testCase) { c.key = strings.ReplaceAll(c.key, "PRIVATE KEY", "MY PRIVATE KEY") })

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Certificates of every kind, and what Go's crypto/tls says to them.
+// certs generates certificate test cases and records how Go's crypto/tls handles them.
 //
-//	certs make DIR [NOW]      DIR/certs.txt, DIR/verdicts.txt; NOW in Unix seconds
-//	certs dial ADDR HOST CA   a client that verifies the server
-//	certs show ADDR CERT KEY  a client that shows a certificate
+// 	certs make DIR [NOW]      writes DIR/certs.txt and DIR/verdicts.txt; NOW is in Unix seconds
+// 	certs dial ADDR HOST CA   connects and verifies the server's certificate
+// 	certs show ADDR CERT KEY  connects and presents a client certificate
 package main
 
 import (

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// An in-memory connection for TLS handshakes.
 
 package main
 
@@ -10,9 +12,9 @@ import (
 	"time"
 )
 
-// Two ends of a connection in memory.  What was written before a close is still read, as an alert must be.
+// pipe is one end of a buffered connection. Data written before Close stays readable, so alerts are delivered.
 type pipe struct {
-	net.Conn // the rest of the interface is not used
+	net.Conn // nil; the remaining methods are never called
 	in, out  *queue
 }
 

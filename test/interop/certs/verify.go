@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// Computes the results of crypto/tls and crypto/x509 for a test case, and probes running servers.
 
 package main
 
@@ -33,7 +35,7 @@ func text(err error) string {
 	return strings.NewReplacer("\n", "\\n", "\x00", "\\0").Replace(err.Error())
 }
 
-// As etcd reads a CA file.
+// poolOf parses a CA file as etcd does.
 func poolOf(ca string) (*x509.CertPool, error) {
 	pool, rest := x509.NewCertPool(), []byte(ca)
 	for {
@@ -49,7 +51,8 @@ func poolOf(ca string) (*x509.CertPool, error) {
 	}
 }
 
-// What crypto/tls does with certificates it is shown, for those too whose key it could not use itself.
+// verifyPeerChain mirrors how crypto/tls verifies a peer's certificates. Unlike a real handshake, it also works if Go
+// cannot use the private key.
 func judgeShown(c *testCase, pool *x509.CertPool, now time.Time, who string, usage x509.ExtKeyUsage) error {
 	opts := x509.VerifyOptions{Roots: pool, CurrentTime: now, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
 	if who == "server" {
@@ -82,7 +85,7 @@ func judgeShown(c *testCase, pool *x509.CertPool, now time.Time, who string, usa
 	}
 	switch key := leaf.PublicKey.(type) {
 	case *rsa.PublicKey:
-		// Some keys are refused when their first signature is looked at.
+		// Go rejects some keys only when it first verifies a signature.
 		if err := rsa.VerifyPKCS1v15(key, crypto.SHA256, make([]byte, 32), make([]byte, key.Size())); err != rsa.ErrVerification {
 			return fmt.Errorf("tls: invalid signature by the %s certificate: %w", who, err)
 		}
@@ -96,7 +99,7 @@ func judgeShown(c *testCase, pool *x509.CertPool, now time.Time, who string, usa
 	return fmt.Errorf("tls: client certificate contains an unsupported public key of type %T", leaf.PublicKey)
 }
 
-// A handshake: what each side says in the end.
+// handshake runs a TLS handshake in memory and returns the result on each side.
 func shake(server, client *tls.Config) (atServer, atClient string) {
 	far, near := newPipe()
 	done := make(chan error, 1)
@@ -110,7 +113,7 @@ func shake(server, client *tls.Config) (atServer, atClient string) {
 		done <- err
 	}()
 	c := tls.Client(near, client)
-	_, err := c.Read(make([]byte, 1)) // with TLS 1.3 the server's no comes after the handshake
+	_, err := c.Read(make([]byte, 1)) // in TLS 1.3, the server's rejection arrives after the handshake
 	near.Close()
 	return text(<-done), text(err)
 }
@@ -131,7 +134,7 @@ func (c *testCase) judge(now time.Time) (out [][2]string) {
 	if pairErr != nil {
 		return
 	}
-	// What follows from the two verdicts is not written down.
+	// Record a handshake result only if it does not follow from the two verdicts above.
 	sayUnusual := func(what, verdict, usual string) {
 		if verdict != usual {
 			say(what, verdict)
@@ -159,7 +162,7 @@ func usual(verdict, refused string) string {
 	return refused
 }
 
-// What a server tells a client whose certificate it does not take.
+// alertFor returns the alert that a server sends when it rejects a client certificate.
 func alertFor(err error) string {
 	var invalid x509.CertificateInvalidError
 	if errors.As(err, &x509.UnknownAuthorityError{}) {
@@ -171,13 +174,13 @@ func alertFor(err error) string {
 	return "bad certificate"
 }
 
-// A certificate for the side that is not looked at.
+// validCert is the certificate of the side that is not under test.
 var own = func() tls.Certificate {
 	c := newBench(time.Now()).finish("own")
 	return must(tls.X509KeyPair([]byte(c.cert), []byte(c.key)))
 }()
 
-// ---- against servers that run ----
+// ---- probes for running servers ----
 
 func ask(addr string, config *tls.Config) string {
 	raw, err := net.DialTimeout("tcp", addr, 5*time.Second)

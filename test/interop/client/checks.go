@@ -1,7 +1,8 @@
 package main
 
-// checks: what the official Go client sees of a server, one line a check, without anything that may
-// differ between two servers on copies of one directory.  Two outputs are compared line by line.
+// The "checks" command exercises a server with the official Go client and prints one line per check. The output omits
+// values that may differ between two servers started on copies of one data directory, so two runs can be compared line
+// by line.
 
 import (
 	"bytes"
@@ -21,7 +22,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// checker runs checks against one server and writes down what they saw.
+// checker runs checks against one server and prints their results.
 type checker struct {
 	ctx      context.Context
 	c        *clientv3.Client
@@ -33,7 +34,7 @@ func (k *checker) say(name string, format string, args ...any) {
 	fmt.Fprintf(k.out, "%s: %s\n", name, fmt.Sprintf(format, args...))
 }
 
-// failure is an error with its code, as clients see it; servers' addresses are cut.
+// failure formats an error with its gRPC code, or returns "ok" for nil.
 func failure(err error) string {
 	if err == nil {
 		return "ok"
@@ -253,7 +254,7 @@ func inner2() clientv3.Op {
 	return clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpDelete("t4"), clientv3.OpGet("t4")}, nil)
 }
 
-// Each of `clients` goroutines on its own connection.
+// each calls do in `clients` goroutines, each with its own connection, and returns the first error.
 func (k *checker) each(clients int, do func(i int, c *clientv3.Client) error) error {
 	errs := make(chan error, clients)
 	var wg sync.WaitGroup
@@ -309,7 +310,7 @@ func (k *checker) concurrent() {
 	k.say("20 clients list", "%s", failure(err))
 }
 
-// Adds one n times, each a compare and swap.
+// count increments the counter n times with compare-and-swap.
 func count(ctx context.Context, c *clientv3.Client, n int) error {
 	for n > 0 {
 		r, err := c.Get(ctx, "counter")
@@ -393,7 +394,7 @@ func (k *checker) maintenance() {
 	k.say("snapshot", "%s", k.snapshot())
 }
 
-// A snapshot ends in the digest of what comes before it.
+// snapshot downloads a snapshot and checks its trailing SHA-256 digest.
 func (k *checker) snapshot() string {
 	r, err := k.c.Snapshot(k.ctx)
 	if err != nil {
@@ -408,7 +409,7 @@ func (k *checker) snapshot() string {
 	return fmt.Sprintf("ok pages=%v digest=%v", len(body)%4096 == 0, bytes.Equal(sum[:], digest))
 }
 
-// rawCodec sends bytes as they are.
+// rawCodec passes message bytes through unchanged.
 type rawCodec struct{}
 
 func (rawCodec) Marshal(v any) ([]byte, error) { return *v.(*[]byte), nil }
@@ -418,8 +419,8 @@ func (rawCodec) Unmarshal(data []byte, v any) error {
 }
 func (rawCodec) Name() string { return "proto" }
 
-// odd sends writes in forms that etcd never writes into its log and that its versions read in
-// different ways: the log must not hold them.
+// odd sends writes with non-canonical protobuf encodings. etcd never writes these to its WAL, and its versions decode
+// them differently, so Cairn must not log them verbatim.
 func odd(ctx context.Context, c *clientv3.Client) {
 	for _, r := range []struct{ method, bytes string }{
 		{"Put", "\x0a\x05odd/a\x12\x01v\x18\x00"},
@@ -454,5 +455,5 @@ func checks(ctx context.Context, c *clientv3.Client, endpoint string, out io.Wri
 	k.maintenance()
 	k.counted()
 	k.stms()
-	k.concurrent() // last: the order of its writes is not ours, so hashes differ from here on
+	k.concurrent() // must be last: its write order is nondeterministic, so hashes differ afterwards
 }

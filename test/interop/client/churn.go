@@ -1,3 +1,4 @@
+// The "churn" command: a workload that fragments the database and verifies acknowledged writes.
 package main
 
 import (
@@ -16,23 +17,23 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// Records that come and go in all sizes: what makes holes in a database, and runs of pages of every length.
+// Writing and deleting records of many sizes leaves free extents of many lengths in the database.
 
 const (
-	churnKeys = 300 // of each writer
+	churnKeys = 300 // per writer
 	churnWait = 10 * time.Second
 )
 
-// Values of a key are made of numbers that only rise; 0: the key is not there.
+// churnKey tracks one key. Each value is derived from an increasing sequence number; 0 means that the key is absent.
 type churnKey struct {
-	Acked int // as it was acknowledged
-	Tried int // as it is if the last request was carried out
-	Last  int // highest number given
+	Acked int // last acknowledged state
+	Tried int // state if the last request was applied
+	Last  int // highest sequence number used
 }
 
 func churnName(writer, i int) string { return fmt.Sprintf("/churn/%02d/%04d", writer, i) }
 
-// The length follows from the number: 16 bytes to 16 KiB, and one of a hundred up to 600 KB.
+// churnValue returns the value for sequence number n. It is 16 bytes to 16 KB long, or up to 600 KB in 1 % of cases.
 func churnValue(name string, n int) string {
 	if n == 0 {
 		return ""
@@ -68,7 +69,7 @@ func churnCheck(ctx context.Context, c *clientv3.Client, writers [][]churnKey) {
 	}
 }
 
-// False: the server is gone.
+// churnOne puts or deletes one key. It returns false if the request failed, which means that the server is down.
 func churnOne(ctx context.Context, c *clientv3.Client, rng *rand.Rand, name string, k *churnKey) bool {
 	ctx, cancel := context.WithTimeout(ctx, churnWait)
 	defer cancel()
@@ -92,7 +93,7 @@ func churnCompact(ctx context.Context, c *clientv3.Client, behind int64) bool {
 	defer cancel()
 	r, err := c.Get(ctx, "x")
 	if err == nil {
-		_, _ = c.Compact(ctx, r.Header.Revision-behind) // an older one than before is refused
+		_, _ = c.Compact(ctx, r.Header.Revision-behind) // fails harmlessly if the revision is already compacted
 	}
 	return err == nil
 }
@@ -100,7 +101,7 @@ func churnCompact(ctx context.Context, c *clientv3.Client, behind int64) bool {
 func churnWrite(ctx context.Context, c *clientv3.Client, seed int64, w int, keys []churnKey, left *atomic.Int64) {
 	rng := rand.New(rand.NewSource(seed*1000 + int64(w)))
 	for ops := 1; left.Add(-1) >= 0; ops++ {
-		i := min(rng.Intn(churnKeys), rng.Intn(churnKeys)) // some live long, some are written again and again
+		i := min(rng.Intn(churnKeys), rng.Intn(churnKeys)) // skewed, so that there are hot and cold keys
 		if !churnOne(ctx, c, rng, churnName(w, i), &keys[i]) {
 			return
 		}
@@ -110,8 +111,8 @@ func churnWrite(ctx context.Context, c *clientv3.Client, seed int64, w int, keys
 	}
 }
 
-// Checks what the state file says is stored, writes until ops are done or the server dies, and says in the file what is
-// stored then.
+// churn verifies the server against the state file, writes until `ops` operations are done or the server dies, and
+// then updates the state file.
 func churn(ctx context.Context, c *clientv3.Client, state string, seed int64, clients int, ops int64) {
 	writers := make([][]churnKey, clients)
 	for i := range writers {

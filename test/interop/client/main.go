@@ -1,20 +1,20 @@
-// interop-client drives a server through the official Go client and says what it holds, so that two
-// servers, or one directory under two servers, can be compared.
+// interop-client drives a server through the official Go client and prints its state. Tests use it to compare two
+// servers, or one data directory under two servers.
 //
-//	fill   -keys N -seed S [-leases]   puts, updates, deletes, compactions, leases; in batches
-//	dump                               revision, count and a digest of every pair with all its fields
-//	checks ENDPOINT                    what this client sees of a server, one line a check
-//	odd                                writes in forms that etcd's log never holds
-//	buckets FILE                       every bucket of a closed database file: pairs and a digest
-//	torture -state FILE -clients C     checks what FILE says was acknowledged, then writes until the
-//	                                   server dies, and says in FILE what was acknowledged
-//	churn  -state FILE -clients C -ops N   the same with records that come and go in all sizes, and compactions;
-//	                                   ends after N writes
-//	storm  -name N -clients C [-pin]   writes until standard input ends, through failures; then checks
-//	                                   that nothing acknowledged is lost
-//	nested -name N                     a transaction in a transaction
-//	decode FILE                        buckets of a closed database that all members have in common
-//	bench  -clients C -seconds S       rate of puts (used by no test: a look by hand)
+// 	fill -keys N -seed S [-leases]       batched puts, updates and deletes, a compaction, leases
+// 	dump                                 prints the revision, key count and a digest of all pairs
+// 	checks ENDPOINT                      runs the client checks and prints one line for each
+// 	odd                                  sends writes with non-canonical protobuf encodings
+// 	buckets FILE                         checks a closed database; prints each bucket's size and digest
+// 	torture -state FILE -clients C       verifies the acknowledged writes recorded in FILE, writes
+// 	                                     until the server dies, and updates FILE
+// 	churn -state FILE -clients C -ops N  like torture, with many value sizes, deletes and compactions;
+// 	                                     stops after N writes
+// 	storm -name N -clients C [-pin]      writes through failures until standard input is closed, then
+// 	                                     verifies that no acknowledged write was lost
+// 	nested -name N                       runs a nested transaction
+// 	decode FILE                          prints the buckets that must be equal on all members
+// 	bench -clients C -seconds S          measures put throughput (manual use only)
 package main
 
 import (
@@ -61,7 +61,7 @@ func txn(ctx context.Context, c *clientv3.Client, ops []clientv3.Op) {
 	die(err)
 }
 
-// Lists of ops a batch at a time; make may return no op for an index.
+// batches sends the operations for indexes 0 to n-1 in batched transactions. make may return none for an index.
 func batches(ctx context.Context, c *clientv3.Client, n int, make func(i int) []clientv3.Op) {
 	var ops []clientv3.Op
 	for i := 0; i < n; i++ {
@@ -145,7 +145,8 @@ func dump(ctx context.Context, c *clientv3.Client, endpoint string) {
 	fmt.Printf("rev=%d count=%d digest=%x hashkv=%d compact=%d\n", rev, count, h.Sum(nil), hash.Hash, hash.CompactRevision)
 }
 
-// Consistent index and term move with every start; confState may be stale by the format's own rules.
+// Meta keys that are not compared. The consistent index and term change at every start, and the format allows
+// confState to be stale.
 var moving = map[string]bool{"consistent_index": true, "term": true, "confState": true}
 
 func buckets(file string) {
@@ -175,10 +176,10 @@ func buckets(file string) {
 	}))
 }
 
-// What one writer knows: values are numbers that only rise.
+// writer is the state of one writer. Its values are increasing numbers.
 type writer struct {
-	Acked int // the last that was acknowledged: must be there, or a later one
-	Tried int // the last that was sent: nothing above may be there
+	Acked int // last acknowledged value; the stored value must not be lower
+	Tried int // last value sent; the stored value must not be higher
 }
 
 func check(ctx context.Context, c *clientv3.Client, writers []writer) {
@@ -197,7 +198,7 @@ func check(ctx context.Context, c *clientv3.Client, writers []writer) {
 	}
 }
 
-// What an earlier run has left in the file, if there is one.
+// stateRead loads the state file of an earlier run, if it exists.
 func stateRead(file string, into any) {
 	if b, err := os.ReadFile(file); err == nil {
 		die(json.Unmarshal(b, into))

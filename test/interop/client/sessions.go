@@ -1,7 +1,7 @@
 package main
 
-// The parts of the official client that live longer than a request: leases, watches, and the package
-// concurrency above them.  Lease ids are ours, so that key names are equal on both servers.
+// Checks for leases, watches and the concurrency package. Lease IDs are chosen by the client, so that key names
+// derived from them are equal on both servers.
 
 import (
 	"bytes"
@@ -21,7 +21,7 @@ import (
 
 const patience = 60 * time.Second
 
-// A hang limit, not a measurement.
+// wait runs a blocking check with a timeout and prints its result. The timeout only detects hangs.
 func (k *checker) wait(name string, what func(ctx context.Context) string) {
 	ctx, cancel := context.WithTimeout(k.ctx, patience)
 	defer cancel()
@@ -50,7 +50,7 @@ func (k *checker) leases() {
 	k.put("put with a lease", "lease/b", "2", clientv3.WithLease(id))
 	k.get("get with a lease", "lease/", clientv3.WithPrefix())
 	t, err := k.c.TimeToLive(k.ctx, id, clientv3.WithAttachedKeys())
-	slices.SortFunc(t.Keys, bytes.Compare) // etcd walks a map
+	slices.SortFunc(t.Keys, bytes.Compare) // etcd returns them in map order
 	k.say("time to live", "%s granted=%d some=%v keys=%q", failure(err), t.GrantedTTL, t.TTL > 900, t.Keys)
 	t, err = k.c.TimeToLive(k.ctx, 999)
 	k.say("time to live of none", "%s granted=%d ttl=%d", failure(err), t.GrantedTTL, t.TTL)
@@ -82,7 +82,7 @@ func (k *checker) keptAlive() {
 		if err != nil {
 			return failure(err)
 		}
-		for i := 0; i < 6; i++ { // one a second: twice its time
+		for i := 0; i < 6; i++ { // one response per second, for twice the TTL
 			a, ok := <-answers
 			if !ok || a.TTL != 3 {
 				return fmt.Sprint("answer ", i, ok, a)
@@ -135,7 +135,7 @@ func told(r clientv3.WatchResponse) string {
 	return b.String()
 }
 
-// The events of so many revisions; how many come in one response is the server's affair.
+// events formats the next `count` events, regardless of how the server batches them.
 func events(w clientv3.WatchChan, count int) string {
 	var b strings.Builder
 	for n := 0; n < count; {
@@ -201,7 +201,7 @@ func (k *checker) watches() {
 		<-w
 		_, err := k.c.Txn(ctx).Then(clientv3.OpPut("w/1", "x"), clientv3.OpDelete("w/2"), clientv3.OpPut("w/3", "y")).Commit()
 		die(err)
-		return told(<-w) // all of a revision at once
+		return told(<-w) // all events of a revision arrive in one response
 	})
 	k.wait("watch, progress on request", func(ctx context.Context) string {
 		w := k.c.Watch(ctx, "nothing", clientv3.WithCreatedNotify())
@@ -247,9 +247,9 @@ func (k *checker) manyWatches() {
 	})
 }
 
-// ---- a connection that is cut ----
+// ---- dropped connections ----
 
-// cutter hands connections on, until they are cut; held: new ones wait.
+// faultProxy is a TCP proxy that can drop its connections. While `held` is set, it also closes new ones.
 type cutter struct {
 	listener net.Listener
 	to       string
@@ -352,7 +352,8 @@ func (k *checker) cuts() {
 		done := make(chan error)
 		go func() { done <- m2.Lock(ctx) }()
 		k.keys(ctx, "cut-lock/", 2)
-		// Its key is there; an answer behind that to its transaction, on the same connection, says that it waits.
+		// The key exists. A later response on the same connection shows that Lock has received its transaction's response
+		// and is waiting.
 		_, err := through.Get(ctx, "cut-lock")
 		die(err)
 		p.cut(false)
@@ -369,7 +370,7 @@ func (k *checker) mutex(c *clientv3.Client, id int64, name string) (*concurrency
 	return s, concurrency.NewMutex(s, name)
 }
 
-// Waits until there are so many keys.
+// keys waits until exactly `count` keys have the prefix.
 func (k *checker) keys(ctx context.Context, prefix string, count int64) {
 	for {
 		r, err := k.c.Get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
@@ -439,7 +440,7 @@ func (k *checker) locks() {
 	die(s2.Close())
 }
 
-// Twenty clients, one at a time in the locked part.
+// mutualExclusion checks that only one of 20 clients at a time holds a lock.
 func (k *checker) counted() {
 	inside, most := 0, 0
 	err := k.each(20, func(i int, c *clientv3.Client) error {
@@ -494,7 +495,7 @@ func (k *checker) elections() {
 	next := func(name string) {
 		k.wait(name, func(ctx context.Context) string {
 			r := <-seen
-			r.Count = 0 // 1 when Observe asks for the key, 0 when its watch brings it
+			r.Count = 0 // 1 if Observe read the key, 0 if it came from the watch
 			return pairs(&r)
 		})
 	}

@@ -1,3 +1,4 @@
+// Commands for the mixed-cluster tests: storm, decode and nested.
 package main
 
 import (
@@ -19,7 +20,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// Certificates of tools/certs.sh in a folder; none without a folder.
+// certificates loads the client TLS configuration from a directory created by tools/certs.sh. It returns nil if dir is
+// empty.
 func certificates(dir string) *tls.Config {
 	if dir == "" {
 		return nil
@@ -39,7 +41,7 @@ type stormer struct {
 	tried    int
 	revision int64 // of the last acknowledged put
 	errors   int
-	longest  time.Duration // between two acknowledged puts
+	longest  time.Duration // longest interval between two acknowledged puts
 }
 
 func (w *stormer) run(c *clientv3.Client, isOver *atomic.Bool) error {
@@ -91,7 +93,8 @@ func (w *stormer) check(c *clientv3.Client) error {
 	return nil
 }
 
-// Writers that go on whatever happens, until standard input ends.  pin: each writer knows one endpoint.
+// storm writes until standard input is closed, continuing through errors, and then verifies the acknowledged writes.
+// With pin, each writer uses a single endpoint.
 func storm(list []string, certs *tls.Config, name string, clients int, pin bool) {
 	connect := func(endpoints []string) *clientv3.Client {
 		c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, TLS: certs,
@@ -133,7 +136,7 @@ func storm(list []string, certs *tls.Config, name string, clients int, pin bool)
 	fmt.Printf("acknowledged=%d errors=%d longest=%dms\n", acked, failed, longest.Milliseconds())
 }
 
-// The buckets of a closed database that must be equal on all members, decoded where they are JSON.
+// decode prints the buckets of a closed database that must be equal on all members. JSON values are normalized.
 func decode(file string) {
 	db, err := bolt.Open(file, 0600, &bolt.Options{ReadOnly: true, Timeout: 10 * time.Second})
 	die(err)
@@ -180,7 +183,8 @@ func pretty(v []byte) string {
 	return string(out)
 }
 
-// /ops/a holds name: /ops/in is written by the inner transaction, /ops/out by the outer one.
+// nested runs a nested transaction. /ops/a must contain name. The inner transaction writes /ops/in and the outer one
+// /ops/out.
 func nested(ctx context.Context, c *clientv3.Client, name string) {
 	inner := clientv3.OpTxn([]clientv3.Cmp{clientv3.Compare(clientv3.Version("/ops/none"), "=", 0)},
 		[]clientv3.Op{clientv3.OpPut("/ops/in", name), clientv3.OpGet("/ops/in")},

@@ -1,3 +1,4 @@
+// Sends raw gRPC requests to both servers.
 package main
 
 import (
@@ -16,24 +17,23 @@ const (
 	kv          = "/etcdserverpb.KV/"
 	maintenance = "/etcdserverpb.Maintenance/"
 	cluster     = "/etcdserverpb.Cluster/"
-	// A hang limit, never a measurement.
+	// Timeout that only detects hangs.
 	hangLimit = 60 * time.Second
 )
 
-// request is one call as it goes over the wire; what is sent never passes a marshaller of ours again,
-// so that a log of requests can be sent again byte by byte.
+// request is one encoded call. The body is never marshaled again, so a request log replays byte for byte.
 type request struct {
 	method string
 	body   []byte
-	// What the reference gets when it is not the same (RangeStream, see generator.stream).
+	// Body for the reference, if it differs from body (see generator.stream).
 	refBody []byte
-	// It would end the reference (client-api 8.1): ours alone gets it, and must refuse it.
+	// The request would crash the reference (client-api 8.1). Only Cairn receives it, and must reject it.
 	isKiller bool
-	// What the maker of the request knows: rows of the table, counted when it was answered alike.
+	// Coverage rows set by the generator. They are counted if both responses match.
 	marks []string
 }
 
-// reply is everything of an answer that a client can see.
+// reply holds all client-visible parts of a response.
 type reply struct {
 	code     uint32
 	text     string
@@ -42,7 +42,7 @@ type reply struct {
 
 func (r reply) ok() bool { return r.code == 0 }
 
-// rawCodec hands bytes through: unknown fields and enum values reach the server as they are.
+// rawCodec passes bytes through, so that unknown fields and enum values reach the server unchanged.
 type rawCodec struct{}
 
 func (rawCodec) Marshal(v any) ([]byte, error) { return *v.(*[]byte), nil }
@@ -103,9 +103,9 @@ func callStream(ctx context.Context, conn *grpc.ClientConn, method string, body 
 	}
 }
 
-// pair is the two servers; both get a request at the same time, the next one only when both answered.
+// pair is the two servers. Each request goes to both concurrently, and the next one waits for both responses.
 type pair struct {
-	endpoints [2]string // reference, ours
+	endpoints [2]string // reference, Cairn
 	conns     [2]*grpc.ClientConn
 }
 

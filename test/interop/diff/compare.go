@@ -1,3 +1,4 @@
+// Compares and prints responses, masking the parts that may legitimately differ.
 package main
 
 import (
@@ -34,8 +35,8 @@ func parse(method string, body []byte) (proto.Message, error) {
 
 type headed interface{ GetHeader() *pb.ResponseHeader }
 
-// mask clears what two members cannot have in common: raft's term and index, sizes, the patch version.
-// The cluster and the member id are not masked: both directories come from one.
+// mask clears the fields that differ between two servers: Raft term and index, sizes and the patch version. Cluster
+// and member IDs are compared, because both data directories are copies of one.
 func mask(m proto.Message) {
 	if h, ok := m.(headed); ok && h.GetHeader() != nil {
 		h.GetHeader().RaftTerm = min(h.GetHeader().RaftTerm, 1)
@@ -44,7 +45,7 @@ func mask(m proto.Message) {
 	case *pb.RangeStreamResponse:
 		mask(r.RangeResponse)
 	case *pb.AlarmResponse:
-		// etcd keeps alarms in a map.
+		// etcd returns alarms in map order.
 		sort.Slice(r.Alarms, func(i, j int) bool { return alarmLess(r.Alarms[i], r.Alarms[j]) })
 	case *pb.StatusResponse:
 		maskStatus(r)
@@ -64,13 +65,13 @@ func maskStatus(r *pb.StatusResponse) {
 	r.DbSize, r.DbSizeInUse = min(r.DbSize, 1), min(r.DbSizeInUse, 1)
 	r.Version = r.Version[:strings.LastIndex(r.Version, ".")]
 	for i, e := range r.Errors {
-		// 3.7 prints alarms in a text form whose blanks are random on purpose.
+		// etcd 3.7 formats alarms with prototext, which randomizes whitespace.
 		r.Errors[i] = strings.Join(strings.Fields(e), " ")
 	}
 	sort.Strings(r.Errors)
 }
 
-// difference is empty when both answers say the same.
+// difference describes how the responses differ. It returns "" if they are equivalent.
 func difference(r request, theirs, mine reply) string {
 	if r.isKiller {
 		return killerDifference(mine)
@@ -89,7 +90,7 @@ func difference(r request, theirs, mine reply) string {
 	return ""
 }
 
-// killerDifference: a clean error, whatever its text; that the process lives is seen by what follows.
+// killerDifference requires a regular error with any message. Later requests show whether the server survived.
 func killerDifference(mine reply) string {
 	if mine.ok() || mine.code == 14 || mine.code == 4 || mine.text == "" {
 		return "a request that ends the reference was not refused cleanly"
@@ -97,7 +98,7 @@ func killerDifference(mine reply) string {
 	return ""
 }
 
-// errorText cuts what the decoders' authors worded: 3.5 and 3.7 differ there too.
+// errorText removes the decoder's details from an unmarshaling error. They also differ between etcd 3.5 and 3.7.
 func errorText(text string) string {
 	const malformed = "grpc: error unmarshalling request"
 	if strings.HasPrefix(text, malformed) {
@@ -128,7 +129,8 @@ func messageDifference(r request, theirs, mine []byte) string {
 	return "answer"
 }
 
-// maskSortedCount: of a stream in another order than the keys' etcd counts the rest from the last key sent on.
+// maskSortedCount clears Count in a stream that is not sorted by key. There, etcd counts the remaining keys starting
+// from the last key that it sent.
 func maskSortedCount(r request, answers ...proto.Message) {
 	req := &pb.RangeRequest{}
 	if proto.Unmarshal(r.body, req) != nil || req.SortTarget == pb.RangeRequest_KEY {
@@ -143,11 +145,11 @@ func maskSortedCount(r request, answers ...proto.Message) {
 
 // ---- sorted ranges ----
 
-// tiesMax: Go's sort is stable (insertion) up to this many elements and unstable above.
+// tiesMax is the largest input for which Go's sort is stable, because it uses insertion sort.
 const tiesMax = 12
 
-// maskTies brings pairs that a sort may leave in any order into one order.  Only where the reference
-// has more rows than its sort keeps stable, and only within equal sort values.
+// maskTies puts pairs with equal sort values into key order. It applies only to ranges of more than tiesMax keys,
+// where the reference's sort is unstable.
 func maskTies(r request, a, b proto.Message) {
 	switch x := a.(type) {
 	case *pb.RangeResponse:
@@ -190,7 +192,7 @@ func maskRangeTies(req *pb.RangeRequest, a, b *pb.RangeResponse) {
 		return
 	}
 	if req.SortTarget == pb.RangeRequest_VALUE && req.KeysOnly {
-		// The values are gone: what the ties were cannot be seen.
+		// Without the values, the ties cannot be identified.
 		if a.More || b.More {
 			a.Kvs, b.Kvs = nil, nil
 			return
@@ -211,7 +213,8 @@ func maskRangeTies(req *pb.RangeRequest, a, b *pb.RangeResponse) {
 	}
 }
 
-// maskGroup: pairs [lo, hi) are equal to the sort.  A group that the limit cut may hold others.
+// maskGroup sorts the tied pairs [lo, hi) by key. A group truncated by the limit may hold different keys on each
+// server, so it is dropped.
 func maskGroup(req *pb.RangeRequest, a, b *pb.RangeResponse, lo, hi int) bool {
 	for i := lo; i < hi; i++ {
 		if !sameTarget(req.SortTarget, a.Kvs[lo], b.Kvs[i]) {

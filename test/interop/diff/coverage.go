@@ -1,3 +1,4 @@
+// Coverage counters for the generated requests.
 package main
 
 import (
@@ -10,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// table counts which branches the requests took, by what the reference answered.
+// table counts the cases that the requests covered, judged by the reference's responses.
 type table map[string]int
 
 func (t table) add(format string, args ...any) { t[fmt.Sprintf(format, args...)]++ }
@@ -51,7 +52,7 @@ func (t table) count(r request, theirs reply) {
 	t.countPair(r, req, resp, len(theirs.messages))
 }
 
-// rowText cuts the sizes out of an error's text.
+// rowText removes sizes from an error message.
 func rowText(text string) string {
 	const tooLarge = "grpc: received message larger than max"
 	if strings.HasPrefix(text, tooLarge) {
@@ -238,7 +239,7 @@ func (t table) countOps(ops []*pb.RequestOp, responses []*pb.ResponseOp) {
 	}
 }
 
-// ---- the report ----
+// ---- report ----
 
 func (t table) print(w io.Writer) {
 	rows := make([]string, 0, len(t))
@@ -251,7 +252,7 @@ func (t table) print(w io.Writer) {
 	}
 }
 
-// missing are the rows that must be reached and were not.
+// missing returns the required rows that were not covered.
 func (t table) missing(required []string) []string {
 	var out []string
 	for _, row := range required {

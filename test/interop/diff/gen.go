@@ -1,3 +1,4 @@
+// Generates random KV and Maintenance requests.
 package main
 
 import (
@@ -10,29 +11,29 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// generator draws requests from its seed and from what the reference answered so far.
+// generator creates requests from its seed and from the reference's earlier responses.
 type generator struct {
 	rnd       *rand.Rand
-	level     string // "3.5" ...
-	rev       int64  // store revision, as the reference last said
-	compacted int64  // -1: never
+	level     string // compatibility version, such as "3.5"
+	rev       int64  // latest store revision reported by the reference
+	compacted int64  // compaction revision; -1 before the first compaction
 	seen      []*mvccpb.KeyValue
 	alarms    []*pb.AlarmMember
 	memberID  uint64
-	// Leases that come and go; nil: those of the base directory alone.
+	// Picks a lease ID for a put. If nil, only the leases of the base directory are used.
 	drawLease func() int64
 }
 
 const (
 	seenMax      = 64
-	leaseFirst   = 1001 // granted by the test before the first request, with a TTL of years
+	leaseFirst   = 1001 // granted by the test script, with a TTL of years
 	leaseCount   = 4
 	leaseUnknown = 77
 	requestMax   = 1572864
 	messageMax   = requestMax + 524288
 )
 
-// keys are thirty, made so that they are each other's prefixes, successors and range ends.
+// keys has 30 entries that are prefixes, successors and range ends of one another.
 var keys = [][]byte{
 	{0}, {0, 0}, {0, 1}, []byte("a"), []byte("a\x00"), []byte("a\x01"), []byte("aa"), []byte("ab"),
 	[]byte("ab\x00"), []byte("abc"), []byte("b"), []byte("b\xfe"), []byte("b\xff"), []byte("b\xff\xff"),
@@ -52,7 +53,7 @@ func (g *generator) oneIn(n int) bool { return g.rnd.Intn(n) == 0 }
 
 func (g *generator) key() []byte { return keys[g.rnd.Intn(len(keys))] }
 
-// keyOrOdd is an empty key now and then: refused.
+// keyOrEmpty occasionally returns an empty key, which the server rejects.
 func (g *generator) keyOrOdd() []byte {
 	if g.oneIn(100) {
 		return nil
@@ -92,7 +93,7 @@ func (g *generator) rangeEnd(key []byte) []byte {
 	}
 }
 
-// span is a key and an end; every fourth covers everything.
+// span returns a key and a range end. One in four covers the whole keyspace.
 func (g *generator) span() ([]byte, []byte) {
 	if g.oneIn(4) {
 		return []byte{0}, []byte{0}
@@ -101,7 +102,7 @@ func (g *generator) span() ([]byte, []byte) {
 	return key, g.rangeEnd(key)
 }
 
-// revision is around what matters: now, the compacted one, and beyond both.
+// revision favors boundary values around the current revision and the compaction revision.
 func (g *generator) revision() int64 {
 	switch g.rnd.Intn(14) {
 	case 0:
@@ -204,11 +205,11 @@ func (g *generator) rangeRequest() *pb.RangeRequest {
 	return r
 }
 
-// streamRequest keeps to what RangeStream serves most of the time.
+// streamRequest mostly uses options that RangeStream supports.
 func (g *generator) streamRequest() *pb.RangeRequest {
 	r := g.rangeRequest()
 	if g.oneIn(20) {
-		r.SortOrder = 3 // before every other refusal but that of the key
+		r.SortOrder = 3 // invalid; only an empty key is rejected before this
 	}
 	if r.SortOrder == 3 || g.oneIn(8) {
 		return r
@@ -240,7 +241,7 @@ func (g *generator) putRequest() *pb.PutRequest {
 
 func (g *generator) deleteRequest() *pb.DeleteRangeRequest {
 	r := &pb.DeleteRangeRequest{Key: g.keyOrOdd(), PrevKv: g.oneIn(2)}
-	// Wide deletes are rare: the store must not be empty most of the time.
+	// Keep wide deletes rare, so that the store is usually not empty.
 	if g.oneIn(3) {
 		r.RangeEnd = g.rangeEnd(r.Key)
 		if len(r.RangeEnd) == 1 && (r.RangeEnd[0] == 0 || r.RangeEnd[0] == 0xff) && !g.oneIn(8) {
@@ -250,13 +251,13 @@ func (g *generator) deleteRequest() *pb.DeleteRangeRequest {
 	return r
 }
 
-// compactRequest lags behind the current revision most of the time, so that there is history to read.
+// compactRequest usually stays 40 revisions below the current one, so that there is history to read.
 func (g *generator) compactRequest() *pb.CompactionRequest {
 	r := &pb.CompactionRequest{Physical: g.oneIn(3), Revision: g.revision()}
 	if r.Revision > g.compacted && r.Revision <= g.rev && g.rev-r.Revision < 40 && !g.oneIn(5) {
 		r.Revision = g.rev - 40
 	}
-	// Compact(0) freezes HashKV(0) of the reference (client-api 8.1).
+	// Compact(0) freezes the result of HashKV(0) in the reference (client-api 8.1).
 	if r.Revision == 0 && g.compacted < 0 {
 		r.Revision = g.rev + 1
 	}
@@ -267,7 +268,7 @@ func (g *generator) hashKVRequest() *pb.HashKVRequest {
 	return &pb.HashKVRequest{Revision: g.revision()}
 }
 
-// alarmRequest keeps an alarm only a few requests long: nothing can be written meanwhile.
+// alarmRequest rarely activates an alarm, because alarms block writes.
 func (g *generator) alarmRequest() *pb.AlarmRequest {
 	r := &pb.AlarmRequest{MemberID: g.memberID, Alarm: pb.AlarmType(g.rnd.Intn(3))}
 	if g.oneIn(3) {
@@ -279,7 +280,7 @@ func (g *generator) alarmRequest() *pb.AlarmRequest {
 		if g.oneIn(5) {
 			r.Alarm = []pb.AlarmType{3, 9, -1}[g.rnd.Intn(3)]
 		}
-		// A second type at once disables the first at apply in 3.5 when either ends: a defect.
+		// Avoid a bug in etcd 3.5: with two alarm types active, clearing either one disables the other at apply time.
 		if g.level == "3.5" && len(g.alarms) > 0 {
 			r.Alarm = g.alarms[0].Alarm
 		}
@@ -308,7 +309,7 @@ func (g *generator) disarmRequest() *pb.AlarmRequest {
 	return &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID, Alarm: a.Alarm}
 }
 
-// ---- the stream of requests ----
+// ---- request mix ----
 
 func encode(method string, m proto.Message, marks ...string) request {
 	body, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
@@ -375,10 +376,12 @@ func (g *generator) draw() request {
 	}
 }
 
-// stream: what etcd does chunk by chunk and Cairn once (client-api 2.1.2, traps) is asked in the form that
-// has one meaning: with a target other than the key only as much as the first chunk holds, since etcd sorts
-// each by itself; a negative revision is the current one, and a negative limit, which makes etcd send
-// everything as one message, is none.
+// stream returns a RangeStream request that is unambiguous, although etcd evaluates it chunk by chunk and Cairn once
+// (client-api 2.1.2, traps).
+//   - With a sort target other than the key, the limit fits in the first chunk, because etcd sorts each chunk
+//     separately.
+//   - The reference gets 0 instead of a negative revision or limit. A negative limit would make etcd send everything
+//     in one message.
 func (g *generator) stream() request {
 	if g.level != "3.7" {
 		return encode(kv+"Range", g.rangeRequest())
@@ -396,16 +399,16 @@ func (g *generator) stream() request {
 	return r
 }
 
-// firstChunk is how many keys etcd's first message of a RangeStream has at the most.
+// firstChunk is the maximum number of keys in etcd's first RangeStream message.
 const firstChunk = 10
 
-// twice is a put of the key again and again, so that versions above 1 are common.
+// hotKeyPut writes one of four keys, so that versions above 1 are common.
 func (g *generator) twice() request {
 	key := keys[5+g.rnd.Intn(4)]
 	return encode(kv+"Put", &pb.PutRequest{Key: key, Value: g.value()})
 }
 
-// large is around the limit of a request (to the byte) and around that of a message.
+// large returns a request whose size is close to the request limit or the gRPC message limit.
 func (g *generator) large() request {
 	n := requestMax - 64 + g.rnd.Intn(96)
 	switch g.rnd.Intn(6) {
@@ -421,7 +424,7 @@ func (g *generator) large() request {
 	return encode(kv+"Put", put, "large request")
 }
 
-// ---- requests that end the reference ----
+// ---- requests that crash the reference ----
 
 func (g *generator) killer() request {
 	switch g.rnd.Intn(3) {
@@ -454,8 +457,9 @@ func killsTxn(t *pb.TxnRequest) bool {
 	return is
 }
 
-// mayPanic: a put with ignore_value or ignore_lease behind a delete of its key, which etcd's rules of
-// duplicate keys let through when the delete's range_end is "\0"; the reference ends.  Cairn stores an empty value; such requests are not made.
+// mayPanic detects a transaction that may put a key with ignore_value or ignore_lease after deleting it. etcd's
+// duplicate key check allows this if the delete's range_end is "\0", and etcd then panics. Cairn stores an empty
+// value. Such requests are not sent.
 func mayPanic(r request) bool {
 	var m pb.TxnRequest
 	if r.method != kv+"Txn" || proto.Unmarshal(r.body, &m) != nil {
@@ -484,7 +488,8 @@ func visit(t *pb.TxnRequest, f func(op *pb.RequestOp)) {
 	}
 }
 
-// kills also looks at damaged requests, as the reference would read them.
+// kills reports whether the request would crash the reference. It decodes the body, so it also covers mutated
+// requests.
 func (g *generator) kills(r request) bool {
 	switch r.method {
 	case cluster + "MemberUpdate":
@@ -506,7 +511,7 @@ func (g *generator) kills(r request) bool {
 	return false
 }
 
-// ---- what the answers teach ----
+// ---- learning from responses ----
 
 func (g *generator) remember(kvs []*mvccpb.KeyValue) {
 	for _, k := range kvs {

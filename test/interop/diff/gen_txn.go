@@ -1,3 +1,4 @@
+// Generates random transactions.
 package main
 
 import (
@@ -24,7 +25,7 @@ func txnOp(r *pb.TxnRequest) *pb.RequestOp {
 
 // ---- compares ----
 
-// near is n, or one beside it, or something odd.
+// near returns n, a neighbor of n, zero or a boundary value.
 func (g *generator) near(n int64) int64 {
 	switch g.rnd.Intn(8) {
 	case 0:
@@ -69,7 +70,7 @@ func (g *generator) compare() *pb.Compare {
 	c := &pb.Compare{Key: g.key(), Result: pb.Compare_CompareResult(g.rnd.Intn(4)), Target: pb.Compare_CompareTarget(g.rnd.Intn(5))}
 	operand := c.Target
 	if g.oneIn(20) {
-		operand = pb.Compare_CompareTarget(g.rnd.Intn(5)) // a union member that is not the target's
+		operand = pb.Compare_CompareTarget(g.rnd.Intn(5)) // the operand may not match the target
 	}
 	g.compareOperand(c, operand)
 	if g.oneIn(30) {
@@ -92,7 +93,7 @@ func (g *generator) compare() *pb.Compare {
 
 // ---- operations ----
 
-// txnPut takes keys of its own slice of the thirty, so that most transactions have no duplicates.
+// txnPut usually takes the next unused key, so that most transactions have no duplicate keys.
 func (g *generator) txnPut(next *int) *pb.PutRequest {
 	r := g.putRequest()
 	if !g.oneIn(12) && len(r.Key) > 0 {
@@ -158,7 +159,7 @@ func (g *generator) txnRequest(depth int, next *int) *pb.TxnRequest {
 	return t
 }
 
-// ---- shapes ----
+// ---- transaction shapes ----
 
 func (g *generator) txn() request {
 	next := g.rnd.Intn(len(keys))
@@ -172,7 +173,7 @@ func (g *generator) txn() request {
 	case 3, 4, 5:
 		return encode(kv+"Txn", g.readOnly())
 	case 6, 7, 8, 9, 10, 11, 12, 13, 14:
-		// One compare and a put each way: says what the compare said.
+		// One compare, with a put on success and a range on failure, so that the response shows the compare's result.
 		return encode(kv+"Txn", &pb.TxnRequest{Compare: []*pb.Compare{g.compare()},
 			Success: []*pb.RequestOp{putOp(g.txnPut(&next))}, Failure: []*pb.RequestOp{rangeOp(g.txnRange())}})
 	default:
@@ -194,7 +195,8 @@ func (g *generator) readOnly() *pb.TxnRequest {
 	return t
 }
 
-// manyOps is around the limit of 128, in each of the three lists and across levels.
+// manyOps returns a transaction close to the limit of 128 operations, in one of the three lists or in a nested
+// transaction.
 func (g *generator) manyOps() *pb.TxnRequest {
 	n := 126 + g.rnd.Intn(4)
 	t := &pb.TxnRequest{}
@@ -214,7 +216,7 @@ func (g *generator) manyOps() *pb.TxnRequest {
 		for i := 0; i < n; i++ {
 			t.Failure = append(t.Failure, deleteOp(&pb.DeleteRangeRequest{Key: g.key()}))
 		}
-	case 3: // one outside, n inside
+	case 3: // one outer operation with n nested ones
 		inner := &pb.TxnRequest{}
 		for i := 0; i < n; i++ {
 			inner.Success = append(inner.Success, deleteOp(&pb.DeleteRangeRequest{Key: g.key(), PrevKv: g.oneIn(2)}))
@@ -229,7 +231,7 @@ func (g *generator) manyOps() *pb.TxnRequest {
 	return t
 }
 
-// overlap is what the rules of duplicate keys are about (client-api 2.1.5).
+// overlap returns a transaction that exercises the duplicate key rules (client-api 2.1.5).
 func (g *generator) overlap() *pb.TxnRequest {
 	key := g.key()
 	put := func() *pb.RequestOp { return putOp(&pb.PutRequest{Key: key, Value: g.value()}) }
@@ -282,7 +284,7 @@ func (g *generator) overlap() *pb.TxnRequest {
 	return t
 }
 
-// chain is one transaction inside the other; the limit of operations is used up level by level.
+// chain returns deeply nested transactions. Each nesting level uses up part of the operation limit.
 func (g *generator) chain() *pb.TxnRequest {
 	depth := 1 + g.rnd.Intn(40)
 	if g.oneIn(4) {

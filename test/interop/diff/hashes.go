@@ -1,3 +1,4 @@
+// Compares Hash and HashKV around compactions and restarts.
 package main
 
 import (
@@ -9,15 +10,16 @@ import (
 )
 
 const (
-	// Revisions that a phase puts in before it compacts: more than the reference deletes in one go, so
-	// that the hashes of "during" are taken while it deletes.
+	// Number of writes before a phase compacts. It exceeds the reference's deletion batch, so that some hashes are
+	// requested while the compaction is running.
 	burst = 600
-	// Tries until both have done what they do in the background; a hang limit.
+	// Retry limit and interval while waiting for background work on both servers.
 	settleTries = 400
 	settleWait  = 25 * time.Millisecond
 )
 
-// settle: Hash sees whether the physical deletion is over, which both do in their own time.
+// settle retries a Hash request until the responses match. Hash depends on the progress of physical compaction, which
+// is asynchronous on both servers.
 func (run *runner) settle(r request) (theirs, mine reply, what string) {
 	for i := 0; i < settleTries; i++ {
 		time.Sleep(settleWait)
@@ -29,20 +31,20 @@ func (run *runner) settle(r request) (theirs, mine reply, what string) {
 	return theirs, mine, what
 }
 
-// hashKey: a hash is a function of the revision and of the compacted revision that it names.
+// hashKey holds the two values that determine a hash: the reported compaction revision and the hashed revision.
 type hashKey struct{ compacted, rev int64 }
 
-// hashFacts tells a wrong hash from one that a member has not yet, or not any more.
+// hashFacts distinguishes a wrong hash from a difference in compaction timing.
 //
-// A member that has ended a compaction to R answers HashKV(R) from what the compaction hashed, and names
-// the compacted revision before; until then it computes, and names R.  When a compaction comes before
-// the one before it has ended, its hash is not kept.  So what is answered depends on the time that the
-// physical deletion takes, but the hash for each hashKey does not.
+// After a compaction to revision R finishes, a member answers HashKV(R) with the hash computed during the compaction
+// and reports the previous compaction revision. Until then it computes the hash on demand and reports R. If a
+// compaction starts before the previous one finishes, its hash is not cached. The response therefore depends on
+// timing, but the hash for each hashKey does not.
 type hashFacts struct {
 	values   map[hashKey]uint32
-	empty    map[int64]bool // revisions at which no key lived, for when they are compacted
-	inFlight bool           // a compaction may be under way on either side
-	isLax    bool           // a compaction came while another was under way; till the next restart
+	empty    map[int64]bool // revisions without live keys, recorded before they are compacted
+	inFlight bool           // a compaction may be running on either server
+	isLax    bool           // compactions have overlapped since the last restart
 }
 
 func (f *hashFacts) restarted() { f.inFlight, f.isLax = true, false }
@@ -63,7 +65,7 @@ func (f *hashFacts) learn(r request, theirs reply) {
 	}
 }
 
-// contradicts: a hash that is not the one of its key.
+// contradicts records the hash and reports whether a different one was seen for the same hashKey.
 func (f *hashFacts) contradicts(req *pb.HashKVRequest, resp *pb.HashKVResponse) bool {
 	key := hashKey{resp.CompactRevision, req.Revision}
 	if key.rev == 0 {
@@ -76,7 +78,8 @@ func (f *hashFacts) contradicts(req *pb.HashKVRequest, resp *pb.HashKVResponse) 
 
 const compactedText = "etcdserver: mvcc: required revision has been compacted"
 
-// hashDifference is what stays of a difference when both are held against the facts.
+// hashDifference checks both HashKV responses against the recorded hashes. It ignores differences that compaction
+// timing explains.
 func (run *runner) hashDifference(r request, theirs, mine reply, what string) string {
 	var req pb.HashKVRequest
 	if proto.Unmarshal(r.body, &req) != nil {
@@ -110,8 +113,8 @@ func (run *runner) hashDifference(r request, theirs, mine reply, what string) st
 	return what
 }
 
-// isEmptyAt: with no live key at the revision nothing is left out of a hash (the rule of the kept
-// revisions is off when none is kept), so what it is goes by how far the physical deletion is.
+// isEmptyAt reports whether no key is live at the revision. In that case the set of kept revisions is empty and the
+// hash skips nothing, so it depends on the progress of physical compaction.
 func (run *runner) isEmptyAt(rev int64) bool {
 	if run.hashes.empty[rev] || rev == 0 && run.hashes.empty[run.gen.rev] {
 		return true
@@ -133,8 +136,9 @@ func isLag(answers [2]*pb.HashKVResponse, theirs, mine reply) bool {
 	return theirs.text+mine.text == compactedText
 }
 
-// barrier waits until neither has a compaction under way: a physical compaction that is refused is
-// answered behind all that came before.  (With a CORRUPT alarm no compaction is taken at all.)
+// barrier waits until no compaction is running on either server. It repeats the last compaction as a physical one,
+// which fails only after all earlier compactions finish. It does nothing during a CORRUPT alarm, which rejects all
+// compactions.
 func (run *runner) barrier() error {
 	if !run.hashes.inFlight || run.gen.compacted < 0 || run.gen.isCorrupt() {
 		return nil
@@ -142,12 +146,12 @@ func (run *runner) barrier() error {
 	return run.compactAt(run.gen.compacted, true)
 }
 
-// begin learns the revision that both start at.
+// begin reads the initial revision of both servers.
 func (run *runner) begin() error {
 	return run.do(encode(maintenance+"Status", &pb.StatusRequest{}))
 }
 
-// everyHash compares HashKV at each revision that can be read, and one beyond at each end.
+// everyHash compares HashKV at every readable revision and at one more on each end.
 func (run *runner) everyHash(when string) error {
 	for rev := max(run.gen.compacted-1, 1); rev <= run.gen.rev+1; rev++ {
 		if err := run.do(encode(maintenance+"HashKV", &pb.HashKVRequest{Revision: rev})); err != nil {
@@ -167,7 +171,7 @@ func (run *runner) disarm() error {
 	return nil
 }
 
-// fill writes revisions: puts and deletes of the thirty keys, so that the compaction meets tombstones.
+// fill writes puts and deletes, so that the next compaction finds tombstones.
 func (run *runner) fill() error {
 	for i := 0; i < burst; i++ {
 		r := encode(kv+"Put", &pb.PutRequest{Key: run.gen.key(), Value: run.gen.value()})
@@ -185,8 +189,8 @@ func (run *runner) compactAt(rev int64, isPhysical bool) error {
 	return run.do(encode(kv+"Compact", &pb.CompactionRequest{Revision: rev, Physical: isPhysical}))
 }
 
-// phase comes between the parts of the generated stream: hashes around a compaction (its revision is by
-// turns one that a delete made), after a restart of either kind, and the whole file's hash.
+// phase runs after each part of the generated requests. It compares HashKV around either a compaction or a restart
+// (clean or kill -9), and then the Hash of the whole database.
 func (run *runner) phase(part int) error {
 	steps := []func() error{run.disarm, run.fill}
 	if part == 0 {
@@ -209,8 +213,8 @@ func (run *runner) phase(part int) error {
 	return nil
 }
 
-// sizes finds the longest value that is taken, to the byte: the limit goes by the size of the entry in
-// the log, which holds an id that each member makes in its own way.
+// sizes finds the largest accepted value by binary search. The limit applies to the size of the Raft entry, which
+// includes a request ID that each server generates itself.
 func (run *runner) sizes() error {
 	refused := requestMax
 	for taken := requestMax - 128; refused-taken > 1; {
@@ -243,7 +247,7 @@ func (run *runner) hashesAroundCompaction() error {
 	if err := run.everyHash("during a compaction"); err != nil {
 		return err
 	}
-	// Answers the compacted error, but only when the physical deletion is over.
+	// Wait for the physical compaction to finish.
 	if err := run.barrier(); err != nil {
 		return err
 	}
@@ -256,7 +260,7 @@ func (run *runner) hashesAroundRestart(part int) func() error {
 		how, when = "kill", "after kill -9"
 	}
 	return func() error {
-		// The compaction may be under way when they end: it is taken up again.
+		// The compaction may still be running at shutdown. It must resume after the restart.
 		if err := run.compactAt(run.gen.rev-burst/6, false); err != nil {
 			return err
 		}

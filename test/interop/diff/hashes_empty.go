@@ -1,15 +1,16 @@
+// Compares HashKV at revisions without live keys.
 package main
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// Compactions of a story about nothing: each to another kind of revision.
+// Number of compactions in this phase, each to a random recent revision.
 const nothingRounds = 16
 
-// hashesOfNothing: hashes where no key lives.  There the rule of the kept revisions is off, and only the
-// compaction's own hash leaves out what lived before: so one revision has two hashes, and each must be
-// answered when the reference answers it.  Every compaction is waited for.
+// hashesOfEmptyStore compares hashes at revisions without live keys. The set of kept revisions is empty there, and
+// only the hash computed by the compaction skips older records. One revision thus has two hashes, and Cairn must
+// return the same one as the reference. Each compaction is awaited.
 func (run *runner) hashesOfNothing() error {
 	if err := run.restart("stop"); err != nil {
 		return err
@@ -36,7 +37,7 @@ func (run *runner) hashesOfNothing() error {
 	return run.everyHash("where nothing lives, started again")
 }
 
-// shortLives: a few keys come and go, one by one or all together.
+// shortLivedKeys writes a few keys and deletes them, individually or all at once.
 func (run *runner) shortLives() error {
 	for n := 1 + run.gen.rnd.Intn(8); n > 0; n-- {
 		r := encode(kv+"Put", &pb.PutRequest{Key: run.gen.key(), Value: run.gen.value()})

@@ -1,3 +1,4 @@
+// Lease operations of the watch scenario.
 package main
 
 import (
@@ -15,7 +16,7 @@ import (
 
 const (
 	lease        = "/etcdserverpb.Lease/"
-	dynamicFirst = 2001 // five that are granted and revoked; each has a TTL of its own size, so that their order is known
+	dynamicFirst = 2001 // first of five leases that are granted and revoked; distinct TTLs fix their expiry order
 	dynamicCount = 5
 	ttlStep      = 100000
 	expiring     = 3001
@@ -41,12 +42,12 @@ func init() {
 	}
 }
 
-// drawnID: both draw the ids that the client left to them.
+// maskedID replaces lease IDs that the server generated.
 const drawnID = 1
 
 func isDrawn(id int64) bool { return id > 1<<32 }
 
-// maskLease clears what goes by clocks and by chance.
+// maskLease normalizes the fields that depend on clocks or randomness.
 func maskLease(m proto.Message) {
 	switch r := m.(type) {
 	case *pb.LeaseGrantResponse:
@@ -62,7 +63,7 @@ func maskLease(m proto.Message) {
 		}
 		sort.Slice(r.Keys, func(i, j int) bool { return string(r.Keys[i]) < string(r.Keys[j]) })
 	case *pb.LeaseLeasesResponse:
-		// Those of the base directory have one TTL.
+		// The leases of the base directory have equal TTLs, so their order is undefined.
 		sort.SliceStable(r.Leases, func(i, j int) bool {
 			a, b := r.Leases[i].ID, r.Leases[j].ID
 			return a < b && isBase(a) && isBase(b)
@@ -79,7 +80,7 @@ func (st *story) leaseID() int64 {
 	return dynamicFirst + int64(st.rnd(dynamicCount))
 }
 
-// drawLease is for puts: half have none.
+// drawLease picks the lease for a put. Half of the puts have none.
 func (st *story) drawLease() int64 {
 	if st.rnd(2) == 0 {
 		return 0
@@ -135,7 +136,7 @@ func (st *story) grant() error {
 	return nil
 }
 
-// drawn is a lease whose id the servers choose; it is used and revoked under its two ids.
+// grantWithoutID lets each server choose the lease ID, then queries and revokes the lease under each server's ID.
 func (st *story) drawn(ttl int64) error {
 	r := encode(lease+"LeaseGrant", &pb.LeaseGrantRequest{TTL: ttl})
 	st.say("a lease without an id")
@@ -168,7 +169,7 @@ func (st *story) drawn(ttl int64) error {
 	return st.do(two(lease+"LeaseRevoke", func(id int64) proto.Message { return &pb.LeaseRevokeRequest{ID: id} }))
 }
 
-// revoke is followed by what the keys' watches hear, at the next barrier.
+// revoke revokes a lease. The resulting watch events are compared at the next barrier.
 func (st *story) revoke(id int64) error {
 	before := st.run.gen.rev
 	err := st.do(encode(lease+"LeaseRevoke", &pb.LeaseRevokeRequest{ID: id}))
@@ -179,7 +180,7 @@ func (st *story) revoke(id int64) error {
 
 // ---- keepalive ----
 
-// renewals are the answers of one LeaseKeepAlive stream that asks for the ids and then says that it is over.
+// renewals sends the IDs on one LeaseKeepAlive stream, half-closes it and returns the responses.
 func renewals(conn *grpc.ClientConn, ids []int64) ([]*pb.LeaseKeepAliveResponse, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), hangLimit)
 	defer cancel()
@@ -235,7 +236,8 @@ func (st *story) keepAlive(ids []int64) error {
 
 // ---- expiry ----
 
-// expire: a lease of the shortest time with keys ends by itself on both; nothing else is asked meanwhile.
+// expire lets a lease with the minimum TTL and up to three keys expire on both servers. No other writes are sent
+// meanwhile.
 func (st *story) expire() error {
 	if err := st.barrier(); err != nil {
 		return err
@@ -269,7 +271,7 @@ func (st *story) expire() error {
 	return st.barrier()
 }
 
-// gone waits until neither has the lease.
+// waitExpired waits until the expiring lease is gone from both servers.
 func (st *story) gone() error {
 	r := encode(lease+"LeaseLeases", &pb.LeaseLeasesRequest{})
 	for end := time.Now().Add(hangLimit); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {

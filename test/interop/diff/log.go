@@ -1,3 +1,4 @@
+// Writes and replays request logs.
 package main
 
 import (
@@ -13,13 +14,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// requestLog is one line a request:
+// requestLog writes one line per request:
 //
-//	NUMBER REV-BEFORE COMPACTED-BEFORE REV-AFTER METHOD FLAGS BODY REF-BODY
+// 	NUMBER REV-BEFORE COMPACTED-BEFORE REV-AFTER METHOD FLAGS BODY REF-BODY
 //
-// bodies in base64 ("-" none), FLAGS "k" for our server alone.  "@restart HOW" stands between.
-// A line "@pad REV COMPACTED" brings a new pair of servers to that state: it is what a test writes in
-// place of the requests that it leaves out.
+// Bodies are in base64, or "-" if empty. FLAGS is "k" for a request that goes only to Cairn. A line "@restart HOW"
+// records a restart. A line "@pad REV COMPACTED" brings fresh servers to that state; the minimizer writes it in place
+// of removed requests.
 type requestLog struct {
 	file *os.File
 	out  *bufio.Writer
@@ -44,7 +45,7 @@ func text64(b []byte) string {
 	return base64.StdEncoding.EncodeToString(b)
 }
 
-// begin keeps the line until the answer is there; close writes it as the last one otherwise.
+// begin buffers the line until the response arrives. If the run ends first, close writes it as the last line.
 func (l *requestLog) begin(run *runner, r request) error {
 	if l == nil {
 		return nil
@@ -95,7 +96,7 @@ func bytes64(text string) []byte {
 	return b
 }
 
-// pad brings both servers to a revision with puts of a key that no request names.
+// pad advances both servers to a revision by writing a key that the generator does not use.
 func (run *runner) pad(rev, compacted int64) error {
 	const lanes = 8
 	var group sync.WaitGroup

@@ -1,12 +1,13 @@
-// interop-diff sends one stream of requests (-story kv, or watch: with leases) to real etcd and to Cairn and
-// compares every answer.  The two servers run on copies of one directory.  diff_fuzz_test.py starts it.
+// interop-diff sends the same requests to etcd and Cairn and compares every response. The servers run on copies of one
+// data directory. -scenario selects "kv" or "watch", which includes leases. diff_fuzz_test.py starts it.
 //
-//	interop-diff -reference HOST:PORT -ours HOST:PORT -level 3.5 -seed S -requests N -log FILE
-//	interop-diff -reference HOST:PORT -ours HOST:PORT -replay FILE
+// 	interop-diff -reference HOST:PORT -ours HOST:PORT -level 3.5 -seed S -requests N -log FILE
+// 	interop-diff -reference HOST:PORT -ours HOST:PORT -replay FILE
 //
-// On standard output "@restart stop" or "@restart kill" asks for a restart of both servers, and one
-// line on standard input says that it is done.  The log has a line for every request (see log.go).
-// Exit status: 0 equal, 1 a difference or a branch that was not taken, 2 anything else.
+// To request a restart of both servers, it prints "@restart stop" or "@restart kill" and waits for one line on
+// standard input. log.go describes the log format.
+//
+// Exit status: 0 if all responses are equal, 1 for a difference or missing coverage, 2 for any other error.
 package main
 
 import (
@@ -29,12 +30,12 @@ type runner struct {
 	log    *requestLog
 	hashes hashFacts
 	number int
-	// Of the last answer, from the reference.
+	// gRPC code of the reference's last response.
 	lastCode uint32
 	stdin    *bufio.Reader
 }
 
-// differs is a difference, already printed.
+// differs is the error for a difference that has already been printed.
 type differs struct{ number int }
 
 func (d differs) Error() string { return fmt.Sprintf("request %d differs", d.number) }
@@ -67,7 +68,7 @@ func (run *runner) printDifference(r request, what string, theirs, mine reply) {
 		run.number, what, r.print(), run.gen.rev, run.gen.compacted, theirs.print(r.method), mine.print(r.method))
 }
 
-// restart asks who started the servers to end and start them.
+// restart requests a restart of both servers from the parent process and reconnects.
 func (run *runner) restart(how string) error {
 	run.log.restart(how)
 	run.hashes.restarted()
@@ -78,8 +79,8 @@ func (run *runner) restart(how string) error {
 	return run.pair.connect()
 }
 
-// generated sends one request of the generator.  Compactions come one behind the other, but in the part
-// before the first restart, where they may also overtake each other's physical deletion.
+// generated sends one generated request. A compaction first waits for the previous one, except in the part before the
+// first restart, where compactions may overlap.
 func (run *runner) generated(part int) error {
 	r := run.gen.next()
 	if r.method == kv+"Compact" && part != overlapPart {
@@ -90,7 +91,7 @@ func (run *runner) generated(part int) error {
 	return run.do(r)
 }
 
-// requests is the generated part: n requests with the phases of hashes.go between them.
+// requests sends n generated requests, with the phases of hashes.go between the parts.
 func (run *runner) requests(n int) error {
 	for part := 0; part < parts; part++ {
 		for i := 0; i < n/parts; i++ {
@@ -105,7 +106,7 @@ func (run *runner) requests(n int) error {
 	return nil
 }
 
-// stories are what a run can be about, each with the branches that it must take.
+// scenarios lists the available workloads, each with the coverage that it must reach.
 var stories = map[string]struct {
 	run      func(run *runner, n int) error
 	required func(level string) []string

@@ -1,10 +1,11 @@
+// Mutates requests at the protobuf wire level.
 package main
 
 import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// field is one field of a message as it stands on the wire.
+// field is one encoded protobuf field.
 type field struct {
 	number protowire.Number
 	kind   protowire.Type
@@ -37,7 +38,7 @@ func join(fields []field) []byte {
 	return body
 }
 
-// longVarint writes v in more bytes than it needs.
+// longVarint encodes v with up to `extra` redundant bytes.
 func longVarint(v uint64, extra int) []byte {
 	out := protowire.AppendVarint(nil, v)
 	for ; extra > 0 && len(out) < 9; extra-- {
@@ -47,8 +48,8 @@ func longVarint(v uint64, extra int) []byte {
 	return out
 }
 
-// damage writes the same request as another program could, or breaks it.  What the decoders of 3.5 and
-// 3.6 (gogo) and that of 3.7 read differently is kept for 3.7: Cairn decodes as 3.7 does.
+// mutate re-encodes a request in an equivalent form, or corrupts it. Mutations that the gogo decoder of etcd 3.5 and
+// 3.6 reads differently from 3.7 are used only with 3.7, because Cairn decodes as 3.7 does.
 func (g *generator) damage(r request) request {
 	if len(r.body) == 0 || len(r.body) > 100000 || isStream(r.method) {
 		return r
@@ -124,7 +125,8 @@ func (g *generator) longer(fields []field) []field {
 	return fields
 }
 
-// scalarAgain is a varint of the message with another value, to stand before it: the last one wins.
+// scalarAgain returns a duplicate of a varint field with a random value. It is placed before the original, and the
+// last occurrence must win.
 func (g *generator) scalarAgain(fields []field) field {
 	for _, f := range fields {
 		if f.kind == protowire.VarintType {

@@ -1,3 +1,4 @@
+// The coverage that a full run of the kv scenario must reach.
 package main
 
 import "fmt"
@@ -19,7 +20,7 @@ const (
 	errMalformed = "13 grpc: error unmarshalling request"
 )
 
-// errorsOf: every error that the generator must have met, by method.
+// errorsOf returns the errors that a run must trigger, by method.
 func errorsOf(level string) map[string][]string {
 	m := map[string][]string{
 		"Range":       {errCompacted, errFuture, errEmptyKey, errMalformed},
@@ -129,7 +130,7 @@ func requiredRest(level string) []string {
 	return rows
 }
 
-// required are the branches that a run of a full length must take.
+// required returns the coverage rows that a full run must reach.
 func required(level string) []string {
 	rows := requiredErrors(level)
 	rows = append(rows, requiredCompares()...)

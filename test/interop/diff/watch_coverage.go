@@ -1,3 +1,4 @@
+// Coverage counters and required coverage of the watch scenario.
 package main
 
 import (
@@ -45,7 +46,7 @@ func (st *story) countEvent(e *mvccpb.Event) {
 	t.addIf(len(st.history) > 0 && st.history[len(st.history)-1].Kv.ModRevision == e.Kv.ModRevision, "event: not the only one of its revision")
 }
 
-// countWatch: what a watch was told since the last comparison.
+// countWatch counts the events that a watch received since the last comparison.
 func (st *story) countWatch(w *watch, isNew bool) {
 	t := st.run.rows
 	t["events compared"] += len(w.want) - w.counted
@@ -58,7 +59,7 @@ func (st *story) countWatch(w *watch, isNew bool) {
 	t.addIf(isNew && len(w.request.Filters) > 0, "told: filtered")
 }
 
-// requiredWatch are the branches that a run of a full length of this story must take.
+// requiredWatch returns the coverage rows that a full run of the watch scenario must reach.
 func requiredWatch(string) []string {
 	rows := []string{"watch refused: negative revision", "watch refused: empty range", "watch refused: the id is in use",
 		"watch: empty key", "watch: one key", "watch: all keys", "watch: from key", "watch: interval", "watch: from now",

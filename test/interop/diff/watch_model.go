@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// The history is what a watch of everything, made before the first change, was told by both alike.
-// What any other watch must be told follows from it.
+// Model of the expected watch events. The history is the event sequence that both servers sent to the witness, a watch
+// on all keys created before the first write. The expected events of every other watch are derived from it.
 
 func isFromKey(end []byte) bool { return len(end) == 1 && end[0] == 0 }
 
@@ -48,7 +48,7 @@ func isFiltered(r *pb.WatchCreateRequest, e *mvccpb.Event) bool {
 	return false
 }
 
-// learn adds what the watch must be told of the history that it has not looked at yet.
+// learn appends the matching events from the unprocessed part of the history to w.want.
 func (w *watch) learn(history []*mvccpb.Event) {
 	for ; w.learnt < len(history); w.learnt++ {
 		e := history[w.learnt]
@@ -60,12 +60,12 @@ func (w *watch) learn(history []*mvccpb.Event) {
 
 func text(m proto.Message) string { return cut(prototext.MarshalOptions{}.Format(m)) }
 
-// sameAsHistory: without the previous state, which may be compacted.
+// sameAsHistory ignores PrevKv, which may have been compacted.
 func sameAsHistory(want, got *mvccpb.Event) bool {
 	return want.Type == got.Type && proto.Equal(want.Kv, got.Kv)
 }
 
-// eventsDifference compares what both were told since the last time, with each other and with the history.
+// eventsDifference compares both servers' new events with each other and with the history.
 func (w *watch) eventsDifference() error {
 	want := w.want
 	theirs, mine := w.told[ref].events, w.told[ours].events
@@ -83,7 +83,7 @@ func (w *watch) eventsDifference() error {
 	return nil
 }
 
-// surplus tells what is there too much.
+// surplus describes the first unexpected extra event from each server.
 func (w *watch) surplus() string {
 	out := ""
 	for i := range w.told {

@@ -1,3 +1,4 @@
+// The watch scenario: random watch, lease and KV operations, with compactions and restarts.
 package main
 
 import (
@@ -13,18 +14,18 @@ import (
 
 const (
 	streamCount  = 4
-	watchesMax   = 12 // of one stream
+	watchesMax   = 12 // per stream
 	askAgain     = 150 * time.Millisecond
 	recentMax    = 60
-	watchParts   = 6 // a restart between two of them
+	watchParts   = 6 // the servers restart after each part
 	bigKeys      = 12
-	bigValue     = 60000 // with --max-request-bytes 65536 a dozen of them is more than a response holds
+	bigValue     = 60000 // bytes; with --max-request-bytes 65536, 12 such values exceed one response
 	bigEvery     = 1500
 	expireEvery  = 2500
 	barrierEvery = 8
 )
 
-// story is the run of watches and leases: requests as everywhere, streams beside them.
+// scenario is the state of a watch and lease run: unary requests, plus the open watch streams.
 type story struct {
 	run     *runner
 	streams [streamCount]*pairStream
@@ -48,7 +49,7 @@ func (st *story) do(r request) error {
 
 func (st *story) rnd(n int) int { return st.run.gen.rnd.Intn(n) }
 
-// differ is a difference that the answers of a unary call do not show.
+// differ prints a difference found outside a unary response, with the most recent requests.
 func (st *story) differ(stream int, err error) error {
 	fmt.Printf("DIFFERENCE at request %d: stream %d: %v\nrevision %d, compacted %d\nlast requests:\n", st.run.number, stream, err,
 		st.run.gen.rev, st.run.gen.compacted)
@@ -58,9 +59,9 @@ func (st *story) differ(stream int, err error) error {
 	return differs{st.run.number}
 }
 
-// ---- what was told ----
+// ---- event comparison ----
 
-// barrier waits until everybody was told everything, and compares.
+// barrier waits until all watches have received their expected events, and compares them.
 func (st *story) barrier() error {
 	if err := st.extend(); err != nil {
 		return st.differ(-1, err)
@@ -73,7 +74,7 @@ func (st *story) barrier() error {
 	return nil
 }
 
-// extend takes the history from the witness.
+// extend appends the witness's new events to the history.
 func (st *story) extend() error {
 	w := st.witness.watches[0]
 	for i := range w.told {
@@ -126,7 +127,7 @@ func (st *story) compare(s *pairStream) error {
 	return st.checkProgress(s)
 }
 
-// checkProgress: nothing at or below a progress's revision came behind it.
+// checkProgress verifies that no event at or below a progress notification's revision arrived after it.
 func (st *story) checkProgress(s *pairStream) error {
 	for i := range s.progress {
 		for _, p := range s.progress[i] {
@@ -194,7 +195,7 @@ func (st *story) create(i int, r *pb.WatchCreateRequest) error {
 	if err := s.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}}); err != nil {
 		return err
 	}
-	// Events of the new watch may come before this is read: it must be known.
+	// Register the watch before reading further, because its events may follow immediately.
 	w, err := st.created(s, r)
 	if err != nil {
 		return st.differ(i, err)
@@ -221,8 +222,8 @@ func (st *story) isCompacted(r *pb.WatchCreateRequest) bool {
 	return r.StartRevision > 0 && r.StartRevision < st.run.gen.compacted
 }
 
-// created waits for the answers; nil when the watch was refused.  What comes for it before they are
-// both read is sorted then: responses of one server are in order.
+// created waits for both creation responses and returns the watch, or nil if it was rejected. Each server's responses
+// are ordered, so the watch is registered before its first event is dispatched.
 func (st *story) created(s *pairStream, r *pb.WatchCreateRequest) (*watch, error) {
 	w := &watch{request: r, from: r.StartRevision, isProven: r.StartRevision == 0 || r.StartRevision > st.run.gen.rev}
 	if r.StartRevision == 0 {
@@ -268,7 +269,7 @@ func (st *story) cancel(i int, id int64) error {
 	s := st.streams[i]
 	w := s.watches[id]
 	if w != nil {
-		// What the reference has not sent when a watch is cancelled it sends to the next one of that id.
+		// The reference would deliver a canceled watch's pending events to the next watch with the same ID.
 		if err := st.barrier(); err != nil {
 			return err
 		}
@@ -299,7 +300,8 @@ func (st *story) cancel(i int, id int64) error {
 	return nil
 }
 
-// progress: what must be answered is asked again until it is; what must not is seen by what comes later.
+// progress requests a progress notification. If one is expected, it retries until both servers send it. An unexpected
+// one is detected when later responses are read.
 func (st *story) progress(i int) error {
 	s := st.streams[i]
 	isDue := len(s.watches) > 0
@@ -359,7 +361,7 @@ func (st *story) nothing(i int) error {
 	return st.streams[i].send(&pb.WatchRequest{})
 }
 
-// reopen ends a stream with all its watches.
+// reopen closes a stream with all its watches and opens a new one.
 func (st *story) reopen(i int) error {
 	st.say("stream %d opened anew", i)
 	st.streams[i].close()
@@ -368,9 +370,10 @@ func (st *story) reopen(i int) error {
 	return err
 }
 
-// ---- compaction, restarts ----
+// ---- compaction and restarts ----
 
-// compact: a watch that may still be catching up would be told that it is compacted, or not.
+// compact first cancels the watches that may still be unsynced, because timing decides whether a compaction cancels
+// them.
 func (st *story) compact() error {
 	g := st.run.gen
 	r := &pb.CompactionRequest{Revision: g.revision(), Physical: g.oneIn(3)}
@@ -380,7 +383,7 @@ func (st *story) compact() error {
 	if r.Revision <= 0 {
 		return nil
 	}
-	if err := st.barrier(); err != nil { // previous values are read when events are sent
+	if err := st.barrier(); err != nil { // previous values are read when events are sent, so deliver them first
 		return err
 	}
 	for i, s := range st.streams {
@@ -395,7 +398,7 @@ func (st *story) compact() error {
 	return st.do(encode(kv+"Compact", r))
 }
 
-// restart: half of the watches are made again from where they were.
+// restart restarts both servers and resumes about half of the watches from their next revision.
 func (st *story) restart(how string) error {
 	if err := st.barrier(); err != nil {
 		return err
@@ -431,7 +434,7 @@ func (st *story) restart(how string) error {
 	return nil
 }
 
-// open makes the streams, and the witness.
+// open creates the streams and the witness.
 func (st *story) open() error {
 	for i := range st.streams {
 		var err error
@@ -451,7 +454,7 @@ func (st *story) open() error {
 	return err
 }
 
-// ---- the stream of requests ----
+// ---- request mix ----
 
 func (st *story) write() error {
 	g := st.run.gen
@@ -504,7 +507,7 @@ func (st *story) anyID(s *pairStream) int64 {
 	return ids[st.rnd(len(ids))]
 }
 
-// big deletes so much in one revision that the responses must be cut where that is asked for.
+// big deletes enough data in one revision to fragment the responses of watches that allow fragmentation.
 func (st *story) big() error {
 	key := func(n int) []byte { return []byte(fmt.Sprintf("big/%02d", n)) }
 	if err := st.barrier(); err != nil {
@@ -568,7 +571,7 @@ func (st *story) step() error {
 
 const maintenanceStatus = maintenance + "Status"
 
-// watchStory is the whole: n requests in parts with a restart of either kind between them.
+// watchScenario sends n requests in several parts, with a clean restart or a kill after each part.
 func watchStory(run *runner, n int) error {
 	st := &story{run: run}
 	run.gen.drawLease = st.drawLease

@@ -1,3 +1,4 @@
+// Reads Watch streams from both servers and dispatches their responses.
 package main
 
 import (
@@ -17,7 +18,7 @@ const watchMethod = "/etcdserverpb.Watch/Watch"
 
 var bidiDesc = grpc.StreamDesc{ServerStreams: true, ClientStreams: true}
 
-// watchSide is one server's end of a Watch stream: a goroutine reads, the story takes.
+// watchSide is a Watch stream to one server. A goroutine queues the responses for the scenario.
 type watchSide struct {
 	stream grpc.ClientStream
 	cancel context.CancelFunc
@@ -62,7 +63,7 @@ func (s *watchSide) read() {
 	}
 }
 
-// take is the next response; nil when none comes in time.
+// take returns the next response, or nil on timeout.
 func (s *watchSide) take(wait time.Duration) (*pb.WatchResponse, error) {
 	timer := time.AfterFunc(wait, func() {
 		s.mutex.Lock()
@@ -87,41 +88,41 @@ func (s *watchSide) take(wait time.Duration) (*pb.WatchResponse, error) {
 	return m, nil
 }
 
-// told is what one server said to one watch.
+// received holds what one server sent to one watch.
 type told struct {
 	events    []*mvccpb.Event
-	last      *pb.WatchResponse // with events
-	fragments []int             // events in each part of the fragmented responses
+	last      *pb.WatchResponse // last response with events
+	fragments []int             // number of events in each fragment
 
 }
 
-// watch is one of both servers.
+// watch is one watch that exists on both servers.
 type watch struct {
 	id       int64
 	request  *pb.WatchCreateRequest
 	from     int64 // first revision
-	isDead   bool  // compacted
+	isDead   bool  // canceled by a compaction
 	isMade   [2]bool
-	isProven bool // known to be synced on both
+	isProven bool // known to be synced on both servers
 	told     [2]told
 	want     []*mvccpb.Event
-	learnt   int // of the history
+	learnt   int // history events already processed
 	checked  int // events already compared
 	counted  int
 }
 
 type progress struct {
 	rev    int64
-	counts map[int64]int // events of each watch before it
+	counts map[int64]int // events that each watch had received before this notification
 }
 
-// pairStream is one Watch stream on both servers.
+// pairStream is the same Watch stream on both servers.
 type pairStream struct {
 	sides    [2]*watchSide
 	watches  map[int64]*watch
-	asked    [2]int // progress requests that may still be answered
+	asked    [2]int // progress requests without a response
 	progress [2][]progress
-	answers  [2][]*pb.WatchResponse // created, cancelled: for whoever waits
+	answers  [2][]*pb.WatchResponse // creation and cancellation responses not yet consumed
 }
 
 func (p *pair) openStream() (*pairStream, error) {
@@ -156,7 +157,7 @@ func (s *pairStream) send(m *pb.WatchRequest) error {
 
 func name(server int) string { return [2]string{"the reference", "ours"}[server] }
 
-// sort puts a response where it belongs.
+// sort dispatches a response to its watch or queue and checks its revisions.
 func (s *pairStream) sort(server int, m *pb.WatchResponse) error {
 	if m.Created || m.Canceled {
 		s.answers[server] = append(s.answers[server], m)
@@ -201,7 +202,7 @@ func (s *pairStream) sortProgress(server int, m *pb.WatchResponse) error {
 	return nil
 }
 
-// until takes responses of one server until the condition holds; a hang limit.
+// until dispatches one server's responses until the condition holds. It returns errTimeout after `wait`.
 func (s *pairStream) until(server int, wait time.Duration, is func() bool) error {
 	end := time.Now().Add(wait)
 	for !is() {
@@ -221,7 +222,7 @@ func (s *pairStream) until(server int, wait time.Duration, is func() bool) error
 
 var errLate = fmt.Errorf("what must come does not come")
 
-// answer is the next created or cancelled response of both.
+// answer returns the next creation or cancellation response from each server.
 func (s *pairStream) answer() (both [2]*pb.WatchResponse, err error) {
 	for i := range s.sides {
 		if err = s.until(i, hangLimit, func() bool { return len(s.answers[i]) > 0 }); err != nil {
@@ -233,7 +234,7 @@ func (s *pairStream) answer() (both [2]*pb.WatchResponse, err error) {
 	return both, nil
 }
 
-// drain sorts what is there already.
+// drain dispatches all queued responses without blocking.
 func (s *pairStream) drain() error {
 	for i := range s.sides {
 		for {

@@ -1,4 +1,4 @@
-// Names the published etcd programs of this version, so that go build finds them.
+// Imports the etcd 3.7 commands, so that go.mod keeps the dependencies needed to build them.
 package main
 
 import (

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# A program of Kubernetes out of the Go module proxy, for kube_apiserver_test.py (about five minutes, 1 GB); the file's
-# name says which:
+# Builds a Kubernetes binary from the Go module proxy, for kube_apiserver_test.py. Takes about five minutes and 1 GB.
+# The name of the output file selects the binary:
 #   test/interop/kube/build.sh 1.34.1 /somewhere/kube-apiserver
 #   test/interop/kube/build.sh 1.34.1 /somewhere/kube-controller-manager
 set -eu
@@ -10,7 +10,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 printf 'module kube\n\ngo 1.24.0\n\nrequire k8s.io/kubernetes v%s\n' "$version" > go.mod
-# The module names its own parts by folders of its repository; their releases are v0 of the same number.
+# The module refers to its staging modules by local paths. Replace them with the published v0.MINOR.PATCH releases.
 GOFLAGS=-mod=mod go mod download "k8s.io/kubernetes@v$version"
 parts=$(sed -n 's#^\t\(k8s.io/[a-z-]*\) => ./staging.*#\1#p' "$(go env GOMODCACHE)/cache/download/k8s.io/kubernetes/@v/v$version.mod")
 for part in $parts; do

@@ -1,12 +1,15 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Deployments go up and down over two kube-apiservers, before three members of etcd and of Cairn in turn:
+"""Scales deployments up and down through two kube-apiservers, on three etcd members and on three Cairn members.
 
     CAIRN_KUBE_APISERVER=/somewhere/kube-apiserver test/interop/kube/scale.py --pods 1000 --pairs 3
 
-A kube-controller-manager (kube/build.sh) lies beside the apiserver; pods are bound, run and end at once (kube/client), with
-the Events that a scheduler and kubelets write.  Printed is what the apiservers measured at their store, by operation, and what the
-members themselves say of the same requests: the difference is the apiservers' own time and the machine's."""
+kube-controller-manager (see kube/build.sh) must be in the same directory as the apiserver. kube/client binds, starts
+and terminates pods immediately and writes the Events that a scheduler and kubelets would.
+
+Prints the storage latency per operation as measured by the apiservers and by the members. The difference is time
+spent in the apiservers and the operating system.
+"""
 import argparse
 import collections
 import pathlib
@@ -27,13 +30,13 @@ from auto_restore_test import page  # noqa: E402
 
 DEPLOYMENTS = '/apis/apps/v1/namespaces/default/deployments'
 DEPLOYMENT_COUNT = 20
-CONVERGE_TIMEOUT_S = 10 * HANG_S  # thousands of pods on two cores
+CONVERGE_TIMEOUT_S = 10 * HANG_S  # long enough for thousands of pods on two cores
 SAMPLE = re.compile(r'(\w+)_bucket\{(.*)\} (\d+)')
 STAGES = 'cairn_request_stage_seconds'
 
 
 def buckets(text, family, label):
-    """Of a page of metrics: by this label's value, how many were at most so long."""
+    """Parses a histogram from /metrics output into {label value: {upper bound: cumulative count}}."""
     out = collections.defaultdict(collections.Counter)
     for name, labels, count in SAMPLE.findall(text):
         if name == family:
@@ -43,7 +46,7 @@ def buckets(text, family, label):
 
 
 class HistogramDelta:
-    """One histogram on several pages, since the last look."""
+    """The growth of one histogram, summed over several /metrics endpoints, since this object was created."""
 
     def __init__(self, pages, family, label):
         self.pages, self.family, self.label = pages, family, label
@@ -57,7 +60,7 @@ class HistogramDelta:
         return total
 
     def look(self):
-        """By value: what is new, and the sum of all."""
+        """Returns the new counts per label value, and their sum under 'all'."""
         now = self.read()
         new = {value: {le: n - self.before[value][le] for le, n in counts.items()} for value, counts in now.items()}
         total = collections.Counter()
@@ -68,7 +71,7 @@ class HistogramDelta:
 
 
 def quantile_ms(counts, q):
-    """As Prometheus: even between two bounds."""
+    """Estimates a quantile by linear interpolation within a bucket, as Prometheus does."""
     rows = sorted(counts.items())
     want, low, below = q * rows[-1][1], 0.0, 0
     for le, n in rows:
@@ -109,7 +112,7 @@ def wait_for(api, pods):
 
 
 def load(apis, pods):
-    """Up, half down, up, all down."""
+    """Scales the deployments to full size, to half, to full size again, and to zero."""
     each = pods // DEPLOYMENT_COUNT
     for i in range(DEPLOYMENT_COUNT):
         apis[i % 2].ok('POST', DEPLOYMENTS, deployment(i, each))
@@ -127,7 +130,7 @@ def print_latencies(title, by_value):
 
 
 def measure(t, name, binary, pods):
-    """(p50, p99) of all that the apiservers asked of their store, ms."""
+    """Runs the load and returns the p50 and p99 latency, in ms, of all the apiservers' storage requests."""
     c = Cluster(t, binary=binary, is_tls=True, args=['--watch-progress-notify-interval=5s', '--metrics=extensive'])
     c.start()
     apis = [ApiServer(t, c.members) for _ in range(2)]

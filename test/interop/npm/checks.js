@@ -1,5 +1,7 @@
-// checks ENDPOINT: what npm's etcd3 sees of a server, one line a check, without anything that may differ
-// between two servers on copies of one directory.  Two outputs are compared line by line.
+// Usage: checks.js ENDPOINT
+//
+// Exercises a server with npm's etcd3 and prints one line per check. The output omits values that may differ between
+// two servers started on copies of one data directory, so two runs can be compared line by line.
 'use strict';
 
 const { createHash } = require('crypto');
@@ -8,7 +10,7 @@ const { Etcd3, SortTarget, Range } = require('etcd3');
 const endpoint = process.argv[2];
 let client = new Etcd3({ hosts: `http://${endpoint}` });
 
-// Ids are left out: nothing is drawn here, but they say nothing about the answer either.
+// These IDs are equal on both servers, but would only add noise to the output.
 const hidden = new Set(['cluster_id', 'member_id']);
 
 function plain(key, value) {
@@ -155,13 +157,13 @@ async function others() {
   await check('deadline in the past', () => client.get('p1').options({ deadline: 1 }).string().catch((e) => e.constructor.name));
 }
 
-// ---- what lives longer than a request; lease ids are the server's, so keys named by them are masked ----
+// ---- leases, watches, locks and elections (server-generated lease IDs in keys are masked) ----
 
 let lease;
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const masked = (key) => String(key).replace(/\/[0-9a-f]+$/, '/ID');
 
-// A hang limit, not a measurement.
+// Timeout that only detects hangs.
 const within = (promise, what) => {
   let timer;
   const late = new Promise((_, reject) => {
@@ -200,14 +202,14 @@ async function leases() {
   const kept = client.lease(2);
   await check('lease kept', async () => {
     await kept.put('l/kept').value('4');
-    await sleep(5000); // more than its time
+    await sleep(5000); // longer than the TTL
     return client.get('l/kept').string();
   });
   await check('lease kept is revoked', () => kept.revoke().then(() => client.get('l/kept').string()));
   await lease.leaseRevoke({ ID: '555' });
 }
 
-// A watcher's events as text, until there are so many.
+// Collects `count` events from a watcher as text.
 function gather(watcher, count) {
   const saw = [];
   return within(new Promise((resolve, reject) => {
@@ -241,7 +243,7 @@ async function watches() {
   await watch('watch a key', client.watch().key('w/1'), 2, write);
   await watch('watch a prefix', client.watch().prefix('w/'), 4, write);
   await watch('watch with previous', client.watch().prefix('w/').withPreviousKV(), 4, write);
-  // This client sends each as the other.
+  // This client swaps the two filters.
   await watch('watch that ignores deletes', client.watch().prefix('w/').ignore('delete'), 1, write);
   await watch('watch that ignores puts', client.watch().prefix('w/').ignore('put'), 3, write);
   await watch('watch a range', client.watch().inRange(new Range('w/1', 'w/2')), 2, write);
@@ -281,7 +283,7 @@ async function locks() {
       await client.get('done').string();
       inside--;
     };
-    // This client's lock does not wait.
+    // This client's lock fails instead of blocking, so retry.
     const tried = (left) => client.lock('many').do(held).catch((e) => {
       if (left === 0 || e.constructor.name !== 'EtcdLockFailedError') throw e;
       return sleep(20).then(() => tried(left - 1));
@@ -321,9 +323,9 @@ async function elections() {
   other.close();
 }
 
-// Last: the order of these writes is not ours.
+// Must run last, because the order of these writes is nondeterministic.
 async function concurrent() {
-  // 200 a time: more wait longer than this client's own patience where the machine is busy.
+  // Batches of 200. On a busy machine, larger batches exceed the client's timeout.
   const at = (start) => Array.from({ length: 200 }, (_, i) => client.put(`c/${(start + i) % 500}`).value(i));
   for (let start = 0; start < 1000; start += 200) {
     await check('200 puts at once', () => Promise.all(at(start)).then((all) => all.length));
@@ -344,7 +346,7 @@ async function main() {
   await revisions();
   await txns();
   await others();
-  // Another one: this one's circuit breaker may be open after the last check.
+  // Use a new client, because the last check may have opened the circuit breaker.
   client.close();
   client = new Etcd3({ hosts: `http://${endpoint}` });
   kv = client.kv;

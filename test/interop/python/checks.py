@@ -1,5 +1,9 @@
-"""checks LIB ENDPOINT: what Python's etcd3 sees of a server, one line a check, without anything that may differ between
-two servers on copies of one directory; and the services Lock and Election by plain gRPC, for which it has no calls."""
+"""Usage: checks.py LIB ENDPOINT
+
+Exercises a server with Python's etcd3 and prints one line per check. The output omits values that may differ between
+two servers started on copies of one data directory. The library has no calls for the Lock and Election services, so
+these use plain gRPC.
+"""
 import hashlib
 import io
 import json
@@ -39,7 +43,7 @@ def plain(value):
 
 
 def check(name, action, *args, **kw):
-    """Says what came, or which error."""
+    """Runs the action and prints its result or its error."""
     try:
         saw = plain(action(*args, **kw))
     except grpc.RpcError as e:
@@ -157,7 +161,7 @@ def leases():
 
 
 def collect_events(make, count, action):
-    """So many events of a watch; the action begins when it is there."""
+    """Creates a watch, runs the action and returns the first `count` events."""
     events, cancel = make()
     out = []
     timer = threading.Timer(HANG_S, cancel)
@@ -253,14 +257,14 @@ def locks():
     return many
 
 
-# ---- the services themselves ----
+# ---- Lock and Election over plain gRPC ----
 
 def call(service, method, body, timeout=HANG_S):
     return channel.unary_unary(f'/{service}/{method}')(body, timeout=timeout)
 
 
 def decode_response(data):
-    """Of an answer: its revision, and the rest as numbers and texts."""
+    """Returns the revision of a response, followed by the raw values of its other fields."""
     f = dict(fields(data))
     h = dict(fields(f.get(1, b'')))
     return [h.get(3, 0)] + [v for n, v in f.items() if n != 1]

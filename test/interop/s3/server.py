@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""server.py PORT CREDENTIALS [CERTIFICATE KEY]: moto's S3 with one user, whose signatures are checked, and the bucket
-"backups".  Prints "ready" when the file of credentials is written.  The requests that make user and bucket are not checked.
+"""Usage: server.py PORT CREDENTIALS [CERTIFICATE KEY]
+
+Runs moto's S3 server with one user and the bucket "backups". Signatures are verified, except for the requests that
+create the user and the bucket. Prints "ready" after writing the credentials file.
 """
 import json
 import os
@@ -18,8 +20,11 @@ from werkzeug.serving import WSGIRequestHandler, make_server  # noqa: E402
 
 
 def reencode_query(path):
-    """moto 5.2 checks the signature of the query as its web server has decoded it, and refuses boto3's own requests
-    with a '/' in a value: here it is put back as it was sent."""
+    """Restores the percent-encoding of query values.
+
+    moto 5.2 verifies the signature against the decoded query, so it rejects even boto3's requests if a value
+    contains '/'.
+    """
     where, _, query = path.partition('?')
     pairs = [pair.partition('=') for pair in query.split('&') if pair]
     values = [f'{k}={urllib.parse.quote(urllib.parse.unquote(v), safe="-_.~")}' for k, _, v in pairs]
@@ -38,7 +43,7 @@ def patch():
 def main():
     port, credentials, tls = int(sys.argv[1]), sys.argv[2], tuple(sys.argv[3:5])
     patch()
-    WSGIRequestHandler.protocol_version = 'HTTP/1.1'  # connections are kept
+    WSGIRequestHandler.protocol_version = 'HTTP/1.1'  # enables keep-alive
     server = make_server('127.0.0.1', port, DomainDispatcherApplication(create_backend_app), threaded=True,
                          ssl_context=tls or None)
     threading.Thread(target=server.serve_forever, daemon=True).start()

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The chain over a real store and a real file on the memory disk: gates, quota, alarms, versions,
- * attributes in both forms, leases; and that a refused entry leaves nothing behind.
+ * Tests of the apply pipeline with a real store and backend on a simulated disk: alarms, quota,
+ * leases, cluster versions and member attributes (v2 and v3 requests). A rejected entry must have
+ * no effect.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -25,14 +26,14 @@ struct fixture {
     struct membership members;
     struct mvcc_values *values;
     struct apply *a;
-    struct buf body;      /* of the last response */
-    struct buf first_key; /* of the last entry: apply_first_key */
+    struct buf body;      /* body of the last response */
+    struct buf first_key; /* apply_first_key of the last entry */
     struct apply_result res;
     uint64_t next_id;
     uint64_t index;
     uint64_t used_bytes;
     int64_t quota_bytes;
-    uint64_t id; /* what begin told */
+    uint64_t id; /* request ID returned by apply_begin */
 };
 
 static void add_member(struct fixture *f, uint64_t id)
@@ -108,7 +109,7 @@ static void recreate_apply(struct fixture *f, enum compat_version level)
 
 /* ---- entries ---- */
 
-/* What must stop the member, or 0 with the client's error in res. */
+/* Applies one entry. Returns a fatal error, or 0 with the client's error in f->res. */
 static int run_data(struct fixture *f, struct slice data)
 {
     buf_clear(&f->body);
@@ -144,7 +145,7 @@ static int run_body(struct fixture *f, uint32_t which, struct slice body)
     return err;
 }
 
-/* The client's error of an entry made of buf, which is emptied. */
+/* Applies a request, frees `body` and returns the client's error. */
 static int run_buf(struct fixture *f, uint32_t which, struct buf *body)
 {
     int err = run_body(f, which, buf_slice(body));
@@ -204,9 +205,9 @@ static int grant(struct fixture *f, int64_t id, int64_t ttl)
     return run_u64_fields(f, WIRE_INTERNAL_LEASE_GRANT, (uint64_t)ttl, (uint64_t)id, 0);
 }
 
-/* ---- looking ---- */
+/* ---- assertions ---- */
 
-/* What the file holds when everything is committed; NULL: nothing. */
+/* Commits the backend and checks one row. A NULL `want` means that the row must not exist. */
 static void expect_row(struct fixture *f, unsigned bucket, const char *key, const char *want)
 {
     struct backend_batch *batch = backend_batch_prepare(f->b, f->index, NOW_MS, true);
@@ -268,7 +269,7 @@ static void each_write_advances_the_revision_once(void **state)
     assert_int_equal(f->res.rev, 2);
     assert_int_equal(put(f, "a", "2"), 0);
     assert_int_equal(delete_key(f, "none"), 0);
-    assert_int_equal(f->res.rev, 3); /* nothing was deleted: no revision */
+    assert_int_equal(f->res.rev, 3); /* nothing deleted, so no new revision */
     assert_int_equal(delete_key(f, "a"), 0);
     assert_int_equal(f->res.rev, 4);
     expect_get(f, "a", NULL);
@@ -278,7 +279,7 @@ static void each_write_advances_the_revision_once(void **state)
     };
     struct wire_txn_req t = {.success = ops, .success_count = 2};
     assert_int_equal(txn(f, &t), 0);
-    assert_int_equal(f->res.rev, 5); /* one revision for all of it */
+    assert_int_equal(f->res.rev, 5); /* one revision for the whole txn */
     expect_get(f, "x", "1");
     expect_get(f, "y", "2");
 }
@@ -329,13 +330,13 @@ static void alarms_are_persisted(void **state)
     assert_int_equal(run_alarm(f, 1, 5, SCHEMA_ALARM_NOSPACE), 0);
     assert_int_equal(rows_in_body(f), 1);
     uint64_t position = backend_position(f->b);
-    assert_int_equal(run_alarm(f, 1, 5, SCHEMA_ALARM_NOSPACE),
-                     0); /* again: answered, not written */
+    /* a repeat is not written */
+    assert_int_equal(run_alarm(f, 1, 5, SCHEMA_ALARM_NOSPACE), 0);
     assert_int_equal(rows_in_body(f), 1);
     assert_int_equal(backend_position(f->b), position);
     assert_int_equal(run_alarm(f, 1, 6, SCHEMA_ALARM_NOSPACE), 0);
     assert_int_equal(run_alarm(f, 1, 6, SCHEMA_ALARM_CORRUPT), 0);
-    assert_int_equal(run_alarm(f, 1, 6, SCHEMA_ALARM_NONE), 0); /* no alarm */
+    assert_int_equal(run_alarm(f, 1, 6, SCHEMA_ALARM_NONE), 0); /* ignored */
     assert_int_equal(rows_in_body(f), 0);
     assert_int_equal(apply_alarm_count(f->a), 3);
     assert_int_equal(run_alarm(f, 0, 0, SCHEMA_ALARM_NONE), 0);
@@ -352,7 +353,7 @@ static void alarms_are_persisted(void **state)
     assert_int_equal(apply_alarm_count(f->a), 2);
 }
 
-/* What does not fit into the table does not reach the file either. */
+/* An alarm that does not fit in the in-memory table is not persisted either. */
 static void alarms_are_bounded(void **state)
 {
     struct fixture *f = *state;
@@ -415,7 +416,7 @@ static void corrupt_alarm_rejects_store_requests(void **state)
     assert_int_equal(grant(f, 3, 10), 0);
     assert_int_equal(run_alarm(f, 1, 5, SCHEMA_ALARM_NOSPACE), 0);
     assert_int_equal(run_alarm(f, 1, 5, SCHEMA_ALARM_CORRUPT), 0);
-    assert_int_equal(put(f, "a", "2"), ERR_RPC_CORRUPT); /* the outer gate answers */
+    assert_int_equal(put(f, "a", "2"), ERR_RPC_CORRUPT); /* CORRUPT precedes NOSPACE */
     assert_int_equal(delete_key(f, "a"), ERR_RPC_CORRUPT);
     assert_int_equal(compact(f, 2), ERR_RPC_CORRUPT);
     assert_int_equal(grant(f, 4, 10), ERR_RPC_CORRUPT);
@@ -433,22 +434,24 @@ static int run_quota_alarm(struct fixture *f, bool is_on)
     return run_buf(f, WIRE_INTERNAL_ALARM, &b);
 }
 
-/* The member may take back what it has raised, and not what a person wants to stand. */
+/* A member may disarm an alarm that its quota check raised, but not one that an operator raised. */
 static void alarm_records_its_origin(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(run_quota_alarm(f, true), 0);
     assert_true(apply_alarm_at(f->a, 0).is_by_quota);
-    assert_int_equal(put(f, "a", "1"), ERR_RPC_NO_SPACE); /* for others it is like any */
+    assert_int_equal(put(f, "a", "1"), ERR_RPC_NO_SPACE); /* acts like any other alarm */
     assert_int_equal(run_quota_alarm(f, false), 0);
     assert_false(f->res.cleared_manual_alarm);
     assert_int_equal(apply_alarm_count(f->a), 0);
     assert_int_equal(run_quota_alarm(f, true), 0);
-    assert_int_equal(run_alarm(f, 1, SELF, SCHEMA_ALARM_NOSPACE), 0); /* a person sets it, too */
+    /* an operator raises it too */
+    assert_int_equal(run_alarm(f, 1, SELF, SCHEMA_ALARM_NOSPACE), 0);
     assert_false(apply_alarm_at(f->a, 0).is_by_quota);
-    assert_int_equal(run_quota_alarm(f, true), 0); /* and it stays his */
+    assert_int_equal(run_quota_alarm(f, true), 0); /* it remains the operator's */
     assert_false(apply_alarm_at(f->a, 0).is_by_quota);
-    assert_int_equal(run_quota_alarm(f, false), 0); /* on its way already: gone, as on an etcd */
+    /* An in-flight disarm still removes the alarm, as it would on etcd. */
+    assert_int_equal(run_quota_alarm(f, false), 0);
     assert_int_equal(apply_alarm_count(f->a), 0);
     assert_true(f->res.cleared_manual_alarm);
 }
@@ -460,9 +463,9 @@ static void over_quota_write_is_applied_and_flagged(void **state)
     struct fixture *f = *state;
     f->quota_bytes = 10000;
     f->used_bytes = 10000 - PUT_BASE_COST - 3;
-    assert_int_equal(put(f, "a", "1"), 0); /* one byte below */
+    assert_int_equal(put(f, "a", "1"), 0); /* one byte below the quota */
     assert_false(f->res.is_over_quota);
-    assert_int_equal(put(f, "a", "22"), 0); /* admitted before: done, and said so */
+    assert_int_equal(put(f, "a", "22"), 0); /* already admitted: applied, but flagged */
     assert_true(f->res.is_over_quota);
     expect_get(f, "a", "22");
     assert_int_equal(f->res.rev, 3);
@@ -508,7 +511,7 @@ static void the_first_key_of_an_entry_is_found(void **state)
     assert_int_equal(f->first_key.len, 0);
     assert_int_equal(grant(f, 7, 60), 0);
     assert_int_equal(f->first_key.len, 0);
-    assert_int_equal(apply_first_key(SLICE_LIT("\x22\x05\x0a\x09")).len, 0); /* cut off */
+    assert_int_equal(apply_first_key(SLICE_LIT("\x22\x05\x0a\x09")).len, 0); /* truncated */
     assert_int_equal(apply_first_key(SLICE_NULL).len, 0);
 }
 
@@ -520,7 +523,7 @@ static void lease_revoke_deletes_attached_keys(void **state)
     assert_int_equal(grant(f, 3, 1), 0);
     struct lease_info info;
     assert_int_equal(lessor_info(f->lessor, 3, NOW_MS, &info), 0);
-    assert_int_equal(info.granted_ttl_s, 2); /* raised to the minimum, and told so */
+    assert_int_equal(info.granted_ttl_s, 2); /* raised to the minimum TTL */
     assert_true(slice_equal_cstr(buf_slice(&f->body), "\x10\x03\x18\x02"));
     assert_int_equal(grant(f, 3, 1), ERR_RPC_LEASE_EXISTS);
     struct buf body = BUF_INIT;
@@ -635,9 +638,9 @@ static void downgrade_job_is_stored(void **state)
     assert_int_equal(mvcc_rev(f->store), 1);
 }
 
-/* ---- tests: what 3.5 wrote (storage-formats 3.11) ---- */
+/* ---- tests: entries written by etcd 3.5 (storage-formats 3.11) ---- */
 
-/* As gogo writes Request: every field, also the empty ones. */
+/* Encodes a v2 Request as gogoproto does, including its empty fields, and applies it. */
 static int run_v2_request(struct fixture *f, const char *method, const char *path, const char *val)
 {
     struct buf b = BUF_INIT;
@@ -662,7 +665,7 @@ static void v2_requests_of_etcd_3_5_are_applied(void **state)
     assert_true(f->res.version_changed);
     assert_int_equal(apply_cluster_version(f->a).minor, 5);
     expect_row(f, SCHEMA_CLUSTER, SCHEMA_CLUSTER_VERSION_KEY, "3.5.0");
-    expect_row(f, SCHEMA_META, SCHEMA_META_STORAGE_VERSION, NULL); /* there is none in 3.5 */
+    expect_row(f, SCHEMA_META, SCHEMA_META_STORAGE_VERSION, NULL); /* 3.5 has no such row */
     assert_int_equal(run_v2_request(f, "PUT", "/0/members/abc/attributes",
                                     "{\"name\":\"me\",\"clientURLs\":[\"http://c:1\"]}"),
                      0);

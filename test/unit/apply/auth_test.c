@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Authentication in the chain: what the requests answer, in whose name entries are permitted, over
- * the whole expanded request; that a refused one leaves nothing; and random permissions against a
- * list of the keys that each user may touch.
+ * Tests of authentication and RBAC in the apply pipeline: responses to auth requests, authorization
+ * of every key that a request can touch, and random permissions compared with a model. A rejected
+ * entry must have no effect.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -34,8 +34,8 @@ struct fixture {
     struct buf body;
     struct apply_result res;
     uint64_t index;
-    const char *user; /* in whose name entries are */
-    bool is_stale;    /* under an old revision */
+    const char *user; /* user name in the entries */
+    bool is_stale;    /* entries carry an old auth revision */
 };
 
 static int setup(void **state)
@@ -95,7 +95,7 @@ static int teardown(void **state)
 
 /* ---- entries ---- */
 
-/* The client's error; body is emptied. */
+/* Applies a request, frees `body` and returns the client's error. */
 static int run(struct fixture *f, uint32_t which, struct buf *body)
 {
     bool is_anonymous = f->user[0] == 0;
@@ -121,7 +121,7 @@ static int run(struct fixture *f, uint32_t which, struct buf *body)
     return f->res.err;
 }
 
-/* Fields 1, 2 and 3 as texts; NULL: not there. */
+/* Applies a request whose fields 1 to 3 are strings. NULL omits a field. */
 static int run_string_fields(struct fixture *f, uint32_t which, const char *one, const char *two,
                              const char *three)
 {
@@ -184,7 +184,7 @@ static int do_txn(struct fixture *f, const struct wire_txn_req *req)
     return run(f, WIRE_INTERNAL_TXN, &body);
 }
 
-/* On; user "u" with role "r": reads and writes [a, c), reads "r", writes "w". */
+/* Enables auth. User "u" has role "r", which can read and write [a, c), read "r" and write "w". */
 static void enable_auth(struct fixture *f)
 {
     f->user = "";
@@ -207,7 +207,7 @@ static void expect_body(const struct fixture *f, struct slice want)
     assert_true(slice_equal(buf_slice(&f->body), want));
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void auth_responses_are_encoded_correctly(void **state)
 {
@@ -228,7 +228,7 @@ static void auth_responses_are_encoded_correctly(void **state)
                      0);
     assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_ROLE_GET, "r", NULL, NULL), 0);
     expect_body(f, SLICE_LIT("\x12\x03\x12\x01r\x12\x05\x08\x01\x12\x01w"));
-    /* The token ends in the index before its entry. */
+    /* The token ends with the index of the preceding entry. */
     f->user = "";
     uint64_t before = f->index;
     char want[64];
@@ -278,7 +278,7 @@ static void only_root_manages_users_and_roles(void **state)
                          ERR_RPC_USER_NOT_FOUND);
     }
     assert_int_equal(auth_revision(f->auth), rev);
-    f->user = "u"; /* looks at himself and at what he has */
+    f->user = "u"; /* can get its own user and roles */
     assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_USER_GET, "u", NULL, NULL), 0);
     assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_USER_GET, "v", NULL, NULL),
                      ERR_RPC_PERMISSION_DENIED);
@@ -287,11 +287,11 @@ static void only_root_manages_users_and_roles(void **state)
     assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_ROLE_GET, "r", NULL, NULL),
                      ERR_RPC_PERMISSION_DENIED);
     assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_STATUS, NULL, NULL, NULL), 0);
-    f->level = *compat_fixed(COMPAT_3_6); /* root's, before 3.7 */
+    f->level = *compat_fixed(COMPAT_3_6); /* root only before 3.7 */
     assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_STATUS, NULL, NULL, NULL),
                      ERR_RPC_PERMISSION_DENIED);
     f->user = "root";
-    f->is_stale = true; /* is no matter here */
+    f->is_stale = true; /* not checked for this request */
     assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_USER_LIST, NULL, NULL, NULL), 0);
 }
 
@@ -335,7 +335,7 @@ static void lease_requires_access_to_its_keys(void **state)
     assert_int_equal(do_put(f, &mine), 0);
     f->user = "root";
     assert_int_equal(do_put(f, &roots), 0);
-    f->user = "u"; /* could not revoke it any more */
+    f->user = "u"; /* can no longer revoke the lease */
     assert_int_equal(do_put(f, &mine), ERR_RPC_PERMISSION_DENIED);
     wire_append_u64(&body, 1, LEASE);
     assert_int_equal(run(f, WIRE_INTERNAL_LEASE_REVOKE, &body), ERR_RPC_PERMISSION_DENIED);
@@ -343,12 +343,12 @@ static void lease_requires_access_to_its_keys(void **state)
     f->user = "root";
     wire_append_u64(&body, 1, LEASE);
     assert_int_equal(run(f, WIRE_INTERNAL_LEASE_REVOKE, &body), 0);
-    f->user = "u"; /* an unknown one has no keys */
+    f->user = "u"; /* an unknown lease has no keys */
     wire_append_u64(&body, 1, LEASE);
     assert_int_equal(run(f, WIRE_INTERNAL_LEASE_REVOKE, &body), ERR_RPC_LEASE_NOT_FOUND);
 }
 
-/* Both branches, and those of txns inside, whatever is chosen. */
+/* Authorization covers both branches and nested txns, regardless of which branch runs. */
 static void txn_requires_access_to_all_keys(void **state)
 {
     struct fixture *f = *state;
@@ -368,7 +368,7 @@ static void txn_requires_access_to_all_keys(void **state)
     t.success_count = 1;
     assert_int_equal(do_txn(f, &t), 0);
     int64_t rev = mvcc_rev(f->store);
-    seen.key = SLICE_LIT("w"); /* he may not compare what he may not read */
+    seen.key = SLICE_LIT("w"); /* a compare needs read permission */
     assert_int_equal(do_txn(f, &t), ERR_RPC_PERMISSION_DENIED);
     seen.key = SLICE_LIT("a");
     seen.range_end = SLICE_LIT("d");
@@ -385,14 +385,14 @@ static void txn_requires_access_to_all_keys(void **state)
         assert_int_equal(do_txn(f, &t), ERR_RPC_PERMISSION_DENIED);
         t.failure_count = 0;
     }
-    assert_int_equal(mvcc_rev(f->store), rev); /* refused: nothing is left behind */
+    assert_int_equal(mvcc_rev(f->store), rev); /* rejected txns had no effect */
     f->user = "root";
     assert_int_equal(do_txn(f, &t), 0);
 }
 
-/* ---- random permissions: exactly what they hold can be written ---- */
+/* ---- random permissions ---- */
 
-/* May v have a lease with these keys? */
+/* Authorizes user "v" for a lease with the keys [from, to) attached. */
 static int authorize_lease_with_keys(struct fixture *f, unsigned from, unsigned to)
 {
     int64_t ttl = 0;

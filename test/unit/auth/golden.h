@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Written by Go: tokens by golang-jwt 5.3.0 with the claims {"exp":2000000000,"revision":7,
- * "username":"al<i>ce"}, hashes by golang.org/x/crypto/bcrypt 0.52.0.
+ * Golden tokens and password hashes generated with Go. The tokens come from golang-jwt 5.3.0, with
+ * the claims {"exp":2000000000,"revision":7,"username":"al<i>ce"}. The hashes come from
+ * golang.org/x/crypto/bcrypt 0.52.0.
  */
 #ifndef TEST_AUTH_GOLDEN_H
 #define TEST_AUTH_GOLDEN_H
@@ -140,7 +141,7 @@ static const struct {
      "$2a$04$CWG/5Cx9LLjyFG4BUZIJHepxDcIxZ3yNWS6jrUgXcOHGsnekxXLgK"},
 };
 
-/* What Go says of these hashes and the password "x". */
+/* Variants of one hash, and whether Go accepts the password "x" for each. */
 static const struct {
     const char *hash;
     bool is_match;

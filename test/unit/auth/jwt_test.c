@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of JWT tokens: --auth-token options, signing, verification and compatibility with Go.
+ */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -30,7 +33,7 @@ static void put_bio(struct memfs *fs, const char *name, BIO *b)
     BIO_free(b);
 }
 
-/* NAME.pem (PKCS8), NAME.own (PKCS1, SEC 1), NAME.pub. */
+/* Writes NAME.pem (PKCS #8), NAME.own (PKCS #1 or SEC 1) and NAME.pub. */
 static void put_key(struct memfs *fs, const char *name, EVP_PKEY *key)
 {
     char path[32];
@@ -90,7 +93,7 @@ static struct auth_tokens *create_tokens(struct memfs *fs, const char *spec)
     return t;
 }
 
-/* ---- what the flag takes; the texts are etcd 3.7.1's ---- */
+/* ---- --auth-token options; the messages match etcd 3.7.1 ---- */
 
 static void test_invalid_specs_are_rejected(void **state)
 {
@@ -136,7 +139,7 @@ static void test_invalid_specs_are_rejected(void **state)
         {"jwt,sign-method=EdDSA,priv-key=rsa.pem", "key is not a valid Ed25519 private key"},
         {"jwt,sign-method=EdDSA,priv-key=rsa.own", USE_PKCS1},
         {"jwt,sign-method=EdDSA,pub-key=rsa.pub", "key is not a valid Ed25519 public key"},
-        /* Of these etcd shows the inside of Go's ASN.1 parser. */
+        /* For these, etcd prints internals of Go's ASN.1 parser instead. */
         {"jwt,sign-method=ES256,priv-key=k1.pem", "x509: unsupported elliptic curve"},
         {"jwt,sign-method=RS256,priv-key=bad", "x509: failed to parse private key"},
         {"jwt,sign-method=RS256,priv-key=rsa.pub", "x509: failed to parse private key"},
@@ -192,7 +195,7 @@ static void check_golden(struct memfs *fs, const char *alg, const char *key, str
     (void)snprintf(spec, sizeof(spec), "jwt,sign-method=%s,%s-key=key", alg,
                    is_hmac ? "priv" : "pub");
     struct auth_tokens *t = create_tokens(fs, spec);
-    for (int i = 0; i < 2; i++) { /* verified, then known */
+    for (int i = 0; i < 2; i++) { /* verified first, then cached */
         assert_int_equal(lookup(t, token, NOW, &id), 0);
         assert_true(slice_equal_cstr(id.user, "al<i>ce"));
         assert_int_equal(id.revision, 7);
@@ -219,7 +222,7 @@ static void test_go_tokens_verify(void **state)
     }
 }
 
-/* HMAC is the one method that gives the same bytes each time. */
+/* Uses HMAC because its signatures are deterministic. */
 static void test_signature_matches_go(void **state)
 {
     struct memfs *fs = *state;
@@ -228,7 +231,7 @@ static void test_signature_matches_go(void **state)
     struct auth_tokens *t = create_tokens(fs, "jwt,sign-method=HS256,priv-key=key,ttl=1m0.5s");
     assert_int_equal(auth_tokens_sign(t, SLICE_LIT("al<i>ce"), 7, 1999999939500, &out), 0);
     assert_string_equal(buf_cstr(&out), GOLDEN_TOKENS[0].token);
-    buf_clear(&out); /* a millisecond earlier it is a second earlier */
+    buf_clear(&out); /* 1 ms earlier rounds the expiry down by 1 s */
     assert_int_equal(auth_tokens_sign(t, SLICE_LIT("al<i>ce"), 7, 1999999939499, &out), 0);
     assert_string_not_equal(buf_cstr(&out), GOLDEN_TOKENS[0].token);
     struct auth_now now = {0, INT64_C(1999999999000)};
@@ -240,7 +243,8 @@ static void test_signature_matches_go(void **state)
     auth_tokens_destroy(t);
 }
 
-/* Every byte changed, every prefix: nothing of it is valid, except where base64 has spare bits. */
+/* Checks that every truncation and every changed byte invalidates the token. The last character of
+ * each part is skipped, because base64 has unused bits there. */
 static void expect_tampering_rejected(struct auth_tokens *t, struct buf *token)
 {
     struct auth_identity id;
@@ -297,7 +301,7 @@ static void test_wrong_curve_cannot_sign(void **state)
     auth_tokens_destroy(t);
 }
 
-/* A token does not choose how it is checked: "none", or HMAC with the public key as the secret. */
+/* A token must not select its own algorithm, such as "none" or HMAC keyed with the public key. */
 static void test_algorithm_confusion_is_rejected(void **state)
 {
     struct memfs *fs = *state;
@@ -332,7 +336,7 @@ static void test_token_cache_is_bounded(void **state)
     }
     auth_tokens_check(t);
     assert_int_equal(auth_tokens_count(t), AUTH_JWT_KNOWN_MAX);
-    auth_tokens_invalidate_user(t, SLICE_LIT("bob")); /* as etcd: a JWT outlives it */
+    auth_tokens_invalidate_user(t, SLICE_LIT("bob")); /* a JWT stays valid, as in etcd */
     assert_int_equal(auth_tokens_lookup(t, buf_slice(&token), 0, NOW, &id), 0);
     buf_deinit(&token);
     auth_tokens_destroy(t);

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of bcrypt password hashing and its compatibility with Go.
+ */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -57,7 +60,7 @@ static void test_round_trip(void **state)
     }
 }
 
-/* Go hashes no more than 72 bytes, but compares by them. */
+/* Go refuses to hash more than 72 bytes, but verifies a longer password by its first 72 bytes. */
 static void test_password_length_limit(void **state)
 {
     (void)state;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Merged permissions against a dumb model: a request is covered when every piece between two ends
- * that anybody has named lies in one of the permissions.
+ * Tests of merged permission ranges against a naive model. In the model, a request is covered if
+ * every interval between two adjacent range boundaries lies within some permission.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -20,7 +20,7 @@ enum { PERMS_MAX = 8, ENDS_MAX = 2 * PERMS_MAX + 4, KEY_MAX = 3, ROUNDS = 20000 
 /* ---- the model ---- */
 
 struct span {
-    struct slice key; /* with a zero byte behind it */
+    struct slice key; /* followed by a zero byte */
     struct slice range_end;
 };
 
@@ -29,7 +29,7 @@ static bool is_open(struct slice s)
     return s.len == 1 && s.data[0] == 0;
 }
 
-/* The end of the interval; no end: data NULL. */
+/* Returns the exclusive end of the interval. Its data is NULL if the interval is unbounded. */
 static struct slice end_of(const struct span *s)
 {
     if (s->range_end.len == 0) {
@@ -64,12 +64,13 @@ static bool has_open_end(const struct span *perms, size_t count, struct slice fr
     return false;
 }
 
-/* Between two neighbouring ends nothing begins and nothing ends: looking at the ends is enough. */
+/* Coverage can only change at a range boundary, so checking the boundaries is sufficient. */
 static bool model_covers(const struct span *perms, size_t count, const struct span *q)
 {
     struct slice end = end_of(q);
     if (end.data != NULL && slice_compare(q->key, end) >= 0) {
-        return any_contains(perms, count, q->key); /* no keys: as etcd, the first one decides */
+        /* empty range: the start key decides, as in etcd */
+        return any_contains(perms, count, q->key);
     }
     struct slice last = q->key;
     bool is_covered = any_contains(perms, count, q->key);
@@ -84,7 +85,7 @@ static bool model_covers(const struct span *perms, size_t count, const struct sp
     return is_covered && (end.data != NULL || has_open_end(perms, count, last));
 }
 
-/* ---- drawing ---- */
+/* ---- random input ---- */
 
 static struct slice random_key(struct prng *p)
 {
@@ -143,7 +144,7 @@ static void random_ranges_match_model(void **state)
     auth_ranges_deinit(&r);
 }
 
-/* ---- what people write ---- */
+/* ---- typical permissions ---- */
 
 static void adjacent_ranges_are_merged(void **state)
 {
@@ -153,14 +154,14 @@ static void adjacent_ranges_are_merged(void **state)
     auth_ranges_add(&r, SLICE_LIT("a"), SLICE_LIT("b"));
     auth_ranges_add(&r, SLICE_LIT("x"), SLICE_LIT("\0"));
     auth_ranges_add(&r, SLICE_LIT("k"), SLICE_NULL);
-    auth_ranges_add(&r, SLICE_LIT("z"), SLICE_LIT("y")); /* holds nothing */
+    auth_ranges_add(&r, SLICE_LIT("z"), SLICE_LIT("y")); /* empty range */
     auth_ranges_add(&r, SLICE_LIT(""), SLICE_LIT("\0"));
     auth_ranges_merge(&r);
     auth_ranges_check(&r);
     assert_int_equal(r.count, 3);
     static const struct {
         const char *key;
-        const char *end; /* "0": no end */
+        const char *end; /* "0" means unbounded */
         bool is_covered;
     } cases[] = {
         {"a", "c", true},  {"a", "c0", false}, {"a", "", true},   {"c", "", false},

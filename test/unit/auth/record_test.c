@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Users and roles as bytes (storage-formats 2.1), every cut of them, and how they change.
+ * Tests of user and role records (storage-formats 2.1): encoding, truncated input and updates.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,7 +13,7 @@
 #include "auth/auth.h"
 #include "auth/record.h"
 
-/* Of real files. */
+/* Taken from real database files. */
 static const uint8_t role_bytes[] = {0x0a, 2,   'r',  '1', 0x12, 8, 0x08, 2,   0x12, 1, 'a', 0x1a,
                                      1,    'b', 0x12, 8,   0x12, 2, 'z',  'z', 0x1a, 2, 'z', '{'};
 static const uint8_t nop_bytes[] = {0x0a, 3, 'n', 'o', 'p', 0x1a, 2, 'r', '1', 0x22, 2, 0x08, 1};
@@ -38,7 +38,7 @@ static void user_encoding_round_trips(void **state)
     struct auth_user u;
     expect_user(nop_bytes, sizeof(nop_bytes));
     expect_user(root_bytes, sizeof(root_bytes));
-    expect_user(root_bytes, sizeof(root_bytes) - 2); /* of before 3.4: no options */
+    expect_user(root_bytes, sizeof(root_bytes) - 2); /* before 3.4: no options field */
     assert_int_equal(auth_user_decode(slice_make(nop_bytes, sizeof(nop_bytes)), &u), 0);
     assert_true(u.no_password && u.has_options && u.password.len == 0);
     auth_user_deinit(&u);
@@ -107,7 +107,8 @@ static void grant(struct auth_role *r, int32_t type, const char *key, const char
     auth_role_perm_add(r, &p);
 }
 
-/* The order in which etcd keeps them: by key; only the first of a key can be changed in place. */
+/* etcd sorts permissions by key, and updates in place only the first permission with a given
+ * key. */
 static void permissions_keep_etcd_order(void **state)
 {
     (void)state;
@@ -121,7 +122,7 @@ static void permissions_keep_etcd_order(void **state)
     grant(&r, AUTH_PERM_READWRITE, "b", "");
     assert_int_equal(r.perm_count, 3);
     assert_int_equal(r.perms[1].type, AUTH_PERM_READWRITE);
-    grant(&r, AUTH_PERM_READ, "b", "c"); /* not the first of its key: once more */
+    grant(&r, AUTH_PERM_READ, "b", "c"); /* not the first with this key: duplicated */
     assert_int_equal(r.perm_count, 4);
     assert_int_equal(r.perms[2].type, AUTH_PERM_WRITE);
     assert_int_equal(r.perms[3].type, AUTH_PERM_READ);
@@ -135,7 +136,7 @@ static void permission_is_normalized(void **state)
 {
     (void)state;
     struct buf out = BUF_INIT;
-    /* key twice, an empty end, an unknown field */
+    /* A repeated key, an empty range end and an unknown field. */
     struct slice odd = SLICE_LIT("\x12\x01x\x12\x01k\x1a\x00\x38\x01\x08\x01");
     assert_int_equal(auth_perm_canonicalize(odd, &out), 0);
     assert_true(slice_equal(buf_slice(&out), SLICE_LIT("\x08\x01\x12\x01k")));

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The store: etcd's checks in etcd's order, what is written, who may; random changes against a dumb
- * model; the same changes twice and a reload give the same state.
+ * Tests of the auth store: validation in etcd's order, stored rows and permission checks. Random
+ * changes are compared with a naive model, with a second store and with a reloaded store.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -50,7 +50,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* ---- words ---- */
+/* ---- helpers ---- */
 
 static int user_add(struct fixture *f, const char *name)
 {
@@ -94,7 +94,7 @@ static void enable_auth(struct fixture *f)
     assert_int_equal(auth_enable(f->a), 0);
 }
 
-/* ---- one thing at a time ---- */
+/* ---- single operations ---- */
 
 static void new_store_starts_at_revision_1(void **state)
 {
@@ -113,18 +113,18 @@ static void enable_and_disable(void **state)
     assert_int_equal(user_add(f, "root"), 0);
     assert_int_equal(auth_enable(f->a), ERR_RPC_ROOT_ROLE_NOT_EXIST);
     assert_int_equal(grant_role(f, "root", "root"), 0); /* the role need not exist */
-    auth_disable(f->a);                                 /* it is off */
+    auth_disable(f->a);                                 /* already disabled */
     assert_int_equal(auth_revision(f->a), 3);
     assert_int_equal(auth_enable(f->a), 0);
     assert_int_equal(auth_enable(f->a), 0);
-    assert_int_equal(auth_revision(f->a), 3); /* on is no change */
+    assert_int_equal(auth_revision(f->a), 3); /* enabling keeps the revision */
     expect_row(f, "auth", "authEnabled", SLICE_LIT("\x01"));
     assert_int_equal(auth_user_delete(f->a, SLICE_LIT("root")), ERR_RPC_INVALID_AUTH_MGMT);
     assert_int_equal(auth_user_revoke(f->a, SLICE_LIT("root"), SLICE_LIT("root")),
                      ERR_RPC_INVALID_AUTH_MGMT);
     assert_int_equal(auth_role_delete(f->a, SLICE_LIT("root")), ERR_RPC_INVALID_AUTH_MGMT);
     auth_disable(f->a);
-    assert_int_equal(auth_revision(f->a), 4); /* off is one */
+    assert_int_equal(auth_revision(f->a), 4); /* disabling increments it */
     expect_row(f, "auth", "authEnabled", slice_make("\0", 1));
     assert_int_equal(auth_user_delete(f->a, SLICE_LIT("root")), 0);
 }
@@ -140,7 +140,8 @@ static void user_requests_are_validated(void **state)
     assert_int_equal(auth_user_add(f->a, SLICE_LIT("v"), false, &bad), ERR_RPC_NO_PASSWORD_USER);
     assert_int_equal(auth_user_add(f->a, SLICE_LIT("n"), true, &bad), 0);
     expect_row(f, "authUsers", "n", SLICE_LIT("\x0a\x01n\x22\x02\x08\x01"));
-    assert_int_equal(auth_user_change_password(f->a, SLICE_LIT("n"), &bad), 0); /* and stays so */
+    /* still has no password */
+    assert_int_equal(auth_user_change_password(f->a, SLICE_LIT("n"), &bad), 0);
     expect_row(f, "authUsers", "n", SLICE_LIT("\x0a\x01n\x22\x02\x08\x01"));
     assert_int_equal(auth_user_change_password(f->a, SLICE_LIT("u"), &bad),
                      ERR_RPC_NO_PASSWORD_USER);
@@ -165,7 +166,7 @@ static void role_requests_are_validated(void **state)
     assert_int_equal(grant_role(f, "u", "r"), 0);
     uint64_t rev = auth_revision(f->a);
     assert_int_equal(grant_role(f, "u", "r"), 0);
-    assert_int_equal(auth_revision(f->a), rev); /* he has it */
+    assert_int_equal(auth_revision(f->a), rev); /* already granted */
     assert_int_equal(auth_role_grant(f->a, SLICE_LIT("r"), SLICE_NULL),
                      ERR_RPC_PERMISSION_NOT_GIVEN);
     assert_int_equal(grant_perm(f, "r", 0, none, none), ERR_RPC_INVALID_AUTH_MGMT);
@@ -196,7 +197,7 @@ static void role_get_of_root(void **state)
     assert_int_equal(auth_role_get(f->a, SLICE_LIT("root"), false, &out), ERR_RPC_ROLE_NOT_FOUND);
     assert_int_equal(auth_role_add(f->a, SLICE_LIT("root")), 0);
     assert_int_equal(auth_role_get(f->a, SLICE_LIT("root"), false, &out), 0);
-    /* READWRITE of everything */
+    /* READWRITE on all keys */
     assert_true(slice_equal(buf_slice(&out), slice_make("\x12\x05\x08\x02\x1a\x01\x00", 7)));
     buf_clear(&out);
     assert_int_equal(auth_role_get(f->a, SLICE_LIT("root"), true, &out), 0);
@@ -204,14 +205,14 @@ static void role_get_of_root(void **state)
     buf_deinit(&out);
 }
 
-/* ---- who may ---- */
+/* ---- authorization ---- */
 
 static void root_check(void **state)
 {
     struct fixture *f = *state;
     struct auth_info anonymous = {.user = SLICE_NULL}, root = identity_of(f, "root"),
                      u = identity_of(f, "u");
-    assert_int_equal(auth_check_root(f->a, &anonymous), 0); /* off */
+    assert_int_equal(auth_check_root(f->a, &anonymous), 0); /* auth is disabled */
     enable_auth(f);
     assert_int_equal(user_add(f, "u"), 0);
     assert_int_equal(auth_check_root(f->a, &anonymous), ERR_RPC_USER_EMPTY);
@@ -220,7 +221,7 @@ static void root_check(void **state)
     assert_int_equal(auth_check_authenticated(f->a, &u), 0);
     u.user = SLICE_LIT("x");
     assert_int_equal(auth_check_root(f->a, &u), ERR_RPC_USER_NOT_FOUND);
-    assert_int_equal(auth_check_root(f->a, &root), 0); /* an old revision is no matter */
+    assert_int_equal(auth_check_root(f->a, &root), 0); /* the auth revision is not checked */
     assert_int_equal(auth_check_read(f->a, &root, SLICE_LIT("k"), SLICE_NULL),
                      ERR_RPC_AUTH_OLD_REVISION);
 }
@@ -286,7 +287,8 @@ static void login_issues_a_token(void **state)
     buf_append_cstr(&bearer, "Bearer ");
     buf_append_slice(&bearer, buf_slice(&token));
     assert_int_equal(identify(f, buf_slice(&bearer), NULL, 1000, &identity), 0);
-    /* A bad token is refused, also with a good certificate; a certificate alone will do. */
+    /* An invalid token is rejected even with a valid certificate. A certificate alone is
+     * sufficient. */
     assert_int_equal(identify(f, SLICE_LIT("x.1"), "root", 1000, &identity),
                      ERR_RPC_INVALID_AUTH_TOKEN);
     assert_int_equal(identify(f, SLICE_NULL, "cn", 1000, &identity), 0);
@@ -299,7 +301,8 @@ static void login_issues_a_token(void **state)
                      ERR_RPC_INVALID_AUTH_TOKEN);
     assert_int_equal(login(f, "root", &token), 0);
     auth_disable(f->a);
-    assert_int_equal(identify(f, buf_slice(&token), NULL, 1000, &identity), 0); /* not looked at */
+    /* the token is ignored */
+    assert_int_equal(identify(f, buf_slice(&token), NULL, 1000, &identity), 0);
     assert_false(identity.is_authenticated);
     assert_int_equal(auth_enable(f->a), 0);
     assert_int_equal(identify(f, buf_slice(&token), NULL, 1000, &identity),
@@ -308,7 +311,7 @@ static void login_issues_a_token(void **state)
     buf_deinit(&bearer);
 }
 
-/* Its users may have been deleted, or have other passwords, in entries that nobody here applied. */
+/* A snapshot can cover entries, never applied here, that deleted users or changed passwords. */
 static void snapshot_invalidates_tokens(void **state)
 {
     struct fixture *f = *state;
@@ -339,7 +342,7 @@ static void password_hash_lookup(void **state)
     assert_true(slice_equal_cstr(hash, "$2a$04$"));
 }
 
-/* ---- random changes: a dumb model, a twin, a reload ---- */
+/* ---- random changes ---- */
 
 enum { NAMES = 6, STEPS = 4000 };
 
@@ -349,7 +352,7 @@ static const char *const role_names[NAMES] = {"root", "p", "q", "r", "s", "t"};
 struct model {
     bool has_user[NAMES];
     bool has_role[NAMES];
-    bool is_granted[NAMES][NAMES]; /* user, role */
+    bool is_granted[NAMES][NAMES]; /* [user][role] */
     bool is_on;
     uint64_t revision;
 };
@@ -527,7 +530,8 @@ static void corrupt_records_are_reported(void **state)
     }
 }
 
-/* An entry of before 3.5: our members agree on the hash, whenever they apply it. */
+/* Entries from before 3.5 carry the plaintext password. All Cairn members must derive the same
+ * hash, whenever they apply the entry. */
 static void plaintext_hash_is_deterministic(void **state)
 {
     struct fixture *f = *state;

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of simple tokens, and of the provider that issues no tokens.
+ */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -36,7 +39,7 @@ static void assign(struct auth_tokens *t, uint64_t index, const char *user, uint
     auth_tokens_check(t);
 }
 
-/* NULL or the user's name. */
+/* Returns the user of the token with this index, or NULL if the token is invalid. */
 static const char *lookup_user(struct auth_tokens *t, uint64_t index, uint64_t now_ms)
 {
     static char name[64];
@@ -61,7 +64,7 @@ static void test_assign_and_invalidate(void **state)
     (void)state;
     struct auth_tokens *t = create_tokens("simple");
     assert_int_equal(auth_tokens_kind(t), AUTH_TOKEN_SIMPLE);
-    assign(t, 1, "alice", 0); /* the text is the same on every member, whatever it thinks of it */
+    assign(t, 1, "alice", 0); /* while disabled: the same text, but not stored */
     assert_int_equal(auth_tokens_count(t), 0);
     auth_tokens_enable(t);
     assign(t, 2, "alice", 0);
@@ -89,13 +92,13 @@ static void test_use_extends_the_ttl(void **state)
     auth_tokens_enable(t);
     assign(t, 1, "alice", 0);
     assign(t, 2, "bob", 1);
-    assert_non_null(lookup_user(t, 1, TTL_MS)); /* begins anew */
+    assert_non_null(lookup_user(t, 1, TTL_MS)); /* restarts the TTL */
     auth_tokens_tick(t, (struct auth_now){TTL_MS + 2, 0});
     auth_tokens_check(t);
     assert_int_equal(auth_tokens_count(t), 1);
     assert_null(lookup_user(t, 2, TTL_MS + 2));
     assert_non_null(lookup_user(t, 1, 2 * TTL_MS));
-    assert_null(lookup_user(t, 1, 3 * TTL_MS + 1)); /* without a tick as well */
+    assert_null(lookup_user(t, 1, 3 * TTL_MS + 1)); /* expires even without a tick */
     auth_tokens_tick(t, (struct auth_now){3 * TTL_MS + 1, 0});
     assert_int_equal(auth_tokens_count(t), 0);
     auth_tokens_destroy(t);
@@ -145,7 +148,7 @@ static void test_prefix_uses_all_letters(void **state)
     struct auth_tokens *t = create_tokens("simple");
     struct buf text = BUF_INIT;
     unsigned seen[256] = {0};
-    for (int i = 0; i < 52; i++) { /* 52 * 4 bytes of the ramp are fair */
+    for (int i = 0; i < 52; i++) { /* 52 * 4 of the 256 byte values map evenly to letters */
         buf_clear(&text);
         auth_tokens_prefix(t, &rand, &text);
         assert_int_equal(text.len, AUTH_TOKEN_PREFIX_LEN);
@@ -161,7 +164,7 @@ static void test_prefix_uses_all_letters(void **state)
     auth_tokens_destroy(t);
 }
 
-/* Against an array: every token by index, with its end. */
+/* The model is an array of each token's user and expiry time. */
 static void test_random_steps_match_model(void **state)
 {
     (void)state;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Segments, batches, views: what is handed over when, what readers see, and what is never handed
- * over.
+ * Tests of the backend's segments, batches and views: when changes are committed, and what readers
+ * see.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -22,7 +22,7 @@ static const char *const buckets[] = {"key", "meta"};
 struct fixture {
     struct sim_disk *disk;
     struct backend *b;
-    uint64_t last_index; /* what on_batch was told */
+    uint64_t last_index; /* last index passed to on_batch */
 };
 
 static void on_batch(void *arg, struct backend_batch *batch, uint64_t index, uint64_t term)
@@ -136,13 +136,14 @@ static void leaves_cover_all_records(void **state)
     for (int64_t i = 2; i < RECORDS + 2; i++) {
         record(f, i, text);
     }
-    assert_int_equal(backend_leaves(f->b, rev(2), leaves, AT_ONCE), 0); /* in the tail */
+    /* still in the write buffer */
+    assert_int_equal(backend_leaves(f->b, rev(2), leaves, AT_ONCE), 0);
     backend_seal(f->b, 5, 1, 100);
     assert_int_equal(commit(f, 5, 100), 0);
     uint64_t sum = 0;
     int64_t next = 2;
     while (next < RECORDS + 2) {
-        expect(f, next, text); /* its branch is at hand now */
+        expect(f, next, text); /* loads its branch page into the cache */
         size_t n = backend_leaves(f->b, rev(next), leaves, AT_ONCE);
         assert_in_range(n, 1, AT_ONCE);
         for (size_t i = 0; i < n; i++) {
@@ -155,7 +156,8 @@ static void leaves_cover_all_records(void **state)
     assert_in_range(sum, RECORDS * BYTES, backend_size_in_use_bytes(f->b));
 }
 
-/* A file may hold records of revision 0, which no etcd writes; a compaction removes them. */
+/* A file may contain records with revision 0, although etcd never writes them. Compaction removes
+ * them. */
 static void record_of_revision_0_is_removed(void **state)
 {
     struct fixture *f = *state;
@@ -178,7 +180,7 @@ static void commit_stops_at_the_durable_index(void **state)
     assert_int_equal(commit(f, 11, 1), 0);
     assert_int_equal(f->last_index, 11);
     assert_int_equal(backend_committed_index(f->b), 11);
-    expect(f, 4, "c"); /* still in the tail */
+    expect(f, 4, "c"); /* still in the write buffer */
     assert_true(backend_buffer_bytes(f->b) > 0);
     assert_int_equal(commit(f, 12, 1), 0);
     expect(f, 4, "c");
@@ -195,7 +197,7 @@ static void batch_is_due_by_time_or_op_count(void **state)
         backend_batch_prepare(f->b, 1, 1000 + LIMIT_BATCH_INTERVAL_MS, false);
     assert_non_null(batch);
     assert_true(backend_is_busy(f->b));
-    assert_null(backend_batch_prepare(f->b, 1, 5000, true)); /* one at a time */
+    assert_null(backend_batch_prepare(f->b, 1, 5000, true)); /* one batch at a time */
     assert_int_equal(backend_batch_finish(f->b, batch, backend_batch_commit(batch)), 0);
     assert_int_equal(backend_due_ms(f->b), UINT64_MAX);
     for (int64_t i = 0; i < LIMIT_BATCH_OPS; i++) {
@@ -227,7 +229,7 @@ static void view_is_a_stable_snapshot(void **state)
     assert_int_equal(commit(f, 1, 1), 0);
     assert_false(backend_has_readers(f->b));
     struct backend_view *v = backend_view_pin(f->b);
-    assert_true(backend_has_readers(f->b)); /* also the newest */
+    assert_true(backend_has_readers(f->b)); /* even for the newest view */
     for (int64_t i = 3; i < 40; i++) {
         record(f, i, "later");
         backend_record_remove(f->b, rev(i - 1), 0);
@@ -281,7 +283,7 @@ static void write_buffer_fills_by_op_count(void **state)
     expect(f, i - 1, "x");
 }
 
-/* Whoever writes beside a compaction does not wait for the file to take what that has removed. */
+/* Clients must not have to wait until a compaction's removals are committed. */
 static void compaction_does_not_block_clients(void **state)
 {
     struct fixture *f = *state;
@@ -309,7 +311,8 @@ static void clients_do_not_block_compaction(void **state)
     assert_false(backend_compaction_must_wait(f->b));
 }
 
-/* A commit has all leaves in memory that it removes something from: 5,000 of a megabyte once. */
+/* A commit keeps in memory every leaf that it removes records from. Without a limit, that once came
+ * to 5,000 leaves of 1 MB. */
 static void large_leaves_limit_removals_per_commit(void **state)
 {
     enum { LEAF = 1 << 20, LEAVES_MAX = LIMIT_COMMIT_LEAVES_BYTES / LEAF };
@@ -344,7 +347,8 @@ static void write_buffer_fills_by_bytes(void **state)
     assert_int_equal(backend_buffer_bytes(f->b), 0);
 }
 
-/* A WAL that lags must still reach the changes, however many empty steps follow them. */
+/* Changes must become committable as soon as their own index is durable, however many empty
+ * segments follow. Otherwise a lagging WAL would never reach them. */
 static void empty_segments_do_not_delay_changes(void **state)
 {
     struct fixture *f = *state;
@@ -374,10 +378,10 @@ static void commit_failure_is_permanent(void **state)
     record(f, 3, "b");
     backend_seal(f->b, 2, 1, 1);
     assert_int_equal(commit(f, 2, 1), ERR_IO);
-    expect(f, 2, "a"); /* the tail still answers */
+    expect(f, 2, "a"); /* still served from the write buffer */
 }
 
-/* ---- leaves that the disk has lost ---- */
+/* ---- corrupt leaves ---- */
 
 enum { RECORDS = 300, PAGE = 4096 };
 
@@ -403,7 +407,7 @@ static void corrupt_a_leaf(struct fixture *f)
     buf_deinit(&all);
 }
 
-/* Offers the records of the lost leaf, without the first `skip` of them. */
+/* Repairs the leaf from its original records, omitting the first `skip` of them. */
 static int repair_leaf(struct fixture *f, const struct bolt_missing_page *l, size_t skip)
 {
     static uint8_t keys[RECORDS][BACKEND_TOMBSTONE_BYTES];
@@ -430,7 +434,7 @@ static void fill_and_corrupt_a_leaf(struct fixture *f, struct bolt_missing_page 
     assert_int_equal(commit(f, 5, 100), 0);
     corrupt_a_leaf(f);
     for (int i = 0; i < 3; i++) {
-        backend_shrink_cache(f->b); /* what was used lately stays once, and once more */
+        backend_shrink_cache(f->b); /* recently used pages survive two shrinks */
     }
     struct backend_view *v = backend_view_pin(f->b);
     bolt_scrub_init(&s);

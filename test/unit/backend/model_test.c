@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The backend against a list of what was done: any interleaving of segments, durable indexes,
- * batches under way, views, pages that move and power cuts shows a prefix of that list.
+ * Model-based test of the backend. The model is the list of all changes. Under any interleaving of
+ * segments, durable indexes, in-flight batches, views, page relocation and power failures, the
+ * database must show a prefix of that list.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,7 +22,7 @@ static const char *const buckets[] = {"key", "other", "meta"};
 
 enum kind { ADD, REMOVE, PUT, DELETE };
 
-/* One change; its place in the list is also its value. */
+/* One change. Its value is derived from its position in the list. */
 struct change {
     enum kind kind;
     int64_t rev;  /* ADD, REMOVE */
@@ -31,7 +32,7 @@ struct change {
 
 struct pinned {
     struct backend_view *view;
-    size_t count; /* changes that it shows */
+    size_t count; /* number of changes visible in it */
 };
 
 struct fixture {
@@ -40,18 +41,18 @@ struct fixture {
     struct backend *b;
     struct change changes[CHANGES_MAX];
     size_t count;
-    size_t sealed;    /* changes */
-    size_t in_file;   /* changes */
-    size_t base;      /* changes that the file held when it was opened */
-    size_t in_batch;  /* changes in the file when the batch is done */
-    uint64_t index;   /* sealed */
-    uint64_t durable; /* what a WAL would have */
+    size_t sealed;    /* number of sealed changes */
+    size_t in_file;   /* number of committed changes */
+    size_t base;      /* in_file when the backend was opened */
+    size_t in_batch;  /* in_file after the current batch */
+    uint64_t index;   /* last sealed Raft index */
+    uint64_t durable; /* durable index of the simulated WAL */
     uint64_t batch_index;
     int64_t rev;
     uint64_t now_ms;
     struct backend_batch *batch;
     bool is_written;
-    uint64_t moved; /* bytes of pages */
+    uint64_t moved; /* bytes relocated */
     struct pinned views[VIEWS];
 };
 
@@ -162,7 +163,7 @@ static void segment(struct fixture *w)
             put_or_delete(w);
         }
     }
-    /* Without an entry too (compaction), and for many at once. */
+    /* A segment may cover no entry (compaction) or several. */
     w->index += prng_below(&w->prng, 4);
     backend_seal(w->b, w->index, 1, w->now_ms);
     for (; w->sealed < w->count; w->sealed++) {
@@ -170,7 +171,7 @@ static void segment(struct fixture *w)
     }
 }
 
-/* ---- what a view must show ---- */
+/* ---- assertions ---- */
 
 static void expect_key(struct fixture *w, struct backend_view *v, unsigned key, size_t count)
 {
@@ -192,7 +193,8 @@ static void expect_key(struct fixture *w, struct backend_view *v, unsigned key, 
 
 static void expect_view(struct fixture *w, struct backend_view *v, size_t count)
 {
-    size_t *place = mem_zalloc(((size_t)w->rev + 1) * sizeof(*place)); /* of the record + 1 */
+    /* by revision: list position + 1 */
+    size_t *place = mem_zalloc(((size_t)w->rev + 1) * sizeof(*place));
     for (size_t i = 0; i < count; i++) {
         if (w->changes[i].kind == ADD) {
             place[w->changes[i].rev] = i + 1;
@@ -222,7 +224,7 @@ static void expect_newest(struct fixture *w)
     backend_view_unpin(v);
 }
 
-/* What is not in the file is read from the tail. */
+/* Uncommitted records must be readable from the write buffer. */
 static void expect_write_buffer(struct fixture *w)
 {
     for (size_t i = w->in_file; i < w->count; i++) {
@@ -251,7 +253,7 @@ static void batch_take(struct fixture *w)
         reach = i + 1;
     }
     if (w->batch == NULL) {
-        assert_int_equal(reach, w->in_file); /* no change is left behind that may go */
+        assert_int_equal(reach, w->in_file); /* no committable change was left out */
         w->batch = backend_batch_prepare_maintenance(w->b, w->now_ms);
         w->batch_index = backend_committed_index(w->b);
         w->in_batch = w->in_file;
@@ -300,7 +302,7 @@ static void view_toggle(struct fixture *w)
     p->view = NULL;
 }
 
-/* The machine dies: what a commit promised is there, and nothing else. */
+/* After a power failure the file must contain exactly the committed changes. */
 static void power_cut(struct fixture *w)
 {
     sim_disk_crash(w->disk, (enum sim_crash_policy)prng_below(&w->prng, SIM_CRASH_POLICIES_COUNT),
@@ -348,7 +350,7 @@ static void step(struct fixture *w)
     backend_check(w->b);
 }
 
-/* Returns how many bytes of pages were moved. */
+/* Returns the number of bytes relocated. */
 static uint64_t run(uint64_t seed)
 {
     struct fixture *w = mem_zalloc(sizeof(*w));

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The file's size follows what is in it: by itself an hour behind, at once when somebody asks; who
- * reads an old state keeps it; and where nothing is to be won nothing is written.
+ * Tests of online defragmentation. The file shrinks automatically to the peak usage of the last
+ * hour, or immediately on request. Open views keep their snapshot, and nothing is written if no
+ * space can be reclaimed.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -33,7 +34,7 @@ struct fixture {
     uint64_t now_ms;
     uint64_t index;
     struct rate_limiter limiter;
-    unsigned moves; /* batches of nothing else */
+    unsigned moves; /* number of relocation-only batches */
 };
 
 static int setup(void **state)
@@ -47,7 +48,7 @@ static int setup(void **state)
         .bucket_names = buckets,
         .bucket_count = 2,
         .defrag_spare_bytes = SPARE_BYTES,
-        .batch_interval_ms = MINUTE_MS, /* of what clients write: upkeep does not wait for it */
+        .batch_interval_ms = MINUTE_MS, /* for client writes; background I/O ignores it */
         .page_cache_bytes = 256 << 10,
         .rate_limiter = &f->limiter,
     };
@@ -90,7 +91,7 @@ static void fill(struct fixture *f, int64_t from, int64_t count)
     commit(f);
 }
 
-/* All but each tenth, and the newest. */
+/* Removes all records except every tenth one and the newest 20. */
 static void remove_most(struct fixture *f, int64_t from, int64_t count)
 {
     for (int64_t i = from; i < from + count - 20; i++) {
@@ -101,7 +102,7 @@ static void remove_most(struct fixture *f, int64_t from, int64_t count)
     commit(f);
 }
 
-/* Nobody writes, and time passes. */
+/* Advances time without client writes. */
 static void idle(struct fixture *f, uint64_t ms)
 {
     for (uint64_t end = f->now_ms + ms; f->now_ms < end; f->now_ms += TICK_MS) {
@@ -162,7 +163,7 @@ static void shrinks_an_hour_after_mass_deletion(void **state)
     uint64_t before = backend_size_bytes(f->b), file_before = file_bytes(f);
     assert_true(before > RECORDS * RECORD_BYTES);
     idle(f, 30 * MINUTE_MS);
-    assert_int_equal(f->moves, 0); /* it may be needed again */
+    assert_int_equal(f->moves, 0); /* the space may be needed again */
     idle(f, 40 * MINUTE_MS);
     assert_true(f->moves > 0);
     uint64_t after = backend_size_bytes(f->b), in_use = backend_size_in_use_bytes(f->b);
@@ -182,10 +183,11 @@ static void shrinks_an_hour_after_mass_deletion(void **state)
     assert_true(t->moved_bytes > 0);
     unsigned moves = f->moves;
     idle(f, 3 * (uint64_t)HOUR_MS);
-    assert_int_equal(f->moves, moves); /* and then it is idle */
+    assert_int_equal(f->moves, moves); /* no further work */
 }
 
-/* Each compaction makes room that the next period fills: nothing is moved, nothing cut. */
+/* Each period refills the space that the last compaction freed, so nothing is relocated or
+ * truncated. */
 static void reused_space_is_not_released(void **state)
 {
     struct fixture *f = *state;
@@ -201,7 +203,7 @@ static void reused_space_is_not_released(void **state)
     assert_int_equal(f->moves, 0);
 }
 
-/* As before a start: the clock hardly moves, and no pace holds it back. */
+/* Defragments as during startup: without advancing the clock, and without a rate limit. */
 static int defragment(struct fixture *f, unsigned *out_commits)
 {
     uint64_t number = backend_defrag_request(f->b, true);
@@ -211,7 +213,7 @@ static int defragment(struct fixture *f, unsigned *out_commits)
         assert_true(*out_commits < 100);
         struct backend_batch *batch = backend_batch_prepare_maintenance(f->b, f->now_ms);
         assert_non_null(batch);
-        assert_null(backend_batch_prepare_maintenance(f->b, f->now_ms)); /* one at a time */
+        assert_null(backend_batch_prepare_maintenance(f->b, f->now_ms)); /* one batch at a time */
         assert_int_equal(backend_batch_finish(f->b, batch, backend_batch_commit(batch)), 0);
         err = backend_defrag_result(f->b, number);
     }
@@ -248,7 +250,7 @@ static void move_all_that_is_due(struct fixture *f)
     }
 }
 
-/* To tell a disk what is free costs it as much as to write there. */
+/* Discarding blocks costs a disk as much as writing them. */
 static void truncation_is_rate_limited(void **state)
 {
     struct fixture *f = *state;
@@ -299,7 +301,7 @@ static void reader_keeps_its_snapshot(void **state)
     fill(f, RECORDS + 1, 100);
     assert_int_equal(defragment(f, &commits), 0);
     assert_true(backend_defrag_stats(f->b)->held_bytes > 0);
-    assert_true(file_bytes(f) >= size); /* it may be copied to its end */
+    assert_true(file_bytes(f) >= size); /* the reader may copy the whole file */
     expect_remaining(f, v, 1, RECORDS);
     backend_view_unpin(v);
     commit(f);
@@ -309,7 +311,7 @@ static void reader_keeps_its_snapshot(void **state)
     expect_newest(f, 1, RECORDS);
 }
 
-/* Nobody has asked for that page: who serves goes on. */
+/* No client requested the unreadable page, so the member keeps serving. */
 static void read_error_ends_only_the_defrag(void **state)
 {
     struct fixture *f = *state;
@@ -324,7 +326,7 @@ static void read_error_ends_only_the_defrag(void **state)
     expect_newest(f, 1, RECORDS);
 }
 
-/* All of the file as the disk has it; returns what was found so far. */
+/* Scrubs the whole file. Returns the total number of corrupt pages found so far. */
 static uint64_t scrub(struct fixture *f)
 {
     struct bolt_scrub s;
@@ -336,7 +338,7 @@ static uint64_t scrub(struct fixture *f)
     return backend_corruption(f->b).detected;
 }
 
-/* Gives each corrupt leaf its records, as a peer would. */
+/* Repairs each corrupt leaf from its records, as a peer would supply them. */
 static void repair_leaves(struct fixture *f, int64_t last)
 {
     enum { LEAF_RECORDS_MAX = 16 };
@@ -362,7 +364,8 @@ static void repair_leaves(struct fixture *f, int64_t last)
     backend_view_unpin(v);
 }
 
-/* Bits turn while the member serves: they are found, never believed, and the disk gets what was there. */
+/* Bits flip while the backend is open. The corruption is detected, never served, and repaired on
+ * disk. */
 static void bit_flips_are_repaired(void **state)
 {
     struct fixture *f = *state;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/cms: who can read an object and who cannot, by RSA and by EC; each changed bit is refused;
- * what is wrong with a file is said in words.
+ * Tests of backup encryption (CMS) with RSA and EC keys: recipients, tamper detection and the error
+ * messages for invalid key files.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -68,7 +68,7 @@ static struct cms_recipients *readers(struct fixture *b, const char *files)
     return r;
 }
 
-/* With the key in that file; "": none.  The object stays as it is. */
+/* Decrypts a copy of `object` with the key in `file`. "" means no key. */
 static int try_decrypt(struct fixture *b, const char *file, const struct rcbuf *object,
                        struct slice want)
 {
@@ -90,7 +90,7 @@ static int try_decrypt(struct fixture *b, const char *file, const struct rcbuf *
     return err;
 }
 
-/* Whoever can write the store can also make the sum behind an object. */
+/* An attacker with write access to the repository can recompute the trailing checksum. */
 static void checksum_recompute(struct rcbuf *object)
 {
     size_t len = object->len - CHECKSUM_BYTES;
@@ -163,21 +163,23 @@ static void flipped_bit_is_rejected(void **state)
     assert_int_equal(cms_encrypt(r, &object), 0);
     for (size_t i = 1; i < object->len; i++) {
         object->data[i] ^= 1;
-        assert_int_equal(try_decrypt(&b, "", object, plain), ERR_CORRUPT); /* seen without a key */
+        /* detected without a key */
+        assert_int_equal(try_decrypt(&b, "", object, plain), ERR_CORRUPT);
         object->data[i] ^= 1;
     }
     assert_int_equal(try_decrypt(&b, "", object, plain), ERR_ACCESS);
     size_t rejected = 0;
     size_t end = object->len - CHECKSUM_BYTES;
-    /* The first byte says that it is encrypted; another one there is no object at all. */
+    /* Skip the first byte, which marks the object as encrypted. */
     for (size_t i = 1; i < end; i++) {
         object->data[i] ^= 1;
         checksum_recompute(object);
-        /* A name that nobody looks at may change; what comes out may not (asserted in there). */
+        /* A change in an unused field may pass, but try_decrypt asserts that the plaintext is
+         * intact. */
         rejected += try_decrypt(&b, "ec.key", object, plain) != 0 ? 1 : 0;
         object->data[i] ^= 1;
     }
-    assert_true(rejected > plain.len + 16); /* content and tag at least */
+    assert_true(rejected > plain.len + 16); /* at least the content and the tag */
     for (size_t i = end - plain.len - 18; i < end; i++) {
         object->data[i] ^= 0x10;
         checksum_recompute(object);
@@ -194,7 +196,8 @@ static void flipped_bit_is_rejected(void **state)
     fixture_deinit(&b);
 }
 
-/* Encrypted as `openssl cms -encrypt` does it without authentication: nobody would see a change. */
+/* Only AES-256-GCM is accepted. The default of `openssl cms -encrypt` is unauthenticated and would
+ * hide tampering. */
 static void unsupported_cipher_is_rejected(void **state)
 {
     (void)state;
@@ -243,7 +246,7 @@ static void put_signing_cert(struct fixture *b)
     BIO *out = BIO_new(BIO_s_mem());
     char *data;
     assert_int_equal(X509_set_pubkey(cert, key), 1);
-    assert_true(X509_sign(cert, b->ec.key, EVP_sha256()) > 0); /* encodes it anew */
+    assert_true(X509_sign(cert, b->ec.key, EVP_sha256()) > 0); /* signing encodes it again */
     assert_int_equal(PEM_write_bio_X509(out, cert), 1);
     long len = BIO_get_mem_data(out, &data);
     memfs_put(b->env.fs, "signing.crt", slice_make(data, (size_t)len));

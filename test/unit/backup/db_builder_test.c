@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Every point that the names promise comes back as it was.
+ * Tests that every recovery point in a repository listing is rebuilt exactly.
  *
- * A store over a real database file is written, deleted from and compacted at random; images and
- * log objects are made of it as a shipper makes them, holes included.  Then random points are
- * built, and the newest record of each key is compared, byte for byte, with what the store said
- * when it was written.
+ * The test writes, deletes and compacts at random in a store over a real database file. It makes
+ * base backups and change log segments as the uploader does, including gaps. It then builds random
+ * recovery points and compares the newest record of each key, byte for byte, with the record that
+ * the store originally wrote.
  */
 #include <inttypes.h>
 #include <setjmp.h>
@@ -40,7 +40,7 @@ struct change {
 struct object {
     char name[BACKUP_NAME_BYTES];
     struct rcbuf *bytes;
-    struct buf users; /* as they were then */
+    struct buf users; /* the users at the time of the upload */
 };
 
 struct world {
@@ -57,8 +57,8 @@ struct world {
     int64_t lease_last;
     uint64_t index;
     int64_t now_s;
-    int64_t uploaded; /* S */
-    bool needs_base;  /* the log cannot go on from S */
+    int64_t uploaded; /* last uploaded revision */
+    bool needs_base;  /* the change log cannot continue from `uploaded` */
     uint8_t state[SHA256_BYTES];
     size_t gaps;
     size_t points;
@@ -156,7 +156,7 @@ static void commit(struct world *w)
     }
 }
 
-/* With all its keys, in one revision; another one comes in its place. */
+/* Revokes a lease, which deletes its keys in one revision, and grants a replacement. */
 static void revoke_one(struct world *w)
 {
     int64_t *id = &w->leases[random_below(w, LEASES)];
@@ -165,7 +165,7 @@ static void revoke_one(struct world *w)
     backend_seal(w->backend, ++w->index, 1, 0);
     if (random_below(w, 2) == 0) {
         commit(w);
-        upload_segment(w); /* the row is not there */
+        upload_segment(w); /* uploaded without the lease's row */
     }
     *id = ++w->lease_last;
     assert_int_equal(lessor_grant(w->lessor, *id, 100, 0, &ttl), 0);
@@ -204,7 +204,7 @@ static void write_some(struct world *w)
     w->now_s += 1 + (int64_t)random_below(w, 3);
 }
 
-/* ---- shipping ---- */
+/* ---- uploading ---- */
 
 static int on_user(void *arg, struct slice key, struct slice value)
 {
@@ -317,7 +317,7 @@ static void base_assemble(struct world *w, struct env_disk *disk, const struct b
     to->ops->close(to);
 }
 
-/* The newest record of each key at a revision, NULL when it does not live. */
+/* Returns the newest record of each key at `rev`, or NULL if the key does not exist. */
 static void model_at(const struct world *w, int64_t rev, const struct change *out[KEYS])
 {
     memset(out, 0, KEYS * sizeof(*out));
@@ -329,11 +329,11 @@ static void model_at(const struct world *w, int64_t rev, const struct change *ou
 
 struct seen {
     struct buf newest[KEYS];
-    int64_t versions[KEYS]; /* 0: does not live */
+    int64_t versions[KEYS]; /* 0: the key does not exist */
     int64_t keep_from;
 };
 
-/* etcd counts the version of a key by its records: none may be left out between two. */
+/* etcd derives a key's version from its records, so consecutive records must have no gap. */
 static int on_record(void *arg, struct slice key, struct slice value)
 {
     struct seen *s = arg;
@@ -377,7 +377,7 @@ static int on_auth(void *arg, struct slice key, struct slice value)
     return schema_auth_decode(key, value, arg, &revision);
 }
 
-/* Nothing expires, and nobody has to log in. */
+/* Checks that no lease can expire and that authentication is off. */
 static void check_no_leases_or_auth(struct bolt_tx *tx)
 {
     struct schema_boot boot;
@@ -391,7 +391,7 @@ static void check_no_leases_or_auth(struct bolt_tx *tx)
 
 struct walk {
     const struct change *const *want;
-    int next; /* keys come in order */
+    int next; /* keys arrive in order */
 };
 
 static int on_key(void *arg, struct slice key)
@@ -405,7 +405,7 @@ static int on_key(void *arg, struct slice key)
     return 0;
 }
 
-/* At each revision that the file still has every key is as the store had it. */
+/* Compares all keys with the model at random revisions that the file retains. */
 static void check_history(struct world *w, struct bolt_tx *tx, int64_t rev)
 {
     struct mvcc_offline_reader *past;
@@ -471,7 +471,7 @@ static void check_built(struct world *w, struct env_disk *disk, int64_t rev, boo
     bolt_db_close(db);
 }
 
-/* users: as they must be; NULL: those of the last part. */
+/* `users` are the expected users. NULL means those of the plan's last segment. */
 static void build_plan(struct world *w, const struct backup_plan *p, const struct buf *users)
 {
     int64_t rev = p->revision;
@@ -561,8 +561,7 @@ static void recovery_points_match_the_store(void **state)
     assert_true(points > 100 && gaps > 10);
 }
 
-/* Two ship at once, just when a user changes; the one who knows the old one is the last to write.
- */
+/* Two members upload at once while a user changes. The one with the old user uploads last. */
 static void newer_users_win_with_two_uploaders(void **state)
 {
     (void)state;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A copy of a repository in memory, and an attacker who can write to it.  See model.h.
+ * An in-memory copy of a repository, and an attacker with write access to it. See model.h.
  */
 #include <stdio.h>
 
@@ -47,7 +47,7 @@ static void object_set(struct model_copy *c, const char *name, struct rcbuf *byt
     o->is_tampered = is_tampered;
 }
 
-/* ---- as a repository ---- */
+/* ---- object store interface ---- */
 
 static void copy_get(struct objstore *o, const char *name, struct objstore_call *call)
 {
@@ -178,7 +178,7 @@ void model_copy_apply(const struct model_copy *c, struct model_world *w)
 
 /* ---- tampering ---- */
 
-/* A valid name like `name`, with another time, revision or timeline. */
+/* Returns a valid name like `name`, with a different time, revision or timeline. */
 static void name_vary(struct model_world *w, const char *name, char out[BACKUP_NAME_BYTES])
 {
     struct backup_timeline timeline;
@@ -201,7 +201,7 @@ static void name_vary(struct model_world *w, const char *name, char out[BACKUP_N
     }
 }
 
-/* All pieces of a base backup under another name. */
+/* Copies all pieces of a base backup to another name. */
 static void base_duplicate(struct model_copy *c, const char *name, const char *new_name)
 {
     struct backup_timeline timeline;
@@ -225,8 +225,8 @@ static void base_duplicate(struct model_copy *c, const char *name, const char *n
     }
 }
 
-/* A well-formed successor of a log object, from an attacker who knows the format but not the
- * authentication key.  It is plaintext.  Without any key such an object cannot be detected. */
+/* Adds a well-formed plaintext successor of a segment, as an attacker could who knows the format
+ * but not the authentication key. Such a forgery is undetectable if no key is configured. */
 static void segment_forge(struct model_copy *c, const struct model_object *o)
 {
     const struct backup_trust no_key = {.allows_unauthenticated = true};

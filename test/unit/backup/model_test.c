@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Restores by revision, time and `latest` from tampered repositories.  No result may be wrong, and
- * the oracle must justify every refusal.  See model.h.
+ * Restores by revision, by time and to `latest` from tampered repositories. No result may be wrong,
+ * and the oracle must justify every rejection. See model.h.
  *
  * usage: backup_model_test [WORLDS [FIRST_SEED]]
  */
@@ -37,7 +37,7 @@ struct trial {
     struct backup_target target;
     /* The result. */
     int err;
-    uint32_t timeline; /* that was chosen; 0: none */
+    uint32_t timeline; /* the chosen timeline; 0: none */
     struct model_state got;
     struct buf why;
 };
@@ -89,15 +89,15 @@ static void trial_fail(struct trial *t, const char *what)
              t->got.revision, buf_cstr(&t->why));
 }
 
-/* ---- what the names in a copy show ---- */
+/* ---- inventory of a copy, from object names ---- */
 
 struct inventory {
-    bool is_tampered;         /* anything in this timeline */
-    bool is_origin_tampered;  /* in any timeline, or there is a new one */
-    int64_t tampered_highest; /* revision of a tampered object */
-    int64_t intact_highest;   /* revision of an untouched log object */
+    bool is_tampered;         /* any object of this timeline */
+    bool is_origin_tampered;  /* the origin of any timeline, including a forged one */
+    int64_t tampered_highest; /* highest revision of a tampered object */
+    int64_t intact_highest;   /* highest revision of an intact segment */
     int64_t base;             /* the newest base backup at or below the revision; 0: none */
-    int64_t reach;            /* the log continues from it up to here */
+    int64_t reach;            /* the change log is contiguous from `base` to this revision */
 };
 
 static struct inventory inventory_of(const struct model_copy *c, uint32_t timeline,
@@ -140,7 +140,7 @@ static bool is_tampered(const struct model_copy *c)
     return false;
 }
 
-/* ---- judging a result ---- */
+/* ---- checking a result ---- */
 
 static int64_t end_ms(const struct model_world *w, size_t i)
 {
@@ -210,7 +210,7 @@ static void latest_check(struct trial *t)
     }
 }
 
-/* ---- justifying a refusal ---- */
+/* ---- justifying a rejection ---- */
 
 static bool is_marked(const struct model_world *w, int64_t time_s)
 {
@@ -222,7 +222,7 @@ static bool is_marked(const struct model_world *w, int64_t time_s)
     return !w->had_skew;
 }
 
-/* The state at a time, if it was uploaded and the repository must have marks for it. */
+/* Returns the state at the target time if the repository must have time marks for it, else NULL. */
 static const struct model_state *marked_state(const struct trial *t)
 {
     const struct model_world *w = t->w;
@@ -318,7 +318,7 @@ static void trial_draw(struct model_world *w, const struct model_copy *original)
     model_copy_free(&copy);
 }
 
-/* Guarantee 6: ten minutes after any damage, a green status means that `latest` is right. */
+/* Guarantee 6: ten minutes after any tampering, a green status means that `latest` is correct. */
 static void status_check(struct model_world *w)
 {
     struct node_backup_status *status = mem_alloc(sizeof(*status));
@@ -349,7 +349,8 @@ static void status_check(struct model_world *w)
     mem_free(status);
 }
 
-/* A new base backup repairs most damage within ten minutes, but not this. */
+/* Adds a segment far beyond the current revision. Unlike most tampering, a new base backup does not
+ * repair this. */
 static void far_object_add(struct model_world *w)
 {
     const struct backup_timeline timeline_name = {model_timeline(w),

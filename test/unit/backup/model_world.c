@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A member that writes, compacts, restarts, is paused, rolled back and restored, while its clock and
- * its repository fail.  See model.h.
+ * Generates the history of the model test. A member writes, compacts, restarts, and is paused,
+ * rolled back and restored, while its clock and its repository fail. See model.h.
  */
 #include <stdio.h>
 
@@ -400,7 +400,7 @@ struct backup_fetch model_fetch(struct model_world *w, struct objstore *store)
                                  .wait = {wait_run, wait_stop, NULL, w}};
 }
 
-/* The last state with the contents of a restored file. */
+/* Returns the index of the last state that has the contents of a restored file. */
 static size_t state_find(const struct model_world *w, const struct model_state *file)
 {
     for (size_t i = w->state_count; i > 0; i--) {
@@ -413,8 +413,8 @@ static size_t state_find(const struct model_world *w, const struct model_state *
     return 0;
 }
 
-/* `backup restore` gives a new token, a revision bump and an origin.  `snapshot restore` may give
- * none of them. */
+/* Creates the data directory. `backup restore` sets a new token, a revision bump and an origin.
+ * `snapshot restore` may set none of them. */
 static void directory_make(struct model_world *w, const struct backup_timeline_info *ends,
                            size_t count, struct backup_timeline from, const struct backup_point *p)
 {
@@ -485,7 +485,7 @@ static void restore(struct model_world *w)
     backup_fetch_deinit(&f);
 }
 
-/* ---- a world ---- */
+/* ---- lifecycle ---- */
 
 static void keys_make(struct model_world *w)
 {

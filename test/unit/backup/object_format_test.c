@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An object is read back as it was written, and no damaged one is.
+ * Tests of the backup object format: round trips, corruption and forward compatibility.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -81,7 +81,8 @@ static void objects_round_trip(void **state)
     }
 }
 
-/* Every bit of a small object turned, and every length: nothing comes out as if it were whole. */
+/* Flips every bit of a small object's content and truncates it at every length. No wrong data is
+ * returned. */
 static void corrupt_objects_are_rejected(void **state)
 {
     (void)state;
@@ -97,7 +98,7 @@ static void corrupt_objects_are_rejected(void **state)
     for (size_t bit = 8 * start; bit < 8 * object->len; bit++) {
         object->data[bit / 8] ^= (uint8_t)(1u << bit % 8);
         int err = unpack(rcbuf_slice(object), &got, &out);
-        /* A flag that says nothing about the bytes may turn: then they are the same. */
+        /* A flip in a flag that does not affect the data may pass. */
         assert_true(err != 0 || slice_equal(buf_slice(&in), buf_slice(&out)));
         object->data[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
@@ -109,7 +110,7 @@ static void corrupt_objects_are_rejected(void **state)
     buf_deinit(&out);
 }
 
-/* A head in front of a frame of our own making. */
+/* Decompresses a hand-made zstd frame whose header claims `raw_bytes`. */
 static int read_forged(const struct buf *frame, uint64_t raw_bytes, struct buf *out)
 {
     struct backup_header head = {.raw_bytes = raw_bytes};
@@ -126,12 +127,12 @@ static void decompression_bombs_are_rejected(void **state)
     struct buf out = BUF_INIT;
     ZSTD_CCtx *z = ZSTD_createCCtx();
     buf_reserve(&frame, ZSTD_compressBound(BIG));
-    /* More than the head says ends early. */
+    /* Decompression stops early if the content exceeds the size in the header. */
     frame.len = ZSTD_compress2(z, frame.data, frame.cap, zeros, BIG);
     assert_true(frame.len < 16384);
     assert_int_equal(read_forged(&frame, 1000, &out), ERR_CORRUPT);
     assert_true(out.len <= BACKUP_CHUNK_BYTES);
-    /* A window that wants more memory than any of ours. */
+    /* The frame needs a larger window than any that Cairn writes. */
     assert_false(ZSTD_isError(ZSTD_CCtx_setParameter(z, ZSTD_c_windowLog, 26)));
     frame.len = ZSTD_compress2(z, frame.data, frame.cap, zeros, BIG);
     assert_int_equal(read_forged(&frame, BIG, &out), ERR_CORRUPT);
@@ -142,7 +143,7 @@ static void decompression_bombs_are_rejected(void **state)
     buf_deinit(&out);
 }
 
-/* What a later release may write: a field more is passed over, a higher need is refused. */
+/* An unknown field from a later release is skipped. A higher minimum reader version is rejected. */
 static void newer_formats_are_read_or_rejected(void **state)
 {
     (void)state;
@@ -157,7 +158,8 @@ static void newer_formats_are_read_or_rejected(void **state)
                      ERR_VERSION);
 }
 
-/* Or it would all be done at once, with somebody waiting for that core; also when it comes record by record. */
+/* Little input stays buffered, even when records are added one by one. Compressing it all at the
+ * end would occupy a CPU core in one long burst. */
 static void compression_is_incremental(void **state)
 {
     (void)state;

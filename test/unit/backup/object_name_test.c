@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Names of objects: written, read back, and everything that is nearly one of them refused.
+ * Tests of object names in a repository: formatting, parsing and the rejection of near misses.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -37,7 +37,7 @@ static void valid_names_are_parsed(void **state)
     assert_int_equal(log.from, 48209871);
     assert_int_equal(log.fingerprint, 0x5be0a1c2);
     assert_true(objstore_name_is_valid(BASE) && objstore_name_is_valid(SEGMENT));
-    /* What a list goes on behind lies before the objects that end there. */
+    /* The start-after key of a listing sorts before the segments that end at that revision. */
     backup_segment_list_start(&timeline, log.to, text);
     assert_true(objstore_name_is_valid(text) && strcmp(text, SEGMENT) < 0);
     backup_segment_list_start(&timeline, log.to + 1, text);
@@ -98,7 +98,7 @@ static void malformed_names_are_rejected(void **state)
         /* above 2^53 */
         TIMELINE "log/0009007199254740993-0000000000000000001-20261219T224403Z-5be0a1c2.zst",
         TIMELINE "log/9999999999999999999-0000000000000000001-20261219T224403Z-5be0a1c2.zst",
-        /* days and hours that there are none of */
+        /* dates and times out of range */
         TIMELINE "log/0000000000000000002-0000000000000000001-20260631T224403Z-5be0a1c2.zst",
         TIMELINE "log/0000000000000000002-0000000000000000001-20261319T224403Z-5be0a1c2.zst",
         TIMELINE "log/0000000000000000002-0000000000000000001-20261219T244403Z-5be0a1c2.zst",

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Plans, as a table: what is in the store, what is wanted, what comes out.
+ * Table-driven tests of restore plans and timeline selection.
  *
- * i100@50: an image of revision 100 of second 50; i100@50! has lost a piece; l120<90@60: a log
- * object of the revisions (90, 120] that ends in second 60.
+ * Notation for the objects in a repository:
+ *   i100@50     a base backup of revision 100, made in second 50
+ *   i100@50!    the same with a missing piece
+ *   l120<90@60  a segment of the revisions (90, 120] that ends in second 60
  */
 #include <inttypes.h>
 #include <setjmp.h>
@@ -21,10 +23,11 @@
 static const struct backup_timeline timeline_name = {1, 7};
 
 struct row {
-    const char *objects; /* in the order of names */
+    const char *objects; /* sorted by name */
     const char *target;
-    const char *plan; /* "image: end>after ...: revision", '-' for an object of rows only */
-    const char *why;  /* a part of it */
+    /* "base: end>after ...: revision"; '-' marks a segment used only for its rows */
+    const char *plan;
+    const char *why; /* substring of the error */
 };
 
 static const struct row rows[] = {
@@ -41,7 +44,7 @@ static const struct row rows[] = {
      "first recovery point is revision 100 of 1970-01-01T00:00:50Z"},
     {"i100@50 l120<90@60", "121", NULL,
      "newest recovery point is revision 120 of 1970-01-01T00:01:00Z"},
-    /* a hole: (120, 130) was compacted away before it was shipped */
+    /* a gap: (120, 130) was compacted before it was uploaded */
     {"i100@50 i130@80 l120<90@60 l150<130@90", "latest", "130: 150>130: 150", NULL},
     {"i100@50 i130@80 l120<90@60 l150<130@90", "120", "100: 120>100: 120", NULL},
     {"i100@50 i130@80 l120<90@60 l150<130@90", "125", NULL,
@@ -51,19 +54,19 @@ static const struct row rows[] = {
     {"i100@50 l120<90@60 l150<130@90", "latest", NULL,
      "gap from revision 121 to 130. The nearest recovery point is revision 120"},
     {"i100@50 i130@80! l120<90@60 l150<130@90", "latest", NULL, "gap from revision 121 to 130"},
-    /* two shippers at once */
+    /* two uploaders at once */
     {"i100@50 l110<100@55 l115<112@58 l120<105@60", "latest", "100: 110>100 115- 120>110: 120",
      NULL},
     {"i100@50 l110<100@55 l115<105@58 l115<110@59", "latest", "100: 110>100 115>110 115-: 115",
      NULL},
-    /* nothing was written: the objects may still bring users */
+    /* segments without writes may still change users */
     {"i100@50 l100<100@60 l100<100@70 l101<100@80", "latest", "100: 100- 100- 101>100: 101", NULL},
-    /* no targets */
+    /* invalid targets */
     {"i100@50", "yesterday", NULL, "neither a revision nor a time"},
     {"i100@50", "2026-06-31T00:00:00Z", NULL, "neither a revision nor a time"},
     {"i100@50", "2026-06-30T00:00:00", NULL, "neither a revision nor a time"},
-    {"i100@50", "10m", NULL,
-     "neither a revision nor a time"}, /* it is another one on each machine */
+    /* relative times differ between machines */
+    {"i100@50", "10m", NULL, "neither a revision nor a time"},
     {"i100@50", "0", NULL, "neither a revision nor a time"},
     {"i100@50", "", NULL, "neither a revision nor a time"},
 };
@@ -106,7 +109,7 @@ static void list_make(struct backup_list *l, const char *objects)
         at = strchr(at, ' ');
         at = at == NULL ? NULL : at + 1;
     }
-    /* Strangers change nothing. */
+    /* Malformed names and other timelines are ignored. */
     assert_int_equal(backup_list_add(l, "0001-0000000000000007/log/hello", 1), 0);
     assert_int_equal(backup_list_add(l,
                                      "0002-0000000000000007/log/0000000000000000002-"
@@ -286,7 +289,7 @@ static void earlier_targets_are_found_in_the_parent(void **state)
         backup_timeline_for_target(ends, 3, (struct backup_target){BACKUP_TO_TIME, 150}, &at, &why),
         ERR_NOT_FOUND);
     assert_non_null(strstr(buf_cstr(&why), "ends at revision 10"));
-    ends[1].first_time_s = 80; /* the child began with a clock that was behind */
+    ends[1].first_time_s = 80; /* the child started with a slow clock */
     at = 1;
     assert_int_equal(
         backup_timeline_for_target(ends, 3, (struct backup_target){BACKUP_TO_TIME, 90}, &at, &why),
@@ -301,7 +304,8 @@ static void revision_bump_exceeds_all_timelines(void **state)
     assert_int_equal(backup_bump_revision(999999999), 2000000000);
     assert_int_equal(backup_bump_revision(1000000000), 3000000000);
     assert_int_equal(backup_bump_revision(2000000017), 4000000000);
-    /* Whichever of them is brought back: of the newest one clients know more. */
+    /* The bump exceeds the highest revision of any timeline, whichever is restored, because clients
+     * may have seen it. */
     static const struct backup_timeline_info ends[] = {
         {{1, 7}, 48, 1}, {{2, 8}, 2000000017, 2}, {{3, 9}, 12, 3}, {{4, 9}, 0, 0}};
     assert_int_equal(backup_bump_above_timelines(ends, ARRAY_LEN(ends)), 4000000000);

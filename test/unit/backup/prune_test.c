@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What looks after a store, beside one that lies: the survey (which place it is, whose histories
- * are in it) and the sweep (what is old goes, what is left is whole).
+ * Tests of repository maintenance on a simulated bucket.
+ *
+ * The repository probe identifies the repository and its timelines. Pruning deletes expired objects
+ * and leaves the rest restorable.
  */
 #include <stdio.h>
 
@@ -36,7 +38,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* ---- survey ---- */
+/* ---- repository probe ---- */
 
 static struct backup_probe *probe_start(size_t i, uint64_t cluster_id)
 {
@@ -73,7 +75,7 @@ static void probe_identifies_the_repository_and_detects_outages(void **state)
     sim_advance_ms(sim, 1000);
     assert_true(a->has_listed && a->repo_id != 0 && a->repo_id == b->repo_id);
     assert_int_equal(backup_probe_own_timeline(a).number, 0);
-    sim_bucket_cut(a->store, true); /* the route of one machine */
+    sim_bucket_cut(a->store, true); /* only this machine loses access */
     sim_advance_ms(sim, BACKUP_PROBE_PERIOD_MS + BACKUP_PROBE_RETRY_MS + 1000);
     assert_true(a->is_failing && !b->is_failing);
     sim_bucket_cut(a->store, false);
@@ -104,7 +106,7 @@ static void probe_detects_a_superseded_timeline(void **state)
     probe_stop(s);
 }
 
-/* ---- sweep ---- */
+/* ---- pruning ---- */
 
 static const struct backup_trust trust = {.keys = {{7}}, .key_count = 1};
 
@@ -153,7 +155,7 @@ static void piece_put(const char *name, uint64_t timeline_id, const struct backu
     body_put(name, object);
 }
 
-/* An image a day, and a log object every hour. */
+/* Stores one base backup per day and one segment per hour. */
 static void history_put(struct backup_timeline timeline, uint64_t id, int64_t rev, int days,
                         int days_ago)
 {
@@ -171,7 +173,7 @@ static void history_put(struct backup_timeline timeline, uint64_t id, int64_t re
     }
 }
 
-/* Complete images; all points between the oldest log object that is left and the newest. */
+/* Expects `base_count` complete base backups and a contiguous change log from `from` to `to`. */
 static void expect_remaining(struct backup_timeline timeline, size_t base_count, int64_t from,
                              int64_t to)
 {
@@ -232,19 +234,21 @@ static void prune_is_rate_limited_and_safe_to_interrupt(void **state)
     history_put(first, timeline_create(first, none, 12), 1, 4, 8);
     uint64_t id = timeline_create(second, first, 8);
     history_put(second, id, 1000, 8, 0);
-    /* Cut off in the middle, as often as one likes: what is left is whole but for one image. */
+    /* Pruning may be interrupted any number of times. At most one base backup is left
+     * incomplete. */
     uint64_t removed = 0;
     for (int i = 0; i < 4; i++) {
         backup_prune_start(s, id, NOW_S);
         sim_advance_ms(sim, 3000);
-        assert_true(s->removed - removed >= 20 && s->removed - removed <= 30); /* ten a second */
+        /* 10 per second */
+        assert_true(s->removed - removed >= 20 && s->removed - removed <= 30);
         removed = s->removed;
         backup_prune_stop(s);
     }
     prune_run(s, id, NOW_S);
     expect_remaining(second, 5, 1000 + 5 * 24, 1000 + 8 * 24);
     expect_remaining(first, 0, 0, 0);
-    /* Nothing goes while the newest life has nothing to stand on. */
+    /* Nothing is deleted while the newest timeline has too few base backups. */
     const struct backup_timeline newest = {3, 9};
     id = timeline_create(newest, second, 0);
     history_put(newest, id, 5000, 1, 0);
@@ -275,7 +279,8 @@ static void forged_base_backups_justify_no_deletion(void **state)
     prune_close(s);
 }
 
-/* The base backup at the start of the window is corrupt, so the one before it stays with its log. */
+/* The base backup at the start of the window is corrupt, so the previous one and its change log are
+ * kept. */
 static void a_corrupt_base_backup_keeps_its_predecessor(void **state)
 {
     (void)state;

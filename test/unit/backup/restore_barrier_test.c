@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The two questions of a machine without data, as tables; and machines that answer them together,
- * come late, are killed and lose their disks, by many seeds.
+ * Tests of the two decisions of a machine without data: whether to restore, and when to pass the
+ * restore barrier.
+ *
+ * Tables cover each decision. A randomized model then runs three machines that start late, crash
+ * and lose their disks.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -18,7 +21,7 @@
 
 enum { OURS = 0x1, OTHER = 0x2, ME = 0x77 };
 
-/* ---- the first question ---- */
+/* ---- the startup decision ---- */
 
 struct startup_row {
     const char *what;
@@ -27,7 +30,7 @@ struct startup_row {
     struct restore_live_peer running;
     bool is_existing;
     enum restore_action action;
-    const char *why; /* a part of it */
+    const char *why; /* substring of the message */
 };
 
 #define RUNNING(...)                                                                               \
@@ -36,7 +39,7 @@ struct startup_row {
     }
 
 static const struct startup_row startup_rows[] = {
-    /* nobody lives */
+    /* no other member is running */
     {"a new cluster",
      RESTORE_MODE_REFUSE,
      RESTORE_REPO_EMPTY,
@@ -114,7 +117,7 @@ static const struct startup_row startup_rows[] = {
      false,
      RESTORE_ACTION_START,
      NULL},
-    /* somebody lives */
+    /* another member is running */
     {"the last of a new cluster, whose backup has begun", RESTORE_MODE_REFUSE,
      RESTORE_REPO_HAS_BACKUP,
      RUNNING(.cluster_id = OURS, .member_id = ME, .is_started = true, .is_serving = true), false,
@@ -182,7 +185,7 @@ static void startup_decisions_match_the_table(void **state)
     }
 }
 
-/* ---- the roll call ---- */
+/* ---- the restore barrier ---- */
 
 #define MEMBERS "m1=http://m1:2380,m2=http://m2:2380,m3=http://m3:2380"
 #define PLAN(id, rev, time)                                                                        \
@@ -323,12 +326,12 @@ static void outdated_plans_are_detected(void **state)
         struct backup_timeline_info made_from, end;
         bool is_outdated;
     } rows[] = {
-        /* the plan is of revision 100, second 50 */
+        /* the plan has revision 100 and second 50 */
         {{{1, 7}, 100, 50}, {{1, 7}, 100, 50}, false},
-        {{{1, 7}, 100, 50}, {{1, 7}, 100, 62}, true},  /* it still lives */
-        {{{1, 7}, 100, 50}, {{1, 7}, 120, 54}, true},  /* and writes */
-        {{{1, 7}, 100, 55}, {{1, 7}, 100, 55}, false}, /* the newest image was damaged */
-        {{{1, 7}, 120, 54}, {{1, 7}, 120, 54}, true},  /* a list without the newest names */
+        {{{1, 7}, 100, 50}, {{1, 7}, 100, 62}, true},  /* the old cluster still runs */
+        {{{1, 7}, 100, 50}, {{1, 7}, 120, 54}, true},  /* and accepts writes */
+        {{{1, 7}, 100, 55}, {{1, 7}, 100, 55}, false}, /* corrupt newest base backup */
+        {{{1, 7}, 120, 54}, {{1, 7}, 120, 54}, true},  /* an incomplete listing */
         {{{0}}, {{1, 7}, 100, 50}, false},             /* made by an earlier start */
     };
     const struct restore_barrier_plan plan = PLAN(9, 100, 50);
@@ -338,7 +341,7 @@ static void outdated_plans_are_detected(void **state)
     }
 }
 
-/* ---- the page ---- */
+/* ---- the status endpoint ---- */
 
 static void status_round_trips(void **state)
 {
@@ -374,7 +377,7 @@ static void status_round_trips(void **state)
     buf_deinit(&text);
 }
 
-/* ---- together ---- */
+/* ---- randomized model ---- */
 
 enum { MACHINES = 3, STEPS = 400, SEEDS = 3000, PLANS = 64, QUIET_MIN = 2, NEW_TIMELINE = 32 };
 
@@ -382,9 +385,9 @@ enum disk { DISK_EMPTY, DISK_OLD, DISK_WAITS, DISK_MEMBER };
 
 enum mutant {
     NO_MUTANT,
-    SILENT_IS_LOST,    /* whoever does not answer is not waited for */
-    LOST_TWICE_IS_NEW, /* who was in the new cluster is let in again without his log */
-    ID_WITHOUT_PLAN,   /* ids do not say which point was restored */
+    SILENT_IS_LOST,    /* does not wait for an unresponsive machine */
+    LOST_TWICE_IS_NEW, /* readmits a member of the new cluster that lost its WAL */
+    ID_WITHOUT_PLAN,   /* IDs do not depend on the restored recovery point */
     MUTANTS_COUNT,
 };
 
@@ -402,8 +405,8 @@ struct world {
     enum mutant mutant;
     struct machine machines[MACHINES];
     uint64_t end;                     /* of the old cluster's backup */
-    uint64_t newest;                  /* of all lives */
-    bool has_served[PLANS][MACHINES]; /* as the members of that cluster know */
+    uint64_t newest;                  /* across all timelines */
+    bool has_served[PLANS][MACHINES]; /* as known to that cluster's members */
     const char *violation;
 };
 
@@ -488,7 +491,7 @@ static void barrier_step(struct world *w, size_t i)
     struct restore_barrier_peer others[MACHINES];
     struct buf message = BUF_INIT;
     size_t n = 0;
-    if (m->polled < MACHINES) { /* one after the other: what was seen may be old by now */
+    if (m->polled < MACHINES) { /* polls one at a time, so views may be stale */
         view_poll(w, m->polled, i, &m->views[m->polled]);
         m->polled++;
         return;
@@ -520,7 +523,7 @@ static void barrier_step(struct world *w, size_t i)
     }
 }
 
-/* Two of a cluster are up: it serves, and ships. */
+/* A cluster with two running members serves clients and uploads its backup. */
 static void member_step(struct world *w, size_t i)
 {
     const struct machine *m = &w->machines[i];
@@ -563,7 +566,7 @@ static void step(struct world *w, unsigned *losses)
     }
 }
 
-/* How many runs came back, and what broke. */
+/* Returns the number of runs that restored a cluster. Stops at the first invariant violation. */
 static unsigned run_all(enum mutant mutant, const char **violation, uint64_t *seed)
 {
     unsigned restored = 0;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What may go of a backup: rules as text, a year of images, and clocks that jump.
+ * Tests of the retention policy: parsing, 500 days of base backups, and clock jumps.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -60,7 +60,7 @@ static void base_add(struct backup_list *l, int64_t rev, int64_t time_s, uint32_
     }
 }
 
-/* One image a day for 500 days: what is left, by age in days. */
+/* Makes one base backup per day for 500 days and checks which remain, by age in days. */
 static void daily_weekly_and_monthly_backups_are_kept(void **state)
 {
     (void)state;
@@ -75,21 +75,22 @@ static void daily_weekly_and_monthly_backups_are_kept(void **state)
         base_add(&l, i + 1, noon_s - (int64_t)(YEAR_DAYS - 1 - i) * DAY_S, 2, 2);
     }
     backup_retention_apply(&k, &l, noon_s, true, expired, &log_to);
-    assert_int_equal(log_to, YEAR_DAYS - 7); /* of 7 days ago: with its log, every point since */
+    /* 7 days old; its change log covers the window */
+    assert_int_equal(log_to, YEAR_DAYS - 7);
     size_t left = 0;
     for (int i = 0; i < YEAR_DAYS; i++) {
         int age = YEAR_DAYS - 1 - i;
         left += expired[i] ? 0 : 1;
         assert_true(age >= 30 || !expired[i]);
         assert_true(age < 12 * 31 || expired[i]);
-        if (age >= 30 && age < 84) { /* Sundays, and the last of a month */
+        if (age >= 30 && age < 84) { /* Sundays and the last day of a month */
             char text[BACKUP_TIME_BYTES];
             backup_time_compact(l.bases[i].name.time_s + DAY_S, text);
             assert_true(expired[i] == (age % 7 != 6 && memcmp(text + 6, "01", 2) != 0));
         }
     }
     assert_in_range(left, 30 + 7 + 9, 30 + 8 + 13);
-    /* For ever. */
+    /* A window of 0 keeps everything. */
     k.points_s = 0;
     backup_retention_apply(&k, &l, noon_s, true, expired, &log_to);
     assert_int_equal(log_to, 0);
@@ -106,16 +107,17 @@ static void incomplete_base_backups_do_not_count(void **state)
     bool expired[5];
     int64_t log_to;
     backup_list_init(&l, timeline_name);
-    base_add(&l, 10, noon_s - 5 * DAY_S, 1, 3); /* given up */
+    base_add(&l, 10, noon_s - 5 * DAY_S, 1, 3); /* abandoned */
     base_add(&l, 20, noon_s - 4 * DAY_S, 3, 3);
     base_add(&l, 30, noon_s - 3 * DAY_S, 2, 3);
     base_add(&l, 40, noon_s - 2 * DAY_S, 3, 3);
-    base_add(&l, 50, noon_s, 1, 3); /* perhaps under way */
+    base_add(&l, 50, noon_s, 1, 3); /* may still be uploading */
     backup_retention_apply(&k, &l, noon_s, true, expired, &log_to);
-    const bool want[] = {true, false, true, false, false}; /* the two newest that are whole */
+    /* keeps the two newest complete */
+    const bool want[] = {true, false, true, false, false};
     assert_memory_equal(expired, want, sizeof(want));
     assert_int_equal(log_to, 20);
-    /* An old life ends like everything else. */
+    /* In an older timeline, even the two newest complete base backups expire. */
     backup_retention_apply(&k, &l, noon_s, false, expired, &log_to);
     const bool ended[] = {true, true, true, true, false};
     assert_memory_equal(expired, ended, sizeof(ended));
@@ -123,7 +125,7 @@ static void incomplete_base_backups_do_not_count(void **state)
     backup_list_deinit(&l);
 }
 
-/* I1, whatever the times are. */
+/* Invariant I1 holds for arbitrary timestamps: the two newest complete base backups are kept. */
 static void two_newest_survive_any_clock(void **state)
 {
     (void)state;

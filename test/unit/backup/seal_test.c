@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/seal: every changed byte, other name and wrong key is rejected, with and without encryption.
+ * Tests of object seals, with and without encryption. A changed bit, a different name and a wrong
+ * key are all rejected.
  */
 #include <setjmp.h>
 #include <stdarg.h>

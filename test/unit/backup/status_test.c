@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/status: which reports lead to which findings, before and after they cross the wire.
+ * Tests of the backup status: the findings that member reports produce, before and after encoding.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,7 +16,7 @@ enum { MEMBERS = 3, DAY_S = 86400, NOW_S = 1766232000 };
 
 static struct backup_report reports[MEMBERS];
 
-/* m2 uploads. */
+/* Three healthy members, of which m2 uploads. */
 static void make_healthy(void)
 {
     static const char *const names[MEMBERS] = {"m1", "m2", "m3"};
@@ -40,7 +40,7 @@ static void describe(const struct backup_status *s, struct buf *out)
     }
 }
 
-/* A member and a client that decodes its response both arrive at `want`. */
+/* Expects the same findings on the member and on a client that decodes its response. */
 static void expect(const char *want, enum backup_severity severity)
 {
     struct backup_report decoded[MEMBERS];

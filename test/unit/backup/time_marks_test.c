@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * backup/time_marks: which revision a time resolves to, as a table.
+ * Table-driven tests of time marks, which resolve a time to a revision.
  *
- * "10-20@105 100=10 103=20" is a log object of the revisions (10, 20] named second 105, with two
- * marks.  "/3" after a mark is its auth version.  A leading '~' makes it an object of version 0.2.0.
+ * "10-20@105 100=10 103=20" is a segment of the revisions (10, 20] with second 105 in its name and
+ * two marks. "/3" after a mark is its auth version. A leading '~' denotes a segment written by
+ * version 0.2.0.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -107,7 +108,7 @@ static void times_resolve_or_are_rejected(void **state)
     }
 }
 
-/* After a long outage the marks do not fit one object.  None may be lost between two. */
+/* After a long outage the marks do not fit into one segment. None may be lost at a boundary. */
 static void a_backlog_is_split_without_losing_marks(void **state)
 {
     (void)state;

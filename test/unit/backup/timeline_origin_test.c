@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Where lives come from: as text, and who descends from whom.
+ * Tests of timeline origins: their JSON encoding and the ancestry of timelines.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -54,7 +54,8 @@ static void origin_round_trips_as_json(void **state)
 static void ancestry_follows_parents(void **state)
 {
     (void)state;
-    /* 1 -> 2 (the same cluster went back) -> 4 -> 5; 3 is a stranger; 6 and 7 are forged. */
+    /* 1 -> 2 (the same cluster was rolled back) -> 4 -> 5. 3 is unrelated. 6 and 7 are a forged
+     * cycle. */
     const struct backup_lineage all[] = {
         {{1, 10}, {.revision = 0}},     {{2, 10}, {.parent = {1, 10}}},
         {{3, 30}, {.revision = 0}},     {{4, 40}, {.parent = {2, 10}}},
@@ -62,7 +63,7 @@ static void ancestry_follows_parents(void **state)
         {{7, 70}, {.parent = {6, 60}}},
     };
     static const char table[7][8] = {
-        /* life i descends from life j */
+        /* 'x': timeline i descends from timeline j */
         "-------", "x------", "-------", "xx-----", "xx-x---", "------x", "-----x-",
     };
     for (size_t i = 0; i < ARRAY_LEN(all); i++) {

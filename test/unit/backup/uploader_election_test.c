@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whose turn it is to ship: a table; and every member that hears the same comes to the same.
+ * Tests of the uploader election. Members that see the same states must elect the same uploader.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,7 +15,8 @@
 
 enum { MEMBERS = 3 };
 
-/* Letters: w well, f failing, s shipping, l leader, h has a hole behind S, n stands for nobody. */
+/* Flags: w healthy, f failing, s uploading, l leader, h history compacted past the uploaded
+ * revision. */
 static struct backup_member_state member_state(uint64_t id, const char *flags)
 {
     struct backup_member_state w = {
@@ -32,19 +33,19 @@ static void election_matches_the_table(void **state)
 {
     static const struct {
         const char *flags[MEMBERS]; /* members 1, 2, 3 */
-        uint64_t winner;            /* 0: nobody's */
+        uint64_t winner;            /* 0: none */
     } rows[] = {
-        {{"w", "w", "w"}, 1},     /* the smallest id */
-        {{"wl", "w", "w"}, 2},    /* followers first */
-        {{"w", "w", "wsl"}, 3},   /* who ships goes on, also when it leads now */
-        {{"w", "ws", "wsl"}, 2},  /* two at once: the follower stays */
-        {{"w", "w", "wsf"}, 1},   /* its route to the store is broken */
-        {{"wf", "wf", "wsf"}, 3}, /* the store is down: who ships goes on trying */
-        {{"wf", "wl", "wsf"}, 2}, /* only the leader reaches it */
-        {{"w", "w", "wsh"}, 1},   /* no hole while anybody has the history */
-        {{"wh", "wh", "wsh"}, 3}, /* nobody has */
-        {{"wh", "wl", "wh"}, 2},  /* the leader alone has */
-        {{"", "wl", "s"}, 2},     /* no leader, behind or damaged: never */
+        {{"w", "w", "w"}, 1},     /* the lowest ID wins */
+        {{"wl", "w", "w"}, 2},    /* followers are preferred */
+        {{"w", "w", "wsl"}, 3},   /* the uploader continues, even as leader */
+        {{"w", "ws", "wsl"}, 2},  /* two uploaders: the follower continues */
+        {{"w", "w", "wsf"}, 1},   /* the uploader cannot reach the repository */
+        {{"wf", "wf", "wsf"}, 3}, /* repository down: the uploader keeps trying */
+        {{"wf", "wl", "wsf"}, 2}, /* only the leader reaches the repository */
+        {{"w", "w", "wsh"}, 1},   /* no gap while any member has the history */
+        {{"wh", "wh", "wsh"}, 3}, /* no member has the history */
+        {{"wh", "wl", "wh"}, 2},  /* only the leader has the history */
+        {{"", "wl", "s"}, 2},     /* never a leaderless, lagging or corrupt member */
         {{"", "s", "f"}, 0},
     };
     (void)state;
@@ -61,7 +62,7 @@ static void election_matches_the_table(void **state)
     assert_int_equal(backup_elect_uploader(NULL, 0), 0);
 }
 
-/* The end of the log is that of the newest life, whoever has heard of it. */
+/* The end of the change log comes from the newest timeline that any member reports. */
 static void newest_timeline_defines_the_log_end(void **state)
 {
     (void)state;
@@ -70,11 +71,10 @@ static void newest_timeline_defines_the_log_end(void **state)
     states[1].history_rev = 10;
     assert_int_equal(backup_elect_uploader(states, 2), 0);
     states[1].timeline = 2;
-    states[1].revision = 20; /* the cluster went back in time */
+    states[1].revision = 20; /* the cluster was rolled back */
     assert_int_equal(backup_elect_uploader(states, 2), 1);
 }
 
-/* Whatever the words: one answer, in any order. */
 static void election_is_independent_of_order(void **state)
 {
     (void)state;
@@ -133,7 +133,8 @@ static void member_state_round_trips(void **state)
     assert_true(got.pieces == 3 && got.pieces_total == 512);
     assert_int_equal(backup_member_state_decode(slice_make(b.data, b.len - 1), &got),
                      ERR_MALFORMED);
-    assert_int_equal(backup_member_state_decode(SLICE_NULL, &got), ERR_MALFORMED); /* whose? */
+    assert_int_equal(backup_member_state_decode(SLICE_NULL, &got),
+                     ERR_MALFORMED); /* no member ID */
     buf_deinit(&b);
 }
 

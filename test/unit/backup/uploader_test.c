@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A member that writes, compacts, defragments and starts anew, beside a store that lies: every
- * point that the store promises is what the member had then, and the newest one is young while the
- * store is well.
+ * Tests of the uploader with a real member and a faulty repository.
+ *
+ * The member writes, compacts, defragments and restarts. Every recovery point in the repository
+ * must equal the member's state at that revision, and the newest one must be recent while the
+ * repository is healthy.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -36,9 +38,9 @@ struct world {
     struct buf states[STATES_MAX]; /* by revision: "key=value\n" */
     int64_t rev;
     struct objstore *reliable_store;
-    bool never_restarts; /* the member is not started anew */
+    bool never_restarts; /* the member is never restarted */
     bool has_compacted;
-    bool copies; /* images are sent from a copy of the file */
+    bool copies; /* base backups are uploaded from a copy of the database file */
     int64_t base_age_s;
     uint32_t piece_bytes;
     struct backup_retention retention;
@@ -76,7 +78,7 @@ static bool is_stopped(void *arg)
     return ((struct world *)arg)->is_stopped;
 }
 
-/* A copy is there while it is sent, and not behind that. */
+/* The temporary copy exists only during an upload. */
 static void check_no_copy(struct world *w)
 {
     struct env_disk *disk = w->m.env.disk;
@@ -92,7 +94,7 @@ static void backup_end(struct world *w)
     w->is_stopped = false;
     node_backup_prepare_stop(&w->backup);
     node_backup_stop(&w->backup, on_stopped, w);
-    /* A store that hangs does not hold up the end. */
+    /* A hanging repository does not delay the shutdown. */
     assert_true(sim_run_until(sim_of(w->m.sim), is_stopped, w, 4000));
     backup_uploader_stats(w->backup.uploader, &st);
     w->gaps += st.gaps + (st.timeline_note[0] != '\0' ? 1 : 0);
@@ -143,7 +145,7 @@ static void step(struct world *w)
     }
 }
 
-/* ---- who judges ---- */
+/* ---- checking recovery points ---- */
 
 static void wait_run(void *arg)
 {
@@ -201,7 +203,7 @@ static void check_file(struct world *w, struct env_disk *disk, int64_t rev)
     bolt_db_close(db);
 }
 
-/* True: the point is there, and right. */
+/* Returns false if the recovery point does not exist. Fails the test if its contents are wrong. */
 static bool check_point(struct world *w, struct backup_fetch *f, struct backup_timeline timeline,
                         struct backup_target target, int64_t *out_rev)
 {
@@ -232,7 +234,8 @@ static void check_all(struct world *w)
     int64_t got;
     assert_int_equal(backup_fetch_timelines(&f, &ends, &count, &why), 0);
     size_t newest;
-    /* One line of descent.  A new timeline begins only where a compaction removed the proof. */
+    /* The timelines form one chain. A new one begins only if a compaction removed the proof of
+     * continuity. */
     assert_int_equal(backup_timeline_choose(ends, count, 0, &newest, &why), 0);
     assert_true(count == 1 || (w->has_compacted && !w->never_restarts));
     bool has_newest = check_point(w, &f, ends[newest].timeline, (struct backup_target){0}, &got);
@@ -249,7 +252,7 @@ static void check_all(struct world *w)
     backup_fetch_deinit(&f);
 }
 
-/* ---- runs ---- */
+/* ---- tests ---- */
 
 static struct world *world_open(uint64_t seed)
 {
@@ -280,7 +283,7 @@ static void world_close(struct world *w)
     mem_free(w);
 }
 
-/* An interval, the commit of the file and the calls. */
+/* Waits for one upload interval, the database commit and the repository calls. */
 static void settle(struct world *w, uint64_t more_ms)
 {
     mf_wait_ms(&w->m, INTERVAL_MS + 1000 + more_ms);
@@ -304,7 +307,7 @@ static void points_are_exact_with_a_healthy_repository(void **state)
         backup_end(w);
         points += w->points;
         gaps += w->gaps;
-        /* Compactions wait for a store that is well. */
+        /* Compactions wait for the upload while the repository is healthy. */
         assert_true(!w->never_restarts || w->gaps == 0);
         world_close(w);
     }
@@ -336,7 +339,7 @@ static void points_are_exact_with_a_faulty_repository(void **state)
         sim_bucket_down_set(w->bucket, false);
         sim_bucket_faults_set(w->bucket, &(struct sim_bucket_faults){0});
         write_random(w);
-        settle(w, 150000); /* a call that hung, the pause behind it, an image */
+        settle(w, 150000); /* a hung call, the backoff after it, and a base backup */
         check_all(w);
         backup_end(w);
         points += w->points;
@@ -355,8 +358,8 @@ static void check_end(struct world *w, const struct backup_timeline_info *end, u
     assert_true(end->timeline.cluster_id == core_cluster_id(driver_core(w->m.driver)));
 }
 
-/* The machine is rolled back to yesterday, and writes: fewer changes than the backup knows, or as
- * many and more, but others.  Both histories stay whole. */
+/* Rolls the disk back and makes `more` different writes, either fewer or more than the backup has.
+ * Both timelines must remain restorable. */
 static void check_rollback(uint64_t seed, int more)
 {
     struct world *w = world_open(seed);
@@ -402,7 +405,8 @@ static void check_rollback(uint64_t seed, int more)
     sim_disk_destroy(old);
 }
 
-/* Its last piece is on its way when the member stops: what follows an image does not begin. */
+/* The member stops while the last piece is in flight. The pruning that follows a base backup must
+ * not start. */
 static void stop_during_a_base_backup_starts_no_prune(void **state)
 {
     (void)state;
@@ -423,8 +427,8 @@ static void stop_during_a_base_backup_starts_no_prune(void **state)
     world_close(w);
 }
 
-/* Nothing can be restored before it is there: its pieces follow each other, and it says how far it
- * is. */
+/* Nothing is restorable before the first base backup completes, so its pieces are uploaded without
+ * pauses. The statistics report the progress. */
 static void first_base_backup_is_not_throttled(void **state)
 {
     (void)state;
@@ -433,7 +437,7 @@ static void first_base_backup_is_not_throttled(void **state)
     char value[1000];
     uint32_t pieces = 0;
     uint64_t steps = 0;
-    backup_end(w); /* before it has begun */
+    backup_end(w); /* before the first upload */
     memset(value, 'v', sizeof(value) - 1);
     value[sizeof(value) - 1] = '\0';
     for (int i = 0; i < 400; i++) {
@@ -443,7 +447,7 @@ static void first_base_backup_is_not_throttled(void **state)
     w->piece_bytes = PIECE_BYTES;
     const struct sim_bucket_faults none = {.latency_min_ms = 1, .latency_max_ms = 20};
     sim_bucket_faults_set(w->bucket, &none);
-    sim_worker_latency_set(w->m.sim, ENV_THREAD_WORKER, 20000000, 20000000); /* 20 ms a piece */
+    sim_worker_latency_set(w->m.sim, ENV_THREAD_WORKER, 20000000, 20000000); /* 20 ms per piece */
     backup_begin(w);
     while (st.bases == 0) {
         mf_wait_ms(&w->m, STEP_MS);
@@ -456,7 +460,7 @@ static void first_base_backup_is_not_throttled(void **state)
     print_message("%u pieces, %llu ms\n", pieces, (unsigned long long)steps * STEP_MS);
     assert_true(pieces > 50 && steps * STEP_MS < (uint64_t)pieces * STEP_MS);
     assert_int_equal(st.pieces_total, 0);
-    assert_true(st.point_s > 0); /* of the image, no log object is there yet */
+    assert_true(st.point_s > 0); /* from the base backup; there is no segment yet */
     sim_worker_latency_set(w->m.sim, ENV_THREAD_WORKER, 0, 0);
     settle(w, 0);
     check_all(w);
@@ -464,7 +468,7 @@ static void first_base_backup_is_not_throttled(void **state)
     world_close(w);
 }
 
-/* Whoever is the next to ship needs a look at the names, no image. */
+/* The next uploader continues from the repository listing. */
 static void takeover_needs_no_base_backup(void **state)
 {
     (void)state;
@@ -488,8 +492,8 @@ static void takeover_needs_no_base_backup(void **state)
     world_close(w);
 }
 
-/* A key is deleted, and its deletion compacted, before the next shipper looks: a log that went on
- * would bring the key back. */
+/* A key is deleted and its tombstone is compacted before the next uploader starts. Continuing the
+ * change log would resurrect the key. */
 static void compacted_deletion_between_uploaders_starts_a_timeline(void **state)
 {
     (void)state;
@@ -514,7 +518,7 @@ static void compacted_deletion_between_uploaders_starts_a_timeline(void **state)
     struct backup_fetch f = {.store = w->reliable_store, .wait = {wait_run, wait_stop, NULL, w}};
     const struct backup_timeline timeline = {2, core_cluster_id(driver_core(w->m.driver))};
     assert_true(check_point(w, &f, timeline, (struct backup_target){0}, &got) && got == w->rev);
-    /* Between the two there is nothing, and it is said. */
+    /* There is no recovery point between the two timelines. */
     assert_false(
         check_point(w, &f, timeline, (struct backup_target){BACKUP_TO_REVISION, w->rev - 1}, &got));
     backup_fetch_deinit(&f);
@@ -522,7 +526,7 @@ static void compacted_deletion_between_uploaders_starts_a_timeline(void **state)
     world_close(w);
 }
 
-/* Keys that do not become smaller by compression. */
+/* Writes incompressible values. */
 static void fill(struct world *w, int count)
 {
     char value[1000];
@@ -543,7 +547,7 @@ static struct backup_uploader_stats stats_of(const struct world *w)
     return st;
 }
 
-/* One bit of each page of the database; the cache has them as they were. */
+/* Flips one bit in each database page on disk. The page cache keeps the intact pages. */
 static void bits_flip(struct world *w)
 {
     struct buf file = BUF_INIT;
@@ -568,7 +572,7 @@ static void scrub_all(struct world *w)
     backend_view_unpin(view);
 }
 
-/* The image before it may have the damage. */
+/* The previous base backup may contain the corruption. */
 static void repaired_corruption_triggers_a_base_backup(void **state)
 {
     (void)state;
@@ -578,7 +582,7 @@ static void repaired_corruption_triggers_a_base_backup(void **state)
     assert_int_equal(stats_of(w).bases, 1);
     bits_flip(w);
     settle(w, 20000);
-    assert_int_equal(stats_of(w).bases, 1); /* nobody knows */
+    assert_int_equal(stats_of(w).bases, 1); /* not detected yet */
     scrub_all(w);
     assert_true(backend_corruption(core_backend(driver_core(w->m.driver))).detected > 0);
     settle(w, 20000);
@@ -590,8 +594,8 @@ static void repaired_corruption_triggers_a_base_backup(void **state)
     world_close(w);
 }
 
-/* A store that is too small for another image has room for the log, for months perhaps: that goes
- * on, and as soon as there is room the image comes, too. */
+/* A repository that is too small for another base backup may still hold months of change log. The
+ * change log continues, and the base backup follows once there is space. */
 static void change_log_continues_without_space_for_a_base_backup(void **state)
 {
     (void)state;
@@ -611,8 +615,8 @@ static void change_log_continues_without_space_for_a_base_backup(void **state)
     }
     assert_int_equal(stats_of(w).bases, 0);
     assert_true(stats_of(w).failures > 0);
-    assert_true(sim_bucket_bytes(w->bucket) <
-                full.capacity_bytes - 40000); /* nothing is left of them */
+    /* the failed base backups were removed */
+    assert_true(sim_bucket_bytes(w->bucket) < full.capacity_bytes - 40000);
     sim_bucket_faults_set(w->bucket, &(struct sim_bucket_faults){0});
     mf_wait_ms(&w->m, UPLOADER_NO_SPACE_MAX_MS + 60000);
     assert_true(stats_of(w).bases > 0);
@@ -621,8 +625,7 @@ static void change_log_continues_without_space_for_a_base_backup(void **state)
     world_close(w);
 }
 
-/* What is old goes behind each image.  So when there is no room for the next one, it has to go
- * before. */
+/* Pruning normally follows a base backup. If there is no space for one, pruning must come first. */
 static void full_repository_is_pruned_first(void **state)
 {
     (void)state;
@@ -661,7 +664,7 @@ static int on_user(void *arg, struct slice name, struct slice user)
     return 0;
 }
 
-/* They have no revision that could be behind. */
+/* A user change has no revision, so the revision alone does not show that an upload is due. */
 static void stop_uploads_user_changes(void **state)
 {
     (void)state;
@@ -696,7 +699,7 @@ static void stop_uploads_user_changes(void **state)
     world_close(w);
 }
 
-/* The directory of a timeline is listed before its origin object is there. */
+/* The directory of a timeline appears in listings before its origin object exists. */
 static void timeline_being_created_is_joined(void **state)
 {
     (void)state;

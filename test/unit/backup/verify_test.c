@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A member that ships also proves and looks after what it has shipped: a check of the store finds
- * what the member had, whatever was compacted; it finds damage, and other contents; and what
- * somebody removes is replaced.
+ * Tests of backup verification, the quorum hash and the presence check, with a real member.
+ *
+ * Verification confirms that the backup matches the member regardless of compactions, and detects
+ * corrupt objects and differing contents. The uploader replaces objects that are deleted from the
+ * repository.
  */
 #include <inttypes.h>
 #include <setjmp.h>
@@ -26,7 +28,7 @@ enum { INTERVAL_MS = 4000, IDLE_MS = 4 * INTERVAL_MS, NAMES_MAX = 256, PIECE_BYT
 struct world {
     struct prng prng;
     struct sim_disk *disk;
-    struct sim_disk *restore_disk; /* where points are built */
+    struct sim_disk *restore_disk; /* recovery points are built here */
     struct member_fixture m;
     struct sim_bucket *bucket;
     struct node_backup backup;
@@ -91,7 +93,7 @@ static void world_close(struct world *w)
     mem_free(w);
 }
 
-/* Of one key k0 always lives: without any there is nothing that members could compare. */
+/* Key k0 always exists, because members have no hash to compare without any key. */
 static void write_some(struct world *w, int count)
 {
     char key[16];
@@ -150,7 +152,7 @@ static void assert_differs(struct world *w, const char *want)
     assert_false(env_exists(w->fetch.disk, "trial"));
 }
 
-/* ---- names of the store ---- */
+/* ---- object names in the repository ---- */
 
 struct names {
     char *all[NAMES_MAX];
@@ -205,7 +207,7 @@ static void name_remove(struct world *w, const char *name)
     objstore_call_deinit(&c);
 }
 
-/* Pieces of one image. */
+/* Returns true if both names are pieces of the same base backup. */
 static bool is_same_base_backup(const char *a, const char *b)
 {
     size_t dir_len = (size_t)(strrchr(a, '/') - a);
@@ -254,7 +256,7 @@ static void backup_matches_the_member_despite_compactions(void **state)
         }
         mf_wait_ms(&w->m, 2 * IDLE_MS);
         assert_verified(w);
-        write_some(w, 10); /* behind the proof */
+        write_some(w, 10); /* newer than the quorum hash */
         compact_some(w);
         mf_wait_ms(&w->m, IDLE_MS);
         assert_verified(w);
@@ -294,7 +296,7 @@ static void corrupt_segment_is_detected(void **state)
     world_close(w);
 }
 
-/* One of the log, not its last one; and the only image. */
+/* Removes a segment in the middle of the change log, and then the only base backup. */
 static void missing_object_is_reported(void **state)
 {
     (void)state;
@@ -312,7 +314,7 @@ static void missing_object_is_reported(void **state)
     struct backup_timeline timeline;
     struct backup_segment log = {0};
     while (i > 0 && backup_segment_parse(logs.all[i], &timeline, &log) && log.from == log.to) {
-        i--; /* they say that nothing was written */
+        i--; /* skip segments without writes */
     }
     name_remove(w, logs.all[i]);
     assert_differs(w, "the change log has a gap");
@@ -338,7 +340,8 @@ static int restore_latest(struct world *w, struct backup_point *out, struct buf 
     return err;
 }
 
-/* The newest image: the one before it, and more of the log, give the same point. */
+/* The newest base backup is corrupt. The previous one plus more of the change log yields the same
+ * recovery point. */
 static void restore_skips_a_corrupt_base_backup(void **state)
 {
     (void)state;
@@ -351,7 +354,7 @@ static void restore_skips_a_corrupt_base_backup(void **state)
     mf_wait_ms(&w->m, 2 * IDLE_MS);
     backup_uploader_force_base(w->backup.uploader);
     sim_bucket_faults_set(w->bucket, &corrupting);
-    mf_wait_ms(&w->m, 1500); /* nothing is written: only the image is sent */
+    mf_wait_ms(&w->m, 1500); /* no writes, so only the base backup is uploaded */
     sim_bucket_faults_set(w->bucket, &(struct sim_bucket_faults){0});
     write_some(w, 3);
     mf_wait_ms(&w->m, IDLE_MS);
@@ -407,7 +410,7 @@ static void restore_retries_lost_responses(void **state)
     struct objstore *reliable = w->fetch.store;
     w->fetch.store = sim_bucket_open(w->bucket, w->m.sim, false);
     sim_bucket_faults_set(w->bucket, &bad);
-    while (restore_latest(w, &p, &why) != 0) { /* lists are not asked twice */
+    while (restore_latest(w, &p, &why) != 0) { /* listings are not retried */
         assert_null(strstr(buf_cstr(&why), ".zst"));
         buf_clear(&why);
     }
@@ -455,7 +458,7 @@ static void deleted_objects_trigger_a_new_base_backup(void **state)
         write_some(w, 10);
         mf_wait_ms(&w->m, 2 * IDLE_MS);
         write_some(w, 10);
-        mf_wait_ms(&w->m, 2 * PRESENCE_CHECK_SETTLE_MS); /* it has looked, and all was there */
+        mf_wait_ms(&w->m, 2 * PRESENCE_CHECK_SETTLE_MS); /* the presence check has run and passed */
         names_list(w, "image", &before);
         assert_true(is_same_base_backup(before.all[0], before.all[before.count - 1]));
         names_list(w, dirs[i], &left);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/buf, base/arena, base/array: what grows, and what stays where it is.
+ * Tests of the growable buffer (base/buf), the arena allocator (base/arena) and dynamic arrays
+ * (base/array).
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -43,7 +44,7 @@ static void buf_holds_what_was_appended(void **state)
     assert_true(b.data == NULL && b.cap == 0);
 }
 
-/* A text longer than the room that is there, and one that just fits. */
+/* Covers text that exceeds the spare capacity and text that fits exactly. */
 static void buf_prints_any_length(void **state)
 {
     (void)state;
@@ -124,7 +125,7 @@ static void arena_zeroes_and_copies(void **state)
     struct arena a;
     arena_init(&a, 0);
     memset(arena_alloc(&a, 1000), 0xff, 1000);
-    arena_reset(&a); /* the same memory again */
+    arena_reset(&a); /* the next allocation reuses the memory */
     const uint8_t *zeros = arena_zalloc(&a, 1000);
     for (size_t i = 0; i < 1000; i++) {
         assert_int_equal(zeros[i], 0);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/utf8, base/hex, base/base64: what base/gocompat's vectors, which Go printed, do not reach.
+ * Tests of base/utf8, base/hex and base/base64 for the cases that the Go-generated vectors of
+ * gocompat_test.c do not cover.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -116,13 +117,13 @@ static void parses_hex(void **state)
 
 /* ---- base64 ---- */
 
-/* bad_at as Go's CorruptInputError has it. */
+/* `bad_at` is the offset that Go's CorruptInputError reports. */
 static void decodes_base64_variants(void **state)
 {
     (void)state;
     static const struct {
         unsigned form;
-        const char *in, *out; /* NULL: refused */
+        const char *in, *out; /* `out` is NULL if the input is rejected */
         size_t bad_at;
     } rows[] = {
         {BASE64_STD, "", "", 0},
@@ -165,7 +166,7 @@ static void decodes_base64_variants(void **state)
     buf_deinit(&out);
 }
 
-/* In every form, at every length, and only in its own alphabet. */
+/* Covers every variant and length, and checks that the output uses only the variant's alphabet. */
 static void base64_round_trips(void **state)
 {
     (void)state;

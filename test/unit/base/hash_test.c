@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the CRC-32C implementations.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,7 +12,7 @@
 #include "base/crc32c.h"
 #include "base/hash.h"
 
-/* What static programs take says what ISA-L says, at every length and place in memory. */
+/* The implementations used by static builds must match ISA-L at every length and alignment. */
 static void test_crc32c_implementations_agree(void **state)
 {
     (void)state;

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the JSON reader and of JSON string escaping (base/json).
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -177,7 +180,7 @@ static void iterates_over_object_members(void **state)
                 (void)json_skip(&r);
             }
         } else if (json_key_is(&key, "n")) {
-            assert_false(json_object_begin(&r)); /* a null is taken */
+            assert_false(json_object_begin(&r)); /* consumes the null */
         } else {
             (void)json_skip(&r);
         }

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the per-client rate limit on log lines (base/log_limit).
+ */
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * base/map and base/heap against arrays that are searched from end to end.
+ * Model tests of base/map and base/heap. The models are arrays with linear search.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,7 +15,8 @@
 
 enum { KEYS = 400, NODES = 150, STEPS = 30000 };
 
-/* Keys of which many meet in one place: neighbours, and such that differ in their high bits. */
+/* Returns keys that are likely to collide: adjacent values, and values that differ only in their
+ * high bits. */
 static uint64_t key_of(size_t i)
 {
     return i % 2 == 0 ? i : (uint64_t)i << 52;
@@ -35,7 +36,7 @@ static void map_matches_model(void **state)
     assert_null(map_remove(&m, 1));
     for (int step = 0; step < STEPS; step++) {
         size_t i = (size_t)prng_below(&p, KEYS);
-        /* Waves: it fills, and is emptied again. */
+        /* Alternate between phases that fill the map and phases that drain it. */
         bool is_put = prng_chance(&p, step / 3000 % 2 == 0 ? 4 : 1, 5);
         void *value = is_put ? &values[prng_below(&p, sizeof(values))] : NULL;
         void *old = is_put ? map_put(&m, key_of(i), value) : map_remove(&m, key_of(i));
@@ -84,7 +85,7 @@ static void heap_matches_model(void **state)
             x->tie = step;
             heap_put(&h, &x->node, x->key, x->tie);
         } else {
-            heap_remove(&h, &x->node); /* also when it is not in */
+            heap_remove(&h, &x->node); /* also valid for a node that is not in the heap */
             assert_false(heap_contains(&x->node));
         }
         const struct item *first = model_min(items);

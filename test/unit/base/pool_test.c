@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of base/pool: a property test against plain memory, and what is kept.
+ * Tests of the block allocator (base/pool): content integrity under random use, block reuse and
+ * locality.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -58,7 +59,7 @@ static void reuses_the_same_block(void **state)
     void *a = pool_alloc(p, 100);
     pool_free(p, a);
     void *b = pool_alloc(p, 120);
-    assert_ptr_equal(a, b); /* one class */
+    assert_ptr_equal(a, b); /* same size class */
     uint8_t *z = pool_zalloc(p, 64);
     for (int i = 0; i < 64; i++) {
         assert_int_equal(z[i], 0);
@@ -69,7 +70,8 @@ static void reuses_the_same_block(void **state)
     pool_destroy(p);
 }
 
-/* More than the slabs hold, with others' memory in between; then twice what is kept comes back. */
+/* Allocates more than the slabs hold, interleaved with ordinary heap allocations, then frees twice
+ * the amount that the pool retains. */
 static void small_blocks_are_contiguous(void **state)
 {
     (void)state;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The pace of upkeep: tables of what happens in each step, and what may be written then.
+ * Tests of the adaptive rate limiter for background I/O: the granted rate under a given fsync
+ * latency, loop time and client load.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,12 +14,12 @@
 
 enum { MIB = 1 << 20, PAGE = 4096, STEP_US = 100 };
 
-/* One second of a disk and a user who wants all there is. */
+/* Conditions during one simulated second, in which one consumer requests the whole budget. */
 struct conditions {
-    unsigned sync_us;      /* each sync of the log */
-    unsigned iteration_us; /* the longest turn */
+    unsigned sync_us;      /* latency of each WAL fsync */
+    unsigned iteration_us; /* longest loop iteration */
     unsigned fill_percent;
-    uint64_t client_bytes; /* by clients */
+    uint64_t client_bytes; /* written by clients */
 };
 
 static uint64_t run_second(struct rate_limiter *p, uint64_t *now_ms, enum rate_limiter_user use,
@@ -51,11 +52,12 @@ static void rate_adapts_to_conditions(void **state)
     (void)state;
     static const struct {
         struct conditions after;
-        uint64_t min_bytes, max_bytes; /* in the tenth second of it, behind ten quiet ones */
+        /* granted in the tenth second of `after`, which follows ten idle seconds */
+        uint64_t min_bytes, max_bytes;
     } rows[] = {
         {{.sync_us = STEP_US}, 60 * MIB, 65 * MIB},
         {{.sync_us = 10 * STEP_US}, MIB / 2, 2 * MIB},
-        {{.sync_us = 2 * STEP_US}, 60 * MIB, 65 * MIB}, /* twice nothing */
+        {{.sync_us = 2 * STEP_US}, 60 * MIB, 65 * MIB}, /* doubled, but still negligible */
         {{.sync_us = STEP_US, .iteration_us = 1900}, 60 * MIB, 65 * MIB},
         {{.sync_us = STEP_US, .iteration_us = 5000}, MIB / 2, 2 * MIB},
         {{.sync_us = STEP_US, .iteration_us = 5000, .client_bytes = 4 * MIB}, 7 * MIB, 9 * MIB},
@@ -78,7 +80,7 @@ static void rate_adapts_to_conditions(void **state)
     }
 }
 
-/* A disk that has become slower for good is the usual one some day. */
+/* If a disk becomes permanently slower, its new latency eventually becomes the baseline. */
 static void baseline_follows_sustained_latency(void **state)
 {
     (void)state;
@@ -90,7 +92,8 @@ static void baseline_follows_sustained_latency(void **state)
     assert_true(run_seconds(&p, &now_ms, 120, &(struct conditions){.sync_us = 3000}) > 60 * MIB);
 }
 
-/* P1: also beside those who take all they get, on the worst of disks; and what is small is done at once. */
+/* P1: every consumer gets a share, even next to a greedy one and under the worst conditions. A
+ * small first request is granted immediately. */
 static void no_consumer_starves(void **state)
 {
     (void)state;

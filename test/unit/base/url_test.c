@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of URL validation, URL lists and URL comparison, with etcd's error texts.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/cache on its own: what a large transaction pins does not cost a round of the hand for each
- * page, and behind it the cache is as small as ever.
+ * Tests of the page cache. Pages pinned by a large transaction must not cause a full CLOCK sweep
+ * per insertion, and the cache must return to its previous size afterwards.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -38,7 +38,7 @@ static void test_pinned_pages_may_exceed_the_bound(void **state)
         pinned[i] = insert(&c, i + 1);
     }
     cache_check(&c);
-    assert_true(c.bytes > c.limit); /* all of them stay */
+    assert_true(c.bytes > c.limit); /* no pinned page was evicted */
     assert_true(c.steps < limit / 8);
     for (size_t i = 0; i < PINNED; i++) {
         frame_unpin(pinned[i]);
@@ -51,7 +51,7 @@ static void test_pinned_pages_may_exceed_the_bound(void **state)
     cache_deinit(&c);
 }
 
-/* A compaction reads all pages once: as much memory afterwards as before. */
+/* A compaction reads every page once. Afterwards the cache must use no more memory than before. */
 static void test_temporary_growth_is_released(void **state)
 {
     (void)state;
@@ -64,12 +64,12 @@ static void test_temporary_growth_is_released(void **state)
     for (uint64_t i = 0; i < BATCH; i++) {
         frame_unpin(insert_for(&c, PINNED + i, CACHE_TEMPORARY));
     }
-    assert_non_null(cache_lookup_locked(&c, PINNED)); /* asked for again soon */
+    assert_non_null(cache_lookup_locked(&c, PINNED)); /* requested again soon */
     assert_true(c.limit > before && c.temporary_bytes == c.limit - before);
     cache_release_temporary(&c);
     cache_check(&c);
     assert_true(c.limit == before && c.bytes <= before && c.temporary_bytes == 0);
-    cache_release_temporary(&c); /* nothing was lent */
+    cache_release_temporary(&c); /* nothing left to release */
     assert_true(c.limit == before);
     cache_deinit(&c);
 }
@@ -95,7 +95,7 @@ static void test_held_pages_stay_until_released(void **state)
     (void)state;
     struct cache c;
     cache_init(&c, CACHE_INITIAL_LIMIT_BYTES);
-    for (uint64_t id = 1; id <= BATCH; id++) { /* at first there is room for a scan's, then not */
+    for (uint64_t id = 1; id <= BATCH; id++) { /* scanned pages fit at first, later not */
         struct bolt_frame *f = insert_for(&c, id, CACHE_SCAN);
         cache_set_resident(&c, f);
         frame_unpin(f);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The checker's report, word for word.
+ * Tests of the exact output of the consistency checker.
  *
- * The files here were also given to `etcdutl snapshot status` of 3.7.1; what it printed stands as
- * the expected text.  Rows marked OURS are those where bbolt panics, does not end, or sees nothing.
+ * The expected text is what `etcdutl snapshot status` 3.7.1 printed for the same files. For the
+ * rows marked "Cairn only", bbolt panics, hangs or reports nothing.
  */
 #include "fixture.h"
 
@@ -20,7 +20,7 @@ struct db_file {
 
 /* ---- building ---- */
 
-/* A revision key, as etcd has it in the bucket `key`. */
+/* Builds a revision key as stored in etcd's bucket "key". */
 static struct slice rev(uint8_t main, uint8_t out[17])
 {
     memset(out, 0, 17);
@@ -59,7 +59,7 @@ static void put_freelist(struct db_file *m, unsigned count, const uint64_t *ids)
     }
 }
 
-/* Root leaf: key (branch 4 over the leaves 5 and 6), meta (inline, empty). */
+/* The root leaf has the buckets "key" (branch 4 over leaves 5 and 6) and "meta" (inline, empty). */
 static void put_root(struct db_file *m)
 {
     struct page_builder b;
@@ -88,7 +88,7 @@ static void build(struct db_file *m)
     put_leaf(m, RIGHT, 4, 5);
 }
 
-/* ---- damage ---- */
+/* ---- corruptions ---- */
 
 static void intact(struct db_file *m)
 {
@@ -235,10 +235,10 @@ static const struct {
                                                                  "(found <) than previous "
                                                                  "element (hex)" K(
                                                                      3) ". Stack: [4]\n"},
-    /* bbolt goes on into the page and panics. */
+    /* bbolt then descends into the page and panics. */
     {wrong_type, "page 6: invalid type: freelist (stack: [4 6])\n"
                  "unexpected page type (flags: 10) for pgId:6\n"},
-    /* OURS */
+    /* Cairn only. */
     {branch_loop, "page 4: multiple references (stack: [4 4])\n"},
     {wrong_id, "page 6: says it is page 66 (stack: [4 6])\n"},
     {outside, "page 99: out of bounds: 9 (stack: [4 99])\n"},
@@ -278,7 +278,7 @@ static void reports_match_bbolt(void **state)
     }
 }
 
-/* Nested buckets come after the tree that they are in; every stack begins anew. */
+/* Nested buckets are checked after their parent's tree, each with a new page stack. */
 static void nested_buckets_are_checked_last(void **state)
 {
     (void)state;
@@ -324,8 +324,8 @@ static void put_branch_at(struct db_file *m, unsigned id, const uint8_t mains[2]
     }
 }
 
-/* An empty leaf beside a branch: bbolt makes neither, but reads it, and a commit that joins the two
- * ended the process. */
+/* Regression test: an empty leaf next to a branch. bbolt never writes this shape but can read it. A
+ * commit that merged the two pages used to abort the process. */
 static void unbalanced_tree_is_writable(void **state)
 {
     (void)state;

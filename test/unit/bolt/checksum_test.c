@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What vouches for pages and records: a bit that turned, a write that the disk lost, tore or put
- * elsewhere is found by whoever reads the page, and nothing of it is believed.
+ * Tests of page and record checksums. Bit flips and lost, torn or misdirected writes must be
+ * detected when the page is read, and corrupt data must never be returned.
  */
 #include "fixture.h"
 
@@ -10,7 +10,7 @@
 
 enum { PAGE = 4096, KEYS = 900, ROUNDS = 6, FLIPS = 1000 };
 
-/* Records of several sizes, so that there are runs, branches, and inline buckets. */
+/* Writes records of several sizes, to produce overflow pages, branches and inline buckets. */
 static void change(struct bolt_db *db, unsigned round)
 {
     struct bolt_tx *tx = fixture_begin(db, true);
@@ -58,7 +58,7 @@ static void store(struct sim_disk *d, uint64_t off, const uint8_t *bytes, size_t
 }
 
 struct extents {
-    struct bitmap first; /* of a run that the newest state reaches */
+    struct bitmap first; /* first page of each reachable extent */
     struct bitmap any;
 };
 
@@ -101,7 +101,7 @@ static struct bolt_stats stats(struct bolt_db *db)
     return n;
 }
 
-/* Who opens it for writing refuses; who reads gets what was written, or an error. */
+/* Opening for writing must fail. A reader must get either the correct data or an error. */
 static void expect_detected(struct sim_disk *d, const struct buf *want, uint64_t page)
 {
     char text[BOLT_ERROR_TEXT_BYTES] = "";
@@ -152,7 +152,7 @@ static void records_of(struct sim_disk *d, struct buf *out)
     bolt_db_close(db);
 }
 
-/* First page of the run that holds this one. */
+/* Returns the first page of the extent that contains `page`. */
 static uint64_t extent_of(const struct extents *r, uint64_t page)
 {
     while (!bitmap_get(&r->first, page)) {
@@ -175,7 +175,7 @@ static void relocate_all(struct bolt_db *db)
     assert_int_equal(bolt_db_corruption(db).repairable, 0);
 }
 
-/* Who opens it finds no damage, and all records. */
+/* Asserts that the file opens without corruption and contains all records. */
 static void expect_intact(struct sim_disk *d, const struct buf *want)
 {
     struct bolt_db *db = fixture_db(d, PAGE);
@@ -207,7 +207,7 @@ static void bit_flips_are_detected(void **state)
             continue;
         }
         struct sim_disk *d = sim_disk_clone(good);
-        /* One in eight in what a page says of itself. */
+        /* Every eighth flip hits the page header. */
         uint64_t bit = page * PAGE * 8 + prng_below(&rng, i % 8 == 0 ? 16 * 8 : PAGE * 8);
         assert_int_equal(sim_disk_flip_bit(d, "db", bit), 0);
         expect_detected(d, &want, extent_of(&extents, page));
@@ -219,7 +219,7 @@ static void bit_flips_are_detected(void **state)
     sim_disk_destroy(good);
 }
 
-/* Every run that the last commit wrote, as if that write had not reached the disk, or half of it. */
+/* For each page that the last commit wrote, reverts all or half of the write. */
 static void lost_and_torn_writes_are_detected(void **state)
 {
     (void)state;
@@ -259,7 +259,8 @@ static void lost_and_torn_writes_are_detected(void **state)
     buf_deinit(&want);
 }
 
-/* The write of one run went to the place of another, whose number it bears: what is worst. */
+/* The worst case of a misdirected write: a valid page lands on another page and carries that page's
+ * ID. */
 static void misdirected_writes_are_detected(void **state)
 {
     (void)state;
@@ -292,7 +293,8 @@ static void misdirected_writes_are_detected(void **state)
     sim_disk_destroy(good);
 }
 
-/* Reads all of the file while it changes; returns what it could not mend. */
+/* Scrubs the whole file, optionally between commits. Returns the number of extents that could not
+ * be repaired. */
 static uint64_t scrub(struct bolt_db *db, uint64_t bytes_max, bool is_changing)
 {
     struct bolt_scrub s;
@@ -313,8 +315,8 @@ static uint64_t scrub(struct bolt_db *db, uint64_t bytes_max, bool is_changing)
     return corrupt;
 }
 
-/* While the member serves: what is in memory hides what the disk has lost, but not from a scrub; and
- * what is in memory mends it. */
+/* The cache hides on-disk corruption from readers, but not from the scrubber. Cached pages are used
+ * for repair. */
 static void scrub_finds_corrupt_pages(void **state)
 {
     (void)state;
@@ -342,8 +344,7 @@ static void scrub_finds_corrupt_pages(void **state)
         }
     }
     assert_true(lost > 20);
-    uint64_t unrepairable =
-        scrub(db, 50000, false); /* the cache was not given room for all of them */
+    uint64_t unrepairable = scrub(db, 50000, false); /* not all of them are cached */
     assert_int_equal(bolt_db_corruption(db).detected, lost);
     assert_int_equal(bolt_db_corruption(db).repairable, lost - unrepairable);
     print_message("%d runs lost, %d of them in memory\n", (int)lost, (int)(lost - unrepairable));
@@ -366,7 +367,7 @@ struct copy {
     struct arena arena;
 };
 
-/* What another member answers: the records of a range. */
+/* Copies the records in the missing leaf's key range, as a peer would return them. */
 static void fetch_from_peer(struct bolt_db *db, const struct bolt_missing_page *l, struct copy *out)
 {
     struct bolt_tx *tx = fixture_begin(db, false);
@@ -415,7 +416,8 @@ static void repair_all(struct bolt_db *db, struct bolt_db *other)
     bolt_tx_rollback(tx);
 }
 
-/* A member that serves loses leaves, and takes them from one whose file has other pages. */
+/* Leaves become corrupt while the database is open. They are rebuilt from a database with a
+ * different page layout. */
 static void corrupt_leaves_are_repaired_from_a_peer(void **state)
 {
     (void)state;
@@ -468,7 +470,8 @@ static struct bolt_rolling_checksum records(struct bolt_db *db)
     return r;
 }
 
-/* The page that rules, with its words changed. */
+/* Modifies the extension of the current meta page. If `is_foreign`, erases it, as a commit by bbolt
+ * would. */
 static void edit_meta_ext(struct sim_disk *d, void (*edit)(struct meta_ext *w), bool is_foreign)
 {
     struct buf bytes = BUF_INIT;
@@ -495,7 +498,8 @@ static void lose_one(struct meta_ext *w)
     w->records.sum += 7;
 }
 
-/* What commits count is what is there; where it is not, that is told, and counting begins anew. */
+/* The record count kept by commits must match the file. A mismatch is reported, and the count is
+ * reset. */
 static void record_count_mismatch_is_reported(void **state)
 {
     (void)state;
@@ -525,7 +529,7 @@ static void record_count_mismatch_is_reported(void **state)
     sim_disk_destroy(d);
 }
 
-/* Only who names an index in its own commit has one. */
+/* A commit refers to an index file only if that same transaction set the reference. */
 static void index_reference_lasts_one_commit(void **state)
 {
     (void)state;
@@ -552,7 +556,7 @@ static void index_reference_lasts_one_commit(void **state)
     sim_disk_destroy(d);
 }
 
-/* A bit in them, or in the meta that they belong to: there are none. */
+/* After a bit flip in the extension or in its meta page, the extension decodes as empty. */
 static void corrupt_meta_extension_is_not_decoded(void **state)
 {
     (void)state;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt on damaged files: turned bits, truncation, failing disk calls: an error with a text, or an
- * answer; never a crash, a hang or a read out of bounds (run under asan too).
+ * Tests of bolt with bit flips, truncated files and I/O errors. Every call must return a result or
+ * an error with a message. It must never crash, hang or read out of bounds (these tests also run
+ * under ASan).
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -108,7 +109,7 @@ static void open_and_exercise(struct sim_disk *d, unsigned *rejected)
         return;
     }
     walk_all(db);
-    (void)!fill(db, 1000, 1050); /* an error or not; no damage may end the process */
+    (void)!fill(db, 1000, 1050); /* may fail, but must not abort */
     bolt_db_close(db);
 }
 
@@ -127,8 +128,8 @@ static void bit_flips_do_not_crash(void **state)
         open_and_exercise(d, &rejected);
         sim_disk_destroy(d);
     }
-    assert_true(rejected > 0 &&
-                rejected < FLIPS); /* the others hit free pages; see checksum_test.c */
+    /* The other flips hit free pages; see checksum_test.c. */
+    assert_true(rejected > 0 && rejected < FLIPS);
     sim_disk_destroy(good);
 }
 
@@ -174,7 +175,7 @@ static void write_error_is_permanent(void **state)
             walk_all(db);
         }
         bolt_db_close(db);
-        /* What is on the disk is the old or the new state, whole. */
+        /* The disk holds either the complete old state or the complete new one. */
         unsigned rejected = 0;
         open_and_exercise(d, &rejected);
         assert_int_equal(rejected, 0);

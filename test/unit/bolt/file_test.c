@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whole files: those of real etcds, hand-made odd ones, stored freelists, copies, compaction, the
- * checker's words, read-only opening.
+ * Tests on whole database files: files written by etcd, hand-built irregular trees, stored
+ * freelists, copies, compaction, checker messages and read-only mode.
  */
 #include "fixture.h"
 
@@ -12,7 +12,7 @@
 
 enum { PAGE = 4096 };
 
-/* ---- a file made by hand ---- */
+/* ---- hand-built files ---- */
 
 struct db_file {
     uint8_t *bytes;
@@ -36,7 +36,7 @@ static void db_file_meta(struct db_file *m, uint64_t txid, uint64_t root, uint64
     meta_encode(&meta, txid % 2, db_file_page(m, txid % 2));
 }
 
-/* keys: one letter each. */
+/* Each character of `keys` is one key. */
 static void db_file_leaf(struct db_file *m, uint64_t id, const char *keys)
 {
     struct page_builder b;
@@ -56,7 +56,7 @@ static void db_file_branch(struct db_file *m, uint64_t id, const char *keys,
     }
 }
 
-/* The root leaf with one bucket "b" whose tree begins at `tree`. */
+/* Writes the root leaf with one bucket "b", whose root page is `tree`. */
 static void db_file_root(struct db_file *m, uint64_t id, uint64_t tree)
 {
     uint8_t header[16] = {0};
@@ -149,7 +149,7 @@ static void irregular_trees_are_supported(void **state)
     struct sim_disk *d = db_file_disk(&m);
     struct bolt_db *db = fixture_db(d, 0);
     expect_keys(db, "defgh");
-    /* The leftmost leaf becomes a node without getting an element. */
+    /* Loads the leftmost leaf for writing without adding an element to it. */
     struct bolt_tx *tx = fixture_begin(db, true);
     assert_int_equal(bolt_bucket_sequence_set(fixture_bucket(tx, "b", false), 7), 0);
     assert_int_equal(bolt_tx_commit(tx), 0);
@@ -172,7 +172,7 @@ static void irregular_trees_are_supported(void **state)
 
 static void stored_freelist(size_t extra)
 {
-    /* 0,1 metas; 2 root; 3 tree; 4.. the list; then `extra` free pages. */
+    /* Pages: 0 and 1 meta, 2 root, 3 tree, 4 and up the freelist, then `extra` free pages. */
     uint64_t list_pages = (16 + 8 * (extra + (extra >= 0xffff)) + PAGE - 1) / PAGE;
     struct db_file m = db_file_create(4 + (size_t)list_pages + extra);
     uint64_t *ids = calloc(extra, sizeof(*ids));
@@ -199,8 +199,8 @@ static void stored_freelist(size_t extra)
     put_one(db, "c");
     fixture_check_clean(db);
     bolt_db_stats(db, &n);
-    /* The list's pages go once, with the commit that drops it; the bucket became inline; and what
-     * is free at the end is not there any more. */
+    /* The commit that drops the freelist frees its pages exactly once. The bucket has become
+     * inline, and the free pages at the end were trimmed. */
     assert_true(n.hwm < m.pages);
     assert_int_equal(n.free_pages + n.pending_pages + m.pages - n.hwm, extra + list_pages + 1);
     put_one(db, "d");
@@ -218,12 +218,12 @@ static void stored_freelists_are_loaded(void **state)
     stored_freelist(3);
     stored_freelist(600);
     stored_freelist(0xfffe);
-    stored_freelist(0xffff); /* the number is in the first element */
+    stored_freelist(0xffff); /* the count moves to the first element */
 }
 
-/* ---- the checker's words ---- */
+/* ---- checker messages ---- */
 
-/* 2 root, 3 branch, 4 and 5 leaves, 6 freelist, 7 and 8 free. */
+/* Pages: 2 root, 3 branch, 4 and 5 leaves, 6 freelist, 7 and 8 free. */
 static struct db_file valid_db_file(void)
 {
     struct db_file m = db_file_create(9);
@@ -293,9 +293,10 @@ static void checker_reports_problems(void **state)
                    "(hex)62.");
     m = valid_db_file();
     db_file_leaf(&m, 4, "abd");
+    /* bbolt prints the preceding key here */
     expect_problem(m,
                    "key[2]=(hex)64 on leaf page(4) needs to be < than key of the next element in "
-                   "ancestor (hex)62."); /* bbolt names the key before it there */
+                   "ancestor (hex)62.");
     m = valid_db_file();
     db_file_branch(&m, 3, "ad", (const uint64_t[]){3, 5});
     expect_problem(m, "page 3: multiple references");
@@ -304,7 +305,8 @@ static void checker_reports_problems(void **state)
     expect_problem(m, "page 5: says it is page 55");
 }
 
-/* What the checker finds, opening for writing refuses (but for the list, which it does not use). */
+/* Opening for writing rejects what the checker reports, except for problems in the stored freelist,
+ * which it does not use. */
 static void corrupt_trees_are_rejected(void **state)
 {
     (void)state;
@@ -364,7 +366,7 @@ static void compact_preserves_contents(void **state)
     fixture_check_clean(to);
     expect_contents(to, &want);
     bolt_db_close(to);
-    for (uint64_t bad = 0; bad < 2; bad++) { /* also with one meta page alone */
+    for (uint64_t bad = 0; bad < 2; bad++) { /* each meta page alone is sufficient */
         uint64_t bit = (bad * PAGE + 40) * 8;
         assert_int_equal(sim_disk_flip_bit(d2, "db", bit), 0);
         to = fixture_db(d2, 4096);
@@ -378,7 +380,7 @@ static void compact_preserves_contents(void **state)
     sim_disk_destroy(d2);
 }
 
-/* The root holds a pair that is no bucket: an error, not a crash. */
+/* The root bucket contains a plain key-value pair. This must be an error, not a crash. */
 static void compact_rejects_value_in_root(void **state)
 {
     (void)state;
@@ -413,7 +415,8 @@ static int fail_write(void *arg, struct slice chunk)
     return ERR_CLOSED;
 }
 
-/* Even and odd T, while the original goes on; the copy is a whole db, with one meta too. */
+/* Copies transactions with even and odd IDs while the source is being modified. Each copy must
+ * open, even with one corrupt meta page. */
 static void copies_are_valid_databases(void **state)
 {
     (void)state;
@@ -434,7 +437,7 @@ static void copies_are_valid_databases(void **state)
         assert_int_equal(m0.txid, bolt_tx_id(tx));
         assert_int_equal(m1.txid, bolt_tx_id(tx) - 1);
         assert_int_equal(m0.root, m1.root);
-        /* In odd pieces it is the same. */
+        /* Reading in unaligned chunks gives the same bytes. */
         uint8_t piece[777];
         for (uint64_t off = 0; off < copy.len; off += sizeof(piece)) {
             size_t n = copy.len - off < sizeof(piece) ? copy.len - (size_t)off : sizeof(piece);
@@ -461,7 +464,7 @@ static void copies_are_valid_databases(void **state)
     sim_disk_destroy(d);
 }
 
-/* Meta 1 of a new file is damaged: txid 0 rules, and its copy is sound. */
+/* If meta page 1 of a new file is corrupt, txid 0 is current. Its copy must be valid. */
 static void copy_of_txid_zero(void **state)
 {
     (void)state;
@@ -535,7 +538,7 @@ static void waits_for_the_lock(void **state)
     sim_disk_destroy(d);
 }
 
-/* A new file, byte by byte: storage-formats 1.2. */
+/* See storage-formats 1.2. */
 static void new_file_layout(void **state)
 {
     (void)state;
@@ -559,7 +562,6 @@ static void new_file_layout(void **state)
     sim_disk_destroy(d);
 }
 
-/* What cannot become a database leaves nothing behind. */
 static void failed_create_leaves_no_file(void **state)
 {
     (void)state;
@@ -574,7 +576,7 @@ static void failed_create_leaves_no_file(void **state)
     sim_disk_destroy(d);
 }
 
-/* ---- files of real etcds ---- */
+/* ---- files written by etcd ---- */
 
 static void text_value(struct buf *out, struct slice v)
 {
@@ -639,7 +641,7 @@ static void real_file(const char *db_name, const char *text_name)
         bolt_tx_rollback(tx);
         assert_string_equal(buf_cstr(&got), buf_cstr(&want));
         fixture_check_clean(db);
-        if (i == 1) { /* changed and changed back */
+        if (i == 1) { /* make a change and revert it */
             tx = fixture_begin(db, true);
             assert_int_equal(
                 bolt_bucket_put(fixture_bucket(tx, "key", false), SLICE_LIT("k"), SLICE_LIT("v")),

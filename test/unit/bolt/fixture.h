@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the bolt tests share: a db on a disk in memory.
+ * Shared helpers of the bolt tests: a database named "db" on a simulated disk.
  */
 #ifndef TEST_UNIT_BOLT_FIXTURE_H
 #define TEST_UNIT_BOLT_FIXTURE_H
@@ -19,6 +19,8 @@
 #include "bolt/internal.h"
 #include "sim/disk.h"
 
+/* Opens the database, creating it unless `read_only`. `text` is NULL, or a buffer of
+ * BOLT_ERROR_TEXT_BYTES for the error message. */
 static inline int fixture_open(struct sim_disk *d, bool read_only, uint32_t page_size, char *text,
                                struct bolt_db **out)
 {
@@ -34,6 +36,7 @@ static inline int fixture_open(struct sim_disk *d, bool read_only, uint32_t page
     return bolt_db_open(&o, out);
 }
 
+/* Opens or creates the database for writing. Fails the test on error. */
 static inline struct bolt_db *fixture_db(struct sim_disk *d, uint32_t page_size)
 {
     struct bolt_db *db = NULL;
@@ -44,6 +47,7 @@ static inline struct bolt_db *fixture_db(struct sim_disk *d, uint32_t page_size)
     return db;
 }
 
+/* Begins a transaction. */
 static inline struct bolt_tx *fixture_begin(struct bolt_db *db, bool is_writable)
 {
     struct bolt_tx *tx = NULL;
@@ -51,6 +55,7 @@ static inline struct bolt_tx *fixture_begin(struct bolt_db *db, bool is_writable
     return tx;
 }
 
+/* Opens a top-level bucket. If `is_new`, creates it when it is missing. */
 static inline struct bolt_bucket *fixture_bucket(struct bolt_tx *tx, const char *name, bool is_new)
 {
     struct bolt_bucket *b = NULL;
@@ -60,13 +65,14 @@ static inline struct bolt_bucket *fixture_bucket(struct bolt_tx *tx, const char 
     return b;
 }
 
-/* Problems that bolt_check finds, a line each. */
+/* bolt_check callback: appends each problem as a line to the buffer `arg`. */
 static inline void fixture_problem(void *arg, const char *text)
 {
     struct buf *out = arg;
     buf_printf(out, "%s\n", text);
 }
 
+/* Runs bolt_check, appends its report to `out` and returns its result. */
 static inline int fixture_check(struct bolt_db *db, struct buf *out)
 {
     struct bolt_tx *tx = fixture_begin(db, false);
@@ -75,6 +81,7 @@ static inline int fixture_check(struct bolt_db *db, struct buf *out)
     return err;
 }
 
+/* Asserts that the file and the page cache are consistent. */
 static inline void fixture_check_clean(struct bolt_db *db)
 {
     struct buf text = BUF_INIT;
@@ -85,7 +92,8 @@ static inline void fixture_check_clean(struct bolt_db *db)
     buf_deinit(&text);
 }
 
-/* Everything below a bucket (NULL: the root), in order, as text: for comparing states. */
+/* Appends the contents of bucket `b` (NULL: the root) to `out` as text, recursively and in key
+ * order, for comparing states. */
 static inline void fixture_dump(struct bolt_tx *tx, struct bolt_bucket *b, struct buf *out)
 {
     struct bolt_cursor c;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * free_extents against a page-by-page search: the lowest run is found, also over blocks; and without a
- * look at each hole.
+ * Tests of the free extent set against a page-by-page search. Allocation must find the lowest
+ * extent, also across block boundaries, without visiting every free extent.
  */
 #include "fixture.h"
 
@@ -9,7 +9,7 @@
 
 enum { PAGES = 5 * FREE_BLOCK_PAGES + 100, STEPS = 30000 };
 
-/* Where the first count free pages in a row begin, 0: nowhere. */
+/* Returns the start of the first `count` consecutive free pages, or 0 if there are none. */
 static uint64_t lowest_extent(const bool *is_free, uint64_t count)
 {
     uint64_t run = 0;
@@ -30,7 +30,7 @@ static void set(bool *is_free, uint64_t id, uint64_t count, bool value)
     }
 }
 
-/* Some used pages from a random place on become free. */
+/* Frees some used pages at a random position. */
 static void add_some(struct free_extents *r, struct prng *rng, bool *is_free)
 {
     uint64_t max = prng_chance(rng, 1, 50) ? 2 * FREE_BLOCK_PAGES : 20;
@@ -49,7 +49,7 @@ static void add_some(struct free_extents *r, struct prng *rng, bool *is_free)
     }
 }
 
-/* What is free at the end goes, and comes back as used pages. */
+/* Trims the free pages at the end, then adds them back as used pages. */
 static void trim(struct free_extents *r, bool *is_free)
 {
     uint64_t end = PAGES;
@@ -101,7 +101,7 @@ static void lowest_extent_is_allocated(void **state)
     assert_true(across_blocks > 10);
 }
 
-/* 8 GiB of pages, every tenth free by itself, runs of two only at the end. */
+/* 8 GiB of pages, where every tenth page is free and two-page extents exist only at the end. */
 static void search_skips_small_extents(void **state)
 {
     (void)state;
@@ -118,15 +118,15 @@ static void search_skips_small_extents(void **state)
     for (uint64_t i = 0; i < PAIRS; i++) {
         assert_int_equal(free_extents_allocate(&r, 2), LIMIT - 4 * PAIRS + 3 * i);
     }
-    assert_in_range(r.block_scans, 512,
-                    512 + PAIRS); /* each block once, then the one that has it */
+    /* each block once, then only the matching one */
+    assert_in_range(r.block_scans, 512, 512 + PAIRS);
     assert_int_equal(free_extents_allocate(&r, 2), 0);
     assert_int_equal(free_extents_allocate(&r, 1), 10);
     free_extents_check(&r);
     free_extents_deinit(&r);
 }
 
-/* A tx that is undone takes its pages back behind the end. */
+/* Rolling back a transaction lowers the limit again. */
 static void limit_can_be_lowered(void **state)
 {
     (void)state;

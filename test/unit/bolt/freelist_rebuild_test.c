@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt/freelist_rebuild: a file that was opened without a look at its pages is the same file: as much of it is free,
- * nothing that was there is written before the search is through, and behind it all free pages are known.
- * (Random changes among the steps: model_test.)
+ * Tests of the background freelist rebuild. A file opened without walking its pages must report the
+ * same free space. No existing page may be overwritten before the rebuild ends, and all free pages
+ * must be known afterwards. model_test.c interleaves the rebuild with random changes.
  */
 #include "fixture.h"
 
@@ -45,7 +45,7 @@ static void put(struct bolt_db *db, unsigned from, unsigned to, size_t len)
     assert_int_equal(bolt_tx_commit(tx), 0);
 }
 
-/* Half of it is free. */
+/* Creates a file in which half of the pages are free. */
 static struct sim_disk *make_file(void)
 {
     struct sim_disk *d = sim_disk_create();
@@ -94,12 +94,12 @@ static void test_free_pages_are_found(void **state)
     assert_int_equal(lazy.free_pages, walked.free_pages);
     assert_true(lazy.free_pages > lazy.hwm / 3);
     assert_int_equal(freelist_has_run(&db->freelist, 1, lazy.hwm), 0);
-    struct bolt_tx *old = fixture_begin(db, false); /* begins before they are known */
+    struct bolt_tx *old = fixture_begin(db, false); /* begins before the rebuild */
     struct buf before = BUF_INIT, after = BUF_INIT;
     fixture_dump(old, NULL, &before);
     assert_int_equal(rebuild(db), BOLT_FREELIST_KNOWN);
     fixture_check_clean(db);
-    put(db, KEYS / 4, KEYS / 2, 200); /* goes to the holes */
+    put(db, KEYS / 4, KEYS / 2, 200); /* reuses free pages */
     put(db, 0, 5, 100);
     assert_true(stats(db).hwm <= lazy.hwm + lazy.hwm / 10);
     fixture_dump(old, NULL, &after);
@@ -132,7 +132,8 @@ static void set_meta_free_count(struct sim_disk *d, const struct free_count *fre
     f->ops->close(f);
 }
 
-/* Without a number, or without much room, there is a walk; a wrong number is found. */
+/* Open walks the tree if the meta page has no free page count or the disk is nearly full. The
+ * rebuild detects a wrong count. */
 static void test_open_falls_back_to_a_full_walk(void **state)
 {
     (void)state;
@@ -171,7 +172,7 @@ static int on_extent(void *arg, const struct bolt_frame *f)
 {
     struct pages *p = arg;
     if (page_is_leaf(f->data)) {
-        p->leaf = f->id; /* the last one is the root bucket's neighbour: any will do */
+        p->leaf = f->id; /* any leaf will do */
     } else if (p->branch == 0) {
         p->branch = f->id;
     }
@@ -207,7 +208,7 @@ static enum bolt_freelist_state rebuild_with_corrupt_page(struct sim_disk *d)
     return free;
 }
 
-/* A leaf that is lost hides nothing, a branch does. */
+/* A corrupt leaf hides no other pages, but a corrupt branch does. */
 static void test_corrupt_branch_fails_the_rebuild(void **state)
 {
     (void)state;
@@ -243,11 +244,11 @@ static void expect_held(struct bolt_db *db)
     bolt_db_shrink_cache(db);
     assert_int_equal(walk_tree(&w, bucket_root(&w.tx->root)), 0);
     assert_true(bytes > 4 * (size_t)PAGE);
-    assert_int_equal(bytes, db->cache.resident_bytes); /* nothing of older states */
+    assert_int_equal(bytes, db->cache.resident_bytes); /* no pages of older states */
     bolt_tx_rollback(w.tx);
 }
 
-/* What no other member could give back stays in memory, however the file was opened. */
+/* Pages that cannot be repaired from a peer stay in memory, however the file was opened. */
 static void test_branches_are_held(void **state)
 {
     (void)state;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * freelist against a dumb model: every state keeps the set of its pages; a page handed out is in no
- * state that a reader holds, nor in the newest one (which must survive a power cut).
+ * Tests of the freelist against a naive model that records the pages of every snapshot. An
+ * allocated page must not belong to a snapshot that a reader holds, nor to the newest one, which
+ * must survive a power failure.
  */
 #include "fixture.h"
 
@@ -9,7 +10,7 @@
 
 enum { PAGES_MAX = 3000, EXTENTS_MAX = 600, READERS_MAX = 6, STEPS = 4000 };
 
-/* runs[i] of the state; a page belongs to at most one. */
+/* The extents of one committed state. They do not overlap. */
 struct snapshot {
     uint64_t txid;
     uint64_t hwm;
@@ -23,11 +24,11 @@ struct fixture {
     struct snapshot now;
     struct snapshot *readers[READERS_MAX];
     struct prng rng;
-    uint64_t reused; /* runs that did not raise hwm */
+    uint64_t reused; /* allocations that did not raise hwm */
     uint64_t mapped; /* transactions that began with an old reader */
 };
 
-/* As a write tx begins; txid: the newest state. */
+/* Does what the start of a write transaction does. `txid` is the last committed ID. */
 static void begin(struct freelist *fl, const struct readers *open, uint64_t txid)
 {
     freelist_readers_set(fl, open);
@@ -82,7 +83,7 @@ static void release(struct fixture *w, struct snapshot *next)
     size_t at = (size_t)prng_below(&w->rng, old);
     struct page_extent run = next->extents[at];
     if (!has_page(&w->now, run.id, run.count)) {
-        return; /* of this tx: nobody frees that */
+        return; /* allocated by this transaction, which never frees it */
     }
     assert_int_equal(freelist_free(&w->fl, next->txid, run.id, run.count), 0);
     assert_int_equal(freelist_free(&w->fl, next->txid, run.id, run.count), ERR_CORRUPT);
@@ -128,7 +129,7 @@ static void reader_step(struct fixture *w)
     }
 }
 
-/* With no reader everything that the state does not have is free two transactions later. */
+/* Without readers, every page outside the current state must be free two transactions later. */
 static void check_all_reclaimed(struct fixture *w)
 {
     for (int i = 0; i < READERS_MAX; i++) {
@@ -171,7 +172,7 @@ static void random_txs_match_model(void **state)
     }
 }
 
-/* One old reader does not keep what was written and freed after it began. */
+/* An old reader does not pin pages that were both allocated and freed after it began. */
 static void pages_unseen_by_readers_are_reused(void **state)
 {
     (void)state;
@@ -194,7 +195,7 @@ static void pages_unseen_by_readers_are_reused(void **state)
     readers_remove(&open, 11);
     begin(&fl, &open, 12);
     assert_int_equal(freelist_allocate(&fl, 1), 5);
-    assert_int_equal(freelist_allocate(&fl, 1), 0); /* 3: reader 10 */
+    assert_int_equal(freelist_allocate(&fl, 1), 0); /* reader 10 still sees 3 */
     readers_remove(&open, 10);
     begin(&fl, &open, 13);
     assert_int_equal(freelist_allocate(&fl, 1), 3);
@@ -203,7 +204,8 @@ static void pages_unseen_by_readers_are_reused(void **state)
     readers_deinit(&open);
 }
 
-/* txid writes count pages and frees those that the one before wrote; returns the first. */
+/* Transaction `txid` allocates `count` pages and frees those at `was`. Returns the first new
+ * page. */
 static uint64_t rewrite(struct freelist *fl, const struct readers *open, uint64_t txid,
                         uint64_t was, uint64_t count)
 {
@@ -218,8 +220,8 @@ static uint64_t rewrite(struct freelist *fl, const struct readers *open, uint64_
     return id;
 }
 
-/* An old reader does not keep what was written and freed while it was there, nor what was free when
- * it came; and it costs no memory for that. */
+/* An old reader pins neither pages that were allocated and freed during its lifetime nor pages that
+ * were free when it began. Tracking this must not use a growing amount of memory. */
 static void old_reader_pins_only_its_pages(void **state)
 {
     (void)state;
@@ -231,12 +233,12 @@ static void old_reader_pins_only_its_pages(void **state)
     readers_add(&open, 10, 0);
     uint64_t at = 2;
     for (uint64_t txid = 11; txid < 11 + TXS; txid++) {
-        readers_add(&open, txid - 1, 0); /* the newest view, as a backend has it */
+        readers_add(&open, txid - 1, 0); /* the backend always holds the newest view */
         at = rewrite(&fl, &open, txid, at, COUNT);
         readers_remove(&open, txid - 1);
     }
     begin(&fl, &open, 10 + TXS);
-    /* The reader's own, the newest state, the one before, and a spare. */
+    /* The reader's pages, the newest state, the previous state and one spare. */
     assert_in_range(fl.free.limit, 2, 2 + 4 * COUNT);
     assert_true(freelist_is_freed(&fl, 2));
     assert_false(free_extents_has(&fl.free, 2));
@@ -252,7 +254,8 @@ static void old_reader_pins_only_its_pages(void **state)
     readers_deinit(&open);
 }
 
-/* What waited for a reader comes back in pieces, and is not lost for another one that needs it. */
+/* Pages that a closed reader had pinned are released in batches, even while a newer reader is
+ * open. */
 static void release_is_incremental(void **state)
 {
     (void)state;
@@ -293,7 +296,7 @@ static void invalid_frees_are_rejected(void **state)
     assert_int_equal(freelist_free(&fl, 2, UINT64_MAX, 1), ERR_CORRUPT);
     assert_int_equal(freelist_free(&fl, 2, 6, UINT64_MAX), ERR_CORRUPT);
     assert_int_equal(freelist_allocate(&fl, 1), 5);
-    assert_int_equal(freelist_free(&fl, 2, 5, 1), ERR_CORRUPT); /* its own */
+    assert_int_equal(freelist_free(&fl, 2, 5, 1), ERR_CORRUPT); /* allocated by this tx */
     freelist_check(&fl);
     assert_int_equal(fl.pending_count, 0);
     freelist_deinit(&fl);

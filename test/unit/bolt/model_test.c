@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bolt against a dumb model: random changes in buckets, commits, rollbacks, reopenings and pinned
- * readers, on a disk in memory, with tiny caches and several page sizes.  Half of the openings do not look
- * for free pages: that is done step by step among the changes.
+ * Model-based test of bolt: random changes, commits, rollbacks, reopens and long-lived readers on a
+ * simulated disk, with a tiny cache and several page sizes. Half of the opens defer the freelist
+ * rebuild, which then runs in steps between the changes.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,7 +19,7 @@
 
 enum { KEYS = 400, BUCKETS = 3, STEPS = 6000, READERS_MAX = 4 };
 
-/* value_len -1: not there. */
+/* A value_len of -1 means that the key does not exist. */
 struct model {
     int32_t value_len[BUCKETS][KEYS];
     uint32_t value_seed[BUCKETS][KEYS];
@@ -75,12 +75,12 @@ static void open_db(struct fixture *w)
     bolt_scrub_init(&w->search);
     struct bolt_stats n;
     bolt_db_stats(w->db, &n);
-    assert_false(n.has_record_mismatch); /* what the commits counted is what the walk found */
+    assert_false(n.has_record_mismatch); /* the stored record count matches the walk */
 }
 
 static size_t key_of(unsigned bucket, unsigned i, char out[64])
 {
-    /* Numbers in order in one bucket, scattered lengths in the others. */
+    /* One bucket has sequential numeric keys. The others have keys of varying length. */
     return (size_t)snprintf(out, 64, bucket == 1 ? "%08u" : "%u/some-key-%.*s", i, (int)(i % 17),
                             "abcdefghijklmnopq");
 }
@@ -148,7 +148,8 @@ static void del(struct fixture *w, unsigned b, unsigned i)
     w->now.value_len[b][i] = -1;
 }
 
-/* Several keys at once: each value or nothing, and after the gets before it mostly the value. */
+/* A multi-get returns the correct value or nothing for each key. After the preceding gets, most
+ * values are cached. */
 static void compare_multi_get(struct bolt_bucket *bucket, unsigned b, const struct model *state)
 {
     char text[BOLT_MULTI_GET_MAX][64];
@@ -173,7 +174,7 @@ static void compare_multi_get(struct bolt_bucket *bucket, unsigned b, const stru
     }
 }
 
-/* Everything that a tx shows equals the state, by gets and by a cursor both ways. */
+/* Compares a transaction with the model, using gets and cursor scans in both directions. */
 static void compare(struct bolt_tx *tx, const struct model *state)
 {
     for (unsigned b = 0; b < BUCKETS; b++) {
@@ -241,7 +242,7 @@ static void check_db(struct fixture *w)
     bolt_tx_rollback(tx);
 }
 
-/* Moves pages about, which nobody must see. */
+/* Relocates pages, which must not change the visible contents. */
 static void relocate_maybe(struct fixture *w)
 {
     struct bolt_relocation s;
@@ -303,7 +304,7 @@ static void readers_end(struct fixture *w)
     }
 }
 
-/* Looks for free pages, a step in the newest state. */
+/* Runs one step of the freelist rebuild on the newest state. */
 static void rebuild_step(struct fixture *w, uint64_t bytes_max)
 {
     struct bolt_tx *tx;
@@ -363,7 +364,7 @@ static void step(struct fixture *w)
     }
 }
 
-/* BOLT_SAVE_DIR=dir keeps the files, to be looked at with bbolt's tools. */
+/* Set BOLT_SAVE_DIR to save the files for inspection with bbolt's tools. */
 static void save_maybe(struct fixture *w, uint64_t seed)
 {
     const char *dir = getenv("BOLT_SAVE_DIR");

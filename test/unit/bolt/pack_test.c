@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How full the pages of a packed bucket are that lives as etcd's `key` does: records arrive in
- * order, and a compaction behind them removes most, here and there.
+ * Tests the page fill factor of a packed bucket under the workload of etcd's "key" bucket: records
+ * are appended in order, and a trailing compaction removes a random majority of them.
  */
 #include "fixture.h"
 
@@ -13,7 +13,7 @@ struct churn {
     uint32_t len_min;
     uint32_t len_max;
     uint32_t lens[COMMITS * PER_COMMIT];
-    uint64_t bytes; /* of all records that are there, with their elements */
+    uint64_t bytes; /* size of all live records, including element headers */
 };
 
 static struct slice key_of(unsigned i, char out[18])
@@ -56,7 +56,7 @@ static void commit(struct churn *c, unsigned number)
     assert_int_equal(bolt_tx_commit(tx), 0);
 }
 
-/* Percent of the records' bytes that their pages take. */
+/* Returns the size of the used pages as a percentage of the size of the records. */
 static unsigned churn(uint32_t len_min, uint32_t len_max)
 {
     struct sim_disk *d = sim_disk_create();
@@ -70,7 +70,8 @@ static unsigned churn(uint32_t len_min, uint32_t len_max)
         commit(c, i);
     }
     fixture_check_clean(c->db);
-    struct bolt_tx *tx = fixture_begin(c->db, true); /* what the last one freed is free now */
+    /* releases the pages freed by the last commit */
+    struct bolt_tx *tx = fixture_begin(c->db, true);
     assert_int_equal(bolt_tx_commit(tx), 0);
     bolt_db_stats(c->db, &n);
     unsigned percent = (unsigned)(n.in_use_bytes * 100 / c->bytes);

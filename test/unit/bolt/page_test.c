@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Bytes of pages and metas: what etcd wrote, read and written again; what the gate refuses.
+ * Tests of page and meta page encoding: round trips of bytes written by etcd, and rejection of
+ * invalid pages.
  */
 #include "fixture.h"
 
@@ -72,10 +73,10 @@ static void newest_valid_meta_is_chosen(void **state)
     meta_encode(&m, 1, b);
     assert_int_equal(meta_choose(a, b, &got), 0);
     assert_int_equal(got.txid, 7);
-    b[40] ^= 1; /* the newer one is torn: the older rules */
+    b[40] ^= 1; /* the newer page is torn: use the older */
     assert_int_equal(meta_choose(a, b, &got), 0);
     assert_int_equal(got.txid, 6);
-    a[20] ^= 1; /* both: the error of page 0 */
+    a[20] ^= 1; /* both invalid: page 0's error is returned */
     assert_int_equal(meta_choose(a, b, &got), ERR_VERSION);
 }
 
@@ -197,7 +198,7 @@ static void invalid_inline_is_rejected(void **state)
         memcpy(page, golden_leaf, sizeof(golden_leaf));
         switch (i) {
         case 0: page[at] = 1; break;      /* a bucket in an inline bucket */
-        case 1: page[at + 12] = 9; break; /* a value beyond the image */
+        case 1: page[at + 12] = 9; break; /* a value beyond the inline page */
         case 2: page[at - 8] = PAGE_BRANCH; break;
         default: page[at - 6] = 2; break; /* an element that does not fit */
         }

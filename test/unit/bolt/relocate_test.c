@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Space comes back: most records go, a sweep moves what lies at the end, the file ends earlier. The
- * items stay what they were, for everybody who reads, and after every commit.
+ * Tests of page relocation. After most records are deleted, the pages at the end of the file are
+ * moved forward and the file is truncated. The contents must stay the same for every reader and
+ * after every commit.
  */
 #include "fixture.h"
 
@@ -45,15 +46,16 @@ static void remove_most(struct bolt_db *db)
     struct bolt_bucket *b = fixture_bucket(tx, "key", false);
     bolt_bucket_pack(b);
     for (unsigned i = 0; i < RECORDS; i++) {
-        if (i % 8 != 0 && i < RECORDS - 20) { /* the last ones stay, at the end of the file */
+        /* keep the last ones, at the end of the file */
+        if (i % 8 != 0 && i < RECORDS - 20) {
             assert_int_equal(bolt_bucket_delete_key(b, key_of(i, key)), 0);
         }
     }
     assert_int_equal(bolt_tx_commit(tx), 0);
 }
 
-/* The older of the two states is the spare, should the newest meta page rot: its pages stay in the
- * file for as long. */
+/* Commits and checks the file size. The older meta page is the fallback if the newer one becomes
+ * corrupt, so the file must still contain the pages of both states. */
 static void commit(struct bolt_tx *tx)
 {
     struct bolt_db *db = tx->db;
@@ -73,7 +75,7 @@ static void commit(struct bolt_tx *tx)
     }
 }
 
-/* Pages that were freed come back, and the file may end where they are not. */
+/* Empty commits release pending pages and let the file be truncated. */
 static void commit_empty(struct bolt_db *db, unsigned count)
 {
     for (unsigned i = 0; i < count; i++) {
@@ -88,7 +90,7 @@ static uint64_t pages_in_use(struct bolt_db *db)
     return n.in_use_bytes / db->page_size;
 }
 
-/* A whole sweep, commit by commit; returns what it moved. */
+/* Runs a complete relocation pass, one step per commit. Returns the number of pages moved. */
 static uint64_t relocate_all(struct bolt_db *db, uint64_t target)
 {
     struct bolt_relocation s;
@@ -100,7 +102,8 @@ static uint64_t relocate_all(struct bolt_db *db, uint64_t target)
         uint64_t before = s.moved;
         err = bolt_relocation_step(tx, &s, PAGES_PER_STEP);
         assert_true(err == 0 || err == ERR_END);
-        assert_true(s.moved - before < PAGES_PER_STEP + EXTENT_PAGES); /* and the last run */
+        /* the last extent may exceed the limit */
+        assert_true(s.moved - before < PAGES_PER_STEP + EXTENT_PAGES);
         commit(tx);
         fixture_check_clean(db);
         assert_true(i < COMMITS_MAX);
@@ -171,12 +174,13 @@ static void put_some(struct bolt_db *db, unsigned from, unsigned count, uint32_t
     free(value);
 }
 
-/* The hole before the target is too short for it, but there is one behind: the file of a member
- * that had such values stayed four times as long as its contents. */
+/* Regression test: the free space before the target is too small for the extent, but there is
+ * enough after the target. With such values, a member's file stayed four times the size of its
+ * contents. */
 static void large_extent_at_the_end_is_moved(void **state)
 {
     (void)state;
-    enum { LONG_PAGES = 150, SHORT = 1000 }; /* two share a leaf: one run */
+    enum { LONG_PAGES = 150, SHORT = 1000 }; /* two large values share one leaf extent */
     struct sim_disk *d = sim_disk_create();
     struct bolt_db *db = fixture_db(d, 0);
     put_some(db, 0, SHORT, 1000);
@@ -201,7 +205,7 @@ static void large_extent_at_the_end_is_moved(void **state)
     sim_disk_destroy(d);
 }
 
-/* Who reads an old state has it to its end, also as the bytes of a whole file. */
+/* A reader of an old state can still read all of it, also as a raw copy of the file. */
 static void reader_prevents_truncation(void **state)
 {
     (void)state;
@@ -223,7 +227,7 @@ static void reader_prevents_truncation(void **state)
     uint8_t page[4096];
     assert_int_equal(bolt_copy_read(reader, size - sizeof(page), page, sizeof(page)), 0);
     bolt_tx_rollback(reader);
-    commit_empty(db, 5); /* it comes back in pieces */
+    commit_empty(db, 5); /* pages are released in batches */
     (void)relocate_all(db, pages_in_use(db) * 21 / 20 + 64);
     commit_empty(db, TRUNCATE_STEPS);
     assert_true(db->meta.hwm * db->page_size < size / 3);
@@ -235,15 +239,16 @@ static void reader_prevents_truncation(void **state)
     sim_disk_destroy(d);
 }
 
-/* ---- beside a log ---- */
+/* ---- background I/O next to a WAL ---- */
 
-/* What is asked of the database's file. */
+/* Records the calls on the database file. */
 static struct {
     const struct env_file_ops *real;
     struct env_file_ops ops;
     uint64_t expected_off;
     unsigned reads;
-    unsigned unhinted_reads; /* reads that the kernel was not told of: it would read ahead */
+    /* reads without a prefetch hint, which would trigger kernel readahead */
+    unsigned unhinted_reads;
     uint64_t largest_truncation;
 } spy;
 
@@ -268,7 +273,7 @@ static int spy_truncate(struct env_file *f, uint64_t size)
     return spy.real->truncate(f, size);
 }
 
-/* With a log beside it whose syncs are quick, and nothing in the cache. */
+/* Opens a spied-on database with an empty cache, on a disk whose WAL syncs are fast. */
 static struct bolt_db *spied_db(struct sim_disk *d)
 {
     struct bolt_db *db = fixture_db(d, 4096);
@@ -308,7 +313,7 @@ static void background_io_uses_small_chunks(void **state)
     sim_disk_destroy(d);
 }
 
-/* The main loop asks that for each few that a compaction takes records out of. */
+/* During compaction, the main thread makes this call for every few leaves. */
 static void listing_leaves_does_not_read_them(void **state)
 {
     (void)state;

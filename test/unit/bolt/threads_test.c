@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One writer commits, readers look, on the real disk: every read tx shows one whole state, also
- * when several threads use the same tx.  Meant for the thread sanitizer too.
+ * Concurrency test with one writer and several readers on the real disk. Every read transaction
+ * must see one consistent snapshot, even when threads share the transaction. Also intended for
+ * ThreadSanitizer.
  */
 #include <pthread.h>
 #include <stdatomic.h>
@@ -25,7 +26,8 @@ static struct slice key_of(unsigned i, char out[16])
     return slice_make(out, (size_t)snprintf(out, 16, "key-%05u", i));
 }
 
-/* All values of a state begin with the number of the round that wrote it. */
+/* Scans the bucket and returns the round that wrote it. Every value starts with that round
+ * number. */
 static uint32_t walk(struct bolt_tx *tx, unsigned flags, unsigned *out_uncached)
 {
     struct bolt_bucket *b;
@@ -126,7 +128,7 @@ static void readers_see_consistent_snapshots(void **state)
     fixture_check_clean(s.db);
     struct bolt_stats n;
     bolt_db_stats(s.db, &n);
-    /* The pinned state did not keep all that was written and freed since. */
+    /* The long-lived reader did not pin the pages that were allocated and freed after it began. */
     assert_true(n.hwm < 400);
     bolt_db_close(s.db);
     (void)unlink(path);

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Buckets in buckets and cursors against a dumb model: a sorted array of paths.
+ * Tests of nested buckets and cursors against a naive model, which is a sorted array of paths.
  */
 #include "fixture.h"
 
 enum { ITEMS_MAX = 4000, PATH_BYTES = 40, DEPTH = 3 };
 
-/* path: names with '/' behind each bucket, "a/b/" a bucket, "a/b/key" a pair.  All names have the
- * same length, so that the order of paths is the order of a walk. */
+/* In a path, each bucket name is followed by '/': "a/b/" is a bucket and "a/b/key" is a key. All
+ * names have the same length, so path order equals traversal order. */
 struct item {
     char path[PATH_BYTES];
     uint32_t seed;
@@ -55,7 +55,7 @@ static struct item *model_put(struct model *m, const char *path)
     return &m->items[i];
 }
 
-/* A pair, or a bucket and all below it. */
+/* Deletes a key, or a bucket with its contents. */
 static void model_delete(struct model *m, const char *path)
 {
     size_t i = model_find(m, path), n = i, len = strlen(path);
@@ -110,7 +110,7 @@ static void name_random(struct fixture *w, char *out, bool is_bucket)
                    (unsigned)prng_below(&w->rng, is_bucket ? 4 : 120));
 }
 
-/* Goes down some existing buckets; the path of the last in `path`. */
+/* Descends through random existing buckets. Returns the last one, and its path in `path`. */
 static struct bolt_bucket *bucket_random(struct fixture *w, char *path)
 {
     struct bolt_bucket *b = NULL;
@@ -249,7 +249,7 @@ static void nested_buckets_match_model(void **state)
     run_random(3, 65536);
 }
 
-/* An inner bucket goes first, then the outer one, in one tx. */
+/* Deletes a nested bucket and then its parent in the same transaction. */
 static void delete_inner_then_outer(void **state)
 {
     (void)state;
@@ -275,7 +275,8 @@ static void delete_inner_then_outer(void **state)
     sim_disk_destroy(d);
 }
 
-/* A read that fails while a bucket is deleted changes nothing, also when the tx is committed. */
+/* A read error during a bucket deletion leaves the bucket intact, even if the transaction
+ * commits. */
 static void failed_delete_is_atomic(void **state)
 {
     (void)state;
@@ -306,7 +307,7 @@ static void failed_delete_is_atomic(void **state)
     }
 }
 
-/* ---- cursors in a tx that changes what they walk over ---- */
+/* ---- cursors during modifications ---- */
 
 enum { NUMBERS = 500 };
 
@@ -388,7 +389,8 @@ static void cursor_survives_changes(void **state)
                 expect_item(bolt_cursor_prev(&c, &item), &item, want);
                 break;
             }
-            at = want >= 0 && want < NUMBERS ? want : at; /* at the end it stays where it stood */
+            /* ERR_END does not move the cursor */
+            at = want >= 0 && want < NUMBERS ? want : at;
         }
         bolt_cursor_release(&c);
         assert_int_equal(bolt_tx_commit(tx), 0);
@@ -407,12 +409,13 @@ static uint64_t pages_of(struct bolt_db *db)
     return n.hwm - n.free_pages - n.pending_pages;
 }
 
-/* 16 + 16 + 1 + vsize: 1024 is inline on 4 KiB pages, 1025 is not (storage-formats 1.4). */
+/* The bucket's size is 16 + 16 + 1 + the value size. With 4 KiB pages, 1024 bytes are stored inline
+ * and 1025 are not (storage-formats 1.4). */
 static void inline_bucket_size_limit(void **state)
 {
     (void)state;
     static const size_t sizes[] = {991, 992, 991, 4096 * 3, 10};
-    static const uint64_t pages[] = {3, 4, 3, 7, 3}; /* metas, root, the bucket's own */
+    static const uint64_t pages[] = {3, 4, 3, 7, 3}; /* meta pages + root + bucket pages */
     struct sim_disk *d = sim_disk_create();
     struct bolt_db *db = fixture_db(d, 4096);
     uint8_t value[4096 * 3] = {0};

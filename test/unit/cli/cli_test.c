@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/cli/cli_test: command lines of a small tool; the rules and texts are etcdctl 3.7.1's.
+ * Tests of command-line parsing with a small example tool. The rules and messages are those of
+ * etcdctl 3.7.1.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -66,7 +67,7 @@ static const struct cli_app app = {.name = "tool",
                                    .is_root_flags_hidden = true,
                                    .is_etcd = true};
 
-/* Cuts text at blanks; '' is an empty word. */
+/* Splits `text` at spaces. '' stands for an empty argument. */
 static size_t split_args(char *text, struct slice *out)
 {
     size_t n = 0;
@@ -263,7 +264,7 @@ static void applies_environment(void **state)
     assert_true(slice_equal_cstr(cli_text(&l.ctx, "write-out"), "json"));
     assert_false(cli_bool(&l.ctx, "hex"));
     assert_int_equal(cli_value(&l.ctx, "endpoints")->list_count, 2);
-    assert_int_equal(seen.count, 2); /* the unknown and the empty one */
+    assert_int_equal(seen.count, 2); /* the unknown variable and the empty one */
     struct buf dump = BUF_INIT;
     cli_env_dump(&l.ctx, &dump);
     assert_string_equal(buf_cstr(&dump), "TOOL_ENDPOINTS=[a,b]\nTOOL_HEX=false\nTOOL_TIMEOUT=5s\n"
@@ -273,7 +274,7 @@ static void applies_environment(void **state)
     line_init(&l, "get k -w fields");
     assert_string_equal(cli_env_apply(&l.ctx, env, none, on_unknown, &seen), "TOOL_WRITE_OUT");
     line_deinit(&l);
-    /* A flag that a parent hands down has a variable, the command's own have none. */
+    /* An inherited flag has an environment variable. A command's own flags do not. */
     const char *const own[] = {"TOOL_CLUSTER=true", "TOOL_LIMIT=5", NULL};
     seen.count = 0;
     line_init(&l, "endpoint health");
@@ -301,8 +302,8 @@ static void generates_completions_and_man_page(void **state)
     buf_deinit(&out);
 }
 
-/* Under Cairn's names a flag counts more than its variable, and a word that is no command is said to
- * be none. */
+/* Under Cairn's program names, a flag overrides its variable and an unknown subcommand is an
+ * error. */
 static void native_mode_prefers_flags_and_rejects_unknown_commands(void **state)
 {
     (void)state;

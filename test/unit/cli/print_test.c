@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/cli/print_test: answers as received and what etcdctl prints for them
- * (test/data/ctl/print.txt), and the answers that have no protobuf output.
+ * Tests of response printing: captured responses with etcdctl's output for them
+ * (test/data/ctl/print.txt), and results that have no protobuf output.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -41,8 +41,7 @@ static void fixture_deinit(struct fixture *f)
     arena_deinit(&f->arena);
 }
 
-/* ---- the captured cases
- * -------------------------------------------------------------------------- */
+/* ---- captured cases ---- */
 
 #define UNPACK(f, raw, name, resp)                                                                 \
     assert_int_equal(                                                                              \
@@ -208,8 +207,7 @@ static void output_matches_etcdctl(void **state)
     buf_deinit(&c.want);
 }
 
-/* ---- answers without protobuf output
- * --------------------------------------------------------------- */
+/* ---- results without protobuf output ---- */
 
 static void prints_health(void **state)
 {
@@ -374,7 +372,7 @@ static void prints_databases(void **state)
     struct print_db_hashkv h = {2238849809u, 77, 61};
     fixture_init(&f, PRINT_SIMPLE);
     assert_int_equal(print_db_status(&f.p, &s), 0);
-    s.version = NULL; /* the form of 3.5 */
+    s.version = NULL; /* the output format of 3.5 */
     assert_int_equal(print_db_status(&f.p, &s), 0);
     assert_int_equal(print_db_hashkv(&f.p, &h), 0);
     assert_string_equal(buf_cstr(&f.out), "9c64f487, 77, 4, 20 kB, 3.7.0\n"

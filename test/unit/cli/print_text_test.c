@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the text helpers of the command-line tools: quoting, width, hex output and parse errors.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

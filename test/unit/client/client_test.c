@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/client/client_test: failover, retry and deadlines over fake channels and a fake clock.
+ * Tests of client failover, retries and deadlines over fake channels and a fake clock.
  */
 #include "fixture.h"
 
@@ -28,8 +28,7 @@ static struct client_call *start_open(struct client *c, struct result *r)
     return call;
 }
 
-/* ---- tests
- * ------------------------------------------------------------------------------------------ */
+/* ---- tests ---- */
 
 static void stream_is_not_retried_after_a_second_message(void **state)
 {
@@ -39,9 +38,9 @@ static void stream_is_not_retried_after_a_second_message(void **state)
     struct client_call *call = start_open(c, &r);
     channel_up(0);
     channel_up(1);
-    assert_int_equal(calls[0].metadata_count, 3); /* the caller's, not ours */
+    assert_int_equal(calls[0].metadata_count, 3); /* only the caller's metadata */
     end_call(&calls[0], GRPC_UNAVAILABLE, "gone", true);
-    assert_int_equal(call_count, 2); /* only the first message was lost: it is sent again */
+    assert_int_equal(call_count, 2); /* only the first message was lost, so it is resent */
     assert_int_equal(r.writables, 0);
     calls[1].ops->on_writable(calls[1].arg, &calls[1]);
     assert_int_equal(r.writables, 1);
@@ -94,7 +93,7 @@ static void endpoints_are_used_round_robin(void **state)
     assert_string_equal(calls[2].channel->addr, "a:1");
     assert_string_equal(calls[3].channel->addr, "b:1");
     fixture_finish(c);
-    assert_int_equal(r[3].done, 0); /* destroying ends calls without a word */
+    assert_int_equal(r[3].done, 0); /* destroying the client runs no callbacks */
 }
 
 static void reads_are_retried(void **state)
@@ -106,7 +105,7 @@ static void reads_are_retried(void **state)
     channel_up(0);
     channel_up(1);
     channel_up(2);
-    /* A round is a majority of the endpoints, then there is a pause. */
+    /* The client backs off after trying a majority of the endpoints. */
     end_call(&calls[0], GRPC_UNAVAILABLE, "etcdserver: leader changed", true);
     assert_int_equal(call_count, 2);
     end_call(&calls[1], GRPC_UNAVAILABLE, "etcdserver: leader changed", true);
@@ -133,7 +132,7 @@ static void writes_are_never_sent_twice(void **state)
     assert_int_equal(r.done, 1);
     assert_int_equal(r.code, GRPC_UNAVAILABLE);
     assert_string_equal(r.text, "etcdserver: leader changed");
-    /* Unless nothing was sent. */
+    /* A write is retried only if it was not sent. */
     call_start(c, &r, false, 5000);
     end_call(&calls[1], GRPC_UNAVAILABLE, "refused", false);
     advance_ms(30);
@@ -161,7 +160,7 @@ static void other_codes_are_final(void **state)
     fixture_finish(c);
 }
 
-/* A write, too: nothing was done. */
+/* Writes are retried too, because the server did not execute them. */
 static void transient_rejections_are_retried(void **state)
 {
     (void)state;
@@ -176,20 +175,20 @@ static void transient_rejections_are_retried(void **state)
     advance_ms(30);
     assert_int_equal(call_count, 2);
     assert_ptr_not_equal(calls[0].channel, calls[1].channel);
-    end_call(&calls[1], GRPC_INVALID_ARGUMENT, old, true); /* our certificate is the user */
+    end_call(&calls[1], GRPC_INVALID_ARGUMENT, old, true); /* authenticated by certificate */
     advance_ms(30);
     assert_int_equal(call_count, 3);
     end_call(&calls[2], GRPC_OK, "", true);
     assert_int_equal(r.done, 1);
     assert_int_equal(r.code, GRPC_OK);
-    /* A token that somebody gave us does not get younger. */
+    /* A token that the caller supplied cannot be refreshed. */
     client_token_set(c, "given");
     call_start(c, &r, false, 0);
     end_call(&calls[3], GRPC_INVALID_ARGUMENT, old, true);
     assert_int_equal(r.done, 1);
     assert_string_equal(r.text, old);
     fixture_finish(c);
-    /* There is nobody else to ask. */
+    /* There is no other endpoint to try. */
     c = fixture_client(1);
     call_start(c, &r, true, 0);
     channel_up(0);
@@ -249,7 +248,8 @@ static void deadlines_end_calls_in_any_state(void **state)
     advance_ms(500);
     assert_int_equal(running.done, 1);
     assert_true(calls[0].is_done);
-    /* The server's clock was a little faster: its reset is our deadline, an early one is not. */
+    /* A stream reset just before the deadline counts as the deadline, because the server's clock
+     * may be slightly faster. An early reset does not. */
     call_start(c, &running, false, 500);
     advance_ms(495);
     end_call(&calls[1], GRPC_CANCELLED, "stream terminated by RST_STREAM", true);
@@ -284,7 +284,7 @@ static void reconnects_with_backoff(void **state)
     assert_int_equal(channel_count, 3);
     channel_up(2);
     assert_int_equal(call_count, 1);
-    /* A connection that was up is made again at once when it is needed. */
+    /* A connection that was established is redialed without backoff. */
     end_call(&calls[0], GRPC_UNAVAILABLE, "closed", true);
     channel_down(2);
     advance_ms(30);
@@ -292,7 +292,7 @@ static void reconnects_with_backoff(void **state)
     fixture_finish(c);
 }
 
-/* Nobody was ever there: a call ends at the first failure behind the patience, not before. */
+/* If no endpoint ever connected, a call fails at the first connection error after the timeout. */
 static void call_fails_after_the_connect_timeout(void **state)
 {
     (void)state;
@@ -301,7 +301,7 @@ static void call_fails_after_the_connect_timeout(void **state)
     call_start(c, &r, false, 5000);
     channel_down(0);
     advance_ms(700);
-    channel_down(2); /* the first endpoint again; the second still connects */
+    channel_down(2); /* the first endpoint again; the second is still connecting */
     assert_int_equal(r.done, 0);
     assert_string_equal(client_endpoint_at(c, 0).failure, "connection refused");
     assert_string_equal(client_endpoint_at(c, 1).failure, "");
@@ -312,7 +312,7 @@ static void call_fails_after_the_connect_timeout(void **state)
     fixture_finish(c);
 }
 
-/* Who was there once is waited for as long as the call may. */
+/* Once an endpoint has connected, only the call's deadline limits the wait. */
 static void connect_timeout_does_not_apply_to_reconnects(void **state)
 {
     (void)state;
@@ -389,7 +389,7 @@ static void rejects_invalid_configuration(void **state)
     struct client *c;
     struct slice list[] = {slice_cstr("https://a:1")};
     struct client_conf conf = {.env = &fake_env, .endpoints = list, .endpoint_count = 0};
-    fixture_finish(fixture_client(1)); /* a new world */
+    fixture_finish(fixture_client(1)); /* resets the fakes */
     assert_int_equal(client_create(&conf, &c), ERR_INVALID);
     conf.endpoint_count = 1;
     assert_int_equal(client_create(&conf, &c), ERR_UNSUPPORTED);
@@ -419,7 +419,7 @@ static void invalid_token_triggers_a_login(void **state)
     }
     end_call(&calls[2 * CLIENT_LOGINS_MAX], GRPC_UNAUTHENTICATED, "etcdserver: invalid auth token",
              true);
-    assert_int_equal(call_count, 2 * CLIENT_LOGINS_MAX + 1); /* not again and again */
+    assert_int_equal(call_count, 2 * CLIENT_LOGINS_MAX + 1); /* logins are limited */
     assert_int_equal(r.done, 1);
     assert_int_equal(r.code, GRPC_UNAUTHENTICATED);
     client_destroy(c);

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of endpoint parsing: the address, authority and TLS requirement of each URL form.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -6,8 +6,7 @@
 
 enum { DEFERRED_MAX = 16 };
 
-/* ---- fake env
- * ------------------------------------------------------------------------------------- */
+/* ---- fake environment ---- */
 
 struct deferred {
     void (*fn)(void *arg);
@@ -83,7 +82,6 @@ void run_deferred(void)
     world.deferred_count = 0;
 }
 
-/* Time passes; timers fire in order. */
 void advance_ms(uint64_t ms)
 {
     uint64_t end = world.now_ms + ms;
@@ -109,8 +107,7 @@ void advance_ms(uint64_t ms)
     world.now_ms = end;
 }
 
-/* ---- fake channels and calls
- * ------------------------------------------------------------------------ */
+/* ---- fake channels and calls ---- */
 
 struct net_channel channels[CHANNELS_MAX];
 size_t channel_count;
@@ -221,8 +218,7 @@ void channel_down(size_t i)
     run_deferred();
 }
 
-/* ---- fixture
- * ---------------------------------------------------------------------------------------- */
+/* ---- fixture ---- */
 
 void on_message(void *arg, struct slice msg)
 {

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/client/fixture: a client over fake channels and a fake clock.  They stand for
- * net/channel and grpc/client; the test says when a channel comes up and how a call ends.
+ * Fixture of the client tests: a client over fake channels and a fake clock.
+ *
+ * The fakes replace net/channel and grpc/client. The test decides when a channel connects and how a
+ * call ends.
  */
 #ifndef CLIENT_FIXTURE_H
 #define CLIENT_FIXTURE_H
@@ -33,7 +35,7 @@ struct grpc_client_call {
     size_t metadata_count;
     bool is_open;
     bool is_paused;
-    unsigned sent; /* messages */
+    unsigned sent; /* number of messages */
     uint64_t timeout_ms;
 };
 
@@ -47,29 +49,35 @@ struct result {
 };
 
 extern struct env fake_env;
-/* In the order in which they were made. */
+/* In order of creation. */
 extern struct net_channel channels[CHANNELS_MAX];
 extern size_t channel_count;
 extern struct grpc_client_call calls[CALLS_MAX];
 extern size_t call_count;
 
-/* The end of a turn. */
+/* Runs the deferred callbacks, as the end of a loop iteration does. */
 void run_deferred(void);
-/* Time passes; timers fire in order. */
+/* Advances the clock and fires the due timers in order. */
 void advance_ms(uint64_t ms);
+/* Completes a fake call. `is_sent` tells whether the request may have reached the server. */
 void end_call(struct grpc_client_call *call, enum grpc_code code, const char *text, bool is_sent);
+/* Reports channel `i` as connected. */
 void channel_up(size_t i);
+/* Reports that the connection of channel `i` was refused. */
 void channel_down(size_t i);
 
-/* Callbacks of a call whose arg is a struct result. */
+/* Message callback for a call whose `arg` is a struct result. */
 void on_message(void *arg, struct slice msg);
+/* Completion callback for a call whose `arg` is a struct result. */
 void on_done(void *arg, const struct client_status *status);
-/* A client of so many endpoints, in a new world. */
+/* Resets the fakes and creates a client with 1 to 3 endpoints. */
 struct client *fixture_client(size_t endpoints);
-/* Whose calls end when nobody was there for so long. */
+/* Like fixture_client, but calls fail if no endpoint has ever connected within the timeout. */
 struct client *fixture_client_with_timeout(size_t endpoints, uint64_t connect_timeout_ms);
+/* Starts a unary call that records its outcome in `r`. A `timeout_ms` of 0 means no deadline. */
 struct client_call *call_start(struct client *c, struct result *r, bool is_read,
                                uint64_t timeout_ms);
+/* Destroys the client and asserts that no timer or channel remains. */
 void fixture_finish(struct client *c);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/client/watch_test: watches and sessions over fake streams.
+ * Tests of the client's watches and lease sessions over fake streams.
  */
 #include "fixture.h"
 
@@ -8,15 +8,14 @@
 #include "client/watch.h"
 #include "wire/response.h"
 
-/* ---- watches over fake streams
- * ------------------------------------------------------------------------------ */
+/* ---- watches ---- */
 
 static void on_ready(void *arg)
 {
     (*(unsigned *)arg)++;
 }
 
-/* A WatchResponse to the newest call. */
+/* Delivers a WatchResponse on the newest call. */
 static void respond(const struct wire_watch_resp *r, int64_t event_revision)
 {
     struct grpc_client_call *call = &calls[call_count - 1];
@@ -80,14 +79,14 @@ static void watches_are_created_serially_and_resume_after_failover(void **state)
     run_deferred();
     channel_up(0);
     assert_int_equal(call_count, 1);
-    assert_int_equal(calls[0].sent, 1); /* the second waits for the first's answer */
+    assert_int_equal(calls[0].sent, 1); /* the second create waits for the first response */
     created(5);
     assert_int_equal(calls[0].sent, 2);
     created(6);
     event(5, 11);
     event(6, 11);
     event(5, 12);
-    event(7, 13); /* of nobody */
+    event(7, 13); /* unknown watch ID */
     assert_int_equal(ready, 3);
     for (int i = 0; i < 3; i++) {
         assert_int_equal(take_revision(w), i == 2 ? 12 : 11);
@@ -163,7 +162,7 @@ static void a_watch_gets_a_new_token(void **state)
         assert_int_equal(ready, 0);
     }
     respond(&rejected, 0);
-    assert_int_equal(call_count, 2 * CLIENT_LOGINS_MAX + 1); /* not again and again */
+    assert_int_equal(call_count, 2 * CLIENT_LOGINS_MAX + 1); /* logins are limited */
     struct client_watch_response *a = client_watcher_pop(w);
     assert_true(a->is_end);
     client_watch_response_free(a);
@@ -227,10 +226,10 @@ static void stopped_watch_is_canceled_and_gets_no_events(void **state)
     struct client_watch *first = watch_key(w, &ready);
     run_deferred();
     channel_up(0);
-    client_watch_stop(first); /* before its create was answered */
+    client_watch_stop(first); /* before its create response */
     watch_key(w, &c);
     assert_int_equal(calls[0].sent, 1);
-    created(1); /* the stopped one's: cancelled, then the second is asked for */
+    created(1); /* cancels the stopped watch, then creates the second */
     assert_int_equal(calls[0].sent, 3);
     event(1, 11);
     assert_null(client_watcher_pop(w));
@@ -241,8 +240,7 @@ static void stopped_watch_is_canceled_and_gets_no_events(void **state)
     client_destroy(c);
 }
 
-/* ---- sessions
- * --------------------------------------------------------------------------------------- */
+/* ---- sessions ---- */
 
 static void on_lost(void *arg)
 {

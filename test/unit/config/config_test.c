@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Checks at start and derived values, against tables of what etcd 3.7.1 says.
+ * Tests of configuration validation and derived values against the behavior of etcd 3.7.1.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -43,11 +43,11 @@ static const struct {
     {{"--log-outputs=default,stdout"}, "multi logoutput for \"default\" is not supported yet"},
     {{"--log-outputs=/x/default,stdout"}, ""},
     {{"--log-format=x"}, "unknown log format: x, supported values json, console"},
-    /* Rotation: before the format, after the outputs. */
+    /* Rotation is validated after the outputs and before the format. */
     {{"--enable-log-rotation"}, NO_FILE},
     {{"--enable-log-rotation", "--log-outputs=stderr", "--log-format=x"}, NO_FILE},
     {{"--enable-log-rotation", "--log-outputs=a.log,b.log"}, NO_FILE},
-    {{"--enable-log-rotation", "--log-outputs=a.log,a.log"}, ""}, /* each counts once */
+    {{"--enable-log-rotation", "--log-outputs=a.log,a.log"}, ""}, /* duplicates count once */
     {{"--enable-log-rotation", "--log-outputs=default,a.log"},
      "multi logoutput for \"default\" is not supported yet"},
     {{"--enable-log-rotation", "--log-outputs=stderr,a.log"}, ""},
@@ -102,9 +102,9 @@ static const struct {
      "cipher suites cannot be configured when only TLS1.3 is enabled"},
     {{"--auto-compaction-retention=0h"}, ""},
     {{"--auto-compaction-retention=1"}, ""},
-    {{"--cert-file=x"}, ""}, /* looked at when the listeners are made */
+    {{"--cert-file=x"}, ""}, /* validated when the listeners are created */
     {{"--auto-tls=0", "--force-new-cluster=F"}, ""},
-    /* Of several mistakes the one that etcd finds first. */
+    /* With several errors, the one that etcd finds first is reported. */
     {{"--compact-hash-check-time=0", "--heartbeat-interval=0", "--cert-file=x"},
      "--heartbeat-interval must be >0 (set to 0ms)"},
 };
@@ -128,7 +128,7 @@ static void validation_errors_match_etcd(void **state)
     }
 }
 
-/* ---- rotation of the log ---- */
+/* ---- log rotation ---- */
 
 #define BAD_JSON "improperly formatted log rotation config: "
 #define BAD_TYPE "invalid log rotation config: json: cannot unmarshal "
@@ -148,7 +148,7 @@ static const struct {
     {"{\"maxsize\":0,\"maxage\":-1,\"maxbackups\":99999999999}",
      "",
      {100 << 20, 0, UINT32_MAX, 0, 0}},
-    /* etcd crashes, crashes, and drops all lines. */
+    /* etcd crashes on the first two, and drops all log lines with the third. */
     {"{}", "", {100 << 20, 0, 0, 0, 0}},
     {"null", "", {100 << 20, 0, 0, 0, 0}},
     {"{\"maxsize\":-1}", "", {100 << 20, 0, 0, 0, 0}},
@@ -226,14 +226,14 @@ static const struct {
      "x=http://a:1",
      "http://localhost:2380",
      "http://localhost:2379"},
-    /* Who is to be found is not in the flags. */
+    /* With SRV discovery, the members do not come from the flags. */
     {{"--name=m1", "--discovery-srv=d"},
      "",
      "m1.etcd",
      "",
      "http://localhost:2380",
      "http://localhost:2379"},
-    /* v3 discovery begins with the member alone. */
+    /* v3 discovery starts with only the local member. */
     {{"--discovery-token=t", "--discovery-endpoints=http://d:1",
       "--initial-advertise-peer-urls=http://a:1"},
      "",
@@ -241,7 +241,7 @@ static const struct {
      "default=http://a:1",
      "http://a:1",
      "http://localhost:2379"},
-    /* The default name keeps the default cluster, whatever the URLs are. */
+    /* The default name keeps the default cluster, regardless of the URLs. */
     {{"--initial-advertise-peer-urls=http://a:1"},
      "",
      "default.etcd",
@@ -283,7 +283,7 @@ static void defaults_are_derived(void **state)
     }
 }
 
-/* Flags that only the member's inside shows. */
+/* Flags whose effect is not visible from outside the member. */
 static void internal_settings_reach_the_member(void **state)
 {
     (void)state;
@@ -344,7 +344,7 @@ static void console_mode_depends_on_the_listeners(void **state)
     }
 }
 
-/* ---- step 2 ---- */
+/* ---- listener and cluster checks ---- */
 
 static const struct {
     const char *args[ARGS_MAX];
@@ -404,7 +404,7 @@ static void listener_and_cluster_errors_match_etcd(void **state)
     }
 }
 
-/* More URLs than a server holds are refused, not dropped. */
+/* URLs beyond the limit are an error and are not dropped silently. */
 static void too_many_urls_are_rejected(void **state)
 {
     (void)state;

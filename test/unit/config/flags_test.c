@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Flags, variables and file against tables of what etcd 3.7.1 says.
+ * Tests of flags, environment variables and the configuration file against the behavior of etcd
+ * 3.7.1.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -147,7 +148,7 @@ static void values_are_parsed(void **state)
     buf_deinit(&text);
 }
 
-/* "--peer-cert-allowed-cn=$CN" without a CN lets nobody in, not everybody. */
+/* "--peer-cert-allowed-cn=$CN" with an empty CN must allow no peer rather than every peer. */
 static void lists_keep_empty_items(void **state)
 {
     (void)state;
@@ -180,7 +181,6 @@ static void lists_keep_empty_items(void **state)
     }
 }
 
-/* A value that is refused leaves the old one. */
 static void invalid_value_keeps_the_old_one(void **state)
 {
     (void)state;
@@ -345,7 +345,8 @@ static const struct {
     {"[a]: 5", ERR_INVALID, YAML "invalid map key: []interface {}{\"a\"}"},
     {"x: .inf", ERR_INVALID, "error converting YAML to JSON: json: unsupported value: +Inf"},
     {"max-wals: !!int x", ERR_INVALID, YAML "cannot decode !!str `x` as a !!int"},
-    /* Keys are read in byte order, texts with a form of their own behind all types. */
+    /* Keys are read in byte order. Strings with their own syntax are validated after all type
+     * checks. */
     {"pre-vote: 1\nmax-wals: x", ERR_INVALID, UNMARSHAL "string" FIELD "max-wals of type uint"},
     {"feature-gates: Bogus=true\nmax-wals: x", ERR_INVALID,
      UNMARSHAL "string" FIELD "max-wals of type uint"},
@@ -403,14 +404,15 @@ static void file_values_are_parsed(void **state)
     assert_string_equal(flag_text(&f, FLAG_ID_ADVERTISE_CLIENT_URLS), "http://localhost:2379");
     assert_int_equal(flag_uint(&f, FLAG_ID_HEARTBEAT_INTERVAL), 100);
     assert_string_equal(flag_text(&f, FLAG_ID_METRICS), "5");
-    /* The command line does not count any more. */
+    /* The file overrides the whole command line. */
     assert_int_equal(flag_uint(&f, FLAG_ID_MAX_SNAPSHOTS), 5);
     assert_false(flag_is_given(&f, FLAG_ID_MAX_SNAPSHOTS));
     flags_deinit(&f);
     buf_deinit(&error);
 }
 
-/* Anchors and merges, as etcd 3.7.1 takes them: --client-cert-auth and --max-wals of each file. */
+/* Anchors and merge keys behave as in etcd 3.7.1. Each case checks --client-cert-auth and
+ * --max-wals. */
 static void yaml_merges_match_etcd(void **state)
 {
     (void)state;
@@ -451,7 +453,7 @@ static void yaml_merges_match_etcd(void **state)
     }
 }
 
-/* What only the file can say, and what nobody understands: neither is dropped without a word. */
+/* Settings that exist only in the file are applied, and unknown keys are recorded. */
 static void file_only_and_unknown_keys_are_kept(void **state)
 {
     (void)state;
@@ -481,8 +483,8 @@ static bool has(struct buf *b, const char *text)
     return strstr(buf_cstr(b), text) != NULL;
 }
 
-/* The names of 3.5: command line, environment, file; the values go where the present names put
- * them. */
+/* The flag names of 3.5 set the current settings from the command line, the environment and the
+ * file. */
 static void deprecated_names_are_mapped(void **state)
 {
     (void)state;
@@ -518,13 +520,13 @@ static void deprecated_names_are_mapped(void **state)
     buf_deinit(&error);
 }
 
-/* Old and present name together: 3.6's texts. */
+/* The error messages are those of etcd 3.6. */
 static void deprecated_and_current_names_conflict(void **state)
 {
     (void)state;
     static const struct {
         const char *args[2];
-        const char *error; /* "" = fine */
+        const char *error; /* "": no error */
     } cases[] = {
         {{"--experimental-corrupt-check-time=5s", "--corrupt-check-time=6s"},
          "cannot set --experimental-corrupt-check-time and --corrupt-check-time at the same time, "

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sets every row of flags.def, and every old name, through the command line, the process
- * environment and the configuration file. Each way must change that setting and no other.
+ * Sets every row of flags.def and every deprecated name through the command line, the environment
+ * and the configuration file. Each source must change that setting and no other.
  */
 #include <setjmp.h>
 #include <stdarg.h>

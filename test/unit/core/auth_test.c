@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Users of whole members on one simulated world: reads permitted at their point, tokens that every
- * member knows, expiry whoever has the keys, restarts, and a snapshot that brings the users along.
+ * Tests of authentication and RBAC in a simulated cluster: permissions, replicated tokens, lease
+ * expiry, restarts and snapshots.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -34,7 +34,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Every member has its own memory of tokens. */
+/* Each member has its own token store. */
 static void start(unsigned count, bool is_small)
 {
     cf_init(&f, count, 17);
@@ -98,7 +98,7 @@ static int put_as(unsigned i, const char *user, const char *key, int64_t lease)
     return propose_as(i, user, WIRE_INTERNAL_PUT, &body);
 }
 
-/* On; u may read and write "a" and nothing else. */
+/* Enables authentication. User u may read and write only the key "a". */
 static void auth_setup(unsigned i)
 {
     struct buf body = BUF_INIT;
@@ -145,7 +145,7 @@ static void expect_reads(unsigned i)
         assert_int_equal(get_as(i, &u, "b", is_local), ERR_RPC_PERMISSION_DENIED);
         assert_int_equal(get_as(i, &root, "b", is_local), 0);
         assert_int_equal(get_as(i, &anonymous, "a", is_local), ERR_RPC_USER_EMPTY);
-        assert_int_equal(get_as(i, NULL, "b", is_local), 0); /* the member itself */
+        assert_int_equal(get_as(i, NULL, "b", is_local), 0); /* an internal request */
     }
 }
 
@@ -153,7 +153,7 @@ static void every_member_enforces_permissions(void **state)
 {
     (void)state;
     start(3, false);
-    assert_int_equal(get_as(1, &anonymous, "a", false), 0); /* off */
+    assert_int_equal(get_as(1, &anonymous, "a", false), 0); /* authentication is off */
     auth_setup(0);
     for (unsigned i = 0; i < 3; i++) {
         cf_settle(&f);
@@ -242,7 +242,7 @@ static void lease_renewal_needs_permission_but_expiry_does_not(void **state)
     assert_int_equal(renew_as(leader, &u), ERR_RPC_PERMISSION_DENIED);
     assert_int_equal(renew_as(leader, &anonymous), ERR_RPC_USER_EMPTY);
     assert_int_equal(renew_as(leader, &root), 0);
-    cf_run(&f, 8000); /* it goes, whoever has its keys */
+    cf_run(&f, 8000); /* the lease expires regardless of key permissions */
     cf_settle(&f);
     for (unsigned i = 0; i < 3; i++) {
         assert_false(lessor_has(core_lessor(core_of(i)), LEASE));
@@ -250,7 +250,7 @@ static void lease_renewal_needs_permission_but_expiry_does_not(void **state)
     cf_check_equal(&f);
 }
 
-/* ---- files ---- */
+/* ---- persistence ---- */
 
 static void users_survive_a_power_cut(void **state)
 {
@@ -273,7 +273,7 @@ static void users_survive_a_power_cut(void **state)
     }
 }
 
-/* Others go on without it, and change users meanwhile. */
+/* The users change while the member is partitioned. */
 static void snapshot_restores_users(void **state)
 {
     (void)state;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Several whole members on one simulated world: elections, failover, catching up, reconfiguration.
+ * Tests of a simulated cluster: elections, failover, catch-up, reconfiguration and versions.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -58,7 +58,7 @@ static unsigned follower(void)
     return (leader + 1) % f.count;
 }
 
-/* ---- three start ---- */
+/* ---- startup ---- */
 
 static void three_members_serve(void **state)
 {
@@ -131,7 +131,7 @@ static void partitioned_leader_steps_down(void **state)
     put_many(0, 5, "v");
     unsigned old = cf_wait_leader(&f);
     cf_isolate(&f, old, true);
-    /* Writes to the old one are never acknowledged. */
+    /* Writes to the old leader are never acknowledged. */
     struct cf_request q;
     cf_put_begin(&f, old, &q, "lost", "1");
     cf_run(&f, 5000);
@@ -139,10 +139,10 @@ static void partitioned_leader_steps_down(void **state)
     assert_int_not_equal(leader, old);
     assert_int_equal(cf_put(&f, leader, "k0", "new"), 0);
     assert_int_equal(cf_status(&f, old).leader, 0);
-    expect_get(old, "k0", true, "v"); /* serializable: what it has */
+    expect_get(old, "k0", true, "v"); /* a serializable read is stale */
     cf_run(&f, 5000);
     assert_true(q.is_done);
-    assert_int_equal(q.req.err, ERR_RPC_TIMEOUT); /* nobody leads it */
+    assert_int_equal(q.req.err, ERR_RPC_TIMEOUT); /* it has no leader */
     cf_isolate(&f, old, false);
     cf_check_equal(&f);
     expect_get(old, "k0", false, "new");
@@ -190,7 +190,7 @@ static void pending_read_fails_on_leader_change(void **state)
     start(3);
     put_many(0, 2, "v");
     unsigned reader = follower(), leader = cf_leader(&f), third = 3 - reader - leader;
-    /* The leader hears the reader's question and cannot answer it: nobody else confirms. */
+    /* The isolated leader cannot confirm the read with a quorum. */
     cf_isolate(&f, leader, true);
     struct cf_request q;
     read_begin(reader, &q);
@@ -204,7 +204,7 @@ static void pending_read_fails_on_leader_change(void **state)
     cf_check_equal(&f);
 }
 
-/* The clock went back before this start, so the number of its last life is the higher one. */
+/* The clock went back before this start, so the previous run has the higher run ID. */
 static void read_index_response_from_before_a_restart_is_ignored(void **state)
 {
     (void)state;
@@ -232,7 +232,7 @@ static void read_index_response_from_before_a_restart_is_ignored(void **state)
     }
 }
 
-/* ---- leadership handed over ---- */
+/* ---- leadership transfer ---- */
 
 static void leadership_is_transferred(void **state)
 {
@@ -253,7 +253,7 @@ static void leadership_is_transferred(void **state)
     cf_run(&f, 8000);
     for (unsigned i = 0; i < 20; i++) {
         assert_true(q[i].is_done);
-        assert_int_equal(q[i].req.err, 0); /* held back, not refused */
+        assert_int_equal(q[i].req.err, 0); /* delayed, not rejected */
     }
     cf_cut(&f, to, (to + 1) % 3, true);
     cf_run(&f, 50);
@@ -279,8 +279,8 @@ static void stopping_leader_transfers_leadership(void **state)
     cf_check_equal(&f);
 }
 
-/* The heir does not stand for election, and raft gives it up with the tick that sends heartbeats:
- * they leave before the next one is asked. */
+/* The transferee does not campaign. Raft aborts the transfer on a tick that also sends heartbeats,
+ * and these must leave before the next transfer starts. */
 static void stopping_leader_tries_the_next_transferee(void **state)
 {
     (void)state;
@@ -300,8 +300,7 @@ static void stopping_leader_tries_the_next_transferee(void **state)
     cf_check_equal(&f);
 }
 
-/* All members are stopped at once: whom it was to go to is away, and there is nothing to wait for.
- */
+/* As when all members stop at once: the transferee is unreachable, so waiting is pointless. */
 static void stopping_leader_skips_unreachable_transferees(void **state)
 {
     (void)state;
@@ -334,7 +333,7 @@ static void disk_stall_transfers_leadership(void **state)
     assert_true(q.is_done && q.req.err == 0);
 }
 
-/* Nobody writes: the leader has to look by itself. */
+/* Without writes, the leader must probe its disk. */
 static void disk_stall_of_an_idle_leader_transfers_leadership(void **state)
 {
     (void)state;
@@ -352,11 +351,11 @@ static void disk_stall_of_an_idle_leader_transfers_leadership(void **state)
     cf_check_equal(&f);
     cf_run(&f, 200); /* a tick */
     assert_int_equal(core_disk_stall_ms(driver_core(f.members[leader].driver)), 0);
-    /* The empty entry of the new term, and the put: looking wrote nothing into the log. */
+    /* Only the new term's empty entry and the put: the probe appended nothing. */
     assert_int_equal(cf_status(&f, leader).applied, before + 2);
 }
 
-/* A machine that was put to sleep, or moved: nobody knows what the disk did meanwhile. */
+/* A suspended or migrated machine cannot tell how long the disk took. */
 static void process_pause_is_not_a_disk_stall(void **state)
 {
     (void)state;
@@ -372,7 +371,7 @@ static void process_pause_is_not_a_disk_stall(void **state)
     sim_host_pause(f.members[0].host, false);
     cf_run(&f, 500);
     assert_int_equal(core_disk_stall_ms(c), 0);
-    cf_run(&f, 3000); /* now it does hang */
+    cf_run(&f, 3000); /* a real stall */
     assert_true(core_disk_stall_ms(c) > 0);
     sim_worker_hold(sim_host_env(f.members[0].host), ENV_THREAD_WAL, false);
     cf_run(&f, 200);
@@ -454,11 +453,11 @@ static void lagging_member_gets_a_snapshot(void **state)
         cf_kill(&f, late, SIM_CRASH_LOSE_ALL);
         assert_int_equal(cf_start(&f, late), 0);
         cf_check_equal(&f);
-        cf_run(&f, 31000); /* the log is held back behind a snapshot that was sent */
+        cf_run(&f, 31000); /* the log is retained for a while after a snapshot is sent */
     }
 }
 
-/* ---- members ---- */
+/* ---- membership ---- */
 
 static void expect_members(unsigned voters, unsigned learners)
 {
@@ -565,8 +564,8 @@ static void new_member_gets_a_snapshot(void **state)
     cf_check_equal(&f);
 }
 
-/* Clients come when all that was committed before the start is applied; a survivor without a leader
- * does not keep them out for ever. */
+/* A member serves once it has applied all entries committed before its start. Without a leader, it
+ * serves after a timeout. */
 static void member_without_quorum_serves_after_a_timeout(void **state)
 {
     (void)state;
@@ -578,7 +577,7 @@ static void member_without_quorum_serves_after_a_timeout(void **state)
     }
     assert_int_equal(cf_start(&f, 1), 0);
     cf_run(&f, 1000);
-    assert_false(f.members[1].is_ready); /* the others may come */
+    assert_false(f.members[1].is_ready); /* still waiting for the others */
     cf_run(&f, 10000);
     assert_true(f.members[1].is_ready);
     expect_get(1, "k10", true, "v");
@@ -600,12 +599,12 @@ static void members_are_removed_and_updated(void **state)
     cf_stop(&f, removed);
     cf_check_equal(&f);
     expect_members(4, 0);
-    /* It does not come back, and knows why. */
+    /* After a restart it detects its removal again. */
     assert_int_equal(cf_start(&f, removed), 0);
     cf_run(&f, 3000);
     assert_true(f.members[removed].is_removed);
     cf_stop(&f, removed);
-    /* The leader itself. */
+    /* Remove the leader. */
     id = f.members[leader].id;
     assert_int_equal(cf_conf(&f, leader, CORE_MEMBER_REMOVE, &id, NULL), 0);
     cf_run(&f, 2000);
@@ -694,7 +693,7 @@ static void cluster_version_rises_after_all_members(void **state)
     }
 }
 
-/* As with etcd: the cluster goes back at once, a member when it is started again. */
+/* As in etcd, the cluster version drops at once, and a member follows when it restarts. */
 static void a_downgrade_waits_for_each_member(void **state)
 {
     (void)state;
@@ -739,11 +738,11 @@ static void restart_right_after_downgrade_enable_downgrades(void **state)
     cf_start_all(&f);
     cf_run(&f, 9000);
     unsigned leader = cf_leader(&f), other = (leader + 1) % 3;
-    cf_stop(&f, leader); /* nobody looks at the versions but the next one */
+    cf_stop(&f, leader); /* only the next leader checks versions */
     assert_int_equal(cf_start(&f, leader), 0);
     assert_true(cf_wait_ready(&f));
     cf_stop(&f, other);
-    downgrade_set(true, "3.6.0"); /* not all can be asked */
+    downgrade_set(true, "3.6.0"); /* one member cannot be polled */
     assert_int_equal(cf_start(&f, other), 0);
     assert_true(cf_wait_ready(&f));
     cf_run(&f, 9000);
@@ -761,7 +760,8 @@ static void version_set(unsigned at, const char *version)
     buf_deinit(&body);
 }
 
-/* Of etcd 3.4 the way back is open until the upgrade is finished, though no member is below 3.5. */
+/* A rollback to etcd 3.4 stays possible until the upgrade is finished, although every member is at
+ * 3.5 or later. */
 static void cluster_at_3_4_waits_for_an_explicit_upgrade(void **state)
 {
     (void)state;
@@ -785,7 +785,7 @@ static void cluster_at_3_4_waits_for_an_explicit_upgrade(void **state)
     assert_int_equal(cluster_version_of(0), 7);
 }
 
-/* Our bug 18: the entries that changed it are behind the snapshot. */
+/* Regression test for Cairn bug 18: the snapshot covers the entries that changed the version. */
 static void snapshot_carries_the_cluster_version(void **state)
 {
     (void)state;
@@ -799,7 +799,7 @@ static void snapshot_carries_the_cluster_version(void **state)
     unsigned late = (cf_wait_leader(&f) + 1) % 3;
     cf_isolate(&f, late, true);
     unsigned leader = cf_wait_leader(&f);
-    version_set(leader, "3.6.0"); /* asked while all could be reached */
+    version_set(leader, "3.6.0"); /* as if polled before the partition */
     for (unsigned k = 0; k < 10; k++) {
         put_many(leader, 10, "new");
     }
@@ -811,7 +811,7 @@ static void snapshot_carries_the_cluster_version(void **state)
     cf_check_equal(&f);
 }
 
-/* In the place of an etcd: nobody needs to be told. */
+/* As a drop-in replacement for etcd, a member upgrades without an operator's command. */
 static void auto_upgrade_raises_the_version(void **state)
 {
     (void)state;
@@ -831,14 +831,14 @@ static void auto_upgrade_raises_the_version(void **state)
     assert_int_equal(cluster_version_of(0), 7);
     downgrade_set(true, "3.6.0");
     cf_run(&f, 9000);
-    restart(0); /* its program is still 3.7's */
+    restart(0); /* its binary is still 3.7 */
     assert_int_equal(compat_version_of(0), 7);
     assert_int_equal(cluster_version_of(0), 6);
     assert_true(has_downgrade());
     cf_check_equal(&f);
 }
 
-/* Two of three run: the version is provisional, and says nothing of who is started again. */
+/* With two of three members running, the cluster version is provisional. */
 static void provisional_version_does_not_downgrade_on_restart(void **state)
 {
     (void)state;
@@ -857,7 +857,7 @@ static void provisional_version_does_not_downgrade_on_restart(void **state)
     cf_check_equal(&f);
 }
 
-/* ---- many at once, on a bad network ---- */
+/* ---- concurrent writes on a faulty network ---- */
 
 enum { LOAD_MAX = 400 };
 

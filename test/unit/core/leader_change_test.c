@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What becomes of writes that are under way when their leader goes.
+ * Tests of writes that are in flight when the leader stops or is partitioned.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,7 +21,8 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Whatever a member has taken is done, whoever it had asked for it; what comes in between too. */
+/* Every write that any member accepted succeeds, including those that arrive during the
+ * transfer. */
 static void graceful_stop_completes_accepted_writes(void **state)
 {
     (void)state;
@@ -49,7 +50,8 @@ static void graceful_stop_completes_accepted_writes(void **state)
     cf_check_equal(&f);
 }
 
-/* The old leader appended it, and nobody else has it: told when that is known, not after 7 s. */
+/* Only the old leader has the entry. The write fails as soon as that is known, not after the 7 s
+ * timeout. */
 static void lost_write_fails_before_its_timeout(void **state)
 {
     (void)state;
@@ -166,7 +168,8 @@ static void a_forgotten_leader_is_expected_back_for_one_election_timeout(void **
     assert_false(cf_status(&f, follower).is_replacing_leader);
 }
 
-/* A stop ends when the member's WAL and database are idle, so it must not accept more entries. */
+/* A stop completes when the WAL and the database are idle, so the member must not accept more
+ * entries. */
 static void a_stopped_member_does_not_follow_a_busy_leader(void **state)
 {
     (void)state;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Leases of whole members on one simulated world: expiry by the leader only, renewal, leader
- * changes, checkpoints, restarts.  Simulated time: the seconds below cost nothing.
+ * Tests of leases in a simulated cluster: expiry, renewal, leader changes, checkpoints and
+ * restarts. All times are simulated.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -17,7 +17,7 @@
 #include "lease/lessor.h"
 #include "wire/kv.h"
 
-enum { ID = 77, REVOKE_MS = 1500 /* a scan, a round through the log */ };
+enum { ID = 77, REVOKE_MS = 1500 /* one expiry scan plus one commit */ };
 
 static struct cluster_fixture f;
 
@@ -163,7 +163,7 @@ static void renewed_lease_does_not_expire(void **state)
     cf_check_equal(&f);
 }
 
-/* A follower's peer port: it cannot, and says so after it has caught up. */
+/* A follower that receives a renewal on its peer port catches up and then rejects it. */
 static void follower_rejects_a_forwarded_renewal(void **state)
 {
     (void)state;
@@ -182,7 +182,8 @@ static void follower_rejects_a_forwarded_renewal(void **state)
     assert_int_equal(q.as.renewal.ttl_s, 60);
 }
 
-/* Expired, and the scan has not come yet: not renewed any more, and answered when it is gone. */
+/* The lease has expired, but the scan has not run yet. The renewal fails once the lease is
+ * revoked. */
 static void a_renewal_waits_for_the_revocation(void **state)
 {
     (void)state;
@@ -205,7 +206,7 @@ static void a_renewal_waits_for_the_revocation(void **state)
     assert_false(lessor_has(l, ID));
 }
 
-/* The next leader begins the time anew, and the old one's word does not count. */
+/* The new leader restarts the TTL, and the old leader's expiry has no effect. */
 static void new_leader_extends_leases(void **state)
 {
     (void)state;
@@ -216,7 +217,7 @@ static void new_leader_extends_leases(void **state)
     cf_run(&f, 15000);
     assert_in_range(remaining_s(old, ID), 4, 5);
     cf_isolate(&f, old, true);
-    cf_run(&f, 8000); /* past the old end */
+    cf_run(&f, 8000); /* past the original expiry */
     unsigned leader = cf_wait_leader(&f);
     assert_int_not_equal(leader, old);
     assert_true(has_key(leader, "a"));
@@ -229,8 +230,8 @@ static void new_leader_extends_leases(void **state)
     cf_check_equal(&f);
 }
 
-/* It seems to have died, so that another one is elected at once, and renews as long as it believes
- * that it leads.  Cut off at every moment between two of its looks at the others. */
+/* The leader appears dead, so a fast election replaces it, but it renews leases until it steps
+ * down. The partition starts at every phase of its quorum check interval. */
 static void renewal_by_the_old_leader_is_honored(void **state)
 {
     (void)state;
@@ -281,7 +282,7 @@ static void restarts_keep_leases(void **state)
     cf_check_equal(&f);
 }
 
-/* More than a scan takes: all go, at the bounded rate. */
+/* More leases expire than one scan revokes. All are revoked at the limited rate. */
 static void many_leases_expire(void **state)
 {
     (void)state;
@@ -300,8 +301,8 @@ static bool some_have_expired(struct cluster_fixture *cf)
     return cf_status(cf, 0).leases_expired > 0;
 }
 
-/* After a restart all begin anew, and are due at one moment: the second scan does not wait for half
- * a second. */
+/* A restart resets all TTLs, so the leases expire together. The second scan must not wait 500
+ * ms. */
 static void simultaneous_expiries_are_not_delayed(void **state)
 {
     (void)state;
@@ -345,7 +346,7 @@ static void checkpoints_survive_a_leader_change(void **state)
     cf_stop(&f, next);
     assert_int_equal(cf_start(&f, next), 0);
     assert_true(cf_wait_ready(&f));
-    assert_in_range(checkpoint_of(next), 699, 700); /* it is in the file */
+    assert_in_range(checkpoint_of(next), 699, 700); /* the checkpoint was persisted */
     assert_int_equal(cf_transfer(&f, leader, f.members[next].id), 0);
     cf_run(&f, 2000);
     assert_in_range(remaining_s(next, ID), 690, 701);
@@ -359,8 +360,8 @@ static void checkpoints_survive_a_leader_change(void **state)
     cf_check_equal(&f);
 }
 
-/* Both followers have it durable and the client was told so; the leader's own disk is behind.  What
- * is asked of the leader now must see it. */
+/* Both followers have persisted the grant and the client has its response, but the leader's WAL
+ * lags. Requests to the leader must still see the lease. */
 static void leader_with_a_slow_wal_waits_before_lease_requests(void **state)
 {
     (void)state;

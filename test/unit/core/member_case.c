@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * member_case: see member_case.h.
+ * Shared fixture of the single-member core tests. See member_case.h.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -63,7 +63,7 @@ void verify_member(void)
     buf_deinit(&why);
 }
 
-/* ---- requests that are not waited for ---- */
+/* ---- asynchronous requests ---- */
 
 static void on_reply(struct core_request *r)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A whole member on the simulated env: requests, limits, faults, restarts, refusals.
+ * Tests of a single member in the simulated environment: requests, limits, disk faults, restarts
+ * and startup errors.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -70,7 +71,7 @@ static void on_log(void *arg, const struct log_line *line)
     }
 }
 
-/* Its records go in slices; the rest after a restart, and that is told too. */
+/* A compaction deletes records in batches. It resumes after a restart and logs that it does. */
 static void compaction_resumes_after_a_restart(void **state)
 {
     (void)state;
@@ -103,7 +104,7 @@ static void on_stage(void *arg, enum driver_stage stage, uint64_t ns, uint64_t c
     stage_ns[stage] += ns * count;
 }
 
-/* Each write counts once in each stage, and the stages are all of its time. */
+/* Each write is counted once per stage, and the stages add up to no more than its latency. */
 static void latency_stages_cover_each_write(void **state)
 {
     (void)state;
@@ -135,7 +136,7 @@ static void restart_replays_the_wal(void **state)
     start();
     expect_get("k029", 0, "v");
     put_many(5, "w");
-    /* The power goes: what was acknowledged is in the WAL only. */
+    /* After a crash, the acknowledged writes exist only in the WAL. */
     mf_die(&m);
     start();
     expect_get("k004", 0, "w");
@@ -158,7 +159,7 @@ static void uncached_values_are_read(void **state)
         (void)snprintf(key, sizeof(key), "k%03u", i);
         expect_get(key, 0, value);
     }
-    /* prev_kv of a cold key: apply stops for a work job and goes on. */
+    /* For prev_kv of an uncached key, apply pauses for a worker job and then resumes. */
     struct wire_put_req put = {.key = SLICE_LIT("k001"), .value = SLICE_LIT("n"), .prev_kv = true};
     struct buf body = BUF_INIT, response = BUF_INIT;
     wire_put_req_encode(&body, &put);
@@ -257,7 +258,7 @@ static void write_times_out_on_a_disk_stall(void **state)
     assert_int_equal(w.req.err, ERR_RPC_TIMEOUT);
     sim_worker_hold(m.sim, ENV_THREAD_WAL, false);
     mf_wait_ms(&m, 100);
-    expect_get("w", 0, "1"); /* not acknowledged, but it happened */
+    expect_get("w", 0, "1"); /* applied, although not acknowledged */
 }
 
 static void cancel_and_stop_complete_every_request(void **state)
@@ -276,7 +277,7 @@ static void cancel_and_stop_complete_every_request(void **state)
     assert_int_equal(w[0].req.err, ERR_RPC_CONTEXT_CANCELED);
     node_stop(m.assembly);
     mf_wait_ms(&m, 10);
-    assert_int_equal(w[1].replies + w[2].replies, 0); /* what was accepted is finished */
+    assert_int_equal(w[1].replies + w[2].replies, 0); /* accepted writes are completed */
     sim_worker_hold(m.sim, ENV_THREAD_WAL, false);
     mf_wait_ms(&m, 500);
     for (int i = 1; i < 3; i++) {
@@ -299,7 +300,7 @@ static void failed_wal_sync_is_fatal(void **state)
     sim_disk_faults_clear(disk);
     assert_int_not_equal(mf_put(&m, "c", "1"), 0);
     mf_wait_ms(&m, 3000);
-    assert_true(sim_disk_op_count(disk) <= ops + 1); /* nothing is tried again */
+    assert_true(sim_disk_op_count(disk) <= ops + 1); /* nothing is retried */
     mf_die(&m);
     start();
     expect_get("a", 0, "1");
@@ -325,11 +326,11 @@ static void full_disk_blocks_writes_until_space_is_freed(void **state)
 {
     (void)state;
     m.config.wal_segment_bytes = 16384;
-    m.config.batch_interval_ms = 60000; /* the database is to ask for no room of its own */
+    m.config.batch_interval_ms = 60000; /* keeps the database from growing */
     start();
     put_many(3, "v");
     mf_wait_ms(&m, 1000);
-    /* No room for the next segment; the one in use is the last. */
+    /* There is no space for another WAL segment. */
     sim_disk_capacity_set(disk, sim_disk_used_bytes(disk) + 12000);
     int err = 0;
     char value[900];
@@ -337,16 +338,16 @@ static void full_disk_blocks_writes_until_space_is_freed(void **state)
     value[sizeof(value) - 1] = 0;
     for (int i = 0; i < 60 && err == 0; i++) {
         err = mf_put(&m, "fill", value);
-        mf_wait_ms(&m, 50); /* the next segment is made beside the writes */
+        mf_wait_ms(&m, 50); /* preallocation runs in the background */
     }
     assert_int_equal(err, ERR_RPC_DISK_FULL);
     assert_false(m.is_failed);
     expect_get("k001", 0, "v");
-    /* What gives space back goes on. */
+    /* Requests that free space are still accepted. */
     assert_true(core_disk_is_full(driver_core(m.driver)));
     assert_int_equal(mf_delete(&m, "k001"), 0);
     assert_int_equal(mf_compact(&m, 3, false), 0);
-    /* Until there is none even for that. */
+    /* They are rejected too once the last segment is full. */
     for (int i = 0; i < 400 && err != 0; i++) {
         err = mf_delete(&m, "nothing of the name, which is a long one, to use up the rest of it") ==
               0;
@@ -360,7 +361,6 @@ static void full_disk_blocks_writes_until_space_is_freed(void **state)
     verify_member();
 }
 
-/* Of a member that only shows something. */
 static void read_only_member_rejects_mutations(void **state)
 {
     (void)state;
@@ -380,7 +380,7 @@ static void read_only_member_rejects_mutations(void **state)
     assert_int_equal(mf_defrag(&m), ERR_RPC_READ_ONLY);
     assert_int_equal(mf_propose(&m, WIRE_INTERNAL_AUTH_ENABLE, SLICE_NULL, NULL),
                      ERR_RPC_READ_ONLY);
-    /* `endpoint health` asks for the alarms, and etcd answers that behind all writes. */
+    /* `endpoint health` lists the alarms, which etcd does through the Raft log. */
     wire_append_u64(&body, 2, 5);
     assert_int_equal(mf_propose(&m, WIRE_INTERNAL_ALARM, buf_slice(&body), NULL), 0);
     assert_int_equal(mf_propose(&m, WIRE_INTERNAL_AUTH_USER_LIST, SLICE_NULL, NULL), 0);
@@ -400,10 +400,10 @@ static void leases_survive_a_restart(void **state)
     assert_int_equal(mf_stop(&m), 0);
     start();
     assert_true(lessor_has(core_lessor(driver_core(m.driver)), 7));
-    mf_wait_ms(&m, 99000); /* its time began anew */
+    mf_wait_ms(&m, 99000); /* the restart reset the TTL */
     expect_get("l", 0, "1");
     assert_int_equal(mf_put_lease(&m, "n", "1", 7), 0);
-    mf_wait_ms(&m, 5000); /* and two election time-outs more */
+    mf_wait_ms(&m, 5000); /* plus two election timeouts */
     expect_get("l", 0, NULL);
     assert_int_equal(mf_put_lease(&m, "n", "1", 7), ERR_RPC_LEASE_NOT_FOUND);
 }
@@ -422,7 +422,7 @@ static void hash_is_stable_across_a_restart(void **state)
     assert_int_equal(mf_hash_kv(&m, 9999, &after), ERR_RPC_FUTURE_REV);
 }
 
-/* ---- refusals: each says why ---- */
+/* ---- startup and its errors ---- */
 
 static void expect_start_error(const char *text)
 {
@@ -444,7 +444,7 @@ static void change_db(unsigned bucket, const char *key, const char *value, size_
     bolt_db_close(db);
 }
 
-/* A client that connects in the moment of the start waits; it is not told of the election. */
+/* A write that arrives during startup waits for the election instead of failing. */
 static void proposals_wait_for_a_leader(void **state)
 {
     (void)state;
@@ -460,7 +460,7 @@ static void proposals_wait_for_a_leader(void **state)
     verify_member();
 }
 
-/* etcd's files have it from the start: those of a mixed cluster are equal. */
+/* etcd writes it at the first start, and the databases of a mixed cluster must be equal. */
 static void new_database_has_an_auth_revision(void **state)
 {
     (void)state;
@@ -489,7 +489,7 @@ static void database_with_auth_enabled_opens(void **state)
     change_db(SCHEMA_AUTH, SCHEMA_AUTH_ENABLED_KEY, "\x01", 1);
     start();
     assert_true(auth_is_enabled(core_auth(driver_core(m.driver))));
-    assert_int_equal(mf_put(&m, "a", "1"), ERR_RPC_USER_EMPTY); /* in nobody's name */
+    assert_int_equal(mf_put(&m, "a", "1"), ERR_RPC_USER_EMPTY); /* anonymous */
     verify_member();
 }
 
@@ -502,7 +502,7 @@ static void corrupt_users_fail_the_start(void **state)
     expect_start_error("authUsers");
 }
 
-/* Alone it has no quorum: it opens, waits, and serves what needs none. */
+/* Without a quorum the member opens, waits, and then serves the requests that need none. */
 static void lone_voter_waits_for_quorum(void **state)
 {
     (void)state;
@@ -513,7 +513,7 @@ static void lone_voter_waits_for_quorum(void **state)
     change_db(SCHEMA_MEMBERS, "63", json, sizeof(json) - 1);
     assert_int_equal(mf_open(&m), 0);
     mf_wait_ms(&m, 1000);
-    assert_false(m.is_ready || m.is_failed); /* the others may come */
+    assert_false(m.is_ready || m.is_failed); /* still waiting for the others */
     mf_wait_ms(&m, 9000);
     assert_true(m.is_ready && !m.is_failed);
     struct core_status st;
@@ -524,7 +524,7 @@ static void lone_voter_waits_for_quorum(void **state)
     assert_int_equal(mf_get(&m, "a", 0, &out), ERR_RPC_TIMEOUT);
     buf_deinit(&out);
     mf_die(&m);
-    /* The others are gone for good. */
+    /* The other members are permanently lost. */
     m.config.force_new_cluster = true;
     start();
     expect_get("a", 0, "1");

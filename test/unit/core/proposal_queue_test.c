@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of core/proposal_queue: a client that has more under way than the disk takes, and the others.
+ * Tests of the proposal queue: fairness when one client submits more than the disk can write.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,7 +21,7 @@ static void put_large(struct async_request *w, uint64_t client)
     submit_put_of(w, client, "large", slice_make(large, LARGE), false);
 }
 
-/* The log stands still, and one client has much under way. */
+/* Blocks the WAL thread and submits a large backlog from one client. */
 static void start_with_backlog(void)
 {
     start();
@@ -38,7 +38,7 @@ static void wal_resume(void)
     sim_worker_hold(m.sim, ENV_THREAD_WAL, false);
 }
 
-/* Of all that were submitted the revisions ascend, and the last is returned. */
+/* Expects success and ascending revisions. Returns the last revision. */
 static int64_t expect_in_order(struct async_request *w, size_t count)
 {
     int64_t last = 0;
@@ -63,7 +63,7 @@ static void other_clients_overtake_a_backlog(void **state)
     wal_resume();
     (void)expect_in_order(backlog, BACKLOG);
     expect_reply(&small, 0);
-    /* What the log had already is before them, and then it is each one's turn. */
+    /* Entries already in the log come first. The clients are then served round-robin. */
     assert_in_range(small.req.header_rev, 2, BACKLOG / 4);
     assert_in_range(expect_in_order(some, MORE), 2, BACKLOG / 4 + 2 * MORE);
     verify_member();
@@ -84,7 +84,7 @@ static void a_client_keeps_its_order(void **state)
     assert_true(other.req.header_rev < last);
 }
 
-/* The log has some of it, and that stays in memory: more is not let in for it. */
+/* Canceled entries that are already in the log stay in memory, so canceling admits no new ones. */
 static void cancel_drops_all_but_appended_proposals(void **state)
 {
     (void)state;
@@ -100,7 +100,7 @@ static void cancel_drops_all_but_appended_proposals(void **state)
             left += backlog[i].replies == 0;
         }
         assert_in_range(left, 1, BACKLOG / 4);
-        if (round < 2) { /* it comes back at once */
+        if (round < 2) { /* the client resubmits at once */
             left = 0;
             for (size_t i = BACKLOG / 4; i < BACKLOG; i++) {
                 assert_int_equal(backlog[i].req.err, ERR_RPC_CONTEXT_CANCELED);
@@ -127,7 +127,7 @@ static void stop_drains_the_queue(void **state)
     wal_resume();
     mf_wait_ms(&m, 20000);
     assert_true(m.is_stopped);
-    (void)expect_in_order(backlog, BACKLOG); /* what was accepted is finished */
+    (void)expect_in_order(backlog, BACKLOG); /* accepted writes are completed */
 }
 
 int main(void)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A member near its quota and at it: who is refused, which alarms go by themselves, and a quota that
- * changes while it runs; and a disk on which the database has no room, but the log has.
+ * Tests of the database quota: which writes are rejected near it, which alarms clear automatically,
+ * and changing it at run time. Also covers a disk that has space for the WAL but not for the
+ * database.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -43,7 +44,7 @@ static void key_name(char key[16], int i)
     (void)snprintf(key, 16, "k%04d", i);
 }
 
-/* New keys until one is refused; how many there are. */
+/* Puts new keys until one is rejected. Returns the number of keys. */
 static int fill(void)
 {
     char key[16];
@@ -59,7 +60,7 @@ static int fill(void)
     return 0;
 }
 
-/* Up to the quota itself: nothing else comes so far. */
+/* Fills the quota completely with puts of compact_rev_key, the only key that may use all of it. */
 static void fill_to_alarm(void)
 {
     int err = 0;
@@ -80,7 +81,8 @@ static void new_keys_are_rejected_first(void **state)
     (void)state;
     start_small();
     int count = fill();
-    assert_true(core_used_bytes(core()) < QUOTA); /* there is some left, for these: */
+    /* a reserve remains for the writes below */
+    assert_true(core_used_bytes(core()) < QUOTA);
     assert_true(core_used_bytes(core()) > QUOTA / 8 * 7);
     assert_int_equal(alarms(), 0);
     for (int i = 0; i < 20; i++) {
@@ -89,7 +91,7 @@ static void new_keys_are_rejected_first(void **state)
     assert_int_equal(mf_put(&m, "compact_rev_key", "123"), 0);
     assert_int_equal(mf_lease_grant(&m, 7, 100), 0);
     assert_int_equal(mf_delete(&m, "k0002"), 0);
-    assert_int_equal(mf_put(&m, "k0002", "x"), ERR_RPC_NO_SPACE); /* it would be new again */
+    assert_int_equal(mf_put(&m, "k0002", "x"), ERR_RPC_NO_SPACE); /* a new key again */
     assert_int_equal(alarms(), 0);
     for (int i = 0; i < count / 2; i++) {
         char key[16];
@@ -101,8 +103,9 @@ static void new_keys_are_rejected_first(void **state)
     verify_member();
 }
 
-/* Each change is a version more until somebody compacts: large ones leave room for small ones, and
- * those for what begins the compaction.  With an alarm that would be refused, too, for ever. */
+/* Each update adds a version until the next compaction. Large updates leave space for small ones,
+ * and small ones leave space for the write that starts a compaction. An alarm would block that
+ * write forever. */
 static void updates_leave_space_for_compaction(void **state)
 {
     (void)state;
@@ -134,9 +137,9 @@ static void automatic_alarm_clears_when_space_is_freed(void **state)
     fill_to_alarm();
     assert_int_equal(mf_put(&m, "k0001", "x"), ERR_RPC_NO_SPACE);
     mf_wait_ms(&m, 15000);
-    assert_int_equal(alarms(), 1); /* no room yet */
+    assert_int_equal(alarms(), 1); /* no space yet */
     mf_die(&m);
-    start(); /* it still knows whose it is */
+    start(); /* remembers that the alarm is automatic */
     assert_int_equal(alarms(), 1);
     for (int i = 0; i < 60; i++) {
         char key[16];
@@ -145,7 +148,7 @@ static void automatic_alarm_clears_when_space_is_freed(void **state)
     }
     compact_all();
     mf_wait_ms(&m, 5000);
-    assert_int_equal(alarms(), 1); /* not at once: it could come back at once */
+    assert_int_equal(alarms(), 1); /* delayed to avoid flapping */
     mf_wait_ms(&m, 10000);
     assert_int_equal(alarms(), 0);
     assert_int_equal(mf_put(&m, "new", value), 0);
@@ -162,7 +165,7 @@ static void manual_alarm_is_not_cleared(void **state)
     assert_int_equal(mf_put(&m, "a", "b"), ERR_RPC_NO_SPACE);
 }
 
-/* etcd's own tests have one of some pages, and expect etcd's ways. */
+/* etcd's own tests use a quota of a few pages and expect etcd's behavior. */
 static void tiny_quota_behaves_as_in_etcd(void **state)
 {
     (void)state;
@@ -189,17 +192,17 @@ static void quota_changes_at_run_time(void **state)
     assert_int_equal(alarms(), 0);
     assert_int_equal(mf_put(&m, "new", value), 0);
     mf_die(&m);
-    start(); /* kept */
+    start(); /* the new quota persists */
     struct core_status st;
     core_status(core(), &st);
     assert_int_equal(st.quota, 2 * QUOTA);
     assert_int_equal(mf_stop(&m), 0);
-    m.config.quota_bytes = 3 * QUOTA; /* another flag means what it says, */
+    m.config.quota_bytes = 3 * QUOTA; /* a changed flag overrides it */
     start();
     core_status(core(), &st);
     assert_int_equal(st.quota, 3 * QUOTA);
     assert_int_equal(mf_stop(&m), 0);
-    m.config.quota_bytes = QUOTA; /* and so does the first one then */
+    m.config.quota_bytes = QUOTA; /* and so does the original value afterward */
     start();
     core_status(core(), &st);
     assert_int_equal(st.quota, QUOTA);
@@ -239,13 +242,13 @@ static void warning_precedes_a_full_quota(void **state)
     const char *text = buf_cstr(&logged);
     assert_non_null(strstr(text, "about 0 h; /registry/events/ "));
     assert_non_null(strstr(text, ", /registry/pods/ "));
-    assert_ptr_equal(strchr(text, '\n'), text + logged.len - 1); /* one an hour */
+    assert_ptr_equal(strchr(text, '\n'), text + logged.len - 1); /* at most one per hour */
     buf_deinit(&logged);
 }
 
 /* ---- the disk ---- */
 
-/* The segment of the log has its room already. */
+/* Fills the disk. The WAL segment is preallocated, so only the database runs out of space. */
 static void fill_disk(void)
 {
     m.config.wal_segment_bytes = 1 << 20;
@@ -253,7 +256,7 @@ static void fill_disk(void)
     memset(value, 'x', VALUE);
     start();
     assert_int_equal(mf_put(&m, "a", "1"), 0);
-    mf_wait_ms(&m, 2000); /* the next segment is there, too */
+    mf_wait_ms(&m, 2000); /* the next segment is preallocated too */
     sim_disk_capacity_set(disk, sim_disk_used_bytes(disk) + VALUE);
     int err = 0;
     for (int i = 0; i < 100 && err == 0; i++) {
@@ -270,9 +273,9 @@ static void commit_waits_for_disk_space(void **state)
     (void)state;
     fill_disk();
     expect_get("a", 0, "1");
-    assert_int_equal(mf_delete(&m, "a"), 0); /* the log has room */
+    assert_int_equal(mf_delete(&m, "a"), 0); /* the WAL has space */
     mf_wait_ms(&m, 40000);
-    assert_int_equal(core_disk_stall_ms(core()), 0); /* that is something else */
+    assert_int_equal(core_disk_stall_ms(core()), 0); /* a full disk is not a stall */
     sim_disk_capacity_set(disk, UINT64_MAX);
     mf_wait_ms(&m, 3000);
     assert_false(core_disk_is_full(core()));
@@ -288,7 +291,7 @@ static void member_with_a_full_disk_can_stop(void **state)
 {
     (void)state;
     fill_disk();
-    assert_int_equal(mf_stop(&m), ERR_CLOSED); /* its last batch is in the log only */
+    assert_int_equal(mf_stop(&m), ERR_CLOSED); /* the last batch is only in the WAL */
     sim_disk_capacity_set(disk, UINT64_MAX);
     start();
     expect_get("fill", 0, value);

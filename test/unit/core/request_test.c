@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests of every kind at a member on the simulated env, what bounds them, what becomes of them
- * when lanes stand still, disks fail or the member stops.
+ * Tests of every kind of request on a simulated member: limits, and the outcome when threads are
+ * blocked, disks fail or the member stops.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -88,7 +88,7 @@ static void sorting_by_value_reads_uncached_pages(void **state)
     driver_submit(m.driver, &w.req);
     mf_wait_ms(&m, 100);
     assert_int_equal(w.replies, 0);
-    assert_int_equal(mf_put(&m, "other", "1"), 0); /* nobody else waits */
+    assert_int_equal(mf_put(&m, "other", "1"), 0); /* other requests proceed */
     sim_worker_hold(m.sim, ENV_THREAD_WORKER, false);
     assert_int_equal(wait_for(&w), 0);
     assert_int_equal(w.plan.item_count, 20);
@@ -130,12 +130,13 @@ static void read_sees_acknowledged_writes(void **state)
     struct async_request put, read;
     start();
     mf_wait_ms(&m, 300);
-    /* The file stands still: applied and acknowledged, in memory only. */
+    /* With the backend thread blocked, the write is applied and acknowledged but not in the
+     * file. */
     sim_worker_hold(m.sim, ENV_THREAD_BACKEND, true);
     submit_put(&put, "k", SLICE_LIT("v"), false);
     expect_reply(&put, 0);
     expect_get("k", 0, "v");
-    /* What needs the file waits for it. */
+    /* A request that needs the file waits for the commit. */
     async_request_init(&read, CORE_HASH);
     driver_submit(m.driver, &read.req);
     mf_wait_ms(&m, 500);
@@ -169,11 +170,11 @@ static void unreadable_page_is_fatal_only_for_apply(void **state)
     assert_int_equal(submit_and_wait(&w), ERR_RPC_INTERNAL);
     buf_deinit(&w.response);
     assert_false(m.is_failed);
-    /* A committed entry that cannot be applied is an end. */
+    /* A committed entry that cannot be applied is fatal. */
     submit_put(&w, "k04", SLICE_LIT("n"), true);
     mf_wait_ms(&m, 1000);
     assert_true(m.is_failed);
-    expect_reply(&w, ERR_RPC_STOPPED); /* it stops by itself */
+    expect_reply(&w, ERR_RPC_STOPPED); /* the member stops itself */
     sim_disk_faults_clear(disk);
     mf_die(&m);
     start();
@@ -246,7 +247,7 @@ static void apply_pauses_for_an_uncached_value_and_keeps_order(void **state)
     }
     struct core_status st;
     core_status(driver_core(m.driver), &st);
-    assert_true(st.committed >= st.applied + 3); /* raft goes on */
+    assert_true(st.committed >= st.applied + 3); /* Raft keeps committing */
     sim_worker_hold(m.sim, ENV_THREAD_WORKER, false);
     for (int i = 0; i < 3; i++) {
         assert_int_equal(wait_for(&w[i]), 0);
@@ -302,7 +303,7 @@ static void pending_bytes_are_limited(void **state)
     expect_reply(&over, 0);
 }
 
-/* Before there is a leader: the proposal waits, and what it was made of is not looked at again. */
+/* A proposal waits for the first leader and does not read the caller's buffer again. */
 static void proposal_without_a_leader_keeps_a_copy(void **state)
 {
     (void)state;
@@ -331,8 +332,8 @@ static void submit_revoke(struct async_request *w)
     driver_submit(m.driver, &w->req);
 }
 
-/* The file stands still: the tail is bounded, then what is committed waits, then nothing is let in.
- */
+/* The backend thread is blocked. The write buffer fills, then committed entries queue up, and
+ * finally new requests are rejected. */
 static void full_write_buffer_stops_apply_then_admission(void **state)
 {
     (void)state;
@@ -379,7 +380,7 @@ static void lease_revocations_have_priority(void **state)
 
 /* ---- failing disks ---- */
 
-/* What waited behind the failed sync is not written either. */
+/* Entries that were queued after the failed sync are not written either. */
 static void nothing_is_appended_after_a_failed_sync(void **state)
 {
     (void)state;
@@ -390,7 +391,7 @@ static void nothing_is_appended_after_a_failed_sync(void **state)
     sim_worker_hold(m.sim, ENV_THREAD_WAL, true);
     submit_put(&w[0], "b", SLICE_LIT("1"), false);
     mf_wait_ms(&m, 10);
-    submit_put(&w[1], "c", SLICE_LIT("1"), false); /* waits for the lane */
+    submit_put(&w[1], "c", SLICE_LIT("1"), false); /* waits for the WAL thread */
     mf_wait_ms(&m, 10);
     sim_disk_fail_match(disk, SIM_OP_BIT(SIM_OP_SYNC_DATA), "*/wal/*.wal", 1, false, ERR_IO);
     uint64_t ops = sim_disk_op_count(disk);
@@ -457,7 +458,7 @@ static void failed_raft_snapshot_is_retried_later(void **state)
     assert_int_equal(acked, 30);
     struct core_status st;
     core_status(driver_core(m.driver), &st);
-    assert_int_equal(st.snapshot_index, 0); /* not at each turn again */
+    assert_int_equal(st.snapshot_index, 0); /* not retried in every loop iteration */
     mf_wait_ms(&m, 11000);
     core_status(driver_core(m.driver), &st);
     assert_true(st.snapshot_index > 30);
@@ -471,7 +472,7 @@ static void failed_raft_snapshot_is_retried_later(void **state)
     verify_member();
 }
 
-/* A disk on which nothing more has room is where somebody asks for it. */
+/* Operators defragment when the disk is full, so it must work without free space. */
 static void defrag_needs_no_free_space(void **state)
 {
     (void)state;
@@ -498,7 +499,7 @@ static void defrag_needs_no_free_space(void **state)
     verify_member();
 }
 
-/* ---- the end ---- */
+/* ---- shutdown ---- */
 
 static void stop_waits_for_jobs_and_completes_all_requests(void **state)
 {
@@ -588,7 +589,8 @@ static void put_many_keys(unsigned count)
     }
 }
 
-/* The pure core, by hand: a plan that needs several takes, and the stop between two of them. */
+/* Drives the core directly. The plan needs several core_ready calls, and the stop arrives between
+ * two. */
 static void stop_completes_a_partly_built_plan(void **state)
 {
     (void)state;
@@ -599,10 +601,10 @@ static void stop_completes_a_partly_built_plan(void **state)
     mf_wait_ms(&m, 500);
     struct core *c = driver_core(m.driver);
     driver_prepare_stop(m.driver);
-    mf_wait_ms(&m, STOP_MS); /* nobody is waited for longer */
-    struct wire_range_req req = {.key = SLICE_LIT("\0"),
-                                 .range_end = SLICE_LIT("\0"),
-                                 .min_mod_revision = 3}; /* every key is looked at */
+    mf_wait_ms(&m, STOP_MS); /* the longest wait of a graceful stop */
+    /* forces a scan of every key */
+    struct wire_range_req req = {
+        .key = SLICE_LIT("\0"), .range_end = SLICE_LIT("\0"), .min_mod_revision = 3};
     async_request_init(&w, CORE_RANGE);
     w.as.read.range = &req;
     w.as.read.is_serializable = true;
@@ -669,7 +671,7 @@ static void segments_are_cut_and_purged(void **state)
 static void interrupted_first_start_needs_the_same_flags(void **state)
 {
     (void)state;
-    /* Up to the WAL, not to its first entry. */
+    /* The first start creates the WAL but fails to write its first entry. */
     sim_disk_fail_match(disk, SIM_OP_BIT(SIM_OP_WRITE), "*/wal/*.wal", 1, true, ERR_IO);
     assert_int_not_equal(mf_start(&m), 0);
     sim_disk_faults_clear(disk);
@@ -682,7 +684,7 @@ static void interrupted_first_start_needs_the_same_flags(void **state)
     verify_member();
 }
 
-/* ---- a database from the leader that is not in place yet (storage-formats 8, F4 and F5) ---- */
+/* ---- a received database that is not installed yet (storage-formats 8, F4 and F5) ---- */
 
 static void file_copy(const char *from, const char *to)
 {
@@ -693,7 +695,8 @@ static void file_copy(const char *from, const char *to)
     buf_deinit(&bytes);
 }
 
-/* The file of before, a raft snapshot that is ahead of it, and the file of the snapshot aside. */
+/* Leaves an old database, a newer Raft snapshot, and that snapshot's .snap.db file. Returns the
+ * snapshot's index. */
 static uint64_t make_received_database(void)
 {
     struct core_status st;
@@ -747,10 +750,10 @@ static void f5_missing_received_database_fails_the_start(void **state)
     assert_int_equal(mf_start(&m), ERR_DATABASE);
     assert_non_null(strstr(m.text, "does not match with snapshot"));
     assert_non_null(strstr(m.text, "member replace"));
-    assert_int_equal(mf_start(&m), ERR_DATABASE); /* the refusal changed nothing */
+    assert_int_equal(mf_start(&m), ERR_DATABASE); /* the failed start changed nothing */
 }
 
-/* The publication of the run before is in the log only, and is applied again. */
+/* The previous run's publish entry exists only in the WAL and is applied again. */
 static void new_urls_are_published_over_a_replayed_old_one(void **state)
 {
     (void)state;
@@ -764,7 +767,7 @@ static void new_urls_are_published_over_a_replayed_old_one(void **state)
     start();
     const struct membership *ms = core_members(driver_core(m.driver));
     assert_string_equal(ms->members[0].client_urls.items[0], "http://127.0.0.1:7777");
-    /* Ready means: everything in the log is applied. */
+    /* A ready member has applied its whole log. */
     assert_int_equal(core_rev(driver_core(m.driver)), 2);
 }
 

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A member against a list of pairs: random requests in random order of events, with everything made
- * small so that segments, snapshots, batches, compaction and cold pages happen all the time; it is
- * stopped, killed and loses power in between.
+ * Randomized soak test of one member against a key-value model.
+ *
+ * Requests and event order are random. All limits are tiny, so WAL segment cuts, snapshots, batch
+ * commits, compactions and cache misses happen constantly. The member is stopped, killed and loses
+ * power between requests.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -22,10 +24,10 @@ struct world {
     struct prng prng;
     struct sim_disk *disk;
     struct member_fixture m;
-    char values[KEYS][VALUE_MAX]; /* "" = not there */
+    char values[KEYS][VALUE_MAX]; /* "": the key does not exist */
     int64_t rev;
     int64_t compact_rev;
-    struct mvcc_hash_value hash; /* of hash.rev, while it can be asked for again */
+    struct mvcc_hash_value hash; /* compared again until hash.rev is compacted */
     uint64_t seed;
 };
 
@@ -101,7 +103,7 @@ static void compact(struct world *w)
     }
 }
 
-/* The hash of a revision stays what it was until that revision is compacted. */
+/* The hash of a revision must not change until the next compaction. */
 static void hash(struct world *w)
 {
     struct mvcc_hash_value now;
@@ -133,7 +135,7 @@ static void restart(struct world *w, bool has_power)
     expect_state(w);
 }
 
-/* All of them by one value; those that were done, in the model. */
+/* Records in the model that the first `count` keys of a burst were set to `value`. */
 static void burst_done(struct world *w, const char *value, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
@@ -161,7 +163,8 @@ static void burst_complete(struct world *w)
     burst_done(w, value, count);
 }
 
-/* The power goes in the middle: what was acknowledged is there, and not more than was asked for. */
+/* Cuts the power during a burst. All acknowledged writes survive, and no more than were
+ * submitted. */
 static void power_cut(struct world *w)
 {
     char value[32];
@@ -239,7 +242,7 @@ static void run(uint64_t seed)
     mem_free(w);
 }
 
-/* SOAK_SEED=n repeats one, SOAK_SEEDS=n runs more. */
+/* SOAK_SEED=n runs only that seed. SOAK_SEEDS=n sets the number of seeds. */
 static uint64_t env_number(const char *name, uint64_t fallback)
 {
     const char *text = getenv(name);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A cluster without a quorum: what the disks that are left say of themselves, and what is got out
- * of the best of them.
+ * Tests of disaster recovery after quorum loss: inspecting the surviving disks offline and
+ * replaying the WAL of the most recent one.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -50,7 +50,7 @@ static void inspect_ok(struct sim_disk *disk, struct offline_member *out)
     buf_deinit(&why);
 }
 
-/* ---- salvaging ---- */
+/* ---- WAL replay ---- */
 
 struct loop {
     bool is_over;
@@ -73,7 +73,7 @@ static void loop_stop(void *arg)
     ((struct loop *)arg)->is_over = true;
 }
 
-/* Of a copy, which the caller destroys. */
+/* Replays the WAL on a copy of member i's disk. The caller destroys the returned copy. */
 static struct sim_disk *replay_copy(unsigned i, struct wal_replay_result *out)
 {
     struct sim_disk *copy = sim_disk_clone(f.members[i].disk);
@@ -118,8 +118,8 @@ static bool has_key(struct sim_disk *disk, const char *key)
 
 /* ---- tests ---- */
 
-/* --force-new-cluster throws away what stands behind the commit index; here it is kept, and named.
- */
+/* --force-new-cluster discards the entries after the commit index. The replay keeps and reports
+ * them. */
 static void uncommitted_entries_are_kept(void **state)
 {
     (void)state;
@@ -178,9 +178,9 @@ static void single_voter_log_is_all_committed(void **state)
     sim_disk_destroy(copy);
 }
 
-/* One disk of three is lost, writes were going on over a bad network, and the power went member by
- * member.  Of the two that are left, the one with the highest term and index has every write that a
- * client was told of: the rule that `recover` gives to people. */
+/* Writes run over a faulty network, the members lose power one by one, and one of three disks is
+ * lost. The remaining member with the highest term and index must have every acknowledged write.
+ * `recover` tells operators to choose by this rule. */
 static void check_most_recent_member(uint64_t seed)
 {
     struct cf_request puts[PUTS];

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Old history for watchers on a whole member: at full speed while nobody writes, in steps beside
- * writers, and no obstacle to an orderly end.  Simulated time.
+ * Tests of unsynced watchers on a simulated member. They catch up at full speed on an idle member,
+ * are throttled during writes, and do not block a graceful stop.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -17,7 +17,7 @@
 
 enum {
     PUTS = 4000,
-    FILE_MS = 1000, /* all is in the file */
+    FILE_MS = 1000, /* long enough to commit all writes */
     WRITING_MS = 8,
     DONE_MS = 50,
 };
@@ -60,7 +60,7 @@ static void put_many(int count)
     }
 }
 
-/* A member with history in the file. */
+/* Starts a member whose history is in the database file. */
 static int setup(void **state)
 {
     (void)state;
@@ -73,7 +73,7 @@ static int setup(void **state)
     return 0;
 }
 
-/* Behind all of it. */
+/* Starts a watcher at revision 1. */
 static void watch(void)
 {
     watch_stream_init(&stream, &ops);
@@ -98,7 +98,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* A millisecond is enough for everything that asks for no time. */
+/* Work without timers completes within one simulated millisecond. */
 static void idle_member_catches_up_at_full_speed(void **state)
 {
     (void)state;
@@ -109,7 +109,7 @@ static void idle_member_catches_up_at_full_speed(void **state)
     watch_end();
 }
 
-/* A chunk a millisecond at most, and the rest once it is quiet. */
+/* At most one chunk per millisecond is delivered during writes, and the rest afterward. */
 static void catch_up_is_throttled_during_writes(void **state)
 {
     (void)state;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What doctor finds in a cluster that is well but for one thing.
+ * Tests of the findings of `cairnctl doctor`. Each case adds a problem to a healthy cluster.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,7 +19,7 @@ static struct doctor_member members[4];
 static struct doctor_state state;
 static struct doctor_findings found;
 
-/* Three members of 3.7 that are well. */
+/* Three healthy members at 3.7. */
 static void make_healthy(void)
 {
     static const char *const names[] = {"m1", "m2", "m3", "m4"};
@@ -56,7 +56,7 @@ static void make_healthy(void)
                                   .downgrade = ""};
 }
 
-/* Exactly these, as "severity check member" lines. */
+/* Expects exactly these findings, as "severity check member" lines, and resets the cluster. */
 static void expect(const char *want, int rc)
 {
     static const char *const severities[] = {"note", "warning", "critical"};
@@ -78,7 +78,7 @@ static void healthy_cluster_has_no_findings(void **s)
     (void)s;
     make_healthy();
     expect("", 0);
-    state.count = 1; /* alone, without backup, TLS and metrics of time */
+    state.count = 1; /* a single member without backup, TLS or latency metrics */
     members[0].certificate_left_s = members[0].fsync_p99_s = members[0].round_trip_p99_s = NAN;
     expect("", 0);
 }
@@ -116,7 +116,8 @@ static void quota_and_alarms_are_reported(void **s)
     expect("critical nospace m1\ncritical quota m1\n", 2);
     members[0].in_use_bytes = 1e8;
     expect("note space m1\n", 0);
-    members[0].db_bytes = 1.95e9; /* a Cairn, whose file is larger than what counts */
+    /* in Cairn, the file may exceed what counts against the quota */
+    members[0].db_bytes = 1.95e9;
     members[0].in_use_bytes = 1.6e9;
     members[0].quota_used_bytes = 1.65e9;
     expect("warning quota m1\n", 1);
@@ -190,7 +191,7 @@ static void backup_findings_are_reported(void **s)
 {
     (void)s;
     make_healthy();
-    /* backup/status_test.c has the conditions. */
+    /* backup/status_test.c covers the conditions themselves. */
     const struct doctor_check rows[] = {
         {"backup", DOCTOR_WARNING, .message = "cannot write $HOME", .remedy = "",
          .is_verbatim = true},
@@ -270,7 +271,7 @@ static void findings_print_as_text_and_json(void **s)
     buf_deinit(&out);
 }
 
-/* Every template of the table can be filled. */
+/* Every template expands completely and fits in 100 columns. */
 static void every_template_expands(void **s)
 {
     (void)s;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Why a call failed, as people are told it: the reasons are those that connections really give.
+ * Tests of the explanations and hints for failed calls. The inputs are real connection errors.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -96,7 +96,7 @@ static void several_endpoints_share_one_hint(void **state)
     assert_non_null(once);
     assert_null(strstr(once + 1, "systemctl"));
     assert_non_null(strstr(once, "--endpoints="));
-    /* Who looks at each member cannot take another one. */
+    /* A command about one specific member does not suggest other endpoints. */
     error_hint_explain(
         &(struct error_hint_input){.endpoints = e, .count = 1, .targets_one_member = true}, &text,
         &hint);
@@ -106,7 +106,7 @@ static void several_endpoints_share_one_hint(void **state)
     buf_deinit(&hint);
 }
 
-/* The server's own words stay; what can be done about them follows. */
+/* The server's message is kept, and a hint is added. */
 static void server_errors_get_hints(void **state)
 {
     (void)state;

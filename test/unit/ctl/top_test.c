@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What `top` makes of two looks at members: rates, members added up, order, widths.
+ * Tests of `cairnctl top`: rates from two samples, totals across members, sort order and column
+ * widths.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -26,7 +27,7 @@ struct sample {
 
 static char long_key[300];
 
-/* Requests of each row so many times its place. */
+/* Row i gets (i + 1) * `requests` requests. */
 static void sample_make(struct sample *l, uint64_t at_s, uint64_t requests)
 {
     static char *const names[ROWS] = {"KV/Put", "KV/Range", "KV/Txn"};
@@ -68,7 +69,7 @@ static void rates_are_summed_and_sorted(void **state)
     top_sort(&t, TOP_BY_CPU);
     assert_int_equal(t.methods.count, ROWS);
     assert_string_equal(t.methods.items[0].name, "KV/Put");
-    assert_float_equal(t.methods.items[0].requests, 200, 1e-6); /* of two members */
+    assert_float_equal(t.methods.items[0].requests, 200, 1e-6); /* two members */
     assert_float_equal(t.methods.items[0].received, 20000, 1e-6);
     assert_float_equal(t.methods.items[0].cpu, 0.6, 1e-6);
     assert_float_equal(t.members[1].cpu, 0.5, 1e-6);
@@ -77,7 +78,7 @@ static void rates_are_summed_and_sorted(void **state)
     top_deinit(&t);
 }
 
-/* Started anew: what it counted before says nothing. */
+/* Counters from before a restart are not comparable. */
 static void restarted_member_has_no_rates(void **state)
 {
     struct sample before, now;
@@ -111,7 +112,7 @@ static void output_fits_the_terminal_width(void **state)
             size_t width = text_width(slice_make(line, (size_t)(end - line)));
             widest = width > widest ? width : widest;
         }
-        assert_int_equal(widest, columns); /* the long key is cut there */
+        assert_int_equal(widest, columns); /* the long key is truncated to fit */
         buf_deinit(&out);
     }
     top_deinit(&t);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/ctl/txn_test: the lines of txn; texts were printed by etcdctl 3.7.1.
+ * Tests of the input parser of the txn command. The messages were captured from etcdctl 3.7.1.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -35,7 +35,7 @@ static void rejects_invalid_compares(void **state)
          "malformed comparison: mod(\"k\") >\"1\" x; got mod(\"k\") >\"1\" \"\"", 3},
         {"mod (\"k\") > \"1\"", "malformed comparison: mod (\"k\") > \"1\" (unknown target mod )",
          3},
-        /* The reference panics here. */
+        /* etcdctl panics here. */
         {"mod(\"k\") >= \"1\"", "malformed comparison: mod(\"k\") >= \"1\"", 3},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {

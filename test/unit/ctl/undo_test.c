@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What is to be done with a key, in which order, and what a refused transaction says.
+ * Tests of the undo planner: the step for each key, the order of steps, and conflict detection
+ * after a failed transaction.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -50,7 +51,7 @@ static struct wire_kv kv(const char *key, const char *value, int64_t created, in
                             .version = 1};
 }
 
-/* then, now: NULL is not there. */
+/* A NULL `then` or `now` means that the key does not exist at that time. */
 static void compare(struct undo_plan *p, const char *key, const char *then, const char *now,
                     int64_t created, int64_t lease)
 {
@@ -66,9 +67,9 @@ static void fill(struct undo_plan *p)
     compare(p, "b", "1", "1", 8, 0);
     compare(p, "c", "1", "2", 7, 0);  /* changed */
     compare(p, "d", NULL, "2", 6, 0); /* new */
-    compare(p, "e", NULL, "2", 5, 0); /* new, before d */
+    compare(p, "e", NULL, "2", 5, 0); /* new, created before d */
     compare(p, "f", "1", NULL, 4, 3); /* with a lease */
-    compare(p, "g", "1", NULL, 7, 0); /* in the transaction that made c */
+    compare(p, "g", "1", NULL, 7, 0); /* created in the same transaction as c */
     undo_plan_sort(p);
 }
 
@@ -99,7 +100,7 @@ static void plan_orders_and_prints_steps(void **state)
     assert_int_equal(p.steps[1].expected_mod_rev, 0);
     assert_int_equal(p.steps[3].expected_mod_rev, 106);
     undo_plan_deinit(&p);
-    undo_plan_init(&p, false); /* what could confuse a terminal */
+    undo_plan_init(&p, false); /* keys that need quoting on a terminal */
     compare(&p, "a b", "1", NULL, 1, 0);
     compare(&p, "c\x1b[31m", "1", NULL, 2, 0);
     expect(&p, "+ \"a b\"  1 bytes\n+ \"c\\x1b[31m\"  1 bytes\n");
@@ -118,7 +119,7 @@ static void batches_respect_txn_limits(void **state)
     steps[2].bytes = UNDO_TXN_BYTES;
     assert_int_equal(undo_batch_size(steps, 5), 2);
     assert_int_equal(undo_batch_size(steps + 2, 3), 1);
-    steps[2].bytes = 2 * UNDO_TXN_BYTES; /* no other way */
+    steps[2].bytes = 2 * UNDO_TXN_BYTES; /* an oversized step forms its own batch */
     assert_int_equal(undo_batch_size(steps + 2, 3), 1);
 }
 
@@ -144,7 +145,7 @@ static void txn_detects_concurrent_changes(void **state)
     assert_int_equal(txn.success[1].kind, WIRE_OP_PUT);
     assert_true(slice_equal(txn.success[1].put.value, values[1]));
     assert_int_equal(txn.success[2].kind, WIRE_OP_DELETE);
-    /* Meanwhile somebody has made g. */
+    /* Another client has created g in the meantime. */
     struct wire_kv current[] = {kv("c", "", 7, 107), kv("g", "", 200, 200), kv("d", "", 6, 106)};
     struct wire_op_resp ops[3];
     for (size_t i = 0; i < 3; i++) {
@@ -157,7 +158,7 @@ static void txn_detects_concurrent_changes(void **state)
     assert_int_equal(left, 2);
     assert_true(slice_equal_cstr(steps[1].key, "d"));
     assert_true(slice_equal_cstr(steps[2].key, "g"));
-    /* An answer that explains nothing would be asked for again for ever. */
+    /* A failure response that shows no conflict is an error. Retrying it would loop forever. */
     ops[1] = ops[2];
     resp.response_count = 2;
     assert_int_equal(undo_partition_conflicts(steps, 2, &resp, &left), ERR_MALFORMED);

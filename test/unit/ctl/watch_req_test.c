@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/ctl/watch_req_test: command lines and lines of watch; texts were printed by etcdctl
- * 3.7.1.
+ * Tests of the input parser of the watch command. The messages were captured from etcdctl 3.7.1.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -17,7 +16,8 @@ struct row {
     const char *line;
     const char *key; /* from the environment; NULL = none */
     enum ctl_watch_line kind;
-    const char *text; /* of a refusal, or KEY|END|REVISION|EXEC WORDS of a watch */
+    /* the error, or KEY|END|REVISION|OPTIONS and the exec arguments of a watch */
+    const char *text;
 };
 
 static void show(const struct ctl_watch_req *r, struct buf *out)

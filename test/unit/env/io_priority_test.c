@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Who gives way to the log does so for one job of it, and for none when there is none.  Steps follow the log's
- * syncs, and who reads gently keeps to them.
+ * Tests of the priority of WAL writes over background I/O.
+ *
+ * A background thread waits for at most one WAL write, and does not wait if none is in progress.
+ * The chunk size follows WAL fsync latency, and background reads respect it.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -22,7 +24,7 @@ static void *yield_repeatedly(void *arg)
     return NULL;
 }
 
-/* It would hang here if a wake-up could be lost. */
+/* Hangs if a wakeup can be lost. */
 static void no_wakeup_is_lost(void **state)
 {
     (void)state;
@@ -53,13 +55,13 @@ static void yield_waits_for_one_wal_write(void **state)
     (void)state;
     struct io_priority priority = {0};
     pthread_t other;
-    io_priority_yield(&priority); /* nobody has it */
+    io_priority_yield(&priority); /* no WAL write is in progress */
     io_priority_wal_begin(&priority);
     assert_int_equal(pthread_create(&other, NULL, yield_once, &priority), 0);
     while (priority.waiters == 0) {
     }
     io_priority_wal_end(&priority);
-    io_priority_wal_begin(&priority); /* the next one: he does not wait for it */
+    io_priority_wal_begin(&priority); /* the other thread does not wait for this second write */
     assert_int_equal(pthread_join(other, NULL), 0);
     io_priority_wal_end(&priority);
 }
@@ -80,11 +82,11 @@ static void chunk_size_follows_wal_latency(void **state)
     struct io_priority w = {0};
     assert_int_equal(io_priority_chunk_size(&w), IO_PRIORITY_CHUNK_MAX);
     assert_int_equal(chunk_size_after(&w, 1, PUT_BYTES, FAST_NS), IO_PRIORITY_CHUNK_MIN);
-    assert_int_equal(chunk_size_after(&w, 3, PUT_BYTES, UINT64_MAX),
-                     IO_PRIORITY_CHUNK_MIN); /* a hiccup */
+    /* a short latency spike */
+    assert_int_equal(chunk_size_after(&w, 3, PUT_BYTES, UINT64_MAX), IO_PRIORITY_CHUNK_MIN);
     assert_int_equal(chunk_size_after(&w, ROUNDS, PUT_BYTES, SLOW_NS), IO_PRIORITY_CHUNK_MAX);
     assert_int_equal(chunk_size_after(&w, ROUNDS, PUT_BYTES, 1100000), 4 * IO_PRIORITY_CHUNK_MIN);
-    /* Each fifth sync waits for a step: that is no slow disk. */
+    /* Every fifth fsync is delayed by a chunk. That must not count as a slow disk. */
     for (unsigned i = 0; i < ROUNDS; i++) {
         (void)chunk_size_after(&w, 1, PUT_BYTES, SLOW_NS);
         (void)chunk_size_after(&w, 4, PUT_BYTES, FAST_NS);
@@ -99,13 +101,13 @@ static void chunk_size_follows_wal_latency(void **state)
 
 enum { FILE_BYTES = 10 * IO_PRIORITY_CHUNK_MIN };
 
-/* Byte i is i / 251. */
+/* A fake file that records how it is read. Byte i has the value i / 251. */
 struct spy_file {
     struct env_file file;
     uint64_t expected_off;
     size_t expected_len;
     size_t largest;
-    unsigned unannounced_reads; /* reads of something else than was expected */
+    unsigned unannounced_reads; /* reads that differ from the announced range */
 };
 
 static void spy_prefetch(struct env_file *f, uint64_t off, size_t len)
@@ -146,7 +148,8 @@ static struct spy_file read_in_background(uint64_t sync_ns, uint64_t off, size_t
 static void background_reads_are_chunked(void **state)
 {
     (void)state;
-    for (uint64_t off = 0; off < 2; off++) { /* the end with a step, and within one */
+    /* end of file at a chunk boundary, then inside a chunk */
+    for (uint64_t off = 0; off < 2; off++) {
         struct spy_file w = read_in_background(FAST_NS, off, 2 * (size_t)FILE_BYTES);
         assert_int_equal(w.largest, IO_PRIORITY_CHUNK_MIN);
         assert_int_equal(w.unannounced_reads, 0);
@@ -154,7 +157,8 @@ static void background_reads_are_chunked(void **state)
     assert_int_equal(read_in_background(FAST_NS, 7, 100).largest, 100);
     struct spy_file slow = read_in_background(SLOW_NS, 0, FILE_BYTES);
     assert_int_equal(slow.largest, IO_PRIORITY_CHUNK_MAX);
-    assert_int_equal(slow.expected_len, 0); /* there it is the kernel that knows better */
+    /* on a slow disk, readahead is left to the kernel */
+    assert_int_equal(slow.expected_len, 0);
 }
 
 int main(void)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * env/timer_heap against an array that is searched from end to end.
+ * Model test of env/timer_heap. The model is an array with linear search.
  */
 #include <setjmp.h>
 #include <stdarg.h>

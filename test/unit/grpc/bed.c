@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/grpc/bed: see bed.h.
+ * Test bed for gRPC calls; see bed.h.
  */
 #include <setjmp.h>
 #include <stdarg.h>

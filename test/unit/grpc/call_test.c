@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of calls: unary calls, their ends, and sources, our client against our server.
+ * Tests of unary gRPC calls between our client and our server: message sizes, errors, termination
+ * and streamed response bodies (sources).
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -146,7 +147,7 @@ static void metadata_reaches_the_service(void **state)
     bed_free(&b);
 }
 
-/* ---- ends ---- */
+/* ---- termination ---- */
 
 static void a_deadline_ends_both_sides(void **state)
 {
@@ -194,7 +195,7 @@ static void a_lost_connection_cancels_and_fails(void **state)
     bed_make(&b, 100);
     unary(&b, "/t.S/Hold", SLICE_LIT("x"), &r[0]);
     settle(&b);
-    unary(&b, "/t.S/Hold", SLICE_LIT("y"), &r[1]); /* never leaves */
+    unary(&b, "/t.S/Hold", SLICE_LIT("y"), &r[1]); /* never sent */
     grpc_conn_destroy(b.conn);
     fake_env_settle(b.f);
     assert_int_equal(b.svc.cancels, 1);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of grpc/deadline: against a dumb model.
+ * Model test of the deadline heap for gRPC calls (grpc/deadline).
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,7 +19,7 @@ enum { NODES = 200 };
 struct model {
     struct fake_env *f;
     struct grpc_deadline_node node[NODES];
-    uint64_t at[NODES]; /* 0: not in */
+    uint64_t at[NODES]; /* deadline in ms; 0 if not scheduled */
     int fired;
 };
 

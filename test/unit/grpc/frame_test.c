@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of grpc/frame: messages of many sizes at every split, gzip, refusals.
+ * Tests of gRPC message framing (grpc/frame): sizes, fragmentation, gzip and errors.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -28,7 +28,8 @@ static void frame_add(struct buf *out, bool zip, struct slice msg)
     buf_deinit(&compressed);
 }
 
-/* Feeds in pieces of `step`; the messages, each with a '|' behind it, go to got. */
+/* Feeds `in` in fragments of `step` bytes and appends each message to `got`, followed by '|'.
+ * Returns -1 on a framing error. */
 static int feed(struct grpc_deframer *d, struct slice in, size_t step, struct buf *got,
                 struct grpc_error *e)
 {
@@ -127,7 +128,7 @@ static void errors_match_grpc_go(void **state)
     frame_add(&w, true, slice_make(zeros, sizeof(zeros)));
     expect_rejected(1000, GRPC_ENCODING_GZIP, &w, GRPC_RESOURCE_EXHAUSTED,
                     "grpc: received message after decompression larger than max (1001 vs. 1000)");
-    /* Cut gzip. */
+    /* Truncated gzip data. */
     struct buf compressed = BUF_INIT;
     assert_true(grpc_gzip(&compressed, slice_make(zeros, 500)));
     uint8_t head[GRPC_PREFIX_BYTES];

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of grpc/local: the bed's service called without a connection.
+ * Tests of in-process gRPC calls (grpc/local), which reach the test service without a connection.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,7 +21,8 @@ struct caller {
     uint64_t announced;
     enum grpc_code code;
     char text[200];
-    size_t capacity; /* on_bytes says no when got has as much; 0: never */
+    /* on_bytes returns false once `got` has this many bytes; 0 means no limit */
+    size_t capacity;
 };
 
 static void on_message(void *arg, uint64_t len)
@@ -97,7 +98,7 @@ static void unary_call(struct local_bed *lb, const char *path, struct slice msg)
     grpc_local_start(lb->c.call);
     grpc_local_send(lb->c.call, msg);
     grpc_local_half_close(lb->c.call);
-    assert_int_equal(lb->c.ends, 0); /* never from inside */
+    assert_int_equal(lb->c.ends, 0); /* callbacks are never invoked reentrantly */
     fake_env_settle(lb->b.f);
 }
 
@@ -235,26 +236,26 @@ static void caller_can_cancel_at_any_stage(void **state)
     setup(&lb, 0);
     open_call(&lb, "/t.S/Hold", 0);
     grpc_local_start(lb.c.call);
-    grpc_local_cancel(lb.c.call); /* before a message */
+    grpc_local_cancel(lb.c.call); /* before the first message */
     open_call(&lb, "/t.S/Hold", 0);
     grpc_local_start(lb.c.call);
     grpc_local_send(lb.c.call, SLICE_LIT("x"));
-    grpc_local_cancel(lb.c.call); /* while the service works */
+    grpc_local_cancel(lb.c.call); /* while the service handles the request */
     assert_int_equal(lb.b.svc.cancels, 2);
     assert_int_equal(lb.b.svc.cancel_err, ERR_RPC_CONTEXT_CANCELED);
     open_call(&lb, "/t.S/Echo", 0);
     grpc_local_start(lb.c.call);
     grpc_local_send(lb.c.call, SLICE_LIT("x"));
-    grpc_local_cancel(lb.c.call); /* with the answer on its way */
+    grpc_local_cancel(lb.c.call); /* with the response queued */
     open_call(&lb, "/t.S/Source", 0);
     lb.c.capacity = 1;
     grpc_local_start(lb.c.call);
     grpc_local_send(lb.c.call, SLICE_LIT("100000"));
     fake_env_settle(lb.b.f);
-    grpc_local_cancel(lb.c.call); /* inside a source */
+    grpc_local_cancel(lb.c.call); /* in the middle of a source */
     assert_int_equal(the_source.closes, 1);
     open_call(&lb, "/t.S/Hold", 0);
-    grpc_local_cancel(lb.c.call); /* not even started */
+    grpc_local_cancel(lb.c.call); /* before the start */
     assert_int_equal(lb.c.ends, 0);
     teardown(&lb);
 }

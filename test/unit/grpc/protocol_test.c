@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the wire: a bare HTTP/2 client for what a proper client never sends.
+ * Protocol tests of the gRPC server. A raw HTTP/2 client sends what a conforming gRPC client never
+ * would.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,7 +17,7 @@
 #include "grpc/frame.h"
 #include "grpc/gzip.h"
 
-/* ---- a bare client ---- */
+/* ---- raw HTTP/2 client ---- */
 
 struct raw_client {
     struct fake_env *f;
@@ -28,7 +29,7 @@ struct raw_client {
     struct h2_stream *st;
     struct buf log, out;
     size_t out_at;
-    bool ends; /* body's end after out */
+    bool ends; /* end the request body after `out` */
     uint32_t code;
     bool is_closed;
 };
@@ -215,7 +216,8 @@ static void invalid_headers_are_rejected(void **state)
     }
 }
 
-/* What the headers say is taken from the call before when they are the same. */
+/* The server reuses the parsed headers of the previous call if they are identical. The deadline
+ * must still be computed per call. */
 static void cached_headers_yield_fresh_deadlines(void **state)
 {
     (void)state;
@@ -296,7 +298,8 @@ static void gzip_request_gets_gzip_response(void **state)
 
 enum { GZIP_MESSAGES = 10, GZIP_MESSAGE_BYTES = 60000 };
 
-/* A stream with more in gzip than a turn unpacks; what is through after the first. */
+/* Starts a stream with more gzip data than one loop iteration decompresses. Returns the number of
+ * messages delivered in the first iteration. */
 static size_t gzip_begin(struct raw_client *x)
 {
     static uint8_t plain[GZIP_MESSAGE_BYTES];
@@ -383,7 +386,7 @@ static void spaced_pings_are_allowed_with_a_stream(void **state)
         x.f->now_ms += 5000;
     }
     assert_int_equal(x.log.len, 0);
-    /* Without a stream the minimum is 2 h. */
+    /* Without an open stream, the minimum ping interval is 2 h. */
     h2_stream_reset(x.st, H2_CANCEL);
     raw_settle(&x);
     for (int i = 0; i < 3; i++) {
@@ -395,7 +398,7 @@ static void spaced_pings_are_allowed_with_a_stream(void **state)
     raw_free(&x);
 }
 
-/* Nothing is sent, not even HEADERS, before the first answer (client-api 4.4). */
+/* Nothing is sent before the first response message, not even HEADERS (client-api 4.4). */
 static void headers_are_sent_with_the_first_message(void **state)
 {
     (void)state;

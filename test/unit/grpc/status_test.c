@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of grpc/status: tables of texts, and round trips.
+ * Tests of the gRPC header codecs (grpc/status): timeouts, status messages, binary metadata and
+ * status codes.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -20,7 +21,7 @@ static void parses_timeouts(void **state)
     static const struct {
         const char *in;
         uint64_t ns;
-        const char *error; /* NULL: good */
+        const char *error; /* NULL if the input is valid */
     } rows[] = {
         {"1n", 1, NULL},
         {"250u", 250000, NULL},
@@ -112,7 +113,7 @@ static void decodes_padded_and_unpadded_base64(void **state)
 {
     (void)state;
     static const struct {
-        const char *in, *out; /* NULL: bad */
+        const char *in, *out; /* `out` is NULL if the input is malformed */
     } rows[] = {{"", ""},         {"Zg==", "f"},  {"Zg", "f"},     {"Zm8=", "fo"}, {"Zm8", "fo"},
                 {"Zm9v", "foo"},  {"Z", NULL},    {"Zm9v=", NULL}, {"Z===", NULL}, {"Zm 9", NULL},
                 {"Zg==Zg", NULL}, {"Zm-_", NULL}, {"=", NULL}};

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of streams, budgets and the life of a connection, our client against our server.
+ * Tests of gRPC streams between our client and our server: flow control, memory budgets, idle
+ * timeouts, draining and keepalive.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -101,7 +102,7 @@ static void responses_are_flow_controlled(void **state)
         }
         settle(&b);
     }
-    /* The client's window and our queue, no more. */
+    /* At most the client's window plus the server's per-call queue is accepted. */
     size_t all = (1 << 20) + GRPC_CALL_OUT_BYTES;
     assert_in_range(sent * 10005, all - 10005, all + 10005);
     int before = b.svc.writables;
@@ -131,7 +132,7 @@ static void large_parts_are_sent_without_copying(void **state)
         struct grpc_part parts[] = {
             {SLICE_LIT("head"), NULL},
             {slice_make(big->data + i, 3000), rcbuf_ref(big)},
-            {slice_make(big->data, 10), rcbuf_ref(big)}, /* small: copied */
+            {slice_make(big->data, 10), rcbuf_ref(big)}, /* small enough to be copied */
             {SLICE_LIT("tail"), NULL},
         };
         grpc_call_send_parts(b.svc.held, parts, ARRAY_LEN(parts));
@@ -152,7 +153,7 @@ static void large_parts_are_sent_without_copying(void **state)
     bed_free(&b);
 }
 
-/* Answers that wait for slow clients have one bound over all calls. */
+/* Responses queued for slow clients share one limit across all calls. */
 static void response_budget_is_global(void **state)
 {
     (void)state;
@@ -179,7 +180,7 @@ static void response_budget_is_global(void **state)
     client_to_server(&b);
     grpc_call_fail(down, ERR_RPC_NO_LEADER, NULL);
     settle(&b);
-    expect(&r[1], GRPC_OK, ""); /* what was done is told */
+    expect(&r[1], GRPC_OK, ""); /* the result of a completed request is still delivered */
     assert_int_equal(r[1].got.len, 100000);
     expect(&r[2], GRPC_OK, "");
     expect(&r[0], GRPC_UNAVAILABLE, "etcdserver: no leader");
@@ -193,7 +194,7 @@ static void response_budget_is_global(void **state)
     bed_free(&b);
 }
 
-/* However long it is, an answer comes; as long as it waits, services know. */
+/* A unary response is sent whatever its size. While it is queued, services can see the backlog. */
 static void unary_responses_are_never_rejected(void **state)
 {
     (void)state;
@@ -215,7 +216,7 @@ static void unary_responses_are_never_rejected(void **state)
     unary(&b, "/t.S/Hold", SLICE_LIT("x"), &small);
     settle(&b);
     assert_true(grpc_call_is_over_response_quota(b.svc.held));
-    grpc_client_call_cancel(calls[0]); /* its client has gone */
+    grpc_client_call_cancel(calls[0]); /* the client abandons this call */
     grpc_client_call_unpause(calls[1]);
     settle(&b);
     expect(&r[1], GRPC_OK, "");
@@ -231,7 +232,7 @@ static void unary_responses_are_never_rejected(void **state)
     bed_free(&b);
 }
 
-/* Every partial message must be able to complete, however many there are. */
+/* Every partially received message must be able to complete, however many there are. */
 static void many_large_requests_share_the_budget(void **state)
 {
     (void)state;
@@ -247,7 +248,8 @@ static void many_large_requests_share_the_budget(void **state)
     while (client_to_server(&b) + server_to_client(&b) > 0) {
         peak = grpc_conn_partial_bytes(b.conn) > peak ? grpc_conn_partial_bytes(b.conn) : peak;
     }
-    /* What is held is memory, doubled when it grows: twice the bytes at most. */
+    /* The held bytes count buffer capacity, which doubles on growth, so they are at most twice the
+     * data. */
     assert_in_range(peak, LIMIT_CONN_IN_BYTES, LIMIT_CONN_IN_BYTES + LEN + N * 65536 * 4);
     for (int i = 0; i < N; i++) {
         expect(&r[i], GRPC_OK, "");
@@ -258,15 +260,13 @@ static void many_large_requests_share_the_budget(void **state)
     bed_free(&b);
 }
 
-/* Whoever asks for more than is done is told so, and the others have room. */
+/* A client with too many request bytes in flight is rejected, and other clients are still
+ * admitted. */
 static void large_requests_are_charged_until_finished(void **state)
 {
     (void)state;
-    enum {
-        LEN = 16000,
-        ADMITTED = (12 << 20) / LEN,
-        N = ADMITTED + 2
-    }; /* the least that one may have */
+    /* 12 MiB is the minimum quota */
+    enum { LEN = 16000, ADMITTED = (12 << 20) / LEN, N = ADMITTED + 2 };
     static uint8_t big[LEN];
     static struct result r[N];
     struct bed b;
@@ -292,7 +292,7 @@ static void large_requests_are_charged_until_finished(void **state)
     grpc_call_finish_unary(b.svc.held, SLICE_LIT("x"));
     settle(&b);
     expect(&r[ADMITTED - 1], GRPC_OK, "");
-    unary(&b, "/t.S/Echo", slice_make(big, LEN), &again); /* there is room for it */
+    unary(&b, "/t.S/Echo", slice_make(big, LEN), &again); /* fits into the released quota */
     settle(&b);
     expect(&again, GRPC_OK, "");
     buf_deinit(&again.got);
@@ -305,9 +305,9 @@ static void large_requests_are_charged_until_finished(void **state)
     client_quota_table_destroy(all);
 }
 
-/* ---- requests that do not go on ---- */
+/* ---- stalled requests ---- */
 
-enum { SWEEP_MS = 5000 }; /* between two looks */
+enum { SWEEP_MS = 5000 }; /* interval of the idle check */
 
 static void incomplete_request_times_out(void **state)
 {
@@ -320,7 +320,7 @@ static void incomplete_request_times_out(void **state)
     (void)unary(&b, "/t.S/Hold", SLICE_LIT("x"), &whole);
     settle(&b);
     (void)unary(&b, "/t.S/Echo", slice_make(big, sizeof(big)), &half);
-    (void)client_to_server(&b); /* a window full */
+    (void)client_to_server(&b); /* sends one flow-control window */
     assert_true(grpc_conn_partial_bytes(b.conn) > 0);
     fake_env_advance(b.f, LIMIT_REQUEST_STALL_MS - SWEEP_MS);
     assert_true(grpc_conn_partial_bytes(b.conn) > 0);
@@ -329,7 +329,7 @@ static void incomplete_request_times_out(void **state)
     settle(&b);
     expect(&silent, GRPC_DEADLINE_EXCEEDED, "grpc: the request was begun and did not go on");
     expect(&half, GRPC_DEADLINE_EXCEEDED, "grpc: the request was begun and did not go on");
-    assert_false(whole.is_done); /* the answer is ours to give */
+    assert_false(whole.is_done); /* no timeout applies while the server owes the response */
     grpc_call_finish_unary(b.svc.held, SLICE_LIT("y"));
     settle(&b);
     expect(&whole, GRPC_OK, "");
@@ -337,7 +337,8 @@ static void incomplete_request_times_out(void **state)
     bed_free(&b);
 }
 
-/* A request's bytes, in pieces of such a length with a pause of nearly LIMIT_REQUEST_STALL_MS. */
+/* Sends a request in fragments of `piece` bytes, pausing for almost LIMIT_REQUEST_STALL_MS after
+ * each, and checks the status. */
 static void send_slow_request(size_t piece, enum grpc_code code, const char *text)
 {
     enum { LEN = 3 * LIMIT_REQUEST_PROGRESS_BYTES, HEAD = 2000 };
@@ -371,7 +372,8 @@ static void send_slow_request(size_t piece, enum grpc_code code, const char *tex
     bed_free(&b);
 }
 
-/* A byte now and then is not going on; a message of some length has the time that it needs. */
+/* An occasional byte does not count as progress. A large message that arrives at the minimum rate
+ * gets the time that it needs. */
 static void a_trickle_is_no_progress(void **state)
 {
     (void)state;
@@ -395,7 +397,7 @@ static void stream_may_idle_between_messages(void **state)
     fake_env_advance(b.f, LIMIT_FIRST_MESSAGE_MS);
     settle(&b);
     expect(&never, GRPC_DEADLINE_EXCEEDED, "grpc: the request was begun and did not go on");
-    grpc_client_call_send(call, SLICE_LIT("b")); /* between messages there is no limit */
+    grpc_client_call_send(call, SLICE_LIT("b")); /* no timeout applies between messages */
     grpc_client_call_half_close(call);
     settle(&b);
     expect(&r, GRPC_OK, "");
@@ -442,12 +444,12 @@ static void server_keepalive_detects_dead_client(void **state)
     b.f->now_ms = t0 + 1000;
     assert_int_equal(grpc_conn_tick(b.conn, b.f->now_ms), t0 + 1200);
     b.f->now_ms = t0 + 1100;
-    settle(&b); /* the client answers */
+    settle(&b); /* the client acknowledges the ping */
     b.f->now_ms = t0 + 1200;
     assert_int_equal(grpc_conn_tick(b.conn, b.f->now_ms), t0 + 2100);
     b.f->now_ms = t0 + 2100;
     assert_int_equal(grpc_conn_tick(b.conn, b.f->now_ms), t0 + 2300);
-    b.f->now_ms = t0 + 2300; /* no answer */
+    b.f->now_ms = t0 + 2300; /* no acknowledgment */
     assert_int_equal(grpc_conn_tick(b.conn, b.f->now_ms), 0);
     bed_free(&b);
 }

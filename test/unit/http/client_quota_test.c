@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of http/client_quota: who is greedy meets a bound, and who has little goes on beside him.
+ * Tests of client quotas: a greedy client hits its limit, and a client under its fair share is
+ * still admitted.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -20,7 +21,7 @@ static enum client_quota_status acquire(struct client_quota *c, uint64_t n)
     return client_quota_acquire(c, CLIENT_QUOTA_STREAMS, n);
 }
 
-/* As many as it gets, one by one. */
+/* Acquires streams one at a time until it is rejected. Returns the number granted. */
 static uint64_t acquire_all(struct client_quota *c)
 {
     uint64_t got = 0;
@@ -40,7 +41,7 @@ struct clients {
     int evicted;
 };
 
-/* As net/eviction.c does: whoever has most of those who have more than their part goes. */
+/* Evicts the largest consumers among those over their fair share, as net/eviction.c does. */
 static void evict_over_share(struct clients *c)
 {
     while (client_quota_table_poll_overcommit(c->shares, CLIENT_QUOTA_STREAMS)) {
@@ -60,7 +61,7 @@ static void evict_over_share(struct clients *c)
     }
 }
 
-/* One more, which takes all that it can; what it has got. */
+/* Adds a connection that acquires all the streams it can. Returns the number granted. */
 static uint64_t greedy_join(struct clients *c, const char *peer)
 {
     struct client_quota *s = &c->conns[c->count++];
@@ -77,7 +78,7 @@ static void leave_all(struct clients *c)
     }
 }
 
-/* Each has an equal part at least, however much those before it have. */
+/* Each new connection gets a fair share, however much the earlier ones hold. */
 static void greedy_connections_do_not_starve_others(void **state)
 {
     (void)state;
@@ -93,10 +94,10 @@ static void greedy_connections_do_not_starve_others(void **state)
     assert_int_equal(client_quota_join(&other, c.shares, "10.0.0.2:1000"), CLIENT_QUOTA_OK);
     assert_int_equal(acquire_all(&other), LIMIT_STREAMS_CONN);
     assert_false(client_quota_is_same_client(&c.conns[GREEDY - 1], &other));
-    leave_all(&c); /* who goes gives everything back */
+    leave_all(&c); /* leaving releases all charges */
     assert_int_equal(client_quota_table_used(c.shares, CLIENT_QUOTA_STREAMS), LIMIT_STREAMS_CONN);
     client_quota_leave(&other);
-    client_quota_leave(&other); /* nothing */
+    client_quota_leave(&other); /* no-op */
     client_quota_table_destroy(c.shares);
 }
 
@@ -118,7 +119,7 @@ static void greedy_addresses_do_not_starve_others(void **state)
     client_quota_table_destroy(c.shares);
 }
 
-/* Behind one address: who has proven to be somebody counts for himself. */
+/* Among connections from one address, each authenticated identity is accounted separately. */
 static void authenticated_identities_are_separate_clients(void **state)
 {
     (void)state;
@@ -133,7 +134,8 @@ static void authenticated_identities_are_separate_clients(void **state)
     client_quota_set_identity(&a, SLICE_LIT("certificate"), false);
     assert_false(client_quota_is_same_client(&a, &anonymous));
     client_quota_set_identity(&a, SLICE_LIT("alice"), true);
-    client_quota_set_identity(&a, SLICE_LIT("bob"), true); /* of the same proxy */
+    /* a second user on the same connection, as from a proxy */
+    client_quota_set_identity(&a, SLICE_LIT("bob"), true);
     client_quota_set_identity(&a2, SLICE_LIT("alice"), true);
     client_quota_set_identity(&b, SLICE_LIT("bob"), true);
     assert_true(client_quota_is_same_client(&a, &a2));
@@ -214,7 +216,7 @@ static void rejection_log_is_rate_limited(void **state)
     assert_non_null(strstr(buf_cstr(&lines), "\"remote-address\":\"10.0.0.9\""));
     assert_non_null(strstr(buf_cstr(&lines), "--max-concurrent-streams"));
     assert_non_null(strstr(second, "\"refused\":10000,"));
-    assert_string_equal(strchr(second, '\n'), "\n"); /* two */
+    assert_string_equal(strchr(second, '\n'), "\n"); /* exactly two lines */
     client_quota_leave(&c);
     client_quota_table_destroy(s);
     buf_deinit(&lines);

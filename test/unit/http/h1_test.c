@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the HTTP/1.1 sessions: scripts of bytes in and out, each also split at every byte, and
- * client against server.
+ * Tests of the HTTP/1.1 server and client sessions: scripted exchanges at many fragment sizes,
+ * limits, and client against server.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -17,7 +17,7 @@
 #include "base/prng.h"
 #include "http/h1.h"
 
-/* A server whose handler is told by the path what to do; notes what it sees in log. */
+/* A server whose handler selects its behavior by request path and records the requests in `log`. */
 struct fixture {
     struct h1_server *s;
     struct buf out;
@@ -147,7 +147,7 @@ static const struct script scripts[] = {
      "railer\r\n\r\n",
      "HTTP/1.1 200 OK\r\nX: y\r\nContent-Length: 5\r\n\r\nhello",
      "POST /p Host=x Transfer-Encoding=chunked\n", false},
-    /* Two at once: answered in order. */
+    /* Pipelined requests get their responses in order. */
     {"GET /1 HTTP/1.1\r\nHost: x\r\n\r\nGET /chunked HTTP/1.1\r\nHost: x\r\n\r\n",
      "HTTP/1.1 200 OK\r\nX: y\r\nContent-Length: 0\r\n\r\nHTTP/1.1 200 OK\r\nX: "
      "y\r\nTransfer-Encoding: "
@@ -173,7 +173,7 @@ static const struct script scripts[] = {
     {"POST /e HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\nok",
      "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nX: y\r\nContent-Length: 2\r\n\r\nok",
      "POST /e Host=x Expect=100-continue Content-Length=2\n", false},
-    /* Answered before the body: it is read and dropped. */
+    /* If the response precedes the body, the body is read and discarded. */
     {"POST /early HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\n\r\nabcdGET /n HTTP/1.1\r\nHost: "
      "x\r\n\r\n",
      "HTTP/1.1 200 OK\r\nX: y\r\nContent-Length: 0\r\n\r\nHTTP/1.1 200 OK\r\nX: "
@@ -261,7 +261,7 @@ static void held_input_is_bounded(void **state)
         assert_true(fed <= H1_BACKLOG_BYTES + sizeof(junk));
     }
     respond(&f);
-    assert_true(h1_server_is_done(f.s)); /* junk is no request */
+    assert_true(h1_server_is_done(f.s)); /* the junk does not parse as a request */
     teardown(&f);
 }
 
@@ -493,7 +493,8 @@ static void client_rejects_unsolicited_response(void **state)
     buf_deinit(&cf.log);
 }
 
-/* Some kilobytes of requests for large pages: no more of them is made than leaves. */
+/* A few KiB of pipelined requests ask for large responses. The server must not generate them faster
+ * than it sends them. */
 static void pipelined_responses_are_bounded(void **state)
 {
     (void)state;
@@ -510,7 +511,7 @@ static void pipelined_responses_are_bounded(void **state)
     size_t handled = 0, peak = 0;
     for (int i = 0; i < 2 * COUNT && handled < COUNT; i++) {
         while (f.log.len > 0) {
-            buf_clear(&f.log); /* one has come */
+            buf_clear(&f.log); /* a request has arrived */
             handled++;
             h1_server_respond(f.s, 200, NULL, 0, slice_cstr(page));
         }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of http/h2_check: one field against the rule written the slow way, and requests as lines.
+ * Tests of HTTP/2 request validation (http/h2_check): header fields, pseudo-headers, content length
+ * and trailers.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,8 +20,8 @@ static bool field(struct h2_check *c, const char *name, const char *value)
     return h2_check_field(c, slice_cstr(name), slice_cstr(value), false);
 }
 
-/* Lines "name value", fed in order: 0 good, else the number of the line, -1 at the end of the
- * block. */
+/* Validates lines of the form "name value" in order. Returns 0 if the block is valid, the number of
+ * the first invalid line, or -1 if the block is rejected at its end. */
 static int feed(const char *text)
 {
     struct h2_check c = {0};
@@ -53,7 +54,7 @@ static void validates_header_blocks(void **state)
         {GOOD "x-any v \n", 4},
         {GOOD "te Trailers\n", 0},
         {":scheme h,tp\n", 1},
-        {GOOD ":authority http://127.0.0.1:2379\n", 0}, /* etcdctl 3.4 */
+        {GOOD ":authority http://127.0.0.1:2379\n", 0}, /* sent by etcdctl 3.4 */
         {GOOD ":authority \n", 0},
         {GOOD ":authority a\x01\n", 4},
         {":method POST\n:scheme http\n", -1},
@@ -99,7 +100,8 @@ static void validates_header_blocks(void **state)
     }
 }
 
-/* Every byte in a name and in a value. */
+/* Compares each byte value, in a name and in a value, with a straightforward version of the
+ * rule. */
 static void validates_every_byte_value(void **state)
 {
     (void)state;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of http/h2: client session against server session in memory, split at every byte, windows,
- * limits, hand-made frames.
+ * Tests of HTTP/2 sessions (http/h2): a client and a server connected in memory, with
+ * fragmentation, flow control, limits and handcrafted frames.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,17 +16,17 @@
 #include "base/prng.h"
 #include "http/h2.h"
 
-/* One end: a session and what its streams saw. */
+/* One side of the connection: a session and the events of its streams. */
 struct endpoint {
     struct h2_session *s;
     struct endpoint *other;
     struct buf log;
     struct buf data; /* received body bytes */
-    size_t to_send;  /* body bytes left */
-    uint8_t next;    /* pattern */
+    size_t to_send;  /* body bytes left to send */
+    uint8_t next;    /* next byte of the body pattern */
     bool is_server;
     bool no_consume;
-    bool pauses; /* each recv ends with the first thing that it hears */
+    bool pauses; /* pause the session after each header block or DATA frame */
     int resumes;
     size_t unconsumed;
     struct h2_stream *st;
@@ -171,7 +171,7 @@ static void pair_free(struct pair *p)
     pool_destroy(p->pool);
 }
 
-/* Moves what `from` has to say; returns the bytes moved. */
+/* Delivers the pending output of `from` to the other side. Returns its size in bytes. */
 static size_t transfer(struct pair *p, struct endpoint *from)
 {
     struct http_out o;
@@ -261,7 +261,8 @@ static void transfers_any_size_and_fragmentation(void **state)
     }
 }
 
-/* A request with one more field, or with an authority of its own. */
+/* Sends a request with the given authority and one extra field, and returns the stream's close
+ * code. The server's event log must contain `seen`. */
 static uint32_t close_code_of(struct h2_header authority, struct h2_header more, const char *seen)
 {
     struct h2_header headers[5];
@@ -278,7 +279,7 @@ static uint32_t close_code_of(struct h2_header authority, struct h2_header more,
     assert_int_equal(h2_session_stream_count(p.s.s), 0);
     assert_int_equal(strstr(buf_cstr(&p.s.log), seen) != NULL, 1);
     uint32_t code = p.c.close_code;
-    /* The connection goes on. */
+    /* The connection must remain usable. */
     request(&p);
     settle(&p);
     assert_int_equal(p.s.closes, 2);
@@ -302,7 +303,7 @@ static void e_begin_with_header_cache(void *arg, struct h2_stream *st)
     h2_stream_set_ops(st, &ops, arg);
 }
 
-/* What a server hears of a request for this path. */
+/* Sends a request for `path` and returns the server's event log. */
 static const char *server_events_for(struct pair *p, const char *path)
 {
     struct h2_header headers[4];
@@ -327,11 +328,11 @@ static void identical_header_blocks_are_reported(void **state)
     h2_session_destroy(p.s.s);
     struct h2_options server = {.is_server = true};
     assert_int_equal(h2_session_create(&server, p.pool, &ops, &p.s, &p.s.s), 0);
-    assert_string_equal(server_events_for(&p, "/a"), a); /* goes into the table */
+    assert_string_equal(server_events_for(&p, "/a"), a); /* added to the dynamic table */
     assert_string_equal(server_events_for(&p, "/a"), a);
     assert_string_equal(server_events_for(&p, "/a"), same);
-    assert_string_equal(server_events_for(&p, "/b"),
-                        b); /* the same bytes say something else from here on */
+    /* the table changes, so the same bytes now decode differently */
+    assert_string_equal(server_events_for(&p, "/b"), b);
     assert_string_equal(server_events_for(&p, "/a"), a);
     assert_string_equal(server_events_for(&p, "/b"), b);
     assert_string_equal(server_events_for(&p, "/b"), same);
@@ -456,8 +457,8 @@ static void a_request_after_goaway_is_refused(void **state)
     pair_free(&p);
 }
 
-/* Requests that were on their way when the server said which was the last: their frames do no harm to
- * the others, on which work may be under way. */
+/* Frames of requests that were in flight when the server sent GOAWAY must not disturb the accepted
+ * streams, which may still be active. */
 static void frames_after_goaway_do_not_affect_open_streams(void **state)
 {
     (void)state;
@@ -468,7 +469,7 @@ static void frames_after_goaway_do_not_affect_open_streams(void **state)
     request(&p);
     settle(&p);
     h2_session_goaway(p.s.s, H2_NO_ERROR, SLICE_NULL);
-    request(&p); /* the client does not know it */
+    request(&p); /* the client has not seen the GOAWAY yet */
     struct h2_stream *late = p.c.st;
     transfer(&p, &p.c);
     h2_stream_reset(late, H2_CANCEL);
@@ -484,7 +485,8 @@ static void frames_after_goaway_do_not_affect_open_streams(void **state)
     pair_free(&p);
 }
 
-/* Whoever has worked for long enough looks at the rest later, whatever has come meanwhile. */
+/* A session that pauses after its time budget processes the remaining input later, including input
+ * that arrived in the meantime. */
 static void pausing_loses_no_input(void **state)
 {
     (void)state;
@@ -510,7 +512,7 @@ static void pausing_loses_no_input(void **state)
     }
 }
 
-/* ---- a peer whose frames are made by hand ---- */
+/* ---- handcrafted frames ---- */
 
 static void inject_frame(struct endpoint *e, unsigned type, unsigned id, struct slice payload)
 {
@@ -533,7 +535,7 @@ static void inject_window_update(struct endpoint *e, unsigned id, uint32_t more)
     inject_frame(e, 8, id, slice_make(bytes, sizeof(bytes)));
 }
 
-/* Bytes of bodies in what it sends now. */
+/* Drains the session's output and returns the number of DATA payload bytes in it. */
 static size_t body_sent(struct endpoint *e)
 {
     struct http_out o;
@@ -568,13 +570,13 @@ static void settings_change_the_windows_of_open_streams(void **state)
     assert_int_equal(body_sent(&p.s), 0);
     inject_initial_window(&p.s, 70000);
     assert_int_equal(body_sent(&p.s), 70000 - 65535);
-    inject_initial_window(&p.s, 10); /* 69,990 below nothing */
+    inject_initial_window(&p.s, 10); /* the stream window becomes -69,990 */
     inject_window_update(&p.s, 1, 69990);
     assert_int_equal(body_sent(&p.s), 0);
     inject_window_update(&p.s, 1, 5);
     assert_int_equal(body_sent(&p.s), 5);
     inject_initial_window(&p.s, 100);
-    inject_initial_window(&p.s, 9); /* before it could send anything */
+    inject_initial_window(&p.s, 9); /* shrinks again before anything was sent */
     assert_int_equal(body_sent(&p.s), 0);
     assert_false(h2_session_wants_write(p.s.s));
     inject_window_update(&p.s, 1, 1);
@@ -589,7 +591,7 @@ static void streams_above_the_limit_are_refused(void **state)
     struct pair p;
     pair_make(&p, 100000, (struct h2_options){.streams_max = 3});
     p.s.no_consume = true;
-    p.c.to_send = 1000000000; /* shared by all: none ends */
+    p.c.to_send = 1000000000; /* shared by all streams, so none of them ends */
     for (int i = 0; i < 5; i++) {
         request(&p);
     }
@@ -677,7 +679,7 @@ static void survives_corrupt_input(void **state)
     for (int i = 0; i < 2000; i++) {
         struct pair p;
         pair_make(&p, 100, (struct h2_options){0});
-        /* A recorded conversation with a few bytes changed. */
+        /* Corrupt a few bytes of a valid client stream. */
         p.c.to_send = 50;
         request(&p);
         struct http_out o;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of http/hpack: the examples of RFC 7541, and nghttp2's coder as the other side.
+ * Tests of HPACK (http/hpack): the examples of RFC 7541, and interoperation with nghttp2 in both
+ * directions.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -34,7 +35,8 @@ static void unhex(const char *hex, struct buf *out)
     }
 }
 
-/* RFC 7541 C.4 and C.6: Huffman codes, a table that grows, and one of 256 bytes that evicts. */
+/* RFC 7541 C.4 and C.6: Huffman coding, a growing dynamic table, and eviction from a 256-byte
+ * table. */
 static const struct {
     const char *hex;
     const char *fields;
@@ -74,7 +76,7 @@ static void decodes_rfc_examples(void **state)
         const char *fields = i < ARRAY_LEN(requests) ? requests[i].fields : responses[k].fields;
         uint32_t size = i < ARRAY_LEN(requests) ? requests[i].table_size : responses[k].table_size;
         struct buf block = BUF_INIT, text = BUF_INIT;
-        if (i == ARRAY_LEN(requests)) { /* the answers have a table of 256 bytes */
+        if (i == ARRAY_LEN(requests)) { /* the responses use a 256-byte table */
             hpack_decoder_deinit(&d);
             hpack_decoder_init(&d);
             unhex("3fe101", &block);
@@ -100,7 +102,7 @@ static struct slice random_text(struct prng *r, char *out, size_t max)
 
 enum { FIELDS = 6, TEXT = 300 };
 
-/* A few fields; many of them have been there before. */
+/* Generates FIELDS random fields. Most of them repeat earlier ones. */
 static void random_fields(struct prng *r, struct h2_header *h, char (*texts)[TEXT])
 {
     static const char *const names[] = {"x", "y-y", "cookie", ":path", "user-agent", "grpc-status"};
@@ -210,14 +212,14 @@ static void rejects_malformed_blocks(void **state)
     static const char *const bad[] = {
         "80",             /* index 0 */
         "c0",             /* no such entry */
-        "4001",           /* a name that is not there */
-        "400161",         /* a value that is not there */
-        "7f",             /* half a number */
-        "7fffffffffff7f", /* a number without end */
-        "3fe21f",         /* a table above its bound */
-        "8220",           /* a new bound behind a field */
-        "408100",         /* Huffman: a code that is cut */
-        "4084ffffffff",   /* Huffman: the end in the middle */
+        "4001",           /* missing name */
+        "400161",         /* missing value */
+        "7f",             /* truncated integer */
+        "7fffffffffff7f", /* overlong integer */
+        "3fe21f",         /* table size above the limit */
+        "8220",           /* table size update after a field */
+        "408100",         /* Huffman: truncated code */
+        "4084ffffffff",   /* Huffman: EOS inside the string */
     };
     for (size_t i = 0; i < ARRAY_LEN(bad); i++) {
         struct hpack_decoder d;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of http/output: against a plain buffer, with rollbacks and references.
+ * Model test of the gathered output buffer (struct http_out), including rollbacks and references.
+ * The model is a flat buffer.
  */
 #include <setjmp.h>
 #include <stdarg.h>

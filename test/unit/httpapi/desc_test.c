@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of httpapi/desc: the tables say what api/ says, for every message that a route can reach.
+ * Checks that the JSON descriptor tables match the .proto files in api/ for every message that a
+ * route can reach.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -153,7 +154,7 @@ static void tables_match_the_proto_files(void **state)
     }
 }
 
-/* All but RangeStream have a path (client-api 1.1). */
+/* Every method except RangeStream has an HTTP path (client-api 1.1). */
 static void every_method_has_a_path(void **state)
 {
     (void)state;

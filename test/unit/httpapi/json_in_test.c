@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of httpapi/json_in: what each form takes, writes and refuses.  Texts were seen on
- * etcd 3.5.33 (old) and 3.7.1 (new); test/interop/gateway_test.py asks both.
+ * Tests of the JSON to protobuf conversion in both gateway forms. The error messages were captured
+ * from etcd 3.5.33 (old form) and 3.7.1 (new form). test/interop/gateway_test.py compares with both
+ * servers.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,7 +22,7 @@ static void hex(const struct buf *b, struct buf *out)
     }
 }
 
-/* want: hex of the message, or "!" and the text. */
+/* `want` is the message in hex, or "!" followed by the error. */
 static void check(enum json_dialect form, enum json_message_id id, const char *in, const char *want)
 {
     struct buf out = BUF_INIT, why = BUF_INIT, text = BUF_INIT;
@@ -58,7 +59,7 @@ static void specification_examples_are_converted(void **state)
                "{ \"key\" : \"AA==\" , "
                "\"limit\":\"1\",\"sort_order\":\"DESCEND\",\"sort_target\":\"MOD\"}",
                "0a0100180128023003");
-    /* In the order of the JSON, or of the numbers. */
+    /* The new form writes fields in JSON order, the old form in field number order. */
     const char *txn = "{\"compare\":[{\"key\":\"Zm9v\",\"target\":\"CREATE\","
                       "\"result\":\"GREATER\"}],"
                       "\"success\":[{\"requestRange\":{\"key\":\"Zm9v\"}}]}";
@@ -66,12 +67,13 @@ static void specification_examples_are_converted(void **state)
     check(JSON_DIALECT_V1, JSON_MSG_TXN_REQUEST, txn, "0a09080110011a03666f6f12070a050a03666f6f");
     both_forms(JSON_MSG_LEASE_GRANT_REQUEST, "{\"TTL\":60,\"ID\":\"0\",\"ttl\":5}", "083c");
     both_forms(JSON_MSG_WATCH_REQUEST, "{\"progress_request\":{}}", "1a00");
-    /* Packed, or one by one. */
+    /* The new form packs repeated enums, the old form does not. */
     const char *filters = "{\"create_request\":{\"filters\":[\"NODELETE\",0,1]}}";
     check(JSON_DIALECT_V2, JSON_MSG_WATCH_REQUEST, filters, "0a052a03010001");
     check(JSON_DIALECT_V1, JSON_MSG_WATCH_REQUEST, filters, "0a06280128002801");
     both_forms(JSON_MSG_MEMBER_ADD_REQUEST, "{\"peerURLs\":[\"a\",\"\"]}", "0a01610a00");
-    both_forms(JSON_MSG_COMPARE, "{\"version\":\"0\"}", "2000"); /* of a oneof: there */
+    /* a zero in a oneof is encoded */
+    both_forms(JSON_MSG_COMPARE, "{\"version\":\"0\"}", "2000");
     both_forms(JSON_MSG_RANGE_REQUEST, "{\"limit\":-1}", "18ffffffffffffffffff01");
     both_forms(JSON_MSG_RANGE_REQUEST, "{\"key\":null,\"sort_order\":null,\"nope\":[{\"a\":1}]}",
                "");
@@ -122,7 +124,7 @@ static void new_form_edge_cases_match_etcd(void **state)
          "etcdserverpb.WatchRequest.request_union is already set"},
         {JSON_MSG_MEMBER_REMOVE_REQUEST, "{\"ID\":-1}",
          "!proto: (line 1:7): invalid value for uint64 field ID: -1"},
-        /* And takes. */
+        /* Accepted input. */
         {JSON_MSG_RANGE_REQUEST, "{\"sort_order\":\"NOPE\"}", ""},
         {JSON_MSG_RANGE_REQUEST, "{\"sort_order\":77}", "284d"},
         {JSON_MSG_RANGE_REQUEST, "{\"limit\":1.0}", "1801"},
@@ -168,7 +170,7 @@ static void old_form_edge_cases_match_etcd(void **state)
          "!json: cannot unmarshal string into Go value of type []json.RawMessage"},
         {JSON_MSG_RANGE_REQUEST, "{\"key\":[256]}",
          "!json: cannot unmarshal number 256 into Go value of type uint8"},
-        /* And takes. */
+        /* Accepted input. */
         {JSON_MSG_RANGE_REQUEST, "null", ""},
         {JSON_MSG_RANGE_REQUEST, "{\"key\":\"eA==\",\"key\":\"eQ==\"}", "0a0179"},
         {JSON_MSG_RANGE_REQUEST, "{\"rangeEnd\":\"eA==\",\"range_end\":\"eQ==\"}", "120178"},

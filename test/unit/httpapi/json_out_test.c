@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of httpapi/json_out: every message written by json_in comes back, however it is cut; what
- * is left out; rubbish.
+ * Tests of the streaming protobuf to JSON conversion: round trips with the input split at any size,
+ * unknown fields and corrupt input.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -85,7 +85,7 @@ static void unknown_fields_are_skipped(void **state)
     (void)state;
     static const uint8_t msg[] = {
         0xf8, 0x06, 0x96, 0x01, /* 111: varint */
-        0x22, 0x00,             /* 4 is no bytes field of this message's: see below */
+        0x22, 0x00,             /* 4: wrong wire type for count */
     };
     static const uint8_t good[] = {
         0xf8, 0x06, 0x96, 0x01,                     /* 111: varint */
@@ -107,7 +107,7 @@ static void unknown_fields_are_skipped(void **state)
     buf_deinit(&out);
 }
 
-/* Cut or changed at random: an error or something else, never a crash. */
+/* Truncated or mutated input may fail or produce other output, but must not crash. */
 static void corrupt_input_does_not_crash(void **state)
 {
     (void)state;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of httpapi/json_scan.  Texts are those of Go 1.26's encoding/json.
+ * Tests of the JSON scanner. The error messages are those of Go 1.26's encoding/json.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,7 +15,7 @@
 struct row {
     const char *in;
     enum json_scan_result result;
-    const char *out; /* the value, or why */
+    const char *out; /* the value or the error */
 };
 
 static const struct row rows[] = {
@@ -87,7 +87,7 @@ static void values_and_errors_match_go(void **state)
     }
 }
 
-/* Byte by byte, the end told last: the same. */
+/* Feeds one byte at a time and signals the end of input last. */
 static void incremental_scan_gives_the_same_result(void **state)
 {
     (void)state;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of httpapi/json_text: strings, integers in every notation.
+ * Tests of JSON string unescaping and integer parsing.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the lessor: grants, persistence, expiry, checkpoints, promotion and attached keys.
+ */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -103,9 +106,9 @@ static void test_row_matches_etcd(void **state)
     assert_int_equal(lessor_info(g.l, 0x62cba20c21513e09, 0, &info), 0);
     assert_int_equal(info.granted_ttl_s, 3600);
     assert_int_equal(info.remaining_ttl_s, 1800);
-    assert_int_not_equal(lessor_load(g.l, slice_make(key, 8), row), 0); /* twice */
+    assert_int_not_equal(lessor_load(g.l, slice_make(key, 8), row), 0); /* duplicate */
     assert_int_not_equal(lessor_load(g.l, slice_make(key, 7), row), 0);
-    assert_int_not_equal(lessor_load(g.l, slice_make(want, 8), row), 0); /* another id */
+    assert_int_not_equal(lessor_load(g.l, slice_make(want, 8), row), 0); /* ID mismatch */
     assert_int_not_equal(lessor_load(g.l, slice_make(key, 8), slice_make(want, 5)), 0);
     lessor_destroy(g.l);
     teardown(&f);
@@ -135,7 +138,8 @@ static void test_expiry_and_renewal(void **state)
     assert_int_equal(lessor_expired(f.l, 6000 + LEASE_RETRY_MS - 1, ids, 8), 0);
     assert_int_equal(lessor_expired(f.l, 6000 + LEASE_RETRY_MS, ids, 1), 1);
     assert_int_equal(ids[0], 2);
-    assert_int_equal(lessor_renew(f.l, 2, 7000, &ttl, &clears), ERR_AGAIN); /* too late */
+    /* already expired */
+    assert_int_equal(lessor_renew(f.l, 2, 7000, &ttl, &clears), ERR_AGAIN);
     assert_int_equal(lessor_remove(f.l, 2), 0);
     assert_int_equal(lessor_renew(f.l, 2, 7000, &ttl, &clears), ERR_RPC_LEASE_NOT_FOUND);
     assert_int_equal(lessor_renew(f.l, 1, 12000, &ttl, &clears), 0);
@@ -152,7 +156,7 @@ static void test_expiry_and_renewal(void **state)
     teardown(&f);
 }
 
-/* A renewal of lease 2 first clears its checkpoint through the log. */
+/* Renews lease 2, which first has to clear its checkpoint through the Raft log. */
 static void clear_and_renew(struct fixture *f, uint64_t now_ms, uint64_t *clears)
 {
     int64_t ttl;
@@ -172,7 +176,7 @@ static void test_checkpoints(void **state)
     uint64_t clears = 0;
     setup(&f, true);
     lessor_promote(f.l, 0, 0);
-    (void)grant(&f, 1, 300, 0); /* not more than the interval: none */
+    (void)grant(&f, 1, 300, 0); /* TTL within the interval: no checkpoint */
     (void)grant(&f, 2, 1000, 0);
     assert_int_equal(lessor_checkpoints(f.l, LEASE_CHECKPOINT_MS - 1, cp, 4), 0);
     assert_int_equal(lessor_checkpoints(f.l, LEASE_CHECKPOINT_MS + 500, cp, 4), 1);
@@ -185,16 +189,16 @@ static void test_checkpoints(void **state)
     struct lease_info info;
     assert_int_equal(lessor_info(f.l, 2, 310002, &info), 0);
     assert_int_equal(info.expires_in_s, 1000);
-    /* Also one that is not applied yet. */
+    /* A checkpoint that is proposed but not yet applied must be cleared too. */
     assert_int_equal(lessor_checkpoints(f.l, 310002 + LEASE_CHECKPOINT_MS, cp, 4), 1);
     assert_int_equal(lessor_renew(f.l, 2, 700000, &ttl, &clears), 0);
     assert_int_not_equal(clears, 0);
     lessor_checkpoint(f.l, 2, cp[0].remaining_ttl_s, true, 700001);
     lessor_checkpoint(f.l, 2, 0, true, 700002);
-    /* Another one went out behind the clearing. */
+    /* Another checkpoint was proposed after the clearing one. */
     assert_int_equal(lessor_checkpoints(f.l, 700002 + LEASE_CHECKPOINT_MS, cp, 4), 1);
     clear_and_renew(&f, 1000003, &clears);
-    /* A new leader starts from what is left. */
+    /* A new leader starts from the checkpointed remaining TTL. */
     lessor_checkpoint(f.l, 2, 40, true, 1020000);
     lessor_demote(f.l);
     lessor_promote(f.l, 1400000, 1000);
@@ -215,7 +219,8 @@ static void list(const struct lessor *l, int64_t *ids)
     free(times);
 }
 
-/* From LEASE_REVOKE_RATE leases on, no second gets more than about 3/4 of the rate. */
+/* With LEASE_REVOKE_RATE leases or more, expiries are spread to about 3/4 of that rate per
+ * second. */
 static void test_promote_spreads_expiries(void **state)
 {
     (void)state;
@@ -243,7 +248,8 @@ static void test_promote_spreads_expiries(void **state)
     teardown(&f);
 }
 
-/* Very many begin in parts, whatever happens to them meanwhile. */
+/* With many leases, promotion starts their timers in batches. Leases may be renewed, granted or
+ * removed in between. */
 static void test_promote_is_incremental(void **state)
 {
     (void)state;
@@ -361,7 +367,7 @@ static void test_attached_keys_match_model(void **state)
     }
 }
 
-/* Whoever copies has what was there, whatever happens to the lease. */
+/* A copy of a lease's keys is not affected by later changes to the lease, or by its removal. */
 static void test_key_copy_is_a_snapshot(void **state)
 {
     (void)state;

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the Raft entries that bootstrap a new cluster, a restored one, and --force-new-cluster.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -19,7 +22,7 @@ static struct membership members(const char *text, const char *token)
     return ms;
 }
 
-/* The entry of the 280-byte WAL of storage-formats 4.5. */
+/* Expects the entry in the 280-byte WAL of storage-formats 4.5. */
 static void single_member_entry_matches_etcd(void **state)
 {
     (void)state;
@@ -52,7 +55,7 @@ static void restore_adds_all_three_members(void **state)
         struct raft_conf_change cc;
         assert_int_equal(raftpb_conf_change_decode(b.entries[i].data, &cc), 0);
         assert_true(cc.node_id == ms.members[i].id && b.entries[i].index == i + 1);
-        assert_int_equal(b.entries[i].data.data[0], 0x10); /* no id */
+        assert_int_equal(b.entries[i].data.data[0], 0x10); /* the ID field is omitted */
     }
     assert_true(b.hard_state.vote == ms.members[0].id && b.hard_state.commit == 3);
     assert_true(b.snapshot.index == 3 && b.snapshot.conf.voters.count == 3);
@@ -80,7 +83,7 @@ static void force_new_cluster_removes_others(void **state)
         {.index = 12, .type = RAFT_ENTRY_CONF_CHANGE, .data = buf_slice(&del)},
     };
     struct member_bootstrap b;
-    /* left: 1, 5, 7; self is 1 */
+    /* Members 1, 5 and 7 remain. The local member is 1. */
     assert_int_equal(member_bootstrap_force_new(&conf, log, 3, 1, 4, 12, RAFTPB_ZEROS, &b), 0);
     assert_int_equal(b.count, 2);
     static const uint64_t want[] = {5, 7};
@@ -91,7 +94,7 @@ static void force_new_cluster_removes_others(void **state)
         assert_true(b.entries[i].index == 13 + i && b.entries[i].term == 4);
     }
     member_bootstrap_deinit(&b);
-    /* self is 2, which was removed: it is added first */
+    /* The local member is 2, which was removed, so it is added back first. */
     assert_int_equal(member_bootstrap_force_new(&conf, log, 3, 2, 4, 12, RAFTPB_ZEROS, &b), 0);
     assert_int_equal(b.count, 4);
     struct raft_conf_change cc;

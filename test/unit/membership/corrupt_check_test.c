@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Peers of every kind: honest, lying, lagging, silent, and one that answers twice.
+ * Tests of the initial, periodic and compact hash checks, with peers that are healthy, corrupt,
+ * lagging or unreachable, or that respond twice.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -78,7 +79,7 @@ static void initial_fails_on_mismatch(void **state)
     } rows[] = {
         {0, {20, 77, 5, 10}, 0},
         {0, {20, 78, 5, 10}, ERR_CORRUPT},
-        {0, {20, 78, 6, 10}, 0}, /* another compact revision: no comparison */
+        {0, {20, 78, 6, 10}, 0}, /* different compact revision: not compared */
         {ERR_RPC_FUTURE_REV, {0}, 0},
         {ERR_RPC_COMPACTED, {0}, 0},
         {ERR_RPC_CLUSTER_ID_MISMATCH, {0}, 0},
@@ -135,18 +136,19 @@ static void periodic_alarms(void **state)
     const struct member_hash good = hash(10, 77, 5), now = hash(12, 99, 5);
     struct corrupt_check c = periodic(good, good, now);
     assert_int_equal(c.verdict.alarm_count, 0);
-    c = periodic(good, hash(10, 78, 5), now); /* a liar */
+    c = periodic(good, hash(10, 78, 5), now); /* hash mismatch */
     assert_int_equal(c.verdict.alarm_count, 1);
     assert_int_equal(c.verdict.alarms[0], 3);
-    c = periodic(good, hash(13, 77, 5), now); /* ahead of its leader */
+    c = periodic(good, hash(13, 77, 5), now); /* ahead of the leader */
     assert_int_equal(c.verdict.alarms[0], 3);
-    c = periodic(hash(10, 77, 6), good, now); /* compacted what the leader has */
+    c = periodic(hash(10, 77, 6), good, now); /* compacted further than the leader */
     assert_int_equal(c.verdict.alarms[0], 2);
-    c = periodic(good, hash(10, 78, 4), now); /* behind with compaction: not compared */
+    c = periodic(good, hash(10, 78, 4), now); /* compaction lags: not compared */
     assert_int_equal(c.verdict.alarm_count, 0);
-    c = periodic(good, good, hash(10, 76, 5)); /* our own hash moved by itself */
+    c = periodic(good, good, hash(10, 76, 5)); /* the local hash changed */
     assert_int_equal(c.verdict.alarms[0], SELF);
-    c = periodic(hash(10, 1, 5), hash(13, 2, 9), hash(10, 76, 5)); /* everything: one alarm */
+    /* all at once: one alarm */
+    c = periodic(hash(10, 1, 5), hash(13, 2, 9), hash(10, 76, 5));
     assert_int_equal(c.verdict.alarm_count, 1);
     assert_int_equal(c.verdict.alarms[0], SELF);
 }
@@ -159,7 +161,7 @@ static void periodic_ignores_silent_peers(void **state)
     local(&c, hash(10, 77, 5));
     corrupt_on_peer(&c, 2, ERR_TIMED_OUT, NULL);
     corrupt_on_peer(&c, 2, 0, &(struct member_hash){10, 1, 5, 10}); /* too late */
-    corrupt_on_peer(&c, 9, 0, &(struct member_hash){10, 1, 5, 10}); /* a stranger */
+    corrupt_on_peer(&c, 9, 0, &(struct member_hash){10, 1, 5, 10}); /* not a member */
     expect_peer_request(&c, 10);
     corrupt_on_peer(&c, 3, ERR_TIMED_OUT, NULL);
     assert_int_equal(corrupt_step(&c, &rev), CORRUPT_NEED_READ);
@@ -170,7 +172,8 @@ static void periodic_ignores_silent_peers(void **state)
     assert_int_equal(c.verdict.alarm_count, 0);
 }
 
-/* Where no key lives equal data have several hashes: no other one is held against ours. */
+/* At a revision without live keys, identical data can have several hashes, so they are not
+ * compared. */
 static void empty_store_is_not_compared(void **state)
 {
     (void)state;
@@ -199,7 +202,8 @@ static void empty_store_is_not_compared(void **state)
 
 static struct corrupt_check compact(size_t count, int64_t checked_rev)
 {
-    /* hash_rev, hash, compact_rev: three compactions, oldest first as the store has them. */
+    /* Three compactions as {rev, hash, compact_rev, hash_rev}, oldest first as in the store's
+     * cache. */
     static const struct member_hash cached[] = {{0, 30, 1, 10}, {0, 31, 10, 20}, {0, 32, 20, 30}};
     struct corrupt_check c = begin(CORRUPT_COMPACT, count);
     corrupt_set_hashes(&c, cached, ARRAY_LEN(cached), checked_rev);
@@ -219,7 +223,7 @@ static void compact_hashes_match(void **state)
     c = compact(3, 30); /* nothing new */
     expect_done(&c);
     assert_int_equal(c.verdict.checked_rev, 30);
-    c = compact(1, 0); /* nobody to ask */
+    c = compact(1, 0); /* no peers */
     expect_done(&c);
 }
 
@@ -231,7 +235,7 @@ static void compact_tries_older_hashes(void **state)
     corrupt_on_peer(&c, 3, ERR_RPC_FUTURE_REV, NULL);
     expect_peer_request(&c, 20);
     peer(&c, 2, hash(40, 31, 10));
-    peer(&c, 3, hash(40, 99, 9)); /* hash over other records: skipped */
+    peer(&c, 3, hash(40, 99, 9)); /* covers different records: skipped */
     expect_peer_request(&c, 10);
     peer(&c, 2, hash(40, 30, 1));
     peer(&c, 3, hash(40, 30, 1));
@@ -255,12 +259,12 @@ static void compact_alarms_on_minority(void **state)
     assert_int_equal(c.verdict.alarm_count, 1);
     assert_int_equal(c.verdict.alarms[0], 3);
     assert_int_equal(c.verdict.checked_rev, 0);
-    c = compact(3, 0); /* the leader is the damaged one */
+    c = compact(3, 0); /* the leader is corrupt */
     peer(&c, 2, hash(40, 66, 20));
     peer(&c, 3, hash(40, 66, 20));
     assert_int_equal(c.verdict.alarm_count, 1);
     assert_int_equal(c.verdict.alarms[0], SELF);
-    c = compact(5, 0); /* two liars who agree */
+    c = compact(5, 0); /* two corrupt members agree */
     peer(&c, 2, hash(40, 66, 20));
     peer(&c, 3, hash(40, 66, 20));
     peer(&c, 4, hash(40, 32, 20));
@@ -270,7 +274,7 @@ static void compact_alarms_on_minority(void **state)
     assert_int_equal(c.verdict.alarms[1], 3);
 }
 
-/* Nobody has a majority: the whole cluster is in doubt. */
+/* If no hash has a majority, the alarm is raised for the whole cluster (member 0). */
 static void compact_no_majority(void **state)
 {
     (void)state;
@@ -285,8 +289,8 @@ static void compact_no_majority(void **state)
     assert_int_equal(c.verdict.alarms[0], 0);
 }
 
-/* A dumb model of the compact decision: count by hand over all worlds of 2..4 members with three
- * kinds of hash and silence. */
+/* Compares the compact check with a naive count, for every combination of 2 to 4 members in which
+ * each peer returns one of three hashes or does not respond. */
 static void compact_matches_model(void **state)
 {
     (void)state;
@@ -295,7 +299,7 @@ static void compact_matches_model(void **state)
         size_t combinations = n == 2 ? 4 : n == 3 ? 16 : 64;
         for (size_t w = 0; w < combinations; w++) {
             uint32_t kind[5] = {0, 0};
-            struct corrupt_check c = compact(n, 20); /* only the newest one */
+            struct corrupt_check c = compact(n, 20); /* only the newest compaction */
             for (size_t id = 2, x = w; id <= n; id++, x /= 4) {
                 kind[id] = (uint32_t)(x % 4);
                 if (kind[id] == SILENT) {
@@ -304,7 +308,7 @@ static void compact_matches_model(void **state)
                     peer(&c, id, hash(40, 32 + kind[id], 20));
                 }
             }
-            size_t count[3] = {1, 0, 0}, silent = 0; /* the leader holds kind 0 */
+            size_t count[3] = {1, 0, 0}, silent = 0; /* the leader has hash 0 */
             for (size_t id = 2; id <= n; id++) {
                 silent += kind[id] == SILENT ? 1 : 0;
                 for (uint32_t k = 0; k < 3; k++) {

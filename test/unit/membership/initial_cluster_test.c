@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of --initial-cluster: parsing, validation, and the member IDs derived from it.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -37,7 +40,8 @@ static void parse_and_format(void **state)
     buf_deinit(&b);
 }
 
-/* cluster, name, advertised, text ("" = fine): cli.md 1.6, storage-formats 5.6 */
+/* Columns: initial cluster, name, advertised URLs, error ("" if valid). See cli.md 1.6 and
+ * storage-formats 5.6. */
 static void bootstrap_checks(void **state)
 {
     (void)state;
@@ -78,7 +82,7 @@ static void bootstrap_checks(void **state)
     initial_cluster_deinit(&ic);
 }
 
-/* What others have written about themselves, as a discovery cluster gives it. */
+/* Validates a member list obtained from a discovery cluster, where each member registers itself. */
 static void discovery_checks(void **state)
 {
     (void)state;

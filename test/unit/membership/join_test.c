@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the peer requests and checks with which a member bootstraps or joins a cluster.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,16 +11,16 @@
 
 #include "membership/join.h"
 
-/* What the others would answer, by URL; NULL: nobody is there. */
+/* A canned peer response. Requests to any other URL are refused. */
 struct endpoint {
-    const char *url; /* with path */
+    const char *url; /* including the path */
     uint64_t cluster_id;
     const char *body;
 };
 
 struct fixture {
     const struct endpoint *endpoints; /* ends with a NULL url */
-    struct buf requested;             /* the URLs in order, a blank behind each */
+    struct buf requested;             /* requested URLs in order, each followed by a space */
     struct buf error;
     struct strv advertised;
     struct join_result result;
@@ -85,7 +88,7 @@ static void new_cluster_is_bootstrapped(void **state)
                                                 {NULL, 0, NULL}};
     struct fixture s = {.endpoints = endpoints};
     assert_int_equal(run(&s, false, CLUSTER, "n1"), 0);
-    /* An empty list is an answer too: nobody else is asked. */
+    /* An empty list is a valid response, so no other peer is queried. */
     assert_string_equal(buf_cstr(&s.requested), "http://h:2/members ");
     assert_int_equal(s.result.members.count, 3);
     assert_int_equal(s.result.remotes.count, 0);
@@ -117,7 +120,7 @@ static void unreachable_peers_fail_only_a_join(void **state)
 static void second_bootstrap_is_rejected(void **state)
 {
     (void)state;
-    /* The id of n1 by URL and token. */
+    /* The ID of n1 is derived from its URL and the token. */
     struct strv urls = {0};
     struct buf body = BUF_INIT, want = BUF_INIT;
     strv_add(&urls, SLICE_LIT("http://h:1"));
@@ -132,7 +135,7 @@ static void second_bootstrap_is_rejected(void **state)
     struct fixture s = {.endpoints = endpoints};
     assert_int_equal(run(&s, false, CLUSTER, "n1"), ERR_EXISTS);
     assert_string_equal(buf_cstr(&s.error), buf_cstr(&want));
-    /* A bad cluster id is no answer. */
+    /* A response with an invalid cluster ID is ignored. */
     assert_string_equal(buf_cstr(&s.requested), "http://h:2/members http://h:3/members ");
     fixture_deinit(&s);
     strv_deinit(&urls);
@@ -163,7 +166,7 @@ static void join_adopts_ids_and_version(void **state)
     fixture_deinit(&s);
 }
 
-/* The first who is asked has not heard yet that we were added. */
+/* The first peer has not yet applied the addition of this member. */
 static void stale_member_list_is_skipped(void **state)
 {
     (void)state;
@@ -229,7 +232,7 @@ static void incompatible_joins_are_rejected(void **state)
     }
 }
 
-/* Two members of the cluster say they have our URLs: no id can be ours. */
+/* Two members in the list have the local peer URLs, so the local ID is ambiguous. */
 static void duplicate_peer_urls_are_rejected(void **state)
 {
     (void)state;

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of members and the membership: JSON encoding, IDs, configuration changes and persistence.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -77,7 +80,7 @@ static void json_parsing_follows_go(void **state)
     };
     for (size_t i = 0; i < ARRAY_LEN(bad); i++) {
         assert_int_equal(member_json_parse(slice_cstr(bad[i]), &m), ERR_MALFORMED);
-        assert_string_equal(m.name, "x"); /* untouched */
+        assert_string_equal(m.name, "x"); /* unchanged */
         assert_int_equal(m.peer_urls.count, 2);
     }
     member_deinit(&m);
@@ -88,7 +91,7 @@ static void add_url(struct strv *s, const char *url)
     strv_add(s, slice_cstr(url));
 }
 
-/* peer-protocol 1.4, storage-formats 2.3 */
+/* The expected IDs are from peer-protocol 1.4 and storage-formats 2.3. */
 static void ids_match_etcd(void **state)
 {
     (void)state;
@@ -195,7 +198,7 @@ static void conf_changes_are_validated(void **state)
                      MEMBER_EFFECT_UPDATED);
     struct member *five = membership_find(&ms, 5);
     assert_int_equal(five->peer_urls.count, 2);
-    assert_string_equal(five->name, "five"); /* only the URLs */
+    assert_string_equal(five->name, "five"); /* only the URLs change */
     assert_int_equal(apply(&ms, RAFT_CONF_REMOVE_NODE, 3, NULL), MEMBER_EFFECT_REMOVED);
     assert_true(membership_is_removed(&ms, 3) && ms.count == 1);
     assert_int_equal(check(&ms, RAFT_CONF_ADD_NODE, 3, "{\"id\":3,\"peerURLs\":[\"http://q:1\"]}"),

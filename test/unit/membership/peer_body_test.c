@@ -1,4 +1,8 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the bodies of peer HTTP requests and responses: member list, version, HashKV and
+ * promote.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,7 +12,7 @@
 
 #include "membership/peer_body.h"
 
-/* As etcd 3.7.1 sent it. */
+/* Captured from etcd 3.7.1. */
 static const char list_text[] =
     "[{\"id\":6651928315546875645,\"peerURLs\":[\"http://127.0.0.1:22011\"],\"name\":\"n1\","
     "\"clientURLs\":[\"http://127.0.0.1:22021\"]},{\"id\":8927786440997040346,\"peerURLs\":"
@@ -55,7 +59,7 @@ static void member_list_is_validated(void **state)
     for (size_t i = 0; i < ARRAY_LEN(bad); i++) {
         assert_int_not_equal(member_list_parse(slice_cstr(bad[i]), &ms), 0);
     }
-    /* Any order and case, unknown keys. */
+    /* Keys may have any order and case, and unknown keys are ignored. */
     assert_int_equal(
         member_list_parse(slice_cstr("[{\"x\":{\"y\":[1]},\"ID\":9,\"NAME\":\"b\"},{\"id\":7}]"),
                           &ms),
@@ -114,7 +118,7 @@ static void hashkv_bodies(void **state)
     (void)state;
     struct buf out = BUF_INIT;
     struct member_hash got;
-    /* As 3.7.1 and 3.5.33 answer. */
+    /* Responses of etcd 3.7.1 and 3.5.33. */
     assert_int_equal(
         member_hash_response_parse(200,
                                    SLICE_LIT("{\"header\":{\"revision\":9},\"hash\":1084519789,"
@@ -152,7 +156,7 @@ static void hashkv_errors(void **state)
         {404, "404 page not found\n", ERR_MALFORMED},
         {500, "", ERR_MALFORMED},
         {200, "", ERR_MALFORMED},
-        {200, "{}", ERR_MALFORMED}, /* no revision: not an answer */
+        {200, "{}", ERR_MALFORMED}, /* the revision is required */
         {200, "{\"header\":{\"revision\":2},\"hash\":4294967296}", ERR_MALFORMED},
         {200, "{\"header\":{\"revision\":-2},\"hash\":1}", ERR_MALFORMED},
     };

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the v2 store JSON in snapshot files, and of the detection of v2 user data.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -68,7 +71,7 @@ static void round_trip(void **state)
         assert_int_equal(semver_compare(version, out.cluster_version), 0);
         assert_false(v2store_has_user_data(buf_slice(&b)));
         membership_deinit(&out.membership);
-        for (size_t i = 0; i < b.len; i++) { /* cut anywhere: refused */
+        for (size_t i = 0; i < b.len; i++) { /* every truncation is rejected */
             assert_int_not_equal(v2store_decode(slice_make(b.data, i), &out), 0);
         }
         buf_deinit(&b);
@@ -117,7 +120,7 @@ static void minimal_input_is_accepted(void **state)
 {
     (void)state;
     struct v2store s;
-    /* storage-formats 4.3, the minimal file; fields in another order */
+    /* The minimal file of storage-formats 4.3, with its fields reordered. */
     assert_int_equal(
         decode("{\"Root\":{\"Children\":{\"0\":{\"Path\":\"/0\",\"Children\":{\"members\":{"
                "\"Children\":{\"8aa3661ffa7eb5cf\":{\"Children\":{\"raftAttributes\":{\"Value\":\"{"
@@ -144,7 +147,7 @@ static void user_data_in_a_snapshot(void **state)
     assert_true(v2store_has_user_data(ROOT("\"1\":{\"Children\":{\"k\":{\"Value\":\"v\"}}}")));
     assert_true(v2store_has_user_data(
         ROOT("\"2\":{\"Children\":{\"roles\":{\"Children\":{\"r\":{\"Value\":\"v\"}}}}}")));
-    /* A key may be nested deeper than the JSON reader follows. */
+    /* A v2 key may be nested beyond the JSON parser's depth limit. */
     struct buf deep = BUF_INIT;
     buf_append_cstr(&deep, "{\"Root\":");
     for (int i = 0; i < 1000; i++) {

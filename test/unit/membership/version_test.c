@@ -1,4 +1,8 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of downgrade target validation, and of the compatibility version that a joining member
+ * selects.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -26,7 +30,7 @@ static void assert_version(struct semver got, const char *want)
     assert_string_equal(text, want);
 }
 
-/* "3.6.14/3.6.0": server and cluster version; "" is a member that did not answer. */
+/* Each row is "server version/cluster version", or "" for a member that did not respond. */
 static size_t parse_responses(const char *const *rows, struct member_version_info *out)
 {
     size_t n = 0;
@@ -62,8 +66,9 @@ static void downgrade_target_is_validated(void **state)
                      ERR_RPC_DOWNGRADE_INVALID);
     assert_int_equal(version_downgrade_check(v("3.0.0"), v("2.9.0"), &job),
                      ERR_RPC_DOWNGRADE_INVALID);
+    /* etcd 3.5 allows 3.4; Cairn does not */
     assert_int_equal(version_downgrade_check(v("3.5.0"), v("3.4.0"), &job),
-                     ERR_RPC_DOWNGRADE_INVALID); /* etcd 3.5 goes on to 3.4, Cairn does not */
+                     ERR_RPC_DOWNGRADE_INVALID);
     job.enabled = true;
     assert_int_equal(version_downgrade_check(v("3.7.0"), v("3.6.0"), &job),
                      ERR_RPC_DOWNGRADE_IN_PROGRESS);
@@ -82,8 +87,10 @@ static void join_selects_compat_version(void **state)
         {{"3.6.14/3.6.0", "3.6.14/3.6.0", NULL}, 0, COMPAT_3_6},
         {{"3.6.14/3.5.0", "3.5.33/3.5.0", NULL}, 0, COMPAT_3_5},
         {{"3.7.1/3.7.0", "", NULL}, 0, COMPAT_3_7},
-        {{"3.6.14/3.0.0", "3.5.33/3.0.0", NULL}, 0, COMPAT_3_5}, /* undecided: what it will be */
-        {{"3.5.30/3.0.0", "3.7.1/3.0.0", NULL}, 0, COMPAT_3_7},  /* by a mistake of Cairn 0.1.0 */
+        /* undecided: use the future version */
+        {{"3.6.14/3.0.0", "3.5.33/3.0.0", NULL}, 0, COMPAT_3_5},
+        /* caused by a bug in Cairn 0.1.0 */
+        {{"3.5.30/3.0.0", "3.7.1/3.0.0", NULL}, 0, COMPAT_3_7},
         {{"x/3.0.0", NULL}, 0, COMPAT_3_5},
         {{"3.6.14/not_decided", "3.6.14/3.6.0", NULL}, 0, COMPAT_3_6},
         {{"3.4.30/3.4.0", NULL}, 0, COMPAT_3_5},

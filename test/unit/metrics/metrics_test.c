@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The main test feeds the values of a page scraped from etcd 3.7.1 into the registry and demands
- * the same page back, byte for byte.  The page lacks go_* (ours mean something else) and, for its
- * size, the grpc_server_* series of all services but three.
+ * Tests of the metrics registry and its Prometheus text output.
+ *
+ * The main test loads the values scraped from etcd 3.7.1 into the registry and expects the same
+ * output, byte for byte. The scrape omits go_* (ours have a different meaning) and, to keep it
+ * small, the grpc_server_* series of all but three services.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -28,7 +30,7 @@ static void read_scrape(struct buf *out)
     assert_true(out->len > 50000);
 }
 
-/* One sample line taken apart in place. */
+/* One sample line, parsed in place. */
 struct sample {
     char *name;
     char *values[METRICS_LABELS_MAX + 1];
@@ -80,7 +82,7 @@ static int find_family(const char *name)
     return 0;
 }
 
-/* Buckets come in ascending order, cumulative. */
+/* Buckets are cumulative and arrive in ascending order. */
 static void feed_bucket(struct metric_series *series, const struct sample *s)
 {
     uint64_t before = 0;
@@ -110,7 +112,7 @@ static void feed(struct metrics *m, char *line)
     }
 }
 
-/* The first line that differs, for people. */
+/* Prints the first line that differs. */
 static void show_difference(const char *got, const char *want)
 {
     while (*got != 0 && *want != 0) {
@@ -138,7 +140,7 @@ static void test_output_matches_etcd(void **state)
         }
     }
     for (int id = METRIC_GO_GOROUTINES; id <= METRIC_GO_THREADS; id++) {
-        metrics_hide(m, (enum metric_id)id, true); /* with texts of our own */
+        metrics_hide(m, (enum metric_id)id, true); /* these have our own help texts */
     }
     metrics_write(m, &got);
     show_difference(buf_cstr(&got), buf_cstr(&want));
@@ -148,7 +150,8 @@ static void test_output_matches_etcd(void **state)
     metrics_destroy(m);
 }
 
-/* A fresh registry shows what etcd shows before the first request, with zeros. */
+/* A new registry exports the series that etcd exports before its first request, with zero
+ * values. */
 static void test_initial_series_are_zero(void **state)
 {
     (void)state;
@@ -184,7 +187,7 @@ static void test_observe_selects_bucket(void **state)
     (void)state;
     struct metrics *m = metrics_create();
     struct metric_series *s = metrics_at(m, METRIC_DISK_WAL_FSYNC_DURATION_SECONDS);
-    metric_observe(s, 0.001); /* on a bound: inside */
+    metric_observe(s, 0.001); /* the upper bound is inclusive */
     metric_observe(s, 0.0011);
     metric_observe(s, -1);
     metric_observe(s, 8.192);
@@ -265,7 +268,7 @@ static void test_collectors_run_on_each_scrape(void **state)
     metrics_destroy(m);
 }
 
-/* The page is in order of name because the table is; labels are in order of name too. */
+/* The output is sorted by name only because the table is. Labels must be sorted by name too. */
 static void test_table_is_sorted(void **state)
 {
     (void)state;

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Compaction: what is removed, in slices, across restarts in the middle; order of the meta rows.
+ * Tests of compaction: which records are removed, incremental steps, restarts during a compaction,
+ * and the order in which the meta rows are written.
  */
 #include "store_model.h"
 
 #include <stdio.h>
 #include <string.h>
 
-/* Records that must be there after a compaction at c is finished: 6.4. */
+/* Counts the records that must remain after a compaction at `c` (storage-formats 6.4). */
 static size_t records_wanted(const struct world *w, int64_t c)
 {
     size_t n = 0;
@@ -70,8 +71,8 @@ static void test_random_matches_model(void **state)
     }
 }
 
-/* C2: a crash after any number of slices; the restored store does the rest. Writes go on between
- * the slices. */
+/* C2: after a crash at any step, the restored store finishes the compaction. Writes continue
+ * between the steps. */
 static void test_restart_in_the_middle(void **state)
 {
     (void)state;
@@ -111,7 +112,7 @@ static void test_restart_in_the_middle(void **state)
     }
 }
 
-/* The changes that are left above a revision. */
+/* Counts the stored records above `rev`. */
 static size_t records_above(const struct world *w, int64_t rev)
 {
     struct fake_source f;
@@ -137,8 +138,8 @@ static void check_history(const struct world *w)
     assert_int_equal(records_above(w, rev), made);
 }
 
-/* Nothing above mvcc_history_rev is gone, whatever is under way, and a compaction that has not
- * begun to remove does not count. */
+/* No record above mvcc_history_rev is ever missing, even during a compaction. A compaction does not
+ * raise that revision until it starts removing records. */
 static void test_history_rev_is_safe(void **state)
 {
     (void)state;
@@ -199,7 +200,8 @@ static void test_hot_key_takes_many_steps(void **state)
     world_deinit(&w);
 }
 
-/* Records removed by one step that may have so many bytes of leaves written anew. */
+/* Returns the number of records that one step removes, given a budget of `*bytes` for rewritten
+ * leaves. */
 static size_t removed_for(int64_t revs_per_leaf, uint64_t *bytes)
 {
     struct world w;
@@ -216,8 +218,8 @@ static size_t removed_for(int64_t revs_per_leaf, uint64_t *bytes)
     return removed;
 }
 
-/* What counts is how many leaves lose something: how far apart revisions are says nothing where most records
- * are gone already. */
+/* The cost of a step is the number of leaves that it modifies. The distance between revisions is a
+ * poor measure where most records are already gone. */
 static void test_budget_counts_leaves(void **state)
 {
     (void)state;
@@ -233,7 +235,7 @@ static void test_budget_counts_leaves(void **state)
     assert_true(bytes > MVCC_LEAF_BYTES);
 }
 
-/* They cost the file nothing to write, but it reads them. */
+/* Removing large records writes almost nothing, but the backend still has to read them. */
 static void test_large_records_limit_a_step(void **state)
 {
     (void)state;
@@ -289,7 +291,8 @@ static void test_revision_bounds(void **state)
     assert_int_equal(mvcc_compact(w.store, -1), ERR_RPC_COMPACTED);
     assert_int_equal(mvcc_compact(w.store, 2), ERR_RPC_FUTURE_REV);
     assert_int_equal(mvcc_compact(w.store, 0), 0);
-    assert_int_equal(mvcc_compact_state(w.store), MVCC_COMPACT_RUN); /* no hash of revision 0 */
+    /* revision 0 is not hashed */
+    assert_int_equal(mvcc_compact_state(w.store), MVCC_COMPACT_RUN);
     assert_int_equal(mvcc_compact(w.store, 0), ERR_RPC_COMPACTED);
     assert_int_equal(mvcc_compact(w.store, 1), 0); /* the current revision */
     world_compact_finish(&w, 10);

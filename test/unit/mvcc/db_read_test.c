@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What mvcc reads from a bolt file: restore, HashKV of a file, hash of all buckets, status;
- * of made files and of two that etcds wrote (test/data/bolt).
+ * Tests of what mvcc reads directly from a bolt file: restore, HashKV, the hash of all buckets, and
+ * snapshot status. They use generated files and two files written by etcd (test/data/bolt).
  */
 #include <stdarg.h>
 #include <stddef.h>
@@ -32,7 +32,7 @@ static void file_open(struct file *f)
     assert_int_equal(bolt_db_open(&o, &f->db), 0);
 }
 
-/* As a member starts: the records come on the way. */
+/* Reopens the file as a starting member does, collecting the records during the open. */
 static void file_reopen(struct file *f, struct mvcc_loader *loaded)
 {
     const struct bolt_item_visitor items = {
@@ -128,7 +128,8 @@ static void test_hash_matches_vector(void **state)
     assert_int_equal(mvcc_hash_file(tx, 12, -1, &v, &current), ERR_RPC_FUTURE_REV);
     bolt_tx_rollback(tx);
 
-    /* Scheduled but not finished: the keep set hides what is still there. */
+    /* The compaction is scheduled but not finished. The keep set excludes the records not yet
+     * removed. */
     assert_int_equal(bolt_tx_begin(f.db, true, &tx), 0);
     compact_rev_put(tx, "scheduledCompactRev", 8);
     assert_int_equal(bolt_tx_commit(tx), 0);
@@ -204,7 +205,8 @@ static void test_restore(void **state)
     file_close(&f);
 }
 
-/* One that is none is told when the store is made of them, not as a damaged file. */
+/* An invalid revision key is reported by the restore. It does not fail the open as file
+ * corruption. */
 static void test_restore_rejects_bad_key(void **state)
 {
     (void)state;
@@ -228,13 +230,14 @@ static void test_restore_rejects_bad_key(void **state)
     file_close(&f);
 }
 
-/* Files of real etcds; the numbers are those of their own etcdutl (snapshot status, hashkv). */
+/* Checks a file written by etcd against the output of that version's etcdutl (snapshot status,
+ * hashkv). */
 static void check_file(const char *name, uint32_t status_hash)
 {
     char path[1024];
     const char *dir = getenv("BOLT_TEST_DATA");
     if (dir == NULL) {
-        skip(); /* meson sets it */
+        skip(); /* Meson sets the variable */
     }
     (void)snprintf(path, sizeof(path), "%s/%s", dir, name);
     struct env *env;

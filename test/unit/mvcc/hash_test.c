@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * HashKV: the vector of storage-formats 6.5, and random histories against the rule coded naively.
+ * Tests of HashKV: the test vector of storage-formats 6.5, and random histories compared with a
+ * naive implementation.
  */
 #include "store_model.h"
 
@@ -8,7 +9,7 @@
 
 #include "base/hash.h"
 
-/* ---- the vector ---- */
+/* ---- test vector ---- */
 
 static void put(struct world *w, const char *key, const char *value)
 {
@@ -68,8 +69,9 @@ static void test_hashes_match_vector(void **state)
     world_deinit(&w);
 }
 
-/* Where no key lives there are two hashes, the compaction's own and the other one; both are those
- * of etcd 3.5.33 and 3.7.1.  Members must not compare them. */
+/* A revision without live keys has two possible hashes: the one that a compaction at that
+ * revision computes, and the regular one. Both match etcd 3.5.33 and 3.7.1. Members must not
+ * compare them. */
 static void test_vector_without_live_keys(void **state)
 {
     (void)state;
@@ -102,16 +104,17 @@ static void test_vector_without_live_keys(void **state)
     world_deinit(&w);
 }
 
-/* ---- the rule, naively ---- */
+/* ---- naive implementation ---- */
 
-/* Is the change the one that 6.5 keeps of its key at revision rev? */
+/* Returns whether `c` is in the keep set at `rev` (storage-formats 6.5). */
 static bool is_kept(const struct world *w, const struct change *c, int64_t rev)
 {
     const struct change *newest = model_at(w, c->key, rev);
     return newest == c;
 }
 
-/* has_tombstones: as the compaction to rev hashes, which keeps those that are exactly there. */
+/* With `has_tombstones`, computes the hash as a compaction at `rev` does, which keeps tombstones at
+ * exactly that revision. */
 static uint32_t naive_hash(const struct world *w, int64_t rev, int64_t compact_rev,
                            bool has_tombstones)
 {
@@ -125,8 +128,8 @@ static uint32_t naive_hash(const struct world *w, int64_t rev, int64_t compact_r
     uint32_t crc = crc32c(0, "key", 3);
     for (size_t i = 0; i < w->changes_len; i++) {
         const struct change *c = &w->changes[i];
-        /* What a compaction removed is not there: not visible at compact_rev and not above it, but
-         * for a tombstone exactly there. */
+        /* A record survives compaction if it is above compact_rev, visible at compact_rev, or a
+         * tombstone at exactly compact_rev. */
         bool is_stored = c->main > compact_rev || is_kept(w, c, compact_rev) ||
                          (c->main == compact_rev && c->is_delete);
         if (!is_stored || c->main > rev || (c->main == compact_rev && c->is_delete) ||
@@ -175,7 +178,8 @@ static void test_random_matches_model(void **state)
     }
 }
 
-/* The same HashKV before, during and after the physical part; held while it is prepared. */
+/* HashKV is the same before, during and after the removal of records. Compaction pauses while a
+ * hash is being prepared. */
 static void test_hash_is_stable_during_compaction(void **state)
 {
     (void)state;
@@ -190,7 +194,7 @@ static void test_hash_is_stable_during_compaction(void **state)
     uint32_t want = naive_hash(&w, w.rev, c, false);
     struct mvcc_hash *mine = mvcc_compact_hash_begin(w.store);
     assert_int_equal(world_hash(&w, w.rev).hash, want);
-    mvcc_hash_end(mine, false); /* the job failed: no hash, but the compaction goes on */
+    mvcc_hash_end(mine, false); /* failed: no hash, but compaction continues */
     while (mvcc_compact_state(w.store) != MVCC_COMPACT_IDLE) {
         struct mvcc_hash_value v;
         struct mvcc_hash *h;
@@ -207,7 +211,7 @@ static void test_hash_is_stable_during_compaction(void **state)
     world_deinit(&w);
 }
 
-/* The same when no key is left at the end. */
+/* As above, with all keys deleted. */
 static void test_hash_is_stable_without_live_keys(void **state)
 {
     (void)state;
@@ -227,7 +231,8 @@ static void test_hash_is_stable_without_live_keys(void **state)
     world_deinit(&w);
 }
 
-/* Three compactions at once: the last one has the hash that it would have after the other two. */
+/* With three queued compactions, the last one has the same hash as if they had run one after
+ * another. */
 static void test_queued_compaction(void **state)
 {
     (void)state;
@@ -265,7 +270,7 @@ static void test_compaction_hashes_are_cached(void **state)
     assert_int_equal(cached[0].rev, 7);
     assert_int_equal(cached[9].rev, 16);
     assert_int_equal(cached[9].compact_rev, 15);
-    /* A compaction that has to wait for the previous one gets its hash too. */
+    /* A compaction that is queued after another one also gets its hash. */
     put(&w, "a", "b");
     assert_int_equal(mvcc_compact(w.store, 17), 0);
     put(&w, "a", "b");

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/index_file: written while the store changes, a file and the records behind it make the index
- * that the store has; a damaged one is refused whole, whichever byte it is.
+ * Tests of the index file. A file written while the store changes, plus the newer records, must
+ * reproduce the store's index. A file with any corrupt byte must be rejected entirely.
  */
 #include "store_model.h"
 
@@ -57,7 +57,8 @@ static struct bolt_index_ref file_write(struct world *w, struct memfs *fs, unsig
     return index;
 }
 
-/* As a start does: what a compaction dropped is dropped, later records are read. */
+/* Updates the loaded index as startup does (applies the compaction, replays newer records), and
+ * compares it with the store's. */
 static void expect_store(struct world *w, struct keyindex *x, const struct bolt_index_ref *index)
 {
     struct fake_source all;
@@ -106,7 +107,7 @@ static void test_file_plus_newer_records_equal_index(void **state)
     }
 }
 
-/* Keys with very many revisions come in pieces, and get more of them meanwhile. */
+/* Keys with very long histories are written in several pieces, and gain revisions in between. */
 static void test_long_histories(void **state)
 {
     (void)state;
@@ -189,7 +190,7 @@ static void test_corrupt_file_is_rejected(void **state)
     memfs_destroy(fs);
 }
 
-/* Whatever fails, there is no file, and the next one is written as if nothing had been. */
+/* After any I/O error no file exists, and the next attempt succeeds. */
 static void test_write_error_leaves_no_file(void **state)
 {
     (void)state;

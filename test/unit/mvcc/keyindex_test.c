@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Random histories against etcd's generations (index_model).
+ * Tests of the key index with random histories, compared with a model of etcd's generations
+ * (index_model.h).
  */
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,7 +21,7 @@ enum { KEYS = 24 };
 
 struct fixture {
     struct keyindex x;
-    struct model_key *keys; /* KEYS, in key order */
+    struct model_key *keys; /* KEYS entries, in key order */
     struct prng prng;
     int64_t rev;
     int64_t compacted;
@@ -71,7 +72,7 @@ static void tombstone(struct fixture *f, int i, int64_t sub)
     model_tombstone(&f->keys[i], rev);
 }
 
-/* One transaction: distinct keys, now and then a put and a later delete of one key. */
+/* Applies one transaction on distinct keys. Sometimes it puts a key and then deletes it. */
 static void step(struct fixture *f)
 {
     f->rev++;
@@ -219,7 +220,8 @@ static void test_random_histories(void **state)
     }
 }
 
-/* The records that are left, given to a new index in order, make the same index. */
+/* Sorts by revision. Replaying the remaining records in this order must rebuild an identical
+ * index. */
 static int rev_order(const void *a, const void *b)
 {
     const struct model_rev *x = a;
@@ -299,7 +301,8 @@ static void test_restore_rejects_bad_records(void **state)
     keyindex_init(&x);
     struct slice k = SLICE_LIT("k");
     struct keystate s = {5, 0, 9, 1, 10};
-    assert_int_equal(keyindex_restore_put(&x, k, &s, 0), KEYINDEX_INVALID); /* created after */
+    /* create_rev > main */
+    assert_int_equal(keyindex_restore_put(&x, k, &s, 0), KEYINDEX_INVALID);
     s.create_rev = 2;
     assert_int_equal(keyindex_restore_put(&x, k, &s, 0), KEYINDEX_RESTORED);
     assert_int_equal(keyindex_restore_put(&x, k, &s, 0), KEYINDEX_INVALID); /* same revision */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The tree against a sorted array of numbers, in several orders of arrival; memory a key.
+ * Tests of the key tree with sequential and random insertion orders, and of its memory use per key.
  */
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,7 +17,8 @@
 #include "base/prng.h"
 #include "mvcc/keyindex.h"
 
-/* Keys of several shapes: long shared prefixes, zero bytes, one a prefix of another. */
+/* Generates keys with long shared prefixes, keys with zero bytes, and keys that are prefixes of
+ * others. */
 static struct slice key_of(uint32_t i, char buf[64])
 {
     int n = 0;
@@ -116,7 +117,8 @@ static void test_insert_and_remove_in_any_order(void **state)
     run_orders(9, true, 200);
 }
 
-/* Names that no leaf packs, and such that share more than a leaf says. */
+/* Uses keys that are too long to be packed in a leaf, and that share more than a leaf's maximum
+ * prefix. */
 static void test_long_keys(void **state)
 {
     (void)state;
@@ -153,7 +155,7 @@ static double now_s(void)
     return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
 }
 
-/* 49 bytes, as those of pods. */
+/* Generates a 49-byte key like those of Kubernetes pods. */
 static struct slice pod_name(uint32_t i, char b[64])
 {
     uint32_t mix = i * 2654435761u;
@@ -201,7 +203,7 @@ static void test_memory_per_key(void **state)
                   "(of the thread, names printed)\n",
                   n, (double)used / n, (t1 - t0) * 1e9 / n, (t3 - t2) * 1e9 / n);
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
-    if (used > 0) { /* 0: another allocator */
+    if (used > 0) { /* 0 with a different allocator */
         assert_true(used / n <= 50);
     }
 #endif

@@ -1,4 +1,4 @@
-# The fake backend is compiled into each program: it takes the place of cairn_backend.
+# The fake backend is compiled into each test program, in place of cairn_backend.
 mvcc_test_sources = files('index_model.c', 'store_model.c', 'txn_parse.c',
   meson.project_source_root() / 'test/lib/fake_backend.c')
 mvcc_test_lib = static_library('mvcc_test', mvcc_test_sources,

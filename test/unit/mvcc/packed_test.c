@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/packed: every history that fits comes back as it was; bytes that nobody would write are
- * refused.
+ * Tests of packed index entries: every history that fits round-trips, and invalid encodings are
+ * rejected.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,7 +15,7 @@
 
 enum { NAME = 7, ENTRY = NAME + PACKED_FIELDS_MAX + PACKED_PADDING };
 
-/* Small numbers and large ones alike. */
+/* Returns a number of up to `bits` bits, with every magnitude equally likely. */
 static int64_t random_number(struct prng *p, unsigned bits)
 {
     return (int64_t)(prng_next(p) >> (64 - bits) >> prng_below(p, bits));
@@ -70,7 +70,7 @@ static void test_round_trip(void **state)
     }
 }
 
-/* A changed byte makes no entry, or another one that comes back as it is. */
+/* After a bit flip, an entry is either invalid or a different entry that also round-trips. */
 static void test_bit_flips_are_safe(void **state)
 {
     struct prng p;

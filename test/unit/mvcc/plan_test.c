@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Range plans: random requests against a naive evaluation; sizes; pins; RangeStream; lazy loading.
+ * Tests of range plans: random requests compared with a naive evaluation, response sizes, revision
+ * pins, RangeStream and lazy loading.
  */
 #include "store_model.h"
 
 #include <stdio.h>
 #include <string.h>
 
-/* ---- the naive range ---- */
+/* ---- naive implementation ---- */
 
 static int64_t number_of(const struct change *c, int32_t target)
 {
@@ -93,7 +94,7 @@ static void naive(const struct world *w, const struct wire_range_req *r, int fro
     }
 }
 
-/* keys_only: no value; in 3.7 no lease either unless the order needed the values. */
+/* keys_only omits the value. In 3.7 it also omits the lease, unless the request sorts by value. */
 static bool kv_matches(const struct world *w, const struct wire_range_req *r,
                        const struct wire_kv *kv, const struct change *c)
 {
@@ -227,7 +228,7 @@ static void test_limit_precedes_sort_without_order(void **state)
                                .range_end = SLICE_LIT("z"),
                                .limit = 1,
                                .sort_target = WIRE_SORT_VALUE};
-    first_key_is(&w, &r, "b"); /* NONE: the two smallest keys, then the order */
+    first_key_is(&w, &r, "b"); /* NONE: only the first two keys are sorted */
     r.sort_order = WIRE_SORT_ASCEND;
     first_key_is(&w, &r, "c");
     r.sort_order = WIRE_SORT_DESCEND;
@@ -255,7 +256,7 @@ static void test_revision_errors(void **state)
     assert_int_equal(p.header_rev, 7);
     assert_int_equal(p.items[0].main, 4);
     mvcc_plan_end(&p);
-    r.revision = -9; /* as 0 */
+    r.revision = -9; /* same as 0 */
     assert_int_equal(mvcc_plan_range(w.store, &r, &p), 0);
     assert_int_equal(p.items[0].main, 7);
     mvcc_plan_end(&p);
@@ -276,7 +277,7 @@ static void test_validate(void **state)
     assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_3_6), false),
                      ERR_RPC_INVALID_SORT_OPTION);
     assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_3_5), false), 0);
-    r.sort_target = 5; /* ends 3.5 */
+    r.sort_target = 5; /* crashes etcd 3.5 */
     assert_int_equal(mvcc_range_validate(&r, compat_rules(COMPAT_3_5), false),
                      ERR_RPC_INVALID_SORT_OPTION);
     r.sort_target = 0;
@@ -355,7 +356,7 @@ static void test_lazy_loading(void **state)
         r.limit = (variant & 1) != 0 ? 3000 : 0;
         r.keys_only = (variant & 2) != 0;
         if ((variant & 4) != 0) {
-            r.min_mod_revision = 2; /* passes all, but no shortcut */
+            r.min_mod_revision = 2; /* matches all keys, but disables the fast path */
         }
         struct buf body = BUF_INIT;
         fake_backend_uncached_set(w.backend, variant % 3 == 1 ? 30 : 0, INT64_MAX, 3);
@@ -366,7 +367,7 @@ static void test_lazy_loading(void **state)
     world_deinit(&w);
 }
 
-/* Writes and a compaction between the pieces: the plan goes on at its revision. */
+/* A plan keeps reading at its revision while writes and a compaction happen between its chunks. */
 static void test_plan_across_changes(void **state)
 {
     (void)state;
@@ -464,8 +465,9 @@ static void test_stream_chunks_cover_the_range(void **state)
     world_deinit(&w);
 }
 
-/* With a target and no order the chunks together are what Range answers (etcd's tests ask for it;
- * its own server sorts each chunk alone, which loses keys from the eleventh on). */
+/* With a sort target but no sort order, the concatenated chunks equal the Range response. etcd's
+ * tests require this. etcd's own server sorts each chunk separately, which loses keys from the
+ * eleventh on. */
 static void test_sorted_stream_equals_range(void **state)
 {
     (void)state;

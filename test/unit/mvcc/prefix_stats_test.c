@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Heavy prefixes against sums over all keys; which writes would make the contents larger.
+ * Tests of the largest-prefix statistics against sums over all keys, and of the check whether a
+ * write increases the size of the live data.
  */
 #include "store_model.h"
 
@@ -9,7 +10,7 @@
 
 enum { KEYS = 3000, GROUPS = 40 };
 
-/* ---- heavy prefixes ---- */
+/* ---- largest prefixes ---- */
 
 static void put(struct world *w, const char *key, size_t len)
 {
@@ -45,7 +46,8 @@ static void expect_prefix(struct world *w, const char *prefix, const struct mvcc
             return;
         }
     }
-    assert_true(bytes < mvcc_live_bytes(w->store) / 100); /* only a light one may be missing */
+    /* only small prefixes may be omitted */
+    assert_true(bytes < mvcc_live_bytes(w->store) / 100);
 }
 
 static void test_largest_prefixes(void **state)
@@ -58,11 +60,12 @@ static void test_largest_prefixes(void **state)
     world_init(&w, 1);
     assert_int_equal(mvcc_largest_prefixes(w.store, &texts, largest, 5), 0);
     for (int i = 0; i < KEYS; i++) {
-        uint64_t g = prng_below(&w.prng, 1 + prng_below(&w.prng, GROUPS)); /* low ones have more */
+        /* skewed toward low groups */
+        uint64_t g = prng_below(&w.prng, 1 + prng_below(&w.prng, GROUPS));
         (void)snprintf(key, sizeof(key), "/registry/g%02d/default/%d", (int)g, i);
         put(&w, key, prng_below(&w.prng, 900));
     }
-    for (int i = 0; i < KEYS / 10; i++) { /* fewer slashes, right among the others */
+    for (int i = 0; i < KEYS / 10; i++) { /* keys with fewer path components */
         (void)snprintf(key, sizeof(key), "/flat/%d", i);
         put(&w, key, 1000);
     }
@@ -86,7 +89,8 @@ static void test_largest_prefixes(void **state)
     world_deinit(&w);
 }
 
-/* One key may be all there is, and its name nothing but slashes. */
+/* Covers a store with a single key that consists only of slashes, and a very long first
+ * component. */
 static void test_unusual_keys(void **state)
 {
     (void)state;
@@ -103,7 +107,8 @@ static void test_unusual_keys(void **state)
     key[500] = '/';
     put(&w, key, 1000);
     assert_int_equal(mvcc_largest_prefixes(w.store, &texts, largest, 5), 2);
-    assert_int_equal(largest[0].prefix.len, 0); /* a '/' so far behind does not count: all keys */
+    /* a '/' that deep is ignored: the prefix is empty */
+    assert_int_equal(largest[0].prefix.len, 0);
     assert_int_equal(largest[0].keys, 2);
     buf_deinit(&texts);
     world_deinit(&w);
@@ -135,7 +140,7 @@ static void test_put_growth(void **state)
     world_deinit(&w);
 }
 
-/* As Kubernetes writes: made if it is not there, changed if it is the one that was read. */
+/* Uses Kubernetes-style txns, which create or update a key depending on a compare. */
 static void test_txn_growth(void **state)
 {
     (void)state;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/removal_queue against a sorted array: below one run, at the edges of runs, at the bound.
+ * Tests of the compaction removal queue against a sorted array, with sizes below one run, at run
+ * boundaries and at the maximum.
  */
 #include <setjmp.h>
 #include <stdarg.h>

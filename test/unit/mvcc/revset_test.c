@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/revset against a table of flags: below one run, at the edges of runs, with the largest numbers.
+ * Tests of the revision set against an array of flags, with sizes below one run and at run
+ * boundaries, and with extreme revisions.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,7 +17,8 @@
 
 enum { MAINS = 20000, SUBS = 3, ALL = MAINS * SUBS };
 
-/* One in `asked` is asked for: a hash does not ask for what is missing in a file. */
+/* Lookups advance by up to `stride_max` revisions, because a hash never looks up records that are
+ * absent from the file. */
 static void round_trip(struct prng *prng, size_t count, uint64_t stride_max)
 {
     struct revset s = {.unsorted = NULL};

@@ -37,7 +37,7 @@ static void store_open(struct world *w)
                               .lessor = w->lessor,
                               .bucket_meta = FAKE_META,
                               .compat = w->level,
-                              .write_keys = 1, /* whatever deletes two does so in steps */
+                              .write_keys = 1, /* multi-key deletes take several steps */
                               .on_event = on_event,
                               .on_event_arg = w};
     w->store = mvcc_create(&mo);
@@ -133,7 +133,7 @@ bool kv_equals_change(const struct wire_kv *kv, const struct change *c)
            kv->version == c->version && kv->lease == c->lease;
 }
 
-/* ---- steps ---- */
+/* ---- operations ---- */
 
 static void fetch_into(struct world *w, struct mvcc_values *values)
 {
@@ -151,7 +151,7 @@ void world_fetch(struct world *w)
     fetch_into(w, w->values);
 }
 
-/* Nobody sees a write that is not over. */
+/* Returns whether the write is incomplete. If so, checks that readers cannot see any of it. */
 static bool check_partial_write(struct world *w, int err)
 {
     assert_int_equal(err == ERR_AGAIN, mvcc_write_is_suspended(w->store));
@@ -206,7 +206,7 @@ int world_delete(struct world *w, const struct wire_delete_req *req)
     return err;
 }
 
-/* The same in steps of a few keys, which must come to the same. */
+/* Runs the txn again, a few keys per step. The result must be identical. */
 static void check_incremental_txn(struct world *w, const struct wire_txn_req *req, int want_err,
                                   int64_t want_rev)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Random puts, deletes and leases against the model; restarts; values that are cold.
+ * Tests of the store: random puts, deletes and leases compared with the model, with restarts and
+ * uncached values.
  */
 #include "store_model.h"
 
@@ -22,7 +23,7 @@ static void check_state(struct world *w)
     }
 }
 
-/* Known keys, unknown ones and none: a look ahead finds what it finds, and changes nothing. */
+/* Prefetches a mix of existing, unknown and empty keys, which must have no visible effect. */
 static void prefetch_random_keys(struct world *w)
 {
     char names[MVCC_PREFETCH_KEYS_MAX][8];
@@ -81,7 +82,8 @@ static void test_random_uncached(void **state)
     }
 }
 
-/* A write that meets a cold value without a prefetch changes nothing. */
+/* A write that needs an uncached value and was not prefetched returns ERR_COLD and changes
+ * nothing. */
 static void test_cache_miss_has_no_effect(void **state)
 {
     (void)state;
@@ -96,15 +98,15 @@ static void test_cache_miss_has_no_effect(void **state)
     assert_int_equal(mvcc_rev(w.store), 2);
     assert_int_equal(body.len, 0);
     mvcc_check(w.store);
-    /* Nobody waits: the old value is not needed. */
+    /* If no client waits for the response, the previous value is not needed. */
     assert_int_equal(mvcc_prefetch_put(w.store, &put, false, w.values), 0);
     assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
     assert_int_equal(mvcc_rev(w.store), 3);
     world_deinit(&w);
 }
 
-/* Keys that name a lease that does not exist (a damaged lease bucket): kept, logged by the caller,
- * attached again when such a lease is granted and the key is put. */
+/* A key whose lease does not exist (a corrupt lease bucket) is kept, and the caller logs it. It is
+ * attached again once that lease is granted and the key is put. */
 static void test_key_with_missing_lease(void **state)
 {
     (void)state;
@@ -182,7 +184,7 @@ static void test_restore_rules(void **state)
     assert_int_equal(rev, 9);
     assert_int_equal(restore_list(revs, kvs, 0, false, 9, 12, &rev), 0); /* C4 */
     assert_int_equal(rev, 12);
-    /* snapshot restore --bump-revision: an empty record that nobody sees */
+    /* `snapshot restore --bump-revision` writes an empty record that clients never see. */
     assert_int_equal(restore_list(revs, kvs, 2, false, -1, -1, &rev), 0);
     assert_int_equal(rev, 1002);
     assert_int_equal(restore_list(revs, kvs, 1, true, -1, -1, &rev), ERR_TRUNCATED);

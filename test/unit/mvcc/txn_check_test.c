@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Which txns are valid: a table of client-api 2.1.5, and random txns against etcd's way (sets of
- * puts and lists of deletes merged level by level).
+ * Tests of Txn validation: a table based on client-api 2.1.5, and random txns compared with etcd's
+ * algorithm, which merges sets of puts and lists of deletes at each nesting level.
  */
 #include <stdarg.h>
 #include <stddef.h>
@@ -35,7 +35,7 @@ static const struct row rows[] = {
     {"da pa", "", 128, DUP},
     {"pa da-c", "", 128, DUP},
     {"pb da-c", "", 128, DUP},
-    {"pc da-c", "", 128, 0}, /* the end is not in it */
+    {"pc da-c", "", 128, 0}, /* the range end is exclusive */
     {"pa db-c", "", 128, 0},
     {"da da", "", 128, 0},
     {"da-c db-d", "", 128, 0},
@@ -48,14 +48,14 @@ static const struct row rows[] = {
     {"p_", "", 128, EMPTY},
     {"", "r_", 128, EMPTY},
     {"d_-z", "", 128, EMPTY},
-    {"p_ e", "", 128, EMPTY}, /* in order */
+    {"p_ e", "", 128, EMPTY}, /* the first invalid op decides */
     {"e p_", "", 128, ERR_RPC_KEY_NOT_FOUND},
-    {"pa pa", "p_", 128, EMPTY}, /* ops first, overlaps behind */
+    {"pa pa", "p_", 128, EMPTY}, /* ops are checked before overlaps */
     {"pa pb pc", "", 3, 0},
     {"pa pb pc", "", 2, MANY},
     {"", "pa pb pc", 2, MANY},
-    {"p_ p_ p_", "", 2, MANY}, /* the number comes first */
-    /* nested */
+    {"p_ p_ p_", "", 2, MANY}, /* the op count is checked first */
+    /* Nested txns. */
     {"t[pa|pb]", "", 128, 0},
     {"t[pa|pa]", "", 128, 0}, /* then and else exclude each other */
     {"t[pa|]pa", "", 128, DUP},
@@ -67,13 +67,13 @@ static const struct row rows[] = {
     {"t[pa pa|]", "", 128, DUP},
     {"t[|pa pa]", "", 128, DUP},
     {"t[da|] t[pa|]", "", 128, DUP}, /* an earlier delete against a later put */
-    {"t[pa|] t[da|]", "", 128, 0},   /* the other way round is accepted */
+    {"t[pa|] t[da|]", "", 128, 0},   /* the reverse order is accepted */
     {"t[pa|da]", "", 128, 0},
     {"t[da|pa]", "", 128, 0},
     {"t[da|pa] t[pa|]", "", 128, DUP},
     {"t[da|pb]pa", "", 128, DUP},
     {"da t[pa|]", "", 128, DUP},
-    {"t[pa|] da", "", 128, DUP}, /* own deletes come before all nested puts */
+    {"t[pa|] da", "", 128, DUP}, /* a level's deletes precede all nested puts */
     {"t[t[pa|]|] t[|t[|pa]]", "", 128, DUP},
     {"t[t[pa|]|t[pa|]]", "", 128, 0},
     {"t[t[da|]|t[pa|]] pb", "", 128, 0},
@@ -81,7 +81,7 @@ static const struct row rows[] = {
     {"t[pa|]", "t[pa|]", 128, 0},
     {"t[e|]", "", 128, ERR_RPC_KEY_NOT_FOUND},
     {"t[|p_]", "", 128, EMPTY},
-    /* the limit of a nested txn is what this level leaves */
+    /* A nested txn may use only the op budget that its parent leaves. */
     {"t[pa pb|]", "", 3, 0},
     {"t[pa pb|]", "", 2, MANY},
     {"t[pa pb|] pc", "", 3, MANY},
@@ -141,7 +141,7 @@ static void test_read_only_and_serializable(void **state)
     arena_deinit(&a);
 }
 
-/* ---- etcd's way, naively ---- */
+/* ---- naive implementation of etcd's algorithm ---- */
 
 struct sets {
     bool puts[256];

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Recursive descent parser for the notation described in txn_parse.h.
+ */
 #include "txn_parse.h"
 
 #include "base/assert.h"

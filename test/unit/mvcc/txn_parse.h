@@ -1,11 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/mvcc/txn_parse: ops of a Txn from a line of text, for tables.
+ * Parser of a compact text notation for Txn operations, used in table-driven tests.
  *
- *   pK      put K                    rK   range K            dK    delete K
- *   iK      put K ignore_value       lK7  put K with lease 7 dK-E  delete [K, E), E = 0: "\0"
- *   t[A|B]  nested txn, A then, B else, no compare           e     an op without a request
- * Keys are one lower-case letter; "_" is the empty key.
+ *   pK      put K
+ *   iK      put K with ignore_value
+ *   lK7     put K with lease 7
+ *   rK      range K
+ *   dK      delete K
+ *   dK-E    delete [K, E); an E of 0 stands for "\0"
+ *   t[A|B]  nested txn without compares: success A, failure B
+ *   e       operation without a request
+ *
+ * A key is one lowercase letter, or "_" for the empty key. Results are allocated in the arena, and
+ * their keys point into the text.
  */
 #ifndef TEST_TXN_PARSE_H
 #define TEST_TXN_PARSE_H
@@ -13,9 +20,9 @@
 #include "base/arena.h"
 #include "wire/kv.h"
 
-/* Parses up to the end, ']' or '|'; *text is moved behind what was read. */
+/* Parses operations up to ']', '|' or the end of the text, and advances `*text` to that point. */
 struct wire_op *txn_parse(struct arena *a, const char **text, size_t *out_count);
-/* A txn with these branches and no compare. */
+/* Builds a txn with the given branches and no compares. */
 struct wire_txn_req *txn_make(struct arena *a, const char *success, const char *failure);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Execution of txns: compares, precheck, order, revisions in the answers; random txns against the
- * model, byte for byte.
+ * Tests of Txn execution: compares, the precheck, evaluation order and response revisions. The
+ * responses to random txns are compared with the model byte for byte.
  */
 #include "store_model.h"
 
@@ -41,8 +41,8 @@ struct compare_row {
     bool holds;
 };
 
-/* a: created 2, mod 3, version 2, "v2", lease 7.  b: created 4, mod 4, version 1, "w".  z missing.
- */
+/* The store has "a" (create 2, mod 3, version 2, value "v2", lease 7) and "b" (create 4, mod 4,
+ * version 1, value "w"). "z" does not exist. */
 static const struct compare_row compare_rows[] = {
     {"a", "", WIRE_COMPARE_VERSION, WIRE_EQUAL, 4, 2, "", true},
     {"a", "", WIRE_COMPARE_VERSION, WIRE_GREATER, 4, 1, "", true},
@@ -57,7 +57,7 @@ static const struct compare_row compare_rows[] = {
     {"a", "", WIRE_COMPARE_VALUE, WIRE_LESS, 7, 0, "v3", true},
     {"a", "", WIRE_COMPARE_VALUE, WIRE_GREATER, 7, 0, "v", true},
     {"a", "", WIRE_COMPARE_VALUE, WIRE_NOT_EQUAL, 7, 0, "v2", false},
-    /* missing key: 0, and VALUE is never true */
+    /* For a missing key, numbers are 0 and a VALUE compare is always false. */
     {"z", "", WIRE_COMPARE_VERSION, WIRE_EQUAL, 4, 0, "", true},
     {"z", "", WIRE_COMPARE_CREATE, WIRE_EQUAL, 5, 0, "", true},
     {"z", "", WIRE_COMPARE_MOD, WIRE_LESS, 6, 1, "", true},
@@ -65,7 +65,7 @@ static const struct compare_row compare_rows[] = {
     {"z", "", WIRE_COMPARE_VALUE, WIRE_EQUAL, 7, 0, "", false},
     {"z", "", WIRE_COMPARE_VALUE, WIRE_NOT_EQUAL, 7, 0, "x", false},
     {"z", "", WIRE_COMPARE_VALUE, 9, 7, 0, "", false},
-    /* ranges: every key, an empty one like a missing key */
+    /* A range compare must hold for every key. An empty range acts like a missing key. */
     {"a", "c", WIRE_COMPARE_VERSION, WIRE_GREATER, 4, 0, "", true},
     {"a", "c", WIRE_COMPARE_VERSION, WIRE_EQUAL, 4, 2, "", false},
     {"a", "c", WIRE_COMPARE_VALUE, WIRE_GREATER, 7, 0, "u", true},
@@ -75,11 +75,11 @@ static const struct compare_row compare_rows[] = {
     {"a", "0", WIRE_COMPARE_CREATE, WIRE_GREATER, 5, 1, "", true},
     {"b", "0", WIRE_COMPARE_CREATE, WIRE_GREATER, 5, 3, "", true},
     {"b", "a", WIRE_COMPARE_VERSION, WIRE_EQUAL, 4, 0, "", true},
-    /* a member of the union that does not fit counts as 0 / empty */
+    /* An operand that does not match the target counts as 0 or empty. */
     {"a", "", WIRE_COMPARE_VERSION, WIRE_EQUAL, 6, 2, "", false},
     {"a", "", WIRE_COMPARE_VERSION, WIRE_GREATER, 0, 99, "", true},
     {"a", "", WIRE_COMPARE_VALUE, WIRE_GREATER, 4, 9, "zzz", true},
-    /* unknown numbers */
+    /* Unknown enum values. */
     {"a", "", WIRE_COMPARE_VERSION, 17, 4, 5, "", true},
     {"a", "", 17, WIRE_EQUAL, 4, 5, "", true},
     {"a", "", 17, WIRE_NOT_EQUAL, 4, 5, "", false},
@@ -134,13 +134,14 @@ static void test_precheck(void **state)
     put(&w, "a", "2", 0);
     w.rev = 3;
     assert_int_equal(run(&w, "pb ic"), ERR_RPC_KEY_NOT_FOUND);
-    assert_int_equal(run(&w, "pc ic"), ERR_RPC_KEY_NOT_FOUND); /* the state before the txn */
+    /* checked against the state before the txn */
+    assert_int_equal(run(&w, "pc ic"), ERR_RPC_KEY_NOT_FOUND);
     assert_int_equal(run(&w, "pb lc9"), ERR_RPC_LEASE_NOT_FOUND);
     assert_int_equal(run(&w, "lc9 ic"), ERR_RPC_LEASE_NOT_FOUND); /* op by op */
     assert_int_equal(run(&w, "ic lc9"), ERR_RPC_KEY_NOT_FOUND);
     assert_int_equal(run(&w, "t[t[pb ic|]|]"), ERR_RPC_KEY_NOT_FOUND);
     assert_int_equal(mvcc_rev(w.store), 3);
-    assert_int_equal(run(&w, "t[|t[ic|]] pb"), 0); /* not on the path */
+    assert_int_equal(run(&w, "t[|t[ic|]] pb"), 0); /* branch not taken */
     assert_int_equal(mvcc_rev(w.store), 4);
     assert_int_equal(run(&w, "ia"), 0);
 
@@ -149,7 +150,7 @@ static void test_precheck(void **state)
     int64_t rev;
     op.range.revision = 6;
     assert_int_equal(world_txn(&w, &t, &rev), ERR_RPC_FUTURE_REV);
-    op.range.revision = -1; /* not below the first revision of a store never compacted */
+    op.range.revision = -1; /* valid only before the first compaction */
     assert_int_equal(world_txn(&w, &t, &rev), 0);
     op.range.revision = -2;
     assert_int_equal(world_txn(&w, &t, &rev), ERR_RPC_COMPACTED);
@@ -164,7 +165,8 @@ static void test_precheck(void **state)
     world_deinit(&w);
 }
 
-/* Which error comes first: op by op from 3.6 on; the lease of a put first from 3.7 on. */
+/* Which error is reported first depends on the version. Since 3.6, ops are checked in order. Since
+ * 3.7, a put's lease is checked before its key. */
 static void test_precheck_order_by_version(void **state)
 {
     (void)state;
@@ -191,15 +193,15 @@ static void test_precheck_order_by_version(void **state)
         t.success = &ops[1];
         t.success_count = 1;
         assert_int_equal(world_txn(&w, &t, &rev), rows[i].key_and_lease);
-        /* A put by itself looks for the lease first at every level. */
+        /* A standalone put checks the lease first in every version. */
         put.lease = 9;
         assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), ERR_RPC_LEASE_NOT_FOUND);
         world_deinit(&w);
     }
 }
 
-/* keys_only at an old revision inside a txn that changes the key first: the lease is in the value.
- */
+/* A txn changes a key, then reads it with keys_only at an old revision. The old lease must come
+ * from the stored record. */
 static void test_keys_only_lease(void **state)
 {
     (void)state;
@@ -225,8 +227,8 @@ static void test_keys_only_lease(void **state)
     world_deinit(&w);
 }
 
-/* A delete with range_end "\0" escapes the overlap rules: ignore_value then meets a missing key
- * (etcd panics; here the value is empty). */
+/* A delete with range_end "\0" bypasses the overlap check, so a put with ignore_value can find its
+ * key missing. etcd panics; Cairn stores an empty value. */
 static void test_ignore_value_of_deleted(void **state)
 {
     (void)state;
@@ -299,7 +301,7 @@ static void test_cost_covers_all_scans(void **state)
     world_deinit(&w);
 }
 
-/* Who proposes knows how long the answer will be, as far as the index tells. */
+/* The proposer can predict the response size, as far as the index allows. */
 static void test_response_size_estimate(void **state)
 {
     (void)state;
@@ -328,15 +330,15 @@ static void test_response_size_estimate(void **state)
     assert_int_equal(mvcc_txn_response_bytes(w.store, &t), 2 * all + one);
     exists.number = 7;
     assert_int_equal(mvcc_txn_response_bytes(w.store, &t), 0);
-    t.compares = &value; /* nobody reads values for that */
+    t.compares = &value; /* the estimate never reads values */
     assert_int_equal(mvcc_txn_response_bytes(w.store, &t), 0);
     ops[0].range.limit = 1;
     ops[1].put.prev_kv = ops[2].del.prev_kv = false;
     t.compare_count = 0;
     assert_int_equal(mvcc_txn_response_bytes(w.store, &t), 0);
-    /* And it is what comes. */
+    /* The estimate matches the actual response. */
     assert_int_equal(world_delete(&w, &del), 0);
-    assert_int_equal(w.body.len, all + 2); /* the count */
+    assert_int_equal(w.body.len, all + 2); /* plus the `deleted` field */
     world_deinit(&w);
 }
 
@@ -356,7 +358,8 @@ static void test_apply_without_response(void **state)
     assert_int_equal(mvcc_prefetch_txn(w.store, t, false, w.values), 0);
     assert_int_equal(mvcc_apply_txn(w.store, t, w.values, NULL, &rev), 0);
     assert_int_equal(rev, 3);
-    /* The check phase is made all the same (peer-protocol 4.11; level 3.7). */
+    /* Ranges are prechecked even without a response (peer-protocol 4.11; compatibility version
+     * 3.7). */
     t = txn_make(&a, "ra pb", "");
     t->success[0].range.revision = 9;
     assert_int_equal(mvcc_apply_txn(w.store, t, w.values, NULL, &rev), ERR_RPC_FUTURE_REV);
@@ -482,7 +485,7 @@ static void expect_delete(struct expect *e, const struct wire_delete_req *r,
 
 static bool compare_naive(const struct expect *e, const struct wire_compare *c)
 {
-    /* random_txn makes VERSION > n over one key, and VALUE < v. */
+    /* random_txn generates only single-key compares: VERSION > n and VALUE < v. */
     const struct change *x = model_at(e->w, key_index(c->key), e->before);
     if (c->target == WIRE_COMPARE_VALUE) {
         return x != NULL && slice_compare(slice_cstr(x->value), c->value) < 0;

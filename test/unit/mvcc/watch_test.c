@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mvcc/watch against the dumb model: every watcher gets exactly the changes of its keys, in order,
- * a revision at a time, whatever streams, compactions, cold pages and restarts do meanwhile.
+ * Tests of watches against the naive model. Every watcher must receive exactly the changes to its
+ * keys, in order and in whole revisions, despite backpressure, compactions, uncached pages and
+ * restarts.
  */
 #include "store_model.h"
 
@@ -18,11 +19,11 @@ struct test_stream {
 struct test_watcher {
     struct watcher w;
     struct world *world;
-    int from, to; /* keys of the model */
+    int from, to; /* key range in the model */
     int64_t start;
-    size_t at; /* next change of the model to look at */
+    size_t at; /* index of the next model change to check */
     int64_t last_rev;
-    int64_t compacted; /* 0: no */
+    int64_t compacted; /* reported compact revision, or 0 */
     bool is_registered;
 };
 
@@ -30,7 +31,7 @@ struct test_hub {
     struct world world;
     struct test_stream streams[STREAMS];
     struct test_watcher watchers[WATCHERS];
-    struct watch_job *job; /* run, not done */
+    struct watch_job *job; /* has run, but is not yet completed */
     size_t delivered;
     size_t unsynced_seen;
     size_t prevs;
@@ -108,7 +109,7 @@ static bool on_deliver(struct watcher *base, const struct watch_delivery *d)
         expect_event(w, &r.events[i]);
         w->last_rev = r.events[i].kv.mod_revision;
     }
-    /* A revision is never cut. */
+    /* A revision is never split across deliveries. */
     const struct change *c = next_of(w);
     assert_true(c == NULL || c->main > w->last_rev);
     assert_true(d->header_rev >= w->last_rev && d->header_rev <= t->world.rev);
@@ -203,7 +204,8 @@ static void drain(void)
         t->streams[i].is_full = false;
         watch_stream_unblock(t->world.hub, &t->streams[i].s);
     }
-    fake_backend_view_set(t->world.backend, t->world.rev); /* large revisions are read from there */
+    /* large revisions are read from the file */
+    fake_backend_view_set(t->world.backend, t->world.rev);
     for (int i = 0; i < ITERATIONS_MAX && (i == 0 || watchable_unsynced_count(t->world.hub) > 0);
          i++) {
         run_iteration();
@@ -253,7 +255,7 @@ static void random_stream(void)
     }
 }
 
-/* Watchers come and go while a write is half there. */
+/* Adds, removes and serves watchers while a write is partially applied. */
 static void on_write_step(struct world *w)
 {
     assert_ptr_equal(w, &t->world);
@@ -304,7 +306,7 @@ static void test_random_matches_model(void **state)
         setup(&th, seed);
         th.world.on_write_step = on_write_step;
         th.world.hub->blocks_min_events = 1 + pick(3);
-        if (seed % 2 == 0) { /* too many at once, most of the time */
+        if (seed % 2 == 0) { /* low limits, which are usually exceeded */
             th.world.hub->visits_max = 1 + pick(40);
             th.world.hub->active_max = 1 + pick(8);
         }
@@ -314,7 +316,7 @@ static void test_random_matches_model(void **state)
                 drain();
             }
             if (i % 700 == 699) {
-                /* As a snapshot installed: another store goes on. */
+                /* Replace the store, as installing a snapshot does. */
                 world_restart(&th.world);
                 watchable_attach(th.world.hub, th.world.store);
             }
@@ -327,7 +329,7 @@ static void test_random_matches_model(void **state)
     }
 }
 
-/* ---- by hand ---- */
+/* ---- scenarios ---- */
 
 static void put(const char *key, const char *value)
 {
@@ -380,7 +382,7 @@ static void test_slow_watcher_catches_up(void **state)
     run_iteration();
     assert_int_equal(th.delivered, 0);
     assert_int_equal(watchable_unsynced_count(th.world.hub), 1);
-    /* Most of it is in the file and cold, and is read in several chunks. */
+    /* Most events are in the file and uncached, so they are read in several chunks. */
     fake_backend_view_set(th.world.backend, 2400);
     fake_backend_uncached_set(th.world.backend, 100, 2400, 0);
     drain();
@@ -409,7 +411,8 @@ static void test_compacted_watcher_is_canceled(void **state)
     teardown();
 }
 
-/* However many are concerned, a flush looks at few of them; each gets what is his, once. */
+/* A flush visits a bounded number of watchers, however many match. Each still receives its events
+ * exactly once. */
 static void test_flush_work_is_bounded(void **state)
 {
     (void)state;
@@ -428,7 +431,7 @@ static void test_flush_work_is_bounded(void **state)
     assert_true(th.world.hub->visits <= VISITS + 2);
     assert_true(watchable_unsynced_count(th.world.hub) >= WATCHER_COUNT + 1 - th.delivered);
     for (int i = 0; i < 3; i++) {
-        run_iteration(); /* who has few does not wait for the others */
+        run_iteration(); /* a stream with few watchers is served early */
     }
     assert_int_equal(th.watchers[0].last_rev, th.world.rev);
     assert_true(th.delivered < WATCHER_COUNT / 2);
@@ -446,7 +449,7 @@ static void test_flush_work_is_bounded(void **state)
     teardown();
 }
 
-/* Whoever watches much and reads nothing does not make changes dearer for the others. */
+/* A client that has many watchers and reads nothing does not make writes more expensive. */
 static void test_unsynced_watchers_do_not_slow_writes(void **state)
 {
     (void)state;
@@ -468,7 +471,7 @@ static void test_unsynced_watchers_do_not_slow_writes(void **state)
     teardown();
 }
 
-/* Who is a little behind does not wait for those who begin with the first revision. */
+/* A slightly lagging watcher does not wait for watchers that start at the first revision. */
 static void test_short_catch_up_is_not_starved(void **state)
 {
     (void)state;
@@ -480,7 +483,8 @@ static void test_short_catch_up_is_not_starved(void **state)
     watcher_open(&th.watchers[0], &th.streams[0], 0, 1, th.world.rev - 1);
     int next = 1;
     for (int i = 0; i < 4 && th.watchers[0].last_rev == 0; i++) {
-        watcher_open(&th.watchers[next++], &th.streams[1], 0, 1, 1); /* and always another one */
+        /* new ones keep arriving */
+        watcher_open(&th.watchers[next++], &th.streams[1], 0, 1, 1);
         run_iteration();
         job_end();
     }

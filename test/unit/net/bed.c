@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/net/bed: see bed.h.
+ * Test bed for the net module; see bed.h.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,7 +13,7 @@
 
 #include "bed.h"
 
-/* ---- toy TLS: every byte xor 0x5a; the client's hello is "\x16hello", the server's "HELLO" ---- */
+/* ---- toy cipher ---- */
 
 struct toy_tls {
     struct net_tls tls;

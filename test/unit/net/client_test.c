@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of channels and HTTP clients against the server: calls, ends, keepalive, stopping, TLS.
+ * Tests of gRPC channels and HTTP clients against our server: calls, connection loss, keepalive,
+ * shutdown and TLS.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -108,7 +109,8 @@ static void a_channel_makes_calls(void **state)
         bed_plain(&b);
         b.f->chunk = chunk;
         chan_open(&c, &b, NULL);
-        call(&c, "/t.S/Echo", SLICE_LIT("early"), &r[0]); /* before it is up */
+        /* before the channel is connected */
+        call(&c, "/t.S/Echo", SLICE_LIT("early"), &r[0]);
         fake_env_settle(b.f);
         assert_int_equal(c.ups, 1);
         assert_true(net_channel_is_up(c.ch));
@@ -142,7 +144,7 @@ static void writes_of_one_iteration_are_batched(void **state)
         call(&c, "/t.S/Echo", SLICE_LIT("x"), &r[i]);
     }
     fake_env_settle(b.f);
-    assert_true(b.f->writes - before <= 6); /* requests, answers, and the windows' frames */
+    assert_true(b.f->writes - before <= 6); /* requests, responses and window updates */
     for (int i = 0; i < N; i++) {
         assert_true(r[i].is_done);
         buf_deinit(&r[i].got);
@@ -203,12 +205,12 @@ static void call_survives_until_grace_period_ends(void **state)
     chan_open(&c, &b, NULL);
     call(&c, "/t.S/Hold", SLICE_LIT("x"), &r);
     fake_env_advance(b.f, 100000);
-    assert_false(r.is_done); /* pings are answered */
+    assert_false(r.is_done); /* pings are acknowledged */
     net_server_stop(b.net, 1000, bed_on_stopped, &b);
     fake_env_advance(b.f, 500);
-    assert_int_equal(c.goaways, 1); /* draining: the call goes on */
+    assert_int_equal(c.goaways, 1); /* draining: the call continues */
     assert_false(r.is_done);
-    fake_env_advance(b.f, 600); /* grace is over */
+    fake_env_advance(b.f, 600); /* the grace period ends */
     assert_true(r.is_done);
     assert_int_equal(r.code, GRPC_UNAVAILABLE);
     assert_int_equal(c.downs, 1);
@@ -227,7 +229,7 @@ static void keepalive_detects_dead_server(void **state)
     chan_open(&c, &b, NULL);
     call(&c, "/t.S/Hold", SLICE_LIT("x"), &r);
     fake_env_advance(b.f, 1000);
-    b.f->is_frozen = true; /* nothing arrives any more */
+    b.f->is_frozen = true; /* nothing is delivered from now on */
     fake_env_advance(b.f, 38000);
     assert_false(r.is_done);
     fake_env_advance(b.f, 2000);
@@ -285,7 +287,7 @@ static void calls_work_over_tls(void **state)
             fake_env_settle(b.f);
             assert_true(r.is_done);
             assert_string_equal(buf_cstr(&r.got), "toy-cn");
-            if (both == 1) { /* the same port in plain text */
+            if (both == 1) { /* plaintext on the same port */
                 chan_open(&p, &b, NULL);
                 call(&p, "/t.S/Who", SLICE_LIT("x"), &q);
                 fake_env_settle(b.f);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/net/fake_env: see fake_env.h.
+ * Fake environment for gRPC and net tests; see fake_env.h.
  */
 #include "fake_env.h"
 
@@ -10,11 +10,11 @@ struct fake_conn {
     struct env_conn conn;
     struct list_node node;
     struct fake_env *f;
-    struct fake_conn *peer; /* NULL: gone */
-    struct buf in;          /* for us, not delivered */
+    struct fake_conn *peer; /* NULL after the peer has closed */
+    struct buf in;          /* received but not yet delivered */
     bool is_paused;
     bool owes_drain;
-    bool peer_closed; /* eof to be told after in is empty */
+    bool peer_closed; /* report EOF once `in` is empty */
     bool eof_reported;
     bool is_connecting;
     bool is_closing;
@@ -62,7 +62,8 @@ static void timer_start(struct env_exec *e, struct env_timer *t, uint64_t delay_
 {
     struct fake_env *f = container_of(e, struct fake_env, exec);
     timer_stop(e, t);
-    t->heap.position = f->now_ms + delay_ms; /* no heap here: the time itself */
+    /* there is no heap here, so this field holds the deadline */
+    t->heap.position = f->now_ms + delay_ms;
     t->is_active = true;
     list_push_back(&f->timers, &t->node);
 }
@@ -191,7 +192,7 @@ static int net_connect(struct env_net *n, const char *addr, uint64_t timeout_ms,
 
 static const struct env_net_ops net_ops = {net_listen, net_connect};
 
-/* ---- running ---- */
+/* ---- event loop ---- */
 
 static void conn_destroy(struct fake_conn *c, int err)
 {
@@ -238,7 +239,7 @@ static bool conn_step(struct fake_conn *c)
     }
     if (c->in.len > 0 && !c->is_paused) {
         size_t n = c->in.len < c->f->chunk ? c->in.len : c->f->chunk;
-        uint8_t *copy = mem_alloc(n); /* exact size: sanitizers see reads behind it */
+        uint8_t *copy = mem_alloc(n); /* exact size, so that sanitizers detect over-reads */
         memcpy(copy, c->in.data, n);
         buf_consume(&c->in, n);
         c->conn.events->on_data(c->conn.arg, slice_make(copy, n));

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of HTTP requests: pages, streams, refusals, bounds, over HTTP/1.1 and HTTP/2.
+ * Tests of the HTTP server over HTTP/1.1 and HTTP/2: routing, streaming, timeouts, limits and
+ * eviction.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -53,12 +54,13 @@ static void garbage_is_closed_without_response(void **state)
     expect_exchange(&b, "\x16\x03\x01 not here\r\n", "", true);
     expect_exchange(&b, "GET /x HTTP/2.0\r\n\r\n", "", true);
     expect_exchange(&b, " HTTP/1.1\r\n\r\n", "", true);
+    /* shares a long prefix with the HTTP/2 preface */
     expect_exchange(
-        &b, "PRI * HTTP/1.1\r\nHost: x\r\n\r\n", /* looks like the preface for long */
+        &b, "PRI * HTTP/1.1\r\nHost: x\r\n\r\n",
         "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: "
         "close\r\n\r\n400 Bad Request",
         true);
-    expect_exchange(&b, "GET /partial", "", false); /* waits */
+    expect_exchange(&b, "GET /partial", "", false); /* the server waits for more */
     bed_free(&b);
 }
 
@@ -80,13 +82,13 @@ static void the_header_timeout_closes(void **state)
         fake_client_close(&c);
     }
     struct fake_client c;
-    fake_client_open(&c, b.f); /* says nothing at all */
+    fake_client_open(&c, b.f); /* sends nothing */
     fake_env_advance(b.f, LIMIT_FIRST_BYTE_MS - 1);
     assert_false(c.is_eof);
     fake_env_advance(b.f, 2);
     assert_true(c.is_eof);
     fake_client_close(&c);
-    /* Not while the answer is being made, nor between requests. */
+    /* The timeout does not apply while a response is pending or between requests. */
     fake_client_open(&c, b.f);
     fake_client_send(&c, SLICE_LIT("GET /hold/x HTTP/1.1\r\nHost: h\r\n\r\n"));
     fake_env_advance(b.f, 2 * LIMIT_HEADER_TIMEOUT_MS);
@@ -116,7 +118,7 @@ static void stalled_body_times_out(void **state)
     }
     fake_env_advance(b.f, LIMIT_REQUEST_STALL_MS - 1);
     assert_false(c.is_eof);
-    fake_client_send(&c, SLICE_LIT("a")); /* too little to count */
+    fake_client_send(&c, SLICE_LIT("a")); /* too little to count as progress */
     fake_env_advance(b.f, 2);
     assert_true(c.is_eof);
     assert_int_equal(c.got.len, 0);
@@ -124,7 +126,7 @@ static void stalled_body_times_out(void **state)
     bed_free(&b);
 }
 
-/* The bed's server takes three connections. */
+/* The test server accepts three connections. */
 static void connections_above_the_limit_are_closed(void **state)
 {
     (void)state;
@@ -145,7 +147,8 @@ static void connections_above_the_limit_are_closed(void **state)
     bed_free(&b);
 }
 
-/* Workers close idle ones among their own: two of them share the three places. */
+/* At the limit of three connections, idle connections are closed to admit new ones. A busy
+ * connection stays. */
 static void idle_connections_are_evicted(void **state)
 {
     (void)state;
@@ -250,7 +253,7 @@ static void a_slow_reader_stops_the_writer(void **state)
     bed_free(&b);
 }
 
-/* The bed's server holds a megabyte for all. */
+/* The test server allows 1 MiB of unsent data across all connections. */
 static void client_that_does_not_read_is_evicted(void **state)
 {
     (void)state;
@@ -269,7 +272,7 @@ static void client_that_does_not_read_is_evicted(void **state)
     fake_client_open(&other, b.f);
     fake_client_send(&other, SLICE_LIT("GET /hello HTTP/1.1\r\nHost: h\r\n\r\n"));
     assert_non_null(strstr(buf_cstr(&other.got), "HTTP/1.1 200 OK"));
-    assert_int_equal(b.gone, 0); /* it may be slow */
+    assert_int_equal(b.gone, 0); /* not evicted yet: it may only be slow */
     fake_env_advance(b.f, LIMIT_UNSENT_STALL_MS + LIMIT_FLUSH_MS_PER_ITER);
     fake_client_send(&other, SLICE_LIT("GET /hello HTTP/1.1\r\nHost: h\r\n\r\n"));
     assert_int_equal(b.gone, 1);
@@ -359,7 +362,7 @@ static void parses_query_strings(void **state)
     buf_deinit(&v);
 }
 
-/* ---- pages over HTTP/2 (TLS) ---- */
+/* ---- HTTP/2 (over the toy cipher) ---- */
 
 struct h2c {
     struct buf log;
@@ -460,7 +463,7 @@ static const struct {
     {"POST", "/hold/x", "x", true, NULL},
 };
 
-/* Streamed. */
+/* Streams the response in two parts. */
 static void respond_to_held_request(struct bed *b, struct fake_client *c, struct h2_session *h2,
                                     struct buf *log)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * TLS under the connections: real handshakes end to end, bounds of handshakes (with a toy cipher),
- * what is said in the log, questions about names.
+ * Tests of TLS on client and peer connections: real handshakes, handshake limits (with the toy
+ * cipher), log messages and DNS checks of peer addresses.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,7 +19,7 @@
 #include "net/channel.h"
 #include "net/tls_profile.h"
 
-/* ---- the log ---- */
+/* ---- log capture ---- */
 
 static struct buf log_text;
 
@@ -61,7 +61,7 @@ static size_t count_in_log(const char *text)
     return n;
 }
 
-/* ---- both ends ---- */
+/* ---- client and server ---- */
 
 struct tls_fixture {
     struct certs_env files;
@@ -183,11 +183,12 @@ static void expect_alice(struct bed *b, const struct net_tls_factory *tls)
     struct call_result a;
     chan_open(&c, b, tls);
     send_request(&c, "/t.S/Who", SLICE_LIT("x"), &a);
-    fake_env_advance(b->f, 0); /* the turns of the handshake */
+    fake_env_advance(b->f, 0); /* runs the steps of the handshake */
     assert_true(a.is_done);
     assert_string_equal(buf_cstr(&a.got), "alice");
     buf_deinit(&a.got);
-    size_t len = b->f->chunk < 1000 ? 3000 : sizeof(big); /* pieces of pieces take for ever */
+    /* a large message in tiny fragments would be too slow */
+    size_t len = b->f->chunk < 1000 ? 3000 : sizeof(big);
     send_request(&c, "/t.S/Echo", slice_make(big, len), &a);
     fake_env_settle(b->f);
     assert_true(a.is_done);
@@ -289,7 +290,7 @@ static void http_client_verifies_host_name(void **state)
     tls_fixture_deinit(&s);
 }
 
-/* ---- what goes wrong, on both sides ---- */
+/* ---- handshake failures ---- */
 
 static void untrusted_client_is_rejected(void **state)
 {
@@ -300,14 +301,16 @@ static void untrusted_client_is_rejected(void **state)
     struct call_result a;
     tls_fixture_init(&s, NULL);
     tls_fixture_init(&untrusted, NULL);
-    memfs_put(untrusted.files.fs, "ca.crt", buf_slice(&s.ca.pem)); /* trusts the server, only */
+    /* the client trusts the server, but not the reverse */
+    memfs_put(untrusted.files.fs, "ca.crt", buf_slice(&s.ca.pem));
     struct tls_context *dial = context(&untrusted, TLS_CLIENT, "client");
     untrusted.dial.context = dial;
     bed_make(&b, &s.listen.factory, false, NET_ACCEPT_GRPC);
     chan_open(&c, &b, &untrusted.dial.factory);
     send_request(&c, "/t.S/Who", SLICE_LIT("x"), &a);
     fake_env_settle(b.f);
-    assert_int_equal(c.ups, 0); /* TLS 1.3: our handshake was over, and yet */
+    /* never up, although in TLS 1.3 the client's handshake completes first */
+    assert_int_equal(c.ups, 0);
     assert_int_equal(c.downs, 1);
     assert_true(a.is_done && a.code == GRPC_UNAVAILABLE);
     assert_string_equal(c.error,
@@ -333,7 +336,7 @@ static void scheme_mismatch_is_reported(void **state)
     struct chan c;
     tls_fixture_init(&s, NULL);
     bed_make(&b, &s.listen.factory, false, NET_ACCEPT_GRPC);
-    chan_open(&c, &b, NULL); /* plain to TLS */
+    chan_open(&c, &b, NULL); /* plaintext client, TLS server */
     fake_env_settle(b.f);
     assert_string_equal(c.error, "connection error: desc = \"error reading server preface: EOF\"");
     assert_int_equal(count_in_log("client endpoint remote-addr=127.0.0.1:1234 server-name= "
@@ -342,7 +345,7 @@ static void scheme_mismatch_is_reported(void **state)
     net_channel_destroy(c.ch);
     bed_free(&b);
     bed_plain(&b);
-    chan_open(&c, &b, &s.dial.factory); /* TLS to plain */
+    chan_open(&c, &b, &s.dial.factory); /* TLS client, plaintext server */
     fake_env_settle(b.f);
     assert_int_equal(c.ups, 0);
     assert_string_equal(
@@ -354,7 +357,7 @@ static void scheme_mismatch_is_reported(void **state)
     tls_fixture_deinit(&s);
 }
 
-/* ---- bounds ---- */
+/* ---- limits ---- */
 
 static void stalled_handshake_times_out(void **state)
 {
@@ -371,7 +374,7 @@ static void stalled_handshake_times_out(void **state)
     fake_env_advance(b.f, 1);
     assert_true(c.is_eof);
     fake_client_close(&c);
-    /* One that has finished stays. */
+    /* A connection that has completed its handshake stays open. */
     fake_client_open(&c, b.f);
     fake_client_send(&c, SLICE_LIT("\x16hello"));
     assert_memory_equal(c.got.data, "HELLO", 5);
@@ -406,7 +409,7 @@ static void big_server_free(struct net_server *s, struct fake_env *f)
     fake_env_destroy(f);
 }
 
-/* Above the bound the oldest gives way, and only one that has not finished. */
+/* Above the limit, the oldest unfinished handshake is closed. */
 static void oldest_handshake_is_evicted(void **state)
 {
     (void)state;
@@ -444,7 +447,8 @@ static size_t handshake_jobs(struct fake_env *f)
     return count;
 }
 
-/* So many are with the net lane; the others wait in their order, and no longer than they may. */
+/* At most LIMIT_TLS_FLIGHTS handshake jobs are submitted to the network worker. The others wait in
+ * order until their timeout. */
 static void handshake_burst_is_processed_in_order(void **state)
 {
     (void)state;
@@ -472,13 +476,14 @@ static void handshake_burst_is_processed_in_order(void **state)
         fake_client_close(&c[i]);
     }
     for (size_t i = 0; i < LIMIT_TLS_FLIGHTS; i++) {
-        assert_true(fake_env_run_job(f, ENV_THREAD_NET)); /* those that could not be taken back */
+        assert_true(fake_env_run_job(f, ENV_THREAD_NET)); /* submitted jobs cannot be canceled */
     }
     assert_false(fake_env_run_job(f, ENV_THREAD_NET));
     big_server_free(s, f);
 }
 
-/* A flight has the TLS object of its connection: both may end before it. */
+/* A handshake job uses its connection's TLS object. The connection may close, and the server may
+ * begin to stop, before the job ends. */
 static void handshake_job_outlives_its_connection(void **state)
 {
     (void)state;
@@ -506,7 +511,7 @@ static void handshake_job_outlives_its_connection(void **state)
     tls_fixture_deinit(&s);
 }
 
-/* ---- names ---- */
+/* ---- DNS checks ---- */
 
 static struct {
     int calls;
@@ -569,7 +574,7 @@ static void peer_address_is_checked_against_dns_names(void **state)
         net_channel_destroy(c.ch);
         bed_free(&b);
     }
-    /* One question at a time; connections end while theirs is out or waits. */
+    /* Lookups run one at a time. Connections may close while their lookup is running or queued. */
     memset(&resolver, 0, sizeof(resolver));
     listen_with_name_check(&b, &s);
     b.f->is_worker_held[ENV_THREAD_WORKER] = true;
@@ -582,9 +587,9 @@ static void peer_address_is_checked_against_dns_names(void **state)
     net_channel_destroy(d.ch);
     fake_env_settle(b.f);
     b.f->is_worker_held[ENV_THREAD_WORKER] = false;
-    fake_env_settle(b.f); /* who waits is not read, so the second question still comes */
+    fake_env_settle(b.f); /* a waiting connection is not read, so its lookup still runs */
     assert_int_equal(resolver.calls, 2);
-    /* A server that ends before its answer comes. */
+    /* The server stops before a lookup completes. */
     b.f->is_worker_held[ENV_THREAD_WORKER] = true;
     chan_open(&c, &b, &s.dial.factory);
     fake_env_settle(b.f);

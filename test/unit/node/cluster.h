@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A cluster of whole members in a simulated world, with a record of every write, for tests that corrupt disks.
- * Failures abort the test through cmocka.
+ * Test fixture: a simulated cluster of complete members that records every write, for tests that
+ * corrupt disks. Failures abort the test through cmocka.
  */
 #ifndef NODE_CLUSTER_H
 #define NODE_CLUSTER_H
@@ -29,10 +29,10 @@ struct test_node {
     char peer_url[32];
     char client_url[32];
     unsigned resyncs;
-    char fatal[DRIVER_TEXT_BYTES]; /* why it stopped by itself; for diagnosis */
+    char fatal[DRIVER_TEXT_BYTES]; /* the fatal error that stopped it, for diagnosis */
 };
 
-/* The value's bytes follow from its revision; len 0 is a delete. */
+/* One recorded write. The value is derived from the revision. A `len` of 0 is a delete. */
 struct write_info {
     int64_t rev;
     unsigned key;
@@ -49,43 +49,57 @@ struct cluster {
     int64_t rev;
 };
 
-/* The caller may change each node's config before cluster_start. */
+/* Creates `count` stopped members. The caller may change each node's config before
+ * cluster_start. */
 struct cluster *cluster_create(size_t count, uint64_t seed);
+/* Starts all members and waits until they serve. */
 void cluster_start(struct cluster *c);
+/* Stops all members and frees the cluster. */
 void cluster_destroy(struct cluster *c);
 
+/* Stops a running member gracefully and waits for it. */
 void test_node_stop(struct cluster *c, struct test_node *n);
-/* Opens the member as it is; returns the error of node_open. */
+/* Opens and starts the member without a resync. Returns the error of node_open. */
 int test_node_open(struct test_node *n);
-/* Starts it as the server does: with a whole-database resync if it has a note or does not open. */
+/* Starts the member as the server does: it resyncs the database first if a repair note exists or
+ * the database does not open. */
 void test_node_start(struct cluster *c, struct test_node *n);
+/* Returns the core of a running member. */
 struct core *node_core(const struct test_node *n);
+/* Returns true if the member is running and serves clients. */
 bool node_serves(const struct test_node *n);
 
-/* Waits until there is a leader. */
+/* Waits for a leader and returns it. */
 struct test_node *cluster_leader(struct cluster *c);
-/* The `nth` member that does not lead, from 0. */
+/* Returns the `nth` member that is not the leader, counting from 0. */
 struct test_node *cluster_follower(struct cluster *c, size_t nth);
+/* Transfers leadership to `to` and waits for the transfer. */
 void cluster_move_leader(struct cluster *c, struct test_node *to);
 /* Waits until all running members have every write in their files. */
 void cluster_settle(struct cluster *c);
 
 /* Writes through the leader. len 0 deletes the key. */
 void cluster_write(struct cluster *c, unsigned key, size_t len);
-/* A txn that overwrites an existing key if it still has its value, which it must. */
+/* Overwrites an existing key with a txn that compares its current value. The comparison must
+ * succeed. */
 void cluster_swap(struct cluster *c, unsigned key, size_t len);
+/* Compacts at the current revision. */
 void cluster_compact(struct cluster *c);
-/* The last write of the key at or before `rev`; len 0 if there is none. */
+/* Returns the last write of the key at or before `rev`. Its `len` is 0 if there is none. */
 struct write_info cluster_written(const struct cluster *c, unsigned key, int64_t rev);
+/* Replaces the contents of `out` with the value of a recorded write. */
 void cluster_value(struct write_info w, struct buf *out);
 
-/* A serializable get. Returns false if it fails, and aborts the test if it returns a wrong byte. */
+/* Runs a serializable get. Returns false if it fails, and aborts the test if it returns wrong
+ * data. */
 bool test_node_read(struct cluster *c, struct test_node *n, unsigned key);
-/* Empties the page cache of the records. */
+/* Evicts the records from the page cache. */
 void node_evict(struct test_node *n);
-/* Reads the whole file, so that the member knows of all corruption. */
+/* Reads the whole database, so that the member detects all corruption. */
 void node_scrub(struct test_node *n);
+/* Replaces the contents of `out` with a file from the member's disk. */
 void node_file_read(struct test_node *n, const char *path, struct buf *out);
+/* Overwrites part of a file on the member's disk, bypassing the member. */
 void node_file_write(struct test_node *n, const char *path, uint64_t offset, struct slice bytes);
 /* Changes 5 bytes without changing any CRC32C over them, by adding the generator polynomial. */
 void forge_keeping_crc(uint8_t *bytes);

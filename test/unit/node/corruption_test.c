@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Random corruption of a member's database while peers lag and compact: no wrong byte is served, and members
- * do not diverge.
+ * Random corruption of a member's database while peers lag and compact. No wrong byte may be
+ * served, and members must not diverge.
  *
  *     corruption_test [corruptions [first seed]]        `make corruption` runs 5,000
  *
- * Each round corrupts one member in up to 8 places, reads all keys from it, lets it repair itself or restarts it,
- * and then compares all members with the record of writes. Each seed is a new cluster of three or five.
+ * Each round corrupts one member in up to 8 places, reads all keys from it, lets it repair itself
+ * or restarts it, and then compares all members with the record of writes. Each seed is a new
+ * cluster of three or five members.
  */
 #include "cluster.h"
 
@@ -98,7 +99,8 @@ static void extents_find(struct soak *s)
     backend_view_unpin(v);
 }
 
-/* The largest of a few, half of the time, so that large values get their share. */
+/* Picks a random extent. Half of the time it takes the largest of 12, so that large values are hit
+ * too. */
 static struct extent extent_draw(struct soak *s)
 {
     struct extent best = {0, 0};
@@ -167,7 +169,7 @@ static void corrupt(struct soak *s)
 
 /* ---- a round ---- */
 
-/* A member whose WAL thread is held falls behind, but still responds to requests for records. */
+/* A member with a blocked WAL thread lags, but still responds to requests for records. */
 static void lag_some(struct soak *s, size_t max)
 {
     struct cluster *c = s->c;
@@ -206,7 +208,8 @@ static bool is_intact(struct test_node *n)
            !bolt_corruption_is_on_disk(backend_corruption(core_backend(node_core(n))));
 }
 
-/* Restarts the victim if it has not repaired itself. A start with an index file may not read the corrupt page. */
+/* Restarts the victim if it has not repaired itself. A start with an index file may not read the
+ * corrupt page. */
 static void recover(struct soak *s)
 {
     struct test_node *n = s->victim;
@@ -282,7 +285,7 @@ static void seed_run(unsigned seed)
     while (totals.corruptions < end) {
         round_run(s);
     }
-    /* A start rebuilds the index from the records, which shows keys that vanished or came back. */
+    /* A start rebuilds the index from the records, which reveals lost or resurrected keys. */
     for (struct test_node *n = c->nodes; n < c->nodes + c->count; n++) {
         test_node_stop(c, n);
         test_node_start(c, n);

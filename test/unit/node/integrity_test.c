@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Page repair beside lagging and compacting peers, the divergence check, leaders with corrupt files, and the
- * hash of a compaction.
+ * Cluster tests of data integrity: page repair with lagging or compacted peers, the divergence
+ * check, leaders with corrupt files, and the compaction hash.
  */
 #include "cluster.h"
 
@@ -150,7 +150,8 @@ static void peers_that_have_compacted_do_not_repair_a_page(void **state)
     sim_host_pause(n->host, false);
     sim_advance_ms(c->sim, 20000);
     assert_int_equal(corruption_of(n).missing, 1);
-    assert_int_equal(core_rev(node_core(n)), c->rev - 1); /* it took neither branch */
+    /* it applied neither branch of the txn */
+    assert_int_equal(core_rev(node_core(n)), c->rev - 1);
     test_node_stop(c, n);
     test_node_start(c, n);
     assert_int_equal(n->resyncs, 1);

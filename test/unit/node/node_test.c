@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * assembly_test: the order in which a member comes and goes, over a simulated world: the same
- * stages that the server, the simulator and the crash tests go through.
+ * Tests of a member's startup, shutdown and page repair in the simulator. The server, the simulator
+ * and the crash tests all use these same stages.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -33,7 +33,7 @@ struct test_node {
     char peer_url[32];
     char client_url[32];
     unsigned served, ended, failed, removed;
-    bool is_event_in_order; /* clients were let in, or the end was told, in the right stage */
+    bool is_event_in_order; /* on_serving or on_ended ran once, in the right stage */
 };
 
 struct world {
@@ -121,7 +121,7 @@ static struct node_config config_of(const struct world *w, struct test_node *n)
     };
 }
 
-/* Up to LISTENING. */
+/* Opens the member up to NODE_LISTENING. */
 static void open_node(struct world *w, size_t i)
 {
     struct test_node *n = &w->nodes[i];
@@ -173,7 +173,7 @@ static void stop_node(struct world *w, struct test_node *n)
 {
     node_stop(n->member);
     assert_true(node_stage(n->member) >= NODE_DRAINING);
-    node_stop(n->member); /* nothing more */
+    node_stop(n->member); /* a second stop has no effect */
     assert_true(sim_run_until(w->sim, has_ended, n, RUN_MS));
     assert_true(n->is_event_in_order);
     destroy_node(n);
@@ -186,8 +186,8 @@ static void world_free(struct world *w)
             stop_node(w, &w->nodes[i]);
         }
     }
-    (void)sim_run_ready(
-        w->sim); /* what was destroyed while its last call was told goes with the next turn */
+    /* objects destroyed inside their last callback are freed in the next loop iteration */
+    (void)sim_run_ready(w->sim);
     sim_destroy(w->sim);
 }
 
@@ -249,13 +249,13 @@ static struct test_node *leader_of(struct world *w)
     return NULL;
 }
 
-/* ---- a client at the door ---- */
+/* ---- a client that connects during startup ---- */
 
 struct client {
     struct env_conn *conn;
     const struct test_node *node;
     struct buf got;
-    bool is_early; /* it heard something before the member served */
+    bool is_early; /* it received data before the member served */
     bool is_closed;
 };
 
@@ -319,14 +319,14 @@ static void clients_wait_until_the_member_serves(void **state)
     assert_true(sim_run_until(w.sim, has_version, &c, RUN_MS));
     assert_false(c.is_early);
     assert_int_equal(w.nodes[0].served, 1);
-    /* It has no request open: the stop does not wait for it. */
+    /* The stop does not wait for an idle connection. */
     node_stop(w.nodes[0].member);
     assert_true(sim_run_until(w.sim, is_closed, &c, ELECTION_MS));
     buf_deinit(&c.got);
     world_free(&w);
 }
 
-/* ---- the start ---- */
+/* ---- startup ---- */
 
 static void fail_on_accept(void *arg, struct env_conn *conn)
 {
@@ -350,7 +350,8 @@ static void address_in_use_fails_the_start(void **state)
     uint64_t ops = sim_disk_op_count(sim_host_disk(n->host));
     assert_int_not_equal(node_probe_ports(&c, text), 0);
     assert_memory_equal(text, "listen tcp 0.0.0.0:2379: bind: ", 31);
-    assert_int_equal(sim_disk_op_count(sim_host_disk(n->host)), ops); /* nothing is touched */
+    /* the disk is untouched */
+    assert_int_equal(sim_disk_op_count(sim_host_disk(n->host)), ops);
     assert_int_equal(node_open(&c, &n->member, text), 0);
     assert_int_not_equal(node_listen(n->member, text), 0);
     assert_memory_equal(text, "listen tcp 0.0.0.0:2379: bind: ", 31);
@@ -403,9 +404,9 @@ static void initial_corruption_check_precedes_serving(void **state)
     world_free(&w);
 }
 
-/* ---- the stop ---- */
+/* ---- shutdown ---- */
 
-/* Wherever a start is when the stop comes: it ends, and the directory is one that starts. */
+/* A stop at any step of the startup completes and leaves a data directory that starts again. */
 static void stop_works_at_every_startup_step(void **state)
 {
     (void)state;
@@ -422,7 +423,8 @@ static void stop_works_at_every_startup_step(void **state)
         }
         has_served = w.nodes[0].served > 0;
         stop_node(&w, &w.nodes[0]);
-        assert_true(w.nodes[0].served == has_served); /* no client after the stop */
+        /* serving does not begin after the stop */
+        assert_true(w.nodes[0].served == has_served);
         start_all(&w);
         put(&w, &w.nodes[0], "a");
         world_free(&w);
@@ -442,7 +444,7 @@ static void stop_completes_accepted_writes(void **state)
         (void)snprintf(key[i], sizeof(key[i]), "k%02zu", i);
         put_begin(&w.nodes[0], &a[i], key[i]);
         if (i == PUTS / 2) {
-            (void)sim_step(w.sim); /* a turn: these are in the log, or on their way */
+            (void)sim_step(w.sim); /* one loop iteration moves these toward the WAL */
         }
     }
     stop_node(&w, &w.nodes[0]);
@@ -462,7 +464,7 @@ static void leadership_is_transferred_before_connections_close(void **state)
     struct world w;
     world_make(&w, MEMBERS);
     start_all(&w);
-    sim_advance_ms(w.sim, 2 * ELECTION_MS); /* everybody is connected */
+    sim_advance_ms(w.sim, 2 * ELECTION_MS); /* all peers connect */
     for (int i = 0; i < MEMBERS - 1; i++) {
         struct test_node *old = leader_of(&w);
         put(&w, old, "a");
@@ -472,7 +474,7 @@ static void leadership_is_transferred_before_connections_close(void **state)
         }
         struct core_status st;
         core_status(driver_core(old->driver), &st);
-        /* Of the last two nobody can take it: who leads then has no majority without the other. */
+        /* Leadership has moved before the member closes its connections. */
         assert_true(st.leader != 0 && st.raft.role != RAFT_LEADER);
         stop_node(&w, old);
         assert_non_null(leader_of(&w));
@@ -484,7 +486,7 @@ static void leadership_is_transferred_before_connections_close(void **state)
     world_free(&w);
 }
 
-/* ---- ends of its own ---- */
+/* ---- self-initiated stops ---- */
 
 static void removed_member_stops(void **state)
 {
@@ -492,7 +494,8 @@ static void removed_member_stops(void **state)
     struct world w;
     world_make(&w, MEMBERS);
     start_all(&w);
-    sim_advance_ms(w.sim, 6000); /* a change is refused until all are connected for a while */
+    /* a change is rejected until all peers have been connected for a while */
+    sim_advance_ms(w.sim, 6000);
     struct test_node *leader = leader_of(&w);
     struct test_node *removed_node = &w.nodes[leader == &w.nodes[0] ? 1 : 0];
     struct pending a = {.replies = 0};
@@ -533,11 +536,11 @@ static void member_stops_after_a_wal_error(void **state)
     world_free(&w);
 }
 
-/* ---- a disk that loses pages ---- */
+/* ---- zeroed pages ---- */
 
 enum { LONG_KEYS = 300, LONG_KEY_BYTES = 1500 };
 
-/* ERR_END: all that there are. */
+/* Returns ERR_END after reading all records. */
 static int read_records(struct test_node *n, struct bolt_rolling_checksum *out)
 {
     struct backend_view *v = backend_view_pin(core_backend(driver_core(n->driver)));
@@ -563,7 +566,7 @@ static struct bolt_rolling_checksum records_of(struct test_node *n)
     return r;
 }
 
-/* All leaves with records are zeros from now on. */
+/* Zeroes every leaf page that holds key records. Returns their number. */
 static unsigned zero_leaves(struct test_node *n)
 {
     static const uint8_t zeros[BOLT_PAGE_SIZE_DEFAULT];
@@ -596,7 +599,7 @@ static bool is_repaired(void *arg)
            driver_stats(n->driver)->scrubbed_ms > 0;
 }
 
-/* Some of it is in memory, the rest has to come from the others. */
+/* Some pages are repaired from memory and the rest from peers. */
 static void zeroed_pages_are_repaired(void **state)
 {
     (void)state;
@@ -622,14 +625,14 @@ static void zeroed_pages_are_repaired(void **state)
     assert_int_equal(after.count, before.count);
     assert_int_equal(after.sum, before.sum);
     stop_node(&w, n);
-    open_node(&w, (size_t)(n - w.nodes)); /* reads all of the file */
+    open_node(&w, (size_t)(n - w.nodes)); /* reads the whole database */
     assert_int_equal(backend_corruption(core_backend(driver_core(n->driver))).detected, 0);
     node_start(n->member);
     assert_true(sim_run_until(w.sim, all_serve, &w, RUN_MS));
     world_free(&w);
 }
 
-/* ---- the same again and again: bits that turn, writes that are lost, torn, or came elsewhere ---- */
+/* ---- repeated bit flips and lost, torn or misdirected writes ---- */
 
 enum { FLIPS = 1000, BAD_WRITES = 200, EXTENTS_MAX = 512, EXTENT_BYTES_MAX = 16384 };
 
@@ -674,7 +677,7 @@ static void extent_read(struct env_file *f, const struct used_extent *extent, ui
     assert_int_equal(n, extent->bytes);
 }
 
-/* Never there, by half there, or what another place should have got. */
+/* Simulates a lost, torn or misdirected write. */
 static void corrupt_write(struct env_file *f, const struct used_extent *extent,
                           const struct used_extent *other, unsigned how, uint8_t *bytes)
 {
@@ -693,7 +696,7 @@ struct faults_left {
     unsigned writes;
 };
 
-/* Every third run or so; how many. */
+/* Corrupts about a third of the extents in use. Returns their number. */
 static unsigned corrupt(struct test_node *n, struct prng *p, struct faults_left *left)
 {
     static struct used used;
@@ -740,7 +743,7 @@ static void scrub(struct test_node *n)
     backend_view_unpin(v);
 }
 
-/* Each is found, none is believed, all are mended, while writes go on. */
+/* Every corruption is detected and repaired, and none is served, while writes continue. */
 static void bit_flips_and_bad_writes_are_repaired(void **state)
 {
     (void)state;

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Test bed and conformance checks for object stores; see bed.h.
+ */
 #include "test/unit/objstore/bed.h"
 
 #include <stdio.h>
@@ -39,7 +42,7 @@ static bool is_done(void *arg)
 
 int bed_wait(struct bed *b)
 {
-    assert_false(b->is_done); /* never from inside a verb */
+    assert_false(b->is_done); /* an operation never completes synchronously */
     assert_true(sim_run_until(sim_of(b->env), is_done, b, WAIT_MS));
     b->is_done = false;
     return b->call.err;
@@ -77,7 +80,7 @@ int bed_remove(struct bed *b, const char *name)
     return bed_wait(b);
 }
 
-/* ---- what every store must do ---- */
+/* ---- conformance checks ---- */
 
 static void check_list(struct bed *b, const char *dir, const char *after, bool directories,
                        const char *want)

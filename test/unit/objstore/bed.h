@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/objstore/bed: a store on a simulated host, asked one question after the other.
+ * Test bed for object stores: a store on a simulated host, with synchronous wrappers for its
+ * operations.
  */
 #ifndef OBJSTORE_BED_H
 #define OBJSTORE_BED_H
@@ -17,25 +18,32 @@
 struct bed {
     struct env *env;
     struct objstore *store;
-    struct objstore_call call; /* the answer of the last question */
+    struct objstore_call call; /* result of the last operation */
     bool is_done;
-    struct buf text; /* names of the last list: "a b/ c ..." */
+    struct buf text; /* names from the last listing: "a b/ c ..." */
 };
 
-/* The store is the test's to set. */
+/* Creates a simulated host. The test must set `store`. */
 struct bed *bed_create(void);
+/* Closes the store and frees the bed. */
 void bed_destroy(struct bed *b);
 
-/* These wait for the answer and return its err. */
+/* Writes an object. This and the next three functions wait for completion and return the
+ * operation's error code. */
 int bed_put(struct bed *b, const char *name, const char *content);
-int bed_get(struct bed *b, const char *name); /* call.bytes */
+/* Reads an object into `call.bytes`. */
+int bed_get(struct bed *b, const char *name);
+/* Lists names into `call.names` and `text`. The arguments are those of objstore_list. */
 int bed_list(struct bed *b, const char *dir, const char *after, bool directories);
+/* Deletes an object. */
 int bed_remove(struct bed *b, const char *name);
-/* Until the answer of a question that the test has begun with this call and on_done. */
+/* Waits for an operation that the test has started with `call`, and returns its error code. */
 int bed_wait(struct bed *b);
+/* Completion callback of `call`. */
 void bed_on_done(struct objstore_call *c);
 
-/* What every store must do, whatever it is made of; it is empty before and behind. */
+/* Runs the conformance checks that every store implementation must pass. The store must be empty,
+ * and is left empty. */
 void bed_check_store(struct bed *b);
 
 #endif

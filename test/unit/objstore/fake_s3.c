@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Fake S3 server and credential provider; see fake_s3.h.
+ */
 #include "test/unit/objstore/fake_s3.h"
 
 #include <stdio.h>
@@ -7,7 +10,7 @@
 
 enum { SKEW_MAX_S = 900, HEADERS_MAX = 16 };
 
-/* A request on its way through the bucket. */
+/* A request that is waiting for the simulated bucket. */
 struct pending_request {
     struct fake_s3 *fake;
     struct net_http_req *req;
@@ -37,7 +40,7 @@ static void respond_error(struct fake_s3 *f, struct net_http_req *req, int statu
     buf_deinit(&body);
 }
 
-/* ---- what was signed ---- */
+/* ---- signature verification ---- */
 
 static struct slice between(struct slice s, const char *before, char end)
 {
@@ -103,7 +106,7 @@ static bool is_within_skew(const struct fake_s3 *f, const struct net_http_req *r
     return slice_compare(given, slice_cstr(lo)) >= 0 && slice_compare(given, slice_cstr(hi)) <= 0;
 }
 
-/* ---- answers of the bucket ---- */
+/* ---- bucket operations ---- */
 
 static void list_write(const struct objstore_call *c, struct buf *out)
 {
@@ -164,7 +167,7 @@ static void handle_list(struct fake_s3 *f, struct pending_request *v, struct sli
     buf_consume(&prefix, 5); /* "prod/" */
     prefix.len -= prefix.len > 0 ? 1 : 0;
     v->is_list = true;
-    /* A folder's end is "a0", which is behind "a/". */
+    /* To skip the directory "a/", the client sends "a0", which sorts after all names in it. */
     objstore_list(f->store, buf_cstr(&prefix), buf_cstr(&after), directories, &v->call);
     buf_deinit(&prefix);
     buf_deinit(&after);
@@ -189,7 +192,7 @@ static void handle_object(struct fake_s3 *f, struct pending_request *v)
     buf_deinit(&name);
 }
 
-/* ---- who gives out credentials ---- */
+/* ---- credential provider ---- */
 
 static void issue_credentials(struct fake_s3 *f, const char *form, struct buf *out)
 {
@@ -214,7 +217,7 @@ static void issue_credentials(struct fake_s3 *f, const char *form, struct buf *o
     }
 }
 
-/* False: the question is for the bucket. */
+/* Serves a request for credentials. Returns false if the request is for the bucket instead. */
 static bool handle_credentials(struct fake_s3 *f, struct net_http_req *req)
 {
     struct slice path = net_http_path(req), method = net_http_method(req);
@@ -284,7 +287,7 @@ static void on_request(void *arg, struct net_http_req *req)
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct fake_s3 *fake_s3_create(struct sim *s)
 {

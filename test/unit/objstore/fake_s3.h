@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/objstore/fake_s3: S3, and who gives out credentials, in the simulated world: checks
- * signatures and clocks, keeps objects in an honest bucket, and says what a test tells it to.
+ * A fake S3 server and credential provider (instance metadata, container endpoint, STS) for the
+ * simulator.
+ *
+ * It verifies signatures and clock skew, stores objects in a fault-free simulated bucket, and
+ * returns the errors that a test injects.
  */
 #ifndef OBJSTORE_FAKE_S3_H
 #define OBJSTORE_FAKE_S3_H
@@ -13,28 +16,30 @@
 #define FAKE_S3_SECRET "wJalrXUtnFEMI/HUSH"
 
 struct fake_s3 {
-    struct env *env; /* of the host "s3", port 9000 */
+    struct env *env; /* host "s3"; the server listens on port 9000 */
     struct net_server *server;
     struct net_http_handler handler;
     struct sim_bucket *bucket;
     struct objstore *store;
-    /* For the test: */
-    const char *token;       /* x-amz-security-token that must come; NULL: none */
-    unsigned foreign_pages;  /* pages of a list that have only others' names */
-    bool is_legacy;          /* refuses headers of conditions and checksums */
-    bool closes_connections; /* closes each connection behind its answer */
-    unsigned injected_count; /* so many requests get the next three */
+    /* The test sets or reads the following fields. */
+    const char *token;       /* required x-amz-security-token; NULL if none is expected */
+    unsigned foreign_pages;  /* number of upcoming listing pages that hold only foreign names */
+    bool is_legacy;          /* rejects conditional writes as not implemented */
+    bool closes_connections; /* closes the connection after each response */
+    /* number of upcoming requests that get the response described by the next three fields */
+    unsigned injected_count;
     int injected_status;
     const char *injected_body;
     const char *injected_region;
     unsigned requests;
-    unsigned
-        credentials_issued; /* credentials given out, each for an hour; then token is "gift-N" */
-    const char *identity_token; /* what must come for that from a container, or as web identity */
+    unsigned credentials_issued; /* each is valid for an hour and sets `token` to "gift-N" */
+    const char *identity_token;  /* token that a container or web identity request must present */
     char issued_token[16];
 };
 
+/* Adds the host "s3" to the simulation and starts the server. */
 struct fake_s3 *fake_s3_create(struct sim *s);
+/* Stops the server and frees it. */
 void fake_s3_destroy(struct fake_s3 *f);
 
 #endif

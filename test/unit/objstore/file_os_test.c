@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/file on the real kernel: a file system that is full, and one that never answers.
+ * Tests of the file:// object store on the real kernel, with a full file system and with one that
+ * hangs.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -23,8 +24,8 @@ static char dir[64];
 
 static bool may_mount;
 
-/* Mounts are in a name space of our own: they end with this process whatever happens.  Before there
- * are threads, which would stay in the old one. */
+/* Enters a private mount namespace, so that the mounts disappear with this process however it ends.
+ * This must happen before any thread starts, because existing threads stay in the old namespace. */
 static int setup_mounts(void **state)
 {
     (void)state;
@@ -84,7 +85,7 @@ static void full_file_system_is_reported_and_recovers(void **state)
     objstore_get(store, "log/2", &c);
     os_loop_run(env);
     assert_int_equal(c.err, ERR_NOT_FOUND);
-    assert_int_equal(put(&c, "log/3", 100 << 10), 0); /* the half one has gone */
+    assert_int_equal(put(&c, "log/3", 100 << 10), 0); /* the partial file was removed */
     assert_int_equal(mount("tmpfs", dir, "tmpfs", MS_REMOUNT | MS_RDONLY, NULL), 0);
     assert_int_equal(put(&c, "log/4", 1), ERR_ACCESS);
     assert_non_null(strstr(c.error, "Read-only file system"));
@@ -100,7 +101,7 @@ static int open_blocking(struct env_disk *d, const char *path, unsigned flags, u
     return real_ops->open(d, path, flags & ~(unsigned)ENV_OPEN_REGULAR, mode, out);
 }
 
-/* Who opens a pipe to read waits until somebody opens it to write. */
+/* Simulates the hang with a FIFO: opening it for reading blocks until a writer opens it. */
 static void hung_file_system_does_not_block_shutdown(void **state)
 {
     (void)state;
@@ -111,7 +112,7 @@ static void hung_file_system_does_not_block_shutdown(void **state)
     objstore_get(store, "hangs", &c);
     os_loop_run(env);
     assert_int_equal(c.err, ERR_IO);     /* a pipe in a repository is rejected */
-    static struct env_disk_ops blocking; /* so the test must make it hang */
+    static struct env_disk_ops blocking; /* so the test disables that check */
     real_ops = env->disk->ops;
     blocking = *real_ops;
     blocking.open = open_blocking;
@@ -121,7 +122,7 @@ static void hung_file_system_does_not_block_shutdown(void **state)
     os_loop_run(env);
     assert_int_equal(c.err, ERR_NET);
     assert_int_equal(put(&c, "log/1", 1), ERR_NET);
-    objstore_call_deinit(&c); /* closing the store and ending the env return: that is the test */
+    objstore_call_deinit(&c); /* the test passes if teardown returns */
 }
 
 int main(void)

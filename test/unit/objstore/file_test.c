@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/file: a folder on a simulated disk, that fails, loses power or hangs.
+ * Tests of the file:// object store on a simulated disk that returns errors, loses power or hangs.
  */
 #include "test/unit/objstore/bed.h"
 
@@ -86,7 +86,7 @@ static void missing_root_is_never_created(void **state)
     assert_false(env_exists(disk, "/mnt/prod"));
 }
 
-/* ---- a disk that fails ---- */
+/* ---- disk errors ---- */
 
 struct fault {
     unsigned kinds;
@@ -119,8 +119,8 @@ static void disk_errors_are_reported_and_leave_no_object(void **state)
     }
 }
 
-/* A power cut after each operation of a put: what was answered is there, whole; what was not is
- * there whole or not at all, and can be put again. */
+/* Cuts the power after each disk operation of a put. An acknowledged object must be intact. An
+ * unacknowledged one must be intact or absent, and the put can be retried. */
 static void put_is_atomic_across_power_loss(void **state)
 {
     (void)state;
@@ -161,10 +161,10 @@ static void stale_temp_files_are_removed_after_a_day(void **state)
     sim_advance_ms(sim_of(bed->env), UINT64_C(25) * 3600 * 1000);
     assert_int_equal(bed_list(bed, "", NULL, false), 0);
     assert_false(env_exists(disk, names[0]));
-    assert_true(env_exists(disk, names[1])); /* not ours */
+    assert_true(env_exists(disk, names[1])); /* not the name of one of our temporary files */
 }
 
-/* ---- a share that hangs ---- */
+/* ---- hung file system ---- */
 
 static void hung_file_system_costs_one_timeout(void **state)
 {
@@ -181,7 +181,8 @@ static void hung_file_system_costs_one_timeout(void **state)
     assert_int_equal(sim_worker_jobs(bed->env, ENV_THREAD_BACKUP), 1);
     sim_worker_hold(bed->env, ENV_THREAD_BACKUP, false);
     sim_run_ready(sim);
-    assert_int_equal(bed_list(bed, "", NULL, false), 0); /* it is back; the late put did nothing */
+    /* recovered; the timed-out put had no effect */
+    assert_int_equal(bed_list(bed, "", NULL, false), 0);
     assert_string_equal(buf_cstr(&bed->text), "");
     assert_int_equal(bed_put(bed, "log/1", "x"), 0);
 }
@@ -199,7 +200,8 @@ static void canceled_calls_never_complete_and_are_bounded(void **state)
     objstore_cancel(bed->store, &bed->call);
     assert_int_equal(bed_get(bed, "a"), ERR_NET);
     assert_int_equal(sim_worker_jobs(bed->env, ENV_THREAD_BACKUP), LIMIT_OBJECT_CALLS);
-    sim_worker_hold(bed->env, ENV_THREAD_BACKUP, false); /* teardown closes with all of them open */
+    /* teardown closes the store with all of them pending */
+    sim_worker_hold(bed->env, ENV_THREAD_BACKUP, false);
 }
 
 int main(void)

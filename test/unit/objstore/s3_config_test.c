@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/s3_config and objstore/proxy: which variable or profile setting wins.
+ * Tests of the precedence of AWS environment variables and profile settings (objstore/s3_config),
+ * and of proxy selection (objstore/proxy).
  */
 #include "objstore/proxy.h"
 #include "objstore/s3_config.h"
@@ -39,7 +40,8 @@ static void variables_override_profiles(void **state)
     (void)state;
     static const struct {
         const char *variables[VARIABLES_MAX];
-        const char *want; /* region endpoint style credentials_file role, and '!' for a problem */
+        /* region, endpoint, style, credentials file and role, then '!' if a problem is reported */
+        const char *want;
     } rows[] = {
         {{"HOME=/none"}, "- - - - -"},
         {{"HOME=/h"}, "r0 - - /h/.aws/credentials -"},
@@ -84,7 +86,7 @@ static void selects_proxy_from_environment(void **state)
     static const struct {
         const char *variables[VARIABLES_MAX];
         const char *addr;
-        const char *want; /* NULL: an error */
+        const char *want; /* NULL if an error is expected */
     } rows[] = {
         {{"HTTP_PROXY=p:1"}, "s3.a.com:443", "- -"},
         {{"https_proxy=p"}, "s3.a.com:443", "p:80 -"},

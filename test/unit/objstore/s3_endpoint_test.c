@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/s3_endpoint: URLs of buckets, and those that are refused without repeating a secret.
+ * Tests of s3:// URL parsing. Error messages must not repeat secrets from the URL.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/s3: over a simulated network, beside a server that checks every signature.
+ * Tests of the S3 object store over the simulated network, against a fake server that verifies
+ * every signature.
  */
 #include "objstore/http.h"
 #include "test/unit/objstore/bed.h"
@@ -12,7 +13,7 @@
 
 static struct bed *bed;
 static struct fake_s3 *fake;
-/* Pairs of name and value. */
+/* Environment variables as alternating names and values. */
 static const char *const with_keys[] = {"AWS_ACCESS_KEY_ID", FAKE_S3_ACCESS,
                                         "AWS_SECRET_ACCESS_KEY", FAKE_S3_SECRET, NULL};
 static const char *const *variables;
@@ -116,7 +117,7 @@ static void listing_skips_pages_of_foreign_names(void **state)
     assert_int_equal(fake->foreign_pages, 0);
 }
 
-/* ---- what goes wrong ---- */
+/* ---- errors ---- */
 
 struct error_case {
     int status;
@@ -162,7 +163,8 @@ static void only_no_such_key_means_missing(void **state)
     assert_int_equal(bed_remove(bed, "a"), 0);
     fake->injected_count = 1;
     fake->injected_body = "<html>Not Found";
-    assert_int_equal(bed_get(bed, "a"), ERR_NET); /* that is not S3's "no" */
+    /* a 404 without NoSuchKey does not prove absence */
+    assert_int_equal(bed_get(bed, "a"), ERR_NET);
 }
 
 static void html_response_is_not_a_listing(void **state)
@@ -216,7 +218,8 @@ static void unreachable_store_times_out(void **state)
     sim_net_cut(sim, sim_host_name(sim_host_of(bed->env)), "s3", false);
     assert_int_equal(bed_get(bed, "a"), 0);
     objstore_get(bed->store, "a", &bed->call);
-    objstore_cancel(bed->store, &bed->call); /* it is on the lane when the store is closed */
+    /* the job is still on the worker when the store closes */
+    objstore_cancel(bed->store, &bed->call);
 }
 
 /* ---- credentials ---- */
@@ -282,7 +285,8 @@ static void instance_credentials_are_cached_and_refreshed(void **state)
     struct objstore_call canceled = {.on_done = on_other}, other = {.on_done = on_other};
     const char *us = sim_host_name(sim_host_of(bed->env));
     sim_net_cut(sim_of(bed->env), us, "s3", true);
-    objstore_get(bed->store, "z", &canceled); /* all wait for the same answer */
+    /* both calls wait for the same credentials request */
+    objstore_get(bed->store, "z", &canceled);
     objstore_get(bed->store, "z", &other);
     sim_advance_ms(sim_of(bed->env), 100);
     objstore_cancel(bed->store, &canceled);
@@ -291,10 +295,10 @@ static void instance_credentials_are_cached_and_refreshed(void **state)
     assert_int_equal(other.err, ERR_NOT_FOUND);
     assert_int_equal(bed_put(bed, "b", "x"), 0);
     assert_int_equal(fake->credentials_issued, 1);
-    sim_advance_ms(sim_of(bed->env), 3400 * 1000); /* soon they end */
+    sim_advance_ms(sim_of(bed->env), 3400 * 1000); /* close to expiry */
     assert_int_equal(bed_put(bed, "c", "x"), 0);
     assert_int_equal(fake->credentials_issued, 2);
-    fake->token = "another"; /* taken back before their time */
+    fake->token = "another"; /* revoked before expiry */
     assert_int_equal(bed_put(bed, "d", "x"), ERR_ACCESS);
     assert_int_equal(bed_put(bed, "d", "x"), 0);
     assert_int_equal(fake->credentials_issued, 3);

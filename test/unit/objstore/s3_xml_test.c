@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/s3_xml: lists and errors as stores write them, and as nobody should.
+ * Tests of the parser for S3 listing and error responses, with valid and malformed XML.
  */
 #include <setjmp.h>
 #include <stdarg.h>

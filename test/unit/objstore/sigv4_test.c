@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * objstore/sigv4: the four examples that Amazon has published for S3, byte by byte.
+ * Tests of AWS Signature Version 4 (objstore/sigv4) against the four examples that Amazon publishes
+ * for S3.
  */
 #include <setjmp.h>
 #include <stdarg.h>

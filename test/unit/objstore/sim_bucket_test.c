@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/bucket: each of its lies, and that it tells nothing else.
+ * Tests of the simulated bucket (sim/bucket): each injected fault has its documented effect and no
+ * other.
  */
 #include <stdio.h>
 
@@ -116,7 +117,7 @@ static void simulates_outage_and_partition(void **state)
     assert_int_equal(bed->call.server_time_ms, store_ms - 5000);
 }
 
-/* A caller that tries until it knows ends with all of its objects, and nothing else. */
+/* A caller that retries until it gets a definite result ends up with exactly its objects. */
 static void retries_eventually_succeed(void **state)
 {
     (void)state;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/async_log: every line is there once or is counted; what is wrong with the path ends the start.
+ * Tests of the asynchronous log file: every line is written once or counted as lost, and an unsafe
+ * path is rejected at startup.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -76,7 +77,7 @@ static void test_writes_all_lines_to_private_file(void **state)
     const char *path = test_path("a.log");
     struct os_async_log_options o = options(path);
     (void)state;
-    /* What stood there for everybody is for nobody else now. */
+    /* An existing world-readable file must become private. */
     FILE *old = fopen(path, "w");
     assert_non_null(old);
     (void)fclose(old);
@@ -106,7 +107,7 @@ static void test_full_queue_counts_lost_lines(void **state)
     assert_int_equal(s.lines + s.lost, LINES);
 }
 
-/* As a disk without room: the file cannot grow, and then it can. */
+/* A file size limit simulates a disk that fills up and later has free space again. */
 static void test_full_disk_counts_lost_lines(void **state)
 {
     struct os_async_log *f;
@@ -121,7 +122,7 @@ static void test_full_disk_counts_lost_lines(void **state)
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &small), 0);
     assert_int_equal(os_async_log_open(&o, &f, &error), 0);
     put_lines(f, LINES);
-    /* Tried and lost, a moment later. */
+    /* Wait until the writer has hit the limit and dropped lines. */
     for (struct stat st = {0}; st.st_size < 10000; (void)usleep(1000)) {
         (void)stat(path, &st);
     }
@@ -134,7 +135,7 @@ static void test_full_disk_counts_lost_lines(void **state)
     assert_int_equal(s.lines + s.lost, LINES + 10);
 }
 
-/* As cairn.service does it: whoever calls chown is ended. */
+/* Kills the process if it calls fchown, like the seccomp filter of cairn.service. */
 static void forbid_chown(void)
 {
     struct sock_filter code[] = {
@@ -146,7 +147,7 @@ static void forbid_chown(void)
     const struct sock_fprog program = {.len = ARRAY_LEN(code), .filter = code};
     if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 ||
         prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) != 0) {
-        _exit(2); /* no such filters here */
+        _exit(2); /* seccomp filters are unavailable */
     }
 }
 

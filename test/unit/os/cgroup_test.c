@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/cgroup against copies of /proc and /sys as hosts and containers have them.
+ * Tests of cgroup memory limit detection (os/cgroup) against replicas of /proc and /sys from hosts
+ * and containers.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Timed waits must not depend on the wall clock. The linker redirects clock_gettime to a function
- * that reports the wall clock one hour ahead. For a wait, that is the same as a clock that is set
- * back by one hour right after the deadline was computed.
+ * Tests that timed waits do not depend on the wall clock.
+ *
+ * The linker redirects clock_gettime to a function that reports the wall clock one hour ahead. For
+ * a wait, that is the same as a clock that is set back by one hour right after the deadline was
+ * computed.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/disk: files of the real kernel in a directory of our own.
+ * Tests of os/disk on real files in a temporary directory.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -77,7 +77,7 @@ static void writes_many_parts_and_reads_back(void **state)
     f->ops->close(f);
 }
 
-/* Also where pieces are larger and smaller than a step, and one comes again. */
+/* Covers writes larger and smaller than a chunk, and an overwrite. */
 static void background_writes_round_trip(void **state)
 {
     (void)state;
@@ -105,7 +105,7 @@ static void background_writes_round_trip(void **state)
     mem_free(got);
 }
 
-/* Whoever has it open sees what nobody else may: that it goes a piece at a time. */
+/* A second handle observes that closing an unlinked file truncates it in chunks. */
 static void unlinked_background_file_is_freed_in_chunks(void **state)
 {
     (void)state;
@@ -116,7 +116,7 @@ static void unlinked_background_file_is_freed_in_chunks(void **state)
     assert_int_equal(f->ops->truncate(f, BYTES), 0);
     f->ops->close(f);
     assert_int_equal(other->ops->size(other, &size), 0);
-    assert_int_equal(size, BYTES); /* it has its name */
+    assert_int_equal(size, BYTES); /* still linked, so not truncated */
     f = must_open("f", ENV_OPEN_WRITE | ENV_OPEN_BACKGROUND);
     assert_int_equal(env->disk->ops->unlink(env->disk, test_path("f")), 0);
     f->ops->close(f);
@@ -152,7 +152,7 @@ static void errors_have_codes_and_texts(void **state)
     assert_int_equal(d->ops->sync_dir(d, test_path("a")), 0);
     assert_int_equal(os_err_from_errno(28), ERR_NO_SPACE);
     assert_int_equal(os_err_from_errno(5), ERR_IO);
-    /* The kernel's own full device. */
+    /* Writes to /dev/full fail with ENOSPC. */
     assert_int_equal(d->ops->open(d, "/dev/full", ENV_OPEN_WRITE, 0, &f), 0);
     struct slice x = SLICE_LIT("x");
     assert_int_equal(f->ops->write_at(f, &x, 1, 0), ERR_NO_SPACE);

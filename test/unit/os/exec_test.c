@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/exec, os/workers, os/env: order of jobs, timers, deferred calls, signals, clock, randomness.
+ * Tests of the event loop and workers (os/exec, os/workers, os/env): job order, timers, deferred
+ * calls, signals, clocks and randomness.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -55,7 +56,7 @@ static void job_run(struct env_job *job)
 {
     struct counted_job *j = container_of(job, struct counted_job, job);
     j->ran_on_worker = !pthread_equal(pthread_self(), main_thread);
-    run_order[run_count++] = j->number; /* one thread a lane: no race */
+    run_order[run_count++] = j->number; /* one thread per worker, so there is no race */
 }
 
 static void job_run_nothing(struct env_job *job)
@@ -106,13 +107,14 @@ static void slice_run(struct env_job *job)
     slices[j->number] = os_thread_slice();
 }
 
-/* Who is woken for every write does not wait behind the full slices of others; who computes does. */
+/* Threads that wake for every write get a short scheduler time slice, so they do not wait for the
+ * full slices of others. CPU-bound threads keep the longer one. */
 static void main_and_wal_threads_have_short_time_slices(void **state)
 {
     (void)state;
     uint64_t own = os_thread_slice();
     if (own != OS_SLICE_SHORT_NS) {
-        skip(); /* before Linux 6.12, or this process yields to all */
+        skip(); /* Linux older than 6.12, or this process runs at the lowest priority */
     }
     main_thread = pthread_self();
     done_count = 0;
@@ -187,7 +189,8 @@ static void hung_backup_job_blocks_nothing_else(void **state)
     struct env *own;
     assert_int_equal(pipe(hang_pipe), 0);
     assert_int_equal(os_env_create(NULL, &own), 0);
-    static struct counted_job hangs, waits; /* the thread may look at them when the test is over */
+    /* the thread may access them after the test has ended */
+    static struct counted_job hangs, waits;
     hangs = (struct counted_job){.job = {.run = job_hang, .done = job_done}};
     waits = (struct counted_job){.job = {.run = job_run_nothing, .done = job_done}};
     own->exec->ops->submit(own->exec, ENV_THREAD_BACKUP, &hangs.job);
@@ -197,7 +200,7 @@ static void hung_backup_job_blocks_nothing_else(void **state)
     submit_all(ENV_THREAD_WAL, job_run);
     submit_all(ENV_THREAD_WORKER, job_run_nothing);
     env = other;
-    os_env_destroy(own); /* returns, which is the test */
+    os_env_destroy(own); /* the test passes if this returns */
     assert_int_equal(write(hang_pipe[1], "x", 1), 1);
     assert_false(waits.ran_on_worker);
 }
@@ -240,12 +243,12 @@ static void timers_fire_in_the_order_of_their_deadlines(void **state)
     x->ops->timer_start(x, &t[5].timer, 30);
     x->ops->timer_stop(x, &t[1].timer);
     x->ops->timer_stop(x, &t[1].timer);
-    x->ops->timer_start(x, &t[2].timer, 25); /* moves it */
+    x->ops->timer_start(x, &t[2].timer, 25); /* reschedules it */
     os_loop_run(env);
     assert_string_equal(fired, "deacz");
     assert_true(env_mono_ms(env) - begin >= 30);
     assert_true(env_mono_ms(env) - begin < 5000);
-    x->ops->timer_start(x, &t[0].timer, UINT64_MAX); /* as good as never */
+    x->ops->timer_start(x, &t[0].timer, UINT64_MAX); /* effectively never */
     assert_true(t[0].timer.is_active);
 }
 
@@ -281,7 +284,8 @@ static void deferred_calls_run_at_end_of_iteration(void **state)
     uint64_t begin = env_mono_ms(env);
     os_loop_run(env);
     assert_string_equal(fired, "tu12");
-    assert_true(env_mono_ms(env) - begin < 1000); /* nothing slept with work left */
+    /* the loop did not sleep with work pending */
+    assert_true(env_mono_ms(env) - begin < 1000);
 }
 
 enum { AGAIN_MAX = 1000 };
@@ -309,7 +313,7 @@ static void rearming_timer_does_not_starve_the_loop(void **state)
     env->exec->ops->defer(env->exec, stop_now, env);
     os_loop_run(env);
     assert_in_range(again_count, 0, 2);
-    os_loop_run_for(env, 1); /* and it does go on */
+    os_loop_run_for(env, 1); /* the timer keeps firing */
     assert_true(again_count > 1);
     env->exec->ops->timer_stop(env->exec, &t);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/failpoint: gofail's language, and what armed places do.
+ * Tests of failpoints (os/failpoint): gofail's term syntax and the actions of armed failpoints.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -101,7 +101,7 @@ static void test_validates_terms(void **state)
         assert_int_equal(os_failpoint_check(SLICE_LIT("walBeforeSync"), slice_cstr(bad[i])),
                          ERR_INVALID);
     }
-    /* What was armed before a mistake stays. */
+    /* Invalid terms leave the previous terms armed. */
     struct buf text = BUF_INIT;
     uint64_t count;
     assert_int_equal(os_failpoint_get(points, SLICE_LIT("walBeforeSync"), &text, &count), 0);
@@ -184,7 +184,7 @@ static void test_parses_failpoint_lists(void **state)
                      ERR_INVALID);
     assert_true(slice_equal_cstr(bad, "b"));
     assert_int_equal(os_failpoints_each(SLICE_LIT("a=b=c"), count_pair, &count, &bad), ERR_INVALID);
-    assert_int_equal(count, 0); /* nothing before the whole text was looked at */
+    assert_int_equal(count, 0); /* no callback runs until the whole text is validated */
 }
 
 static void test_names_sorted(void **state)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/host, os/term: what the host says, standard streams over pipes, child programs.
+ * Tests of os/host and os/term: process and host information, name resolution, standard streams and
+ * child processes.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -57,7 +58,8 @@ static void limits_and_names_are_plausible(void **state)
     assert_true(err == 0 || err == ERR_NOT_FOUND);
 }
 
-/* What every machine knows of itself; names that lead nowhere are no. */
+/* Relies only on localhost, which every machine resolves. Names that do not resolve do not
+ * match. */
 static void matches_address_against_dns_names(void **state)
 {
     (void)state;
@@ -68,7 +70,8 @@ static void matches_address_against_dns_names(void **state)
     assert_false(os_address_has_name("no address", local, sizeof(local)));
     assert_false(os_address_has_name("@", local, sizeof(local)));
     assert_false(os_address_has_name("127.0.0.1", "", 0));
-    assert_false(os_address_has_name("127.0.0.1", "localhost", 9)); /* no NUL */
+    /* missing NUL terminator */
+    assert_false(os_address_has_name("127.0.0.1", "localhost", 9));
     assert_false(os_address_has_name("192.0.2.1", local, sizeof(local)));
 }
 
@@ -158,7 +161,8 @@ static void times_are_local_with_microseconds(void **state)
     tzset();
 }
 
-/* Runs fn with fd replaced by one end of a pipe; *other is the other end. */
+/* Replaces `fd` with one end of a pipe and stores the other end in `*other`. Returns a duplicate of
+ * the original for restore(). */
 static int redirect(int fd, bool is_input, int *other)
 {
     int p[2];
@@ -304,7 +308,7 @@ static void on_lines_end(void *arg, int err)
     os_loop_stop(h->env);
 }
 
-/* What lines come out of text on stdin, a pipe or a file. */
+/* Provides `text` on stdin, as a pipe or a file, and collects the reported lines in `h`. */
 static void collect_stdin(const char *text, bool is_file, size_t max, struct collected_lines *h)
 {
     struct os_options opts = {.no_workers = true};

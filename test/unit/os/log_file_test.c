@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/log_file, os/log_retention: no line is lost, whatever happens to the files; which old files stay.
+ * Tests of log rotation and retention (os/log_file, os/log_retention): no line is lost on file
+ * errors, and the right rotated files are kept.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -56,7 +57,7 @@ static int add_name(void *arg, const char *name)
     return 0;
 }
 
-/* Names in the test's directory, sorted, a blank behind each. */
+/* Returns the sorted names in the test directory, each followed by a space. */
 static const char *names(void)
 {
     static struct buf out;
@@ -65,7 +66,7 @@ static const char *names(void)
     return buf_cstr(&out);
 }
 
-/* Of a .gz and of any other file. */
+/* Returns the content of a file, decompressed if it is in gzip format. */
 static const char *content(const char *name)
 {
     static char text[NAMES_BYTES];
@@ -114,7 +115,7 @@ static int count_lines(void *arg, const char *name)
     return 0;
 }
 
-/* More rotations than milliseconds: names do not collide either. */
+/* Rotates more than once per millisecond, so it also checks that rotated names do not collide. */
 static void rotations_lose_no_line(void **state)
 {
     (void)state;
@@ -156,7 +157,7 @@ static void restart_appends_and_keeps_file_mode(void **state)
     assert_string_equal(content(old), "12345\n678\n");
 }
 
-/* With the stamp the name would be too long for any file system. */
+/* With a timestamp added, the name is too long for any file system. */
 static void a_file_that_cannot_be_renamed_grows(void **state)
 {
     (void)state;
@@ -172,7 +173,8 @@ static void a_file_that_cannot_be_renamed_grows(void **state)
     assert_string_equal(content(name), "eight..\neight..\neight..\n");
 }
 
-/* stderr into the file "err" of the test's directory; what to give back to stderr_restore. */
+/* Redirects stderr to the file "err" in the test directory. Returns the descriptor to pass to
+ * stderr_restore. */
 static int stderr_divert(void)
 {
     int saved_fd = dup(STDERR_FILENO);
@@ -188,7 +190,7 @@ static void stderr_restore(int saved_fd)
     (void)close(saved_fd);
 }
 
-/* A limit on the size of files stands in for the full disk: the second line fits by half. */
+/* A file size limit simulates a full disk. Only part of the second line fits. */
 static void full_disk_diverts_lines_to_stderr(void **state)
 {
     (void)state;
@@ -227,7 +229,7 @@ static void without_a_file_lines_go_to_stderr(void **state)
     assert_string_equal(content("dir/sub/x.log"), "two\n");
 }
 
-/* As --log-outputs=/dev/null would be. */
+/* A FIFO stands in for a special file such as --log-outputs=/dev/null. */
 static void only_regular_files_are_renamed(void **state)
 {
     (void)state;
@@ -243,7 +245,7 @@ static void only_regular_files_are_renamed(void **state)
     assert_string_equal(names(), "x.log ");
 }
 
-/* ---- old files ---- */
+/* ---- retention ---- */
 
 #define NOW INT64_C(1767323045678901000) /* 2026-01-02T03:04:05.678 */
 
@@ -262,7 +264,7 @@ static void put_old_files(void)
         "x-2026-01-01T03-04-05.678.log",
         "x-2026-01-02T00-00-00.000.log",
         "x-2026-01-02T00-00-00.000.log.gz",
-        /* None of ours. */
+        /* These are not rotated files of x.log. */
         "x-2025-12-01T00-00-00.000.txt",
         "x-2025-12-01T00-00-00.000.log.gz.part",
         "x-2025-13-01T00-00-00.000.log",
@@ -300,7 +302,7 @@ static void retention_removes_files_by_age(void **state)
     put_old_files();
     prune(&(struct os_log_rotation){.days_max = UINT32_MAX});
     assert_non_null(strstr(names(), "x-2025-12-01T00-00-00.000.log "));
-    prune(&(struct os_log_rotation){.days_max = 1}); /* one is a day old to the millisecond */
+    prune(&(struct os_log_rotation){.days_max = 1}); /* one file is exactly one day old */
     assert_string_equal(names(), OTHERS "x-2026-01-01T03-04-05.678.log "
                                         "x-2026-01-02T00-00-00.000.log "
                                         "x-2026-01-02T00-00-00.000.log.gz " OTHERS_AFTER);
@@ -323,7 +325,7 @@ static void old_files_are_compressed(void **state)
                                  "x-2026-01-02T00-00-00.000.log.gz " OTHERS_AFTER);
     assert_string_equal(content("x-2025-12-01T00-00-00.000.log.gz"),
                         "x-2025-12-01T00-00-00.000.log");
-    /* What a crash left half done is made again from the whole one. */
+    /* A partial .gz left by a crash is recreated from the uncompressed file. */
     assert_string_equal(content("x-2026-01-02T00-00-00.000.log.gz"),
                         "x-2026-01-02T00-00-00.000.log");
     assert_int_equal(stat(test_path("x-2025-12-01T00-00-00.000.log.gz"), &st), 0);
@@ -353,7 +355,7 @@ static void rotated_names_match_lumberjack(void **state)
     tzset();
 }
 
-/* The whole way: a sink with rotation, whose thread compresses. */
+/* End to end: a sink rotates its file, and its thread compresses the old one. */
 static void a_sink_rotates_its_file(void **state)
 {
     (void)state;

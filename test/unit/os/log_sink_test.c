@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/log_sink: shape of the lines, several outputs, several threads.
+ * Tests of os/log_sink: line formats, multiple outputs and concurrent writers.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -52,7 +52,8 @@ static void lines_match_zap_format(void **state)
     tzset();
 }
 
-/* Quotes as they are, what cannot be seen escaped; a message that ends in a colon has its list. */
+/* Quotes stay unescaped and control characters are escaped. A message that ends in a colon is
+ * followed by its list. */
 static void plain_format_is_human_readable(void **state)
 {
     (void)state;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/loop_monitor: a long turn is counted, the longest piece names it, and who waits has not computed.
+ * Tests of the loop monitor: a long iteration is counted and attributed to its longest section, and
+ * blocked time does not count as CPU time.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -17,7 +18,8 @@
 
 enum { WAIT_MS = 200, TRIES = 20 };
 
-static uint64_t longest_section_ns; /* of the last long_iteration(), by the clock of the turns */
+/* from the last long_iteration(), measured by the monitor's clock */
+static uint64_t longest_section_ns;
 
 static uint64_t thread_us(void)
 {
@@ -57,7 +59,8 @@ static void stop(void *arg)
     os_loop_stop(arg);
 }
 
-/* First so many polls between which the thread computes, as the kernel does for it. */
+/* Polls `polls` times with some CPU use in between, which stands in for time spent in the kernel,
+ * and then runs `iteration`. */
 static struct env *run_after_polls(unsigned polls, void (*iteration)(void *arg))
 {
     struct env *env;
@@ -69,7 +72,8 @@ static struct env *run_after_polls(unsigned polls, void (*iteration)(void *arg))
     }
     env->exec->ops->defer(env->exec, iteration, env);
     os_loop_run(env);
-    env->exec->ops->defer(env->exec, stop, env); /* it is over before the next one sleeps */
+    /* the iteration is recorded before the next one sleeps */
+    env->exec->ops->defer(env->exec, stop, env);
     os_loop_run(env);
     return env;
 }
@@ -78,7 +82,8 @@ static void test_long_iteration_is_attributed(void **state)
 {
     (void)state;
     struct env *env = run_after_polls(0, long_iteration);
-    /* A busy machine may have stopped the thread in another piece, for longer. */
+    /* On a busy machine the thread may have been preempted for longer in another section, so
+     * retry. */
     for (unsigned i = 0; i < TRIES && os_loop_stalls(env)->longest_ns >= 2 * longest_section_ns;
          i++) {
         os_env_destroy(env);

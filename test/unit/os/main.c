@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Entry point and temporary directory helpers of the os test program.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/conn, os/connect, os/listener: streams over loopback and unix sockets.
+ * Tests of os/conn, os/connect and os/listener over loopback TCP and Unix sockets.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -27,18 +27,18 @@ enum { BIG_BYTES = 8 << 20, TIMEOUT_MS = 5000 };
 
 static struct env *env;
 
-/* One end of a stream, with everything that happened to it. */
+/* One side of a connection, with a record of its events. */
 struct endpoint {
     struct env_conn *conn;
     struct buf got;
-    size_t got_bytes; /* also when got is not kept */
+    size_t got_bytes; /* counted even if `got` is not kept */
     int drains, eofs, closes;
     int close_err;
-    bool is_echo; /* writes back what comes */
+    bool is_echo; /* writes received bytes back */
     bool keeps_bytes;
     bool closes_on_eof;
     size_t stop_at_bytes;
-    int *stop_at_closes; /* counts down to os_loop_stop */
+    int *stop_at_closes; /* the loop stops when this counter reaches 0 */
 };
 
 static void end_data(void *arg, struct slice bytes)
@@ -92,7 +92,7 @@ static void on_accept(void *arg, struct env_conn *conn)
 {
     assert_ptr_equal(arg, &server);
     if (rejects_connections) {
-        return; /* no events: dropped */
+        return; /* a connection without event handlers is dropped */
     }
     assert_null(server.conn);
     server.conn = conn;
@@ -122,17 +122,17 @@ static int teardown(void **state)
     return 0;
 }
 
-/* ---- connections that may wait ---- */
+/* ---- deferrable connections ---- */
 
 enum { BURST = 12, WORK_MS = LIMIT_LOOP_ITERATION_MS / 2 + 1 };
 
 struct burst {
     struct env_listener *listener;
     size_t count;
-    size_t handled;      /* of those that may wait */
-    size_t in_iteration; /* of them, in this turn of the loop */
+    size_t handled;      /* deferrable connections handled so far */
+    size_t in_iteration; /* of these, in the current loop iteration */
     size_t iteration_max;
-    size_t before; /* heard before the one that may not */
+    size_t before; /* number handled before the urgent connection */
     bool has_urgent;
 };
 
@@ -185,7 +185,7 @@ static void burst_accept(void *arg, struct env_conn *conn)
     conn->events = &burst_events;
     struct os_conn *c = container_of(conn, struct os_conn, base);
     assert_true(c->can_postpone);
-    c->can_postpone = burst.count != BURST; /* the last one may not */
+    c->can_postpone = burst.count != BURST; /* the last connection is urgent */
     conn->arg = &c->can_postpone;
     burst.count++;
     if (burst.count == BURST + 1) {
@@ -193,8 +193,8 @@ static void burst_accept(void *arg, struct env_conn *conn)
     }
 }
 
-/* All send at once, and each is work for half a turn: some are heard in each turn, and who cannot
- * wait does not wait for all of them. */
+/* All connections send at once, and each takes half of the iteration budget. Each iteration must
+ * handle only a few of them, and the urgent connection must not wait for all the others. */
 static void burst_is_spread_over_iterations(void **state)
 {
     (void)state;
@@ -276,7 +276,7 @@ static void echo_over(const char *addr)
     assert_true(slice_equal_cstr(buf_slice(&client.got), "hello world"));
     server.closes_on_eof = true;
     client.conn->ops->close(client.conn, 1000);
-    assert_non_null(client.conn); /* never from within close */
+    assert_non_null(client.conn); /* on_close is never called from within close */
     run_until_closes(2);
     assert_int_equal(server.eofs, 1);
     assert_int_equal(server.close_err, 0);
@@ -345,7 +345,7 @@ static void a_host_name_is_resolved(void **state)
     snprintf(addr, sizeof(addr), "localhost:%s",
              strrchr(listener->ops->local_name(listener), ':') + 1);
     connect_to(addr, TIMEOUT_MS);
-    write_text(&client, "early"); /* before it is connected */
+    write_text(&client, "early"); /* before the connection is established */
     server.stop_at_bytes = 5;
     os_loop_run_for(env, TIMEOUT_MS);
     assert_true(slice_equal_cstr(buf_slice(&server.got), "early"));
@@ -435,7 +435,8 @@ static void close_flushes_what_is_queued(void **state)
     server.closes_on_eof = true;
     client.conn->ops->write(client.conn, &all, 1);
     client.conn->ops->close(client.conn, TIMEOUT_MS);
-    client.conn->ops->write(client.conn, &all, 1); /* too late: dropped */
+    /* dropped, because it follows the close */
+    client.conn->ops->write(client.conn, &all, 1);
     run_until_closes(2);
     assert_int_equal(server.got_bytes, BIG_BYTES);
     assert_int_equal(server.eofs, 1);
@@ -463,8 +464,8 @@ static void response_survives_close_with_unread_input(void **state)
 {
     (void)state;
     connect_pair("127.0.0.1:0");
-    /* The server answers and closes while bytes of the client are unread: without waiting for the
-     * client's FIN this would be a reset, which may throw the answer away. */
+    /* The server responds and closes with unread input. Unless it waits for the client's FIN, the
+     * kernel sends a reset, which may discard the response. */
     server.conn->ops->read_pause(server.conn);
     write_text(&client, "request that nobody reads");
     os_loop_run_for(env, 5);
@@ -492,7 +493,7 @@ static void response_arrives_after_half_close(void **state)
         os_loop_run_for(env, 10);
     }
     assert_int_equal(server.eofs, 1);
-    assert_int_equal(server.got_bytes, BIG_BYTES); /* the end comes behind what was queued */
+    assert_int_equal(server.got_bytes, BIG_BYTES); /* EOF follows the queued data */
     write_text(&server, "answer");
     server.conn->ops->close(server.conn, 1000);
     client.closes_on_eof = true;
@@ -507,7 +508,7 @@ static void a_reset_is_an_error(void **state)
     server.conn->ops->read_pause(server.conn);
     write_text(&client, "unread");
     os_loop_run_for(env, 5);
-    server.conn->ops->close(server.conn, 0); /* unread bytes: the kernel resets */
+    server.conn->ops->close(server.conn, 0); /* unread input makes the kernel send a reset */
     run_until_closes(2);
     assert_int_equal(client.close_err, ERR_NET);
     assert_int_equal(server.close_err, 0);
@@ -544,7 +545,7 @@ static void connect_errors_are_distinguished(void **state)
 static void connect_times_out(void **state)
 {
     (void)state;
-    /* A listener of our own with a full backlog: further SYNs are not answered. */
+    /* A listener with a full backlog ignores further SYNs. */
     struct sockaddr_in in = {.sin_family = AF_INET};
     in.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     socklen_t len = sizeof(in);
@@ -576,7 +577,7 @@ static void a_conn_may_be_closed_while_it_connects(void **state)
     connect_to(listener->ops->local_name(listener), TIMEOUT_MS);
     client.conn->ops->close(client.conn, 100);
     run_until_closes(1);
-    connect_to("localhost:1", TIMEOUT_MS); /* in the resolver */
+    connect_to("localhost:1", TIMEOUT_MS); /* closed during name resolution */
     client.conn->ops->close(client.conn, 0);
     run_until_closes(1);
     assert_int_equal(client.close_err, 0);
@@ -618,7 +619,7 @@ static void a_stale_unix_socket_is_replaced_a_live_one_not(void **state)
     snprintf(un.sun_path, sizeof(un.sun_path), "%s", test_path("s"));
     int fd = socket(AF_UNIX, SOCK_STREAM, 0);
     assert_int_equal(bind(fd, (const void *)&un, sizeof(un)), 0);
-    close(fd); /* never listened: connecting is refused */
+    close(fd); /* never listened, so connecting to it is refused */
     listen_at(addr);
     struct env_listener *l;
     assert_int_equal(env->net->ops->listen(env->net, addr, NULL, on_accept, &server, &l),
@@ -661,7 +662,7 @@ static void accepting_survives_running_out_of_descriptors(void **state)
     close(fd);
 }
 
-/* ---- many ---- */
+/* ---- many connections ---- */
 
 enum { MANY = 200 };
 

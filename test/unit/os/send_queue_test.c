@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/send_queue: bytes leave in the order of writes, whoever sends them, and what is kept is let go once.
+ * Tests of the send queue: bytes are sent in write order, whichever thread sends them, and each
+ * zero-copy buffer is released exactly once.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -73,7 +74,8 @@ static int setup(void **state)
     return os_conn_accept(net, fds[0], &unnamed, sizeof(sa_family_t), on_accept, NULL);
 }
 
-/* Also in the middle of everything: nothing may be left, or come back later. */
+/* May run with sends in flight. Every buffer must be released by the time the environment is
+ * destroyed. */
 static int teardown(void **state)
 {
     (void)state;
@@ -83,7 +85,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* ---- a stream whose bytes tell where they belong ---- */
+/* ---- test data: each byte is a function of its stream offset ---- */
 
 static uint8_t byte_at(uint64_t at)
 {

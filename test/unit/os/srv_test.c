@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/srv: answers of name servers, good and bad, and the order of their records.
+ * Tests of DNS SRV lookups (os/srv): parsing of valid and malformed responses, and record ordering.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -20,7 +20,7 @@ static void put16(struct buf *b, unsigned n)
     buf_append_byte(b, (uint8_t)n);
 }
 
-/* "a.b" -> 1 a 1 b 0; "" is the root. */
+/* Encodes a DNS name: "a.b" becomes 1 a 1 b 0, and "" is the root. */
 static void put_name(struct buf *b, const char *name)
 {
     while (*name != '\0') {
@@ -54,7 +54,7 @@ static void put_srv(struct buf *b, unsigned priority, unsigned port, const char 
     buf_deinit(&data);
 }
 
-/* An answer without a question; the records follow. */
+/* Returns the header of a response without a question section. The caller appends the records. */
 static struct buf response_header(unsigned records)
 {
     struct buf b = BUF_INIT;
@@ -86,7 +86,7 @@ static void records_are_read(void **state)
     put_srv(&b, 2, 65535, "M-2_x.example");
     put_srv(&b, 0, 0, "");
     buf_deinit(&alias);
-    /* Cut anywhere it is none. */
+    /* Every truncation is malformed. */
     for (size_t len = 0; len < b.len; len++) {
         assert_int_equal(os_srv_parse(slice_make(b.data, len), &l), ERR_MALFORMED);
     }
@@ -132,7 +132,7 @@ static void bad_responses_are_rejected(void **state)
         put_srv(&b, 0, 1, "a.example");
     }
     assert_int_equal(parse(&b, &l), ERR_LIMIT);
-    /* Something behind the target. */
+    /* Trailing data after the target. */
     buf_append(&data, "\0\0\0\0\0\1\1a\0x", 10);
     b = response_header(1);
     put_record(&b, TYPE_SRV, &data);
@@ -142,7 +142,7 @@ static void bad_responses_are_rejected(void **state)
     b = response_header(1);
     put_record(&b, TYPE_SRV, &data);
     assert_int_equal(parse(&b, &l), ERR_MALFORMED);
-    /* A target that points to itself. */
+    /* A compression pointer that points to itself. */
     b = response_header(1);
     put16(&data, 0xc000 | (HEADER_BYTES + 17 + 10 + 6));
     put_record(&b, TYPE_SRV, &data);
@@ -161,7 +161,8 @@ static struct os_srv_list list_of(const uint16_t (*rows)[2], size_t count)
     return l;
 }
 
-/* By priority; without weights as the server has them; else by chance. */
+/* Records are sorted by priority. Within a priority the order is weighted random, or the server's
+ * order if all weights are 0. */
 static void records_are_ordered(void **state)
 {
     (void)state;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The groups of the os test program, and a directory of its own for each test.
+ * The test groups of the os test program, and helpers for a temporary directory per test.
  */
 #ifndef TEST_UNIT_OS_TESTS_H
 #define TEST_UNIT_OS_TESTS_H
 
+/* Each of these runs the tests of one file and returns the number of failures. */
 int os_disk_tests(void);
 int os_exec_tests(void);
 int os_net_tests(void);
@@ -18,11 +19,13 @@ int os_srv_tests(void);
 int os_failpoint_tests(void);
 int os_loop_monitor_tests(void);
 
-/* A fresh directory below TMPDIR or /tmp; valid until the next call. */
+/* Creates a directory under TMPDIR or /tmp and returns its path, which is valid until the next
+ * call. */
 const char *test_dir_make(void);
-/* rm -rf of the last one. */
+/* Recursively removes the most recently created directory. */
 void test_dir_remove(void);
-/* dir/name; valid for eight calls. */
+/* Returns the path of `name` in that directory. The result is overwritten by the eighth later
+ * call. */
 const char *test_path(const char *name);
 
 #endif

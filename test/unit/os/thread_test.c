@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * os/thread: a second loop that serves streams, and one that does not start.
+ * Tests of os/thread: a second event loop that serves connections, and one whose setup fails.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -31,7 +31,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* ---- a start that fails ---- */
+/* ---- failed setup ---- */
 
 static int failing_setup(void *arg, struct env *thread_env)
 {
@@ -55,13 +55,13 @@ static void failed_setup_skips_teardown(void **state)
     assert_int_equal(calls, 1);
 }
 
-/* ---- a loop that serves ---- */
+/* ---- echo server on a second loop ---- */
 
 static struct {
     pthread_t thread;
     struct env_listener *listener;
-    char name[64]; /* written before start returns */
-    int accepted;  /* on the other thread until it is joined */
+    char name[64]; /* written before os_thread_start returns */
+    int accepted;  /* owned by the second thread until it is joined */
 } echo_server;
 
 static void echo_data(void *arg, struct slice bytes)

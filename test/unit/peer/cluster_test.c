@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Members in memory (test/lib/peer_node) over the simulated network: three levels in one cluster,
- * cuts, restarts, snapshots, joining, removal.  Equal hashes of what was applied are the proof.
+ * Tests of the peer transport with in-memory members (test/lib/peer_node) on the simulated network:
+ * three compatibility versions in one cluster, partitions, restarts, snapshots, joining and
+ * removal. Members must end with equal hashes of their applied entries.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,10 +20,10 @@ enum { NODES = 4, CLUSTER_ID = 0xc1, HANG_MS = 120000 };
 struct fixture {
     struct sim *sim;
     struct env *env[NODES];
-    struct peer_node *node[NODES]; /* id = place + 1 */
+    struct peer_node *node[NODES]; /* ID = index + 1 */
     size_t count;
     size_t snapshot_bytes;
-    struct peer_node *crashed; /* of the life before a crash */
+    struct peer_node *crashed; /* the node before a crash; its log is reused */
 };
 
 static const char *const HOSTS[NODES] = {"m1", "m2", "m3", "m4"};
@@ -91,7 +92,7 @@ static void fixture_deinit(struct fixture *b)
         }
     }
     assert_true(sim_run_until(b->sim, all_stopped, b, HANG_MS));
-    sim_advance_ms(b->sim, 1000); /* sockets that were closed last say so */
+    sim_advance_ms(b->sim, 1000); /* delivers the last close callbacks */
     for (size_t i = 0; i < NODES; i++) {
         if (b->node[i] != NULL) {
             peer_node_destroy(b->node[i]);
@@ -168,8 +169,8 @@ static void wait_equal(struct fixture *b, uint64_t count)
     assert_true(sim_run_until(b->sim, all_equal, &g, HANG_MS));
 }
 
-/* Proposals until `count` more are applied by the leader; those lost with a leader are not missed.
- */
+/* Makes `count` proposals, some of which may be lost. Returns the leader's count of applied
+ * entries. */
 static uint64_t write_some(struct fixture *b, uint64_t count, size_t bytes)
 {
     uint8_t *data = mem_zalloc(bytes);
@@ -177,7 +178,7 @@ static uint64_t write_some(struct fixture *b, uint64_t count, size_t bytes)
         assert_true(sim_run_until(b->sim, has_leader, b, HANG_MS));
         struct peer_node *n = leader(b);
         memcpy(data, &i, sizeof(i));
-        /* Every third through a follower: forwarded. */
+        /* Every third proposal is forwarded by a follower. */
         size_t at = i % 3 == 0 ? (n->o.id % 3) : n->o.id - 1;
         n = b->node[at] != NULL ? b->node[at] : n;
         (void)peer_node_propose(n, slice_make(data, bytes));
@@ -198,7 +199,8 @@ static void mixed_versions_replicate(void **state)
         fixture_init(&b, seed, seed % 2 == 0);
         assert_true(sim_run_until(b.sim, streams_are_up, &b, HANG_MS));
         wait_equal(&b, write_some(&b, 300, 200));
-        assert_true(b.node[0]->count >= 290); /* a follower that knows no leader drops */
+        /* a follower without a leader drops proposals */
+        assert_true(b.node[0]->count >= 290);
         struct peer_status s;
         assert_int_equal(peer_status(b.node[0]->transport, 3, &s), 0);
         assert_int_equal(s.version.minor, 7);
@@ -211,7 +213,7 @@ static void large_entries_replicate(void **state)
 {
     (void)state;
     struct fixture b;
-    fixture_init(&b, 11, true); /* split streams of that length cost the simulator minutes */
+    fixture_init(&b, 11, true); /* splitting such long streams would take minutes */
     assert_true(sim_run_until(b.sim, streams_are_up, &b, HANG_MS));
     wait_equal(&b, write_some(&b, 12, 1500000));
     assert_true(b.node[0]->count >= 10);
@@ -231,7 +233,7 @@ static void probes_measure_round_trip_time(void **state)
     fixture_deinit(&b);
 }
 
-/* Cuts come and go while writing; afterwards everybody has the same. */
+/* Partitions start and heal during writes. */
 static void members_converge_after_partitions(void **state)
 {
     (void)state;
@@ -242,11 +244,11 @@ static void members_converge_after_partitions(void **state)
         for (int round = 0; round < 4; round++) {
             size_t x = (size_t)(seed + (uint64_t)round) % 3, y = (x + 1) % 3;
             sim_net_cut(b.sim, HOSTS[x], HOSTS[y], true);
-            if (round % 2 == 1) { /* one is alone */
+            if (round % 2 == 1) { /* isolate one member */
                 sim_net_cut(b.sim, HOSTS[x], HOSTS[(x + 2) % 3], true);
             }
             (void)write_some(&b, 60, 3000);
-            sim_advance_ms(b.sim, 12000); /* longer than the silence that ends a stream */
+            sim_advance_ms(b.sim, 12000); /* longer than the stream's read timeout */
             sim_net_cut(b.sim, HOSTS[x], HOSTS[y], false);
             sim_net_cut(b.sim, HOSTS[x], HOSTS[(x + 2) % 3], false);
             assert_true(sim_run_until(b.sim, streams_are_up, &b, HANG_MS));
@@ -256,10 +258,11 @@ static void members_converge_after_partitions(void **state)
     }
 }
 
-/* What it was cannot be stopped in order: its memory is given up with the host. */
+/* A crashed node cannot be stopped. This pointer keeps its memory reachable for the leak
+ * checker. */
 static struct peer_node *volatile leaked;
 
-/* A host loses power and comes back with its log: its peers find it again. */
+/* A host loses power and restarts with its log. Its peers reconnect. */
 static void crashed_host_reconnects(void **state)
 {
     (void)state;
@@ -309,7 +312,7 @@ static void member_joins_and_is_removed(void **state)
     wait_equal(&b, write_some(&b, 30, 100));
 
     cc = (struct raft_conf_change){.type = RAFT_CONF_REMOVE_NODE, .node_id = 4};
-    sim_net_cut(b.sim, "m4", "m1", true); /* it does not hear of it */
+    sim_net_cut(b.sim, "m4", "m1", true); /* m4 misses its own removal */
     sim_net_cut(b.sim, "m4", "m2", true);
     sim_net_cut(b.sim, "m4", "m3", true);
     sim_advance_ms(b.sim, 5000);
@@ -379,8 +382,7 @@ static bool snapshot_begun(void *arg)
            s.stats.sent_bytes > 1500000;
 }
 
-/* The line is cut in the middle of the file: reported, the half file goes, the next try succeeds.
- */
+/* A partition interrupts the transfer. The sender reports the failure, and the retry succeeds. */
 static void interrupted_snapshot_is_retried(void **state)
 {
     (void)state;

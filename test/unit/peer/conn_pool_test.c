@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Connections of questions that are used again, against a server written by hand.
+ * Tests of the HTTP connection pool against a hand-driven server.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -57,7 +57,7 @@ static unsigned requests_in(const struct raw_conn *r)
     return n;
 }
 
-/* Asked and answered over the connection of this number. */
+/* Completes one request and asserts that it used accepted connection number `at`. */
 static void exchange(struct peer_fixture *b, struct net_conn_pool *pool, size_t at,
                      const char *response)
 {
@@ -81,12 +81,12 @@ static void connection_is_reused(void **state)
     sim_advance_ms(b->sim, 1000);
     assert_false(b->accepted[0].is_eof);
     sim_advance_ms(b->sim, 2000);
-    assert_true(b->accepted[0].is_eof); /* nobody wanted it */
+    assert_true(b->accepted[0].is_eof); /* closed when idle */
     exchange(b, pool, 1, OK);
     net_conn_pool_stop(pool);
     sim_advance_ms(b->sim, 20);
     assert_true(b->accepted[1].is_eof);
-    exchange(b, pool, 2, OK); /* none is kept any more */
+    exchange(b, pool, 2, OK); /* a stopped pool keeps no connection */
     sim_advance_ms(b->sim, 20);
     assert_true(b->accepted[2].is_eof);
     net_conn_pool_destroy(pool);
@@ -106,18 +106,18 @@ static void unusable_connection_is_not_pooled(void **state)
     struct net_conn_pool *pool = net_conn_pool_create(b->local_env);
     exchange(b, pool, 0, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
     exchange(b, pool, 1, OK);
-    raw_close(&b->accepted[1]); /* known before the next question */
+    raw_close(&b->accepted[1]); /* detected before the next request */
     sim_advance_ms(b->sim, 100);
     exchange(b, pool, 2, OK);
     net_request_cancel(
-        request_start(b, pool, &g)); /* an answer may still come: not for the next one */
+        request_start(b, pool, &g)); /* its late response must not reach the next request */
     exchange(b, pool, 3, OK);
     assert_int_equal(g.count, 0);
     net_conn_pool_stop(pool);
     net_conn_pool_destroy(pool);
 }
 
-/* Closed while the question was on its way: asked again, once, over a new one. */
+/* A pooled connection closes with a request in flight. The request is retried once on a new one. */
 static void closed_connection_is_retried_once(void **state)
 {
     struct peer_fixture *b = *state;
@@ -132,7 +132,7 @@ static void closed_connection_is_retried_once(void **state)
     raw_send(b, &b->accepted[1], OK);
     sim_advance_ms(b->sim, 20);
     assert_true(g.count == 1 && g.err == 0);
-    /* A new one that is closed is an answer: nobody is there. */
+    /* If the new connection closes too, the request fails. */
     raw_close(&b->accepted[1]);
     (void)request_start(b, pool, &g);
     sim_advance_ms(b->sim, 20);
@@ -140,7 +140,7 @@ static void closed_connection_is_retried_once(void **state)
     raw_close(&b->accepted[2]);
     sim_advance_ms(b->sim, 20);
     assert_true(g.count == 2 && g.err != 0);
-    /* One that is silent has had its time. */
+    /* A timeout is not retried. */
     exchange(b, pool, 3, OK);
     (void)request_start(b, pool, &g);
     sim_advance_ms(b->sim, 1100);

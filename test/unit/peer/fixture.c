@@ -10,7 +10,7 @@
 
 #include "test/unit/peer/fixture.h"
 
-/* ---- events and pages of the transport ---- */
+/* ---- transport callbacks and HTTP handlers ---- */
 
 static int on_message(void *arg, const struct raft_message *m)
 {
@@ -169,7 +169,7 @@ static void on_accept(void *arg, struct env_conn *conn)
     *r = (struct raw_conn){.conn = conn};
     conn->events = &raw_events;
     conn->arg = r;
-    if (b->auto_response != NULL) { /* before the question: it waits in the stream */
+    if (b->auto_response != NULL) { /* sent before the request arrives */
         struct slice s = slice_cstr(b->auto_response);
         conn->ops->write(conn, &s, 1);
     }
@@ -199,7 +199,7 @@ void raw_send(struct peer_fixture *b, struct raw_conn *r, const char *text)
 
 void raw_close(struct raw_conn *r)
 {
-    static struct raw_conn discard; /* the caller's struct may be gone before on_close */
+    static struct raw_conn discard; /* the caller's struct may be freed before on_close */
     if (r->conn != NULL) {
         r->conn->arg = &discard;
         r->conn->ops->close(r->conn, 0);
@@ -280,7 +280,7 @@ size_t raw_count_requests(const struct peer_fixture *b, const char *text)
     return n;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void fixture_peer_add(struct peer_fixture *b)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The two streams: what is written is read back whatever the pieces, and rubbish ends the stream.
+ * Tests of the framing of both peer streams. Frames round-trip however the input is split, and
+ * malformed input ends the stream.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,7 +17,7 @@
 #include "peer/frame.h"
 #include "test/lib/hex.h"
 
-/* What came out of a decoder, as bytes of one kind. */
+/* The decoded messages, encoded again in one fixed format for comparison. */
 struct got {
     struct buf bytes;
     size_t count;
@@ -90,7 +91,7 @@ static void frames_match_known_bytes(void **state)
     buf_deinit(&b);
 }
 
-/* A leader's life on one stream: mostly in order, sometimes probing elsewhere, terms rising. */
+/* Generates a leader's appends: mostly sequential, with occasional probes and rising terms. */
 struct leader {
     struct prng p;
     raft_term term;
@@ -212,7 +213,8 @@ static void malformed_frames_are_rejected(void **state)
     assert_int_equal(feed_hex(PEER_CHANNEL_MSGAPP, "00 00 47"), ERR_MALFORMED);
     assert_int_equal(feed_hex(PEER_CHANNEL_MSGAPP, "02 ffffffffffffffff"), ERR_TOO_LARGE);
     assert_int_equal(feed_hex(PEER_CHANNEL_MSGAPP, "02 0000000020000001"), ERR_TOO_LARGE);
-    assert_int_equal(feed_hex(PEER_CHANNEL_MSGAPP, "02 0000000020000000"), 0); /* may still come */
+    /* incomplete, but within the limit */
+    assert_int_equal(feed_hex(PEER_CHANNEL_MSGAPP, "02 0000000020000000"), 0);
     assert_int_equal(feed_hex(PEER_CHANNEL_MSGAPP, "01 0000000000040001"), ERR_LIMIT);
     assert_int_equal(feed_hex(PEER_CHANNEL_MSGAPP, "01 0000000000000001 ffffffffffffffff"),
                      ERR_TOO_LARGE);
@@ -224,7 +226,7 @@ static void malformed_frames_are_rejected(void **state)
     assert_int_equal(feed_hex(PEER_CHANNEL_MESSAGE, "0000000000000000"), 0); /* type 0: ignored */
 }
 
-/* The receiver's refusal ends the stream, and nothing behind it is told. */
+/* An error from the callback ends the stream, and later messages are not delivered. */
 static void callback_error_stops_decoding(void **state)
 {
     (void)state;

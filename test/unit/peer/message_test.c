@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Messages as bytes: what each version writes (peer-protocol 3.2), what must be taken, what not.
+ * Tests of Raft message encoding: the bytes that each etcd version writes (peer-protocol 3.2), and
+ * the input that the decoder must accept or reject.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -138,7 +139,7 @@ static void random_messages_round_trip(void **state)
         assert_int_equal(peer_message_decode(buf_slice(&b), &d), 0);
         expect_equal(&m, &d.m);
         assert_int_equal(peer_decoded_copy_data(&d, buf_slice(&b)), 0);
-        memset(b.data, 0xee, b.len); /* what is owned does not need the input */
+        memset(b.data, 0xee, b.len); /* an owned message does not refer to the input */
         expect_equal(&m, &d.m);
         buf_deinit(&b);
     }
@@ -180,13 +181,14 @@ static void decoder_accepts_and_rejects_edge_cases(void **state)
     (void)state;
     struct peer_decoded d;
     peer_decoded_init(&d);
-    /* 3.5's empty snapshot in another message is none; unknown fields and vote are skipped. */
+    /* The empty snapshot that 3.5 puts in every message is dropped. Unknown fields and `vote` are
+     * skipped. */
     assert_int_equal(decode("0808 1001 4a0a12080a02280010001800 6805 720100 a20601ff", &d), 0);
     assert_null(d.m.snapshot);
-    /* Any order; the last of a scalar wins. */
+    /* Fields may come in any order. The last value of a scalar wins. */
     assert_int_equal(decode("2007 1002 1001 0804 2003", &d), 0);
     assert_true(d.m.type == RAFT_MSG_APP_RESP && d.m.to == 1 && d.m.term == 3);
-    /* Local types, unknown types and a negative one; to is known nevertheless. */
+    /* Local, unknown and negative types are unsupported, but `to` is still decoded. */
     assert_int_equal(decode("0801 1005", &d), ERR_UNSUPPORTED);
     assert_int_equal(d.m.to, 5);
     assert_int_equal(decode("", &d), ERR_UNSUPPORTED);
@@ -197,12 +199,12 @@ static void decoder_accepts_and_rejects_edge_cases(void **state)
     assert_int_equal(decode("080f 3a0322016a 3a0322016a", &d), ERR_UNSUPPORTED);
     assert_int_equal(decode("080f 3a0322016a", &d), 0);
     assert_int_equal(d.m.context.len, 1);
-    /* Longer than any context. */
+    /* The context is too long. */
     assert_int_equal(decode("0808 6221 00000000000000000000000000000000 "
                             "0000000000000000000000000000000000",
                             &d),
                      ERR_UNSUPPORTED);
-    /* Broken. */
+    /* Malformed protobuf. */
     assert_int_equal(decode("0803 3a05 1002", &d), ERR_MALFORMED);
     assert_int_equal(decode("0803 3a02 0807", &d), ERR_MALFORMED);
     assert_int_equal(decode("0803 10", &d), ERR_MALFORMED);

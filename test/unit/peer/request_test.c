@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What comes to the peer port besides streams: messages, databases, pages; right, wrong and cut.
- * (The refusals' bytes are compared with etcd's own in test/interop/peer_test.py.)
+ * Tests of the peer port apart from streams: posted messages, snapshots and HTTP endpoints, with
+ * valid, invalid and truncated input. test/interop/peer_test.py compares the error responses with
+ * etcd's.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -121,11 +122,11 @@ static void unknown_senders_become_remotes(void **state)
     peer_send(b->t, &back, 1);
     sim_advance_ms(b->sim, 50);
     assert_int_equal(raw_count_requests(b, "POST /raft "), 1);
-    fixture_peer_add(b); /* now it is a member: streams */
+    fixture_peer_add(b); /* a member gets streams */
     sim_advance_ms(b->sim, 200);
     assert_int_equal(raw_count_requests(b, "GET /raft/stream/message/1 "), 1);
     buf_deinit(&m);
-    /* Unknown ones are bounded. */
+    /* The number of remotes is limited. */
     struct strv urls = {NULL, 0};
     strv_add(&urls, SLICE_LIT("http://them:1"));
     for (uint64_t id = 100; id < 300; id++) {
@@ -135,7 +136,7 @@ static void unknown_senders_become_remotes(void **state)
     assert_int_equal(peer_statuses(b->t, NULL, 0), 1 + LIMIT_PEER_REMOTES);
 }
 
-/* ---- databases that arrive ---- */
+/* ---- receiving snapshots ---- */
 
 static struct buf snapshot_body(size_t db_bytes, enum raft_message_type type)
 {
@@ -212,7 +213,7 @@ static void invalid_snapshot_is_rejected(void **state)
     buf_deinit(&body);
 }
 
-/* A body that stops coming, one that is cut, and a disk that fails: no file stays. */
+/* A stalled body, a truncated body and a failing disk leave no file. */
 static void interrupted_snapshot_leaves_no_file(void **state)
 {
     struct peer_fixture *b = *state;
@@ -251,7 +252,7 @@ static void interrupted_snapshot_leaves_no_file(void **state)
     buf_deinit(&body);
 }
 
-/* A held work lane: two pieces wait in memory, the socket is not read further; then all goes on. */
+/* While the worker pool is blocked, two chunks wait in memory and the socket is not read. */
 static void slow_disk_applies_backpressure(void **state)
 {
     struct peer_fixture *b = *state;
@@ -259,14 +260,14 @@ static void slow_disk_applies_backpressure(void **state)
     struct raw_conn r;
     sim_worker_hold(b->local_env, ENV_THREAD_WORKER, true);
     post(b, &r, "/raft/snapshot", buf_slice(&body), "");
-    sim_advance_ms(b->sim, 20000); /* our own slowness is no gap */
+    sim_advance_ms(b->sim, 20000); /* a slow local disk is not a read timeout */
     assert_int_equal(r.got.len, 0);
     assert_true(r.conn->ops->queued(r.conn) > 1000000);
     sim_worker_hold(b->local_env, ENV_THREAD_WORKER, false);
     sim_advance_ms(b->sim, 1000);
     assert_true(raw_has(&r, "204 No Content"));
     raw_close(&r);
-    /* Stopped in the middle of the next. */
+    /* Stop the transport during the next snapshot. */
     sim_worker_hold(b->local_env, ENV_THREAD_WORKER, true);
     post(b, &r, "/raft/snapshot", buf_slice(&body), "");
     peer_transport_stop(b->t);
@@ -277,7 +278,7 @@ static void slow_disk_applies_backpressure(void **state)
     buf_deinit(&body);
 }
 
-/* ---- databases that leave ---- */
+/* ---- sending snapshots ---- */
 
 static int db_read(void *arg, uint64_t off, void *dst, size_t len)
 {
@@ -311,7 +312,7 @@ static void snapshot_send_reports_its_outcome(void **state)
     struct peer_fixture *b = *state;
     struct strv urls = {NULL, 0};
     strv_add(&urls, SLICE_LIT("http://them:2380"));
-    snapshot_send(b, 10); /* to nobody */
+    snapshot_send(b, 10); /* to an unknown peer */
     sim_advance_ms(b->sim, 10);
     assert_true(b->snapshots_failed == 1 && b->unreachables == 1 && b->released == 1);
     peer_remote_add(b->t, 2, &urls);
@@ -339,7 +340,7 @@ static void snapshot_send_reports_its_outcome(void **state)
     assert_true(b->snapshots_failed == 3 && b->released == 4);
     b->read_err = 0;
 
-    /* One that takes nothing, and more than may be under way. */
+    /* The receiver never responds, and the number of snapshots in flight exceeds the limit. */
     for (int i = 0; i < LIMIT_PEER_SNAPSHOTS + 3; i++) {
         snapshot_send(b, 1000);
     }
@@ -352,7 +353,7 @@ static void snapshot_send_reports_its_outcome(void **state)
     assert_int_equal(b->snapshots_failed, 6 + LIMIT_PEER_SNAPSHOTS);
 }
 
-/* ---- pages ---- */
+/* ---- HTTP endpoints ---- */
 
 static void http_request(struct peer_fixture *b, struct raw_conn *r, const char *method,
                          const char *path, struct slice body)
@@ -434,7 +435,7 @@ static void endpoints_survive_aborted_requests(void **state)
     static uint8_t big[LIMIT_PEER_SMALL_BODY_BYTES + 1];
     http_request(b, &r, "POST", "/leases", slice_make(big, sizeof(big)));
     expect_end(b, &r, "413 Request Entity Too Large", SLICE_LIT("request body too large\n"));
-    /* Gone before the answer, and before the question was whole. */
+    /* The client disconnects before the response, and then before the request is complete. */
     http_request(b, &r, "POST", "/members/promote/7", SLICE_NULL);
     raw_close(&r);
     sim_advance_ms(b->sim, 100);
@@ -445,7 +446,7 @@ static void endpoints_survive_aborted_requests(void **state)
     buf_deinit(&text);
     raw_close(&r);
     sim_advance_ms(b->sim, 100);
-    /* The transport stops before the answer. */
+    /* The transport stops before the response. */
     http_request(b, &r, "POST", "/members/promote/7", SLICE_NULL);
     struct peer_request *late = b->request;
     fixture_stop(b);
@@ -453,7 +454,7 @@ static void endpoints_survive_aborted_requests(void **state)
     raw_close(&r);
 }
 
-/* Not 404, which says that the lease is gone. */
+/* A 404 would mean that the lease does not exist. */
 static void stopping_member_rejects_renewals_with_503(void **state)
 {
     struct peer_fixture *b = *state;
@@ -461,7 +462,7 @@ static void stopping_member_rejects_renewals_with_503(void **state)
     post_expect(b, "/leases", SLICE_LIT("\x08\x05"), "503 Service Unavailable");
 }
 
-/* ---- questions to others ---- */
+/* ---- outgoing requests ---- */
 
 struct outcome {
     int err, status;
@@ -487,7 +488,7 @@ static struct net_request_handle *request_start(struct peer_fixture *b, struct o
                                                 const char *url)
 {
     struct strv urls = {NULL, 0};
-    strv_add(&urls, SLICE_LIT("http://us:9")); /* nobody */
+    strv_add(&urls, SLICE_LIT("http://us:9")); /* no listener */
     strv_add(&urls, slice_cstr(url));
     struct net_request q = {.env = b->remote_env,
                             .urls = &urls,
@@ -511,10 +512,10 @@ static void outgoing_request_tries_each_url(void **state)
     sim_advance_ms(b->sim, 100);
     assert_true(g.count == 1 && g.err == 0 && g.status == 200 && g.cluster == 0xc1 && g.url == 1);
     assert_string_equal(buf_cstr(&g.body), "[{\"id\":1}]\n");
-    (void)request_start(b, &g, "http://us:8"); /* nobody either */
+    (void)request_start(b, &g, "http://us:8"); /* no listener either */
     sim_advance_ms(b->sim, 100);
     assert_true(g.count == 2 && g.err == ERR_REFUSED);
-    (void)request_start(b, &g, "http://them:2380"); /* never answers */
+    (void)request_start(b, &g, "http://them:2380"); /* never responds */
     sim_advance_ms(b->sim, 3000);
     assert_true(g.count == 3 && g.err == ERR_TIMED_OUT);
     b->auto_response = "HTTP/1.1 500 Internal Server Error\r\nContent-Length: 0\r\n\r\n";

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Streams and posts byte by byte: replacement, slow readers, lanes, refusals, rubbish, silence,
- * overflow.
+ * Byte-level tests of peer streams and the POST pipeline: stream replacement, slow readers,
+ * priorities, rejections, malformed input, timeouts and queue limits.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -17,7 +17,7 @@
 static const char STREAM_OK[] = "HTTP/1.1 200 OK\r\nX-Server-Version: 3.7.1\r\n"
                                 "X-Etcd-Cluster-Id: c1\r\nTransfer-Encoding: chunked\r\n\r\n";
 
-/* ---- streams that they dial ---- */
+/* ---- streams that the peer dials ---- */
 
 static int count_one(void *arg, const struct raft_message *m)
 {
@@ -53,7 +53,7 @@ static void stream_carries_messages(void **state)
     struct raft_message m[3] = {message_to_2(RAFT_MSG_HEARTBEAT), message_to_2(RAFT_MSG_APP),
                                 message_to_2(RAFT_MSG_VOTE)};
     peer_send(b->t, m, 3);
-    m[0].to = 77; /* nobody */
+    m[0].to = 77; /* an unknown member */
     m[1].to = 0;
     m[2].type = RAFT_MSG_SNAP;
     peer_send(b->t, m, 3);
@@ -64,7 +64,7 @@ static void stream_carries_messages(void **state)
     assert_int_equal(peer_status(b->t, 2, &s), 0);
     assert_int_equal(s.stats.sent_messages, 3);
     assert_int_equal(s.version.minor, 6);
-    /* Link heartbeats follow by themselves. */
+    /* Link heartbeats are sent automatically. */
     size_t before = msg.got.len;
     sim_advance_ms(b->sim, 4000);
     assert_true(msg.got.len > before);
@@ -93,7 +93,8 @@ static void newer_stream_replaces_the_old_one(void **state)
     raw_close(&new);
 }
 
-/* Acknowledgements that a later one of the same call covers are not sent; a refusal always is. */
+/* An acknowledgment is dropped if a later one in the same call covers it. A rejection is always
+ * sent. */
 static void append_responses_are_coalesced(void **state)
 {
     struct peer_fixture *b = *state;
@@ -108,7 +109,8 @@ static void append_responses_are_coalesced(void **state)
     m[2].reject = true;
     peer_send(b->t, m, 5);
     sim_advance_ms(b->sim, 10);
-    assert_int_equal(count_messages(&msg, PEER_CHANNEL_MESSAGE), 3); /* 2, the refusal, 5 */
+    /* 2, the rejection, 5 */
+    assert_int_equal(count_messages(&msg, PEER_CHANNEL_MESSAGE), 3);
     raw_close(&msg);
 }
 
@@ -137,12 +139,12 @@ static void slow_reader_is_disconnected(void **state)
         peer_transport_check(b->t);
     }
     sim_advance_ms(b->sim, 10);
-    assert_int_equal(b->unreachables, 1); /* one a turn says it */
+    assert_int_equal(b->unreachables, 1); /* reported once per loop iteration */
     struct peer_status s;
     assert_int_equal(peer_status(b->t, 2, &s), 0);
     assert_in_range(s.stats.sent_messages, 60, 70);
     assert_int_equal(s.stats.sent_failures, 100 - s.stats.sent_messages);
-    /* Nothing is taken for long: the stream is given up. */
+    /* The stream is closed when the reader stalls for too long. */
     sim_advance_ms(b->sim, 7000);
     assert_int_equal(peer_status(b->t, 2, &s), 0);
     assert_false(s.can_send[PEER_CHANNEL_MSGAPP]);
@@ -197,7 +199,7 @@ static void heartbeats_overtake_data(void **state)
     sim_advance_ms(b->sim, 1000);
     assert_int_equal(count_messages(&msg, PEER_CHANNEL_MESSAGE), 31);
     struct buf body = raw_chunks(&msg);
-    /* The connection's own buffer, the network's, and one piece. */
+    /* Only the connection's buffer, the network's buffer and one chunk precede the heartbeat. */
     assert_true(bytes_before(buf_slice(&body), RAFT_MSG_HEARTBEAT) <
                 LIMIT_CONN_OUT_BYTES + (1u << 20));
     buf_deinit(&body);
@@ -221,7 +223,7 @@ static void urgent_queue_is_limited(void **state)
     raw_close(&msg);
 }
 
-/* ---- streams that we dial ---- */
+/* ---- streams that the transport dials ---- */
 
 static void dial_request_matches_etcd(void **state)
 {
@@ -274,7 +276,7 @@ static void received_messages_are_filtered(void **state)
     struct buf frame = BUF_INIT;
     struct raft_message m = {.type = RAFT_MSG_HEARTBEAT, .to = 1, .from = 2, .term = 5};
     peer_frame_message(&frame, &m, compat_rules(COMPAT_3_7));
-    m.to = 3; /* not for us: dropped */
+    m.to = 3; /* for another member: dropped */
     peer_frame_message(&frame, &m, compat_rules(COMPAT_3_7));
     m.to = 1;
     m.from = 9; /* removed */
@@ -285,7 +287,7 @@ static void received_messages_are_filtered(void **state)
     peer_frame_message(&frame, &m, compat_rules(COMPAT_3_7));
     chunk_send(b, r, buf_slice(&frame));
     assert_string_equal(buf_cstr(&b->messages), "8 2 0;8 2 4;");
-    /* What no correct member sends ends the stream. */
+    /* A message that no correct member sends ends the stream. */
     b->message_result = ERR_MALFORMED;
     chunk_send(b, r, buf_slice(&frame));
     assert_true(r->is_eof || r->is_closed);
@@ -328,7 +330,7 @@ static void silent_stream_is_redialed(void **state)
     assert_int_equal(raw_count_requests(b, "GET /raft/stream/msgapp"), 2);
 }
 
-/* Attempts get rarer, to a bound; a sign of life makes the next one come soon. */
+/* The retry interval grows up to a limit. A request from the peer triggers an early retry. */
 static void rejected_dial_backs_off(void **state)
 {
     struct peer_fixture *b = *state;
@@ -359,7 +361,7 @@ static void dial_tries_each_url(void **state)
     struct peer_fixture *b = *state;
     struct strv urls = {NULL, 0};
     strv_add(&urls, SLICE_LIT("http://us:9"));
-    strv_add(&urls, SLICE_LIT("https://us:10")); /* no TLS here */
+    strv_add(&urls, SLICE_LIT("https://us:10")); /* TLS is not configured */
     strv_add(&urls, SLICE_LIT("http://them:2380"));
     b->auto_response = STREAM_OK;
     peer_add(b->t, 2, &urls);
@@ -377,7 +379,7 @@ static void streams_end(struct peer_fixture *b)
     sim_advance_ms(b->sim, 500);
 }
 
-/* Streams that end say nothing, nor does a port where nobody listens: both do, once. */
+/* A peer is reported down, once, only if its streams close and its port refuses connections. */
 static void dead_peer_process_is_detected(void **state)
 {
     struct peer_fixture *b = *state;
@@ -385,7 +387,7 @@ static void dead_peer_process_is_detected(void **state)
     fixture_peer_add(b);
     sim_advance_ms(b->sim, 200);
     streams_end(b);
-    (void)find_request(b, "GET /raft/stream/msgapp"); /* dialled anew */
+    (void)find_request(b, "GET /raft/stream/msgapp"); /* redialed */
     b->remote_listener->ops->close(b->remote_listener);
     b->remote_listener = NULL;
     sim_advance_ms(b->sim, 500);
@@ -396,7 +398,7 @@ static void dead_peer_process_is_detected(void **state)
     assert_int_equal(b->peer_down_events, 1);
 }
 
-/* ---- posts ---- */
+/* ---- POST pipeline ---- */
 
 static void pipeline_is_used_without_a_stream(void **state)
 {
@@ -416,7 +418,7 @@ static void pipeline_is_used_without_a_stream(void **state)
     raw_send(b, r, "HTTP/1.1 204 No Content\r\n\r\n");
     assert_int_equal(b->actives, 1);
     buf_clear(&r->got);
-    peer_send(b->t, &m, 1); /* the connection is used again */
+    peer_send(b->t, &m, 1); /* reuses the connection */
     sim_advance_ms(b->sim, 100);
     assert_true(raw_has(r, "POST /raft HTTP/1.1\r\n"));
     raw_send(b, r, "HTTP/1.1 500 Internal Server Error\r\nContent-Length: 0\r\n\r\n");
@@ -446,7 +448,7 @@ static void pipeline_queue_is_limited(void **state)
     assert_int_equal(peer_status(b->t, 2, &s), 0);
     assert_int_equal(s.stats.sent_messages, LIMIT_PEER_POSTS + 4);
     assert_int_equal(b->unreachables, 1);
-    /* No answer ever: they time out, and the next ones go. */
+    /* Requests without a response time out, and the next ones are sent. */
     sim_advance_ms(b->sim, 11000);
     assert_true(b->accepted_count > 4);
 }
@@ -469,7 +471,7 @@ static void updated_urls_are_used(void **state)
     assert_int_equal(b->inactives, 0);
     peer_remove(b->t, 2);
     sim_advance_ms(b->sim, 100);
-    assert_int_equal(b->inactives, 1); /* who is removed is not there any more */
+    assert_int_equal(b->inactives, 1); /* a removed peer becomes inactive */
     assert_int_equal(peer_status(b->t, 2, &(struct peer_status){0}), ERR_NOT_FOUND);
     for (size_t i = 0; i < b->accepted_count; i++) {
         assert_true(b->accepted[i].is_eof || b->accepted[i].is_closed);

@@ -4,6 +4,6 @@ test('proxy_forward', executable('proxy_tcpproxy_test', 'tcpproxy_test.c', inclu
   dependencies: [proxy_dep, sim_dep, cmocka_dep]), suite: 'unit')
 test('proxy_keys', executable('proxy_namespace_test', 'namespace_test.c', include_directories: inc,
   dependencies: [proxy_dep, proto_dep, cmocka_dep]), suite: 'unit')
-# The calls to the cluster stand in the test: of client nothing is linked.
+# The test fakes the calls to the cluster, so the client library is not linked.
 test('proxy_upstream', executable('proxy_upstream_test', 'upstream_test.c', include_directories: inc,
   dependencies: [proxy_dep, cmocka_dep]), suite: 'unit')

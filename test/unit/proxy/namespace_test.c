@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * proxy/namespace: every place where a key stands, through protobuf-c's view of the messages.
+ * Tests of key namespacing in the proxy: adding the prefix to requests and removing it from
+ * responses.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -45,8 +46,10 @@ static void ranges_stay_inside_the_namespace(void **state)
     assert_text(range_through("a", SLICE_NULL).key, "ns/a");
     assert_int_equal(range_through("a", SLICE_NULL).range_end.len, 0);
     assert_text(range_through("a", text("b")).range_end, "ns/b");
-    assert_text(range_through("a", SLICE_LIT("\0")).range_end, "ns0"); /* all that follow */
-    assert_int_equal(range_through("", SLICE_LIT("\0")).key.len, 0);   /* refused as ever */
+    /* to the end of the namespace */
+    assert_text(range_through("a", SLICE_LIT("\0")).range_end, "ns0");
+    /* an empty key stays invalid */
+    assert_int_equal(range_through("", SLICE_LIT("\0")).key.len, 0);
 }
 
 static void prefix_may_end_in_0xff(void **state)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * proxy/targets: turns, priorities, weights.
+ * Tests of the proxy's target selection: round-robin, priorities and weights.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -89,7 +89,7 @@ static void weights_share_the_connections(void **state)
         count[proxy_targets_pick(&t, &fake_rand) - t.items]++;
     }
     assert_int_equal(count[0], 0);
-    /* 99 in 100 by weight, three to one; the rest without one. */
+    /* 99 % of the picks follow the weights, 3 to 1. The rest go to the unweighted target. */
     assert_in_range(count[1], 73000, 75500);
     assert_in_range(count[3], 23500, 26000);
     assert_in_range(count[2], 800, 1200);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * proxy/tcpproxy in a simulated world: a client, the forwarder, two members.
+ * Tests of the TCP proxy on a simulated network with one client host and two members.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -172,7 +172,7 @@ static void connections_are_proxied_round_robin(void **state)
     assert_int_equal(clients[0].got.len, 0);
     close_end(&clients[1]);
     assert_int_equal(served[1][0].eofs, 1);
-    assert_int_equal(served[1][0].closes, 0); /* it may still answer */
+    assert_int_equal(served[1][0].closes, 0); /* it may still respond */
     close_end(&served[1][0]);
     assert_int_equal(tcpproxy_count(forward), 2);
 }
@@ -195,7 +195,7 @@ static void half_close_is_forwarded(void **state)
     assert_int_equal(tcpproxy_count(forward), 0);
 }
 
-/* What may be on its way: the windows of both connections and what the forwarder holds. */
+/* The data in flight is limited to the windows of both connections plus the proxy's queue. */
 static void slow_reader_applies_backpressure(void **state)
 {
     (void)state;
@@ -225,16 +225,16 @@ static void dead_member_is_skipped_until_it_recovers(void **state)
 {
     (void)state;
     listeners[0]->ops->close(listeners[0]);
-    open_client(0); /* m0 refuses, m1 takes it */
+    open_client(0); /* m0 refuses, so m1 gets the connection */
     assert_int_equal(served_count[1], 1);
     open_client(1);
     assert_int_equal(served_count[1], 2);
     listen_member(0);
-    open_client(2); /* still left out */
+    open_client(2); /* m0 is still skipped */
     assert_int_equal(served_count[0], 0);
     assert_int_equal(served_count[1], 3);
     sim_advance_ms(sim, RETRY_MS);
-    assert_int_equal(served_count[0], 1); /* it was tried, and is there */
+    assert_int_equal(served_count[0], 1); /* the retry probe succeeded */
     close_end(&clients[2]);
     close_end(&served[1][2]);
     open_client(3);
@@ -250,7 +250,7 @@ static void without_any_member_connections_are_closed(void **state)
     open_client(0);
     assert_int_equal(clients[0].eofs, 1);
     assert_int_equal(tcpproxy_count(forward), 0);
-    sim_advance_ms(sim, 10 * RETRY_MS); /* tried again and again */
+    sim_advance_ms(sim, 10 * RETRY_MS); /* the probes keep failing */
     listen_member(1);
     sim_advance_ms(sim, 2 * RETRY_MS);
     open_client(1);

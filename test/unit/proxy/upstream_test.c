@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * proxy/upstream against a toy cluster and a dumb model: clients come, go, get slow, begin in the
- * past; the stream breaks; messages are late.  Whatever the order, each client sees each event of
- * its key once, from its revision on.
+ * Randomized test of watch coalescing in the proxy against a fake cluster.
+ *
+ * Clients join, leave, stall and start at past revisions. The stream breaks and messages are
+ * delayed. In every interleaving, each client must see each event of its key exactly once, from its
+ * start revision.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -20,7 +22,7 @@ enum { REVS_MAX = 4000, WATCHES_MAX = 12, SERVED_MAX = 256, KEYS = 2, BATCH_MAX 
 
 static struct prng prng;
 
-/* ---- the cluster: a store of revisions, and the watches of one stream ---- */
+/* ---- fake cluster: a revision history and the watches of one stream ---- */
 
 struct served {
     bool is_used;
@@ -30,13 +32,13 @@ struct served {
 };
 
 static struct {
-    char keys[REVS_MAX]; /* who was written at a revision */
+    char keys[REVS_MAX]; /* the key written at each revision */
     int64_t rev;
     struct served watches[SERVED_MAX];
     int64_t next_id;
-    struct client_call_options up; /* of the stream */
+    struct client_call_options up; /* options of the stream */
     bool is_open, is_connected;
-    struct buf requests; /* not served yet: length, bytes */
+    struct buf requests; /* pending requests, each prefixed with its length */
 } store;
 
 struct client_call {
@@ -124,7 +126,7 @@ static bool is_all_sent(void)
     return true;
 }
 
-/* The oldest request. */
+/* Serves the oldest pending request. */
 static void serve_request(void)
 {
     struct wire_watch_req q;
@@ -171,7 +173,7 @@ static void event_append(struct buf *out, char key, int64_t rev)
     buf_deinit(&bytes);
 }
 
-/* Some of what one watch lacks. */
+/* Sends up to BATCH_MAX pending events of one watch. */
 static void serve_events(struct served *w)
 {
     struct buf events = BUF_INIT;
@@ -261,7 +263,7 @@ struct client_watch {
     struct upstream_watch w;
     bool is_used, is_slow;
     char key;
-    int64_t expected; /* no event below it was missed; 0: not created */
+    int64_t expected; /* all events below this revision were seen; 0: not created */
     uint64_t events;
 };
 
@@ -298,7 +300,7 @@ static bool on_events(struct upstream_watch *w, struct rcbuf *message, bool is_c
         int64_t rev = r.events[i].kv.mod_revision;
         assert_true(rev >= c->expected);
         for (; c->expected < rev; c->expected++) {
-            assert_int_not_equal(store.keys[c->expected], c->key); /* missed */
+            assert_int_not_equal(store.keys[c->expected], c->key); /* a missed event */
         }
         assert_int_equal(store.keys[rev], c->key);
         c->expected = rev + 1;
@@ -395,7 +397,7 @@ static void serve_all(void)
     }
 }
 
-/* Everybody gets what is there; the cluster is left with one watch a key. */
+/* Delivers all events and checks that at most one upstream watch per key remains. */
 static void settle(void)
 {
     for (size_t i = 0; i < WATCHES_MAX; i++) {
@@ -404,7 +406,7 @@ static void settle(void)
         }
     }
     for (int round = 0; round < 3; round++) {
-        store.rev++; /* news, so that late ones can join the others */
+        store.rev++; /* new events let lagging watches merge */
         store.keys[store.rev] = 'a';
         store.rev++;
         store.keys[store.rev] = 'b';

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Random clusters (test/lib/raft_cluster.h).  CAIRN_SEEDS and CAIRN_SEED choose how many and where
- * from; a failure names its seed.
+ * Randomized tests of whole Raft clusters (test/lib/raft_cluster.h).
+ *
+ * CAIRN_SEEDS sets the number of seeds and CAIRN_SEED the first one. A failure prints its seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -38,7 +39,7 @@ static void test_random_clusters_stay_safe_and_recover(void **state)
         applied += cluster_applied_count(c);
         cluster_destroy(c);
     }
-    /* The cluster must have done something. */
+    /* Guard against a vacuous run in which nothing was committed. */
     assert_true(applied > count * 100);
 }
 

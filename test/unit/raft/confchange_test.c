@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/confchange: random changes against a map of roles; restoring any configuration from its conf
- * state; the codec of conf-change entries.
+ * Tests of Raft configuration changes (raft/confchange): random changes against a model of member
+ * roles, restoring from a ConfState, and the entry codec.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -29,7 +29,8 @@ static uint32_t random_changes(struct prng *p, struct raft_conf_single *out)
     uint32_t n = (uint32_t)prng_below(p, CHANGES_MAX + 1);
     for (uint32_t i = 0; i < n; i++) {
         out[i].type = (enum raft_conf_change_type)prng_below(p, 4);
-        out[i].node_id = prng_below(p, IDS + 1); /* 0 too: a refused change */
+        /* includes 0, which marks a rejected change */
+        out[i].node_id = prng_below(p, IDS + 1);
     }
     return n;
 }
@@ -79,7 +80,7 @@ static void assert_is_model(const struct raft_members *m, const struct model *mo
     }
 }
 
-/* A conf state builds the configuration it came from. */
+/* Restoring from a ConfState must reproduce the configuration that it came from. */
 static void assert_restores(const struct raft_members *m)
 {
     struct raft_members restored = {0};
@@ -163,7 +164,7 @@ static void test_changes_match_model(void **state)
     for (int i = 0; i < CASES; i++) {
         struct raft_conf_single changes[CHANGES_MAX];
         uint32_t n = random_changes(&p, changes);
-        if (i % 50 == 0) { /* anew */
+        if (i % 50 == 0) { /* start over */
             *m = (struct raft_members){0};
             model = (struct model){0};
         }
@@ -209,7 +210,7 @@ static void test_member_count_is_limited(void **state)
 
 static void test_v1_codec_matches_etcd(void **state)
 {
-    /* As etcd 3.5 writes it: every scalar, context only when set. */
+    /* etcd 3.5 encodes every scalar field, and the context only if it is set. */
     static const uint8_t bytes[] = {0x08, 0x07, 0x10, 0x03, 0x18, 0xac, 0x02, 0x22, 0x02, 'h', 'i'};
     struct raft_conf_change cc = {7, RAFT_CONF_ADD_LEARNER, 300, SLICE_LIT("hi")};
     struct raft_conf_change decoded;
@@ -226,7 +227,8 @@ static void test_v1_codec_matches_etcd(void **state)
     assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE, buf_slice(&b), &v2), 0);
     assert_int_equal(v2.count, 1);
     assert_int_equal(v2.changes[0].type, RAFT_CONF_ADD_LEARNER);
-    for (size_t n = 1; n < b.len; n++) { /* cut anywhere: refused or a shorter message */
+    /* a truncated entry is rejected or is a valid shorter message */
+    for (size_t n = 1; n < b.len; n++) {
         int rv = raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE, slice_make(b.data, n), &v2);
         assert_true(rv == 0 || rv == ERR_MALFORMED);
     }
@@ -248,7 +250,7 @@ static void test_v2_codec_round_trips_and_validates(void **state)
     assert_int_equal(decoded.transition, RAFT_TRANSITION_JOINT_EXPLICIT);
     assert_true(decoded.changes[0].node_id == UINT64_MAX);
     assert_int_equal(decoded.changes[1].type, RAFT_CONF_REMOVE_NODE);
-    /* Nothing at all is the empty change that leaves a joint configuration. */
+    /* An empty entry is the change that leaves a joint configuration. */
     assert_int_equal(raft_conf_change_decode(RAFT_ENTRY_CONF_CHANGE_V2, SLICE_NULL, &decoded), 0);
     assert_true(raft_conf_change_leaves_joint(&decoded));
     b.len = 0;

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Golden scripts: those of etcd's raft (shared folder, not part of the repository; skipped where it
- * is absent) and our own in test/data/raft.  REWRITE=1 rewrites ours.
+ * Runs the golden Raft scripts: those of etcd-io/raft, and our own in test/data/raft.
+ *
+ * etcd's scripts are in the shared directory outside the repository, and are skipped if it is
+ * absent. REWRITE=1 regenerates the expected output of our own scripts.
  */
 #include <limits.h>
 #include <setjmp.h>
@@ -34,7 +36,8 @@ static int run_confchange(const char *path, bool may_rewrite)
     return script_run(path, may_rewrite, confchange_script_handle, &s);
 }
 
-/* Every script of a folder; skipped when the folder is absent. */
+/* Runs every script in a directory, of which there must be at least `expected`. Skips the test if
+ * there are none. */
 static void run_directory(const char *directory, int expected, run_fn run, bool may_rewrite)
 {
     char **names;
@@ -59,7 +62,7 @@ static void run_directory(const char *directory, int expected, run_fn run, bool 
 static void run_shared(const char *name, int expected, run_fn run)
 {
     const char *shared = getenv("CAIRN_SHARED");
-    char path[PATH_MAX]; /* no allocation: a skip does not come back */
+    char path[PATH_MAX]; /* on the stack, because skip() does not return */
     snprintf(path, sizeof(path), "%s/golden/raft/%s",
              shared != NULL ? shared : SOURCE_ROOT "/../shared", name);
     run_directory(path, expected, run, false);

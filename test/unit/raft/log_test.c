@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/log against a dumb array of terms, with eviction, compaction and truncation; raft/inflights
- * and raft/progress.
+ * Tests of raft/log against an array of terms, with eviction, compaction and truncation. Also tests
+ * raft/inflights and raft/progress.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -61,7 +61,7 @@ static void append_some(struct fixture *f)
     if (prng_chance(&f->prng, 3, 4)) {
         from = m->last + 1;
     } else {
-        term = m->terms[m->last] + 1; /* what replaces is of a later term */
+        term = m->terms[m->last] + 1; /* overwriting entries have a later term */
     }
     size_t n = (size_t)random_index(f, 1, 4);
     struct rcbuf *owner = rcbuf_from(SLICE_LIT("0123456789"));
@@ -91,7 +91,8 @@ static void compare(struct fixture *f)
     }
 }
 
-/* The largest index with a term not above, walking down one by one as etcd does. */
+/* Returns the largest index up to `index` whose term is at most `term`, by linear search as in
+ * etcd. */
 static raft_index model_find(const struct model *m, raft_index index, raft_term term,
                              raft_term *out_term)
 {
@@ -159,7 +160,8 @@ static void test_log_matches_model(void **state)
             compare(f);
             compare_find(f);
         }
-        if (seed % 2 == 0) { /* bounded: old entries are out, their terms are not */
+        /* with a memory limit, old entries are evicted but their terms remain */
+        if (seed % 2 == 0) {
             assert_true(f->log.mem_first > 300);
         }
         fixture_deinit(f);
@@ -217,7 +219,7 @@ static void test_inflights_match_model(void **state)
     prng_init(&p, 3);
     raft_inflights_init(&in, 13, 400);
     for (int i = 0; i < 5000; i++) {
-        uint64_t bytes = (newest + 1 - oldest) * 50; /* 50 each: full at 8 */
+        uint64_t bytes = (newest + 1 - oldest) * 50; /* 50 bytes per message, so full at 8 */
         assert_int_equal(raft_inflights_is_full(&in), bytes >= 400);
         if (!raft_inflights_is_full(&in) && prng_chance(&p, 2, 3)) {
             raft_inflights_add(&in, ++newest, 50);
@@ -239,7 +241,8 @@ static void test_progress_state_transitions(void **state)
     struct raft_progress pr = {.id = 1, .match = 3, .next = 8};
     (void)state;
     raft_inflights_init(&pr.inflights, 2, 0);
-    assert_false(raft_progress_maybe_decrease(&pr, 5, 2)); /* not the probe that is out */
+    /* does not match the probe in flight */
+    assert_false(raft_progress_maybe_decrease(&pr, 5, 2));
     assert_true(raft_progress_maybe_decrease(&pr, 7, 5));
     assert_int_equal(pr.next, 6);
     raft_progress_become_replicate(&pr);
@@ -250,7 +253,8 @@ static void test_progress_state_transitions(void **state)
     assert_int_equal(pr.next, 7);
     assert_false(raft_progress_maybe_update(&pr, 3));
     assert_true(raft_progress_maybe_update(&pr, 5));
-    assert_false(raft_progress_maybe_decrease(&pr, 5, 1)); /* stale: acknowledged since */
+    /* stale: the index has been acknowledged since */
+    assert_false(raft_progress_maybe_decrease(&pr, 5, 1));
     raft_progress_become_snapshot(&pr, 20);
     assert_true(raft_progress_is_paused(&pr));
     raft_progress_become_probe(&pr);

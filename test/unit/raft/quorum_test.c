@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/quorum and raft/ids against dumb models: counting, not sorting.
+ * Model tests of raft/quorum and raft/ids. The quorum model counts where the implementation sorts.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -48,7 +48,7 @@ static struct voter_states random_voter_states(struct prng *p)
     return w;
 }
 
-/* Largest index that more than half hold, by trying each. */
+/* Returns the largest index that a majority has acknowledged, by trying each index. */
 static raft_index model_committed(const struct raft_ids *c, const struct voter_states *w)
 {
     raft_index best = 0;
@@ -65,7 +65,7 @@ static raft_index model_committed(const struct raft_ids *c, const struct voter_s
     return best;
 }
 
-/* Won if it is won whatever the silent ones say; lost if it cannot be won whatever they say. */
+/* A vote is won or lost only if the missing votes cannot change the result. */
 static enum quorum_result model_vote(const struct raft_ids *c, const struct voter_states *w)
 {
     uint32_t yes = 0;
@@ -101,7 +101,8 @@ static void test_quorum_matches_model(void **state)
         raft_index cb = model_committed(&b, &w);
         assert_int_equal(quorum_majority_committed(&a, acked, &w), ca);
         assert_int_equal(quorum_joint_committed(&a, &b, acked, &w), ca < cb ? ca : cb);
-        assert_int_equal(quorum_joint_committed(&a, &a, acked, &w), ca); /* etcd's scripts do it */
+        /* as in etcd's scripts */
+        assert_int_equal(quorum_joint_committed(&a, &a, acked, &w), ca);
         assert_int_equal(quorum_majority_vote(&a, vote, &w), model_vote(&a, &w));
         assert_int_equal(quorum_joint_vote(&a, &b, vote, &w),
                          model_joint(model_vote(&a, &w), model_vote(&b, &w)));
@@ -140,7 +141,7 @@ static void test_ids_are_limited_and_normalized(void **state)
     for (uint64_t id = RAFT_MEMBERS_MAX; id > 0; id--) {
         assert_true(raft_ids_add(&ids, id));
     }
-    assert_true(raft_ids_add(&ids, 5)); /* already there */
+    assert_true(raft_ids_add(&ids, 5)); /* already present */
     assert_false(raft_ids_add(&ids, 1000));
     struct raft_ids unsorted = {.count = 5, .ids = {9, 0, 3, 9, 1}};
     raft_ids_normalize(&unsorted);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * raft/raft: the face: start, refusals, limits, rubbish from the network, and that a warm leader
- * allocates nothing.
+ * Tests of the public Raft API: startup, dropped proposals, malformed messages, fast failover, and
+ * no allocation by a leader in steady state.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,7 +11,7 @@
 #include "base/prng.h"
 #include "raft/internal.h"
 
-/* malloc and friends are wrapped by the linker (meson.build). */
+/* The linker wraps malloc, realloc and calloc (meson.build) so that allocations can be counted. */
 static size_t alloc_count;
 void *__real_malloc(size_t n);
 void *__real_realloc(void *p, size_t n);
@@ -74,8 +74,8 @@ static int receive(struct raft *r, struct raft_message m)
     return step(r, (struct raft_event){.type = RAFT_EV_MESSAGE, .message = &m});
 }
 
-/* Takes updates and does what they ask for until there is nothing; messages to others are lost.
- * Returns how many entries were handed out. */
+/* Processes ready batches until none is left, discarding messages to other members. Returns the
+ * number of committed entries delivered. */
 static size_t drain(struct raft *r)
 {
     size_t committed = 0;
@@ -161,11 +161,12 @@ static void test_start_raises_commit_to_applied(void **state)
     boot.conf.voters = (struct raft_ids){1, {1}};
     assert_int_equal(raft_create(&c, &boot, &r), 0);
     raft_check(r);
-    assert_int_equal(r->log.committed, 2); /* what is applied was committed */
+    assert_int_equal(r->log.committed, 2); /* an applied entry must have been committed */
     raft_destroy(r);
 }
 
-/* Entries are written before the hard state of their term: a power cut may keep them alone. */
+/* Entries are written before the hard state of their term, so after a power failure they may exist
+ * without it. */
 static void test_start_without_the_last_hard_state(void **state)
 {
     struct raft_config c = config(1);
@@ -206,7 +207,8 @@ static void test_bootstrap_commits_when_durable(void **state)
     raft_destroy(r);
 }
 
-/* Two others elect a leader without its own vote, so its term must be durable when it asks. */
+/* Two other members can elect a candidate without its own vote, so its term must be durable before
+ * it requests votes. */
 static void test_vote_requests_wait_for_fsync(void **state)
 {
     struct raft_config c = config(1);
@@ -237,7 +239,7 @@ static void test_dropped_proposals_have_a_reason(void **state)
     assert_int_equal(propose(r, "a single one may be larger"), 0);
     assert_int_equal(propose(r, "x"), ERR_DROPPED);
     assert_int_equal(raft_drop_reason(r), RAFT_DROP_UNCOMMITTED);
-    assert_int_equal(propose(r, ""), 0); /* empty ones are never refused */
+    assert_int_equal(propose(r, ""), 0); /* empty proposals are never dropped */
     drain(r);
     assert_int_equal(propose(r, "x"), 0);
     struct raft_entry bad = {.type = RAFT_ENTRY_CONF_CHANGE, .data = SLICE_LIT("\xff")};
@@ -262,7 +264,7 @@ static void test_follower_forwards_proposals(void **state)
     e.data = rcbuf_slice(e.owner);
     struct raft_event ev = {.type = RAFT_EV_PROPOSE, .entries = &e, .entry_count = 1};
     assert_int_equal(step(r, ev), 0);
-    rcbuf_unref(e.owner); /* the update keeps the data */
+    rcbuf_unref(e.owner); /* Raft holds its own reference */
     raft_ready(r, &u);
     assert_true(u.soft_changed && u.leader == 2);
     assert_int_equal(u.message_count, 2);
@@ -294,7 +296,7 @@ static void test_malformed_messages_are_rejected(void **state)
     m.entry_count = 0;
     m.from = 0;
     assert_int_equal(receive(r, m), ERR_MALFORMED);
-    m.from = 1; /* nobody speaks in our name */
+    m.from = 1; /* a message must not claim to come from this member */
     assert_int_equal(receive(r, m), ERR_MALFORMED);
     m.from = 2;
     m.term = 0;
@@ -307,11 +309,12 @@ static void test_malformed_messages_are_rejected(void **state)
     assert_int_equal(receive(r, m), ERR_NOT_FOUND);
     m = (struct raft_message){.type = (enum raft_message_type)12, .from = 2, .term = 2};
     assert_int_equal(receive(r, m), ERR_MALFORMED);
-    assert_int_equal(r->term, 0); /* nothing of this was obeyed */
+    assert_int_equal(r->term, 0); /* none of the messages had any effect */
     raft_destroy(r);
 }
 
-/* Sums with these would come out as small numbers: each ended the process, or would have later. */
+/* Regression test: arithmetic on these values would wrap around, and each one caused an immediate
+ * or later abort. */
 static void test_overflowing_numbers_are_rejected(void **state)
 {
     (void)state;
@@ -324,16 +327,16 @@ static void test_overflowing_numbers_are_rejected(void **state)
     m = (struct raft_message){.type = RAFT_MSG_VOTE, .from = 2, .term = UINT64_MAX, .index = 9};
     assert_int_equal(receive(r, m), ERR_MALFORMED);
     m = (struct raft_message){.type = RAFT_MSG_APP_RESP, .from = 1, .term = UINT64_MAX};
-    assert_int_equal(receive(r, m), ERR_MALFORMED); /* in our own name */
+    assert_int_equal(receive(r, m), ERR_MALFORMED); /* claims to come from this member */
     for (int i = 0; i < 50; i++) {
         step(r, (struct raft_event){.type = RAFT_EV_TICK});
     }
     raft_destroy(r);
 }
 
-/* ---- a leader whose process has ended (gone.c) ---- */
+/* ---- fast failover after the leader's process exits (raft/fast_election.c) ---- */
 
-/* One of three voters that follows leader in term 2. */
+/* Returns one of three voters, following `leader` in term 2. */
 static struct raft *follower(uint64_t id, uint64_t leader)
 {
     struct raft_config c = config(id);
@@ -361,7 +364,8 @@ static unsigned ticks_to_pre_vote(struct raft *r)
     return 0;
 }
 
-/* By id, so that votes are not split; and as any pre-vote: whoever hears the leader refuses. */
+/* Followers campaign in order of ID to avoid a split vote. They send an ordinary pre-vote, which
+ * members that still hear from the leader reject. */
 static void test_a_dead_leader_is_replaced_at_once(void **state)
 {
     (void)state;
@@ -390,7 +394,7 @@ static void test_false_or_stale_peer_down_is_harmless(void **state)
 {
     (void)state;
     struct raft *r = follower(1, 2);
-    report_peer_down(r, 3); /* who led before */
+    report_peer_down(r, 3); /* not the current leader */
     assert_int_equal(r->leader, 2);
     report_peer_down(r, 2);
     assert_int_equal(r->leader, 0);
@@ -403,7 +407,7 @@ static void test_false_or_stale_peer_down_is_harmless(void **state)
     assert_int_equal(r->role, RAFT_FOLLOWER);
     report_peer_down(r, 2);
     assert_int_equal(ticks_to_pre_vote(r), 1);
-    assert_int_equal(receive(r, m), 0); /* also when it has asked already */
+    assert_int_equal(receive(r, m), 0); /* also after the pre-vote has started */
     assert_int_equal(r->role, RAFT_FOLLOWER);
     assert_int_equal(r->leader, 2);
     raft_destroy(r);
@@ -438,7 +442,7 @@ static void test_peer_down_never_delays_election(void **state)
     raft_destroy(without);
 }
 
-/* The own log is longer, and there is no term yet that a refusal could name. */
+/* The receiver has the longer log, but no term yet that it could put into a rejection. */
 static void test_pre_vote_before_the_first_term(void **state)
 {
     (void)state;
@@ -451,7 +455,7 @@ static void test_pre_vote_before_the_first_term(void **state)
     raft_destroy(r);
 }
 
-/* It was answered with a MsgApp to ourselves, which ended the process. */
+/* Regression test: the leader responded with a MsgApp to itself, which aborted the process. */
 static void test_rejection_from_self_is_malformed(void **state)
 {
     (void)state;
@@ -483,7 +487,7 @@ static void test_conflict_with_committed_entry_is_corruption(void **state)
     (void)state;
     assert_int_equal(receive(r, m), 0);
     assert_int_equal(r->log.committed, 6);
-    m.index = 6; /* says that the committed entry is another one: two histories */
+    m.index = 6; /* contradicts the committed entry: the logs have diverged */
     m.log_term = 3;
     m.term = 3;
     e = (struct raft_entry){.term = 3, .index = 7};
@@ -497,7 +501,7 @@ static void test_conflict_with_committed_entry_is_corruption(void **state)
     raft_destroy(r);
 }
 
-/* Whatever comes from the network: an error code, or a step that keeps the invariants. */
+/* Any message from the network must either return an error or preserve the invariants. */
 static void test_random_messages_keep_invariants(void **state)
 {
     struct prng p;
@@ -532,7 +536,7 @@ static void test_random_messages_keep_invariants(void **state)
             m.snapshot = m.type == RAFT_MSG_SNAP ? &s : NULL;
             m.context.len = (uint8_t)prng_below(&p, 40);
             if (m.type == RAFT_MSG_SNAP && prng_chance(&p, 9, 10)) {
-                continue; /* else hardly anything else happens */
+                continue; /* otherwise snapshots would dominate the run */
             }
             (void)receive(r, m);
             if (prng_chance(&p, 1, 4)) {
@@ -564,7 +568,7 @@ static void test_invalid_conf_change_is_rejected(void **state)
     raft_destroy(r);
 }
 
-/* Followers' voices for a leader of three. */
+/* Acknowledges the whole log on behalf of both followers. */
 static void acknowledge_all(struct raft *r)
 {
     for (uint64_t id = 2; id <= 3; id++) {
@@ -650,7 +654,8 @@ static void test_single_commits_only_when_durable(void **state)
     raft_destroy(r);
 }
 
-/* etcd answers a group of one at once; before the first commit of a term that could be stale. */
+/* etcd serves a read in a single-member cluster immediately. Before the first commit of the term,
+ * that read could be stale. */
 static void test_single_read_waits_for_first_commit(void **state)
 {
     struct raft_config c = config(1);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Bytes of peer-protocol 3 and storage-formats 3.4, 4.5, and what decoders must take or refuse.
+ * Tests of the raftpb codecs against the bytes in peer-protocol 3 and storage-formats 3.4 and 4.5,
+ * and against malformed input.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -54,7 +55,8 @@ static void entry_round_trip(void **state)
         assert_int_equal(raftpb_entry_decode(buf_slice(&b), &out), 0);
         assert_true(out.term == e.term && out.index == e.index && out.type == e.type);
         assert_true(slice_equal(out.data, e.data));
-        for (size_t n = 0; n < b.len; n++) { /* a cut message never reads behind its end */
+        /* truncated input must not cause an over-read */
+        for (size_t n = 0; n < b.len; n++) {
             uint8_t *copy = mem_alloc(n + 1);
             memcpy(copy, b.data, n);
             int err = raftpb_entry_decode(slice_make(copy, n), &out);

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * replica: three members of a cluster that have a log and no store.  What is committed is counted
- * and summed; a "disk" makes durable what it was given when the test says so.
+ * Tests of the replica module in a three-member cluster that has a Raft log but no key-value store.
+ *
+ * The state machine is a checksum of the committed entries. The test controls when appends become
+ * durable.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -23,16 +25,17 @@ enum {
 struct node {
     struct replica *replica;
     raft_index applied;
-    raft_index applied_reported; /* of it, to the replica */
+    raft_index applied_reported; /* last applied index reported to the replica */
     raft_term applied_term;
-    uint64_t checksum; /* the "state": of what the entries hold */
+    uint64_t checksum; /* of all applied entry data */
     uint64_t saves;
     bool has_slow_disk;
     struct list appends; /* not durable yet */
     bool is_partitioned;
 };
 
-/* Messages own nothing here: entries are copied with their references. */
+/* A message in transit. It has its own copy of the entry array and holds a reference to each
+ * entry's data. */
 struct queued_message {
     struct raft_message m;
     struct raft_entry *entries;
@@ -123,7 +126,7 @@ static void run_iteration(struct cluster *c, struct node *n)
     list_splice_back(&n->appends, &work.appends);
     if (work.save != NULL) {
         n->saves++;
-        replica_begin_step(n->replica, c->now_ms); /* the messages have left */
+        replica_begin_step(n->replica, c->now_ms); /* the messages have been sent */
         replica_saved(n->replica, work.save, 0);
     }
     replica_check(n->replica);
@@ -172,7 +175,7 @@ static struct node *leader(struct cluster *c)
         for (size_t k = 0; k < NODES; k++) {
             if (replica_is_leader(c->nodes[k].replica) && !c->nodes[k].is_partitioned &&
                 !c->nodes[k].has_slow_disk) {
-                run(c, 2); /* its first entry is committed */
+                run(c, 2); /* commits the leader's first entry */
                 return &c->nodes[k];
             }
         }
@@ -229,7 +232,7 @@ static int teardown(void **state)
 {
     struct cluster *c = *state;
     for (size_t i = 0; i < NODES; i++) {
-        c->nodes[i].is_partitioned = true; /* nothing more comes into the mail */
+        c->nodes[i].is_partitioned = true; /* no further messages are queued */
         LIST_FOREACH (&c->nodes[i].appends, at) {
             list_remove(at);
             replica_append_failed(c->nodes[i].replica, LIST_ENTRY(at, struct replica_append, node));
@@ -313,7 +316,8 @@ static void test_stopping_leader_transfers_leadership(void **state)
         if (n != old && n != leader(c)) {
             replica_begin_step(n->replica, c->now_ms);
             replica_step_down_begin(n->replica, 1000);
-            assert_false(replica_is_stepping_down(n->replica)); /* leads nobody */
+            /* a follower has no leadership to transfer */
+            assert_false(replica_is_stepping_down(n->replica));
         }
     }
 }

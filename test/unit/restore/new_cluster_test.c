@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Who is in the restored cluster, as a table; and which machines come to the same one.
+ * Tests of how a restore determines the members of the new cluster, and that machines with the same
+ * inputs derive the same cluster ID.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,20 +14,20 @@
 #include "restore/new_cluster.h"
 
 struct row {
-    const char *in_backup;  /* by the backup */
+    const char *in_backup;  /* members recorded in the backup */
     const char *configured; /* ETCD_INITIAL_CLUSTER */
     const char *without;
-    const char *members; /* NULL: refused */
+    const char *members; /* expected members; NULL if rejected */
     const char *error;
 };
 
 static const struct row rows[] = {
     {"m2=http://b:1,m1=http://a:1", "", "", "m1=http://a:1,m2=http://b:1", NULL},
     {"m1=http://a:1,m1=http://a:2", "", "", "m1=http://a:1,m1=http://a:2", NULL},
-    /* the machines have moved */
+    /* The members have moved to new addresses. */
     {"m1=http://a:1,m2=http://b:1", "m2=http://d:1,m1=http://c:1", "",
      "m1=http://c:1,m2=http://d:1", NULL},
-    /* the flags are of the first start, and the cluster has grown */
+    /* The flags date from the first start, and the cluster has grown since. */
     {"m1=http://a:1,m2=http://b:1", "m1=http://c:1", "", "m1=http://a:1,m2=http://b:1", NULL},
     {"m1=http://a:1,m2=http://b:1", "m1=http://c:1,m9=http://b:1", "",
      "m1=http://a:1,m2=http://b:1", NULL},

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of version parsing, detection of the compatibility version, and storage version migration.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -46,7 +49,7 @@ static void version_is_detected(void **state)
     (void)state;
     static const struct {
         uint32_t storage, cluster, v2;
-        int want; /* level or error */
+        int want; /* compatibility version or error */
     } rows[] = {
         {0, 0, 0, ERR_NOT_FOUND}, /* nothing known yet */
         {5, 5, 0, COMPAT_3_5},    {5, 0, 5, COMPAT_3_5},  {6, 5, 0, COMPAT_3_6},
@@ -61,7 +64,7 @@ static void version_is_detected(void **state)
         assert_int_equal(err != 0 ? err : (int)level, rows[i].want);
     }
     enum compat_version level;
-    /* The provisional version says nothing, of whatever it is. */
+    /* The provisional version 3.0 carries no information, whatever its source. */
     assert_int_equal(compat_detect(NONE, v(0), NONE, &level), ERR_NOT_FOUND);
     assert_int_equal(compat_detect(NONE, NONE, v(0), &level), ERR_NOT_FOUND);
     assert_int_equal(compat_detect(v(6), v(0), NONE, &level), 0);
@@ -80,7 +83,7 @@ static void version_is_detected(void **state)
     }
 }
 
-/* The cluster's version, or one above it. */
+/* A member may use the cluster version or the next minor version. */
 static void range_follows_cluster_version(void **state)
 {
     (void)state;
@@ -113,7 +116,7 @@ static void storage_version_migration(void **state)
         {0, 6, 0, ERR_NOT_FOUND, COMPAT_STORAGE_KEEP, 0}, /* no term in the file yet */
         {5, 5, 0, 0, COMPAT_STORAGE_KEEP, 5},
         {5, 6, 0, 0, COMPAT_STORAGE_SET, 6},
-        {5, 7, 0, 0, COMPAT_STORAGE_SET, 6}, /* one minor at a time */
+        {5, 7, 0, 0, COMPAT_STORAGE_SET, 6}, /* one minor version at a time */
         {6, 7, 6, 0, COMPAT_STORAGE_SET, 7},
         {7, 6, 0, 0, COMPAT_STORAGE_SET, 6},
         {6, 5, 0, 0, COMPAT_STORAGE_DELETE, 5},
@@ -141,7 +144,7 @@ static void storage_version_migration(void **state)
 static void entry_minimum_version(void **state)
 {
     (void)state;
-    /* put a=1 with its header: any version can read it */
+    /* A put of a=1 with its request header. Every version can read it. */
     static const uint8_t put[] = {0x22, 0x06, 0x0a, 0x01, 0x61, 0x12, 0x01, 0x31, 0xa2, 0x06, 0x0b,
                                   0x08, 0x82, 0x84, 0x8f, 0x8c, 0xc2, 0xc1, 0xe8, 0x8f, 0xa1, 0x01};
     assert_true(semver_is_none(compat_entry_min_version(slice_make(put, sizeof(put)))));

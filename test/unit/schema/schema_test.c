@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Values of storage-formats 2 as bytes, and what schema_boot_load makes of a file.
+ * Tests of the value encodings in storage-formats 2, and of schema_boot_load.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -103,7 +103,7 @@ static void alarm_and_lease_bytes(void **state)
 static void boot_of_an_empty_file(void **state)
 {
     (void)state;
-    struct fakedb *db = fakedb_create(NULL, 0); /* not even buckets */
+    struct fakedb *db = fakedb_create(NULL, 0); /* no buckets */
     struct schema_boot b;
     assert_int_equal(schema_boot_load(fakedb_tx(db), &b), 0);
     assert_true(b.consistent_index == 0 && b.member_count == 0);
@@ -132,7 +132,7 @@ static void expect_auth(struct fakedb *db, bool enabled, uint64_t revision)
     assert_true(a.enabled == enabled && a.revision == revision && a.pairs == 2);
 }
 
-/* Any other byte is off; the revision has eight. */
+/* Any byte other than 1 means disabled. The revision must be eight bytes long. */
 static void auth_rows_are_decoded(void **state)
 {
     (void)state;
@@ -152,7 +152,7 @@ static void boot_reads_what_was_put(void **state)
     struct fakedb *db = make();
     struct backend *be = fakedb_backend(db);
     struct raft_conf_state cs = {.voters = {1, {5}}};
-    schema_batch_put_index(fakedb_batch(db), 0, 7); /* never written */
+    schema_batch_put_index(fakedb_batch(db), 0, 7); /* index 0 is not written */
     assert_int_equal(fakedb_count(db, "meta"), 0);
     schema_batch_put_index(fakedb_batch(db), 77, 3);
     schema_batch_put_conf_state(fakedb_batch(db), &cs);
@@ -184,7 +184,7 @@ static void boot_reads_what_was_put(void **state)
     assert_true(b.consistent_index == 77 && b.term == 3);
     assert_true(b.has_conf_state && b.conf_state.voters.ids[0] == 5);
     assert_true(b.scheduled_compact_rev == 40 && b.finished_compact_rev == 30);
-    assert_int_equal(b.storage_version.minor, 5); /* by the term */
+    assert_int_equal(b.storage_version.minor, 5); /* inferred from the term row */
     assert_false(b.has_storage_version);
     assert_int_equal(b.cluster_version.minor, 6);
     assert_true(b.has_downgrade && b.downgrade.enabled);
@@ -233,7 +233,7 @@ static void boot_rejects_corrupt_rows(void **state)
         schema_boot_deinit(&b);
         fakedb_destroy(db);
     }
-    /* What nobody reads back stops nobody. */
+    /* Invalid rows that the member does not depend on must not prevent startup. */
     struct fakedb *db = make();
     struct schema_boot b;
     fakedb_put(db, "meta", SLICE_LIT("confState"), SLICE_LIT("{"));

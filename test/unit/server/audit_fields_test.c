@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the audit log tells of requests: keys and names, escaped and cut; never a value or a password;
- * and of a field that comes twice the one that counts.
+ * Tests of the request fields in the audit log. Keys and names are escaped and truncated, values
+ * and passwords never appear, and a repeated field is logged with its effective value.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -34,7 +34,7 @@ static void keys_are_logged_without_values(void **state)
                                      .value = SLICE_LIT("secret")};
     wire_put_req_encode(&msg, &put);
     check(kv, "Put", true, ",\"key\":\"/a\\\"\\\\\\\\\\\\x0a\\\\xff\"");
-    /* The last one is what the member writes to. */
+    /* The member writes to the last key, so that one is logged. */
     wire_append_bytes(&msg, 1, SLICE_LIT("harmless"));
     wire_append_bytes(&msg, 2, SLICE_LIT("secret"));
     wire_append_bytes(&msg, 1, SLICE_LIT("real"));
@@ -111,7 +111,7 @@ static void auth_lease_and_maintenance_fields_are_logged(void **state)
     wire_append_message(&msg, 2, buf_slice(&perm));
     buf_clear(&perm);
     wire_append_bytes(&perm, 3, SLICE_LIT("/b"));
-    wire_append_message(&msg, 2, buf_slice(&perm)); /* the rest of it */
+    wire_append_message(&msg, 2, buf_slice(&perm)); /* the second part of the permission */
     check(auth, "RoleGrantPermission", true,
           ",\"role\":\"r\",\"permission\":2,\"key\":\"/a\",\"end\":\"/b\"");
     wire_append_u64(&msg, 1, 0xabc);
@@ -121,7 +121,7 @@ static void auth_lease_and_maintenance_fields_are_logged(void **state)
     check(maintenance, "Alarm", true, ",\"action\":2");
     check(maintenance, "Status", false, "");
     check(maintenance, "Defragment", true, "");
-    check("cairnpb.Upgrade", "Raise", true, ""); /* in no row */
+    check("cairnpb.Upgrade", "Raise", true, ""); /* not in the method table */
     buf_deinit(&perm);
 }
 

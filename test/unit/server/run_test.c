@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * run_test: the steps of a start, on this machine: which one tells which mistake, that nothing is
- * touched before the member itself is opened, and that a life that ended can begin again.
+ * Tests of the server's startup steps on the real OS: which step reports which error, that the data
+ * directory is untouched before the member opens, and that a stopped server can start again.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -20,14 +20,14 @@
 
 enum { ARGS_MAX = 8, TEXT_BYTES = 512 };
 
-/* One process, one directory and one address of its own. */
+/* A server with its own directory and loopback address. */
 struct instance {
     struct server_run run;
     struct env *env;
     struct flags flags;
     char dir[32];
     char data[48];
-    char text[ARGS_MAX][TEXT_BYTES]; /* of flags */
+    char text[ARGS_MAX][TEXT_BYTES]; /* storage for `args` */
     char *args[2 * ARGS_MAX];
     size_t arg_count;
     unsigned served;
@@ -86,7 +86,7 @@ static void on_serving(void *run)
     l->env->exec->ops->defer(l->env->exec, stop_soon, l);
 }
 
-/* Until it has ended; more may be NULL, and comes behind the usual flags. */
+/* Runs the server until it stops. `more` holds flags to append, or is NULL. */
 static int instance_run(struct instance *l, const char *const *more)
 {
     struct os_options oo = {.no_sync = false};
@@ -124,14 +124,14 @@ static void instance_free(struct instance *l)
 static const struct {
     const char *args[ARGS_MAX];
     const char *step;
-    const char *error; /* begins so */
+    const char *error; /* expected prefix */
 } error_cases[] = {
     {{"--peer-client-cert-auth", "--peer-trusted-ca-file=/nowhere"}, "peer TLS", ""},
     {{"--listen-client-urls=https://127.0.0.1:1"}, "client TLS", ""},
     {{"--listen-metrics-urls=http://203.0.113.1:1"},
      "addresses",
      "listen tcp 203.0.113.1:1: bind: cannot assign requested address"},
-    /* Of two mistakes the one that etcd finds first. */
+    /* With two errors, the one that etcd finds first is reported. */
     {{"--listen-metrics-urls=http://203.0.113.1:1", "--initial-cluster=a=http://127.0.0.1:1"},
      "addresses",
      "listen tcp 203.0.113.1:1: bind: cannot assign requested address"},

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * From the security flags to factories: who gets one, with which line a start ends, how files are
- * renewed.
+ * Tests of the server's TLS setup: the factories that the flags create, startup errors and
+ * certificate rotation.
  */
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,7 +17,7 @@
 
 enum { ARGS_MAX = 8 };
 
-/* ---- env: files, a clock that stands, jobs and timers run by hand ---- */
+/* ---- fake environment: files, a fixed clock, and manually run jobs and timers ---- */
 
 struct world {
     struct certs_env files;
@@ -70,7 +70,7 @@ static void world_make(struct world *w)
     cert_free(&ca);
 }
 
-/* ---- the log ---- */
+/* ---- log capture ---- */
 
 static struct buf log_text;
 
@@ -101,7 +101,7 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* ---- a start ---- */
+/* ---- startup ---- */
 
 struct start {
     struct flags flags;
@@ -154,7 +154,8 @@ static const struct {
     {{CLIENT, CERT, KEY}, SERVER_TLS_OK, "", "chm-d"},
     {{PEER, PCERT, PKEY}, SERVER_TLS_OK, "", "---pd"},
     {{CLIENT, CERT, KEY, PEER, PCERT, PKEY}, SERVER_TLS_OK, "", "chmpd"},
-    {{CERT, KEY, PCERT, PKEY}, SERVER_TLS_OK, "", "----d"}, /* plain URLs: files are not wanted */
+    /* plaintext URLs need no files */
+    {{CERT, KEY, PCERT, PKEY}, SERVER_TLS_OK, "", "----d"},
     {{"--cert-file=no", "--key-file=no"}, SERVER_TLS_OK, "", "----d"},
     {{"--listen-metrics-urls=https://127.0.0.1:3", CERT, KEY}, SERVER_TLS_OK, "", "chm-d"},
     {{CLIENT},
@@ -204,7 +205,7 @@ static const struct {
      "AllowedCNs and AllowedHostnames are mutually exclusive (cns=[\"a\" \"b\"], "
      "hostnames=[\"c\"])",
      ""},
-    {{"--peer-cert-file=no", "--peer-key-file=no"}, /* for dialling it is wanted */
+    {{"--peer-cert-file=no", "--peer-key-file=no"}, /* needed for dialing */
      SERVER_TLS_BOOTSTRAP_FAILED,
      "open no: memfs",
      ""},
@@ -271,7 +272,7 @@ static void ignored_flags_are_logged(void **state)
     certs_env_free(&w.files);
 }
 
-/* ---- the watch ---- */
+/* ---- reloading ---- */
 
 static void on_stopped(void *arg)
 {
@@ -331,7 +332,7 @@ static void changed_files_are_reloaded(void **state)
         "any PEM data in key input\n");
     run_reload_check(&w, &watch);
     assert_int_equal(log_text.len, 0);
-    /* SIGHUP: at once, and while a job runs at once behind it. */
+    /* SIGHUP reloads at once, or right after the job that is running. */
     server_tls_watch_trigger(&watch);
     assert_int_equal(watch.timer.heap.position, 0);
     run_reload_check(&w, &watch);

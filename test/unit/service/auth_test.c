@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/auth, login, caller, hold: in whose name calls are made, what is refused before the core
- * sees it, passwords that do not reach the log, and calls that wait for their token.
+ * Tests of authentication in the service layer: caller identity, rejections before the core,
+ * keeping passwords out of the Raft log, and calls that wait for their token to be applied.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -58,7 +58,7 @@ static void user_make(const char *name, const char *password)
     buf_deinit(&text);
 }
 
-/* On; root and u, whose passwords are "r" and "p". */
+/* Enables authentication with the users root (password "r") and u (password "p"). */
 static int setup(void **state)
 {
     (void)service_fixture_setup(state);
@@ -79,7 +79,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* A token of the entry at this index. */
+/* Creates the token that the log entry at `index` would issue. */
 static void token_make(const char *user, uint64_t index, struct buf *out)
 {
     buf_clear(out);
@@ -126,7 +126,7 @@ static void rpc_as_root(const char *method, const struct buf *msg)
     buf_deinit(&token);
 }
 
-/* ---- whose call it is ---- */
+/* ---- caller identity ---- */
 
 static void write_is_proposed_as_the_caller(void **state)
 {
@@ -298,7 +298,7 @@ static void rpc_login(const char *password)
     buf_deinit(&msg);
 }
 
-/* Name, and the random part of a token. */
+/* Expects a login proposal that holds only the user name and the random part of a token. */
 static struct core_request *expect_login_proposal(void)
 {
     struct core_request *r = fake_peek(CORE_PROPOSE);
@@ -334,7 +334,8 @@ static void verified_password_is_cached(void **state)
     rpc_login("p");
     core_respond(fake_peek(CORE_BARRIER), 0);
     core_respond(expect_login_proposal(), ERR_RPC_TIMEOUT);
-    assert_int_equal(auth_role_add(fake.auth, SLICE_LIT("x")), 0); /* any change: again */
+    /* any auth change clears the cache */
+    assert_int_equal(auth_role_add(fake.auth, SLICE_LIT("x")), 0);
     rpc_login("p");
     core_respond(fake_peek(CORE_BARRIER), 0);
     assert_true(fake_is_idle());
@@ -343,7 +344,7 @@ static void verified_password_is_cached(void **state)
     core_respond(expect_login_proposal(), ERR_RPC_TIMEOUT);
 }
 
-/* Otherwise the cache would answer guesses faster than bcrypt does. */
+/* Otherwise the cache would let an attacker test guesses faster than bcrypt allows. */
 static void a_cached_password_waits_in_the_queue_too(void **state)
 {
     (void)state;
@@ -364,7 +365,7 @@ static void a_cached_password_waits_in_the_queue_too(void **state)
     core_respond(expect_login_proposal(), ERR_RPC_TIMEOUT);
 }
 
-/* The password may be another one by now. */
+/* The password may have changed since it was verified. */
 static void login_detects_a_concurrent_auth_change(void **state)
 {
     (void)state;
@@ -390,7 +391,8 @@ static void no_password_reaches_the_log(void **state)
     assert_memory_equal(core_proposal_of(r)->body.data, "\x0a\x01n\x22\x50", 5);
     assert_null(memmem(core_proposal_of(r)->body.data, core_proposal_of(r)->body.len, "secret", 6));
     core_respond(r, ERR_RPC_USER_EMPTY);
-    wire_append_bytes(&msg, 3, SLICE_LIT("\x08\x01")); /* no_password: what is given is dropped */
+    /* no_password drops the given password */
+    wire_append_bytes(&msg, 3, SLICE_LIT("\x08\x01"));
     rpc_as_root("/etcdserverpb.Auth/UserAdd", &msg);
     r = fake_peek(CORE_PROPOSE);
     assert_true(slice_equal(core_proposal_of(r)->body, SLICE_LIT("\x0a\x01n\x1a\x02\x08\x01")));
@@ -411,7 +413,8 @@ static void auth_requests_are_normalized(void **state)
     struct buf msg = BUF_INIT;
     wire_append_bytes(&msg, 1, SLICE_LIT("old"));
     wire_append_bytes(&msg, 1, SLICE_LIT("r"));
-    wire_append_message(&msg, 2, SLICE_LIT("\x12\x01k")); /* in two pieces */
+    /* one message split over two fields */
+    wire_append_message(&msg, 2, SLICE_LIT("\x12\x01k"));
     wire_append_message(&msg, 2, SLICE_LIT("\x08\x01\x1a\x00"));
     wire_append_u64(&msg, 9, 1);
     rpc_as_root("/etcdserverpb.Auth/RoleGrantPermission", &msg);
@@ -421,12 +424,13 @@ static void auth_requests_are_normalized(void **state)
     core_respond(r, ERR_RPC_USER_EMPTY);
     buf_clear(&msg);
     wire_append_bytes(&msg, 1, SLICE_LIT("\xff"));
-    rpc("/etcdserverpb.Auth/RoleAdd", &msg); /* would end a 3.7 member */
+    /* invalid UTF-8 would crash an etcd 3.7 member */
+    rpc("/etcdserverpb.Auth/RoleAdd", &msg);
     assert_int_equal(fx.r.code, GRPC_INTERNAL);
     buf_deinit(&msg);
 }
 
-/* ---- tokens of the future ---- */
+/* ---- tokens that are not applied yet ---- */
 
 static void a_call_waits_for_its_token(void **state)
 {
@@ -443,7 +447,7 @@ static void a_call_waits_for_its_token(void **state)
     settle(&fx.grpc);
     core_respond(fake_peek(CORE_PROPOSE), ERR_RPC_TIMEOUT);
     assert_true(fx.r.is_done);
-    /* One that never comes is judged in the end; a client that goes does not wait. */
+    /* A token that is never applied is rejected after a timeout. A canceled call stops waiting. */
     rpc_as("/etcdserverpb.KV/Put", &msg, "token", SLICE_LIT("no.18446744073709551614"));
     assert_false(fx.r.is_done);
     fake_env_advance(fx.grpc.f, 2000);
@@ -459,14 +463,14 @@ static void a_call_waits_for_its_token(void **state)
     buf_deinit(&token);
 }
 
-/* Its timer would run on behind the end. */
+/* The wait's timer would outlive the service. */
 static void stopping_member_does_not_wait_for_a_token(void **state)
 {
     (void)state;
     struct buf msg = BUF_INIT;
     put_message(&msg);
     fake.status.applied = 19;
-    rpc_empty("/etcdserverpb.Maintenance/Status"); /* the connection is there */
+    rpc_empty("/etcdserverpb.Maintenance/Status"); /* establishes the connection */
     service_stop(fx.service);
     rpc_as("/etcdserverpb.KV/Put", &msg, "token", SLICE_LIT("no.99"));
     assert_true(fx.r.is_done);

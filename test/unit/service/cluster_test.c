@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * etcdserverpb.Cluster: what is asked of the core, what of the leader, and every refusal's text.
+ * Tests of etcdserverpb.Cluster: requests to the core, forwarding to the leader, and error
+ * messages.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -24,7 +25,7 @@ static void rpc_add(const char *const *urls, bool is_learner)
 {
     struct buf msg = BUF_INIT;
     for (; *urls != NULL; urls++) {
-        wire_append_message(&msg, 1, slice_cstr(*urls)); /* also an empty one */
+        wire_append_message(&msg, 1, slice_cstr(*urls)); /* also encodes an empty URL */
     }
     wire_append_u64(&msg, 2, is_learner);
     rpc(ADD, &msg);
@@ -52,8 +53,8 @@ static void add_a_voter(void **state)
     assert_int_equal(core_member_change_of(r)->op, CORE_MEMBER_ADD);
     assert_int_equal(core_member_change_of(r)->unix_s, 1136214245);
     assert_int_equal(core_member_change_of(r)->peer_urls->count, 2);
-    assert_string_equal(core_member_change_of(r)->peer_urls->items[0],
-                        "http://10.0.0.2:2380"); /* sorted and uniform */
+    /* sorted and normalized */
+    assert_string_equal(core_member_change_of(r)->peer_urls->items[0], "http://10.0.0.2:2380");
     assert_string_equal(core_member_change_of(r)->peer_urls->items[1], "http://10.0.0.3:2380");
     core_member_change_of(r)->member_id = 0x22;
     fake_member_add(0x22, "", "http://10.0.0.2:2380", "", false);
@@ -120,7 +121,7 @@ static void invalid_urls_are_rejected_locally(void **state)
     }
     rpc_empty(ADD);
     expect(&fx.r, GRPC_INVALID_ARGUMENT, text);
-    rpc_id(UPDATE, FAKE_SELF, NULL); /* what ends every other etcd member */
+    rpc_id(UPDATE, FAKE_SELF, NULL); /* this would crash the etcd members */
     expect(&fx.r, GRPC_INVALID_ARGUMENT, text);
     struct buf msg = BUF_INIT;
     wire_append_bytes(&msg, 1, SLICE_LIT("http://h:1\0x"));
@@ -198,7 +199,8 @@ static void client_cancel_reaches_the_core(void **state)
     grpc_client_call_cancel(fx.call);
     settle(&fx.grpc);
     assert_int_equal(fake.canceled, 1);
-    assert_int_equal(core_member_change_of(r)->peer_urls->count, 1); /* still the core's to read */
+    /* valid until the core replies */
+    assert_int_equal(core_member_change_of(r)->peer_urls->count, 1);
     fake_reply(r, ERR_RPC_CONTEXT_CANCELED);
 }
 
@@ -233,7 +235,7 @@ static void promote_on_the_leader(void **state)
     }
 }
 
-/* This member follows 0x22. */
+/* Makes 0x22 the leader. */
 static void become_follower(void)
 {
     fake_member_add(0x22, "n2", "http://10.0.0.2:2380", "http://10.0.0.2:2379", false);
@@ -282,7 +284,7 @@ static void forwarded_promote_reports_rejections(void **state)
     }
 }
 
-/* No use, no leader, a new leader, and the end of patience. */
+/* The leader fails, disappears, returns and is unreachable. The request then times out. */
 static void forwarded_promote_retries_until_timeout(void **state)
 {
     (void)state;
@@ -309,14 +311,14 @@ static void promote_is_canceled_at_any_stage(void **state)
 {
     (void)state;
     become_follower();
-    rpc_id(PROMOTE, 0x33, NULL); /* in the core */
+    rpc_id(PROMOTE, 0x33, NULL); /* canceled in the core */
     struct core_request *r = fake_peek(CORE_CONF_CHANGE);
     grpc_client_call_cancel(fx.call);
     settle(&fx.grpc);
     assert_int_equal(fake.canceled, 1);
     fake_reply(r, ERR_RPC_NOT_LEADER);
-    assert_false(fake.peer_requests[0].is_open); /* nobody wants to know any more */
-    rpc_id(PROMOTE, 0x33, NULL);                 /* at the leader */
+    assert_false(fake.peer_requests[0].is_open); /* a canceled call is not forwarded */
+    rpc_id(PROMOTE, 0x33, NULL);                 /* canceled while forwarded */
     core_respond(fake_peek(CORE_CONF_CHANGE), ERR_RPC_NOT_LEADER);
     grpc_client_call_cancel(fx.call);
     settle(&fx.grpc);

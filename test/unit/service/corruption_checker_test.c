@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The corruption checks as they are carried out, and the pages that other members ask.
+ * Tests of the corruption checker (initial, periodic and compaction hash checks) and of the peer
+ * HTTP handlers.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -61,7 +62,7 @@ static void periodic_check_raises_an_alarm(void **state)
     assert_string_equal(fake.peer_requests[0].path, "/members/hashkv");
     assert_string_equal(fake.peer_requests[0].body, "{\"revision\":10}");
     assert_int_equal(fake.peer_requests[0].timeout_ms, 7000);
-    fake_env_advance(fx.grpc.f, 1000); /* due again, but busy: it follows */
+    fake_env_advance(fx.grpc.f, 1000); /* due again, but deferred until this pass ends */
     assert_true(fake_is_idle());
     peer_hash(1, "{\"header\":{\"revision\":10},\"hash\":78,\"compact_revision\":5}");
     assert_true(fake_is_idle());
@@ -69,17 +70,17 @@ static void periodic_check_raises_an_alarm(void **state)
     fake_reply(fake_peek(CORE_BARRIER), 0);
     local_hash(80, 11, 5);
     expect_alarm(0x33);
-    local_hash(77, 10, 5); /* the next pass, all silent */
+    local_hash(77, 10, 5); /* the next pass, in which no peer returns a hash */
     fake_peer_respond(0, ERR_REFUSED, 0, "");
     fake_peer_respond(1, 0, 400, "mvcc: required revision has been compacted\n");
     fake_reply(fake_peek(CORE_BARRIER), ERR_RPC_TIMEOUT);
     assert_true(fake_is_idle());
-    fake.status.leader = 0x22; /* not ours to check */
+    fake.status.leader = 0x22; /* only the leader checks */
     fake_env_advance(fx.grpc.f, 1000);
     assert_true(fake_is_idle());
 }
 
-/* Both due at once, every time: neither starves the other. */
+/* Both checks are always due at the same time. */
 static void neither_check_starves_the_other(void **state)
 {
     (void)state;
@@ -117,11 +118,11 @@ static void compaction_hash_check_raises_an_alarm(void **state)
     peer_hash(0, "{\"header\":{\"revision\":40},\"hash\":31,\"compact_revision\":10}");
     peer_hash(1, "{\"header\":{\"revision\":40},\"hash\":99,\"compact_revision\":10}");
     expect_alarm(0x33);
-    fake_env_advance(fx.grpc.f, 60000); /* asked again: it was not found equal */
+    fake_env_advance(fx.grpc.f, 60000); /* checked again after a mismatch */
     assert_string_equal(fake.peer_requests[0].body, "{\"revision\":20}");
     peer_hash(0, "{\"header\":{\"revision\":40},\"hash\":31,\"compact_revision\":10}");
     peer_hash(1, "{\"header\":{\"revision\":40},\"hash\":31,\"compact_revision\":10}");
-    fake_env_advance(fx.grpc.f, 60000); /* nothing new since */
+    fake_env_advance(fx.grpc.f, 60000); /* no new compaction to check */
     assert_false(fake.peer_requests[0].is_open);
     assert_true(fake_is_idle());
 }
@@ -158,7 +159,6 @@ static void initial_check_reports_a_mismatch(void **state)
     assert_string_equal(initial_text, "11 failed to fetch hash (input/output error)");
 }
 
-/* Without a way to the others the member is alone with its own hash. */
 static void initial_check_passes_without_peers(void **state)
 {
     (void)state;
@@ -190,11 +190,11 @@ static void stop_during_the_local_hash_ends_the_check(void **state)
     service_start(fx.service);
     fake_env_advance(fx.grpc.f, 1000);
     service_stop(fx.service);
-    local_hash(77, 10, 5); /* the core still answers */
+    local_hash(77, 10, 5); /* the core still replies */
     assert_true(fake_is_idle());
 }
 
-/* ---- pages ---- */
+/* ---- peer handlers ---- */
 
 static struct buf handler_output;
 static int handler_err;
@@ -257,7 +257,7 @@ static void peer_handlers_respond(void **state)
     struct core_request *r = fake_peek(CORE_HASH_KV);
     core_hash_of(r)->hash.depends_on_compaction = true;
     fake_reply(r, 0);
-    assert_int_equal(handler_err, ERR_AGAIN); /* whoever asks here would compare it */
+    assert_int_equal(handler_err, ERR_AGAIN); /* the peer would compare an incomparable hash */
     fake.downgrade.enabled = true;
     service_peer_downgrade(fx.service, on_downgrade, NULL);
     fake_reply(fake_peek(CORE_BARRIER), 0);
@@ -269,7 +269,7 @@ static void peer_handlers_respond(void **state)
     buf_deinit(&handler_output);
 }
 
-/* A promotion that came over the peer port and finds no leader here is passed on. */
+/* A follower forwards a promotion that it receives on the peer port. */
 static void peer_promote_is_forwarded_to_the_leader(void **state)
 {
     (void)state;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/service/fake_core: see fake_core.h.
+ * Fake core, driver and peers for the service tests. See fake_core.h.
  */
 #include "fake_core.h"
 
@@ -37,7 +37,7 @@ void fake_core_init(struct env *env)
     fake.status.raft.hard.term = 3;
     fake.auth = auth_store_create(NULL, NULL);
     fake.lessor = lessor_create(&(struct lessor_options){.min_ttl_s = 2});
-    fake.store = mvcc_create(&(struct mvcc_options){.lessor = fake.lessor}); /* an empty one */
+    fake.store = mvcc_create(&(struct mvcc_options){.lessor = fake.lessor}); /* empty */
     const struct apply_options ao = {.store = fake.store,
                                      .member_id = FAKE_SELF,
                                      .compat_version = compat_fixed(COMPAT_3_7),
@@ -97,7 +97,7 @@ void fake_reply(struct core_request *r, int err)
     r->on_reply(r);
 }
 
-/* ---- the other members ---- */
+/* ---- peers ---- */
 
 static void copy_text(char *out, size_t cap, struct slice s)
 {
@@ -312,7 +312,7 @@ uint64_t core_time_to_quota_ms(const struct core *c)
 void driver_submit(struct driver *d, struct core_request *r)
 {
     (void)d;
-    if (r->kind == CORE_PROPOSE) { /* copied, as the core does: the caller's may go */
+    if (r->kind == CORE_PROPOSE) { /* copy the body, as the real core does */
         buf_clear(&fake.body);
         buf_append_slice(&fake.body, core_proposal_of(r)->body);
         core_proposal_of(r)->body = buf_slice(&fake.body);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/service/fake_core: a core and driver that do nothing: tests say what they are, and
- * answer the requests themselves.  Linked before the real ones, so their names are taken.
+ * Fake core, driver and peers for the service tests.
  *
- * Also the other members as service_peers: questions are held until the test answers them.
+ * Tests set the state in `fake` and complete the submitted requests themselves. The fakes precede
+ * the real libraries in the link and override their symbols. Requests to other members
+ * (service_peers) stay open until the test responds.
  */
 #ifndef TEST_FAKE_CORE_H
 #define TEST_FAKE_CORE_H
@@ -14,7 +15,7 @@ enum { FAKE_PEER_REQUESTS_MAX = 8, FAKE_SELF = 0x11, FAKE_CLUSTER = 0xc1 };
 
 struct fake_peer_request {
     bool is_open;
-    char url[64]; /* the first one */
+    char url[64]; /* the first URL */
     char method[8];
     char path[64];
     char body[64];
@@ -26,10 +27,11 @@ struct fake_peer_request {
 
 struct fake_core {
     struct env *env;
-    struct list requests; /* submitted, not answered; core_request.node */
-    struct buf body; /* a copy of the last proposal's: its own is gone when the submit returns */
+    struct list requests; /* submitted and not completed; linked by core_request.node */
+    /* copy of the last proposal's body, which the caller may free after submitting */
+    struct buf body;
     size_t canceled;
-    struct membership members; /* FAKE_SELF and what the test adds */
+    struct membership members; /* FAKE_SELF and the members that the test adds */
     struct core_status status;
     enum compat_version level;
     struct semver cluster_version;
@@ -38,10 +40,10 @@ struct fake_core {
     bool is_learner;
     struct mvcc_store *store;
     struct apply *apply;
-    struct auth_store *auth; /* off; without a file */
-    struct lessor *lessor;   /* primary; without a file */
+    struct auth_store *auth; /* disabled; no database */
+    struct lessor *lessor;   /* primary; no database */
     struct watchable_store *hub;
-    size_t kicks; /* of the hub */
+    size_t kicks; /* calls of driver_watch_kick */
     struct mvcc_hash_value cached[MVCC_HASHES_MAX];
     size_t cached_count;
     struct fake_peer_request peer_requests[FAKE_PEER_REQUESTS_MAX];
@@ -51,17 +53,20 @@ struct fake_core {
 extern struct fake_core fake;
 extern const struct service_peers fake_peers;
 
-/* A single started voter at 3.7 that leads; revision 7, term 3. */
+/* Resets `fake` to a single started voter at 3.7 that is the leader, at revision 7 and term 3. */
 void fake_core_init(struct env *env);
+/* Frees the fake's state. Asserts that no request is pending. */
 void fake_core_deinit(void);
+/* Adds a member. An empty `client_url` means that it has none. */
 void fake_member_add(uint64_t id, const char *name, const char *peer_url, const char *client_url,
                      bool is_learner);
-/* The oldest request; the test fails when there is none, or it is of another kind. */
+/* Returns the oldest pending request without removing it. Fails the test unless it is of `kind`. */
 struct core_request *fake_peek(enum core_kind kind);
+/* Removes a pending request and runs its callback with `err`. */
 void fake_reply(struct core_request *r, int err);
-/* Nothing is asked of the core. */
+/* Returns true if no core request is pending. */
 bool fake_is_idle(void);
-/* Answers an open ask of this index. */
+/* Completes the open peer request at index `i` with an error, or an HTTP status and body. */
 void fake_peer_respond(size_t i, int err, unsigned status, const char *body);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/service/fixture: see fixture.h.
+ * Fixture of the service tests. See fixture.h.
  */
 #include "fixture.h"
 
@@ -18,7 +18,7 @@ static bool admit(void *arg, struct grpc_call *call, struct slice msg)
     return service_admit(fx.service, call, msg);
 }
 
-/* Not random, but never the same. */
+/* Fills with a running counter, so that consecutive results differ. */
 static void rand_fill(struct env_rand *r, void *out, size_t len)
 {
     static uint8_t next;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/service/fixture: the services over a fake core, asked by our own gRPC client in memory.
+ * Fixture of the service tests: the gRPC services over a fake core, called in memory by Cairn's own
+ * gRPC client.
  */
 #ifndef SERVICE_FIXTURE_H
 #define SERVICE_FIXTURE_H
@@ -18,19 +19,21 @@ struct service_fixture {
 
 extern struct service_fixture fx;
 
+/* cmocka setup: initializes `fx` and the fake core, and registers the services. */
 int service_fixture_setup(void **state);
+/* cmocka teardown: stops and frees the service. */
 int service_fixture_teardown(void **state);
-/* Options of the service are set before the first ask; the default has fake_peers and T = 7 s. */
+/* The options that setup created the service with: fake_peers and a request timeout of 7 s. */
 extern struct service_options service_fixture_options;
 
-/* Sends a unary request; the answer, when there is one, is in sb.r. */
+/* Sends a unary request. The response, once there is one, is in fx.r. */
 void rpc(const char *method, const struct buf *msg);
-/* The same for a request without fields. */
+/* Like rpc, with an empty request message. */
 void rpc_empty(const char *method);
-/* Lets the core's answer come through. */
+/* Completes a core request with `err` and delivers the resulting response. */
 void core_respond(struct core_request *r, int err);
-/* The answer's bytes as `field:value` text: numbers in decimal, texts as they are, messages in
- * braces. */
+/* Expects an OK response whose fields render as `want`. The format is `field:value`, with numbers
+ * in decimal, strings verbatim and nested messages in braces. */
 void expect_fields(const char *want);
 
 #endif

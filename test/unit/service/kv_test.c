@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * etcdserverpb.KV: in which form writes go into the log, and how reads see an empty range_end.
+ * Tests of etcdserverpb.KV: the encoding of writes in the Raft log, and reads with an empty
+ * range_end.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -32,7 +33,7 @@ static void rpc_bytes(const char *method, struct bytes b)
     buf_deinit(&msg);
 }
 
-/* What etcd writes itself stays as it is; other forms become that. */
+/* A request in etcd's own encoding is logged unchanged. Other encodings are normalized. */
 static void writes_are_normalized(void **state)
 {
     (void)state;
@@ -41,18 +42,21 @@ static void writes_are_normalized(void **state)
         struct bytes sent, logged;
     } rows[] = {
         {KV "Put", B("\x0a\x01k\x12\x01v"), B("\x0a\x01k\x12\x01v")},
-        {KV "Put", B("\x12\x01v\x0a\x01k"), B("\x12\x01v\x0a\x01k")}, /* the order is no matter */
+        /* field order is preserved */
+        {KV "Put", B("\x12\x01v\x0a\x01k"), B("\x12\x01v\x0a\x01k")},
         {KV "Put", B("\x0a\x01k\x12\x00\x18\x00"), B("\x0a\x01k")},
         {KV "Put", B("\x0a\x01j\x0a\x01k"), B("\x0a\x01k")},
-        {KV "Put", B("\x0a\x01k\x08\x05\x38\x01"), B("\x0a\x01k")}, /* wrong type, unknown */
+        /* wrong wire type; unknown field */
+        {KV "Put", B("\x0a\x01k\x08\x05\x38\x01"), B("\x0a\x01k")},
         {KV "DeleteRange", B("\x0a\x01k\x12\x00"), B("\x0a\x01k")},
         {KV "DeleteRange", B("\x0a\x01k\x12\x01l"), B("\x0a\x01k\x12\x01l")},
         {KV "Compact", B("\x08\x85\x00"), B("\x08\x05")},
         {KV "Txn", B("\x12\x07\x1a\x05\x0a\x01k\x12\x00"), B("\x12\x05\x1a\x03\x0a\x01k")},
         {KV "Txn", B("\x0a\x06\x1a\x01k\x82\x04\x00\x12\x05\x12\x03\x0a\x01k"),
          B("\x0a\x03\x1a\x01k\x12\x05\x12\x03\x0a\x01k")},
+        /* a put split over two fields */
         {KV "Txn", B("\x12\x0a\x12\x03\x0a\x01k\x12\x03\x12\x01v"),
-         B("\x12\x08\x12\x06\x0a\x01k\x12\x01v")}, /* a put in two pieces */
+         B("\x12\x08\x12\x06\x0a\x01k\x12\x01v")},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         rpc_bytes(rows[i].method, rows[i].sent);
@@ -69,7 +73,7 @@ static void expect_end(enum compat_version version, struct slice end)
     assert_true(slice_equal(end, want));
 }
 
-/* Up to 3.6 a read whose range_end came empty goes on to the last key. */
+/* Up to 3.6, a read with a present but empty range_end extends to the last key. */
 static void empty_range_end_depends_on_the_version(void **state)
 {
     (void)state;
@@ -99,7 +103,7 @@ static void count_end(void *arg)
     ++*(unsigned *)arg;
 }
 
-/* The last client asks and goes in one breath: its reply needs a turn of the driver, and the service. */
+/* The last client cancels right after its request. The service must outlive the core's reply. */
 static void shutdown_waits_for_pending_replies(void **state)
 {
     (void)state;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * etcdserverpb.Lease: what goes into the log, renewals and looks here and by the leader, the
- * stream.
+ * Tests of etcdserverpb.Lease: proposals, local and forwarded renewals and TTL queries, and the
+ * keep-alive stream.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -50,7 +50,7 @@ static void become_follower(void)
     lessor_demote(fake.lessor);
 }
 
-/* ---- through the log ---- */
+/* ---- proposals ---- */
 
 static void expect_proposal(uint32_t which, uint64_t one, uint64_t two, uint64_t cost)
 {
@@ -73,7 +73,7 @@ static void grants_and_revocations_are_proposed(void **state)
     expect_proposal(WIRE_INTERNAL_LEASE_GRANT, 60, ID, 64);
     rpc_numbers(LEASE "LeaseGrant", (uint64_t)-5, (uint64_t)-1);
     expect_proposal(WIRE_INTERNAL_LEASE_GRANT, (uint64_t)-5, (uint64_t)-1, 64);
-    rpc_numbers(LEASE "LeaseGrant", 60, 0); /* the server's choice is positive */
+    rpc_numbers(LEASE "LeaseGrant", 60, 0); /* a generated ID is positive */
     expect_proposal(WIRE_INTERNAL_LEASE_GRANT, 60, 5, 64);
     rpc_numbers(LEASE "LeaseRevoke", ID, 9);
     expect_proposal(WIRE_INTERNAL_LEASE_REVOKE, ID, 0, 0);
@@ -96,7 +96,7 @@ static void malformed_requests_are_rejected(void **state)
     assert_true(fake_is_idle());
 }
 
-/* ---- looks ---- */
+/* ---- TTL queries ---- */
 
 static void leader_serves_ttl_locally(void **state)
 {
@@ -132,7 +132,7 @@ static void follower_forwards_ttl_to_the_leader(void **state)
     assert_string_equal(fake.peer_requests[0].path, "/leases/internal");
     assert_string_equal(fake.peer_requests[0].body, "\x0a\x02\x08\x4d");
     fake_peer_respond(0, 0, 200, "\x0a\x06\x10\x4d\x18\x05\x20\x3c");
-    core_respond(fake_peek(CORE_BARRIER), 0); /* the keys are its own */
+    core_respond(fake_peek(CORE_BARRIER), 0); /* the keys are read locally */
     expect_fields(HEADER " 2:77 3:5 4:60 5:zz");
     rpc_numbers(LEASE "LeaseTimeToLive", ID, 0);
     fake_peer_respond(0, 0, 404, "lease not found");
@@ -140,7 +140,7 @@ static void follower_forwards_ttl_to_the_leader(void **state)
     expect_fields(HEADER " 2:77 3:18446744073709551615");
 }
 
-/* Garbage, another lease, silence: asked again, until the time is over. */
+/* A malformed response, a wrong lease ID and a timeout are each retried until the deadline. */
 static void forwarded_ttl_retries_until_timeout(void **state)
 {
     (void)state;
@@ -185,7 +185,7 @@ static void all_leases_are_listed(void **state)
     expect_fields(HEADER " 2:{1:9} 2:{1:5}");
 }
 
-/* ---- the stream ---- */
+/* ---- keep-alive stream ---- */
 
 static void renew_send(int64_t id)
 {
@@ -202,7 +202,7 @@ static void stream_start(void)
     settle(&fx.grpc);
 }
 
-/* The last answer's own fields. */
+/* Checks the number of responses, and the ID and TTL in the last one. */
 static void expect_renewed(int messages, int64_t id, uint64_t ttl_s)
 {
     struct buf want = BUF_INIT;
@@ -219,7 +219,7 @@ static void renewals_are_in_order(void **state)
     (void)state;
     stream_start();
     renew_send(ID);
-    renew_send(ID + 1); /* waits for its turn */
+    renew_send(ID + 1); /* waits for the first renewal */
     struct core_request *r = fake_peek(CORE_LEASE_RENEW);
     assert_ptr_equal(list_last(&fake.requests), &r->node);
     assert_int_equal(core_renewal_of(r)->lease_id, ID);
@@ -262,7 +262,7 @@ static void leadership_in_doubt_ends_the_stream(void **state)
     assert_string_equal(fx.r.text, "not a primary lessor");
 }
 
-/* Not the leader any more: the next one is asked. */
+/* After a leader change, the renewal is retried on the new leader. */
 static void a_renewal_follows_the_leader(void **state)
 {
     (void)state;
@@ -312,7 +312,7 @@ static void run_leader_checks(unsigned count)
     }
 }
 
-/* Three looks in a row that see no leader, and not a call that did not ask for one. */
+/* Three consecutive checks without a leader end the stream, but only if it requires a leader. */
 static void leader_loss_ends_require_leader_streams(void **state)
 {
     (void)state;
@@ -329,7 +329,7 @@ static void leader_loss_ends_require_leader_streams(void **state)
     struct core_request *r = fake_peek(CORE_LEASE_RENEW);
     run_leader_checks(1);
     expect(&fx.r, GRPC_UNAVAILABLE, "etcdserver: no leader");
-    fake_reply(r, 0); /* for nobody any more */
+    fake_reply(r, 0); /* the call has already ended */
     fake.status.leader = FAKE_SELF;
     memset(&fx.r, 0, sizeof(fx.r));
     require_leader_stream_start("no");
@@ -354,7 +354,7 @@ static void client_cancel_reaches_the_core(void **state)
     fake_reply(r, ERR_RPC_CONTEXT_CANCELED);
 }
 
-/* ---- pages ---- */
+/* ---- peer handlers ---- */
 
 static int handler_err;
 static struct service_lease handler_lease;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * v3lockpb.Lock and v3electionpb.Election over a fake core: what they ask of it, in etcd's form,
- * and what a client that goes leaves behind.  Whose turn it is: test/e2e/lock_test.py.
+ * Tests of v3lockpb.Lock and v3electionpb.Election over a fake core: their requests, which match
+ * etcd's byte for byte, and the cleanup after a canceled call. test/e2e/lock_test.py covers the
+ * order of acquisition.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -36,7 +37,7 @@ static void rpc_bytes(const char *method, struct bytes b)
     buf_deinit(&msg);
 }
 
-/* The oldest request is this proposal. */
+/* Asserts that the oldest pending request is this proposal, and returns it. */
 static struct core_request *expect_proposal(uint32_t which, struct bytes want)
 {
     struct core_request *r = fake_peek(CORE_PROPOSE);
@@ -52,7 +53,7 @@ static struct wire_op_resp range_response(struct wire_kv *kv)
                                  .range = {.kvs = kv, .kv_count = kv != NULL, .count = kv != NULL}};
 }
 
-/* Answers a txn. */
+/* Completes a txn request. */
 static void txn_respond(struct core_request *r, int64_t rev, bool succeeded,
                         struct wire_op_resp *responses, size_t count)
 {
@@ -82,7 +83,7 @@ static void lock_is_one_txn_when_free(void **state)
     assert_true(fake_is_idle());
 }
 
-/* The holder asks again: the key's own revision counts. */
+/* The holder locks again. The existing key's create revision decides. */
 static void holder_acquires_the_lock_again(void **state)
 {
     (void)state;
@@ -123,7 +124,7 @@ static void deadlines_keep_their_code(void **state)
     expect(&fx.r, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
 }
 
-/* Up to where it waits for the key of another. */
+/* Runs a call until it queries for an earlier holder's key. Returns that pending read. */
 static struct core_request *contended(const char *method)
 {
     struct wire_kv first = {.key = SLICE_LIT("n/1"), .create_revision = 4};
@@ -197,7 +198,7 @@ static void cancel_while_waiting_deletes_the_key(void **state)
     assert_true(fake_is_idle());
 }
 
-/* Whether its key is its own is known with the answer. */
+/* Only the txn's response shows whether this call created the key. */
 static void cancel_during_the_txn_deletes_only_a_new_key(void **state)
 {
     (void)state;
@@ -211,7 +212,7 @@ static void cancel_during_the_txn_deletes_only_a_new_key(void **state)
     core_respond(expect_proposal(WIRE_INTERNAL_DELETE_RANGE, (struct bytes)B("\x0a\x03n/2")), 0);
     rpc_bytes(LOCK "Lock", (struct bytes)B("\x0a\x01n\x10\x02"));
     client_cancel();
-    txn_respond(fake_peek(CORE_PROPOSE), 8, false, had, 2); /* it was there before */
+    txn_respond(fake_peek(CORE_PROPOSE), 8, false, had, 2); /* the key already existed */
     assert_true(fake_is_idle());
     rpc_bytes(LOCK "Lock", (struct bytes)B("\x0a\x01n\x10\x02"));
     client_cancel();
@@ -236,7 +237,7 @@ static void a_campaign_with_another_value_proclaims(void **state)
     expect_fields("1:{1:193 2:17 3:8 4:3} 2:{1:n 2:n/2 3:5 4:2}");
 }
 
-/* The core says so, behind the quota. */
+/* The core reports the empty key, because the quota check comes first. */
 static void expect_no_key(void)
 {
     struct core_request *r = fake_peek(CORE_PROPOSE);
@@ -272,7 +273,7 @@ static void requests_are_decoded(void **state)
     assert_true(slice_equal_cstr(c.name, "n") && c.lease == 2 && slice_equal_cstr(c.value, "v"));
     assert_int_equal(campaign_req_decode(SLICE_LIT("\x0a\x02n"), &c), ERR_TRUNCATED);
     assert_int_equal(c.lease, 2);
-    /* A LeaderKey in two pieces is one. */
+    /* A LeaderKey that is split over two fields is merged. */
     assert_int_equal(
         leader_req_decode(SLICE_LIT("\x0a\x04\x12\x02n/\x0a\x04\x18\x05\x20\x06\x12\x01v"), &l), 0);
     assert_true(l.has_leader && slice_equal_cstr(l.key, "n/") && l.rev == 5 && l.lease == 6);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/login_queue: fairness, eviction and the rate limit.
+ * Tests of the login queue: fairness, eviction and the rate limit.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * etcdserverpb.Maintenance as far as it speaks of the cluster (Status, MoveLeader, Downgrade,
- * Alarm), what every call must pass first, and cairnpb.Upgrade.
+ * Tests of the cluster-related methods of etcdserverpb.Maintenance (Status, MoveLeader, Downgrade,
+ * Alarm), the admission checks of every call, cairnpb.Upgrade and cairnpb.Space.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -86,13 +86,13 @@ static void alarm_requests_are_validated(void **state)
 {
     (void)state;
     struct buf msg = BUF_INIT;
-    rpc_number(MAINTENANCE "Alarm", 3); /* ends etcd */
+    rpc_number(MAINTENANCE "Alarm", 3); /* crashes etcd */
     expect(&fx.r, GRPC_INVALID_ARGUMENT, "etcdserver: unknown alarm action");
     rpc_number(MAINTENANCE "Alarm", UINT64_MAX);
     expect(&fx.r, GRPC_INVALID_ARGUMENT, "etcdserver: unknown alarm action");
     wire_append_u64(&msg, 1, 1);
     wire_append_u64(&msg, 3, 3);
-    set_version(COMPAT_3_5); /* ends it; later ones store any type */
+    set_version(COMPAT_3_5); /* crashes etcd 3.5; later versions store any type */
     rpc(MAINTENANCE "Alarm", &msg);
     expect(&fx.r, GRPC_INVALID_ARGUMENT, "etcdserver: unknown alarm type");
     set_version(COMPAT_3_7);
@@ -136,7 +136,7 @@ static void move_leader_validates_the_transferee(void **state)
     core_respond(fake_peek(CORE_TRANSFER_LEADER), ERR_RPC_TIMEOUT_LEADER_TRANSFER);
     expect(&fx.r, GRPC_UNKNOWN, "etcdserver: request timed out, leader transfer took too long");
     fake.status.leader = 0x22;
-    rpc_number(MAINTENANCE "MoveLeader", 0x99); /* asked first, as in etcd */
+    rpc_number(MAINTENANCE "MoveLeader", 0x99); /* leadership is checked first, as in etcd */
     expect(&fx.r, GRPC_FAILED_PRECONDITION, "etcdserver: not leader");
 }
 
@@ -189,7 +189,7 @@ static void downgrade_is_enabled_and_canceled(void **state)
     assert_int_equal(core_proposal_of(fake_peek(CORE_PROPOSE))->body.len, 0);
     core_respond(fake_peek(CORE_PROPOSE), 0);
     expect_fields(HEADER " 2:3.7");
-    rpc_downgrade(CANCEL, "rubbish"); /* not looked at */
+    rpc_downgrade(CANCEL, "rubbish"); /* the version is ignored */
     core_respond(fake_peek(CORE_BARRIER), 0);
     core_respond(fake_peek(CORE_PROPOSE), ERR_RPC_TIMEOUT);
     expect(&fx.r, GRPC_UNAVAILABLE, "etcdserver: request timed out");
@@ -210,7 +210,7 @@ static void cancel_without_a_downgrade_depends_on_the_version(void **state)
     expect(&fx.r, GRPC_INVALID_ARGUMENT, "etcdserver: invalid downgrade target version");
 }
 
-/* ---- what every call must pass ---- */
+/* ---- admission checks ---- */
 
 static void learner_rejects_most_methods(void **state)
 {
@@ -290,7 +290,7 @@ static void request_metadata_is_checked(void **state)
     rpc_with("hasleader", "true");
     assert_int_equal(fx.r.code, GRPC_OK);
     fake.status.is_replacing_leader = false;
-    rpc_with("hasleader", "True"); /* exactly */
+    rpc_with("hasleader", "True"); /* the value is case-sensitive */
     assert_int_equal(fx.r.code, GRPC_OK);
     rpc_with("client-api-version", "\xff\xfe");
     expect(&fx.r, GRPC_INVALID_ARGUMENT, "etcdserver: invalid client api version");
@@ -313,7 +313,7 @@ static void upgrade_raises_one_version_at_a_time(void **state)
 {
     (void)state;
     set_version(COMPAT_3_5);
-    fake.is_learner = true; /* learners rise too */
+    fake.is_learner = true; /* learners upgrade too */
     rpc_empty("/cairnpb.Upgrade/Status");
     expect_fields("1:3.5 2:3.7 3:3.5");
     static const char *const bad[] = {"", "3.8", "4.0", "x"};
@@ -334,9 +334,9 @@ static void upgrade_raises_one_version_at_a_time(void **state)
     fake.level = COMPAT_3_6;
     core_respond(fake_peek(CORE_RAISE_COMPAT_VERSION), 0);
     expect_fields("1:3.6 2:3.7 3:3.5");
-    rpc_raise("3.7"); /* the cluster is at 3.5: not two above */
+    rpc_raise("3.7"); /* two versions above the cluster's 3.5 */
     expect(&fx.r, GRPC_FAILED_PRECONDITION, err_text(ERR_RPC_UPGRADE_STEP));
-    rpc_raise("3.6"); /* again: there already */
+    rpc_raise("3.6"); /* idempotent */
     expect_fields("1:3.6 2:3.7 3:3.5");
 }
 
@@ -355,7 +355,7 @@ static void space_reports_and_sets_the_quota(void **state)
     assert_int_equal(core_quota_set_of(r)->bytes, 2000);
     fake.status.quota = 2000;
     core_respond(r, 0);
-    expect_fields("1:2000 2:800 3:900 5:1"); /* not kept */
+    expect_fields("1:2000 2:800 3:900 5:1"); /* not persisted */
     buf_clear(&msg);
     wire_append_u64(&msg, 1, 1);
     rpc("/cairnpb.Space/Prefixes", &msg);

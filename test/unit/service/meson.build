@@ -1,4 +1,4 @@
-# The fakes stand before the real core's library in the link, so their functions are taken.
+# The fakes precede the real core's library in the link, so they override its functions.
 foreach name : ['cluster', 'kv', 'lease', 'lock', 'maintenance', 'corruption_checker', 'retention']
   test('service_' + name, executable('service_' + name + '_test', name + '_test.c', 'fixture.c', 'fake_core.c',
     '../grpc/bed.c', '../net/fake_env.c',

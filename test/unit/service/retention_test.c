@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * service/retention: when and to what it compacts, over simulated time, beside etcd's loop written
- * down as it is told (a list of all revisions noted).
+ * Tests of the auto-compaction schedule in simulated time, compared with a direct model of etcd's
+ * periodic compactor.
  */
 #include "service/retention.h"
 
@@ -17,7 +17,7 @@
 
 enum { SAMPLES_MAX = 4096, ROUNDS = 2000 };
 
-/* One revision a second. */
+/* One revision per second. */
 static int64_t rev_at(uint64_t now_ms)
 {
     return (int64_t)(now_ms / 1000) + 1;
@@ -42,7 +42,8 @@ static void first_compaction_waits_one_period(void **state)
     retention_deinit(&r);
 }
 
-/* etcd's: all notes in a list, the one of a period ago counted from its end. */
+/* etcd's algorithm: it keeps a list of sampled revisions and compacts to the one from a period
+ * ago. */
 struct model {
     int64_t samples[SAMPLES_MAX];
     size_t count;
@@ -82,7 +83,7 @@ static void compare_with_model(uint64_t period, unsigned fail_each, unsigned fol
             continue;
         }
         assert_int_equal(to, want);
-        now += 7; /* it takes a while */
+        now += 7; /* the duration of the compaction */
         if (fail_each == 0 || ++attempts % fail_each != 0) {
             retention_done(&r, now, to);
             m.last_ms = now;
@@ -105,8 +106,8 @@ static void periodic_mode_matches_etcd(void **state)
     }
 }
 
-/* A day is kept: one compaction an hour, to the note before the one of 24 hours ago (the newest is
- * made a tenth of an hour before it is looked at). */
+/* A retention of 24 h compacts once per hour. The target is one sample older than 24 h, because the
+ * newest sample is taken 6 minutes before the check. */
 static void long_periods_compact_hourly(void **state)
 {
     (void)state;
@@ -147,7 +148,8 @@ static void idle_store_is_compacted_once(void **state)
     retention_deinit(&r);
 }
 
-/* Less than a timer can tell: ten times a millisecond, not a division by nothing. */
+/* A period below the timer resolution becomes ten intervals of 1 ms, which avoids a division by
+ * zero. */
 static void tiny_period_is_rounded_up(void **state)
 {
     (void)state;
@@ -170,7 +172,8 @@ static void revision_mode_keeps_the_last_revisions(void **state)
     assert_false(retention_is_due(&r, 5 * MINUTE_MS, 1500, false, &to));
     assert_true(retention_is_due(&r, 5 * MINUTE_MS, 1500, true, &to));
     assert_int_equal(to, 500);
-    assert_true(retention_is_due(&r, 10 * MINUTE_MS, 1500, true, &to)); /* it had failed */
+    /* retries a failure */
+    assert_true(retention_is_due(&r, 10 * MINUTE_MS, 1500, true, &to));
     retention_done(&r, 10 * MINUTE_MS, to);
     assert_false(retention_is_due(&r, 15 * MINUTE_MS, 1500, true, &to));
     assert_true(retention_is_due(&r, 15 * MINUTE_MS, 1501, true, &to));

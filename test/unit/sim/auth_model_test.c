@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/auth_model: rights worked out by hand (client-api 2.6).
+ * Tests the auth reference model against hand-computed results (client-api 2.6).
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -30,7 +30,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Fields 1, 2 and 4: name, role, hash. */
+/* Applies a request whose fields 1, 2 and 4 are name, role and password hash. */
 static int change(uint32_t which, const char *name, const char *role, const char *hash)
 {
     struct buf body = BUF_INIT;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/disk: calls as on a real disk, fates at a crash, faults, clones.
+ * Tests the simulated disk: file system semantics, crash outcomes, fault injection and clones.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -41,7 +41,7 @@ static void put_fill(struct env_file *f, char c, size_t len, uint64_t off)
     mem_free(data);
 }
 
-/* The file as a string of len characters; "-" when it is not there. */
+/* Returns the file's contents with zero bytes shown as '0', or "-" if it does not exist. */
 static const char *content(struct sim_disk *d, const char *path)
 {
     static char text[65536];
@@ -102,7 +102,7 @@ static void calls_behave_as_on_a_real_disk(void **state)
     assert_int_equal(ed->ops->unlink(ed, "x/y/z"), ERR_INVALID);
     assert_int_equal(ed->ops->rename(ed, "x/y/b", "x/c"), 0);
     assert_string_equal(names(d, "x"), "c y ");
-    /* An open file follows its rename and outlives its name. */
+    /* An open file stays usable after a rename and an unlink. */
     assert_int_equal(ed->ops->unlink(ed, "x/c"), 0);
     assert_int_equal(put(f, "more", 4, 0), 0);
     uint64_t size = 0;
@@ -166,7 +166,7 @@ static void only_synced_changes_survive_lose_all(void **state)
     assert_string_equal(names(c, "dir"), "named unnamed ");
     assert_string_equal(content(c, "dir/unnamed"), "x");
     sim_disk_destroy(c);
-    /* The clone's crash did not reach the original. */
+    /* Crashing the clone does not affect the original. */
     assert_string_equal(content(d, "dir/named"), "onetwo");
     sim_disk_crash(d, SIM_CRASH_KEEP_ALL, 0);
     assert_string_equal(content(d, "dir/named"), "onetwo");
@@ -205,7 +205,7 @@ static void sync_dir_persists_earlier_changes_of_a_name(void **state)
     sim_disk_destroy(d);
 }
 
-/* Runs a crash with many seeds and collects which contents came out. */
+/* The distinct outcomes of one crash over many seeds. */
 struct outcomes {
     char seen[64][2048];
     size_t count;
@@ -232,7 +232,7 @@ static bool outcome_has(const struct outcomes *o, const char *text)
     return false;
 }
 
-/* One letter a sector. */
+/* Reduces the contents to one letter per sector. */
 static void sectors_of(const char *text, char *out)
 {
     size_t n = 0;
@@ -520,7 +520,8 @@ static void trees_are_imported_and_exported(void **state)
     sim_disk_destroy(e);
 }
 
-/* The dumb model: a flat array with what reads must see; and after KEEP_ALL and LOSE_ALL. */
+/* Compares the current and durable contents with plain arrays, also after KEEP_ALL and LOSE_ALL
+ * crashes. */
 static void random_writes_agree_with_an_array(void **state)
 {
     (void)state;

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Runs the unit tests of the simulated world and of the reference models.
+ */
 #include "test/unit/sim/tests.h"
 
 int main(void)

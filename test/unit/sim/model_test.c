@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/model: states worked out by hand: versions, revisions, deletions, transactions, leases.
+ * Tests the key-value reference model against hand-computed results: versions, revisions,
+ * deletions, transactions and leases.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -76,7 +77,7 @@ static void puts_and_deletes_update_revisions_and_versions(void **state)
     (void)state;
     put("a", "1", 0);
     put("a", "2", 0);
-    delete_range("b", ""); /* nothing there: no revision */
+    delete_range("b", ""); /* deletes nothing, so no new revision */
     assert_int_equal(model_rev(model), 3);
     delete_range("a", "c");
     put("a", "3", 0);
@@ -125,7 +126,8 @@ static void txn_writes_share_one_revision(void **state)
     apply_entry(WIRE_INTERNAL_TXN, &body);
     assert_int_equal(model_rev(model), 3); /* both in one revision */
     assert_int_equal(get("b", 3)->sub, 1);
-    apply_entry(WIRE_INTERNAL_TXN, &body); /* does not hold any more; no other branch */
+    /* the compare fails now, and the failure branch is empty */
+    apply_entry(WIRE_INTERNAL_TXN, &body);
     assert_int_equal(model_rev(model), 3);
     assert_true(model_compare(model, &txn, 2) && !model_compare(model, &txn, 3));
     buf_deinit(&body);
@@ -152,7 +154,7 @@ static void compaction_keeps_old_records(void **state)
 {
     (void)state;
     put("a", "1", 0);
-    apply_varints(WIRE_INTERNAL_COMPACTION, 3, 0); /* of the future */
+    apply_varints(WIRE_INTERNAL_COMPACTION, 3, 0); /* a future revision */
     assert_int_equal(model_compact_rev(model), -1);
     apply_varints(WIRE_INTERNAL_COMPACTION, 2, 0);
     assert_int_equal(model_compact_rev(model), 2);

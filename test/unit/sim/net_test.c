@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/net: the semantics of env.h over simulated streams: order, windows, FIN, reset, cuts.
+ * Tests that simulated streams have the semantics of env.h: ordering, windows, FIN, resets and
+ * partitions.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -126,7 +127,7 @@ static void echo_works_and_close_is_clean(void **state)
     server.is_echo = true;
     const struct slice parts[] = {SLICE_LIT("hello "), SLICE_NULL, SLICE_LIT("world")};
     client.conn->ops->write(client.conn, parts, 3);
-    assert_int_equal(server.calls, 0); /* nothing from within a call */
+    assert_int_equal(server.calls, 0); /* no callback runs inside a call */
     sim_run_ready(sim);
     assert_got(&client, "hello world");
     server.closes_on_eof = true;
@@ -310,13 +311,13 @@ static void power_cut_sends_no_reset(void **state)
     struct sim_host *next = sim_host_replace(old, true);
     sim_advance_ms(sim, 1000);
     assert_int_equal(client.closes, 0);
-    assert_int_equal(server.closes, 1); /* the code of the dead machine, which goes on */
+    assert_int_equal(server.closes, 1); /* the retired host's code keeps running */
     write_text(&client, "anybody there?");
     sim_advance_ms(sim, 1000);
-    assert_int_equal(client.closes, 0); /* it is off */
+    assert_int_equal(client.closes, 0); /* the host is off */
     sim_host_power(next, true);
     sim_advance_ms(sim, 10);
-    assert_int_equal(client.closes, 1); /* the machine is back and knows nothing of it */
+    assert_int_equal(client.closes, 1); /* the rebooted host resets the unknown connection */
     b = sim_host_env(next);
 }
 
@@ -330,7 +331,7 @@ static void a_crashed_host_resets_its_streams(void **state)
     assert_int_equal(client.close_err, ERR_NET);
     connect_to("b:2380");
     sim_run_ready(sim);
-    assert_int_equal(client.close_err, ERR_REFUSED); /* the listener is gone too */
+    assert_int_equal(client.close_err, ERR_REFUSED); /* the listener was dropped too */
 }
 
 static void resets_reach_both_ends(void **state)
@@ -389,7 +390,8 @@ static void latency_delays_without_reordering(void **state)
     assert_true(sim_now_ns(sim) - begin == 29000000);
 }
 
-/* In drawn order, with splits, latency and a small window every byte arrives once and in order. */
+/* With random scheduling, fragmentation, latency and a small window, every byte arrives once and in
+ * order. */
 static void streams_survive_any_schedule(void **state)
 {
     (void)state;

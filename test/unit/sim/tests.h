@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The groups of the sim test program.
+ * Test groups of the sim unit test program. Each returns its number of failures.
  */
 #ifndef TEST_UNIT_SIM_TESTS_H
 #define TEST_UNIT_SIM_TESTS_H

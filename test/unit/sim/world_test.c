@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sim/world, sim/exec: lanes, timers and deferred calls in FIFO and in drawn order; replay by seed.
+ * Tests the simulated world's scheduler: workers, timers and deferred calls in FIFO and random
+ * order, and replay from a seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -146,7 +147,6 @@ static void run_until_stops_when_predicate_holds(void **state)
     sim_env_destroy(env);
 }
 
-/* One run of many jobs and timers in drawn order. */
 static void jobs_take_configured_time(void **state)
 {
     (void)state;
@@ -159,7 +159,7 @@ static void jobs_take_configured_time(void **state)
     sim_advance_ms(sim_of(env), 2);
     assert_string_equal(trace, "");
     sim_advance_ms(sim_of(env), 1);
-    assert_string_equal(trace, "aA"); /* one after the other */
+    assert_string_equal(trace, "aA"); /* jobs run one at a time */
     sim_advance_ms(sim_of(env), 3);
     assert_string_equal(trace, "aAbB");
     sim_env_destroy(env);
@@ -177,7 +177,7 @@ static void paused_host_runs_nothing(void **state)
     assert_string_equal(trace, "");
     sim_host_pause(sim_host_of(env), false);
     sim_run_ready(sim_of(env));
-    assert_string_equal(trace, "t"); /* late, at once */
+    assert_string_equal(trace, "t"); /* the overdue timer fires immediately */
     sim_env_destroy(env);
 }
 
@@ -187,7 +187,7 @@ static void drifting_clock_never_fires_timers_early(void **state)
     trace[0] = 0;
     env = sim_env_create(1);
     uint64_t begin = env_mono_ms(env);
-    sim_host_drift_set(sim_host_of(env), 100000); /* a tenth too fast */
+    sim_host_drift_set(sim_host_of(env), 100000); /* 10 % fast */
     sim_advance_ms(sim_of(env), 1000);
     assert_int_equal(env_mono_ms(env) - begin, 1100);
     struct timer t = {{.fire = timer_fire}, 't'};
@@ -218,7 +218,7 @@ static void replacement_host_inherits_name_and_disk(void **state)
     assert_true(env_exists(sim_host_env(next)->disk, "f"));
     assert_int_not_equal(env_write_file(env->disk, "g", SLICE_LIT("x"), 0600), 0);
     sim_advance_ms(s, 5);
-    assert_string_equal(trace, "t"); /* what is retired lives on */
+    assert_string_equal(trace, "t"); /* the retired host keeps running */
     sim_host_remove(old);
     sim_host_power(next, true);
     sim_advance_ms(s, 5);
@@ -257,7 +257,7 @@ static void same_seed_gives_same_run(void **state)
         assert_string_equal(first, again);
         random_order_run(seed + 1000, other, sizeof(other));
         different += strcmp(first, other) != 0;
-        /* One thread a lane keeps its order whatever is drawn. */
+        /* A single-threaded worker keeps its order under any schedule. */
         assert_true(strchr(first, 'a') < strchr(first, 'b'));
         assert_true(strchr(first, 'b') < strchr(first, 'c'));
         assert_int_equal(strlen(first), 8 * 2 + 3);

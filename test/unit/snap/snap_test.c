@@ -1,4 +1,8 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the snapshot directory: saving, loading and purging .snap files, and receiving a
+ * database.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -43,7 +47,7 @@ static void saves_file_in_etcd_format(void **state)
     save(fs, 3, 23);
     struct memfs_node *n = memfs_find(fs, DIR "/0000000000000003-0000000000000017.snap");
     assert_non_null(n);
-    assert_int_equal(n->mode, 0666); /* minus umask, as etcd */
+    assert_int_equal(n->mode, 0666); /* before the umask, as in etcd */
     assert_int_equal(n->bytes.data[0], 0x08);
     assert_null(memfs_find(fs, DIR "/tmp.0000000000000003-0000000000000017.snap"));
     assert_true(fs->calls[MEMFS_SYNC] == 1 && fs->calls[MEMFS_SYNC_DIR] == 1);
@@ -75,14 +79,14 @@ static void loads_newest_snapshot_known_to_wal(void **state)
     assert_int_equal(snap_load_newest(&fs->disk, DIR, wal, 1, &s), 0);
     assert_true(s.meta.index == 10);
     assert_int_equal(snap_load_newest(&fs->disk, DIR, wal, 0, &s), ERR_NOT_FOUND);
-    /* A broken one is put aside and the next one taken. */
+    /* A corrupt file is renamed to .broken, and the next older one is loaded. */
     memfs_find(fs, DIR "/0000000000000001-0000000000000014.snap")->bytes.data[20] ^= 1;
     memfs_put(fs, DIR "/0000000000000009-0000000000000014.snap", SLICE_LIT(""));
     assert_int_equal(snap_load_newest(&fs->disk, DIR, wal, 2, &s), 0);
     assert_true(s.meta.index == 10);
     assert_non_null(memfs_find(fs, DIR "/0000000000000001-0000000000000014.snap.broken"));
     assert_non_null(memfs_find(fs, DIR "/0000000000000009-0000000000000014.snap.broken"));
-    /* A disk that cannot be read condemns nothing. */
+    /* A read error does not mark any file as broken. */
     memfs_fail(fs, MEMFS_READ, 0, ERR_IO);
     assert_int_equal(snap_load_newest(&fs->disk, DIR, NULL, 0, &s), ERR_IO);
     assert_int_equal(snap_load_newest(&fs->disk, DIR, NULL, 0, &s), 0);
@@ -118,7 +122,7 @@ static void detects_truncation_and_corruption(void **state)
     for (size_t i = 0; i < b.len; i++) {
         assert_int_not_equal(snap_decode(slice_make(b.data, i), &s), 0);
         b.data[i] ^= 0x10;
-        /* Bits of the varint above the crc's 32 do not count. */
+        /* Varint bits above the 32 of the CRC are ignored, so some flips are harmless. */
         if (snap_decode(buf_slice(&b), &s) == 0) {
             assert_memory_equal(&s.meta, &m, sizeof(m));
             assert_true(slice_equal_cstr(buf_slice(&s.data), "{\"a\":1}"));
@@ -171,7 +175,7 @@ static void cleanup_removes_only_own_files(void **state)
     assert_non_null(memfs_find(fs, DIR "/0000000000000001-0000000000000003.snap"));
     assert_int_equal(snap_purge(&fs->disk, DIR, 0), 0);
     assert_non_null(memfs_find(fs, DIR "/000000000000000a.snap.db"));
-    /* What is not named like ours is not ours. */
+    /* Files whose names do not match our patterns are left alone. */
     struct snap_file s;
     snap_file_init(&s);
     assert_int_equal(snap_load_newest(&fs->disk, DIR, NULL, 0, &s), 0);
@@ -197,13 +201,13 @@ static void received_database_is_committed_atomically(void **state)
     assert_int_equal(snap_db_commit(&w, 0x1f), 0);
     struct memfs_node *n = memfs_find(fs, DIR "/000000000000001f.snap.db");
     assert_true(n != NULL && n->bytes.len == 6 && n->mode == 0600);
-    /* A second one of the same index is dropped. */
+    /* A second database with the same index is discarded. */
     assert_int_equal(snap_db_begin(&w, &fs->disk, DIR, 9), 0);
     assert_int_equal(snap_db_write(&w, SLICE_LIT("other")), 0);
     assert_int_equal(snap_db_commit(&w, 0x1f), 0);
     assert_int_equal(memfs_find(fs, DIR "/000000000000001f.snap.db")->bytes.len, 6);
     assert_null(memfs_find(fs, DIR "/tmp9"));
-    /* Given up, and failed. */
+    /* An aborted transfer, then a failed one. */
     assert_int_equal(snap_db_begin(&w, &fs->disk, DIR, 10), 0);
     snap_db_abort(&w);
     snap_db_abort(&w);

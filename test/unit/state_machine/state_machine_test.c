@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * machine: a database that is opened, changed and read without any log: entries are a term, an
- * index and bytes.
+ * Tests of the state machine without Raft or a WAL. They open a database, apply hand-built entries
+ * and read the result.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,9 +21,9 @@ struct fixture {
     struct sim_disk *disk;
     struct db_generation_options options;
     struct db_generation first, next;
-    struct db_generation *generation; /* in use */
+    struct db_generation *generation; /* the one in use */
     struct state_machine *machine;
-    raft_index index; /* of the newest entry */
+    raft_index index; /* index of the last entry */
     uint64_t now_ms;
 };
 
@@ -74,7 +74,7 @@ static int setup(void **state)
     return 0;
 }
 
-/* So small that every database has an index file. */
+/* Lowers the size threshold so that every database gets an index file. */
 static int setup_indexing(void **state)
 {
     int err = setup(state);
@@ -140,7 +140,7 @@ static void commit_backend(struct fixture *f)
     assert_true(state_machine_is_saved(f->machine));
 }
 
-/* How many keys there are from "a" on, read by a plan. */
+/* Counts the keys from "a" on, using a range plan. */
 static int64_t count_keys(struct fixture *f)
 {
     const struct wire_range_req range = {.key = SLICE_LIT("a"), .range_end = SLICE_LIT("\0")};
@@ -242,8 +242,7 @@ static void test_a_compaction_completes(void **state)
             commit_backend(f);
         }
     }
-    state_machine_compact_hash_done(f->machine,
-                                    ERR_IO); /* nobody has run it: nothing is remembered */
+    state_machine_compact_hash_done(f->machine, ERR_IO); /* not run, so no hash is cached */
     while (mvcc_compact_state(state_machine_store(f->machine)) != MVCC_COMPACT_IDLE) {
         state_machine_set_time(f->machine, f->now_ms += FAR_MS);
         (void)state_machine_compact_step(f->machine, &hash);
@@ -289,7 +288,7 @@ static int64_t index_file_rev(struct fixture *f)
     return backend_index_commits(b) > 0 ? backend_index(b).rev : -1;
 }
 
-/* As the core does it, until nothing is left to do without a commit. */
+/* Runs compaction and index file steps as the core does, until further progress needs a commit. */
 static void run_background(struct fixture *f)
 {
     struct state_machine_index_job *job;
@@ -319,7 +318,7 @@ static void test_a_compaction_waits_for_the_index_file(void **state)
     put_and_commit(f, "a");
     put_and_commit(f, "b");
     run_background(f);
-    assert_int_equal(index_file_rev(f), -1); /* written, and not named before the next commit */
+    assert_int_equal(index_file_rev(f), -1); /* written, but not referenced until the next commit */
     put_and_commit(f, "a");
     assert_int_equal(index_file_rev(f), 3);
     put_and_commit(f, "a");
@@ -334,7 +333,7 @@ static void test_a_compaction_waits_for_the_index_file(void **state)
     assert_int_equal(index_file_rev(f), 5);
     run_background(f);
     assert_int_equal(mvcc_compact_finished_rev(s), 5);
-    assert_int_equal(count_files(f), 2); /* the older meta page names the first one */
+    assert_int_equal(count_files(f), 2); /* the older meta page refers to the first file */
     put_and_commit(f, "c");
     run_background(f);
     assert_int_equal(count_files(f), 1);
@@ -347,7 +346,8 @@ static void test_a_compaction_waits_for_the_index_file(void **state)
                      BOLT_FREELIST_SCAN_NEEDED);
 }
 
-/* The disk is full, or whatever else: the compaction goes on, and the next start reads all records. */
+/* If the index file cannot be written (here, the disk is full), the compaction continues. The next
+ * start then reads all records. */
 static void test_a_compaction_continues_without_an_index_file(void **state)
 {
     struct fixture *f = *state;
@@ -386,7 +386,7 @@ static void put_many(struct fixture *f, unsigned count)
     commit_backend(f);
 }
 
-/* The revision that is named when whatever was due is done. */
+/* Completes pending work, and returns the revision of the referenced index file. */
 static int64_t settled_index_file_rev(struct fixture *f)
 {
     run_background(f);
@@ -394,7 +394,7 @@ static int64_t settled_index_file_rev(struct fixture *f)
     return index_file_rev(f);
 }
 
-/* They have next to no bytes, and a start would look each of them up. */
+/* Tombstones are tiny, but startup would need an index lookup for each one. */
 static void test_many_tombstones_make_a_new_index_file(void **state)
 {
     struct fixture *f = *state;
@@ -426,7 +426,7 @@ static void test_records_after_the_index_file_count_on_restart(void **state)
     assert_int_equal(settled_index_file_rev(f), 24);
 }
 
-/* The next one is due whenever one is through. */
+/* Writes so much that a new index file is due as soon as the previous one is complete. */
 static void test_index_files_do_not_pile_up(void **state)
 {
     struct fixture *f = *state;
@@ -438,7 +438,8 @@ static void test_index_files_do_not_pile_up(void **state)
     assert_true(index_file_rev(f) > 15 * 50);
 }
 
-/* Few keys, many revisions: to write it each time would cost the square of them. */
+/* With few keys and many revisions, rewriting the file at a fixed interval would have quadratic
+ * cost. */
 static void test_a_large_index_file_is_written_less_often(void **state)
 {
     struct fixture *f = *state;

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Test bed for TLS; see bed.h.
+ */
 #include "bed.h"
 
 #include <stdarg.h>
@@ -90,7 +93,7 @@ void bed_open(struct bed *b)
     b->client.err = tls_conn_feed(b->client.conn, SLICE_NULL, &b->client.got, &b->client.out);
 }
 
-/* From out of one end into the other; false: nothing to carry. */
+/* Feeds up to `chunk` bytes of one side's output to the other. Returns false if there were none. */
 static bool transfer(struct endpoint *from, struct endpoint *to, size_t chunk)
 {
     size_t n = from->out.len < chunk ? from->out.len : chunk;

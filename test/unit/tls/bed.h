@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/tls/bed: an authority, some certificates, a server and a client end that talk in
- * memory.
+ * Test bed for TLS: two CAs, certificates, and a server and a client connected in memory.
  */
 #ifndef TEST_TLS_BED_H
 #define TEST_TLS_BED_H
@@ -12,8 +11,8 @@
 struct endpoint {
     struct tls_context *context;
     struct tls_conn *conn;
-    struct buf got; /* plaintext */
-    struct buf out; /* to the other end */
+    struct buf got; /* received plaintext */
+    struct buf out; /* ciphertext for the other side */
     int err;
 };
 
@@ -25,20 +24,25 @@ struct bed {
     struct endpoint server, client;
 };
 
-/* ca, other_ca; files "server" (127.0.0.1, localhost), "client" (CN alice), ca.crt, other.crt; the
- * configurations of a server with mandatory client certificates and of its client. */
+/* Creates both CAs (ca.crt, other.crt) and the key pairs "server" (127.0.0.1, localhost) and
+ * "client" (CN alice). Configures a server that requires client certificates, and a matching
+ * client. */
 void bed_make(struct bed *b);
+/* Frees the connections, contexts and certificates. */
 void bed_free(struct bed *b);
-/* Puts a certificate of the bed's CA (or the other one's) into <name>.crt and .key. */
+/* Issues a certificate from `ca` or `other_ca` and writes it to <name>.crt and <name>.key. */
 void bed_issue(struct bed *b, const char *name, const struct certs_spec *spec, bool use_other_ca);
-/* Contexts from the configurations, if there are none yet, and new connections. */
+/* Creates new connections, and first the contexts from the configurations if they do not exist. */
 void bed_open(struct bed *b);
-void bed_close(struct bed *b); /* connections; contexts stay */
-void bed_reset(struct bed *b); /* contexts too */
-/* Carries bytes, at most chunk at a time, until nothing moves or both have failed. */
+/* Destroys the connections and keeps the contexts. */
+void bed_close(struct bed *b);
+/* Destroys the connections and the contexts, so that changed configurations take effect. */
+void bed_reset(struct bed *b);
+/* Transfers bytes in both directions, at most `chunk` at a time, until no output is left. */
 void bed_run(struct bed *b, size_t chunk);
-/* bed_open and bed_run; true when both are ready. */
+/* Calls bed_open and bed_run. Returns true if both sides completed the handshake. */
 bool bed_handshake(struct bed *b);
+/* Encrypts `bytes` and queues them for the other side. */
 void endpoint_send(struct endpoint *e, struct slice bytes);
 
 #endif

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the translation of Go cipher suite names to OpenSSL names.
+ */
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -46,7 +49,8 @@ static void translates_cipher_lists(void **state)
     }
 }
 
-/* The default is fine everywhere, and OpenSSL knows every name but those of RC4 and 3DES. */
+/* The default list passes every check, and OpenSSL knows every name except those of RC4 and 3DES
+ * suites. */
 static void openssl_accepts_translated_names(void **state)
 {
     (void)state;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Both ends over memory: bytes in any pieces, who may talk to whom, names, revocation, rubbish.
+ * Tests of TLS connections in memory: fragmentation, certificate verification, name checks,
+ * revocation, negotiation and corrupt input.
  */
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,7 +14,7 @@
 #include "base/prng.h"
 #include "bed.h"
 
-/* ---- bytes ---- */
+/* ---- data transfer ---- */
 
 static void works_at_any_fragmentation(void **state)
 {
@@ -37,7 +38,7 @@ static void works_at_any_fragmentation(void **state)
     bed_free(&b);
 }
 
-/* Many parts of random lengths: the same bytes come out, in records that are full. */
+/* Many parts of random length must arrive unchanged and be packed into full records. */
 static void parts_are_coalesced_into_full_records(void **state)
 {
     (void)state;
@@ -62,8 +63,8 @@ static void parts_are_coalesced_into_full_records(void **state)
         }
         assert_int_equal(tls_conn_encrypt(b.server.conn, parts, count, &b.server.out), 0);
         size_t records = (all.len + 16383) / 16384;
-        /* A part that begins inside a record ends it: never more than one short record a part that
-         * is longer than a record. */
+        /* Bound the record overhead: at most one short record is allowed per part that is longer
+         * than a record. */
         assert_true(b.server.out.len <= all.len + (records + 1) * 64 + count);
         bed_run(&b, 1 + prng_below(&r, 70000));
         assert_true(slice_equal(buf_slice(&b.client.got), buf_slice(&all)));
@@ -107,7 +108,7 @@ static void cannot_send_before_handshake(void **state)
     bed_free(&b);
 }
 
-/* ---- who may talk to whom ---- */
+/* ---- certificate verification ---- */
 
 #define UNKNOWN "tls: failed to verify certificate: x509: certificate signed by unknown authority"
 
@@ -115,7 +116,7 @@ static const struct {
     const char *name;
     struct certs_spec spec;
     bool use_other_ca;
-    const char *server, *client; /* texts; "" fine */
+    const char *server, *client; /* expected errors; "" means success */
 } client_cases[] = {
     {"good", {.cn = "alice", .usage = "clientAuth"}, false, "", ""},
     {"any usage", {.cn = "alice"}, false, "", ""},
@@ -160,18 +161,19 @@ static void verifies_client_certificates(void **state)
     assert_false(bed_handshake(&b));
     assert_string_equal(tls_conn_error(b.server.conn), "tls: client didn't provide a certificate");
     assert_string_equal(tls_conn_error(b.client.conn), "remote error: tls: certificate required");
-    b.server_conf.ca_file = NULL; /* no CA, no --client-cert-auth: nobody asks */
+    /* without a CA or --client-cert-auth, no certificate is requested */
+    b.server_conf.ca_file = NULL;
     bed_reset(&b);
     assert_true(bed_handshake(&b));
     assert_string_equal(tls_conn_common_name(b.server.conn), "");
-    b.server_conf.needs_peer_cert = true; /* the system's CAs do not know ours */
+    b.server_conf.needs_peer_cert = true; /* falls back to the system's CAs */
     bed_reset(&b);
     assert_false(bed_handshake(&b));
     assert_string_equal(tls_conn_error(b.server.conn), "tls: client didn't provide a certificate");
     bed_free(&b);
 }
 
-/* A chain over an intermediate, and an intermediate as the anchor. */
+/* Covers a chain through an intermediate CA, and an intermediate as the trust anchor. */
 static void verifies_chains_with_intermediates(void **state)
 {
     (void)state;
@@ -195,8 +197,8 @@ static void verifies_chains_with_intermediates(void **state)
     bed_free(&b);
 }
 
-/* A CA renewed under its old name: the file holds both, certificates of both are good; of a third
- * one, they are not. */
+/* The CA file holds two CAs with the same name. Certificates from both are accepted, and those from
+ * a third CA of that name are not. */
 static void accepts_renewed_ca_with_same_name(void **state)
 {
     (void)state;
@@ -224,7 +226,7 @@ static void accepts_renewed_ca_with_same_name(void **state)
                                 "remote error: tls: unknown certificate authority");
         }
         cert_free(&leaf);
-        /* The second try looks at usage and dates too. */
+        /* The retry with the second CA must also check key usage and validity dates. */
         spec = (struct certs_spec){.cn = "c", .usage = "serverAuth"};
         cert_make(&leaf, &spec, &cas[i]);
         certs_env_put(&b.env, "client", &leaf, NULL);
@@ -246,9 +248,9 @@ static void accepts_renewed_ca_with_same_name(void **state)
 }
 
 static const struct {
-    const char *san, *cn, *addr, *name; /* name: server_name of the configuration */
+    const char *san, *cn, *addr, *name; /* `name` is the configured server_name */
     const char *client;
-    const char *sni; /* server name the server has seen */
+    const char *sni; /* server name that the server received */
 } server_cases[] = {
     {"IP:127.0.0.1", "s", "127.0.0.1:2379", NULL, "", ""},
     {"IP:::1", "s", "[::1]:2379", NULL, "", ""},
@@ -300,7 +302,7 @@ static void verifies_server_names(void **state)
         }
         assert_int_equal(ok, server_cases[i].client[0] == '\0');
     }
-    b.client_opts.peer = ":2379"; /* no name to verify is not any name */
+    b.client_opts.peer = ":2379"; /* an empty host must not match every name */
     bed_open(&b);
     assert_int_not_equal(b.client.err, 0);
     assert_non_null(strstr(tls_conn_error(b.client.conn), "either ServerName"));
@@ -319,7 +321,7 @@ static void rejects_server_from_unknown_ca(void **state)
     b.client_conf.ca_file = "other.crt";
     assert_false(bed_handshake(&b));
     assert_string_equal(tls_conn_error(b.client.conn), UNKNOWN);
-    b.client_conf.ca_file = NULL; /* the system's */
+    b.client_conf.ca_file = NULL; /* use the system's CAs */
     bed_reset(&b);
     assert_false(bed_handshake(&b));
     assert_string_equal(tls_conn_error(b.client.conn), UNKNOWN);
@@ -357,7 +359,7 @@ static void enforces_allowed_names(void **state)
     bed_issue(&b, "client", &(struct certs_spec){.cn = "z", .san = "DNS:*.example"}, false);
     bed_reset(&b);
     assert_true(bed_handshake(&b));
-    /* The dialling side looks at the server's certificate in the same way. */
+    /* The client applies the same check to the server's certificate. */
     b.client_conf.allowed_cns = (struct tls_names){cns, 2};
     bed_reset(&b);
     assert_false(bed_handshake(&b));
@@ -367,7 +369,7 @@ static void enforces_allowed_names(void **state)
 
 static const struct {
     const char *san, *peer, *server;
-    const char *lookup_names; /* NULL: no question */
+    const char *lookup_names; /* NULL if no DNS lookup is needed */
 } address_cases[] = {
     {NULL, "127.0.0.1:1", "", NULL},
     {"IP:127.0.0.1", "127.0.0.1:1", "", NULL},
@@ -408,7 +410,8 @@ static void checks_peer_address_against_sans(void **state)
     bed_free(&b);
 }
 
-/* What the client sends behind its handshake waits for the answer and is not lost. */
+/* Data that the client sends after its handshake is held, not lost, until the DNS check
+ * completes. */
 static void data_waits_for_dns_check(void **state)
 {
     (void)state;
@@ -486,8 +489,8 @@ static void rejects_revoked_certificates(void **state)
     bed_free(&b);
 }
 
-/* An entry that speaks of another authority's certificate counts as well: etcd reads serials only.
- */
+/* A CRL entry that names a different issuer still applies, because etcd compares only serial
+ * numbers. */
 static void revocation_ignores_certificate_issuer(void **state)
 {
     (void)state;
@@ -527,8 +530,8 @@ static void revocation_ignores_certificate_issuer(void **state)
 
 static const struct {
     enum tls_version server_min, server_max, client_min, client_max;
-    const char *suites; /* the server's */
-    const char *server; /* "" fine */
+    const char *suites; /* configured on the server */
+    const char *server; /* expected error; "" means success */
 } version_cases[] = {
     {0, 0, 0, 0, "", ""},
     {TLS_VERSION_12, 0, 0, TLS_VERSION_12, "", ""},
@@ -541,7 +544,8 @@ static const struct {
     {0, 0, 0, TLS_VERSION_12, "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", ""},
     {0, 0, 0, TLS_VERSION_12, "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
      "tls: no cipher suite supported by both client and server"},
-    {0, 0, 0, 0, "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", ""}, /* 1.3 has its own */
+    /* TLS 1.3 has its own suites */
+    {0, 0, 0, 0, "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", ""},
     {0, 0, 0, 0, "TLS_AES_128_GCM_SHA256", ""},
 };
 
@@ -596,7 +600,7 @@ static void negotiates_alpn(void **state)
     bed_free(&b);
 }
 
-/* ---- rubbish ---- */
+/* ---- invalid input ---- */
 
 static const struct {
     const char *bytes, *error;
@@ -619,15 +623,15 @@ static void rejects_plaintext(void **state)
                                 &b.server.out);
         assert_true(err < 0);
         assert_string_equal(tls_conn_error(b.server.conn), plain_cases[i].error);
-        assert_int_equal(b.server.out.len, 0); /* closed without a byte */
+        assert_int_equal(b.server.out.len, 0); /* closed without a response */
         assert_int_equal(tls_conn_feed(b.server.conn, SLICE_LIT("x"), &b.server.got, &b.server.out),
                          ERR_CLOSED);
     }
     bed_free(&b);
 }
 
-/* A first flight that ends anywhere is waited for; one with a flipped bit never gets through whole
- * and never reads or writes where it must not (the sanitizers look). */
+/* A truncated ClientHello makes the server wait. A corrupt one never completes the handshake or
+ * causes an invalid memory access, which the sanitizers check. */
 static void survives_truncated_and_corrupt_hellos(void **state)
 {
     (void)state;
@@ -666,13 +670,14 @@ static void corrupt_records_yield_no_data(void **state)
         endpoint_send(&b.client, SLICE_LIT("some bytes that matter"));
         b.client.out.data[prng_below(&r, b.client.out.len)] ^= (uint8_t)(1 + prng_below(&r, 255));
         bed_run(&b, SIZE_MAX);
-        /* A longer length leaves the record incomplete: nothing is given out either way. */
+        /* A corrupted length may only leave the record incomplete. No plaintext is delivered in
+         * either case. */
         assert_int_equal(b.server.got.len, 0);
     }
     bed_free(&b);
 }
 
-/* ---- a client of OpenSSL's own, for what ours never does ---- */
+/* ---- raw OpenSSL client, for behavior that our client lacks ---- */
 
 struct raw {
     SSL_CTX *ctx;
@@ -693,12 +698,12 @@ static void raw_open(struct raw *w, int max_version)
 
 static void raw_free(struct raw *w)
 {
-    SSL_set_shutdown(w->ssl, SSL_SENT_SHUTDOWN); /* else its session is thrown away */
+    SSL_set_shutdown(w->ssl, SSL_SENT_SHUTDOWN); /* otherwise OpenSSL discards the session */
     SSL_free(w->ssl);
     SSL_CTX_free(w->ctx);
 }
 
-/* Both sides talk until nothing moves. */
+/* Exchanges bytes until both sides are idle. */
 static void raw_run(struct raw *w, struct endpoint *server)
 {
     for (int quiet = 0; quiet < 3; quiet++) {
@@ -734,12 +739,13 @@ static void renegotiation_is_rejected(void **state)
     assert_int_equal(SSL_renegotiate(w.ssl), 1);
     (void)SSL_do_handshake(w.ssl);
     raw_run(&w, &b.server);
-    assert_int_equal(SSL_is_init_finished(w.ssl), 0); /* never answered with a handshake */
+    /* the server never responded with a handshake */
+    assert_int_equal(SSL_is_init_finished(w.ssl), 0);
     raw_free(&w);
     bed_free(&b);
 }
 
-/* Key updates are followed; a flood of them ends. */
+/* The connection keeps working across repeated key updates. */
 static void follows_key_updates(void **state)
 {
     (void)state;
@@ -792,8 +798,8 @@ static bool resumes(struct bed *b, const struct cert *cert, bool uses_ticket)
     return is_reused;
 }
 
-/* A ticket resumes, with the name of the certificate; not once that has run out or is revoked, nor
- * over a change of the CAs. */
+/* A ticket resumes the session with the certificate's common name. It fails once the certificate
+ * has expired, and is ignored after the CAs change. */
 static void resumption_rechecks_certificate(void **state)
 {
     (void)state;
@@ -819,7 +825,7 @@ static void resumption_rechecks_certificate(void **state)
     memfs_put(b.env.fs, "ca.crt", buf_slice(&both));
     assert_int_equal(tls_context_reload(b.server.context, false, &is_changed, &error), 0);
     assert_true(is_changed);
-    assert_false(resumes(&b, &c, true)); /* a whole handshake instead */
+    assert_false(resumes(&b, &c, true)); /* falls back to a full handshake */
     assert_true(tls_conn_is_ready(b.server.conn));
     SSL_SESSION_free(ticket);
     ticket = NULL;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Files that are good, bad and change; connections that live through it; several threads at once.
+ * Tests of TLS contexts: loading valid and invalid files, certificate rotation with live
+ * connections, and concurrent use.
  */
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,13 +14,14 @@
 #include "bed.h"
 #include "base/limits.h"
 
-/* ---- texts of a start ---- */
+/* ---- startup errors ---- */
 
 static const struct {
     const char *cert, *key, *ca, *crl, *error;
 } create_cases[] = {
     {"server.crt", "server.key", "ca.crt", NULL, ""},
-    {"server.crt", "server.key", "empty", NULL, ""}, /* no CA in a CA file: an empty pool */
+    /* a CA file without certificates gives an empty pool */
+    {"server.crt", "server.key", "empty", NULL, ""},
     {"no", "server.key", NULL, NULL, "open no: memfs"},
     {"server.crt", "no", NULL, NULL, "open no: memfs"},
     {"server.crt", "server.key", "no", NULL, "open no: memfs"},
@@ -95,7 +97,7 @@ static void create_reports_file_errors(void **state)
 
 /* ---- reloading ---- */
 
-/* Text of the refusal, "same" or "new". */
+/* Reloads the server's context. `want` is "same", "new" or the expected error text. */
 static void expect_reload(struct bed *b, bool is_forced, const char *want)
 {
     struct buf error = BUF_INIT;
@@ -130,7 +132,7 @@ static void reload_applies_to_new_connections(void **state)
     expect_reload(&b, false, "same");
     expect_connection_works(&b);
     assert_string_equal(tls_conn_common_name(b.client.conn), "server");
-    /* A second pair of ends over the same contexts. */
+    /* Open a second connection with the same contexts. */
     second = (struct bed){.env = b.env,
                           .server = {.context = b.server.context},
                           .client = {.context = b.client.context},
@@ -163,10 +165,11 @@ static void invalid_files_are_reported_once(void **state)
     memfs_put(b.env.fs, "server.crt", SLICE_LIT("half"));
     expect_reload(&b, false, "tls: failed to find any PEM data in certificate input");
     expect_connection_works(&b);
-    assert_true(bed_handshake(&b)); /* the old ones still serve */
+    assert_true(bed_handshake(&b)); /* the previous files stay in use */
     certs_env_put(&b.env, "server", &old, NULL);
     expect_reload(&b, false, "same");
-    memfs_put(b.env.fs, "server.crt", SLICE_LIT("half")); /* told anew after a good time */
+    /* reported again after a valid state */
+    memfs_put(b.env.fs, "server.crt", SLICE_LIT("half"));
     expect_reload(&b, false, "tls: failed to find any PEM data in certificate input");
     cert_free(&old);
     bed_free(&b);
@@ -193,24 +196,25 @@ static void reload_does_not_lock_out_live_peers(void **state)
     expect_reload(&b, false, "new");
     memfs_put(b.env.fs, "ca.crt", buf_slice(&b.other_ca.pem));
     expect_reload(&b, false, PEER_LOCKOUT_ERROR);
-    /* A certificate that has run out would not come back anyhow. */
+    /* A peer with an expired certificate could not reconnect anyway, so it does not block the
+     * reload. */
     b.env.now_s += 366 * 86400;
     expect_reload(&b, true, "new");
     b.env.now_s -= 366 * 86400;
     memfs_put(b.env.fs, "ca.crt", buf_slice(&b.ca.pem));
-    expect_reload(&b, false, "new"); /* nobody whom the present CAs know is cut off */
+    expect_reload(&b, false, "new"); /* no peer that the current CAs accept is locked out */
     bed_close(&b);
     assert_true(bed_handshake(&b));
     memfs_put(b.env.fs, "ca.crt", buf_slice(&b.other_ca.pem));
     expect_reload(&b, false, PEER_LOCKOUT_ERROR);
     expect_reload(&b, false, "same");
     bed_close(&b);
-    expect_reload(&b, false, "new"); /* nobody is there any more */
+    expect_reload(&b, false, "new"); /* no connection is left */
     buf_deinit(&both);
     bed_free(&b);
 }
 
-/* Without keeps_peers (clients) a change of CAs is an order. */
+/* Without keeps_peers, as on client listeners, a change of CAs always takes effect. */
 static void reload_may_lock_out_clients(void **state)
 {
     (void)state;

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of self-signed certificate generation (tls/selfcert).
+ */
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -43,7 +46,7 @@ static void generates_a_usable_pair_once(void **state)
     cert = memfs_find(b.env.fs, "d/fixtures/client/cert.pem");
     assert_true(slice_equal(buf_slice(&first), buf_slice(&cert->bytes)));
 
-    /* It serves, and is its own anchor, for every host; until its years are over. */
+    /* The certificate is its own trust anchor and is valid for every host until it expires. */
     static const char *const addrs[] = {"127.0.0.1:2379", "[::1]:2379", "my.host:1"};
     b.server_conf.cert_file = b.client_conf.ca_file = "d/fixtures/client/cert.pem";
     b.server_conf.key_file = "d/fixtures/client/key.pem";
@@ -51,7 +54,8 @@ static void generates_a_usable_pair_once(void **state)
         b.client_opts.peer = addrs[i];
         assert_true(bed_handshake(&b));
     }
-    b.client_opts.peer = "1.2.3.4:1"; /* the text of a host is no configuration */
+    /* a host string must not be able to inject SAN entries */
+    b.client_opts.peer = "1.2.3.4:1";
     assert_false(bed_handshake(&b));
     b.client_opts.peer = addrs[0];
     b.server_conf.ca_file = NULL;
@@ -75,7 +79,7 @@ static void reports_errors_and_recovers(void **state)
     assert_int_equal(generate(&e, 0, &error), ERR_INVALID);
     assert_string_equal(buf_cstr(&error),
                         "selfSignedCertValidity is invalid,it should be greater than 0");
-    /* Whatever call fails: no half pair, and the next start makes one. */
+    /* Whichever disk call fails, the next attempt must produce a complete pair. */
     for (int op = MEMFS_OPEN; op < MEMFS_OPS; op++) {
         for (unsigned after = 0; after < 2; after++) {
             struct certs_env one;

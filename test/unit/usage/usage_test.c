@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of usage: keys out of requests, groups, the busiest of many names beside a count of all, the
- * loop's time shared out, the slowest of a minute.
+ * Tests of usage accounting: key extraction from requests, key groups, the heavy-hitter sketch,
+ * attribution of event loop time, and the slowest requests of each minute.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -33,9 +33,9 @@ static void test_key_is_extracted(void **state)
     const struct wire_put_req put = {.key = SLICE_LIT("/a/b"), .value = SLICE_LIT("v")};
     wire_put_req_encode(&msg, &put);
     check_text(usage_key(USAGE_FORM_KEY, buf_slice(&msg)), "/a/b");
-    check_text(usage_key(USAGE_FORM_KEY, slice_make(msg.data, 4)), "/a"); /* cut */
+    check_text(usage_key(USAGE_FORM_KEY, slice_make(msg.data, 4)), "/a"); /* truncated */
     assert_int_equal(usage_key(USAGE_FORM_NONE, buf_slice(&msg)).len, 0);
-    /* An operation alone, then behind a comparison. */
+    /* A txn with only an operation, then one that starts with a compare. */
     wire_append_message(&op, 2, buf_slice(&msg));
     wire_append_message(&txn, 2, buf_slice(&op));
     check_text(usage_key(USAGE_FORM_TXN, buf_slice(&txn)), "/a/b");
@@ -79,7 +79,7 @@ static void test_keys_are_grouped(void **state)
     }
 }
 
-/* Whatever key came before on a connection: the row is that of the key's own group. */
+/* The returned row belongs to the key's own group, whichever key the connection used before. */
 static void test_stale_group_hint_is_ignored(void **state)
 {
     static const char letters[] = "//a:1b";
@@ -102,7 +102,7 @@ static void test_stale_group_hint_is_ignored(void **state)
     usage_destroy(u);
 }
 
-/* Busy names among thousands that come once in a while keep their rows, and count exactly. */
+/* Frequent names keep their rows and exact counts among thousands of rare names. */
 static void test_heavy_hitters_are_kept(void **state)
 {
     struct sketch s;
@@ -131,12 +131,13 @@ static void test_heavy_hitters_are_kept(void **state)
         const struct sketch_row *r = sketch_row_of(&s, ids[n]);
         assert_non_null(r);
         assert_int_equal(r->work.requests, counts[n]);
-        assert_true(counts[n] > HITS / BUSY / 2 * 9 / 10); /* it has been there nearly always */
+        /* tracked almost from the start */
+        assert_true(counts[n] > HITS / BUSY / 2 * 9 / 10);
     }
     sketch_deinit(&s);
 }
 
-/* Who was busy once makes room for who is now. */
+/* Names that are no longer frequent are replaced by those that are. */
 static void test_idle_names_are_evicted(void **state)
 {
     struct sketch s;
@@ -171,12 +172,12 @@ static void test_loop_time_is_apportioned(void **state)
     usage_add(b, &large, usage_weight(&large));
     usage_add(&u->methods[1], &large, usage_weight(&large));
     u->measured_ns = 3 * MS;
-    usage_share(u, 1 * MS, 11 * MS); /* 8 ms for many: weights 1 and 3 */
+    usage_share(u, 1 * MS, 11 * MS); /* 8 ms of shared time, weights 1 and 3 */
     assert_int_equal(a->work.busy_ns, 5 * MS);
     assert_int_equal(b->work.busy_ns, 6 * MS);
     assert_int_equal(u->methods[0].work.busy_ns + u->methods[1].work.busy_ns, 11 * MS);
     assert_false(usage_is_due(u, 2 * MS));
-    usage_share(u, 2000 * MS, 13 * MS); /* for nobody */
+    usage_share(u, 2000 * MS, 13 * MS); /* no requests: counted as the member's own time */
     assert_int_equal(u->unattributed_ns, 2 * MS);
     usage_destroy(u);
 }
@@ -188,7 +189,7 @@ static void test_slowest_requests_are_kept(void **state)
     (void)state;
     usage_share(u, 1, 0);
     for (uint64_t i = 1; i <= 1000; i++) {
-        uint64_t took = i * 7919 % 1000 * MS; /* each once */
+        uint64_t took = i * 7919 % 1000 * MS; /* a permutation of 0 to 999 ms */
         if (usage_is_slow(u, took)) {
             usage_slow_add(u, took)->end_ns = i;
         }
@@ -199,7 +200,7 @@ static void test_slowest_requests_are_kept(void **state)
         total += m->slow[i].took_ns / MS;
     }
     assert_int_equal(total, USAGE_SLOW_MAX * (999 + 1000 - USAGE_SLOW_MAX) / 2);
-    usage_share(u, 60001 * MS, 0); /* the next minute begins empty, this one stays */
+    usage_share(u, 60001 * MS, 0); /* starts a new minute and keeps this one */
     assert_true(usage_is_slow(u, 1));
     assert_int_equal(u->minutes[u->minute].count, 0);
     assert_int_equal(m->count, USAGE_SLOW_MAX);

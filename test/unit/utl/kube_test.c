@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Objects as kube-apiserver stores them: which of them are being deleted?
+ * Tests the detection of terminating objects in values that kube-apiserver stores.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -20,7 +20,8 @@ static const char *const texts[][2] = {
     {"whole", "{\"metadata\":{}}"},
     {"ending",
      "{\"kind\":\"X\",\"metadata\":{\"deletionTimestamp\":\"2026-12-19T22:44:03Z\",\"x\":[1]}}"},
-    {"other", "{\"metadata\":{\"deletionTimestamp\":\"2026-12-19T22:44:03Z\"}"}, /* cut */
+    /* truncated */
+    {"other", "{\"metadata\":{\"deletionTimestamp\":\"2026-12-19T22:44:03Z\"}"},
     {"other", "{\"metadata\":7}"},
     {"other", "{\"deletionTimestamp\":\"2026-12-19T22:44:03Z\"}"},
     {"other", "[]"},
@@ -38,8 +39,7 @@ static void json_objects_are_classified(void **state)
     }
 }
 
-/* A namespace, and the same after `kubectl delete`, as Kubernetes 1.34's own library writes them.
- */
+/* A namespace before and after `kubectl delete`, as encoded by the library of Kubernetes 1.34. */
 static const char ACTIVE_HEX[] =
     "6b3873000a0f0a02763112094e616d657370616365123a0a260a0470726f6412001a0022002a0275"
     "3132003800420808c08f9cd90610005a060a0161120162120c0a0a6b756265726e657465731a020a"
@@ -61,8 +61,8 @@ static enum kube_state state_of_hex(const char *hex)
     return s;
 }
 
-/* "k8s\0", Unknown{1: type, 2: object{1: metadata, 2: spec}}; the object is cut by so many bytes.
- */
+/* Classifies "k8s\0" + Unknown{1: type, 2: object{1: metadata, 2: spec}}, with the object truncated
+ * by `cut` bytes. */
 static enum kube_state state_of_built(bool is_terminating, size_t cut)
 {
     struct buf metadata = BUF_INIT, object = BUF_INIT, out = BUF_INIT;

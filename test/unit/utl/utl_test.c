@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test/unit/utl/utl_test: snapshot files that etcd 3.7.1 and 3.5 made, and what etcdutl of 3.7.1
- * says of them and of what is restored from them.
+ * Tests of the offline tools on snapshots made by etcd 3.7.1 and 3.5. The expected values are the
+ * output of etcdutl 3.7.1.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -152,13 +152,13 @@ static void restore_matches_etcdutl(void **state)
     struct restore_conf conf = conf_of(f);
     struct utl_status st;
     assert_int_equal(restore_snapshot(&conf, &f->reason), 0);
-    /* The hash over all buckets of etcdutl's own result with the same settings. */
+    /* The hash of all buckets equals that of etcdutl's restore with the same settings. */
     assert_int_equal(utl_status(f->env, f->db, &st, &f->reason), 0);
     assert_int_equal(st.hash, 0x3352d84b);
     check_hash(f, f->db, 0, 1529296096u);
     check_log(f);
     check_snap(f);
-    /* Once more into the same place. */
+    /* A second restore into the same directory fails. */
     assert_int_not_equal(restore_snapshot(&conf, &f->reason), 0);
     struct buf want = BUF_INIT;
     buf_printf(&want, "data-dir \"%s\" not empty or could not be read", f->data_dir);
@@ -215,7 +215,7 @@ static void check_version(struct fixture *f, const char *version)
     assert_string_equal(st.version, version);
 }
 
-/* An entry that only 3.7 can read. */
+/* Appends a WAL entry that only 3.7 can read. */
 static void log_newer_entry(struct fixture *f)
 {
     static const uint8_t test[] = {0xe2, 0xea, 0x04, 0x07, 0x0a, 0x05, '3', '.', '7', '.', '0'};
@@ -278,7 +278,7 @@ static void rejects_invalid_target_versions(void **state)
     }
 }
 
-/* A copy of the snapshot with one byte changed, or cut. */
+/* Writes a copy of the snapshot with one bit flipped and the last `cut` bytes removed. */
 static void corrupt_copy(struct fixture *f, char *path, size_t size, size_t cut)
 {
     struct buf bytes = BUF_INIT;
@@ -295,7 +295,7 @@ static void check_rejected(struct fixture *f, const struct restore_conf *conf, c
     buf_clear(&f->reason);
     assert_int_not_equal(restore_snapshot(conf, &f->reason), 0);
     assert_int_equal(strncmp(buf_cstr(&f->reason), text, strlen(text)), 0);
-    /* Nothing of ours stays. */
+    /* A failed restore leaves no member directory. */
     char member[128];
     snprintf(member, sizeof(member), "%s/member", f->data_dir);
     assert_false(env_exists(f->env->disk, member));
@@ -344,7 +344,7 @@ static void dir_make(struct fixture *f, char *path, size_t size, const char *nam
     assert_int_equal(env_mkdir_all(f->env->disk, path, 0700), 0);
 }
 
-/* Directories that were there before: links, volumes, and somebody's files. */
+/* A restore preserves existing symbolic links, mount points and unrelated files. */
 static void restore_keeps_existing_files(void **state)
 {
     struct fixture *f = *state;
@@ -360,7 +360,7 @@ static void restore_keeps_existing_files(void **state)
     check_rejected(f, &conf, "wal-dir ");
     assert_true(env_exists(f->env->disk, file));
     assert_int_equal(f->env->disk->ops->unlink(f->env->disk, file), 0);
-    conf.file = TEST_DATA "/ctl/print.txt"; /* fails behind the checks */
+    conf.file = TEST_DATA "/ctl/print.txt"; /* fails after the directory checks */
     conf.is_skip_hash_check = true;
     check_rejected(f, &conf, "failed to open database: ");
     conf.file = SNAPSHOT;

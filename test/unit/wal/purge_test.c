@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The end of old segments: removed, or used again.
+ * Tests of how old WAL segments are purged or recycled as the preallocated segment.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -33,12 +33,12 @@ static void purge_stops_at_locked_segment(void **state)
     for (raft_index i = 1; i <= 91; i += 10) {
         wal_fixture_append(&f, i, 10, 1, 120, i + 9);
     }
-    size_t all = wal_segment_count(f.wal); /* names 0, b, 15, 1f, ... */
+    size_t all = wal_segment_count(f.wal); /* first indexes in hex: 0, b, 15, 1f, ... */
     assert_int_equal(segments_on_disk(f.fs), all);
     assert_int_equal(wal_purge(&f.fs->disk, WAL_DIR, 2), 0);
     assert_int_equal(segments_on_disk(f.fs), all); /* all are locked */
     wal_release_to(f.wal, 35);
-    /* 0x1f = 31 holds 35 and stays, with all behind it. */
+    /* The segment that starts at 31 (0x1f) holds index 35, so it and all later ones stay. */
     assert_int_equal(wal_segment_count(f.wal), all - 3);
     assert_int_equal(wal_purge(&f.fs->disk, WAL_DIR, 0), 0);
     assert_int_equal(segments_on_disk(f.fs), all);
@@ -61,7 +61,7 @@ static void purge_stops_at_locked_segment(void **state)
     wal_fixture_deinit(&f);
 }
 
-/* Three segments, of which the first is not needed any more; no spare. */
+/* Creates three segments, of which the first is obsolete, and no preallocated segment. */
 static void with_an_old_segment(struct wal_fixture *f)
 {
     wal_fixture_init(f);
@@ -89,7 +89,8 @@ static struct memfs_node *preallocate(struct wal_fixture *f)
     return segment;
 }
 
-/* Into the spare, and a little further. */
+/* Appends into the preallocated segment, then reopens the WAL, verifies it and frees the
+ * fixture. */
 static void append_and_verify(struct wal_fixture *f)
 {
     wal_fixture_append(f, 21, BATCH, 1, LEN, 30);
@@ -106,7 +107,7 @@ static void oldest_segment_is_recycled(void **state)
     struct wal_fixture f;
     with_an_old_segment(&f);
     const struct memfs_node *oldest = memfs_find(f.fs, WAL_SEG0);
-    f.fs->space = 0; /* it needs none */
+    f.fs->space = 0; /* recycling needs no free space */
     memfs_put(f.fs, REUSED, SLICE_LIT("left by a crash"));
     assert_ptr_equal(preallocate(&f), oldest);
     assert_int_equal(segments_on_disk(f.fs), KEPT);
@@ -114,7 +115,8 @@ static void oldest_segment_is_recycled(void **state)
     append_and_verify(&f);
 }
 
-/* A stop interrupts the zeroing of a reused segment. Its old records must not become the spare. */
+/* A shutdown interrupts the zeroing of a recycled segment. Its old records must not end up in the
+ * preallocated segment. */
 static void a_closing_wal_writes_no_zeros(void **state)
 {
     (void)state;
@@ -134,11 +136,12 @@ static void needed_and_retained_segments_are_not_recycled(void **state)
     with_an_old_segment(&f);
     preallocate(&f);
     wal_fixture_append(&f, 21, BATCH, 1, LEN, 30);
-    preallocate(&f); /* the oldest one has the snapshot */
+    preallocate(&f); /* the oldest segment holds the snapshot */
     assert_int_equal(segments_on_disk(f.fs), KEPT + 1);
     wal_fixture_deinit(&f);
 
-    for (unsigned kept = 0; kept <= KEPT + 2; kept += KEPT + 2) { /* all; more than there are */
+    /* 0 keeps all; then more than exist */
+    for (unsigned kept = 0; kept <= KEPT + 2; kept += KEPT + 2) {
         with_an_old_segment(&f);
         f.opts.max_segments = kept;
         assert_int_equal(wal_fixture_recover(&f, 15, 1), 0);
@@ -180,7 +183,7 @@ static void preallocation_survives_any_single_failure(void **state)
 static struct wal_fixture *racing_fixture;
 static const struct env_disk_ops *memfs_ops;
 
-/* The reader has the first segment open when it is taken. */
+/* Recycles the first segment right after the reader has opened it. */
 static int open_and_reuse(struct env_disk *d, const char *path, unsigned flags, uint32_t mode,
                           struct env_file **out)
 {
@@ -195,7 +198,8 @@ static void reader_detects_recycled_segment(void **state)
     (void)state;
     struct wal_fixture f;
     with_an_old_segment(&f);
-    /* As if it had read these before: an end of the segment there is no end of the log. */
+    /* Position the cursor in the first segment. After recycling, the reader must not mistake that
+     * segment's end for the end of the log. */
     struct wal_contents c;
     struct wal_cursor cursor = {.next_index = 0};
     wal_contents_init(&c);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Readers beside the log lane.
+ * Tests of reading entries and snapshot records from a WAL that the WAL thread has open.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -23,7 +23,7 @@ static void range_returns_requested_entries(void **state)
     for (raft_index i = 1; i <= 291; i += 10) {
         wal_fixture_append(&f, i, 10, 1, 80, i + 5);
     }
-    /* The log lane has it open and locked all the while. */
+    /* The writer keeps the WAL open and locked throughout. */
     for (int i = 0; i < 200; i++) {
         raft_index lo = 1 + prng_below(&p, 300);
         raft_index hi = lo + 1 + prng_below(&p, 301 - lo);
@@ -70,7 +70,7 @@ static void cursor_resumes_after_last_entry(void **state)
     wal_fixture_deinit(&f);
 }
 
-/* Entries that a newer leader replaced are never returned, wherever the reader starts. */
+/* Entries that a newer leader overwrote are never returned, wherever the reader starts. */
 static void range_skips_replaced_entries(void **state)
 {
     (void)state;
@@ -89,7 +89,8 @@ static void range_skips_replaced_entries(void **state)
             wal_fixture_expect(&c, i, lo + i, 1, lo + i < 15 ? 1 : 2, 40);
         }
         wal_contents_deinit(&c);
-        /* Full after one or two: the scan must still see the replacement. */
+        /* Even if the size limit is reached after one or two entries, the scan must find the
+         * overwrite. */
         assert_int_equal(wal_read_range(&f.opts, lo, 28, 41, NULL, &c), 0);
         wal_fixture_expect(&c, 0, lo, 1, lo < 15 ? 1 : 2, 40);
         wal_contents_deinit(&c);
@@ -97,7 +98,7 @@ static void range_skips_replaced_entries(void **state)
     wal_fixture_deinit(&f);
 }
 
-/* A reader does not stumble over what the log lane is just writing. */
+/* A record that the WAL thread is still writing must not affect reads of earlier entries. */
 static void range_ignores_later_partial_record(void **state)
 {
     (void)state;
@@ -136,7 +137,7 @@ static void big_records_cross_chunks(void **state)
     wal_fixture_deinit(&f);
 }
 
-/* Small entries share chunks: far fewer buffers than entries. */
+/* Small entries share read buffers, so there are far fewer buffers than entries. */
 static void entries_share_buffers(void **state)
 {
     (void)state;
@@ -164,7 +165,7 @@ static void snapshots_above_the_commit_are_left_out(void **state)
     wal_fixture_append(&f, 1, 20, 1, 60, 12);
     for (raft_index i = 5; i <= 20; i += 5) {
         s.index = i;
-        s.term = i > 12 ? 2 : 1; /* a leader's, whose hard state comes later */
+        s.term = i > 12 ? 2 : 1; /* from a new leader, whose hard state follows later */
         assert_int_equal(wal_append_snapshot(f.wal, &s), 0);
     }
     struct raft_snapshot_meta newest;
@@ -177,8 +178,8 @@ static void snapshots_above_the_commit_are_left_out(void **state)
     wal_fixture_deinit(&f);
 }
 
-/* Where a later record names a lower index (an own snapshot, saved while the leader's came), the
- * highest counts, be it in an older segment. */
+/* A later record may have a lower index, if a local snapshot was saved while the leader's arrived.
+ * The highest index wins, even from an older segment. */
 static void highest_snapshot_is_found_over_segments(void **state)
 {
     (void)state;
@@ -200,7 +201,8 @@ static void highest_snapshot_is_found_over_segments(void **state)
     wal_fixture_deinit(&f);
 }
 
-/* What stands before the segment with the newest snapshot is not read: it may even be damaged. */
+/* Segments before the one with the newest snapshot are not read, so corruption in them is
+ * harmless. */
 static void old_segments_are_not_read(void **state)
 {
     (void)state;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Damage: torn tails are cut and reported, everything else is refused, nothing crashes
- * (storage-formats 3.10).
+ * Tests of WAL corruption handling (storage-formats 3.10). A torn tail is truncated and reported,
+ * other corruption is rejected, and no input causes a crash.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,7 +16,7 @@
 
 enum { LAST_RECORD_BYTES = 3044, ENTRIES = 10 };
 
-/* Ten entries; the last record is about 3 KB, as in the matrix of the spec. */
+/* Writes ten entries. The last record is about 3 KB, as in the specification's test matrix. */
 static uint64_t make_wal(struct wal_fixture *f)
 {
     wal_fixture_init(f);
@@ -25,7 +25,7 @@ static uint64_t make_wal(struct wal_fixture *f)
     uint64_t off = wal_offset(f->wal);
     wal_fixture_append(f, ENTRIES, 1, 1, 3000, 0);
     wal_fixture_close(f);
-    return off; /* of the last record's length field */
+    return off; /* offset of the last record's length field */
 }
 
 static struct buf *segment(struct wal_fixture *f)
@@ -39,7 +39,7 @@ static void expect_repaired(struct wal_fixture *f)
     assert_int_equal(f->contents.count, ENTRIES - 1);
     wal_fixture_expect(&f->contents, 0, 1, ENTRIES - 1, 1, 50);
     assert_non_null(memfs_find(f->fs, WAL_SEG0 ".broken"));
-    wal_fixture_append(f, ENTRIES, 3, 2, 60, ENTRIES); /* and it goes on */
+    wal_fixture_append(f, ENTRIES, 3, 2, 60, ENTRIES); /* the repaired WAL accepts appends */
     assert_int_equal(wal_fixture_recover(f, 0, 0), 0);
     assert_int_equal(f->contents.count, ENTRIES + 2);
     wal_fixture_deinit(f);
@@ -155,7 +155,7 @@ static void torn_earlier_segment_is_rejected(void **state)
     wal_fixture_deinit(&f);
 }
 
-/* Whatever the length of the last file: a prefix of what was written, or a plain refusal. */
+/* At any length of the last segment, recovery returns a prefix of the entries or fails cleanly. */
 static void any_truncation_yields_a_prefix(void **state)
 {
     (void)state;
@@ -175,7 +175,7 @@ static void any_truncation_yields_a_prefix(void **state)
             wal_fixture_expect(&g.contents, 0, 1, g.contents.count, 1, 30);
             assert_true(len < end || g.contents.count == 12);
         } else {
-            assert_true(len < 60); /* not even the metadata */
+            assert_true(len < 60); /* the metadata record is incomplete */
         }
         wal_fixture_deinit(&g);
     }
@@ -207,7 +207,7 @@ static void bit_flips_never_yield_wrong_entries(void **state)
         }
         int err = wal_fixture_recover(&g, 0, 0);
         if (err == 0) {
-            /* What was read is what was written, if not all of it. */
+            /* The recovered entries must be a prefix of those written. */
             for (size_t k = 0; k < g.contents.count; k++) {
                 wal_fixture_expect(&g.contents, k, k + 1, 1, 1, k < 15 ? 70 : 30);
             }
@@ -233,7 +233,7 @@ static void detects_gap_and_snapshot_mismatch(void **state)
     wal_fixture_init(&f);
     wal_fixture_create(&f, 64 << 10);
     wal_fixture_append(&f, 1, 3, 1, 10, 3);
-    /* 4 is missing: a snapshot takes its place, behind which the log may go on. */
+    /* Entry 4 is missing. A snapshot record at 4 allows the log to continue at 5. */
     struct raft_snapshot_meta at_four = {.index = 4, .term = 1, .conf.voters = {1, {1}}};
     assert_int_equal(wal_append_snapshot(f.wal, &at_four), 0);
     wal_fixture_append(&f, 5, 1, 1, 10, 3);
@@ -255,7 +255,8 @@ static void detects_gap_and_snapshot_mismatch(void **state)
     assert_string_equal(f.detail.text, "wal: snapshot mismatch");
     assert_int_equal(wal_fixture_recover(&f, 3, 1), 0);
     assert_true(f.contents.has_snapshot);
-    /* Writing: a missing record is no failure; reading: it is. */
+    /* A missing snapshot record is tolerated when opening for writing, but is an error when
+     * reading. */
     assert_int_equal(wal_fixture_recover(&f, 2, 1), 0);
     assert_false(f.contents.has_snapshot);
     assert_int_equal(f.contents.count, 1);
@@ -286,7 +287,7 @@ static void open_selects_segments_by_snapshot(void **state)
     assert_int_equal(f.contents.count, 45);
     assert_true(wal_segment_count(f.wal) < 9);
     wal_fixture_close(&f);
-    /* A hole in the sequence. */
+    /* A gap in the segment sequence. */
     assert_int_equal(
         f.opts.disk->ops->unlink(f.opts.disk, WAL_DIR "/0000000000000003-000000000000001f.wal"), 0);
     assert_int_equal(wal_fixture_recover(&f, 0, 0), ERR_GAP);

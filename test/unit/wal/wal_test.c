@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The life of a log: created, appended, cut, closed, opened again; and what happens when the disk
- * refuses.
+ * Tests of the WAL lifecycle (create, append, segment cut, close, reopen) and of its handling of
+ * disk errors.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -28,18 +28,18 @@ static size_t count_names(struct memfs *fs, const char *suffix)
     return n;
 }
 
-/* storage-formats 3.3: start of a real WAL of etcd. */
+/* The expected bytes are the start of a real etcd WAL (storage-formats 3.3). */
 static void create_matches_etcd_bytes(void **state)
 {
     (void)state;
     static const uint8_t want[] = {
-        0x04, 0,    0,    0,    0,    0,    0,    0x84, 0x08, 0x04, 0x10, 0x00, 0,    0,
-        0,    0, /* crc 0 */
-        0x1e, 0,    0,    0,    0,    0,    0,    0x82, 0x08, 0x01, 0x10, 0xee, 0xc9, 0x80,
-        0x90, 0x02, 0x1a, 0x14, 0x08, 0xcb, 0xc5, 0xcb, 0xb3, 0x98, 0x97, 0xfd, 0xb0, 0x23,
-        0x10, 0xd9, 0xdd, 0xe5, 0xaf, 0xd5, 0x82, 0xe2, 0xb9, 0x2d, 0,    0, /* node, cluster */
-        0x0e, 0,    0,    0,    0,    0,    0,    0x82, 0x08, 0x05, 0x10, 0xc0, 0x96, 0xe2,
-        0x9e, 0x02, 0x1a, 0x04, 0x08, 0x00, 0x10, 0x00, 0,    0, /* snapshot 0 */
+        0x04, 0, 0, 0, 0, 0, 0, 0x84, 0x08, 0x04, 0x10, 0x00, 0, 0, 0, 0, /* crc 0 */
+        0x1e, 0, 0, 0, 0, 0, 0, 0x82, 0x08, 0x01, 0x10, 0xee, 0xc9, 0x80, 0x90, 0x02, 0x1a, 0x14,
+        0x08, 0xcb, 0xc5, 0xcb, 0xb3, 0x98, 0x97, 0xfd, 0xb0, 0x23,
+        /* metadata: node and cluster ID */
+        0x10, 0xd9, 0xdd, 0xe5, 0xaf, 0xd5, 0x82, 0xe2, 0xb9, 0x2d, 0, 0, 0x0e, 0, 0, 0, 0, 0, 0,
+        0x82, 0x08, 0x05, 0x10, 0xc0, 0x96, 0xe2, 0x9e, 0x02, 0x1a, 0x04, 0x08, 0x00, 0x10, 0x00, 0,
+        0, /* snapshot 0 */
     };
     struct wal_fixture f;
     wal_fixture_init(&f);
@@ -64,7 +64,7 @@ static void create_matches_etcd_bytes(void **state)
     wal_fixture_deinit(&f);
 }
 
-/* storage-formats 4.5: the 280-byte WAL that three versions of etcd have started from. */
+/* The 280-byte WAL of storage-formats 4.5. Three etcd versions have started from it. */
 static const char SPEC_JSON[] =
     "{\"id\":9989940685970519503,\"peerURLs\":[\"http://127.0.0.1:21042\"],\"name\":\"n1\"}";
 static const struct wal_metadata SPEC_IDS = {UINT64_C(0x8aa3661ffa7eb5cf),
@@ -142,7 +142,8 @@ static void writes_spec_example(void **state)
     s.conf.voters = (struct raft_ids){1, {SPEC_IDS.node_id}};
     assert_int_equal(wal_append(f.wal, &e, 1, &hs), 0);
     assert_int_equal(wal_append_snapshot(f.wal, &s), 0);
-    /* The example leaves auto_leave out; etcd's raft (and we) write it. */
+    /* The example omits auto_leave, which etcd's Raft and Cairn both write, so the last record is
+     * not compared. */
     assert_int_equal(wal_offset(f.wal), 280);
     assert_memory_equal(memfs_find(f.fs, WAL_SEG0)->bytes.data, want.data, 240);
     buf_deinit(&data);
@@ -163,7 +164,7 @@ static void one_write_and_one_sync_per_batch(void **state)
     assert_int_equal(f.fs->calls[MEMFS_SYNC_DATA], syncs + 1);
     assert_int_equal(wal_sync(f.wal), 0); /* nothing to do */
     assert_int_equal(f.fs->calls[MEMFS_SYNC_DATA], syncs + 1);
-    for (raft_index i = 101; i <= 110; i++) { /* nor for each append */
+    for (raft_index i = 101; i <= 110; i++) { /* appends alone do not write */
         const struct raft_entry e = {.term = 1, .index = i};
         assert_int_equal(wal_append(f.wal, &e, 1, NULL), 0);
     }
@@ -171,7 +172,7 @@ static void one_write_and_one_sync_per_batch(void **state)
     assert_int_equal(f.fs->calls[MEMFS_WRITE], writes + 2);
     const struct raft_hard_state moved = {1, 1, 60};
     assert_int_equal(wal_append(f.wal, NULL, 0, &moved), 0);
-    assert_false(wal_needs_sync(f.wal)); /* a moved commit alone */
+    assert_false(wal_needs_sync(f.wal)); /* only the commit index changed */
     const struct raft_hard_state voted = {2, 1, 60};
     assert_int_equal(wal_append(f.wal, NULL, 0, &voted), 0);
     assert_true(wal_needs_sync(f.wal));
@@ -180,7 +181,7 @@ static void one_write_and_one_sync_per_batch(void **state)
     wal_fixture_deinit(&f);
 }
 
-/* Random batches, segments and emissions against a plain list of entries. */
+/* Compares random batches, segment sizes and encodings with a plain list of entries. */
 static void append_and_reopen_match_model(void **state)
 {
     (void)state;
@@ -197,7 +198,8 @@ static void append_and_reopen_match_model(void **state)
         f.opts.encoding = seed % 2 == 0 ? RAFTPB_SPARSE : RAFTPB_ZEROS;
         wal_fixture_create(&f, 2048 + prng_below(&p, 8192));
         for (int step = 0; step < 60; step++) {
-            if (prng_chance(&p, 1, 6) && n > hs.commit) { /* a new leader replaces a tail */
+            /* a new leader overwrites the tail */
+            if (prng_chance(&p, 1, 6) && n > hs.commit) {
                 term++;
                 n = (size_t)(hs.commit + prng_below(&p, n - hs.commit + 1));
             }
@@ -230,7 +232,7 @@ static void append_and_reopen_match_model(void **state)
     }
 }
 
-/* It asks the disk, at every place in a segment and at its end; the file stays as it was. */
+/* A touch probes the disk without changing the file, at any offset in a segment and at its end. */
 static void a_touch_changes_nothing(void **state)
 {
     (void)state;
@@ -254,13 +256,14 @@ static void a_touch_changes_nothing(void **state)
     wal_fixture_init(&f);
     wal_fixture_create(&f, 1 << 20);
     memfs_fail(f.fs, MEMFS_WRITE, 0, ERR_NO_SPACE);
-    assert_int_equal(wal_touch(f.wal), 0); /* full is not broken */
+    assert_int_equal(wal_touch(f.wal), 0); /* a full disk is not a failed disk */
     memfs_fail(f.fs, MEMFS_WRITE, 0, ERR_IO);
     assert_int_equal(wal_touch(f.wal), ERR_IO);
     wal_fixture_deinit(&f);
 }
 
-/* storage-formats 3.7: header and name of the next segment, the old one cut to its contents. */
+/* Checks the name and header of the next segment, and that the old one is truncated to its content
+ * (storage-formats 3.7). */
 static void cut_makes_the_next_segment(void **state)
 {
     (void)state;
@@ -281,24 +284,25 @@ static void cut_makes_the_next_segment(void **state)
     struct memfs_node *zero = memfs_find(f.fs, WAL_SEG0);
     assert_true(zero->bytes.len > 2000 && zero->bytes.len % 8 == 0);
     assert_int_equal(one->bytes.len, 1024);
-    /* crc record first: the chain at the end of segment 0 */
+    /* The first record is a CRC record with the running CRC at the end of segment 0. */
     assert_int_equal(load_le64(one->bytes.data) & 0xff, one->bytes.data[7] == 0 ? 8 : 7);
     assert_int_equal(one->bytes.data[8], 0x08);
     assert_int_equal(one->bytes.data[9], 0x04);
     assert_int_equal(wal_segment_count(f.wal), 2);
-    /* the other name next */
+    /* The temporary names alternate. */
     assert_true(wal_prealloc_begin(f.wal, &job));
     wal_prealloc_run(&job);
     assert_int_equal(wal_prealloc_end(f.wal, &job), 0);
     assert_non_null(memfs_find(f.fs, WAL_DIR "/1.tmp"));
-    assert_int_equal(wal_fixture_recover(&f, 0, 0), 0); /* a clean stop removes the spare */
+    /* a clean shutdown removes the preallocated file */
+    assert_int_equal(wal_fixture_recover(&f, 0, 0), 0);
     assert_null(memfs_find(f.fs, WAL_DIR "/1.tmp"));
     assert_int_equal(f.contents.count, 20);
     assert_true(f.contents.hard_state.commit == 5);
     wal_fixture_deinit(&f);
 }
 
-/* What a crash left in a spare must not shine through behind a shorter header. */
+/* Data that a crash left in the preallocated file must not reappear after a shorter header. */
 static void stale_preallocated_file_is_cleared(void **state)
 {
     (void)state;
@@ -321,14 +325,15 @@ static void full_disk_postpones_the_cut(void **state)
     struct wal_fixture f;
     wal_fixture_init(&f);
     wal_fixture_create(&f, 4096);
-    f.fs->space = 3000; /* no room for another segment, some to grow this one */
+    f.fs->space = 3000; /* too little for a new segment, but enough to grow this one */
     struct wal_prealloc_job job;
     assert_true(wal_prealloc_begin(f.wal, &job));
     wal_prealloc_run(&job);
     assert_int_equal(wal_prealloc_end(f.wal, &job), ERR_NO_SPACE);
     assert_true(wal_is_short_of_space(f.wal));
-    assert_null(memfs_find(f.fs, WAL_DIR "/0.tmp")); /* nothing is held back */
-    wal_fixture_append(&f, 1, 40, 1, 100, 40);       /* past the size: the cut is put off */
+    assert_null(memfs_find(f.fs, WAL_DIR "/0.tmp")); /* no partial file holds on to space */
+    /* exceeds the segment size; the cut is postponed */
+    wal_fixture_append(&f, 1, 40, 1, 100, 40);
     assert_int_equal(wal_seq(f.wal), 0);
     f.fs->space = 1 << 20;
     wal_fixture_append(&f, 41, 1, 1, 10, 41);
@@ -339,7 +344,8 @@ static void full_disk_postpones_the_cut(void **state)
     struct raft_entry e = {.term = 1, .index = 42};
     assert_int_equal(wal_append(f.wal, &e, 1, NULL), 0);
     assert_int_equal(wal_write(f.wal), ERR_NO_SPACE);
-    assert_int_equal(wal_append(f.wal, &e, 1, NULL), ERR_NO_SPACE); /* for ever */
+    /* the error is permanent */
+    assert_int_equal(wal_append(f.wal, &e, 1, NULL), ERR_NO_SPACE);
     assert_int_equal(wal_sync(f.wal), ERR_NO_SPACE);
     assert_true(strstr(wal_error(f.wal), "write failed") != NULL);
     wal_fixture_deinit(&f);
@@ -364,8 +370,8 @@ static void failed_sync_is_never_retried(void **state)
     wal_fixture_deinit(&f);
 }
 
-/* Every disk call of a life fails once: an error comes back, nothing crashes, and what was synced
- * before is there afterwards. */
+/* Fails each disk call once in turn. The WAL must not crash, and everything synced before the
+ * failure must be recovered. */
 static void synced_entries_survive_any_single_failure(void **state)
 {
     (void)state;
@@ -415,7 +421,7 @@ static void create_failure_after_rename_leaves_nothing(void **state)
     wal_fixture_deinit(&f);
 }
 
-/* The directory may be the root of a volume, or somebody's by mistake. */
+/* The directory may be the root of a volume, or may hold unrelated files by mistake. */
 static void create_removes_nothing(void **state)
 {
     (void)state;

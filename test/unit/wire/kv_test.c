@@ -1,4 +1,8 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the codecs for KeyValue and the simple KV requests, against protobuf-c and against
+ * malformed input.
+ */
 #include "wire_test.h"
 
 #include "base/bytes.h"
@@ -23,7 +27,7 @@ static void encode_kv(struct buf *out, const struct wire_kv *kv)
     out->len = size;
 }
 
-/* storage-formats 2.2: bytes as etcd stores them. */
+/* The bytes that etcd stores (storage-formats 2.2). */
 static void test_kv_matches_etcd_bytes(void **state)
 {
     (void)state;
@@ -71,7 +75,7 @@ static void test_random_kv_round_trips(void **state)
     arena_deinit(&a);
 }
 
-/* Decoded fields against protobuf-c's own decoder, and the encoding back. */
+/* Compares the decoded fields with those from protobuf-c, then encodes the request into `out`. */
 static void check_range(struct slice in, struct buf *out)
 {
     struct wire_range_req r;
@@ -166,7 +170,7 @@ static void test_random_requests_round_trip(void **state)
     random_requests(&etcdserverpb__response_header__descriptor, check_header, 6);
 }
 
-/* Every prefix: either refused, or the cut fell between two fields. */
+/* Every prefix is rejected unless it ends at a field boundary. */
 static void test_truncation_is_detected(void **state)
 {
     (void)state;
@@ -209,23 +213,23 @@ static void test_validates_wire_format(void **state)
         {"0e00", ERR_MALFORMED},                     /* wire type 6 */
         {"0c", ERR_MALFORMED},                       /* end of a group that is not open */
         {"0b0c", 0},                                 /* an empty group of a known field */
-        {"0b0801120161130a00140c", 0},               /* a group in a group */
+        {"0b0801120161130a00140c", 0},               /* nested groups */
         {"0b14", ERR_MALFORMED},                     /* closed by another field */
         {"0b", ERR_TRUNCATED},                       /* not closed */
-        {"0b0805", ERR_TRUNCATED},                   /* the same, behind a field */
+        {"0b0805", ERR_TRUNCATED},                   /* not closed, after a field */
         {"18ffffffffffffffffff01", 0},               /* -1 */
         {"18ffffffffffffffffff02", ERR_MALFORMED},   /* 65 bits */
         {"18ffffffffffffffffffff01", ERR_MALFORMED}, /* 11 bytes */
-        {"188000", 0},                               /* longer than needed, allowed */
-        {"9880808000 05", 0},                        /* so is a tag */
+        {"188000", 0},                               /* overlong varint, allowed */
+        {"9880808000 05", 0},                        /* overlong tag, allowed */
         {"8080808010 00", ERR_MALFORMED},            /* field 2^29 */
         {"f8ffffff0f 00", 0},                        /* field 2^29 - 1 */
         {"0affffffffffffffffff01", ERR_TRUNCATED},   /* length 2^64 - 1 */
         {"0a05616263", ERR_TRUNCATED},               /* length beyond the end */
         {"09 0102030405060708", 0},                  /* key as fixed64: unknown */
-        {"09 01020304050607", ERR_TRUNCATED},        /* cut */
+        {"09 01020304050607", ERR_TRUNCATED},        /* truncated */
         {"0d 01020304", 0},                          /* key as fixed32 */
-        {"0d 010203", ERR_TRUNCATED},                /* cut */
+        {"0d 010203", ERR_TRUNCATED},                /* truncated */
         {"08 01", 0},                                /* key as varint */
         {"a20600", 0},                               /* unknown field 100 */
     };

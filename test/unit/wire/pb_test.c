@@ -1,4 +1,8 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the descriptor-driven protobuf decoder (wire/pb), against Go-generated vectors and
+ * protobuf-c.
+ */
 #include "wire_test.h"
 
 #include <stdio.h>
@@ -49,7 +53,7 @@ static int unpack(const ProtobufCMessageDescriptor *d, struct slice in, struct a
     return wire_pb_unpack(d, in, a, *out);
 }
 
-/* Canonical bytes: protobuf-c's own unpacker and packer. */
+/* Canonicalizes `in` by unpacking and repacking it with protobuf-c. */
 static void canonical(const ProtobufCMessageDescriptor *d, struct slice in, struct buf *out)
 {
     ProtobufCMessage *m = protobuf_c_message_unpack(d, NULL, in.len, in.data);
@@ -59,7 +63,8 @@ static void canonical(const ProtobufCMessageDescriptor *d, struct slice in, stru
     protobuf_c_message_free_unpacked(m, NULL);
 }
 
-/* The scanning decoders on the same vectors: 1 = not one of theirs. */
+/* Decodes and re-encodes `in` with the handwritten codec for the type `name`. Returns 1 if there is
+ * none. */
 static int scan_decode(const char *name, struct slice in, struct arena *a, struct buf *out)
 {
     union {
@@ -135,7 +140,7 @@ static void check_vector(const ProtobufCMessageDescriptor *d, const char *hex, c
     arena_deinit(&a);
 }
 
-/* What Go makes of 864 inputs, a third of them damaged or odd. */
+/* Compares with Go's results for 864 inputs, a third of which are corrupt or unusual. */
 static void test_matches_go_vectors(void **state)
 {
     (void)state;
@@ -173,7 +178,7 @@ static void test_random_messages_round_trip(void **state)
             random_packed(&p, &a, types[i], &in);
             struct slice s = exact_copy(buf_slice(&in));
             assert_int_equal(unpack(types[i], s, &a, &m), 0);
-            exact_free(s); /* the message does not look at it any more */
+            exact_free(s); /* the message must not refer to the input */
             buf_clear(&out);
             wire_pb_append(&out, m);
             assert_slice(buf_slice(&out), buf_slice(&in));
@@ -246,7 +251,7 @@ static void test_limits_depth_and_memory(void **state)
     struct buf b = BUF_INIT;
     Etcdserverpb__TxnRequest m;
     arena_init(&a, 0);
-    /* A level is a Txn and a RequestOp here. */
+    /* This decoder counts a Txn and its RequestOp as one level each. */
     for (int i = 0; i < WIRE_TXN_DEPTH_MAX / 2; i++) {
         wire_close_message(&b, 0, 4);
         wire_close_message(&b, 0, 2);

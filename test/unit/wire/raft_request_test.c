@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the codecs for Raft entry payloads: InternalRaftRequest and the legacy v2 Request.
+ */
 #include "wire_test.h"
 
 #include "base/bytes.h"
@@ -15,7 +18,7 @@ static void encode(struct buf *out, const struct wire_internal *r)
     out->len = size;
 }
 
-/* peer-protocol 4.3: captured entries. */
+/* Entries captured from etcd (peer-protocol 4.3). */
 static void test_matches_captured_entries(void **state)
 {
     (void)state;
@@ -48,7 +51,7 @@ static void test_matches_captured_entries(void **state)
     buf_deinit(&out);
 }
 
-/* For every request field: our bytes are protobuf-c's bytes. */
+/* For every request type, our encoding must equal that of protobuf-c. */
 static void test_every_request_matches_protobuf_c(void **state)
 {
     (void)state;
@@ -101,23 +104,23 @@ static void test_handles_unusual_encodings(void **state)
 {
     (void)state;
     struct wire_internal r = {0};
-    /* The old id, when set, is the one that counts. */
+    /* The legacy ID field takes precedence if it is set. */
     assert_int_equal(decode_hex("0805 a2060b 0882848f8cc2c1e88fa101", &r), 0);
     assert_true(r.id == 5 && r.which == 0);
-    /* A header in pieces merges. */
+    /* Repeated header fields are merged. */
     assert_int_equal(decode_hex("a206020807 a206021809", &r), 0);
     assert_true(r.id == 7 && r.auth_revision == 9);
-    /* Two requests in one entry, or one twice. */
+    /* Two requests in one entry are malformed, even of the same type. */
     assert_int_equal(decode_hex("2200 2a00", &r), ERR_MALFORMED);
     assert_int_equal(decode_hex("2200 2200", &r), ERR_MALFORMED);
-    /* A request of another wire type, and an unknown field, are skipped. */
+    /* A request with the wrong wire type and an unknown field are skipped. */
     assert_int_equal(decode_hex("2001 e21200 2a00", &r), 0);
     assert_int_equal(r.which, WIRE_INTERNAL_DELETE_RANGE);
     assert_int_equal(decode_hex("", &r), 0);
     assert_true(r.which == 0 && r.id == 0);
 }
 
-/* storage-formats 3.11: what 3.5 wrote. */
+/* v2 requests as etcd 3.5 wrote them (storage-formats 3.11). */
 static void test_decodes_v2_requests(void **state)
 {
     (void)state;

@@ -1,4 +1,7 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the codecs for KV and watch responses.
+ */
 #include "wire/response.h"
 
 #include "wire_test.h"
@@ -73,7 +76,8 @@ static void append_event(struct buf *out, const struct wire_event *e)
     buf_deinit(&prev);
 }
 
-/* Events are written with their kv always: make the input so, then it must come back. */
+/* The encoder always writes an event's kv, so only input that has been through it once round-trips
+ * exactly. */
 static int recode_watch(struct slice in, struct arena *a, struct buf *out)
 {
     struct wire_watch_resp r;

@@ -1,4 +1,8 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the TxnRequest codec: round trips, protobuf merge semantics, and limits on depth, memory
+ * and time.
+ */
 #include "wire_test.h"
 
 #include "base/bytes.h"
@@ -22,7 +26,7 @@ static void test_random_txn_round_trips(void **state)
         buf_clear(&out);
         wire_txn_req_encode(&out, &r);
         assert_slice(buf_slice(&out), s);
-        /* A negative enum is written in 64 bits and could be in 32. */
+        /* A negative enum is encoded in 64 bits, although 32 would do. */
         assert_true(wire_txn_req_size_min(&r) <= s.len);
         exact_free(s);
         arena_reset(&a);
@@ -32,7 +36,8 @@ static void test_random_txn_round_trips(void **state)
     arena_deinit(&a);
 }
 
-/* Forms that other encoders write, or that somebody makes by hand: larger than ours, always. */
+/* Encodings from other encoders or made by hand are never smaller than the computed minimum
+ * size. */
 static void test_min_size_ignores_redundant_encoding(void **state)
 {
     (void)state;
@@ -41,12 +46,12 @@ static void test_min_size_ignores_redundant_encoding(void **state)
         size_t len, size;
     } rows[] = {
         {"\x12\x07\x1a\x05\x0a\x01k\x12\x00", 9, 7},      /* delete, range_end empty */
-        {"\x12\x07\x0a\x05\x0a\x01k\x12\x00", 9, 7},      /* range, the same */
-        {"\x0a\x06\x1a\x01k\x82\x04\x00", 8, 5},          /* compare, the same */
+        {"\x12\x07\x0a\x05\x0a\x01k\x12\x00", 9, 7},      /* range, range_end empty */
+        {"\x0a\x06\x1a\x01k\x82\x04\x00", 8, 5},          /* compare, range_end empty */
         {"\x12\x07\x12\x05\x0a\x01k\x18\x00", 9, 7},      /* put, lease 0 */
-        {"\x12\x07\x1a\x02\x0a\x00\x1a\x01\x42", 9, 0},   /* in two pieces: see below */
-        {"\x12\x08\x12\x06\x0a\x01k\x18\x80\x00", 10, 7}, /* a long zero */
-        {"\x12\x08\x12\x06\x0a\x01k\x0a\x01j", 10, 7},    /* a key twice */
+        {"\x12\x07\x1a\x02\x0a\x00\x1a\x01\x42", 9, 0},   /* split in two; see below */
+        {"\x12\x08\x12\x06\x0a\x01k\x18\x80\x00", 10, 7}, /* overlong zero */
+        {"\x12\x08\x12\x06\x0a\x01k\x0a\x01j", 10, 7},    /* repeated key */
         {"\x12\x05\x12\x03\x0a\x01k\x20\x01", 9, 7},      /* an unknown field */
         {"\x12\x05\x12\x03\x0a\x01k", 7, 7},
         {"\x0a\x06\x08\xff\xff\xff\xff\x0f", 8, 8}, /* result -1 in 32 bits */
@@ -59,7 +64,8 @@ static void test_min_size_ignores_redundant_encoding(void **state)
         struct wire_txn_req r;
         int err = wire_txn_req_decode(slice_make(rows[i].bytes, rows[i].len), &a, &r);
         if (rows[i].size == 0) {
-            assert_int_not_equal(err, 0); /* 1a 01 42 is cut off: pieces are looked into */
+            /* 1a 01 42 is truncated, and every fragment is validated */
+            assert_int_not_equal(err, 0);
             continue;
         }
         assert_int_equal(err, 0);
@@ -74,7 +80,8 @@ static void test_min_size_ignores_redundant_encoding(void **state)
     arena_deinit(&a);
 }
 
-/* The scanning decoder and the one by descriptor accept the same inputs with the same meaning. */
+/* The handwritten and the descriptor-driven decoder must accept the same inputs and decode them
+ * identically. */
 static void test_decoders_agree_on_mutated_input(void **state)
 {
     (void)state;
@@ -134,15 +141,15 @@ static void test_follows_merge_semantics(void **state)
 {
     static const struct {
         const char *in;
-        const char *want; /* NULL: malformed */
+        const char *want; /* NULL if malformed */
     } cases[] = {
-        /* The same member twice merges: put a, then value 1. */
+        /* Two occurrences of a oneof member are merged: a put with key a, then value 1. */
         {"120a 1203 0a0161 1203 120131", "1208 1206 0a0161 120131"},
-        /* Another member replaces it, and coming back starts anew. */
+        /* A different member replaces the first, and switching back starts from scratch. */
         {"120c 1203 0a0161 0a00 1203 120131", "1205 1203 120131"},
-        /* Pieces of a nested Txn append. */
+        /* Fragments of a nested Txn are concatenated. */
         {"1210 2204 12020a00 2202 0a00 2204 12021200", "120c 220a 0a00 12020a00 12021200"},
-        /* A replaced piece must be well formed all the same. */
+        /* A replaced member must still be well formed. */
         {"1207 1203 0a0261 0a00", NULL},
         {"1208 2202 1205 1202 0a00", NULL},
         {"120a 2202 1200 2202 0a05 0a00", NULL},
@@ -151,7 +158,7 @@ static void test_follows_merge_semantics(void **state)
         {"0a05 2005 3a0161", "0a03 3a0161"},
         {"0a04 2005 3a00", "0a02 3a00"},
         {"0a02 2000", "0a02 2000"},
-        /* An operand of another wire type is unknown. */
+        /* An operand with the wrong wire type is treated as an unknown field. */
         {"0a04 2005 3805", "0a02 2005"},
         /* An op without a member, and one that only has unknown fields. */
         {"1200 1a02 5000", "1200 1a00"},
@@ -173,7 +180,7 @@ static void test_follows_merge_semantics(void **state)
     arena_deinit(&a);
 }
 
-/* Txn in Txn, n deep. */
+/* Builds Txn requests nested `n` levels deep. */
 static void nest(struct buf *out, int n)
 {
     buf_clear(out);
@@ -200,7 +207,8 @@ static void test_depth_is_limited(void **state)
     arena_deinit(&a);
 }
 
-/* Two bytes an op on the wire: the memory bound holds before the arrays are made. */
+/* An op takes only two bytes on the wire, so the memory limit must be checked before the arrays are
+ * allocated. */
 static void test_memory_is_limited(void **state)
 {
     (void)state;
@@ -218,8 +226,7 @@ static void test_memory_is_limited(void **state)
     arena_deinit(&a);
 }
 
-/* Many pieces of one nested Txn stay linear: this would take minutes if each made the arrays anew.
- */
+/* Merging many fragments of a nested Txn would take minutes if each one reallocated the arrays. */
 static void test_merging_takes_linear_time(void **state)
 {
     (void)state;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * wire/watch_req: which request a message is.  What a stream answers: test/e2e/watch_test.py.
+ * Tests of the WatchRequest decoder (wire/watch_req). Watch behavior is tested in
+ * test/e2e/watch_test.py.
  */
 #include "wire/watch_req.h"
 

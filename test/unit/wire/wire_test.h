@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Shared by the tests of src/common/wire: hex, exact-size copies (so that a sanitizer sees one byte
- * too far), and random messages by descriptor, packed by protobuf-c: the dumb second
- * implementation.
+ * Helpers for the tests of src/common/wire: hex conversion, exact-size copies, and random messages.
+ *
+ * Random messages are generated from descriptors and packed by protobuf-c, which serves as the
+ * reference implementation.
  */
 #ifndef WIRE_TEST_H
 #define WIRE_TEST_H
@@ -20,12 +21,13 @@
 #include "wire/kv.h"
 #include "wire/pb.h"
 
+/* Returns the value of a lowercase hex digit. */
 static inline int hex_digit(char c)
 {
     return c >= 'a' ? c - 'a' + 10 : c - '0';
 }
 
-/* Blanks are skipped. */
+/* Appends the bytes written in `hex`, skipping spaces and hyphens. */
 static inline void hex_append(struct buf *out, const char *hex)
 {
     for (; *hex != 0; hex++) {
@@ -36,6 +38,7 @@ static inline void hex_append(struct buf *out, const char *hex)
     }
 }
 
+/* Returns a new buffer with the bytes written in `hex`. */
 static inline struct buf hex_buf(const char *hex)
 {
     struct buf b = BUF_INIT;
@@ -43,6 +46,7 @@ static inline struct buf hex_buf(const char *hex)
     return b;
 }
 
+/* Asserts that two slices are equal. */
 static inline void assert_slice(struct slice got, struct slice want)
 {
     assert_int_equal(got.len, want.len);
@@ -51,6 +55,7 @@ static inline void assert_slice(struct slice got, struct slice want)
     }
 }
 
+/* Asserts that `got` equals the bytes written in `hex`. */
 static inline void assert_hex(struct slice got, const char *hex)
 {
     struct buf want = hex_buf(hex);
@@ -58,7 +63,7 @@ static inline void assert_hex(struct slice got, const char *hex)
     buf_deinit(&want);
 }
 
-/* A copy in memory of exactly that size. */
+/* Copies `s` into an allocation of the exact size, so that a sanitizer detects any over-read. */
 static inline struct slice exact_copy(struct slice s)
 {
     uint8_t *p = malloc(s.len == 0 ? 1 : s.len);
@@ -69,11 +74,13 @@ static inline struct slice exact_copy(struct slice s)
     return slice_make(p, s.len);
 }
 
+/* Frees the result of exact_copy. */
 static inline void exact_free(struct slice s)
 {
     free((void *)(uintptr_t)s.data);
 }
 
+/* Returns a random number, biased toward boundary values. */
 static inline uint64_t random_number(struct prng *p)
 {
     switch (prng_below(p, 5)) {
@@ -85,6 +92,7 @@ static inline uint64_t random_number(struct prng *p)
     }
 }
 
+/* Returns up to 8 random bytes in the arena. */
 static inline struct slice random_bytes(struct prng *p, struct arena *a)
 {
     size_t len = (size_t)prng_below(p, 9);
@@ -98,6 +106,7 @@ static inline struct slice random_bytes(struct prng *p, struct arena *a)
 static inline void random_message(struct prng *p, struct arena *a, ProtobufCMessage *m,
                                   unsigned depth);
 
+/* Allocates a random message of type `d` in the arena. */
 static inline ProtobufCMessage *random_new(struct prng *p, struct arena *a,
                                            const ProtobufCMessageDescriptor *d, unsigned depth)
 {
@@ -107,6 +116,7 @@ static inline ProtobufCMessage *random_new(struct prng *p, struct arena *a,
     return m;
 }
 
+/* Stores one random value of the field's type at `dst`. */
 static inline void random_value(struct prng *p, struct arena *a, const ProtobufCFieldDescriptor *f,
                                 void *dst, unsigned depth)
 {
@@ -135,6 +145,7 @@ static inline void random_value(struct prng *p, struct arena *a, const ProtobufC
     }
 }
 
+/* Returns the size of one element of a repeated field. */
 static inline size_t random_element_size(const ProtobufCFieldDescriptor *f)
 {
     switch ((int)f->type) {
@@ -146,6 +157,7 @@ static inline size_t random_element_size(const ProtobufCFieldDescriptor *f)
     }
 }
 
+/* Sets one field of `m` to a random value. Nesting depth is limited. */
 static inline void random_field(struct prng *p, struct arena *a, const ProtobufCFieldDescriptor *f,
                                 ProtobufCMessage *m, unsigned depth)
 {
@@ -179,7 +191,7 @@ static inline void random_message(struct prng *p, struct arena *a, ProtobufCMess
     }
 }
 
-/* A random message of that type, packed by protobuf-c. */
+/* Replaces `out` with a random message of type `d`, packed by protobuf-c. */
 static inline void random_packed(struct prng *p, struct arena *a,
                                  const ProtobufCMessageDescriptor *d, struct buf *out)
 {
@@ -189,7 +201,7 @@ static inline void random_packed(struct prng *p, struct arena *a,
     out->len = protobuf_c_message_pack(m, out->data);
 }
 
-/* A few bit flips, cuts and insertions. */
+/* Applies one to three random bit flips, overwrites, truncations or insertions. */
 static inline void mutate(struct prng *p, struct buf *b)
 {
     for (uint64_t n = 1 + prng_below(p, 3); n > 0 && b->len > 0; n--) {

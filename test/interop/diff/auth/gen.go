@@ -1,3 +1,4 @@
+// Generates random requests for the authentication fuzzer.
 package main
 
 import (
@@ -10,7 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// generator draws requests from its seed; what it knows of the servers is what they answered.
+// generator creates requests from its seed and the latest revision in the responses.
 type generator struct {
 	rnd *rand.Rand
 	rev int64
@@ -28,8 +29,8 @@ var (
 func (g *generator) oneIn(n int) bool        { return g.rnd.Intn(n) == 0 }
 func (g *generator) of(list []string) string { return list[g.rnd.Intn(len(list))] }
 
-// span has keys in it, or is a single one.  What etcd says of a user's right to a range without keys depends
-// on the shape of its tree of permissions: no two programs can agree on it.
+// span returns a single key or a non-empty range. etcd's permission check for an empty range depends on the shape of
+// its interval tree, so another implementation cannot match it.
 func (g *generator) span() (key, rangeEnd []byte) {
 	key, rangeEnd = []byte(g.of(keys)), []byte(g.of(ends))
 	if len(rangeEnd) > 0 && rangeEnd[0] != 0 && bytes.Compare(key, rangeEnd) >= 0 {
@@ -38,7 +39,7 @@ func (g *generator) span() (key, rangeEnd []byte) {
 	return key, rangeEnd
 }
 
-// user is mostly one that may be there.
+// user returns a user name, or occasionally an empty one.
 func (g *generator) user() string {
 	if g.oneIn(40) {
 		return ""
@@ -71,8 +72,8 @@ func (g *generator) userAdd(name string) request {
 
 const longPassword = "0123456789012345678901234567890123456789012345678901234567890123456789012"
 
-// passwordOf: one a user, so that logging in mostly works; root's never changes.  With a password that
-// was changed to the empty one nobody logs in.
+// passwordOf returns a fixed password per user, so that most logins succeed. Root's password never changes. A user
+// whose password was changed to the empty string cannot log in.
 func passwordOf(name string) string { return passwords[1+len(name)%(len(passwords)-1)] }
 
 func (g *generator) changePassword() request {
@@ -131,7 +132,7 @@ func (g *generator) manage() request {
 	}
 }
 
-// grantable: not many shall have every right.
+// grantable rarely returns the root role, so that few users have all permissions.
 func (g *generator) grantable() string {
 	role := g.role()
 	if role == "root" && !g.oneIn(8) {
@@ -221,7 +222,7 @@ func (g *generator) keyed() request {
 	}
 }
 
-// watch takes the one answer to a creation; from a revision to come, so that no event comes first.
+// watch creates a watch and reads only the creation response.
 func (g *generator) watch() request {
 	key, end := g.span()
 	r := call("Watch", "Watch", &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
@@ -251,7 +252,7 @@ func (g *generator) lease() request {
 	}
 }
 
-// ---- the rest ----
+// ---- maintenance and request mix ----
 
 func (g *generator) maintain() request {
 	switch g.rnd.Intn(10) {

@@ -1,10 +1,9 @@
-// interop-diff-auth sends requests of many users to real etcd and to Cairn and compares every answer:
-// what is allowed and what is not, the error texts, and the answers themselves.  The two servers run on
-// copies of one directory.  diff_auth_test.py starts it.
+// interop-diff-auth sends requests from many users to etcd and Cairn and compares the authorization decisions, error
+// messages and responses. The servers run on copies of one data directory. diff_auth_test.py starts it.
 //
-//	interop-diff-auth -reference HOST:PORT -ours HOST:PORT -level 3.7 -seed S -requests N [-jwt]
+// 	interop-diff-auth -reference HOST:PORT -ours HOST:PORT -level 3.7 -seed S -requests N [-jwt]
 //
-// Exit status: 0 equal, 1 a difference or a branch that was not taken, 2 anything else.
+// Exit status: 0 if all responses are equal, 1 for a difference or missing coverage, 2 for any other error.
 package main
 
 import (
@@ -33,14 +32,14 @@ type runner struct {
 	level   string
 	isJWT   bool
 	logins  map[string]tokens
-	old     []tokens // of users that were deleted, passwords that were changed, before auth was off
+	old     []tokens // invalidated by user deletion, a password change or disabling auth
 	rows    map[string]int
 	number  int
 	differs int
 	history []string
 }
 
-// caller is who asks: a user with a token, nobody, or somebody with a token that is none.
+// caller is the sender of a request: a logged-in user, an anonymous client or a client with an invalid token.
 type caller struct {
 	name   string
 	tokens tokens
@@ -63,7 +62,7 @@ func (run *runner) caller() caller {
 	}
 }
 
-// user logs in when it has no token; one that cannot asks without.
+// user returns a caller for the user and logs in if needed. If the login fails, the caller has no token.
 func (run *runner) user(name string) caller {
 	t, has := run.logins[name]
 	if !has {
@@ -89,7 +88,7 @@ func (run *runner) login(name, password string) (tokens, bool) {
 		t[ours] = mine.body.(*pb.AuthenticateResponse).Token
 	}
 	if run.isJWT && run.gen.oneIn(2) {
-		t[ref], t[ours] = t[ours], t[ref] // each takes the other's
+		t[ref], t[ours] = t[ours], t[ref] // each server must accept the other's JWT
 	}
 	run.compare(caller{name: "(login)"}, r, theirs, mine)
 	if theirs.ok() {
@@ -143,7 +142,7 @@ func (run *runner) count(r request, theirs reply) {
 	run.rows[row]++
 }
 
-// ---- authentication is off for a while ----
+// ---- disabling and enabling authentication ----
 
 func (run *runner) off() {
 	run.do(run.user("root"), call("Auth", "AuthDisable", &pb.AuthDisableRequest{}, &pb.AuthDisableResponse{}))
@@ -170,7 +169,7 @@ func (run *runner) callerWhenOff() caller {
 	return caller{name: "(off)"}
 }
 
-// on makes what enabling needs, trying before it is all there now and then.
+// on recreates the root user and enables authentication. It also tries to enable it before each prerequisite is met.
 func (run *runner) on() {
 	who := caller{name: "(off)"}
 	enable := call("Auth", "AuthEnable", &pb.AuthEnableRequest{}, &pb.AuthEnableResponse{})
@@ -187,7 +186,7 @@ func (run *runner) on() {
 	}
 }
 
-// ---- what chance would miss ----
+// ---- fixed cases that random requests rarely reach ----
 
 func (run *runner) tour() {
 	root := run.user("root")
@@ -220,14 +219,14 @@ func (run *runner) tour() {
 	}
 	for range 40 {
 		run.do(run.user("tour"), run.gen.manage())
-		root = run.user("root") // a JWT of before a change is old
+		root = run.user("root") // an auth change makes earlier JWTs stale
 		run.do(run.user("tour"), run.gen.lease())
 		run.do(root, call("KV", "Put", &pb.PutRequest{Key: []byte("tour"), Lease: leaseIDs[0]}, &pb.PutResponse{}))
 		run.do(run.user("tour"), run.gen.maintain())
 	}
 }
 
-// ---- the whole ----
+// ---- main loop ----
 
 func (run *runner) requests(n int) {
 	run.on()

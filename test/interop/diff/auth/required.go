@@ -1,3 +1,4 @@
+// The coverage that a full run of the authentication fuzzer must reach.
 package main
 
 const (
@@ -10,7 +11,7 @@ const (
 	oldRev     = "3 etcdserver: revision of auth store is old"
 )
 
-// everywhere: what every one of these methods must have answered.
+// requiredErrors lists the errors that each method must have returned.
 var everywhere = map[string][]string{
 	"Range": {denied, emptyUser, badToken}, "Put": {denied, emptyUser, badToken},
 	"DeleteRange": {denied, emptyUser, badToken}, "Txn": {denied, emptyUser, badToken},
@@ -30,10 +31,11 @@ var everywhere = map[string][]string{
 	"HashKV": {denied}, "Hash": {denied}, "Snapshot": {denied}, "MoveLeader": {denied}, "MemberRemove": {denied},
 }
 
-// maintenance35: the methods for which 3.5 does not translate its errors.
+// maintenance35 lists the methods whose errors etcd 3.5 does not convert to gRPC status codes.
 var maintenance35 = map[string]bool{"Hash": true, "HashKV": true, "Snapshot": true}
 
-// leaseOfAnother: a JWT is often too old to be asked for its rights to the keys of a lease.
+// leaseMethods are not required to fail in JWT runs, where the token is often stale before permissions on a lease's
+// keys are checked.
 var leaseOfAnother = map[string]bool{"LeaseRevoke": true, "LeaseTimeToLive": true, "LeaseLeases": true, "LeaseKeepAlive": true}
 
 var succeeded = []string{"Range", "Put", "DeleteRange", "Txn", "Watch", "Compact", "UserAdd", "UserDelete",
@@ -41,7 +43,7 @@ var succeeded = []string{"Range", "Put", "DeleteRange", "Txn", "Watch", "Compact
 	"RoleList", "RoleGrantPermission", "RoleRevokePermission", "Authenticate", "AuthEnable", "AuthDisable", "AuthStatus",
 	"LeaseGrant", "LeaseRevoke", "LeaseTimeToLive", "LeaseLeases", "LeaseKeepAlive", "Alarm", "MemberList", "Status"}
 
-// missing: the rows of the table that no answer of the reference has reached.
+// missing returns the required rows that no response of the reference has covered.
 func (run *runner) missing() []string {
 	var want, out []string
 	for method, texts := range everywhere {

@@ -1,3 +1,4 @@
+// Sends requests to both servers and compares the responses.
 package main
 
 import (
@@ -21,7 +22,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// A hang limit, never a measurement.
+// Timeout that only detects hangs.
 const hangLimit = 60 * time.Second
 
 const (
@@ -30,7 +31,7 @@ const (
 	sides = 2
 )
 
-// request is one call, by one caller.  A stream sends its one message and takes one answer.
+// request is one call. A streaming call sends one message and reads one response.
 type request struct {
 	method string
 	body   proto.Message
@@ -87,7 +88,7 @@ func oneOfStream(ctx context.Context, conn *grpc.ClientConn, r request, out prot
 	if err = s.SendMsg(r.body); err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	if r.short() == "Snapshot" { // the one that has a single request
+	if r.short() == "Snapshot" { // the only call here without client streaming
 		if err = s.CloseSend(); err != nil {
 			return err
 		}
@@ -95,7 +96,7 @@ func oneOfStream(ctx context.Context, conn *grpc.ClientConn, r request, out prot
 	return s.RecvMsg(out)
 }
 
-// call gives both servers the request, each with its own token of the caller.
+// call sends the request to both servers, each with the caller's token for that server.
 func (s servers) call(r request, tokens [sides]string) (theirs, mine reply) {
 	done := make(chan reply, 1)
 	go func() { done <- one(s[ref], r, tokens[ref]) }()
@@ -105,7 +106,7 @@ func (s servers) call(r request, tokens [sides]string) (theirs, mine reply) {
 
 type headed interface{ GetHeader() *pb.ResponseHeader }
 
-// mask clears what two servers cannot have in common.
+// mask clears the fields that may differ between two servers.
 func mask(m proto.Message) {
 	if h, is := m.(headed); is && h.GetHeader() != nil {
 		h.GetHeader().RaftTerm = 0
@@ -114,13 +115,13 @@ func mask(m proto.Message) {
 	case *pb.AuthenticateResponse:
 		r.Token = ""
 	case *pb.AuthRoleGetResponse:
-		// etcd sorts by key alone, in no stable way.
+		// etcd sorts permissions by key only, with an unstable sort.
 		sort.Slice(r.Perm, func(i, j int) bool { return permLess(r.Perm[i], r.Perm[j]) })
 	case *pb.LeaseTimeToLiveResponse:
 		r.TTL = 0
-		sort.Slice(r.Keys, func(i, j int) bool { return bytes.Compare(r.Keys[i], r.Keys[j]) < 0 }) // of a map
+		sort.Slice(r.Keys, func(i, j int) bool { return bytes.Compare(r.Keys[i], r.Keys[j]) < 0 }) // etcd: map order
 	case *pb.LeaseLeasesResponse:
-		sort.Slice(r.Leases, func(i, j int) bool { return r.Leases[i].ID < r.Leases[j].ID }) // etcd: by expiry, unstable
+		sort.Slice(r.Leases, func(i, j int) bool { return r.Leases[i].ID < r.Leases[j].ID }) // etcd: unstable sort by expiry
 	case *pb.StatusResponse:
 		*r = pb.StatusResponse{}
 	case *pb.HashResponse:
@@ -134,7 +135,7 @@ func permLess(a, b *authpb.Permission) bool {
 	return fmt.Sprintf("%q %q", a.Key, a.RangeEnd) < fmt.Sprintf("%q %q", b.Key, b.RangeEnd)
 }
 
-// difference is empty when both answers say the same.
+// difference describes how the responses differ. It returns "" if they are equivalent.
 func difference(theirs, mine reply) string {
 	if theirs.code != mine.code || theirs.text != mine.text {
 		return "code or text"

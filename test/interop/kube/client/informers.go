@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// The "informers" command: runs informers and reports their state on request.
 
 package main
 
@@ -14,7 +16,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// seen is one informer twice: its cache, and what the events that a controller gets from it add up to.
+// trackedInformer holds an informer and the state reconstructed from the events that it delivered.
 type seen struct {
 	informer cache.SharedIndexInformer
 	mutex    sync.Mutex
@@ -52,7 +54,7 @@ func watch(informer cache.SharedIndexInformer) *seen {
 	return s
 }
 
-// report is what one line of the answer says of a resource.
+// report is the JSON output for one resource.
 type report struct {
 	Cache map[string]string `json:"cache"`
 	Told  map[string]string `json:"told"`
@@ -75,7 +77,7 @@ func (s *seen) report() report {
 	return r
 }
 
-// Each line of the input is answered by one with all that is known.
+// informers prints one JSON line with the state of all informers for each line of standard input.
 func informers(c *kubernetes.Clientset) {
 	f := factory.NewSharedInformerFactory(c, 0)
 	all := map[string]*seen{

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// The "kubelets" command: simulates a scheduler and kubelets.
 
 package main
 
@@ -21,11 +23,11 @@ import (
 )
 
 const (
-	workers = 16 // at a time, of each apiserver
+	workers = 16 // per apiserver
 	nodes   = 50
 )
 
-// share is the scheduler and the kubelets of those pods that one apiserver is asked about.
+// shard acts as scheduler and kubelet for the pods assigned to one apiserver.
 type share struct {
 	client *kubernetes.Clientset
 	pods   corev1.PodLister
@@ -74,7 +76,7 @@ func (s *share) run(p *v1.Pod) error {
 	return s.tell(p, "Started")
 }
 
-// One step of the pod's life; its own event brings the next one.
+// step advances the pod's lifecycle by one step. The resulting watch event triggers the next step.
 func (s *share) step(key string) error {
 	namespace, name, err := cache.SplitMetaNamespaceKey(key)
 	if err != nil {
@@ -103,7 +105,8 @@ func (s *share) work() {
 			return
 		}
 		err := s.step(key)
-		if err == nil || errors.IsNotFound(err) || errors.IsConflict(err) { // an event about it is on its way
+		// a pending watch event requeues the pod if needed
+		if err == nil || errors.IsNotFound(err) || errors.IsConflict(err) {
 			s.queue.Forget(key)
 		} else {
 			s.queue.AddRateLimited(key)

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// What lives behind a kube-apiserver, with the official client-go:
+// kube-client simulates clients of a kube-apiserver with the official client-go.
 //
-//	kube-client informers URL TOKEN      caches that whoever started it can ask for
-//	kube-client kubelets URL,URL TOKEN   every pod is bound, runs and ends at once
+// 	kube-client informers URL TOKEN      runs informers and reports their caches on request
+// 	kube-client kubelets URL,URL TOKEN   binds, starts and terminates every pod immediately
 //
-// Both end with their standard input.
+// Both commands exit when standard input is closed.
 package main
 
 import (
@@ -21,7 +21,7 @@ func connect(url, token string) *kubernetes.Clientset {
 	c, err := kubernetes.NewForConfig(&rest.Config{
 		Host:            url,
 		BearerToken:     token,
-		TLSClientConfig: rest.TLSClientConfig{Insecure: true}, // its certificate is made at its start
+		TLSClientConfig: rest.TLSClientConfig{Insecure: true}, // the apiserver generates a self-signed certificate
 		ContentConfig:   rest.ContentConfig{ContentType: "application/vnd.kubernetes.protobuf"},
 		QPS:             -1,
 	})

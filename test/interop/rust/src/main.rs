@@ -1,5 +1,7 @@
-//! checks ENDPOINT: what Rust's etcd-client sees of a server, one line a check, without anything that may differ
-//! between two servers on copies of one directory.  Two outputs are compared line by line.
+// Usage: checks ENDPOINT
+//
+// Exercises a server with Rust's etcd-client and prints one line per check. The output omits values that may differ
+// between two servers started on copies of one data directory, so two runs can be compared line by line.
 
 use etcd_client::*;
 use std::time::Duration;
@@ -67,7 +69,7 @@ fn done(r: TxnResponse) -> String {
     out
 }
 
-/// Waits until there are so many keys; a hang limit, not a measurement.
+// Waits until exactly `count` keys have the prefix. The retry limit only detects hangs.
 async fn until(c: &mut Client, prefix: &str, count: i64) {
     for _ in 0..1200 {
         let o = GetOptions::new().with_prefix().with_count_only();
@@ -193,7 +195,7 @@ async fn leases(c: &mut Client) {
     say("after it", c.get("l/a", None).await.map(got));
 }
 
-/// The events of so many; how many come at once is the server's affair.
+// Formats the next `count` events, regardless of how the server batches them.
 async fn events(stream: &mut WatchStream, count: usize) -> Saw {
     let mut all = Vec::new();
     while all.len() < count {
@@ -331,7 +333,7 @@ async fn others(c: &mut Client) {
     say("move leader", c.move_leader(1).await.map(|_| "ok".into()));
 }
 
-/// Last: the order of these is not ours, nor are the keys.
+// Must run last, because the write order and the lock keys are nondeterministic.
 async fn concurrent(c: &mut Client) {
     say("lock with the server's lease", c.lock("own", None).await.map(|r| format!("{}", r.key().starts_with(b"own/"))));
     let mut all = Vec::new();

@@ -1,5 +1,7 @@
-// Checks ENDPOINT: what Java's jetcd sees of a server, one line a check, without anything that may differ between two
-// servers on copies of one directory.  Two outputs are compared line by line.
+// Usage: Checks ENDPOINT
+//
+// Exercises a server with jetcd and prints one line per check. The output omits values that may differ between two
+// servers started on copies of one data directory, so two runs can be compared line by line.
 
 import io.etcd.jetcd.*;
 import io.etcd.jetcd.kv.*;
@@ -246,7 +248,7 @@ public class Checks {
         watch("watch what is compacted", "w/1", WatchOption.builder().withRevision(first + 1), 1, false);
     }
 
-    // ---- locks and elections: the keys end in the lease's id, which is the server's ----
+    // ---- locks and elections (keys end in a server-generated lease ID, which is masked) ----
 
     static String masked(ByteSequence key) {
         return text(key).replaceAll("/[0-9a-f]+$", "/ID");
@@ -316,7 +318,7 @@ public class Checks {
         check("defragment", () -> wait(client.getMaintenanceClient().defragmentMember(b(endpoint).toString())) != null);
     }
 
-    // Last: the order of these writes is not ours.
+    // Must run last, because the order of these writes is nondeterministic.
     static void concurrent() {
         check("500 puts", () -> {
             List<CompletableFuture<PutResponse>> all = new ArrayList<>();
