@@ -6,7 +6,7 @@ project('cairn', 'c', version: '0.3.0', license: 'Apache-2.0', meson_version: '>
 cc = meson.get_compiler('c')
 fs = import('fs')
 assert(fs.read('src/common/base/version.h').contains('VERSION_CAIRN "' + meson.project_version() + '"'),
-  'src/common/base/version.h has another version')
+  'src/common/base/version.h does not match the project version')
 
 add_project_arguments(cc.get_supported_arguments(
   '-Wshadow', '-Wconversion', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wswitch-enum',
@@ -19,7 +19,7 @@ server_link_args = []
 if get_option('whole_server')
   add_project_arguments('-flto', '-ffat-lto-objects', language: 'c')
   add_project_link_arguments('-fno-lto', language: 'c')
-  server_link_args = ['-flto', '-flto=auto', '-O2'] # the first one alone takes back -fno-lto
+  server_link_args = ['-flto', '-flto=auto', '-O2'] # only plain -flto overrides -fno-lto
 endif
 # Full RELRO: resolve all symbols at startup, then make the relocation tables read-only.
 add_project_link_arguments('-Wl,-z,relro,-z,now', language: 'c')
@@ -39,7 +39,7 @@ endif
 
 # Layers and their modules, lowest first. A module may include only modules that are listed before it
 # (docs/architecture.md); tools/layers.py enforces this.
-floors = {
+layers = {
   'common': ['base', 'env', 'wire', 'metrics', 'os'],
   'network': ['tls', 'http', 'grpc', 'net', 'objstore'],
   'consensus': ['raft', 'replica', 'wal', 'snap'],
@@ -49,10 +49,10 @@ floors = {
   'programs': ['client', 'cli', 'config', 'server', 'proxy', 'utl', 'ctl', 'main'],
 }
 inc_paths = ['.', 'include']
-foreach floor, folders : floors
-  inc_paths += 'src' / floor
+foreach layer, modules : layers
+  inc_paths += 'src' / layer
   # Makes __FILE__ in log lines module/file.c, independent of the build directory.
-  add_project_arguments('-fmacro-prefix-map=../src/' + floor + '/=', language: 'c')
+  add_project_arguments('-fmacro-prefix-map=../src/' + layer + '/=', language: 'c')
 endforeach
 inc = include_directories(inc_paths)
 
@@ -90,18 +90,18 @@ else
 endif
 cmocka_dep = dependency('cmocka', required: get_option('tests'))
 
-installed = [] # what `make install` has to build
-foreach floor, folders : floors
-  foreach folder : folders
-    subdir('src' / floor / folder)
+installed = [] # the targets that `make install` must build
+foreach layer, modules : layers
+  foreach module : modules
+    subdir('src' / layer / module)
   endforeach
 endforeach
 
 subdir('bin')
 alias_target('installed', installed)
 
-foreach folder : ['sim', 'test']
-  if fs.exists(folder / 'meson.build')
-    subdir(folder)
+foreach directory : ['sim', 'test']
+  if fs.exists(directory / 'meson.build')
+    subdir(directory)
   endif
 endforeach

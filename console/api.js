@@ -6,7 +6,7 @@
 
 let token = '';
 let userName = '';
-const ASK_MS = 5000;
+const REQUEST_TIMEOUT_MS = 5000;
 
 export class ApiError extends Error {
   constructor(message, code) {
@@ -42,7 +42,7 @@ async function errorOf(response) {
 }
 
 // Calls a gateway method. `origin` is '' for the member that served the page; other members do not get the token.
-export async function call(path, body = {}, { origin = '', ms = ASK_MS } = {}) {
+export async function call(path, body = {}, { origin = '', ms = REQUEST_TIMEOUT_MS } = {}) {
   let response;
   try {
     response = await fetch(`${origin}/v3/${path}`, {
@@ -57,8 +57,8 @@ export async function call(path, body = {}, { origin = '', ms = ASK_MS } = {}) {
 }
 
 export async function logIn(name, password) {
-  const answer = await call('auth/authenticate', { name, password });
-  token = answer.token;
+  const response = await call('auth/authenticate', { name, password });
+  token = response.token;
   userName = name;
 }
 
@@ -67,7 +67,7 @@ export function logOut() {
 }
 
 export async function about() {
-  const response = await fetch('/console/about', { signal: AbortSignal.timeout(ASK_MS) });
+  const response = await fetch('/console/about', { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
   return response.ok ? response.json() : { writes: false };
 }
 
@@ -100,7 +100,7 @@ const SAMPLE = /^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? (\S+)$/;
 export async function metrics(origin = '') {
   let response;
   try {
-    response = await fetch(`${origin}/metrics`, { signal: AbortSignal.timeout(ASK_MS) });
+    response = await fetch(`${origin}/metrics`, { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
   } catch {
     throw new ApiError('no answer', 0);
   }

@@ -8,7 +8,7 @@ const H = 72;
 const POINTS = 160;
 
 // Averages adjacent points, so that at most POINTS remain. A value is null if all of its samples failed.
-function thin(points) {
+function downsample(points) {
   const step = Math.max(1, Math.ceil(points.length / POINTS));
   const out = [];
   for (let i = 0; i < points.length; i += step) {
@@ -58,8 +58,8 @@ export class Chart {
     this.from = el('span', {});
     this.plot = svg('svg', { viewBox: `0 0 ${W} ${H}`, preserveAspectRatio: 'none', role: 'img' },
       svg('line', { class: 'base', x1: 0, x2: W, y1: H, y2: H }), this.fill, this.line, this.mark);
-    this.plot.addEventListener('pointermove', (e) => this.point(e));
-    this.plot.addEventListener('pointerleave', () => this.point(null));
+    this.plot.addEventListener('pointermove', (e) => this.hover(e));
+    this.plot.addEventListener('pointerleave', () => this.hover(null));
     this.title = title;
     this.node = el('article', { class: 'card chart' },
       el('h3', {}, title, el('span', { class: 'muted' }, note)),
@@ -69,11 +69,11 @@ export class Chart {
   }
 
   draw(points) {
-    this.points = thin(points);
+    this.points = downsample(points);
     const last = points[points.length - 1];
     const seen = this.points.filter((p) => p.value !== null);
     this.last = last && last.value !== null ? this.format(last.value) : '–';
-    if (!this.pointed) this.now.textContent = this.last;
+    if (!this.isHovered) this.now.textContent = this.last;
     if (seen.length < 2) return;
     const first = this.points[0].at;
     const length = this.points[this.points.length - 1].at - first;
@@ -89,10 +89,10 @@ export class Chart {
       this.format(Math.max(...seen.map((p) => p.value)))} since ${clock(first)}`);
   }
 
-  point(event) {
-    this.pointed = event !== null && this.x !== undefined;
-    this.mark.setAttribute('visibility', this.pointed ? 'visible' : 'hidden');
-    if (!this.pointed) {
+  hover(event) {
+    this.isHovered = event !== null && this.x !== undefined;
+    this.mark.setAttribute('visibility', this.isHovered ? 'visible' : 'hidden');
+    if (!this.isHovered) {
       this.now.textContent = this.last;
       this.when.textContent = '';
       return;

@@ -33,14 +33,14 @@ function table(title, hint, heads, rows, none) {
 }
 
 export class Costs {
-  constructor(put) {
-    this.put = put;
+  constructor(render) {
+    this.render = render;
     [this.prefixes, this.clients, this.sizes] = [0, 1, 2].map(() => el('article', { class: 'card' }));
     this.slow = el('div', { class: 'card wide' });
     this.node = el('div', { class: 'costs' }, el('div', { class: 'grid three' }, this.prefixes, this.clients, this.sizes), this.slow);
   }
 
-  async turn() {
+  async refresh() {
     let now;
     try {
       now = await call('cairn/top', { sizes: ROWS });
@@ -54,14 +54,14 @@ export class Costs {
   }
 
   draw(before, now) {
-    const busy = (node, title, rows, none) => this.put(node, rows, () => table(title, 'Of the main loop\'s time, which is one core.',
+    const busy = (node, title, rows, none) => this.render(node, rows, () => table(title, 'Of the main loop\'s time, which is one core.',
       ['', 'Loop', 'Requests', 'Bytes'], rows.map((r) => el('tr', {}, name(r.text), cell('Loop', `${(r.cpu * 100).toFixed(1)} %`),
         cell('Requests', `${rate(r.requests)}/s`), cell('Bytes', `${size(r.bytes)}/s`))), none));
     busy(this.prefixes, 'Busiest prefixes', ratesOf(before, now, 'prefixes', (r) => keyText(bytesOf(r.prefix)) || '(digits)'),
       'No key is asked for at the moment.');
     busy(this.clients, 'Busiest clients', ratesOf(before, now, 'clients', (r) => clientText(r.client)), 'Nobody asks at the moment.');
     const sizes = (now.sizes || []).slice(0, ROWS).map((s) => [keyText(bytesOf(s.prefix)) || '(all others)', Number(s.keys), Number(s.bytes)]);
-    this.put(this.sizes, sizes, () => table('Largest prefixes', 'Newest revisions, with their keys.', ['', 'Keys', 'Size'],
+    this.render(this.sizes, sizes, () => table('Largest prefixes', 'Newest revisions, with their keys.', ['', 'Keys', 'Size'],
       sizes.map(([p, keys, bytes]) => el('tr', {}, name(p), cell('Keys', count(keys)), cell('Size', size(bytes)))), 'There are no keys.'));
     this.drawSlow(now.slowest || []);
   }
@@ -69,7 +69,7 @@ export class Costs {
   drawSlow(all) {
     const slowest = [...all].sort((a, b) => Number(b.took_ns) - Number(a.took_ns)).slice(0, ROWS);
     // The age of a request is not part of the compared data, so it causes no redraw.
-    this.put(this.slow, slowest.map((s) => [s.took_ns, s.key]), () => table('Slowest requests',
+    this.render(this.slow, slowest.map((s) => [s.took_ns, s.key]), () => table('Slowest requests',
       'Of the last ten minutes, at this member.', ['Request', 'Took', 'Most of it', 'Client'], slowest.map((s) => {
         const [part, text] = STAGES.reduce((a, b) => (Number(s[`${b[0]}_ns`] || 0) > Number(s[`${a[0]}_ns`] || 0) ? b : a));
         return el('tr', {}, name(`${s.method} ${keyText(bytesOf(s.key))}`), cell('Took', span(Number(s.took_ns) / 1e9)),

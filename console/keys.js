@@ -7,9 +7,9 @@ import { count, el, span } from './dom.js';
 import { valueBox } from './value.js';
 
 const PAGE = 100;
-const ASKS_MAX = 40;  // per page
+const REQUESTS_MAX = 40;  // per page
 const COUNTS_MAX = 64; // ranges per transaction; --max-txn-ops defaults to 128
-const OLDER = 10;
+const VERSIONS_PER_LOAD = 10;
 const SLASH = 47;
 
 const startsWith = (a, b) => b.every((x, i) => a[i] === x);
@@ -20,7 +20,7 @@ function rangeOf(prefix) {
 }
 
 // Returns the directory directly below `prefix` that contains `key`, or null.
-function folderOf(key, prefix) {
+function directoryOf(key, prefix) {
   const at = key.indexOf(SLASH, prefix.length + 1);
   return at < 0 || at === key.length - 1 ? null : key.slice(0, at + 1);
 }
@@ -31,32 +31,32 @@ async function pageOf(prefix, start, isFlat) {
   let next = start || (prefix.length ? prefix : Uint8Array.of(0));
   const end = base64Of(prefixEnd(prefix));
   let total = null;
-  for (let asks = 0; next && rows.length < PAGE && asks < ASKS_MAX; asks++) {
-    const answer = await call('kv/range', { key: base64Of(next), range_end: end, limit: PAGE, keys_only: true });
-    total ??= Number(answer.count || 0);
-    const kvs = answer.kvs || [];
-    let folder = null;
+  for (let requests = 0; next && rows.length < PAGE && requests < REQUESTS_MAX; requests++) {
+    const response = await call('kv/range', { key: base64Of(next), range_end: end, limit: PAGE, keys_only: true });
+    total ??= Number(response.count || 0);
+    const kvs = response.kvs || [];
+    let dir = null;
     for (const kv of kvs) {
       const key = bytesOf(kv.key);
-      if (folder && startsWith(key, folder)) continue;
+      if (dir && startsWith(key, dir)) continue;
       if (rows.length >= PAGE) return { rows, next: key, total };
-      folder = isFlat ? null : folderOf(key, prefix);
-      rows.push(folder ? { folder } : { key, kv });
-      next = folder ? prefixEnd(folder) : Uint8Array.from([...key, 0]);
+      dir = isFlat ? null : directoryOf(key, prefix);
+      rows.push(dir ? { dir } : { key, kv });
+      next = dir ? prefixEnd(dir) : Uint8Array.from([...key, 0]);
     }
-    if (!answer.more) next = null;
+    if (!response.more) next = null;
   }
   return { rows, next, total };
 }
 
-async function countFolders(rows) {
+async function countDirectories(rows) {
   for (let i = 0; i < rows.length; i += COUNTS_MAX) {
     const some = rows.slice(i, i + COUNTS_MAX);
-    const answer = await call('kv/txn', {
-      success: some.map((r) => ({ request_range: { ...rangeOf(r.folder), count_only: true } })),
+    const response = await call('kv/txn', {
+      success: some.map((r) => ({ request_range: { ...rangeOf(r.dir), count_only: true } })),
     });
     some.forEach((r, k) => {
-      const n = Number(answer.responses[k].response_range.count || 0);
+      const n = Number(response.responses[k].response_range.count || 0);
       r.note.textContent = n === 1 ? '1 key' : `${count(n)} keys`;
     });
   }
@@ -125,18 +125,18 @@ export class Keys {
   }
 
   async addPage() {
-    const turn = (this.turn = {});
+    const request = (this.latestRequest = {});
     this.more.disabled = true;
     try {
       const page = await pageOf(this.prefix, this.next, this.flat.checked);
-      if (turn !== this.turn) return; // superseded by a newer request
+      if (request !== this.latestRequest) return; // superseded by a newer request
       if (!this.next) this.total.textContent = page.total === 1 ? '1 key' : `${count(page.total)} keys`;
       const first = this.rows.children.length;
       this.rows.append(...page.rows.map((r) => this.row(r)));
       if (first > 0) this.rows.children[first]?.firstChild.focus();
       this.next = page.next;
       this.more.hidden = !page.next;
-      countFolders(page.rows.filter((r) => r.folder)).catch(() => {}); // the key counts are optional
+      countDirectories(page.rows.filter((r) => r.dir)).catch(() => {}); // the key counts are optional
     } catch (e) {
       this.total.textContent = e.isDenied ? 'You may not read these keys: type a prefix that is yours.'
         : e.wantsLogin ? 'Log in to see keys.' : e.message;
@@ -146,11 +146,11 @@ export class Keys {
   }
 
   row(r) {
-    const bytes = r.folder || r.key;
+    const bytes = r.dir || r.key;
     const name = keyText(bytes.slice(this.prefix.length)) || keyText(bytes);
     r.note = el('span', { class: 'muted' }, r.kv ? `rev ${r.kv.mod_revision}` : '');
     return el('li', {}, el('a', {
-      class: r.folder ? 'folder' : 'key', href: r.folder ? hashOf(r.folder) : hashOf(this.prefix, r.key),
+      class: r.dir ? 'folder' : 'key', href: r.dir ? hashOf(r.dir) : hashOf(this.prefix, r.key),
     }, el('span', { class: 'name' }, name), r.note));
   }
 
@@ -177,9 +177,9 @@ export class Keys {
       a.toggleAttribute('aria-current', a.getAttribute('href') === hashOf(this.prefix, key));
     }
     try {
-      const answer = await call('kv/range', { key: base64Of(key) });
+      const response = await call('kv/range', { key: base64Of(key) });
       if (this.key !== key) return;
-      const kv = (answer.kvs || [])[0];
+      const kv = (response.kvs || [])[0];
       if (kv) this.drawKey(kv);
       else this.detail.replaceChildren(this.title(key), el('p', { class: 'empty' }, 'There is no such key now.'));
       if (matchMedia('(max-width: 800px)').matches) this.detail.focus();
@@ -209,7 +209,7 @@ export class Keys {
       el('dt', {}, 'Version'), el('dd', {}, count(Number(kv.version))), el('dt', {}, 'Lease'), lease),
     this.value, el('div', { class: 'row actions' },
       el('a', { class: 'button', href: `#watch/${encodeURIComponent(keyText(key))}/one` }, 'Watch'),
-      this.context.writes && this.writers(kv)),
+      this.context.writes && this.writeButtons(kv)),
     el('h3', {}, 'History'), this.versions, this.older);
     this.addVersion(kv);
     this.choose(kv);
@@ -219,8 +219,8 @@ export class Keys {
 
   async drawLease(id, node) {
     try {
-      const answer = await call('lease/timetolive', { ID: id });
-      node.textContent = `${idText(id)}, ends in ${span(Number(answer.TTL || 0))}`;
+      const response = await call('lease/timetolive', { ID: id });
+      node.textContent = `${idText(id)}, ends in ${span(Number(response.TTL || 0))}`;
     } catch { /* keep showing only the lease ID */ }
   }
 
@@ -246,11 +246,11 @@ export class Keys {
     this.older.disabled = true;
     const { key } = this;
     try {
-      for (let i = 0; i < OLDER && this.oldest.version !== '1'; i++) {
+      for (let i = 0; i < VERSIONS_PER_LOAD && this.oldest.version !== '1'; i++) {
         const revision = String(BigInt(this.oldest.mod_revision) - 1n);
-        const answer = await call('kv/range', { key: base64Of(key), revision });
+        const response = await call('kv/range', { key: base64Of(key), revision });
         if (this.key !== key) return;
-        [this.oldest] = answer.kvs;
+        [this.oldest] = response.kvs;
         this.addVersion(this.oldest);
       }
       if (this.oldest.version === '1') this.endHistory('Created here.');
@@ -265,11 +265,11 @@ export class Keys {
 
   async change(kv, key, success) {
     const compare = kv ? { target: 'MOD', mod_revision: kv.mod_revision } : { target: 'CREATE', create_revision: '0' };
-    const answer = await call('kv/txn', { compare: [{ key: base64Of(key), result: 'EQUAL', ...compare }], success: [success] });
-    if (!answer.succeeded) throw new Error(kv ? 'Somebody has changed this key meanwhile: open it again.' : 'This key exists.');
+    const response = await call('kv/txn', { compare: [{ key: base64Of(key), result: 'EQUAL', ...compare }], success: [success] });
+    if (!response.succeeded) throw new Error(kv ? 'Somebody has changed this key meanwhile: open it again.' : 'This key exists.');
   }
 
-  writers(kv) {
+  writeButtons(kv) {
     const key = bytesOf(kv.key);
     const remove = async (event) => {
       const button = event.target;
@@ -320,15 +320,15 @@ export class Keys {
   form(text, save, place) {
     const area = el('textarea', { rows: 12, 'aria-label': 'Value', spellcheck: 'false' });
     area.value = text;
-    const said = el('p', { class: 'error', role: 'alert' });
+    const errorLine = el('p', { class: 'error', role: 'alert' });
     const submit = async () => {
       try {
         await save(base64Of(new TextEncoder().encode(area.value)));
       } catch (e) {
-        said.textContent = e.message;
+        errorLine.textContent = e.message;
       }
     };
-    place.replaceChildren(area, said, el('div', { class: 'actions' },
+    place.replaceChildren(area, errorLine, el('div', { class: 'actions' },
       el('button', { type: 'button', class: 'main', onclick: submit }, 'Save'), ' ',
       el('button', { type: 'button', onclick: () => (this.key ? this.open(this.key) : this.close()) }, 'Cancel')));
     area.focus();

@@ -30,21 +30,21 @@ at('theme').addEventListener('click', () => {
 // ---- login ----
 
 const dialog = at('login');
-let wasAsked = false;
+let wasPrompted = false;
 
 function showUser() {
   at('user').hidden = false;
   at('user').textContent = user() ? `Log out ${user()}` : 'Log in';
 }
 
-function askLogin() {
+function promptLogin() {
   dialog.querySelector('.error').textContent = '';
   if (!dialog.open) dialog.showModal();
 }
 
 at('user').addEventListener('click', () => {
   if (!user()) {
-    askLogin();
+    promptLogin();
     return;
   }
   logOut();
@@ -76,10 +76,10 @@ function onError(e) {
     return;
   }
   if (e.wantsLogin) {
-    if (user() || !wasAsked) askLogin();
+    if (user() || !wasPrompted) promptLogin();
     logOut();
     showUser();
-    wasAsked = true;
+    wasPrompted = true;
     return;
   }
   const toast = el('p', { class: 'toast', role: 'alert' }, e.message);
@@ -88,7 +88,7 @@ function onError(e) {
   setTimeout(() => toast.remove(), TOAST_MS);
 }
 
-function onAnswer() {
+function onResponse() {
   at('live').textContent = 'Live';
   at('live').className = 'live good';
 }
@@ -132,7 +132,7 @@ document.addEventListener('keydown', (event) => {
 });
 
 const { writes } = await about().catch(() => ({ writes: false }));
-const context = { writes, onError, onAnswer };
+const context = { writes, onError, onResponse };
 pages = {
   overview: new Overview(at('overview'), context),
   keys: new Keys(at('keys'), context),

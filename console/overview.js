@@ -8,9 +8,9 @@ import { Chart } from './charts.js';
 import { Costs } from './costs.js';
 import { clock, count, el, rate, size, span } from './dom.js';
 
-const EVERY_MS = 2000;
+const POLL_INTERVAL_MS = 2000;
 const SAMPLES_MAX = 1800; // one hour
-const OTHER_MS = 2000;
+const OTHER_MEMBER_TIMEOUT_MS = 2000;
 const NEAR_FULL = 0.8;
 
 // The style of the most severe backup finding; undefined if there are only notes.
@@ -31,13 +31,13 @@ function meanOf(a, b, name, matches) {
 
 // Returns the upper bound of the histogram bucket that holds the given quantile of the observations between samples a
 // and b, or null if there were none.
-function boundOf(a, b, name, share) {
+function quantileOf(a, b, name, quantile) {
   const rows = (b.get(`${name}_bucket`) || []).map((r) => {
     const old = (a.get(`${name}_bucket`) || []).find((o) => o.labels.le === r.labels.le);
     return { le: Number(r.labels.le.replace('+Inf', 'Infinity')), n: r.value - (old ? old.value : 0) };
   });
   const all = rows.length ? rows[rows.length - 1].n : 0;
-  return all > 0 ? rows.find((r) => r.n >= all * share).le : null;
+  return all > 0 ? rows.find((r) => r.n >= all * quantile).le : null;
 }
 
 function sampleOf(before, now) {
@@ -90,10 +90,10 @@ export class Overview {
     this.context = context; // {writes, onError, onResponse}
     this.samples = [];
     this.leaders = [];
-    this.where = new Map(); // member ID -> the client URL that last responded
+    this.origins = new Map(); // member ID -> the client URL that last responded
     this.shown = new Map();
     this.build();
-    this.turn();
+    this.refresh();
   }
 
   build() {
@@ -106,7 +106,7 @@ export class Overview {
     this.notices = el('div', {});
     this.space = el('article', { class: 'card chart' });
     this.members = el('div', { class: 'card wide members' });
-    this.costs = new Costs((node, data, make) => this.put(node, data, make));
+    this.costs = new Costs((node, data, make) => this.render(node, data, make));
     this.facts = el('article', { class: 'card' });
     this.history = el('article', { class: 'card' });
     this.backup = el('article', { class: 'card' });
@@ -116,25 +116,25 @@ export class Overview {
   }
 
   // Rebuilds the content of `node` only if `data` has changed, so that a button in it keeps the focus.
-  put(node, data, make) {
+  render(node, data, make) {
     const key = JSON.stringify(data);
     if (this.shown.get(node) === key) return;
     this.shown.set(node, key);
     node.replaceChildren(...[make()].flat().filter(Boolean));
   }
 
-  async turn() {
+  async refresh() {
     const start = Date.now();
     try {
       const [families, status, list] = await Promise.all([
         metrics(), call('maintenance/status'), call('cluster/member/list')]);
-      this.take({ at: start, families }, status);
-      const members = await Promise.all(list.members.map((m) => this.look(m, status, families)));
-      this.context.onAnswer();
-      this.backupStatus = await this.askBackup(families, status);
+      this.addSample({ at: start, families }, status);
+      const members = await Promise.all(list.members.map((m) => this.queryMember(m, status, families)));
+      this.context.onResponse();
+      this.backupStatus = await this.queryBackup(families, status);
       this.draw(members, status, families);
       this.drawBackup(this.backupStatus);
-      await this.costs.turn();
+      await this.costs.refresh();
     } catch (e) {
       this.samples.push({ at: start, writes: null, reads: null, sync: null });
       this.context.onError(e);
@@ -144,15 +144,15 @@ export class Overview {
     for (const [chart, value] of this.charts) {
       chart.draw(this.samples.map((s) => ({ at: s.at, value: value(s) })));
     }
-    setTimeout(() => this.turn(), Math.max(200, EVERY_MS - (Date.now() - start)));
+    setTimeout(() => this.refresh(), Math.max(200, POLL_INTERVAL_MS - (Date.now() - start)));
   }
 
-  take(now, status) {
+  addSample(now, status) {
     if (this.before) {
       this.samples.push(sampleOf(this.before, now));
       this.rtt = (id) => meanOf(this.first.families, now.families, 'etcd_network_peer_round_trip_time_seconds',
         (l) => l.To === id);
-      this.p99 = boundOf(this.first.families, now.families, 'etcd_disk_wal_fsync_duration_seconds', 0.99);
+      this.p99 = quantileOf(this.first.families, now.families, 'etcd_disk_wal_fsync_duration_seconds', 0.99);
     }
     this.first ||= now;
     this.before = now;
@@ -163,18 +163,18 @@ export class Overview {
   }
 
   // Queries one member. Returns {member, status, conditions}; `status` is null if the member is unreachable.
-  async look(member, own, families) {
+  async queryMember(member, own, families) {
     if (member.ID === own.header.member_id) return { member, status: own, isOwn: true, conditions: conditionsOf(families) };
     const urls = (member.clientURLs || []).filter((u) => /^https?:/.test(u));
-    const known = this.where.get(member.ID);
+    const known = this.origins.get(member.ID);
     for (const origin of known && urls.includes(known) ? [known] : urls) {
       try {
-        const status = await call('maintenance/status', {}, { origin, ms: OTHER_MS });
-        this.where.set(member.ID, origin);
+        const status = await call('maintenance/status', {}, { origin, ms: OTHER_MEMBER_TIMEOUT_MS });
+        this.origins.set(member.ID, origin);
         return { member, status, conditions: await metrics(origin).then(conditionsOf, () => []) };
       } catch (e) {
         if (e.code !== 0) return { member, status: {} }; // reachable, but it rejected the request
-        this.where.delete(member.ID);
+        this.origins.delete(member.ID);
       }
     }
     return { member, status: null };
@@ -201,12 +201,12 @@ export class Overview {
   }
 
   // The backup status of the cluster; null without --backup-to. If members do not share their status, the leader uploads.
-  async askBackup(families, own) {
+  async queryBackup(families, own) {
     if (!families.has('cairn_backup_is_shipping')) return null;
     const here = await call('cairn/backup');
-    const origin = this.where.get(own.leader);
+    const origin = this.origins.get(own.leader);
     if (here.uploader || !origin) return here;
-    return call('cairn/backup', {}, { origin, ms: OTHER_MS }).catch(() => here);
+    return call('cairn/backup', {}, { origin, ms: OTHER_MEMBER_TIMEOUT_MS }).catch(() => here);
   }
 
   drawState(rows, own, leader) {
@@ -228,7 +228,7 @@ export class Overview {
         : `${name} leads ${voters.length} voting members. ${
           spare > 0 ? `${spare} more can fail without harm.` : 'If another one fails, writes stop.'}`;
     document.title = `${title} – Cairn`;
-    this.put(this.head, [level, title, text], () => [
+    this.render(this.head, [level, title, text], () => [
       el('h1', { class: level }, title), el('p', { class: 'muted' }, text)]);
   }
 
@@ -239,7 +239,7 @@ export class Overview {
     const conditions = rows.flatMap((r) => r.conditions
       .filter((c) => !SHOWN_ELSEWHERE.includes(c.condition) || (c.condition === 'no_leader' && !r.isOwn))
       .map((c) => ({ ...c, member: r.name })));
-    this.put(this.notices, [alarms, isNear, conditions, this.context.writes], () => [
+    this.render(this.notices, [alarms, isNear, conditions, this.context.writes], () => [
       ...alarms.map(([, id, type]) => this.alarm(id, type)),
       ...conditions.map((c) => el('div', { class: `notice ${c.severity === 'critical' ? 'bad' : 'warn'}`, role: 'alert' },
         el('p', {}, el('strong', {}, `${c.member}: ${c.summary}. `), c.action))),
@@ -266,8 +266,8 @@ export class Overview {
   }
 
   drawMembers(rows) {
-    const words = { up: 'Answers', seen: 'Connected', down: 'No answer', new: 'Not started' };
-    const why = { seen: 'Connected to this member; this browser cannot reach its client URL' };
+    const labels = { up: 'Answers', seen: 'Connected', down: 'No answer', new: 'Not started' };
+    const tooltips = { seen: 'Connected to this member; this browser cannot reach its client URL' };
     const cell = (title, ...content) => el('td', { 'data-title': title }, ...content);
     const row = (r) => {
       const s = r.status && r.status.header ? r.status : null;
@@ -275,14 +275,14 @@ export class Overview {
         el('th', { scope: 'row' }, r.name || '(no name)', r.isOwn && el('span', { class: 'tag' }, 'this one'),
           el('small', {}, r.id)),
         cell('Role', r.role === 'Leader' ? el('span', { class: 'leader' }, r.role) : r.role),
-        cell('State', el('span', { class: `dot ${r.state}`, title: why[r.state] }, words[r.state])),
+        cell('State', el('span', { class: `dot ${r.state}`, title: tooltips[r.state] }, labels[r.state])),
         cell('Version', s ? s.version : '–'),
         cell('Database', s ? size(Number(s.dbSize)) : '–'),
         cell('Applied', s ? count(Number(s.raftAppliedIndex)) : '–'),
         cell('Round trip', r.rtt === null ? '–' : span(r.rtt)),
         cell('Clients', el('span', { class: 'mono' }, r.url || '–')));
     };
-    this.put(this.members, rows, () => [el('h2', {}, 'Members'), el('table', {},
+    this.render(this.members, rows, () => [el('h2', {}, 'Members'), el('table', {},
       el('thead', {}, el('tr', {}, ['Name', 'Role', 'State', 'Version', 'Database', 'Applied', 'Round trip', 'Clients']
         .map((t) => el('th', { scope: 'col' }, t)))),
       el('tbody', {}, rows.map(row)))]);
@@ -292,7 +292,7 @@ export class Overview {
     const all = Number(own.dbSize || 0);
     const used = Number(own.dbSizeInUse || 0);
     const quota = Number(own.dbSizeQuota || sum(families, 'etcd_server_quota_backend_bytes') || 0);
-    this.put(this.space, [all, used, quota], () => {
+    this.render(this.space, [all, used, quota], () => {
       const part = (name, n) => {
         const node = el('span', { class: name });
         node.style.width = `${quota > 0 ? Math.min(100, (n / quota) * 100) : 0}%`;
@@ -309,7 +309,7 @@ export class Overview {
 
   drawHistory(families) {
     const changes = sum(families, 'etcd_server_leader_changes_seen_total');
-    this.put(this.history, [this.leaders, changes, [...this.names]], () => [
+    this.render(this.history, [this.leaders, changes, [...this.names]], () => [
       el('h2', {}, 'Leaders'),
       el('ol', { class: 'events' }, this.leaders.map((l, i) => el('li', {},
         el('time', {}, clock(l.at)),
@@ -329,13 +329,13 @@ export class Overview {
       ['Memory', size(sum(families, 'process_resident_memory_bytes') || 0)],
       ['Running for', started ? span(Date.now() / 1000 - started) : '–'],
     ];
-    this.put(this.facts, facts, () => [el('h2', {}, 'This member'),
+    this.render(this.facts, facts, () => [el('h2', {}, 'This member'),
       el('dl', {}, facts.map(([name, value]) => [el('dt', {}, name), el('dd', {}, value)]))]);
   }
 
   drawBackup(status) {
     if (!status) {
-      this.put(this.backup, [], () => [el('h2', {}, 'Backup'), el('p', { class: 'muted' },
+      this.render(this.backup, [], () => [el('h2', {}, 'Backup'), el('p', { class: 'muted' },
         'Not set up. With ', el('code', {}, '--backup-to'), ' the cluster keeps every revision in a folder or in S3.')]);
       return;
     }
@@ -351,7 +351,7 @@ export class Overview {
         ['Verification', status.verified_s ? age(status.verified_s) : 'pending'],
       ] : []),
     ];
-    this.put(this.backup, [facts, findings], () => [el('h2', {}, 'Backup'),
+    this.render(this.backup, [facts, findings], () => [el('h2', {}, 'Backup'),
       ...findings.map((f) => el('p', { class: BACKUP_LEVEL[f.severity] ? `notice ${BACKUP_LEVEL[f.severity]}` : 'muted' },
         `${f.text}. ${f.advice || ''}`)),
       el('dl', {}, facts.map(([name, value]) => [el('dt', {}, name), el('dd', {}, value)]))]);
@@ -361,7 +361,7 @@ export class Overview {
     const [title, text] = e.wantsLogin ? ['Log in', 'This cluster wants to know who asks.']
       : e.code === 0 ? ['This member does not answer', 'The page goes on asking.']
         : ['This member refuses to tell', e.message];
-    this.put(this.head, [title, text], () => [
+    this.render(this.head, [title, text], () => [
       el('h1', { class: e.wantsLogin ? 'new' : 'bad' }, title), el('p', { class: 'muted' }, text)]);
   }
 }

@@ -23,12 +23,12 @@ export class Watch {
     this.one = el('input', { type: 'checkbox' });
     this.from = el('input', { inputmode: 'numeric', pattern: '[0-9]*', placeholder: 'now', 'aria-label': 'From revision', size: 10 });
     this.button = el('button', { class: 'main' }, 'Watch');
-    this.said = el('p', { class: 'muted total', role: 'status' }, 'Nothing is watched.');
+    this.status = el('p', { class: 'muted total', role: 'status' }, 'Nothing is watched.');
     this.rows = el('ol', { class: 'stream' });
     root.append(el('form', { class: 'row search', onsubmit: (e) => this.toggle(e) }, this.field,
       el('label', { class: 'check' }, this.one, 'this key only'),
       el('label', { class: 'check' }, 'from revision', this.from), this.button),
-    el('div', { class: 'card list' }, this.said, this.rows));
+    el('div', { class: 'card list' }, this.status, this.rows));
   }
 
   // Handles the route #watch/KEY, or #watch/KEY/one for a single key.
@@ -51,7 +51,7 @@ export class Watch {
     this.abort.abort();
     this.abort = null;
     this.button.textContent = 'Watch';
-    this.said.textContent = `Stopped after ${count(this.total)} changes.`;
+    this.status.textContent = `Stopped after ${count(this.total)} changes.`;
   }
 
   async start() {
@@ -61,12 +61,12 @@ export class Watch {
     if (!this.one.checked || !key.length) create.range_end = base64Of(prefixEnd(key));
     if (this.from.value) create.start_revision = this.from.value;
     this.total = 0;
-    this.waiting = [];
+    this.pending = [];
     this.rows.replaceChildren();
     this.button.textContent = 'Stop';
-    this.said.textContent = 'Waiting for changes…';
+    this.status.textContent = 'Waiting for changes…';
     try {
-      await watch(create, (m) => this.take(m, abort), abort.signal);
+      await watch(create, (m) => this.onMessage(m, abort), abort.signal);
       this.end(abort, 'The member has ended the watch.');
     } catch (e) {
       this.end(abort, e.message);
@@ -77,10 +77,10 @@ export class Watch {
   end(abort, text) {
     if (this.abort !== abort) return;
     this.stop();
-    this.said.textContent = text;
+    this.status.textContent = text;
   }
 
-  take(message, abort) {
+  onMessage(message, abort) {
     if (message.canceled) {
       this.end(abort, message.compact_revision
         ? `Revisions up to ${message.compact_revision} have been compacted: start behind it.`
@@ -88,18 +88,18 @@ export class Watch {
       return;
     }
     const at = Date.now();
-    for (const event of message.events || []) this.waiting.push({ at, event });
+    for (const event of message.events || []) this.pending.push({ at, event });
     this.total += (message.events || []).length;
-    if (this.waiting.length > ROWS_MAX) this.waiting.splice(0, this.waiting.length - ROWS_MAX);
-    if (this.waiting.length && !this.frame) this.frame = requestAnimationFrame(() => this.draw());
+    if (this.pending.length > ROWS_MAX) this.pending.splice(0, this.pending.length - ROWS_MAX);
+    if (this.pending.length && !this.frame) this.frame = requestAnimationFrame(() => this.draw());
   }
 
   draw() {
     this.frame = null;
-    this.rows.prepend(...this.waiting.reverse().map((w) => this.row(w)));
-    this.waiting = [];
+    this.rows.prepend(...this.pending.reverse().map((w) => this.row(w)));
+    this.pending = [];
     while (this.rows.children.length > ROWS_MAX) this.rows.lastChild.remove();
-    if (this.abort) this.said.textContent = `${count(this.total)} change${this.total === 1 ? '' : 's'}`;
+    if (this.abort) this.status.textContent = `${count(this.total)} change${this.total === 1 ? '' : 's'}`;
   }
 
   row({ at, event }) {

@@ -171,9 +171,9 @@ static void check_recovery_point(struct checker *e, struct backup_timeline timel
      * it are lost. A new base backup follows as soon as the corruption is repaired. */
     bool may_be_corrupt = r->had_db_corruption && t.kind != BACKUP_LATEST && err == ERR_CORRUPT;
     if (err == 0 && !file_matches_model(e, p.revision)) {
-        run_fail(r, "B1: revision %" PRId64 " comes back from the backup as it was", p.revision);
+        run_fail(r, "B1: revision %" PRId64 " was restored with wrong contents", p.revision);
     } else if (err != 0 && !may_be_corrupt && (err != ERR_NOT_FOUND || t.kind == BACKUP_LATEST)) {
-        run_fail(r, "B1: what the backup has can be restored: %s", buf_cstr(&error));
+        run_fail(r, "B1: cannot restore a recovery point: %s", buf_cstr(&error));
     }
     (void)e->f.disk->ops->unlink(e->f.disk, FILE_NAME);
     buf_deinit(&error);
@@ -208,7 +208,7 @@ static void check_quorum_hash(struct checker *e, struct backup_timeline timeline
     int err = backup_verify(&e->f, timeline, FILE_NAME, &v, &error);
     trace(e->r, "check: %s, %d", err_name(err), (int)v.outcome);
     if (err != ERR_NOT_FOUND && (err != 0 || v.outcome != BACKUP_EQUAL)) {
-        run_fail(e->r, "B8: a backup is what a majority of the members had: %s", buf_cstr(&error));
+        run_fail(e->r, "B8: the backup differs from the majority's data: %s", buf_cstr(&error));
     }
     buf_deinit(&error);
 }

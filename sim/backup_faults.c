@@ -121,7 +121,7 @@ static void uploader_failure(struct run *r)
     static const char *const descriptions[] = {"does not reach the store", "stands still", "dies"};
     enum failure how = (enum failure)prng_below(&r->prng, FAILURES_COUNT);
     if (!run_until(r, has_no_backoff, BACKOFF_MS)) {
-        run_fail(r, "B2: nobody doubts a store that answers");
+        run_fail(r, "B2: members distrust a healthy repository");
         return;
     }
     struct run_slot *s = uploader(r);
@@ -170,11 +170,11 @@ static void repository_outage(struct run *r)
     (void)run_until(r, admin_is_idle, COMPACTED_MS);
     buf_deinit(&body);
     if (!r->is_failed && !run_until(r, is_compacted, COMPACTED_MS)) {
-        run_fail(r, "B3: a compaction ends within %d simulated seconds when the store is down",
+        run_fail(r, "B3: a compaction ends within %d simulated seconds of a repository outage",
                  COMPACTED_MS / 1000);
     }
     sim_bucket_down_set(r->bucket, false);
-    backup_expect_up_to_date(r, CATCH_UP_MS, "when the store is back");
+    backup_expect_up_to_date(r, CATCH_UP_MS, "after a repository outage");
 }
 
 /* ---- B7 ---- */
@@ -197,8 +197,7 @@ static void check_point_time(struct run *r)
         backup_uploader_stats(backup_of(s)->uploader, &st);
         int64_t skew_ms = sim_bucket_now_ms(r->bucket) - st.point_s * 1000;
         if (skew_ms > CLOCK_SKEW_MAX_MS || skew_ms < -CLOCK_SKEW_MAX_MS) {
-            run_fail(r, "B7: a point has the store's time: it is %" PRId64 " s off",
-                     skew_ms / 1000);
+            run_fail(r, "B7: a recovery point's time is %" PRId64 " s off", skew_ms / 1000);
         }
     }
 }
@@ -217,7 +216,7 @@ static void clocks_jump(struct run *r)
     admin_put(r, "when all clocks are wrong");
     run_for(r, CLOCK_MS);
     if (pruned_objects(r) != before) {
-        run_fail(r, "B7: nothing that is young is removed, whatever the members' clocks say");
+        run_fail(r, "B7: recent objects were pruned after the members' clocks jumped");
     }
     check_point_time(r);
     sim_bucket_clock_set(r->bucket, TEN_DAYS_MS);
@@ -226,7 +225,7 @@ static void clocks_jump(struct run *r)
     trace(r, "removed behind the jump of the store's clock: %" PRIu64, pruned_objects(r) - before);
     sim_bucket_clock_set(r->bucket, 0);
     run_for(r, CLOCK_MS);
-    backup_expect_up_to_date(r, LAG_MAX_MS, "when the store's clock has gone back");
+    backup_expect_up_to_date(r, LAG_MAX_MS, "after the repository's clock went back");
 }
 
 /* ---- B8 ---- */
@@ -253,7 +252,7 @@ static void concurrent_uploaders(struct run *r)
         run_for(r, is_cut != 0 ? OVERLAP_MS : 0);
     }
     sim_bucket_faults_set(r->bucket, &(struct sim_bucket_faults){0});
-    backup_expect_up_to_date(r, CATCH_UP_MS, "when two have shipped");
+    backup_expect_up_to_date(r, CATCH_UP_MS, "after concurrent uploads");
 }
 
 /* ---- entry point ---- */
@@ -267,7 +266,7 @@ void backup_faults_run(struct run *r)
                {uploader_failure, 60},
                {concurrent_uploaders, 40},
                {clocks_jump, 20}};
-    backup_expect_up_to_date(r, CATCH_UP_MS, "when all is healed");
+    backup_expect_up_to_date(r, CATCH_UP_MS, "after healing");
     for (size_t i = 0; i < ARRAY_LEN(all) && !r->is_failed; i++) {
         if (run_chance(r, all[i].percent)) {
             all[i].inject(r);

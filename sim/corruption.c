@@ -285,8 +285,8 @@ static void check_leaf_repair(struct run *r, struct run_slot *s)
     } else if (now_ms >
                s->repair_deadline_ms + (found.missing + found.repairable > 0 ? 0 : REPAIR_MAX_MS)) {
         /* The extra time is for a scrub that disk stalls have slowed down. */
-        run_fail(r, "lost leaves come back: %s still has %u of them, %u to be written anew",
-                 s->name, (unsigned)found.missing, (unsigned)found.repairable);
+        run_fail(r, "page repair timed out: %s has %u unrepaired leaves, %u to rewrite", s->name,
+                 (unsigned)found.missing, (unsigned)found.repairable);
     }
 }
 
@@ -363,8 +363,8 @@ bool corruption_on_fatal(struct run_slot *s, const char *text)
     }
     s->is_unstartable = true;
     if (strstr(text, s->corrupt_file) == NULL) {
-        run_fail(s->run, "damage names its file: %s has a bad %s and says: %s", s->name,
-                 s->corrupt_file, text);
+        run_fail(s->run, "error omits the corrupt file: %s, file %s: %s", s->name, s->corrupt_file,
+                 text);
     }
     trace(s->run, "%s: %s", s->name, text);
     return true;

@@ -35,7 +35,7 @@ void db_checker_release(struct run_slot *s)
 static void on_problem(void *arg, const char *text)
 {
     const struct run_slot *s = arg;
-    run_fail(s->run, "every page is in one place: %s: %s", s->name, text);
+    run_fail(s->run, "page accounting is wrong: %s: %s", s->name, text);
 }
 
 static void check_view(struct run_slot *s)
@@ -43,8 +43,7 @@ static void check_view(struct run_slot *s)
     uint32_t hash = 0;
     int err = mvcc_hash_all(backend_view_tx(s->pages.view), &hash);
     if (err == ERR_CORRUPT || (err == 0 && hash != s->pages.hash)) {
-        run_fail(s->run, "a state that is read stays as it is: %s has written to its pages",
-                 s->name);
+        run_fail(s->run, "snapshot isolation: %s overwrote pages of a pinned view", s->name);
     }
 }
 
@@ -87,7 +86,7 @@ static void check_index_file(struct run *r, const struct run_slot *s, const uint
         char *path = mvcc_index_file_path("d/member/cairn", &meta_ext.index);
         if (is_same(&meta_ext.index, &s->pages.index_files[i]) &&
             !env_exists(sim_disk_env(sim_host_disk(s->host)), path)) {
-            run_fail(r, "each state has its index file: %s: %s is gone", s->name, path);
+            run_fail(r, "index file of a meta page: %s: %s is missing", s->name, path);
         }
         mem_free(path);
     }
@@ -118,8 +117,7 @@ void db_checker_check_metas(struct run *r, const struct run_slot *s, const char 
             continue; /* torn meta page; the other one is valid */
         }
         if (m.hwm > file.len / m.page_size) {
-            run_fail(r,
-                     "the database file holds both states: %s: %zu bytes, %llu pages in meta %zu",
+            run_fail(r, "database file is truncated: %s: %zu bytes, %llu pages in meta %zu",
                      s->name, file.len, (unsigned long long)m.hwm, i);
         }
         check_index_file(r, s, file.data + at);
@@ -133,7 +131,7 @@ static void check_used_bytes(const struct run_slot *s, const struct backend *b)
 {
     uint64_t used = backend_used_bytes(b), in_use = backend_size_in_use_bytes(b);
     if (backend_position(b) == backend_committed_position(b) && used > in_use) {
-        run_fail(s->run, "the quota counts what is used once: %s: %llu of %llu bytes", s->name,
+        run_fail(s->run, "the quota overcounts used bytes: %s: %llu of %llu bytes", s->name,
                  (unsigned long long)used, (unsigned long long)in_use);
     }
 }
@@ -144,10 +142,10 @@ void db_checker_check(struct run_slot *s)
     struct backend *b = core_backend(slot_core(s));
     record_index_file(s, b);
     if (backend_freelist_state(b) == BOLT_FREELIST_MISMATCH) {
-        run_fail(s->run, "free pages are found behind a start: %s has others than it had", s->name);
+        run_fail(s->run, "freelist rebuild: %s found different free pages after startup", s->name);
     }
     if (backend_has_record_mismatch(b)) {
-        run_fail(s->run, "no record is lost: %s was started with others than it had", s->name);
+        run_fail(s->run, "lost records: %s started with a different record count", s->name);
     }
     if (s->corrupt_file[0] != 0) {
         db_checker_release(s);

@@ -60,7 +60,7 @@ void resync_poll(struct run *r, struct run_slot *s)
     }
     trace(r, "%s: the repair ends: %s %s", s->name, err_name(p->err), p->text);
     if (p->err != 0 && p->must_succeed && !r->is_quiet) {
-        run_fail(r, "healthy members give their database: %s got none: %s", s->name, p->text);
+        run_fail(r, "resync of %s from healthy peers failed: %s", s->name, p->text);
     }
     if (p->err == 0) {
         s->corrupt_file[0] = 0;

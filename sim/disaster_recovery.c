@@ -123,7 +123,7 @@ static void restore_check(struct disaster *d, const struct state_machine *m)
             (was->revision != now->revision || was->start_revision != now->start_revision)) {
             run_fail(d->r, "B5: two different restores have cluster ID %" PRIx64, now->cluster_id);
         } else if (is_same_cluster && d->history[i].slot == m->slot->index) {
-            run_fail(d->r, "B5: a raft id begins once: %s was in that cluster", m->slot->name);
+            run_fail(d->r, "B5: a Raft ID is reused: %s was in that cluster", m->slot->name);
         } else if (!is_same_cluster && was->start_revision == now->start_revision) {
             run_fail(d->r, "B4: two restored clusters start at revision %" PRId64,
                      now->start_revision);
@@ -370,8 +370,8 @@ static bool recover(struct disaster *d)
                  RECOVERY_MAX_MS / 60000);
     } else if (is_complete && result->revision < d->safe_rev) {
         run_fail(r,
-                 "what was written %d s before the end comes back: revision %" PRId64
-                 ", and it was %" PRId64,
+                 "writes from %d s before the disaster are lost: revision %" PRId64
+                 ", expected %" PRId64,
                  SAFE_MS / 1000, result->revision, d->safe_rev);
     }
     return is_complete && !r->is_failed;

@@ -25,7 +25,7 @@ enum { ROUNDS_MAX = 100, PUTS_MAX = 40 };
 static void expect(struct run *r, bool (*pred)(struct run *r), const char *what)
 {
     if (!r->is_failed && !run_until(r, pred, RUN_HEAL_MS)) {
-        run_fail(r, "disks from the past: %s", what);
+        run_fail(r, "disk rollback: %s", what);
     }
 }
 
@@ -84,7 +84,7 @@ bool disk_rollback_on_fatal(struct run_slot *s, const char *text)
     s->is_unstartable = true; /* it is not restarted */
     trace(s->run, "%s: %s", s->name, text);
     if (strstr(text, "A disk from the past") == NULL) {
-        run_fail(s->run, "disks from the past: %s does not say what happened: %s", s->name, text);
+        run_fail(s->run, "disk rollback: %s reports the wrong cause: %s", s->name, text);
     }
     return true;
 }
@@ -108,7 +108,7 @@ void disk_rollback_one(struct run *r)
     struct run_slot *s = &r->slots[prng_below(&r->prng, r->slot_count)];
     slot_crash(s, false, 1);
     roll_back(r, s);
-    expect(r, is_settled, "one of them is found or made whole, and the others go on");
+    expect(r, is_settled, "the member exits or catches up, and the others continue");
     if (!r->is_failed) {
         (void)state_checker_compare(r);
     }
@@ -119,7 +119,7 @@ void disk_rollback_one(struct run *r)
 static void put(struct run *r)
 {
     admin_put(r, "another history");
-    expect(r, admin_is_idle, "a write is answered");
+    expect(r, admin_is_idle, "a write completes");
 }
 
 static raft_term term_of(const struct run_slot *s)
@@ -136,12 +136,12 @@ static void write_second_history(struct run *r, raft_term before)
                 slot_start(&r->slots[i]);
             }
         }
-        expect(r, are_ready, "most of them are a cluster");
+        expect(r, are_ready, "the majority elects a leader");
         if (r->is_failed || term_of(slot_leader(r)) > before) {
             break;
         }
         if (round == ROUNDS_MAX) {
-            run_fail(r, "disks from the past: no new term in %u elections", round);
+            run_fail(r, "disk rollback: no new term in %u elections", round);
         }
         for (unsigned i = 0; i < r->slot_count; i++) {
             if (&r->slots[i] != r->witness) {
@@ -161,8 +161,7 @@ static void on_read_done(struct run_request *q)
     struct run_slot *s = q->slot;
     r->requests_in_flight--;
     if (q->req.err == 0) {
-        run_fail(r, "never two truths: %s answers a linearizable read out of another history",
-                 s->name);
+        run_fail(r, "split brain: %s served a linearizable read from another history", s->name);
     }
 }
 
@@ -200,9 +199,9 @@ void disk_rollback_majority(struct run *r)
         r->witness->is_rolled_back = true;
         slot_start(r->witness);
     }
-    expect(r, has_witness_failed, "who has the first history says so");
+    expect(r, has_witness_failed, "the witness reports the conflict");
     for (unsigned i = 0; i < r->slot_count && !r->is_failed; i++) {
         slot_stop(&r->slots[i]);
     }
-    expect(r, have_ended, "all members stop in order");
+    expect(r, have_ended, "all members shut down");
 }

@@ -146,7 +146,7 @@ void failover_tick(struct run *r)
         check_failover_time(r);
     }
     if (f->term != 0 && leader != NULL && core_term(slot_core(leader)) != f->term) {
-        run_fail(r, "a sign that one member alone has seen deposes nobody: %s leads term %" PRIu64,
+        run_fail(r, "one follower's suspicion deposed the leader: %s leads term %" PRIu64,
                  leader->name, core_term(slot_core(leader)));
     }
 }
@@ -163,8 +163,7 @@ void failover_check_error(struct run *r, const struct run_op *op, const struct g
     bool is_lost = status->code == GRPC_UNAVAILABLE && status->is_sent && was_connected;
     bool is_late = status->code == GRPC_DEADLINE_EXCEEDED && took_ms >= WRITE_MS;
     if (is_lost || is_late) {
-        run_fail(r,
-                 "an orderly stop fails no write: %s %u of client %u, after %" PRIu64 " ms: %.*s",
+        run_fail(r, "graceful stop failed a write: %s %u of client %u, after %" PRIu64 " ms: %.*s",
                  op_name(op->kind), op->number, op->client, took_ms, (int)status->message.len,
                  (const char *)status->message.data);
     }

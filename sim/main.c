@@ -192,14 +192,14 @@ static void totals_print(const struct totals *t, double cpu_s)
 {
     (void)printf("%" PRIu64 " steps, %" PRIu64 " s simulated in %.1f s of CPU (%.0f to 1), %" PRIu64
                  " entries, %" PRIu64 " watch events, %" PRIu64 " starts, %" PRIu64
-                 " handed over, %" PRIu64 " successors of the dead in time\n",
+                 " transfers, %" PRIu64 " fast failovers\n",
                  t->steps, t->simulated_ms / 1000, cpu_s, (double)t->simulated_ms / 1000 / cpu_s,
                  t->entries, t->events, t->starts, t->leader_transfers, t->fast_failovers);
     for (int i = 0; i < OP_COUNT; i++) {
-        (void)printf("%s%s %" PRIu64, i > 0 ? ", " : "answers: ", op_name((enum run_op_kind)i),
+        (void)printf("%s%s %" PRIu64, i > 0 ? ", " : "responses: ", op_name((enum run_op_kind)i),
                      t->ops[i]);
     }
-    (void)printf(", refused %" PRIu64 "\n", t->rejected);
+    (void)printf(", rejected %" PRIu64 "\n", t->rejected);
     for (int i = 0; i < FAULT_COUNT; i++) {
         (void)printf("%s%s %" PRIu64, i > 0 ? ", " : "faults: ", fault_name((enum run_fault)i),
                      t->faults[i]);

@@ -319,7 +319,7 @@ static void fail_check(struct run *r, const struct run_op *op, const char *what,
 {
     run_fail(r,
              "linearizable: %s %u of client %u (key %s end %s): %s at revision %" PRId64
-             " (%" PRId64 " was seen before it was asked, %" PRId64 " is committed)",
+             " (%" PRId64 " was seen before it was sent, %" PRId64 " is committed)",
              op_name(op->kind), op->number, op->client, op->key, op->end, what, rev, op->acked_rev,
              model_rev(r->model));
 }
@@ -345,16 +345,16 @@ static bool is_older_than_restart(const struct run *r, const struct run_op *op, 
 static bool check_revision(struct run *r, const struct run_op *op, int64_t rev, bool is_write)
 {
     if (rev > model_rev(r->model)) {
-        fail_check(r, op, "nothing is committed there", rev);
+        fail_check(r, op, "uncommitted revision", rev);
         return false;
     }
     if (op->is_serializable && is_older_than_restart(r, op, rev)) {
-        fail_check(r, op, "its member shows less than was committed when it started", rev);
+        fail_check(r, op, "read is older than the commit index at member startup", rev);
         return false;
     }
     bool is_stale = is_write ? rev <= op->acked_rev : rev < op->acked_rev;
     if (is_stale && !op->is_serializable) {
-        fail_check(r, op, "an answer from the past", rev);
+        fail_check(r, op, "stale response", rev);
         return false;
     }
     r->acked_rev = rev > r->acked_rev ? rev : r->acked_rev;
@@ -379,7 +379,7 @@ static void check_range(struct run *r, const struct run_op *op, const struct wir
     bool is_count = op->range.count_only;
     if ((size_t)got->count != n || got->kv_count != (is_count ? 0 : returned) ||
         got->more != (returned < passed && !is_count)) {
-        fail_check(r, op, "another number of keys", rev);
+        fail_check(r, op, "wrong key count", rev);
         return;
     }
     for (size_t i = 0; i < got->kv_count; i++) {
@@ -389,7 +389,7 @@ static void check_range(struct run *r, const struct run_op *op, const struct wir
             kv.lease = got->kvs[i].lease == 0 ? 0 : kv.lease;
         }
         if (!kv_equal(&got->kvs[i], &kv)) {
-            fail_check(r, op, "another value", rev);
+            fail_check(r, op, "wrong value", rev);
             return;
         }
     }
@@ -399,7 +399,7 @@ static void check_get(struct run *r, struct run_op *op, struct slice response)
 {
     struct wire_range_resp resp;
     if (wire_range_resp_decode(response, &op->arena, &resp) != 0) {
-        fail_check(r, op, "an answer that cannot be read", 0);
+        fail_check(r, op, "malformed response", 0);
     } else if (check_revision(r, op, resp.header.revision, false)) {
         int64_t rev = op->rev > 0 ? op->rev : resp.header.revision;
         check_range(r, op, &resp, op->key, op->end, rev);
@@ -425,11 +425,11 @@ static void check_put(struct run *r, struct run_op *op, struct slice response)
     struct wire_put_resp resp;
     size_t first;
     if (wire_put_resp_decode(response, &resp) != 0) {
-        fail_check(r, op, "an answer that cannot be read", 0);
+        fail_check(r, op, "malformed response", 0);
     } else if (check_revision(r, op, resp.header.revision, true) &&
                (records_of(r, resp.header.revision, &first) != 1 ||
                 !is_own_put(op, model_record(r->model, first)))) {
-        fail_check(r, op, "acknowledged writes are there; another one is", resp.header.revision);
+        fail_check(r, op, "revision holds a different write", resp.header.revision);
     }
 }
 
@@ -437,7 +437,7 @@ static void check_delete(struct run *r, struct run_op *op, struct slice response
 {
     struct wire_delete_resp resp;
     if (wire_delete_resp_decode(response, &op->arena, &resp) != 0) {
-        fail_check(r, op, "an answer that cannot be read", 0);
+        fail_check(r, op, "malformed response", 0);
         return;
     }
     int64_t rev = resp.header.revision;
@@ -448,12 +448,12 @@ static void check_delete(struct run *r, struct run_op *op, struct slice response
     size_t n = model_range(r->model, slice_cstr(op->key), slice_cstr(op->end),
                            resp.deleted > 0 ? rev - 1 : rev, live, RANGE_MAX);
     if ((size_t)resp.deleted != n) {
-        fail_check(r, op, "another number of keys was deleted", rev);
+        fail_check(r, op, "wrong count of deleted keys", rev);
     }
     size_t first, count = records_of(r, rev, &first);
     for (size_t i = 0; resp.deleted > 0 && i < count; i++) {
         if (!model_record(r->model, first + i)->is_delete || count != n) {
-            fail_check(r, op, "acknowledged deletions are there; something else is", rev);
+            fail_check(r, op, "revision does not hold the acknowledged deletions", rev);
             return;
         }
     }
@@ -476,7 +476,7 @@ static void check_txn(struct run *r, struct run_op *op, struct slice response)
 {
     struct wire_txn_resp resp;
     if (wire_txn_resp_decode(response, &op->arena, &resp) != 0) {
-        fail_check(r, op, "an answer that cannot be read", 0);
+        fail_check(r, op, "malformed response", 0);
         return;
     }
     int64_t rev = resp.header.revision;
@@ -493,7 +493,7 @@ static void check_txn(struct run *r, struct run_op *op, struct slice response)
     const struct wire_op *ops = resp.succeeded ? op->txn.success : op->txn.failure;
     size_t op_count = resp.succeeded ? op->txn.success_count : op->txn.failure_count;
     if (op_count != resp.response_count) {
-        fail_check(r, op, "another number of responses", rev);
+        fail_check(r, op, "wrong number of responses", rev);
         return;
     }
     for (size_t i = 0; i < op_count; i++) {
@@ -502,10 +502,10 @@ static void check_txn(struct run *r, struct run_op *op, struct slice response)
                         ops[i].range.revision > 0 ? ops[i].range.revision : before);
         } else if (ops[i].kind == WIRE_OP_TXN && model_compare(r->model, ops[i].txn, before) !=
                                                      resp.responses[i].txn->succeeded) {
-            fail_check(r, op, "the nested compare is answered wrongly", rev);
+            fail_check(r, op, "wrong result of the nested compare", rev);
         } else if (ops[i].kind == WIRE_OP_PUT &&
                    (count == 0 || !is_own_put(op, model_record(r->model, first)))) {
-            fail_check(r, op, "acknowledged writes are there; another one is", rev);
+            fail_check(r, op, "revision holds a different write", rev);
         }
     }
 }
@@ -543,7 +543,7 @@ static void check_keepalive(struct run *r, struct run_op *op, struct slice respo
     const struct model_lease *l = model_lease(r->model, op->lease_id);
     if (ttl <= 0) {
         if (l != NULL && l->is_alive) {
-            fail_check(r, op, "the lease is there, and the answer says that it is not", 0);
+            fail_check(r, op, "a live lease is reported as expired", 0);
         }
         return;
     }
@@ -595,12 +595,12 @@ static void check_no_space(struct run *r, const struct run_op *op)
     /* A write may use only part of the remaining space, which is tiny here (core/quota.c). */
     if (r->o.is_compact_only && op->kind != OP_PUT && op->kind != OP_TXN) {
         run_fail(r,
-                 "who deletes or compacts goes on: %s %u of client %u is refused for "
+                 "deletes must work when full: %s %u of client %u is rejected for "
                  "space, and there was no alarm since entry %" PRIu64,
                  op_name(op->kind), op->number, op->client, from);
     } else if (!r->o.is_compact_only) {
         run_fail(r,
-                 "alarms first: %s %u of client %u is refused for space, and there was no alarm "
+                 "no alarm: %s %u of client %u is rejected for space, and there was no alarm "
                  "since entry %" PRIu64,
                  op_name(op->kind), op->number, op->client, from);
     }

@@ -177,10 +177,10 @@ static void fail_check(struct run *r, const struct run_op *op, const char *what,
     const struct auth_state *s = auth_model_current(model_auth(r->model));
     int user = op->auth.token.info.user;
     run_fail(r,
-             "rights: %s %u of client %u (key %s end %s) as %s: %s: %s (asked at index %" PRIu64
+             "auth: %s %u of client %u (key %s end %s) as %s: %s: %s (sent at index %" PRIu64
              ", now %" PRIu64 "; token of %" PRIu64 "; auth revision %" PRIu64 ", %s)",
              op_name(op->kind), op->number, op->client, op->key, op->end,
-             user == AUTH_MODEL_NONE ? "nobody" : AUTH_MODEL_USER[user], what, err_text(err),
+             user == AUTH_MODEL_NONE ? "(none)" : AUTH_MODEL_USER[user], what, err_text(err),
              op->auth.commit_index, model_index(r->model), op->auth.token.info.login, s->revision,
              s->is_enabled ? "on" : "off");
 }
@@ -248,10 +248,10 @@ static bool is_authorized_locally(const struct run_op *op)
 void auth_op_check_success(struct run *r, struct run_op *op, int64_t rev)
 {
     if (op->which != 0 && find_outcome(r, op, 0) == NULL) {
-        fail_check(r, op, "it is said to be done, and no entry did it", 0);
+        fail_check(r, op, "acknowledged without a matching entry", 0);
     }
     if (is_authorized_locally(op) && !is_valid_local_result(r, op, rev, 0)) {
-        fail_check(r, op, "it is answered, and nothing permits it", 0);
+        fail_check(r, op, "succeeded without permission", 0);
     }
 }
 
@@ -303,13 +303,13 @@ void login_check_response(struct run *r, struct run_op *op, struct slice respons
     const char *dot = strchr(t.text, '.');
     t.info.login = dot != NULL ? strtoull(dot + 1, NULL, 10) + 1 : 0;
     if (o == NULL || t.info.login < o->index || t.info.login > model_index(r->model)) {
-        fail_check(r, op, "a token of no login", 0);
+        fail_check(r, op, "token without a login entry", 0);
         return;
     }
     const struct auth_state *at = auth_model_at(model_auth(r->model), t.info.login);
     int err = authenticate(op, at, (struct auth_model_identity){AUTH_MODEL_NONE, 0});
     if (err != 0) {
-        fail_check(r, op, "a token, though", err);
+        fail_check(r, op, "token issued despite", err);
     }
     tokens_add(r, &t);
 }
@@ -388,7 +388,7 @@ bool auth_op_check_error(struct run *r, struct run_op *op, int err)
     }
     r->stats.rejected++;
     if (!is_valid_rejection(r, op, err)) {
-        fail_check(r, op, "nothing refuses it", err);
+        fail_check(r, op, "unjustified rejection", err);
     }
     return true;
 }

@@ -65,7 +65,7 @@ static void consider_disk(struct run *r, struct best *best, struct sim_disk *dis
     offline_member_close(&s);
     /* those two mean that it was never initialized */
     if (err != 0 && err != ERR_NOT_FOUND && err != ERR_INVALID) {
-        run_fail(r, "the disk of %s can be looked into: %s", name, buf_cstr(&error));
+        run_fail(r, "the disk of %s is unreadable: %s", name, buf_cstr(&error));
     }
     buf_deinit(&error);
     if (err == 0 && is_better(last, best->last)) {
@@ -110,12 +110,12 @@ static void check_recovered(struct run *r, const struct best *best,
           got->committed.index, got->all.index, committed);
     if (got->all.index < committed || got->all.revision < model_rev(r->model)) {
         run_fail(r,
-                 "the best disk gives all that was committed: %s ends at %" PRIu64
-                 " with revision %" PRId64 ", committed are %" PRIu64 " and %" PRId64,
+                 "recovery lost committed entries: %s ends at %" PRIu64 " with revision %" PRId64
+                 ", committed are %" PRIu64 " and %" PRId64,
                  best->name, got->all.index, got->all.revision, committed, model_rev(r->model));
     } else if (got->committed.index <= committed &&
                got->committed.revision != model_rev_at(r->model, got->committed.index)) {
-        run_fail(r, "what is certain is what was committed: revision %" PRId64 " at %" PRIu64,
+        run_fail(r, "recovery reports a wrong certain revision %" PRId64 " at %" PRIu64,
                  got->committed.revision, got->committed.index);
     }
 }
@@ -135,7 +135,7 @@ static void salvage(struct run *r, const struct best *best)
     if (err == 0) {
         check_recovered(r, best, &result);
     } else {
-        run_fail(r, "the log of %s comes into its database: %s", best->name, text);
+        run_fail(r, "cannot replay the WAL of %s: %s", best->name, text);
     }
     sim_env_destroy(loop.sim);
 }

@@ -129,7 +129,7 @@ static void set_manual_alarm(struct run *r, struct run_slot *leader)
 static void clear_manual_alarm(struct run *r, struct run_slot *leader)
 {
     if (r->is_manual_alarm_on && !model_has_nospace(r->model, r->manual_alarm_id)) {
-        run_fail(r, "an alarm that was set by hand stays: it is gone");
+        run_fail(r, "a manually set alarm was cleared automatically");
     }
     r->is_manual_alarm_on = false;
     propose_manual_alarm(r, leader, false);

@@ -105,7 +105,7 @@ static void load_restored_leases(struct run *r)
 {
     struct schema_boot boot;
     if (!read_boot_state(sim_disk_env(r->disaster.disks[0]), MEMBER_FILE, &boot)) {
-        run_fail(r, "the database of a member that came out of the store can be read");
+        run_fail(r, "cannot read the database restored from the backup");
     }
     model_end_leases(r->model);
     for (size_t i = 0; i < boot.lease_count; i++) {
@@ -157,8 +157,8 @@ struct run *restore_begin(struct run *from, FILE *out)
     trace(r, "restore a snapshot of index %" PRIu64, index);
     if (!is_complete(from, index)) {
         run_fail(r,
-                 "a snapshot has what its member had applied: it is of index %" PRIu64 ", %" PRIu64
-                 " was applied when it was asked for",
+                 "snapshot misses applied entries: it has index %" PRIu64 ", %" PRIu64
+                 " was applied when it was requested",
                  index, from->snapshot_applied);
     } else {
         replay_history(r, from, index);
@@ -187,7 +187,7 @@ static void restore_snapshot_of(struct run_slot *s)
     int err = write_snapshot_file(conf.disk, buf_slice(&r->snapshot));
     err = err != 0 ? err : restore_snapshot(&conf, &reason);
     if (err != 0) {
-        run_fail(r, "a snapshot can be restored: %s", buf_cstr(&reason));
+        run_fail(r, "cannot restore the snapshot: %s", buf_cstr(&reason));
     }
     buf_deinit(&reason);
     /* The restore reported success, so its result must survive a power cut. */

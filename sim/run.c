@@ -228,7 +228,7 @@ static void on_final_put_done(struct run_request *q)
     if (is_retryable(q)) {
         final_put(q->slot);
     } else if (q->req.err != 0 && !is_leaving(q->slot)) {
-        run_fail(q->run, "progress: %s refuses a write when all is healed: %s", q->slot->name,
+        run_fail(q->run, "progress: %s rejects a write after healing: %s", q->slot->name,
                  err_text(q->req.err));
     }
 }
@@ -277,20 +277,20 @@ static void heal(struct run *r)
     faults_end(r);
     expect(r, corruption_is_repaired, RUN_HEAL_MS, "a corrupt database is repaired or replaced");
     expect(r, is_up, RUN_HEAL_MS, "all members are up when the faults have ended");
-    expect(r, compat_version_is_settled, RUN_HEAL_MS, "a downgrade comes to its end");
+    expect(r, compat_version_is_settled, RUN_HEAL_MS, "a downgrade completes");
     r->is_quiet = true;
     expect(r, is_idle, RUN_HEAL_MS, "all requests end");
-    expect(r, quota_has_free_space, RUN_HEAL_MS, "room is made, and alarms are disarmed");
+    expect(r, quota_has_free_space, RUN_HEAL_MS, "space is freed and alarms are disarmed");
     if (!r->is_failed) {
         final_puts(r);
     }
-    expect(r, is_idle, RUN_HEAL_MS, "every member takes a write");
+    expect(r, is_idle, RUN_HEAL_MS, "every member accepts a write");
     expect(r, are_leases_gone, RUN_HEAL_MS, "every lease expires");
-    expect(r, is_auth_off, RUN_HEAL_MS, "root can switch authentication off");
+    expect(r, is_auth_off, RUN_HEAL_MS, "root can disable authentication");
     expect(r, are_watches_complete, RUN_SETTLE_MS, "every watch gets every event");
-    expect(r, db_checker_compactions_are_done, RUN_HEAL_MS, "every compaction comes to its end");
-    expect(r, db_checker_files_are_small, RUN_HEAL_MS, "each database's file follows its contents");
-    expect(r, is_settled, RUN_SETTLE_MS, "all members come to the same index");
+    expect(r, db_checker_compactions_are_done, RUN_HEAL_MS, "every compaction completes");
+    expect(r, db_checker_files_are_small, RUN_HEAL_MS, "every database file shrinks");
+    expect(r, is_settled, RUN_SETTLE_MS, "all members reach the same index");
     if (!r->is_failed) {
         (void)state_checker_compare(r);
     }
@@ -320,14 +320,14 @@ static void stop_cluster(struct run *r)
     /* stop the leader first, so that it can transfer leadership */
     if (slot_leader(r) != NULL) {
         slot_stop(slot_leader(r));
-        expect(r, no_member_is_stopping, RUN_STOP_MS, "a leader stops in order");
+        expect(r, no_member_is_stopping, RUN_STOP_MS, "the leader shuts down");
     }
     for (unsigned i = 0; i < r->slot_count; i++) {
         if (r->slots[i].is_used) {
             slot_stop(&r->slots[i]);
         }
     }
-    expect(r, slots_all_ended, RUN_STOP_MS, "all members stop in order");
+    expect(r, slots_all_ended, RUN_STOP_MS, "all members shut down");
     for (unsigned i = 0; i < r->slot_count && !r->is_failed; i++) {
         if (r->slots[i].is_used && r->slots[i].has_started) {
             state_checker_check_files(r, &r->slots[i]);

@@ -54,7 +54,7 @@ void shutdown_check_transfer(struct run_slot *s)
     }
     s->run->stats.leader_transfers++;
     if (st.raft.role == RAFT_LEADER) {
-        run_fail(s->run, "a stop hands over: %s still leads, and %s could take it", s->name,
+        run_fail(s->run, "no leadership transfer at shutdown from %s to %s", s->name,
                  transferee->name);
     }
 }
@@ -71,8 +71,7 @@ void shutdown_check_restart(struct run_slot *s)
     raft_index applied = core_applied_index(slot_core(s));
     if (applied < s->applied_at_stop && s->corrupt_file[0] == 0) {
         run_fail(s->run,
-                 "a stop leaves nothing to repeat: %s had applied %" PRIu64
-                 ", its file has %" PRIu64,
+                 "shutdown lost applied state: %s had applied %" PRIu64 ", its file has %" PRIu64,
                  s->name, s->applied_at_stop, applied);
     }
     s->applied_at_stop = 0;

@@ -38,7 +38,7 @@ static void on_fatal(void *arg, int err, const char *text)
     trace(s->run, "%s fatal %s: %s", s->name, err_name(err), text);
     s->has_failed = true;
     if (!s->has_disk_fault && !disk_rollback_on_fatal(s, text) && !corruption_on_fatal(s, text)) {
-        run_fail(s->run, "%s gave up though its disk was good: %s", s->name, text);
+        run_fail(s->run, "%s failed without a disk fault: %s", s->name, text);
     }
 }
 
@@ -247,7 +247,7 @@ void slot_start(struct run_slot *s)
     if (err != 0) {
         s->member = NULL;
         if (!corruption_on_fatal(s, text)) {
-            run_fail(r, "%s cannot start on what is on its disk: %s", s->name, text);
+            run_fail(r, "%s cannot start from its disk: %s", s->name, text);
         }
         return;
     }

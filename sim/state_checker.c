@@ -100,7 +100,7 @@ static void check_leader(struct run *r, struct run_slot *s, const struct raft_st
         faults_isolate_leader(r, s, st->hard.term, true);
         s->must_kill = r->o.kills_new_leaders && r->has_faults && run_chance(r, 30);
     } else if (previous != me) {
-        run_fail(r, "one leader a term: %" PRIx64 " and %" PRIx64 " lead term %" PRIu64,
+        run_fail(r, "election safety: %" PRIx64 " and %" PRIx64 " lead term %" PRIu64,
                  (uint64_t)(uintptr_t)previous, st->id, st->hard.term);
     }
 }
@@ -112,7 +112,7 @@ static void check_vote(struct run *r, const struct raft_message *m)
         const struct run_vote *v = &r->votes[i];
         if (v->from == m->from && v->term == m->term && v->to != m->to) {
             run_fail(r,
-                     "one vote a term: %" PRIx64 " votes for %" PRIx64 " and %" PRIx64
+                     "double vote: %" PRIx64 " votes for %" PRIx64 " and %" PRIx64
                      " in term %" PRIu64,
                      m->from, v->to, m->to, m->term);
             return;
@@ -188,8 +188,8 @@ static bool check_log_entry(struct run *r, struct run_slot *s, const struct raft
     if (previous == NULL) {
         (void)seen_add(r, e, digest);
     } else if (previous->digest != digest) {
-        run_fail(r, "log matching: entry %" PRIu64 " of term %" PRIu64 " is another one on %s", i,
-                 term, s->name);
+        run_fail(r, "log matching: entry %" PRIu64 " of term %" PRIu64 " differs on %s", i, term,
+                 s->name);
     }
     return true;
 }
@@ -231,7 +231,7 @@ static void check_lease(struct run *r, const struct run_lease *l)
     }
     if (l->ended_ns != 0 && !l->is_revoked && l->ended_ns + slack < l->since_ns + ttl_ns) {
         run_fail(r,
-                 "leases never early: %" PRIx64 " of %" PRId64 " s is revoked %" PRId64
+                 "early lease expiry: %" PRIx64 " of %" PRId64 " s is revoked %" PRId64
                  " ms after it was %s",
                  (uint64_t)l->id, l->ttl_s, ((int64_t)l->ended_ns - (int64_t)l->since_ns) / 1000000,
                  l->is_renewed ? "renewed" : "granted");
@@ -270,10 +270,10 @@ static void committed_add(struct run *r, const struct raft_entry *e, uint64_t di
         alive[i] = model_lease_at(r->model, i)->is_alive;
     }
     if (!model_apply(r->model, e)) {
-        run_fail(r, "entry %" PRIu64 " is none that a member writes", e->index);
+        run_fail(r, "entry %" PRIu64 " is not a valid request", e->index);
     }
     if (model_is_corrupt(r->model)) {
-        run_fail(r, "no false alarm: entry %" PRIu64 " says that data is damaged", e->index);
+        run_fail(r, "false alarm: entry %" PRIu64 " raises the CORRUPT alarm", e->index);
     }
     for (size_t i = 0; i < leases; i++) {
         if (alive[i] && !model_lease_at(r->model, i)->is_alive) {
@@ -300,7 +300,7 @@ static void check_rejected_write(struct run *r, uint64_t tag)
 {
     if (map_get(&r->rejected, tag) != NULL && map_get(&r->puts, tag) != NULL) {
         run_fail(r,
-                 "what is refused is not done: a write that was refused for space is in entry "
+                 "a write that was rejected for lack of space was applied in entry "
                  "%" PRIu64,
                  (uint64_t)(uintptr_t)map_get(&r->puts, tag));
     }
@@ -327,7 +327,7 @@ static void check_puts(struct run *r, raft_index index)
         }
         void *previous = map_put(&r->puts, tag, (void *)(uintptr_t)index);
         if (previous != NULL && (uintptr_t)previous != index) {
-            run_fail(r, "a request takes effect once: %.*s is in entries %" PRIu64 " and %" PRIu64,
+            run_fail(r, "request applied twice: %.*s is in entries %" PRIu64 " and %" PRIu64,
                      TAG_SHOWN, (const char *)rec->kv.value.data, (uint64_t)(uintptr_t)previous,
                      index);
         }
@@ -344,7 +344,7 @@ static void check_committed(struct run *r, struct run_slot *s, const struct raft
     }
     const struct seen_entry *seen = map_get(&r->log, term << TERM_BITS | index);
     if (seen == NULL) {
-        run_fail(r, "%s has committed %" PRIu64 ", which was in nobody's log", s->name, index);
+        run_fail(r, "%s has committed %" PRIu64 ", which was in no log", s->name, index);
         return;
     }
     const struct raft_entry *e = &seen->entry;
@@ -353,11 +353,11 @@ static void check_committed(struct run *r, struct run_slot *s, const struct raft
         committed_add(r, e, digest);
         check_puts(r, index);
     } else if (index > r->committed_count) {
-        run_fail(r, "%s has committed %" PRIu64 ", nobody was seen to commit %zu", s->name, index,
+        run_fail(r, "%s has committed %" PRIu64 ", but no member committed %zu", s->name, index,
                  r->committed_count + 1);
     } else if (r->committed[index - 1].digest != digest) {
         run_fail(r,
-                 "committed entries never change: %" PRIu64 " is of term %" PRIu64
+                 "committed entry changed: %" PRIu64 " is of term %" PRIu64
                  " on %s and was of term %" PRIu64,
                  index, e->term, s->name, r->committed[index - 1].term);
     }
@@ -377,7 +377,7 @@ static void check_applied(struct run *r, struct run_slot *s, const struct core *
         s->base_index = replica_snapshot_index(c->replica);
     }
     if (core_applied_index(c) > model_index(r->model)) {
-        run_fail(r, "%s has applied %" PRIu64 ", which nobody has committed", s->name,
+        run_fail(r, "%s has applied %" PRIu64 ", which is not committed", s->name,
                  core_applied_index(c));
         return;
     }
@@ -387,7 +387,7 @@ static void check_applied(struct run *r, struct run_slot *s, const struct core *
     int64_t want_compact = model_compact_rev_at(r->model, core_applied_index(c));
     if (rev != want || compact != want_compact) {
         run_fail(r,
-                 "equal state at equal index: %s is at revision %" PRId64 " (compacted %" PRId64
+                 "state differs from model: %s is at revision %" PRId64 " (compacted %" PRId64
                  ") at index %" PRIu64 ", which gives %" PRId64 " (%" PRId64 ")",
                  s->name, rev, compact, core_applied_index(c), want, want_compact);
     }
@@ -395,8 +395,7 @@ static void check_applied(struct run *r, struct run_slot *s, const struct core *
     if (backend_committed_index(state_machine_backend(c->machine)) >
         replica_durable_index(c->replica)) {
         run_fail(r,
-                 "the file is never ahead of the own log: %s has %" PRIu64 " in it, and %" PRIu64
-                 " durable",
+                 "database is ahead of the WAL: %s has %" PRIu64 " in it, and %" PRIu64 " durable",
                  s->name, backend_committed_index(state_machine_backend(c->machine)),
                  replica_durable_index(c->replica));
     }
@@ -415,8 +414,7 @@ void state_checker_check(struct run *r, struct run_slot *s)
     }
     check_applied(r, s, c);
     if (core_is_diverged(c) || s->member->parts->divergence->is_disputed) {
-        run_fail(r, "members never diverge: %s reports that its data differs from a peer's",
-                 s->name);
+        run_fail(r, "divergence: %s reports that its data differs from a peer's", s->name);
     }
     if (r->steps >= s->next_check) {
         s->next_check = r->steps + RUN_CHECK_STEPS;
@@ -435,17 +433,15 @@ void state_checker_check(struct run *r, struct run_slot *s)
 static void check_hard_state(struct run *r, const struct run_slot *s, const struct raft_status *st)
 {
     if (st->hard.term < s->acked_term) {
-        run_fail(r,
-                 "what was acknowledged survives: %s had spoken in term %" PRIu64
-                 ", it is back in term %" PRIu64,
-                 s->name, s->acked_term, st->hard.term);
+        run_fail(
+            r, "acknowledged term lost: %s had used term %" PRIu64 ", it is back in term %" PRIu64,
+            s->name, s->acked_term, st->hard.term);
     }
     size_t count = r->vote_count < RUN_VOTES_MAX ? r->vote_count : RUN_VOTES_MAX;
     for (size_t i = 0; i < count; i++) {
         const struct run_vote *v = &r->votes[i];
         if (v->from == s->id && v->term == st->hard.term && v->to != st->hard.vote) {
-            run_fail(r,
-                     "one vote a term: %s has forgotten its vote for %" PRIx64 " in term %" PRIu64,
+            run_fail(r, "double vote: %s has forgotten its vote for %" PRIx64 " in term %" PRIu64,
                      s->name, v->to, v->term);
         }
     }
@@ -485,7 +481,7 @@ void state_checker_on_start(struct run *r, struct run_slot *s)
     if (term < s->acked_entry.term ||
         (term == s->acked_entry.term && last < s->acked_entry.index)) {
         run_fail(r,
-                 "what was acknowledged survives: %s had stored %" PRIu64 " of term %" PRIu64
+                 "acknowledged entry lost: %s had stored %" PRIu64 " of term %" PRIu64
                  ", its log ends with %" PRIu64 " of term %" PRIu64,
                  s->name, s->acked_entry.index, s->acked_entry.term, last, term);
     }
@@ -519,7 +515,7 @@ struct problem {
 static void on_problem(void *arg, const char *text)
 {
     const struct problem *p = arg;
-    run_fail(p->run, "the database file is clean at every start: %s: %s", p->slot->name, text);
+    run_fail(p->run, "database check failed at startup: %s: %s", p->slot->name, text);
 }
 
 void state_checker_check_files(struct run *r, struct run_slot *s)
@@ -535,7 +531,7 @@ void state_checker_check_files(struct run *r, struct run_slot *s)
     db_checker_check_metas(r, s, o.path);
     int err = bolt_db_open(&o, &db);
     if (err != 0) {
-        run_fail(r, "the database file is clean at every start: %s: %s", s->name, err_text(err));
+        run_fail(r, "database check failed at startup: %s: %s", s->name, err_text(err));
         return;
     }
     err = bolt_tx_begin(db, false, &tx);
@@ -544,7 +540,7 @@ void state_checker_check_files(struct run *r, struct run_slot *s)
         bolt_tx_rollback(tx);
     }
     if (err != 0) {
-        run_fail(r, "the database file is clean at every start: %s: %s", s->name, err_text(err));
+        run_fail(r, "database check failed at startup: %s: %s", s->name, err_text(err));
     }
     bolt_db_close(db);
 }
@@ -592,14 +588,14 @@ bool state_checker_compare(struct run *r)
         struct core *c = slot_core(s);
         if (mvcc_rev(core_store(c)) != rev || mvcc_key_count(core_store(c)) != keys) {
             run_fail(r,
-                     "equal state at the end: %s has %" PRIu64 " keys at %" PRId64
+                     "wrong final state: %s has %" PRIu64 " keys at %" PRId64
                      ", it must be %" PRIu64 " at %" PRId64,
                      s->name, mvcc_key_count(core_store(c)), mvcc_rev(core_store(c)), keys, rev);
             return false;
         }
         for (size_t k = 0; k < n; k++) {
             if (!content_equal(r, c, live[k])) {
-                run_fail(r, "equal state at the end: %s has another %.*s at %" PRId64, s->name,
+                run_fail(r, "wrong final state: %s has a wrong %.*s at %" PRId64, s->name,
                          (int)live[k]->kv.key.len, (const char *)live[k]->kv.key.data,
                          live[k]->rev);
                 return false;

@@ -70,7 +70,7 @@ static const char *difference(const struct auth_store *a, const struct auth_stat
 {
     size_t roles, users = count_users_and_roles(s, &roles);
     if (auth_user_count(a) != users || auth_role_count(a) != roles) {
-        return "another number of users or roles";
+        return "wrong number of users or roles";
     }
     for (int i = 0; i < AUTH_MODEL_USERS; i++) {
         if (!user_equal(a, s, i)) {
@@ -92,14 +92,14 @@ void state_checker_check_auth(struct run *r, struct run_slot *s)
     const struct auth_state *want = auth_model_at(model_auth(r->model), core_applied_index(c));
     const char *what = NULL;
     if (auth_revision(a) != want->revision || auth_is_enabled(a) != want->is_enabled) {
-        what = "revision, or whether it is on";
+        what = "revision or enabled flag";
     } else if (s->auth_seen != want) {
         what = difference(a, want);
     }
     s->auth_seen = want;
     if (what != NULL) {
         run_fail(r,
-                 "equal users and roles at equal index: %s at index %" PRIu64 ": auth revision "
+                 "auth state differs from model: %s at index %" PRIu64 ": auth revision "
                  "%" PRIu64 " (%s), it must be %" PRIu64 " (%s): %s",
                  s->name, core_applied_index(c), auth_revision(a),
                  auth_is_enabled(a) ? "on" : "off", want->revision, want->is_enabled ? "on" : "off",

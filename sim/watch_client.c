@@ -56,8 +56,7 @@ static void fail_check(struct run_watch *w, const struct subscription *s, const 
                        int64_t rev)
 {
     run_fail(w->run,
-             "watch exact: w%u.%zu on %s (key %s end %s, from %" PRId64
-             "): %s at revision %" PRId64,
+             "watch: w%u.%zu on %s (key %s end %s, from %" PRId64 "): %s at revision %" PRId64,
              w->number, (size_t)(s - w->subs), w->addr, s->key, s->end, s->start_rev, what, rev);
 }
 
@@ -107,15 +106,15 @@ static void check_event(struct run_watch *w, struct subscription *s, const struc
     const struct model_record *rec = next_record(w, s, &at);
     w->run->stats.events++;
     if (rec == NULL) {
-        fail_check(w, s, "an event that nobody made", e->kv.mod_revision);
+        fail_check(w, s, "unexpected event", e->kv.mod_revision);
     } else if (e->kv.mod_revision < rec->rev) {
-        fail_check(w, s, "an event again, or from before the start", e->kv.mod_revision);
+        fail_check(w, s, "duplicate event, or one before the start", e->kv.mod_revision);
     } else if (e->kv.mod_revision > rec->rev) {
         fail_check(w, s, "an event is missing", rec->rev);
     } else if (!event_equal(e, rec)) {
-        fail_check(w, s, "another event", rec->rev);
+        fail_check(w, s, "wrong event", rec->rev);
     } else if (!prev_equal(w, s, e, rec)) {
-        fail_check(w, s, "another previous value", rec->rev);
+        fail_check(w, s, "wrong previous value", rec->rev);
     } else {
         s->cursor = at + 1;
     }
@@ -155,7 +154,7 @@ static void check_authorization(struct run_watch *w, struct subscription *s, int
     const struct auth_client_query q = {
         .authorize = authorize_watch, .arg = s, .min_index = auth_client_applied_index(&w->auth)};
     if (!auth_client_result_is_valid(w->run, &w->auth, &q, err)) {
-        fail_check(w, s, err == 0 ? "nothing permits it" : "nothing refuses it", 0);
+        fail_check(w, s, err == 0 ? "not permitted" : "wrongly rejected", 0);
     }
 }
 
@@ -200,10 +199,10 @@ static void on_canceled(struct run_watch *w, struct subscription *s,
         return;
     }
     if (rev > model_compact_rev(w->run->model)) {
-        fail_check(w, s, "a compaction that nobody made", rev);
+        fail_check(w, s, "nonexistent compaction", rev);
     }
     if (sub_is_complete(w, s, rev - 1) && s->start_rev >= rev) {
-        fail_check(w, s, "the watch does not need what was compacted", rev);
+        fail_check(w, s, "canceled by an irrelevant compaction", rev);
     }
     s->start_rev = s->start_rev > rev ? s->start_rev : rev;
     size_t at = model_find(w->run->model, rev);
@@ -230,7 +229,7 @@ static void check_events(struct run_watch *w, struct subscription *s,
     int64_t last = resp->events[resp->event_count - 1].kv.mod_revision;
     const struct model_record *rec = next_record(w, s, &at);
     if (rec != NULL && rec->rev == last) {
-        fail_check(w, s, "a revision comes in pieces", last);
+        fail_check(w, s, "revision split across responses", last);
     }
     if (resp->header.revision < last) {
         fail_check(w, s, "a header older than the events", resp->header.revision);
@@ -244,7 +243,7 @@ static void on_message(void *arg, struct grpc_client_call *call, struct slice ms
     (void)call;
     arena_reset(&w->arena);
     if (wire_watch_resp_decode(msg, &w->arena, &resp) != 0) {
-        fail_check(w, &w->subs[0], "an answer that cannot be read", 0);
+        fail_check(w, &w->subs[0], "malformed response", 0);
         return;
     }
     if (resp.header.revision > w->run->acked_rev) {
@@ -261,7 +260,7 @@ static void on_message(void *arg, struct grpc_client_call *call, struct slice ms
         return;
     }
     if (resp.watch_id < 0 || resp.watch_id >= w->count) {
-        fail_check(w, &w->subs[0], "a watch that is none", resp.watch_id);
+        fail_check(w, &w->subs[0], "unknown watch ID", resp.watch_id);
         return;
     }
     struct subscription *s = &w->subs[resp.watch_id];

@@ -1,9 +1,9 @@
 # Builds the unit tests of each module (test/unit/<module>), the other test programs, and the fuzz targets.
 if get_option('tests')
-  foreach floor, folders : floors + {'': ['sim']}
-    foreach folder : folders
-      if fs.exists('unit' / folder / 'meson.build')
-        subdir('unit' / folder)
+  foreach layer, modules : layers + {'': ['sim']}
+    foreach module : modules
+      if fs.exists('unit' / module / 'meson.build')
+        subdir('unit' / module)
       endif
     endforeach
   endforeach

@@ -20,9 +20,9 @@ LONG_ALLOWED = set()
 FILE_LINES_MAX = 1000
 
 
-def sources(*folders):
-    out = subprocess.run(['git', 'ls-files', *[f'{f}/*.[ch]' for f in folders],
-                          *[f'{f}/**/*.[ch]' for f in folders]],
+def sources(*directories):
+    out = subprocess.run(['git', 'ls-files', *[f'{f}/*.[ch]' for f in directories],
+                          *[f'{f}/**/*.[ch]' for f in directories]],
                          cwd=ROOT, capture_output=True, text=True, check=True).stdout.split()
     return sorted({p for p in out if (ROOT / p).exists()})
 
@@ -59,7 +59,7 @@ def check_lengths(files):
     for path in files:
         count = len((ROOT / path).read_text().splitlines())
         if count > FILE_LINES_MAX:
-            bad.append(f'{path}: {count} lines, more than {FILE_LINES_MAX}: split by noun')
+            bad.append(f'{path}: {count} lines, more than {FILE_LINES_MAX}: split the file by topic')
         if not path.endswith('.c'):
             continue
         for name, line, length in functions(path):
@@ -75,20 +75,20 @@ def check_lengths(files):
 
 
 def check_readmes():
-    folders = [d for pattern in ['src/*', 'src/*/*'] for d in sorted(ROOT.glob(pattern)) if d.is_dir()]
-    return [f'{d.relative_to(ROOT)}: no README.md' for d in folders
+    directories = [d for pattern in ['src/*', 'src/*/*'] for d in sorted(ROOT.glob(pattern)) if d.is_dir()]
+    return [f'{d.relative_to(ROOT)}: no README.md' for d in directories
             if any(d.iterdir()) and not (d / 'README.md').exists()]
 
 
 def check_tests():
     """Reports unit test directories that have no module in src/, because they would not be built."""
-    return [f'test/unit/{d.name}: there is no such folder in src/' for d in sorted((ROOT / 'test/unit').iterdir())
+    return [f'test/unit/{d.name}: no such module in src/' for d in sorted((ROOT / 'test/unit').iterdir())
             if d.name != 'sim' and not any(ROOT.glob(f'src/*/{d.name}'))]
 
 
 def check_mutants():
     """Reports mutants whose source snippet no longer matches; `make sim-mutants` would notice only after hours."""
-    return [f'tools/sim_mutants.py: {name}: not once in {path}: {old}' for name, _, _, edits in sim_mutants.MUTANTS
+    return [f'tools/sim_mutants.py: {name}: snippet does not occur exactly once in {path}: {old}' for name, _, _, edits in sim_mutants.MUTANTS
             for path, old, _ in edits if not (ROOT / path).exists() or (ROOT / path).read_text().count(old) != 1]
 
 

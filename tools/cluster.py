@@ -68,13 +68,13 @@ def wait_healthy(ctl, base, processes, ended):
             return 'stopped before the members were up'
         for (name, _, _), p in zip(MEMBERS, processes):
             if p.poll() is not None:
-                return f'{name} has ended with {p.returncode}: see {base / (name + ".log")}'
+                return f'{name} exited with status {p.returncode}: see {base / (name + ".log")}'
         r = subprocess.run([str(ctl), *flags(base), 'endpoint', 'health'], env=ENV, capture_output=True,
                            text=True)
         if r.returncode == 0:
             return None
         time.sleep(0.2)
-    return 'not healthy in time:\n' + r.stdout + r.stderr
+    return 'timed out waiting for the cluster to become healthy:\n' + r.stdout + r.stderr
 
 
 def print_instructions(bins, base):
@@ -115,7 +115,7 @@ def create_backup_directory():
 def main():
     ap = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     ap.add_argument('--build', default='build')
-    ap.add_argument('--bin', help='where cairn and cairnctl are (default: <build>/bin)')
+    ap.add_argument('--bin', help='directory of cairn and cairnctl (default: <build>/bin)')
     ap.add_argument('--dir', default='cluster.etcd')
     args = ap.parse_args()
     bins = pathlib.Path(args.bin or ROOT / args.build / 'bin').resolve()
@@ -135,9 +135,9 @@ def main():
                 processes.append(subprocess.Popen(command(bins / 'cairn', base, name, client, peer),
                                                   env=ENV, stdout=log, stderr=log,
                                                   start_new_session=True))
-        wrong = wait_healthy(bins / 'cairnctl', base, processes, ended)
-        if wrong is not None:
-            sys.exit(wrong)
+        error = wait_healthy(bins / 'cairnctl', base, processes, ended)
+        if error is not None:
+            sys.exit(error)
         print_instructions(bins, base)
         while not ended and all(p.poll() is None for p in processes):
             time.sleep(0.2)

@@ -28,7 +28,7 @@ mv contrib/debian debian
 cat > debian/changelog <<END
 cairn ($version~deb$release) unstable; urgency=medium
 
-  * Built from the sources; CHANGELOG.md says what is new.
+  * Built from the sources; see CHANGELOG.md for the changes.
 
  -- $(sed -n 's/^Maintainer: //p' debian/control)  $(date -u -R -d "@$SOURCE_DATE_EPOCH")
 END

@@ -7,7 +7,7 @@ set -eu
 cd "$(dirname "$0")/.."
 mkdir -p "$1"
 out=$(cd "$1" && pwd)
-build=build-static${2:+-$2} # just below the sources, as every build: log lines name their files from there
+build=build-static${2:+-$2} # must be directly below the source root: file names in log lines depend on it
 version=$(sed -n "s/^project('cairn'.* version: '\([^']*\)'.*/\1/p" meson.build)
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || stat -c %Y meson.build)}
 export SOURCE_DATE_EPOCH LC_ALL=C TZ=UTC
@@ -19,7 +19,7 @@ esac
 arch=${2:-$own}
 cross="" prefix=""
 if [ "$arch" != "$own" ]; then
-    [ "$arch" = arm64 ] || { echo "dist.sh: $arch is built on such a machine only" >&2; exit 2; }
+    [ "$arch" = arm64 ] || { echo "dist.sh: cross-building for $arch is not supported" >&2; exit 2; }
     cross="--cross-file tools/cross-arm64.ini" prefix=aarch64-linux-gnu-
 fi
 name=cairn-$version-linux-$arch

@@ -13,7 +13,7 @@ probe=$(mktemp)
 if ! echo 'int LLVMFuzzerTestOneInput(const char *p, long n) { return p[n] & 0; }' |
     clang -x c - -fsanitize=fuzzer,address,undefined -o "$probe" 2>/dev/null; then
     rm -f "$probe"
-    echo "clang has no libFuzzer here (make fuzz installs it)"
+    echo "clang's libFuzzer runtime is not installed (make fuzz installs it)"
     exit 77
 fi
 rm -f "$probe"
@@ -51,9 +51,9 @@ for bin in build-fuzz/test/fuzz/*_fuzz; do
     names+=("$name")
 done
 # Run one target per core. The output of a failure is printed in one write, so that it is not interleaved.
-said=$(printf '%s\n' "${names[@]}" | xargs -r -P "$(nproc)" -I{} bash -c 'said=$(run_one {}); [ -z "$said" ] || echo "$said"')
-failed=$(grep -c '^FAILED ' <<<"$said")
-[ -z "$said" ] || echo "$said"
+output=$(printf '%s\n' "${names[@]}" | xargs -r -P "$(nproc)" -I{} bash -c 'output=$(run_one {}); [ -z "$output" ] || echo "$output"')
+failed=$(grep -c '^FAILED ' <<<"$output")
+[ -z "$output" ] || echo "$output"
 [ "${#names[@]}" != 1 ] || tail -3 "build-fuzz/${names[0]}.log"
 echo "$((${#names[@]} - failed)) passed, $failed failed"
 [ "$failed" = 0 ] && [ "${#names[@]}" -gt 0 ]

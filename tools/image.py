@@ -41,8 +41,8 @@ class Tar:
 
 def layer(tree):
     t = Tar()
-    for folder in ['etc', 'usr', 'usr/bin', 'var', 'var/lib']:
-        t.add(folder, mode=0o755, kind=tarfile.DIRTYPE)
+    for directory in ['etc', 'usr', 'usr/bin', 'var', 'var/lib']:
+        t.add(directory, mode=0o755, kind=tarfile.DIRTYPE)
     t.add('tmp', mode=0o1777, kind=tarfile.DIRTYPE)
     t.add(HOME, mode=0o700, kind=tarfile.DIRTYPE, owner=USER)
     t.add('etc/passwd', f'root:x:0:0::/:\ncairn:x:{USER}:{USER}::/{HOME}:\n'.encode())
@@ -57,11 +57,11 @@ def main():
     out = pathlib.Path(sys.argv[1])
     tree = next((d for d in sorted(out.glob('cairn-*-linux-*')) if d.is_dir()), None)
     if tree is None:
-        sys.exit(f'image.py: no programs in {out}: make dist')
+        sys.exit(f'image.py: no programs in {out}: run make dist first')
     version, arch = tree.name.removeprefix('cairn-').split('-linux-')
     image = Tar()
-    for folder in ['blobs', 'blobs/sha256']:
-        image.add(folder, mode=0o755, kind=tarfile.DIRTYPE)
+    for directory in ['blobs', 'blobs/sha256']:
+        image.add(directory, mode=0o755, kind=tarfile.DIRTYPE)
 
     def blob(data, kind):
         digest = hashlib.sha256(data).hexdigest()

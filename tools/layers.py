@@ -8,7 +8,7 @@ import pathlib
 import re
 import sys
 
-FLOORS = {
+LAYERS = {
     'common': {'base': 0, 'env': 1, 'wire': 1, 'metrics': 1, 'os': 2},
     'network': {'tls': 2, 'http': 2, 'grpc': 3, 'net': 4, 'objstore': 5},
     'consensus': {'raft': 1, 'replica': 2, 'wal': 2, 'snap': 3},
@@ -18,8 +18,8 @@ FLOORS = {
                'auto_restore': 14},
     'programs': {'client': 5, 'cli': 5, 'config': 14, 'server': 15, 'proxy': 16, 'utl': 16, 'ctl': 17, 'main': 18},
 }
-LAYER = {folder: number for folders in FLOORS.values() for folder, number in folders.items()}
-FLOOR = {folder: i for i, folders in enumerate(FLOORS.values()) for folder in folders}
+RANK = {module: rank for modules in LAYERS.values() for module, rank in modules.items()}
+LAYER_OF = {module: i for i, modules in enumerate(LAYERS.values()) for module in modules}
 # Modules that may include only the listed modules.
 ONLY = {'raft': {'base'}, 'replica': {'base', 'raft'}, 'base': set(), 'metrics': {'base'}, 'wire': {'base'}}
 # Modules that must not include the listed modules. The state machine receives an index, a term and bytes, and does not
@@ -27,7 +27,7 @@ ONLY = {'raft': {'base'}, 'replica': {'base', 'raft'}, 'base': set(), 'metrics':
 NEVER = {'state_machine': {'replica', 'wal', 'snap', 'raft'}}
 VALUES = {'raft/types.h'}  # headers with plain value types, exempt from NEVER
 # Only these modules may include os. All others receive an env from their caller.
-OS_SEEN_BY = {'config', 'server', 'utl', 'ctl', 'main', 'os'}
+OS_USERS = {'config', 'server', 'utl', 'ctl', 'main', 'os'}
 # Exceptions for single files: (file, included module).
 ALLOW = {('src/programs/client/api.c', 'os')}
 PART = re.compile(r'^    struct \w+ (\w+); +/\* (\w+\.c) \*/$', re.M)
@@ -55,25 +55,25 @@ def main():
     root = pathlib.Path(__file__).resolve().parent.parent
     bad = check_part_ownership(root)
     for path in sorted((root / 'src').rglob('*.[ch]')):
-        folder = path.relative_to(root / 'src').parts[1]
+        module = path.relative_to(root / 'src').parts[1]
         for number, line in enumerate(path.read_text().splitlines(), 1):
             m = INCLUDE.match(line)
-            if not m or m.group(1) not in LAYER:
+            if not m or m.group(1) not in RANK:
                 continue
-            seen = m.group(1)
+            included = m.group(1)
             where = f'{path.relative_to(root)}:{number}'
-            if seen == folder or (str(path.relative_to(root)), seen) in ALLOW:
+            if included == module or (str(path.relative_to(root)), included) in ALLOW:
                 continue
-            if folder in ONLY and seen not in ONLY[folder]:
-                bad.append(f'{where}: {folder} may see only {sorted(ONLY[folder])}, not {seen}')
-            elif seen in NEVER.get(folder, ()) and not any(f'"{v}"' in line for v in VALUES):
-                bad.append(f'{where}: {folder} may not see {seen}')
-            elif FLOOR[seen] > FLOOR[folder]:
-                bad.append(f'{where}: {folder} includes {seen}, which is on a floor above')
-            elif LAYER[seen] >= LAYER[folder]:
-                bad.append(f'{where}: {folder} ({LAYER[folder]}) includes {seen} ({LAYER[seen]})')
-            elif seen == 'os' and folder not in OS_SEEN_BY and not path.match('proxy/cmd*'):
-                bad.append(f'{where}: os is seen by {sorted(OS_SEEN_BY)} only')
+            if module in ONLY and included not in ONLY[module]:
+                bad.append(f'{where}: {module} may include only {sorted(ONLY[module])}, not {included}')
+            elif included in NEVER.get(module, ()) and not any(f'"{v}"' in line for v in VALUES):
+                bad.append(f'{where}: {module} must not include {included}')
+            elif LAYER_OF[included] > LAYER_OF[module]:
+                bad.append(f'{where}: {module} includes {included}, which is in a higher layer')
+            elif RANK[included] >= RANK[module]:
+                bad.append(f'{where}: {module} ({RANK[module]}) includes {included} ({RANK[included]})')
+            elif included == 'os' and module not in OS_USERS and not path.match('proxy/cmd*'):
+                bad.append(f'{where}: only {sorted(OS_USERS)} may include os')
     print('\n'.join(bad) if bad else 'layers: ok')
     return 1 if bad else 0
 

@@ -7,7 +7,7 @@ command -v promtool prometheus >/dev/null && exit 0
 mkdir -p "$1"
 cd "$1"
 apt-get download -qq prometheus >/dev/null 2>&1 || {
-    echo "prometheus.sh: the package prometheus cannot be had here; its tests are skipped" >&2
+    echo "prometheus.sh: cannot download the prometheus package; its tests are skipped" >&2
     exit 0
 }
 dpkg-deb -x prometheus_*.deb .

@@ -76,8 +76,8 @@ def main():
         for m in PATH.finditer(text):
             count += 1
             if not NOT_PATHS.match(m[1]) and not path_exists(m[1], made):
-                bad.append(f'{name}: there is no {m[1]}')
-    print('\n'.join(sorted(set(bad))) or f'references: {count}, all there')
+                bad.append(f'{name}: {m[1]} does not exist')
+    print('\n'.join(sorted(set(bad))) or f'references: {count}, all valid')
     return 1 if bad else 0
 
 

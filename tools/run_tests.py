@@ -209,14 +209,14 @@ def main():
     parts = args.only.split(',') if args.only else SETS[args.set] if args.set else PARTS
     for part in parts:
         if part not in TYPICAL_S:
-            sys.exit(f'there is no part {part}: {" ".join(TYPICAL_S)}')
+            sys.exit(f'unknown suite {part}; choose from: {" ".join(TYPICAL_S)}')
     for part in parts:
         start, before = time.monotonic(), (count.passed, count.failed, count.skipped)
         if clock.allows(part):
             run_part(count, part, args.build)
             clock.add(part, time.monotonic() - start)
         else:
-            count.skip(f'{part}: this machine is slow, and the time for all tests is nearly over; make test-rest runs it')
+            count.skip(f'{part}: not enough time left on this machine; run make test-rest')
         now = (count.passed, count.failed, count.skipped)
         print(f'{part}: {now[0] - before[0]} passed, {now[1] - before[1]} failed, '
               f'{now[2] - before[2]} skipped ({time.monotonic() - start:.0f} s)', flush=True)

@@ -28,9 +28,9 @@ def simulate(build, seeds):
         return all(r.returncode == 0 for r in done)
 
 
-def gcov_reports(build, folder):
+def gcov_reports(build, module):
     """Yields (path, gcov JSON report) for each source file of the module."""
-    notes = sorted(build.glob(f'src/*/{folder}/*.p/*.gcda'))
+    notes = sorted(build.glob(f'src/*/{module}/*.p/*.gcda'))
     for note in notes:
         out = subprocess.run(['gcov', '--json-format', '--branch-probabilities', '--stdout', str(note)], cwd=build,
                              check=True, capture_output=True, text=True).stdout
@@ -70,12 +70,12 @@ def main():
             old.unlink()
         is_green = simulate(build, args.seeds)
     lines, missed, total = [], collections.defaultdict(list), collections.Counter()
-    for folder in MODULES:
+    for module in MODULES:
         sums = collections.Counter()
-        for path, f in gcov_reports(build, folder):
+        for path, f in gcov_reports(build, module):
             count(path, f, sums, missed)
         total.update(sums)
-        lines.append(f"{folder:8} {percentage(sums, 'lines')}, {percentage(sums, 'branches')}")
+        lines.append(f"{module:8} {percentage(sums, 'lines')}, {percentage(sums, 'branches')}")
     lines.append(f"{'all':8} {percentage(total, 'lines')}, {percentage(total, 'branches')}")
     lines += ['', 'never called:'] + [f"{path}: {', '.join(names)}" for path, names in sorted(missed.items())]
     (build / 'sim-coverage.txt').write_text('\n'.join(lines) + '\n')

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs consecutive simulator seeds on all cores. Prints failures immediately, and progress every five minutes.
 
-With --scenario backed-up,revived the batches alternate between these scenarios instead of running the random mix.
+With --scenario backed-up,disaster-recovery the batches alternate between these scenarios instead of running the random mix.
 
 usage: tools/sim_marathon.py --build build --hours 1 [--from 1000] [--scenario name,...] [--jobs n]
 """
@@ -43,7 +43,7 @@ class Totals:
             print(text, flush=True)
 
     def __str__(self):
-        speed = f', {self.simulated_s / self.cpu_s:.0f} simulated seconds a CPU second' if self.cpu_s > 0 else ''
+        speed = f', {self.simulated_s / self.cpu_s:.0f} simulated seconds per CPU second' if self.cpu_s > 0 else ''
         return f'{self.simulated_s / 3600:.1f} hours simulated{speed}; {self.passed} passed, {self.failed} failed'
 
 
@@ -55,7 +55,7 @@ def run_batch(exe, first, count, total, scenario=''):
                            stderr=subprocess.STDOUT, text=True, errors='replace', timeout=count * SEED_MAX_S)
         text, code = r.stdout, r.returncode
     except subprocess.TimeoutExpired:
-        text, code = '', 'it hangs'
+        text, code = '', 'timeout'
     if re.search(r'^\d+ passed', text, re.M):
         total.add(text)
         for broken in re.findall(r'^BROKEN .*\n.*\n.*', text, re.M):
@@ -65,8 +65,8 @@ def run_batch(exe, first, count, total, scenario=''):
         for seed in range(first, first + count):
             run_batch(exe, seed, 1, total, scenario)
     else:
-        said = re.findall(r'^cairn: .*', text, re.M)
-        total.fail(f'seed {first} {scenario} died ({code}): {said[0] if said else "it said nothing"}')
+        messages = re.findall(r'^cairn: .*', text, re.M)
+        total.fail(f'seed {first} {scenario} died ({code}): {messages[0] if messages else "no message"}')
 
 
 def worker(exe, first, end, total, scenarios):
@@ -93,12 +93,12 @@ def main():
                for i in range(args.jobs)]
     for t in threads:
         t.start()
-    told = time.monotonic()
+    reported = time.monotonic()
     while any(t.is_alive() for t in threads):
         time.sleep(1)
-        if time.monotonic() - told > PROGRESS_INTERVAL_S:
-            told = time.monotonic()
-            print(f'{(end - told) / 60:.0f} minutes to go; {total}', flush=True)
+        if time.monotonic() - reported > PROGRESS_INTERVAL_S:
+            reported = time.monotonic()
+            print(f'{(end - reported) / 60:.0f} minutes to go; {total}', flush=True)
     print(f'{total}\n{total.passed} passed, {total.failed} failed')
     return 1 if total.failed else 0
 

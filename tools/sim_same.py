@@ -14,7 +14,7 @@ import subprocess
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 RUNS = [['--seed', str(seed)] for seed in (1, 2, 3, 5, 8)] + [
-    ['--seed', '1', '--scenario', name] for name in ('auth-of-the-lagging', 'bits-turn', 'install-while-read')]
+    ['--seed', '1', '--scenario', name] for name in ('auth-lagging-member', 'bit-flips', 'install-while-read')]
 
 
 def trace(build, args):

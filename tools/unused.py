@@ -37,7 +37,7 @@ def functions(texts):
         if path.startswith('src/') and path.endswith('.h'):
             for m in DECLARED.finditer(text):
                 declared.setdefault(m[1], path)
-    return [f'{path}: nobody calls {name}' for name, path in declared.items() if words[name] <= 2]
+    return [f'{path}: {name} is never called' for name, path in declared.items() if words[name] <= 2]
 
 
 def libraries(texts):
@@ -50,9 +50,9 @@ def libraries(texts):
         for name in re.findall(r"(?:dependency|find_library)\('([^']+)'", text):
             header = HEADERS.get(name)
             if header is None:
-                bad.append(f'{build}: which header does {name} bring?  Say it in tools/unused.py')
+                bad.append(f'{build}: unknown library {name}; add its header to HEADERS in tools/unused.py')
             elif not any(i.startswith(header) for i in included):
-                bad.append(f'{build}: {name} is linked, and nobody includes {header}')
+                bad.append(f'{build}: {name} is linked, but no file includes {header}')
     return bad
 
 

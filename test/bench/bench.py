@@ -187,12 +187,12 @@ class Bench:
         self.is_rt = False
         self.servers = {}
         self.results = []
-        self.beside = 'older' if args.beside else 'etcd'  # display name of servers['etcd']
+        self.baseline = 'older' if args.beside else 'etcd'  # display name of servers['etcd']
         self.lines = []  # table rows from the bench_* modules
 
-    def label(self, text):
+    def display_name(self, text):
         """Replaces "etcd" with the display name of the baseline."""
-        return text.replace('etcd', self.beside)
+        return text.replace('etcd', self.baseline)
 
     def prefix(self, row):
         return 'key/' if row.value == 256 else 'k1/'
@@ -263,13 +263,13 @@ class Bench:
         for pid in pids:
             peak_reset(pid)
         used = cpu_of(server)
-        with self.disturbed(row, server):
+        with self.background_load(row, server):
             r = run()
         r['cpu_us'] = (cpu_of(server) - used) * 1e6 / r['ops']
         r['hwm_mib'] = max(status_mib(pid, 'VmHWM') for pid in pids)
         if row.load in WRITES:
             if row.load != 'mixed' and revision(server) - before != r['ops']:
-                raise SystemExit(f'{row.name}: {r["ops"]} writes, the revision moved otherwise')
+                raise SystemExit(f'{row.name}: {r["ops"]} writes do not match the change in revision')
             self.compact(server, ok=not row.under)  # the background job may have compacted this revision already
         return r
 
@@ -283,7 +283,7 @@ class Bench:
                         f'{HANG_S}s', 'compact', str(last), '--physical'], ok=ok and i == 0, timeout=HANG_S)
 
     @contextlib.contextmanager
-    def disturbed(self, row, server):
+    def background_load(self, row, server):
         """Compacts and saves snapshots continuously during the block, if the row specifies it."""
         if not row.under:
             yield
@@ -309,19 +309,19 @@ class Bench:
         self.is_rt = self.args.rt == 'always' or (self.args.rt == 'single' and single)
         allowed = [set_priority(pid, self.is_rt) for s in self.servers.values() for pid in pids_of(s)]
         self.is_rt = self.is_rt and all(allowed)
-        runs = {who: [] for who in self.servers}
+        runs = {label: [] for label in self.servers}
         for _ in range(self.args.pairs):
-            for who, server in self.servers.items():
-                runs[who].append(self.measure(row, server))
-        med = {who: {k: statistics.median(r[k] for r in rs) for k in rs[0] if k != 'op'}
-               for who, rs in runs.items()}
+            for label, server in self.servers.items():
+                runs[label].append(self.measure(row, server))
+        med = {label: {k: statistics.median(r[k] for r in rs) for k in rs[0] if k != 'op'}
+               for label, rs in runs.items()}
         self.results.append((row, med))
         e, c = med['etcd'], med['cairn']
         print(f'{row.name}{" [rt]" if self.is_rt else ""}: rate {c["rate"] / e["rate"]:.2f}x, '
-              f'mean {c["mean_us"] / e["mean_us"]:.2f}x{verdict(row, e, c, self.beside)}')
-        for who, m in med.items():
+              f'mean {c["mean_us"] / e["mean_us"]:.2f}x{verdict(row, e, c, self.baseline)}')
+        for label, m in med.items():
             generator = f'  generator {m["load_cpu_us"]:.1f} us/op' if row.generator == 'load' else ''
-            print(f'  {self.label(who):6} {m["rate"]:9.0f}/s  mean {m["mean_us"]:8.0f} us  p50 {m["p50_us"]:8.0f}  '
+            print(f'  {self.display_name(label):6} {m["rate"]:9.0f}/s  mean {m["mean_us"]:8.0f} us  p50 {m["p50_us"]:8.0f}  '
                   f'p99 {m["p99_us"]:8.0f}  p99.9 {m["p999_us"]:8.0f}  CPU {m["cpu_us"]:7.1f} us/op  '
                   f'peak {m["hwm_mib"]:5.0f} MiB{generator}')
         sys.stdout.flush()
@@ -335,9 +335,9 @@ class Bench:
                       '--batch', batch, '--count', -(-keys // batch), '--streams', 3)
 
     def start(self, binaries):
-        self.servers = {who: self.t.server(binary=binary, name=who,
+        self.servers = {label: self.t.server(binary=binary, name=label,
                                            args=['--log-level', 'warn', '--quota-backend-bytes', str(QUOTA)])
-                        for who, binary in binaries.items()}
+                        for label, binary in binaries.items()}
         for server in self.servers.values():
             server.start()
 
@@ -355,9 +355,9 @@ class Bench:
             for m in members_of(server):
                 m.stop()
         self.servers = {}
-        for who, binary in binaries.items():
-            t = self.t.part(f'{who}-{size}{"-tls" if is_tls else ""}')
-            self.servers[who] = Cluster(t, size, is_tls=is_tls, binary=str(binary),
+        for label, binary in binaries.items():
+            t = self.t.part(f'{label}-{size}{"-tls" if is_tls else ""}')
+            self.servers[label] = Cluster(t, size, is_tls=is_tls, binary=str(binary),
                                         args=['--log-level', 'warn', '--quota-backend-bytes', str(QUOTA)]).start()
 
     def group_rows(self, binaries, rows):
@@ -371,9 +371,9 @@ class Bench:
             for row in mine:
                 self.row(row)
             if size > 1:
-                for who, server in self.servers.items():
+                for label, server in self.servers.items():
                     peaks = ', '.join(f'{status_mib(pid, "VmHWM"):.0f}' for pid in pids_of(server))
-                    print(f'  {self.label(who)}: peak memory of the members, last row: {peaks} MiB')
+                    print(f'  {self.display_name(label)}: peak memory of the members, last row: {peaks} MiB')
 
     def small_store(self):
         for server in self.servers.values():
@@ -384,7 +384,7 @@ class Bench:
     def large_store(self):
         """Loads a million keys, and reports the memory per key and the startup time."""
         memory = {}
-        for who, server in self.servers.items():
+        for label, server in self.servers.items():
             self.restart(server)
             empty = self.rss(server)
             begin = time.monotonic()
@@ -392,25 +392,25 @@ class Bench:
             secs = time.monotonic() - begin
             self.generate(server, 'put', '--count', TRIM_PUTS, '--keys', SMALL_KEYS)
             time.sleep(2)
-            memory[who] = [empty, self.rss(server)]
-            print(f'{self.label(who)}: filled to a million keys in {secs:.1f} s, peak {status_mib(server.process.pid, "VmHWM"):.0f} MiB')
-        starts = {who: [] for who in self.servers}
+            memory[label] = [empty, self.rss(server)]
+            print(f'{self.display_name(label)}: filled to a million keys in {secs:.1f} s, peak {status_mib(server.process.pid, "VmHWM"):.0f} MiB')
+        starts = {label: [] for label in self.servers}
         for _ in range(self.args.pairs):
-            for who, server in self.servers.items():
-                starts[who].append(self.restart(server))
-        for who, server in self.servers.items():
-            memory[who].append(self.rss(server))
+            for label, server in self.servers.items():
+                starts[label].append(self.restart(server))
+        for label, server in self.servers.items():
+            memory[label].append(self.rss(server))
         for i, what in ((1, 'as filled'), (2, 'after a restart')):
-            per = {who: (m[i] - m[0]) * (1 << 20) / LARGE_KEYS for who, m in memory.items()}
-            print(f'memory a key, {what}: {self.beside} {per["etcd"]:.0f} B, cairn {per["cairn"]:.0f} B: '
+            per = {label: (m[i] - m[0]) * (1 << 20) / LARGE_KEYS for label, m in memory.items()}
+            print(f'memory per key, {what}: {self.baseline} {per["etcd"]:.0f} B, cairn {per["cairn"]:.0f} B: '
                   f'{per["cairn"] / per["etcd"]:.2f} (at most 0.5)')
-        med = {who: statistics.median(s) for who, s in starts.items()}
-        print(f'start with a million keys: {self.beside} {med["etcd"]:.3f} s, cairn {med["cairn"]:.3f} s: '
+        med = {label: statistics.median(s) for label, s in starts.items()}
+        print(f'start with a million keys: {self.baseline} {med["etcd"]:.3f} s, cairn {med["cairn"]:.3f} s: '
               f'{med["cairn"] / med["etcd"]:.2f}')
         sys.stdout.flush()
 
-    def tell(self, name, what, lines):
-        what = self.label(what)
+    def report(self, name, what, lines):
+        what = self.display_name(what)
         print(f'{name} ({what})', *lines, sep='\n  ', flush=True)
         self.lines.append(f'| {name} ({what}) | ' + '<br>'.join(lines) + ' |')
 
@@ -434,8 +434,8 @@ class Bench:
 
 # ---- report ----
 
-def verdict(row, e, c, beside):
-    if beside != 'etcd':
+def verdict(row, e, c, baseline):
+    if baseline != 'etcd':
         is_slower = c['rate'] < e['rate'] * (1 - REGRESSION_THRESHOLD)
         return f'  [not {REGRESSION_THRESHOLD * 100:.0f} % slower: {"MISSED" if is_slower else "met"}]'
     checks = []
@@ -446,15 +446,15 @@ def verdict(row, e, c, beside):
     return ''.join(f'  [{text}: {"met" if ok else "MISSED"}]' for ok, text in checks)
 
 
-def table(results, beside):
+def table(results, baseline):
     """Formats the results as a Markdown table."""
-    out = [f'| load ({beside} / Cairn) | rate /s | ratio | mean us | p50 us | p99 us | p99.9 us | CPU us/op | peak MiB | target |',
+    out = [f'| load ({baseline} / Cairn) | rate /s | ratio | mean us | p50 us | p99 us | p99.9 us | CPU us/op | peak MiB | target |',
            '|---|---|---|---|---|---|---|---|---|---|']
     for row, med in results:
         e, c = med['etcd'], med['cairn']
         cells = [f'{e[k]:.{d}f} / {c[k]:.{d}f}' for k, d in
                  (('mean_us', 0), ('p50_us', 0), ('p99_us', 0), ('p999_us', 0), ('cpu_us', 1), ('hwm_mib', 0))]
-        goal = verdict(row, e, c, beside).replace('[', '').replace(']', '').strip()
+        goal = verdict(row, e, c, baseline).replace('[', '').replace(']', '').strip()
         out.append(f'| {row.name} | {e["rate"]:.0f} / {c["rate"]:.0f} | {c["rate"] / e["rate"]:.2f} | '
                    + ' | '.join(cells) + f' | {goal} |')
     return '\n'.join(out) + '\n'
@@ -464,13 +464,13 @@ def reference_etcd(t):
     try:
         return reference.programs(t.build, '3.7')['etcd']
     except reference.Missing as e:
-        print(f'etcd 3.7 is not there ({e}); Debian\'s instead', file=sys.stderr)
+        print(f'etcd 3.7 is not available ({e}); using Debian\'s etcd', file=sys.stderr)
         return t.bin('debian-etcd')
 
 
 def program(path):
     if not os.path.isfile(path) or not os.access(path, os.X_OK):
-        raise argparse.ArgumentTypeError(f'{path} is no program: a Cairn is BUILD/bin/cairn')
+        raise argparse.ArgumentTypeError(f'{path} is not an executable; expected a path like BUILD/bin/cairn')
     return path
 
 
@@ -485,16 +485,16 @@ def positive(kind):
 
 def options():
     ap = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    ap.add_argument('--build', default='build', help='where generators and tools are (%(default)s)')
-    ap.add_argument('--server', type=program, help='the Cairn that is measured (that of the build)')
-    ap.add_argument('--beside', type=program, help="what is measured in etcd's place: the Cairn of an older commit")
-    ap.add_argument('--quick', action='store_true', help='only the loads that have a target, and the start; with --only: those rows, smaller')
-    ap.add_argument('--only', default='', help='the row of this name, or all whose names hold one of these pieces, comma-separated')
-    ap.add_argument('--pairs', type=positive(int), default=3, help='runs of each server in a row (%(default)s)')
-    ap.add_argument('--secs', type=positive(float), default=1.5, help='of each run (%(default)s)')
+    ap.add_argument('--build', default='build', help='build directory with the generators and tools (%(default)s)')
+    ap.add_argument('--server', type=program, help='the Cairn server to measure (default: the one in the build directory)')
+    ap.add_argument('--beside', type=program, help="compare with this older Cairn server instead of etcd")
+    ap.add_argument('--quick', action='store_true', help='run only the rows with a target and the startup row; with --only, use smaller sizes')
+    ap.add_argument('--only', default='', help='a row name, or comma-separated substrings of row names')
+    ap.add_argument('--pairs', type=positive(int), default=3, help='runs per server and row (%(default)s)')
+    ap.add_argument('--secs', type=positive(float), default=1.5, help='duration of each run (%(default)s)')
     ap.add_argument('--rt', choices=('never', 'single', 'always'), default='single', help='real-time priority (%(default)s)')
-    ap.add_argument('--mib', type=positive(int), default=512, help="of the store beside whose upkeep puts are measured (%(default)s)")
-    ap.add_argument('--slow-disk', action='store_true', help="puts beside upkeep: Cairn alone, on a modelled disk (TMPDIR=/dev/shm)")
+    ap.add_argument('--mib', type=positive(int), default=512, help="store size for the background I/O row (%(default)s)")
+    ap.add_argument('--slow-disk', action='store_true', help="background I/O row: Cairn only, on a simulated disk (TMPDIR=/dev/shm)")
     ap.add_argument('--table', help='write the results to this file, as Markdown')
     ap.add_argument('--list', action='store_true', help='print the names of the rows')
     args = ap.parse_args()
@@ -572,7 +572,7 @@ def main():
         if usage_rows:
             bench_usage.run(bench, binaries['cairn'])
         if args.table:
-            pathlib.Path(args.table).write_text(table(bench.results, bench.beside) + '\n'.join(['', *bench.lines, '']))
+            pathlib.Path(args.table).write_text(table(bench.results, bench.baseline) + '\n'.join(['', *bench.lines, '']))
     finally:
         t.close(False)
 

@@ -14,8 +14,8 @@ PREFIX = 'abuse: '
 
 def measure_client(server, kind, secs):
     """Runs a well-behaved client for `secs` alongside abusive clients of one kind (None: alone), and returns it."""
-    way = Endpoint(server.client_port)
-    with Abuse([(kind, way, f'{kind}/{i}') for i in range(CLIENTS if kind else 0)]), WellBehavedClient(way) as i:
+    endpoint = Endpoint(server.client_port)
+    with Abuse([(kind, endpoint, f'{kind}/{i}') for i in range(CLIENTS if kind else 0)]), WellBehavedClient(endpoint) as i:
         time.sleep(secs)
     return i
 
@@ -29,17 +29,17 @@ def run(bench, tools, binaries, chosen):
     alone = Figure('alone: p99 ms', -1)
     for name in chosen:
         bench.start_fresh(binaries)
-        p50, p99, most = Figure('p50 ms', 0), Figure('p99 ms', -1), Figure('longest ms', 0)
-        wrong, size = Figure('went wrong', 0, 0, most=0), Figure('peak MiB', -1, 0)
-        for who, server in bench.servers.items():
+        p50, p99, longest = Figure('p50 ms', 0), Figure('p99 ms', -1), Figure('longest ms', 0)
+        wrong, size = Figure('errors', 0, 0, limit=0), Figure('peak MiB', -1, 0)
+        for label, server in bench.servers.items():
             fill(Endpoint(server.client_port), KEYS)
-            if not alone.values.get(who):
-                alone.add(who, measure_client(server, None, bench.args.secs).p99_ms)
+            if not alone.values.get(label):
+                alone.add(label, measure_client(server, None, bench.args.secs).p99_ms)
             tools.peak_reset(server.process.pid)
             i = measure_client(server, name[len(PREFIX):], bench.args.secs)
-            for figure, value in ((p50, i.p50_ms), (p99, i.p99_ms), (most, i.max_ms), (wrong, len(i.wrong)),
+            for figure, value in ((p50, i.p50_ms), (p99, i.p99_ms), (longest, i.max_ms), (wrong, len(i.wrong)),
                                   (size, tools.status_mib(server.process.pid, 'VmHWM'))):
-                figure.add(who, value)
-        figures = [p50, p99, most, wrong, size]
-        bench.tell(name, 'etcd / Cairn', [f.text() for f in figures])
+                figure.add(label, value)
+        figures = [p50, p99, longest, wrong, size]
+        bench.report(name, 'etcd / Cairn', [f.text() for f in figures])
     print(alone.text())

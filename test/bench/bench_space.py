@@ -24,24 +24,24 @@ VALUE = 1000
 RECORD = VALUE + 48  # bytes per record in the file: revision, key, create and mod revisions, value
 KEYS = QUOTA * 3 // 10 // VALUE  # live keys; with one round of overwrites, etcd's file reaches 90 % of the quota
 SECS, SECS_QUICK = 90, 40
-FILE_MOST, STALL_MS_MOST = 1.3, 100
+FILE_MAX, STALL_MS_MAX = 1.3, 100
 CHURN = 'space: churn at 90 % of the quota'
-UPKEEP = 'space: puts beside upkeep'
-UPKEEP_RATE, UPKEEP_SECS, UPKEEP_MOST, TURN_MS_MOST = 1000, 5, 1.5, 5
+BACKGROUND = 'space: puts during background I/O'
+BACKGROUND_RATE, BACKGROUND_SECS, BACKGROUND_MAX, ITERATION_MS_MAX = 1000, 5, 1.5, 5
 QUIET_SECS = 12  # baseline measurement before each job
-STOLEN_MOST = 2  # CPU steal time per second, in 10 ms ticks
-JOB_SECS_MOST = 1800
+STOLEN_MAX = 2  # CPU steal time per second, in 10 ms ticks
+JOB_SECS_MAX = 1800
 SAVED = 'snapshot.db'
-TURNS, BUSY_TURNS = 'cairn_loop_stalls_total', 'cairn_loop_busy_stalls_total'
+STALLS, BUSY_STALLS = 'cairn_loop_stalls_total', 'cairn_loop_busy_stalls_total'
 JOBS = ('compaction', 'defragmentation', 'snapshot')
 # Jobs that only Cairn has. Each begins at startup and ends with this log message.
 OWN_JOBS = {'scrub': 'found the free pages of the database', 'backup': 'an image of the database is in the backup'}
-Second = collections.namedtuple('Second', 'puts stolen turns busy_turns')
+Second = collections.namedtuple('Second', 'puts stolen stalls busy_stalls')
 
 
 class Churn:
-    def __init__(self, bench, who, server):
-        self.bench, self.who, self.server = bench, who, server
+    def __init__(self, bench, label, server):
+        self.bench, self.label, self.server = bench, label, server
         self.sizes, self.records, self.loads, self.is_over = [], [], [], False
 
     def sample(self, filled):
@@ -59,9 +59,9 @@ class Churn:
         """Returns the peak file size divided by the peak size needed. Every compaction cycle needs that peak again."""
         return max(self.sizes) / (max(self.records) * RECORD)
 
-    def upkeep(self, revision):
+    def maintain(self, revision):
         self.server.ctl('--command-timeout', '600s', 'compact', str(revision), ok=False)
-        if self.who == 'etcd':
+        if self.label == 'etcd':
             self.server.ctl('--command-timeout', '600s', 'defrag', ok=False)
 
     def run(self, secs, revision):
@@ -75,7 +75,7 @@ class Churn:
                                                       '--connections', 20, '--streams', 1, '--count', KEYS))
                 if work is not None:
                     work.join()
-                work = threading.Thread(target=self.upkeep, args=(revision(self.server),))
+                work = threading.Thread(target=self.maintain, args=(revision(self.server),))
                 work.start()
         finally:
             self.is_over = True
@@ -87,10 +87,10 @@ class Churn:
 class BackgroundJobs:
     """Runs background jobs on one server. About half of the keys in its store have a second version."""
 
-    def __init__(self, bench, tools, server, away, is_cairn):
-        self.bench, self.tools, self.server, self.away = bench, tools, server, pathlib.Path(away)
+    def __init__(self, bench, tools, server, remote_dir, is_cairn):
+        self.bench, self.tools, self.server, self.remote_dir = bench, tools, server, pathlib.Path(remote_dir)
         self.keys = (bench.args.mib << 20) // (VALUE + 100)
-        self.is_cairn, self.log_from, self.log_seen, self.turns_seen = is_cairn, 0, '', None
+        self.is_cairn, self.log_from, self.log_seen, self.stalls_seen = is_cairn, 0, '', None
         self.give_priority()
         bench.fill(server, self.keys, 'up/', VALUE)
         self.load('--count', self.keys // 2, '--streams', 5)
@@ -102,7 +102,7 @@ class BackgroundJobs:
 
     def ctl(self, *args):
         """Runs etcdctl. cairnctl would read a saved snapshot again, which is not work of the server."""
-        self.server.ctl('--command-timeout', f'{JOB_SECS_MOST}s', *args, ctl='etcdctl', ok=False, timeout=2 * JOB_SECS_MOST)
+        self.server.ctl('--command-timeout', f'{JOB_SECS_MAX}s', *args, ctl='etcdctl', ok=False, timeout=2 * JOB_SECS_MAX)
 
     def do(self, job):
         if job == 'compaction':
@@ -110,14 +110,14 @@ class BackgroundJobs:
         elif job == 'defragmentation':
             self.ctl('defrag')
         elif job == 'snapshot':
-            self.ctl('snapshot', 'save', str(self.away / SAVED))
+            self.ctl('snapshot', 'save', str(self.remote_dir / SAVED))
         elif job in OWN_JOBS:
-            until(OWN_JOBS[job], lambda: OWN_JOBS[job] in self.log_seen, JOB_SECS_MOST)
+            until(OWN_JOBS[job], lambda: OWN_JOBS[job] in self.log_seen, JOB_SECS_MAX)
 
     def restart(self, job):
         self.log_from, self.log_seen = len(self.server.log()), ''
         if job == 'backup':
-            self.server.args += ['--backup-to', f'file://{self.away}']
+            self.server.args += ['--backup-to', f'file://{self.remote_dir}']
         self.bench.restart(self.server)
         self.give_priority()
 
@@ -125,10 +125,10 @@ class BackgroundJobs:
         if self.bench.args.rt == 'always':
             self.tools.set_priority(self.server.process.pid, True)
 
-    def beside(self, job):
+    def during(self, job):
         """Runs puts during a job ('' for none).
 
-        Returns (the samples during the job, all samples including padding up to UPKEEP_SECS, the job's duration).
+        Returns (the samples during the job, all samples including padding up to BACKGROUND_SECS, the job's duration).
         """
         took = []
 
@@ -136,30 +136,30 @@ class BackgroundJobs:
             begin = time.monotonic()
             self.do(job)
             took.append(time.monotonic() - begin)
-        thread, self.turns_seen = threading.Thread(target=work), self.turns()
+        thread, self.stalls_seen = threading.Thread(target=work), self.stalls()
         thread.start()
         seconds = []
-        while len(seconds) < (UPKEEP_SECS if job else QUIET_SECS) or thread.is_alive():
+        while len(seconds) < (BACKGROUND_SECS if job else QUIET_SECS) or thread.is_alive():
             seconds.append(self.second(ok=not job))
         thread.join()
-        (self.away / SAVED).unlink(missing_ok=True)  # only now, because deleting it also causes I/O
+        (self.remote_dir / SAVED).unlink(missing_ok=True)  # only now, because deleting it also causes I/O
         return (seconds[:max(1, round(took[0]))] if job else seconds), seconds, took[0]
 
     def second(self, ok):
-        turns, stolen = self.turns_seen, stolen_ticks()
-        puts = self.load('--rate', UPKEEP_RATE, '--secs', 1, '--streams', 5, ok=ok)
+        stalls, stolen = self.stalls_seen, stolen_ticks()
+        puts = self.load('--rate', BACKGROUND_RATE, '--secs', 1, '--streams', 5, ok=ok)
         stolen = stolen_ticks() - stolen
-        self.turns_seen = self.turns()
+        self.stalls_seen = self.stalls()
         self.log_seen = self.server.log()[self.log_from:]  # between loads, because it takes milliseconds of CPU
-        return Second(puts, stolen, *(now - before for now, before in zip(self.turns_seen, turns)))
+        return Second(puts, stolen, *(now - before for now, before in zip(self.stalls_seen, stalls)))
 
-    def turns(self):
+    def stalls(self):
         page = self.server.get('/metrics', timeout=60)[1].splitlines() if self.is_cairn else []
-        return [sum(float(line.split()[-1]) for line in page if line.startswith(name)) for name in (TURNS, BUSY_TURNS)]
+        return [sum(float(line.split()[-1]) for line in page if line.startswith(name)) for name in (STALLS, BUSY_STALLS)]
 
 
 def without_steal(seconds):
-    return [s for s in seconds if s.stolen < STOLEN_MOST]
+    return [s for s in seconds if s.stolen < STOLEN_MAX]
 
 
 def p99_of(seconds):
@@ -173,100 +173,100 @@ def stolen_ticks():
 
 def remote_directory(bench):
     """Returns a temporary directory for snapshots and backups: in memory if it fits, otherwise on the server's disk."""
-    has_room = os.path.isdir(MEMORY) and shutil.disk_usage(MEMORY).free >= 2 * bench.args.mib << 20
-    return tempfile.TemporaryDirectory(dir=MEMORY if has_room else bench.t.dir)
+    fits_in_memory = os.path.isdir(MEMORY) and shutil.disk_usage(MEMORY).free >= 2 * bench.args.mib << 20
+    return tempfile.TemporaryDirectory(dir=MEMORY if fits_in_memory else bench.t.dir)
 
 
 def run_background(bench, tools, binaries):
-    with remote_directory(bench) as away:
-        measure_background(bench, tools, binaries, away)
+    with remote_directory(bench) as remote_dir:
+        measure_background(bench, tools, binaries, remote_dir)
 
 
 class BackgroundFigures:
     def __init__(self):
         jobs = (*JOBS, *OWN_JOBS)
-        self.quiet = Figure('put p99 when it is quiet, us', 0, 0)
-        self.p99 = {job: Figure(f'... beside a {job}, of quiet', -1, 2, UPKEEP_MOST) for job in jobs}
-        self.longest = {job: Figure(f'longest wait beside a {job}, ms', -1, 0) for job in jobs}
+        self.quiet = Figure('baseline put p99, us', 0, 0)
+        self.p99 = {job: Figure(f'... during a {job}, relative to baseline', -1, 2, BACKGROUND_MAX) for job in jobs}
+        self.longest = {job: Figure(f'max latency during a {job}, ms', -1, 0) for job in jobs}
         self.took = {job: Figure(f'{job}, s', 0, 1) for job in jobs}
         self.failed = Figure('puts that timed out', -1, 0, 0)
         self.seconds = {}
 
-    def measure(self, who, upkeep):
-        quiet, beside, everything = [], {}, []
-        for job in (*JOBS, *OWN_JOBS) if who == 'cairn' else JOBS:
-            quiet += upkeep.beside('')[0]  # measured again for each job, because disk speed varies
+    def measure(self, label, runner):
+        quiet, during, everything = [], {}, []
+        for job in (*JOBS, *OWN_JOBS) if label == 'cairn' else JOBS:
+            quiet += runner.during('')[0]  # measured again for each job, because disk speed varies
             if job in OWN_JOBS:
-                upkeep.restart(job)
-            beside[job], seconds, took = upkeep.beside(job)
+                runner.restart(job)
+            during[job], seconds, took = runner.during(job)
             everything += seconds
-            self.longest[job].add(who, max(s.puts['max_us'] for s in seconds) / 1000)
-            self.took[job].add(who, took)
-        self.quiet.add(who, p99_of(quiet))
-        for job, seconds in beside.items():
-            self.p99[job].add(who, p99_of(seconds) / p99_of(quiet))
-        self.failed.add(who, sum(s.puts['errors'] for s in everything))
-        self.seconds[who] = {'quiet': quiet, **beside}
+            self.longest[job].add(label, max(s.puts['max_us'] for s in seconds) / 1000)
+            self.took[job].add(label, took)
+        self.quiet.add(label, p99_of(quiet))
+        for job, seconds in during.items():
+            self.p99[job].add(label, p99_of(seconds) / p99_of(quiet))
+        self.failed.add(label, sum(s.puts['errors'] for s in everything))
+        self.seconds[label] = {'quiet': quiet, **during}
 
-    def turns(self, when, seconds):
+    def stalls(self, when, seconds):
         alone = without_steal(seconds)
-        return (f'turns of the main loop above {TURN_MS_MOST} ms {when}: {sum(s.turns for s in seconds):.0f} in {len(seconds)} s, '
-                f'in {sum(s.busy_turns for s in seconds):.0f} of them it computed for so long; '
-                f'{sum(s.turns for s in alone):.0f} in the {len(alone)} s that were left alone')
+        return (f'loop iterations above {ITERATION_MS_MAX} ms {when}: {sum(s.stalls for s in seconds):.0f} in {len(seconds)} s, '
+                f'{sum(s.busy_stalls for s in seconds):.0f} of them CPU-bound; '
+                f'{sum(s.stalls for s in alone):.0f} in the {len(alone)} s without CPU steal')
 
     def lines(self):
         figures = (self.quiet, *self.p99.values(), *self.longest.values(), *self.took.values(), self.failed)
         ours = self.seconds['cairn']
         return [*(f.text() for f in figures),
-                self.turns('beside upkeep', [s for job in (*JOBS, *OWN_JOBS) for s in ours[job]]),
-                self.turns('when it is quiet', ours['quiet']),
-                *(f'seconds of {who} in which the host of this machine took no cores away: ' +
-                  ', '.join(f'{job} {len(without_steal(s))} of {len(s)}' for job, s in jobs.items()) for who, jobs in self.seconds.items())]
+                self.stalls('during background I/O', [s for job in (*JOBS, *OWN_JOBS) for s in ours[job]]),
+                self.stalls('at baseline', ours['quiet']),
+                *(f'seconds of {label} without CPU steal: ' +
+                  ', '.join(f'{job} {len(without_steal(s))} of {len(s)}' for job, s in jobs.items()) for label, jobs in self.seconds.items())]
 
 
-def measure_background(bench, tools, binaries, away):
+def measure_background(bench, tools, binaries, remote_dir):
     figures = BackgroundFigures()
     quota = max(8 << 30, 4 * bench.args.mib << 20)
     if bench.args.slow_disk:  # Go makes system calls directly, so LD_PRELOAD does not affect etcd
         binaries = {'cairn': binaries['cairn']}
-    for who, binary in binaries.items():
-        server = bench.t.server(binary=binary, name=f'upkeep-{who}', args=['--quota-backend-bytes', str(quota)])
+    for label, binary in binaries.items():
+        server = bench.t.server(binary=binary, name=f'background-{label}', args=['--quota-backend-bytes', str(quota)])
         if bench.args.slow_disk:
             server.env = {'LD_PRELOAD': str(bench.t.build / 'test' / 'bench' / 'libcairn_slow_disk.so')}
         server.start()
         bench.is_rt = True  # real clients run on other machines
-        figures.measure(who, BackgroundJobs(bench, tools, server, away, who == 'cairn'))
+        figures.measure(label, BackgroundJobs(bench, tools, server, remote_dir, label == 'cairn'))
         server.stop()
-    bench.tell(UPKEEP, f'{bench.args.mib} MiB, {UPKEEP_RATE} puts /s', figures.lines())
+    bench.report(BACKGROUND, f'{bench.args.mib} MiB, {BACKGROUND_RATE} puts /s', figures.lines())
 
 
 def names():
-    return [CHURN, UPKEEP]
+    return [CHURN, BACKGROUND]
 
 
 def run(bench, tools, binaries, chosen):
     if CHURN in chosen:
         run_churn(bench, tools, binaries)
-    if UPKEEP in chosen:
+    if BACKGROUND in chosen:
         run_background(bench, tools, binaries)
 
 
 def run_churn(bench, tools, binaries):
-    file, last = Figure('file at its largest, of what it must hold', -1, 2, FILE_MOST), Figure('file in the end, of living keys', -1, 2)
-    stall, p99 = Figure('longest wait for a put, ms', -1, 0, STALL_MS_MOST), Figure('put p99 us', -1, 0)
+    file, last = Figure('peak file size / peak size needed', -1, 2, FILE_MAX), Figure('final file size / live data', -1, 2)
+    stall, p99 = Figure('max put latency, ms', -1, 0, STALL_MS_MAX), Figure('put p99 us', -1, 0)
     rate = Figure('puts /s', 1, 0)
     bench.is_rt = False
-    for who, binary in binaries.items():
-        server = bench.t.server(binary=binary, name=f'space-{who}', args=['--log-level', 'warn', '--quota-backend-bytes', str(QUOTA)])
+    for label, binary in binaries.items():
+        server = bench.t.server(binary=binary, name=f'space-{label}', args=['--log-level', 'warn', '--quota-backend-bytes', str(QUOTA)])
         server.start()
         bench.fill(server, KEYS, 'churn/', VALUE)
-        churn = Churn(bench, who, server)
+        churn = Churn(bench, label, server)
         churn.run(SECS_QUICK if bench.args.quick else SECS, tools.revision)
-        file.add(who, churn.over_needed())
-        last.add(who, metric(server, 'etcd_mvcc_db_total_size_in_bytes') / (KEYS * VALUE))
-        stall.add(who, max(r['max_us'] for r in churn.loads) / 1000)
-        p99.add(who, statistics.median(r['p99_us'] for r in churn.loads))
-        rate.add(who, sum(r['ops'] for r in churn.loads) / sum(r['ops'] / r['rate'] for r in churn.loads))
+        file.add(label, churn.over_needed())
+        last.add(label, metric(server, 'etcd_mvcc_db_total_size_in_bytes') / (KEYS * VALUE))
+        stall.add(label, max(r['max_us'] for r in churn.loads) / 1000)
+        p99.add(label, statistics.median(r['p99_us'] for r in churn.loads))
+        rate.add(label, sum(r['ops'] for r in churn.loads) / sum(r['ops'] / r['rate'] for r in churn.loads))
         server.stop()
     lines = [f.text() for f in (file, last, stall, p99, rate)]
-    bench.tell(CHURN, 'etcd with a cron job of defrag / Cairn without', lines)
+    bench.report(CHURN, 'etcd with a cron job of defrag / Cairn without', lines)

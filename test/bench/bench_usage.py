@@ -3,7 +3,7 @@
 import instructions
 
 PUT = 'top: counting a put'
-SHARE_MOST = 1  # percent
+SHARE_MAX = 1  # percent
 COUNT = 10_000
 
 
@@ -15,9 +15,9 @@ def run(bench, binary):
     """Counts server instructions with callgrind, because the overhead is too small to show in throughput."""
     got = instructions.request(bench.t, binary, 'put', COUNT)
     whole = sum(got.values())
-    ours = sum(n for (room, _), n in got.items() if room == 'member/usage')
+    ours = sum(n for (module, _), n in got.items() if module == 'member/usage')
     share = 100 * ours / whole
     line = (f'{PUT}: {ours:.0f} of {whole:.0f} instructions, {share:.2f} % '
-            f'[at most {SHARE_MOST}: {"met" if share <= SHARE_MOST else "MISSED"}]')
+            f'[at most {SHARE_MAX}: {"met" if share <= SHARE_MAX else "MISSED"}]')
     print(line, flush=True)
     bench.lines.append(line)

@@ -18,7 +18,7 @@ from heartbeat_proxy import Proxy
 HANG_S = 1200
 FAN_WATCHES, FAN_STREAMS, FAN_CONNECTIONS = 10_000, 100, 10
 OWN_WATCHES = 1_000
-BEHIND_REVS = 500_000
+CATCH_UP_REVS = 500_000
 IDLE_WATCHES, IDLE_BYTES_MAX = 100_000, 300
 LEASES, LEASES_QUICK = 1_000_000, 100_000
 EXPIRING, EXPIRING_ID, EXPIRING_TTL_S = 50_000, 1 << 40, 60
@@ -33,23 +33,23 @@ class Figure:
     the second server.
     """
 
-    def __init__(self, name, better=0, digits=1, most=None, both=('etcd', 'cairn')):
-        self.name, self.better, self.digits, self.most, self.both = name, better, digits, most, both
+    def __init__(self, name, better=0, digits=1, limit=None, both=('etcd', 'cairn')):
+        self.name, self.better, self.digits, self.limit, self.both = name, better, digits, limit, both
         self.values = {}
 
-    def add(self, who, value):
-        self.values.setdefault(who, []).append(value)
+    def add(self, label, value):
+        self.values.setdefault(label, []).append(value)
 
-    def of(self, who):
-        return statistics.median(self.values[who])
+    def of(self, label):
+        return statistics.median(self.values[label])
 
     def text(self):
         c = self.of(self.both[1])
         is_alone = self.both[0] not in self.values
         e = c if is_alone else self.of(self.both[0])
         out = f'{self.name}: ' + ('' if is_alone else f'{e:.{self.digits}f} / ') + f'{c:.{self.digits}f}'
-        if self.most is not None:
-            out += f' [at most {self.most:g}: {"met" if c <= self.most else "MISSED"}]'
+        if self.limit is not None:
+            out += f' [at most {self.limit:g}: {"met" if c <= self.limit else "MISSED"}]'
         if self.better and not is_alone:
             is_met = c > e if self.better > 0 else c < e or c == 0
             out += f' [{c / e if e else 0:.2f}x, better: {"met" if is_met else "MISSED"}]'
@@ -73,7 +73,7 @@ class Watches:
     def end(self, process):
         out = process.communicate('\n', timeout=HANG_S)[0]
         if process.returncode != 0:
-            raise SystemExit(f'{process.args} ended with {process.returncode}')
+            raise SystemExit(f'{process.args} exited with status {process.returncode}')
         return json.loads(out)
 
     def load(self, server, op, *extra):
@@ -89,12 +89,12 @@ class Watches:
         """Calls fn(label, server) for the servers alternately, --pairs times."""
         self.priority()
         for _ in range(self.bench.args.pairs):
-            for who, server in self.bench.servers.items():
-                fn(who, server)
+            for label, server in self.bench.servers.items():
+                fn(label, server)
 
     def report(self, name, figures):
         title = f'{name}{" [rt]" if self.bench.is_rt else ""}'
-        self.bench.tell(title, 'etcd / Cairn', [f.text() for f in figures])
+        self.bench.report(title, 'etcd / Cairn', [f.text() for f in figures])
 
     def restart_all(self):
         for server in self.bench.servers.values():
@@ -102,68 +102,68 @@ class Watches:
 
     # ---- watches ----
 
-    def fan(self, name):
-        rate, cpu = Figure('events /s', 1, 0), Figure('server CPU us an event', -1, 2)
+    def fan_out(self, name):
+        rate, cpu = Figure('events /s', 1, 0), Figure('server CPU us per event', -1, 2)
         puts, p99 = Figure('puts /s', 1, 0), Figure('put p99 us', 0, 0)
 
-        def run(who, server):
+        def run(label, server):
             used = self.tools.cpu_of(server)
             r = self.load(server, 'watch', '--watches', FAN_WATCHES, '--streams', FAN_STREAMS, '--connections', FAN_CONNECTIONS,
                           '--puts', 4, '--secs', self.bench.args.secs, '--prefix', 'fan/')
-            cpu.add(who, (self.tools.cpu_of(server) - used) * 1e6 / r['events'])
+            cpu.add(label, (self.tools.cpu_of(server) - used) * 1e6 / r['events'])
             for figure, key in ((rate, 'event_rate'), (puts, 'rate'), (p99, 'p99_us')):
-                figure.add(who, r[key])
+                figure.add(label, r[key])
         self.pairs(run)
         self.report(name, [rate, cpu, puts, p99])
 
-    def own(self, name):
-        rate, cpu, p99 = Figure('puts, each with its event, /s', 1, 0), Figure('server CPU us a put', -1, 1), Figure('put p99 us', -1, 0)
+    def distinct_keys(self, name):
+        rate, cpu, p99 = Figure('puts, each with its event, /s', 1, 0), Figure('server CPU us per put', -1, 1), Figure('put p99 us', -1, 0)
 
-        def run(who, server):
+        def run(label, server):
             used = self.tools.cpu_of(server)
             r = self.load(server, 'watch', '--own', '--watches', OWN_WATCHES, '--keys', OWN_WATCHES, '--streams', FAN_STREAMS,
                           '--connections', FAN_CONNECTIONS, '--puts', 200, '--secs', self.bench.args.secs, '--prefix', 'own/')
-            cpu.add(who, (self.tools.cpu_of(server) - used) * 1e6 / r['answers'])
-            rate.add(who, r['event_rate'])
-            p99.add(who, r['p99_us'])
+            cpu.add(label, (self.tools.cpu_of(server) - used) * 1e6 / r['answers'])
+            rate.add(label, r['event_rate'])
+            p99.add(label, r['p99_us'])
         self.pairs(run)
         self.report(name, [rate, cpu, p99])
 
-    def behind(self, name):
+    def catch_up(self, name):
         first = {}
-        for who, server in self.bench.servers.items():
-            first[who] = self.tools.revision(server) + 1
-            self.bench.generate(server, 'put', '--count', BEHIND_REVS, '--keys', 1000, '--prefix', 'behind/')
-        alone, beside = Figure('put p99 us without', -1, 0), Figure('put p99 us with', -1, 0)
-        ratio, rate, puts = Figure('with to without', 0, 2, most=1.2), Figure('events /s', 1, 0), Figure('puts /s with', 1, 0)
+        for label, server in self.bench.servers.items():
+            first[label] = self.tools.revision(server) + 1
+            self.bench.generate(server, 'put', '--count', CATCH_UP_REVS, '--keys', 1000, '--prefix', 'behind/')
+        alone, concurrent = Figure('put p99 us without', -1, 0), Figure('put p99 us with', -1, 0)
+        ratio, rate, puts = Figure('with to without', 0, 2, limit=1.2), Figure('events /s', 1, 0), Figure('puts /s with', 1, 0)
 
-        def run(who, server):
+        def run(label, server):
             shape = ('--puts', 4, '--secs', self.bench.args.secs, '--prefix', 'beside/')
             a = self.load(server, 'puts', *shape)
-            reader = self.begin(server, 'behind', '--secs', self.bench.args.secs + 0.5, '--prefix', 'behind/', '--rev', first[who],
-                                '--count', BEHIND_REVS)
+            reader = self.begin(server, 'behind', '--secs', self.bench.args.secs + 0.5, '--prefix', 'behind/', '--rev', first[label],
+                                '--count', CATCH_UP_REVS)
             time.sleep(0.2)
             b = self.load(server, 'puts', *shape)
             e = self.end(reader)
-            alone.add(who, a['p99_us'])
-            beside.add(who, b['p99_us'])
-            ratio.add(who, b['p99_us'] / a['p99_us'])
-            rate.add(who, e['event_rate'])
-            puts.add(who, b['rate'])
+            alone.add(label, a['p99_us'])
+            concurrent.add(label, b['p99_us'])
+            ratio.add(label, b['p99_us'] / a['p99_us'])
+            rate.add(label, e['event_rate'])
+            puts.add(label, b['rate'])
         self.pairs(run)
-        self.report(name, [alone, beside, ratio, rate, puts])
+        self.report(name, [alone, concurrent, ratio, rate, puts])
 
     def idle(self, name):
-        same, own = (Figure(f'bytes a watch {what}', -1, 0, most=IDLE_BYTES_MAX) for what in ('of one prefix', 'of a key of its own'))
+        same, own = (Figure(f'bytes per watch {what}', -1, 0, limit=IDLE_BYTES_MAX) for what in ('on one prefix', 'on distinct keys'))
         for figure, flags in ((same, []), (own, ['--own'])):
-            for who, server in self.bench.servers.items():
+            for label, server in self.bench.servers.items():
                 self.bench.restart(server)
                 time.sleep(1)
                 before = self.bench.rss(server)
                 p = self.begin(server, 'idle', '--watches', IDLE_WATCHES, '--streams', 100, '--connections', 10, *flags)
                 p.stdout.readline()
                 time.sleep(1)
-                figure.add(who, (self.bench.rss(server) - before) * (1 << 20) / IDLE_WATCHES)
+                figure.add(label, (self.bench.rss(server) - before) * (1 << 20) / IDLE_WATCHES)
                 p.communicate('\n')
         self.report(name, [same, own])
 
@@ -171,37 +171,37 @@ class Watches:
 
     def leases(self, name):
         count = LEASES_QUICK if self.bench.args.quick else LEASES
-        grants, bytes_each = Figure('grants /s', 1, 0), Figure('bytes a lease', -1, 0)
+        grants, bytes_each = Figure('grants /s', 1, 0), Figure('bytes per lease', -1, 0)
         renewals = [(n, Figure(f'keepalives /s, {n} streams', 1, 0), Figure(f'server CPU us each, {n} streams', -1, 1))
                     for n in (10, 100)]
         self.restart_all()
         self.priority()
-        for who, server in self.bench.servers.items():
+        for label, server in self.bench.servers.items():
             before = self.bench.rss(server)
             r = self.load(server, 'grant', '--watches', count, '--puts', 200, '--ttl', 1_000_000)
-            grants.add(who, r['rate'])
-            bytes_each.add(who, (self.bench.rss(server) - before) * (1 << 20) / count)
+            grants.add(label, r['rate'])
+            bytes_each.add(label, (self.bench.rss(server) - before) * (1 << 20) / count)
 
-        def run(who, server):
+        def run(label, server):
             for n, rate, cpu in renewals:
                 used = self.tools.cpu_of(server)
                 r = self.load(server, 'keepalive', '--watches', count, '--streams', n, '--connections', 10, '--secs',
                               self.bench.args.secs)
-                cpu.add(who, (self.tools.cpu_of(server) - used) * 1e6 / r['answers'])
-                rate.add(who, r['rate'])
+                cpu.add(label, (self.tools.cpu_of(server) - used) * 1e6 / r['answers'])
+                rate.add(label, r['rate'])
         self.pairs(run)
         self.report(f'{name}: {count}', [grants, bytes_each, *(f for _, rate, cpu in renewals for f in (rate, cpu))])
 
     def expiry(self, name, binaries):
         """Measures mass lease expiry on three members, each with a proxy that records heartbeats."""
         count = LEASES_QUICK if self.bench.args.quick else LEASES
-        secs, gap, rate = Figure('s until all were gone', -1), Figure('longest heartbeat gap, ms', 0, 0, most=GAP_TICKS_MAX * TICK_S * 1000), \
+        secs, gap, rate = Figure('s until all expired', -1), Figure('longest heartbeat gap, ms', 0, 0, limit=GAP_TICKS_MAX * TICK_S * 1000), \
             Figure('keepalives /s meanwhile', 1, 0)
-        for who, binary in binaries.items():
+        for label, binary in binaries.items():
             # The proxies run in this process and need the same priority as the members.
             self.tools.set_priority(os.getpid(), self.bench.args.rt != 'never')
-            c = ProxiedCluster(self.bench.t.part(f'{who}-expiry'), binary=str(binary), args=['--log-level', 'warn']).start()
-            self.bench.servers = {who: c}
+            c = ProxiedCluster(self.bench.t.part(f'{label}-expiry'), binary=str(binary), args=['--log-level', 'warn']).start()
+            self.bench.servers = {label: c}
             self.priority()
             leader = c.leader()
             self.load(leader, 'grant', '--watches', count, '--puts', 200, '--ttl', 1_000_000)
@@ -209,26 +209,26 @@ class Watches:
             self.load(leader, 'grant', '--watches', EXPIRING, '--first', EXPIRING_ID, '--puts', 200, '--ttl', EXPIRING_TTL_S)
             due = begin + EXPIRING_TTL_S - 1
             time.sleep(max(0, due - time.monotonic()))
-            stop, told = threading.Event(), []
-            renewing = threading.Thread(target=self.renew, args=(leader, count, stop, told))
+            stop, rates = threading.Event(), []
+            renewing = threading.Thread(target=self.renew, args=(leader, count, stop, rates))
             renewing.start()
             while metric(leader, EXPIRED) < EXPIRING:
                 if time.monotonic() > due + HANG_S:
-                    raise SystemExit(f'{who}: leases do not expire')
+                    raise SystemExit(f'{label}: leases do not expire')
                 time.sleep(0.1)
-            secs.add(who, time.monotonic() - due - 1)
-            gap.add(who, leader.proxy.longest(due) * 1000)
+            secs.add(label, time.monotonic() - due - 1)
+            gap.add(label, leader.proxy.longest(due) * 1000)
             stop.set()
             renewing.join()
-            rate.add(who, statistics.median(told))
+            rate.add(label, statistics.median(rates))
             for m in c.members:
                 m.stop()
         self.bench.servers = {}
-        self.report(f'{name} beside {count}', [secs, gap, rate])
+        self.report(f'{name}, with {count} live leases', [secs, gap, rate])
 
-    def renew(self, server, count, stop, told):
+    def renew(self, server, count, stop, rates):
         while not stop.is_set():
-            told.append(self.load(server, 'keepalive', '--watches', count, '--streams', 10, '--connections', 10, '--secs', 1)['rate'])
+            rates.append(self.load(server, 'keepalive', '--watches', count, '--streams', 10, '--connections', 10, '--secs', 1)['rate'])
 
 
 def metric(server, name):
@@ -258,9 +258,9 @@ def without_listen(command, m):
 
 
 ROWS = [
-    ('watch: 10,000 on one prefix over 100 streams', Watches.fan),
-    ('watch: 1,000 keys of their own', Watches.own),
-    ('watch: 500,000 revisions behind', Watches.behind),
+    ('watch: 10,000 on one prefix over 100 streams', Watches.fan_out),
+    ('watch: 1,000 on distinct keys', Watches.distinct_keys),
+    ('watch: 500,000 revisions behind', Watches.catch_up),
     ('watch: 100,000 idle', Watches.idle),
     ('lease: live and renewed', Watches.leases),
 ]

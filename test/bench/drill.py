@@ -29,7 +29,7 @@ from cluster import Cluster  # noqa: E402
 from auto_restore_test import wait_for  # noqa: E402
 
 VALUE_BYTES, BATCH = 1024, 12  # one batch fits in an HTTP/2 frame
-SHIP_HANG_S = 1800  # a first base backup of several GiB is slow
+UPLOAD_HANG_S = 1800  # a first base backup of several GiB is slow
 
 
 def fill(c, mib):
@@ -44,7 +44,7 @@ def fill(c, mib):
 
 
 def wait_for_upload(t, url, rev):
-    end = time.monotonic() + SHIP_HANG_S
+    end = time.monotonic() + UPLOAD_HANG_S
     while True:
         try:
             return wait_for_revision(t, url, rev)
@@ -81,7 +81,7 @@ def restore_cluster(c, late_s):
     order[-1].start()
     begin = time.monotonic()
     while c.ctl('get', 'x', ok=False)[2] != 0:
-        assert time.monotonic() < begin + SHIP_HANG_S, [m.log()[-2000:] for m in c.members]
+        assert time.monotonic() < begin + UPLOAD_HANG_S, [m.log()[-2000:] for m in c.members]
         time.sleep(0.1)
     took = time.monotonic() - begin
     c.wait()
@@ -121,7 +121,7 @@ def drill(t, args):
         time.sleep(0.05)
     begin = time.monotonic()
     wait_for_upload(t, url, w.acked[-1][1])
-    print(f'{t.dir.name}: the first image was there after {time.monotonic() - begin:.0f} s', flush=True)
+    print(f'{t.dir.name}: the first base backup finished after {time.monotonic() - begin:.0f} s', flush=True)
     time.sleep(random.uniform(0, 8))  # a random point between two uploads
     at = destroy_cluster(c, t.dir / 'old')
     w.join(HANG_S)
@@ -140,7 +140,7 @@ def run_once(t, i, args):
         lost, took = drill(part, args)
     finally:
         part.close(False)
-    print(f'run {i + 1}: the oldest write that is missing was {lost:.2f} s old; served {took:.1f} s after the last start', flush=True)
+    print(f'run {i + 1}: the oldest lost write was {lost:.2f} s old; served {took:.1f} s after the last start', flush=True)
     return lost, took
 
 
@@ -148,9 +148,9 @@ def main():
     ap = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     ap.add_argument('--build', default='build')
     ap.add_argument('--runs', type=int, default=3)
-    ap.add_argument('--jobs', type=int, default=1, help='clusters at a time')
-    ap.add_argument('--mib', type=int, default=0, help='of values under /registry/ before the day')
-    ap.add_argument('--late', type=float, default=60, help='seconds that the last machine comes behind the others')
+    ap.add_argument('--jobs', type=int, default=1, help='clusters to run in parallel')
+    ap.add_argument('--mib', type=int, default=0, help='MiB of values to load under /registry/ first')
+    ap.add_argument('--late', type=float, default=60, help='seconds by which the last member starts after the others')
     args = ap.parse_args()
     t = Test((HERE.parent.parent / args.build).resolve(), 'drill')
     try:
@@ -159,7 +159,7 @@ def main():
     finally:
         t.close(False)
     for what, figures in zip(('writes lost, s', 'serving after, s'), zip(*got)):
-        print(f'{what}: median {statistics.median(figures):.2f}, most {max(figures):.2f}, of {len(figures)} runs')
+        print(f'{what}: median {statistics.median(figures):.2f}, max {max(figures):.2f}, of {len(figures)} runs')
 
 
 if __name__ == '__main__':

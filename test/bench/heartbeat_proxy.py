@@ -15,8 +15,8 @@ PATH = b'GET /raft/stream/message'
 class HeartbeatParser:
     """Parses the response stream of one connection and calls `on_heartbeat` for each heartbeat."""
 
-    def __init__(self, note):
-        self.note, self.bytes, self.body, self.is_head, self.chunk = note, b'', b'', True, 0
+    def __init__(self, on_heartbeat):
+        self.on_heartbeat, self.bytes, self.body, self.is_head, self.chunk = on_heartbeat, b'', b'', True, 0
 
     def feed(self, data):
         self.bytes += data
@@ -28,17 +28,17 @@ class HeartbeatParser:
             self.is_chunked = b'chunked' in head.lower()
         if not self.is_chunked:
             self.body, self.bytes = self.body + self.bytes, b''
-        while self.is_chunked and self.take_chunk():
+        while self.is_chunked and self.read_chunk():
             pass
         while len(self.body) >= 8:
             size = int.from_bytes(self.body[:8], 'big')
             if len(self.body) < 8 + size:
                 break
             if self.body[8:10] == bytes((8, HEARTBEAT)):
-                self.note()
+                self.on_heartbeat()
             self.body = self.body[8 + size:]
 
-    def take_chunk(self):
+    def read_chunk(self):
         """Moves chunk data into the body. Returns True if another chunk may follow."""
         if self.chunk == 0:
             line, end, rest = self.bytes.lstrip(b'\r\n').partition(b'\r\n')
@@ -69,13 +69,13 @@ class Proxy:
             first = client.recv(READ_BYTES)
             server.sendall(first)
             ident = object()
-            watcher = HeartbeatParser(lambda: self.note(ident)) if first.startswith(PATH) else None
+            watcher = HeartbeatParser(lambda: self.record(ident)) if first.startswith(PATH) else None
             threading.Thread(target=self.pump, args=(client, server, None), daemon=True).start()
             self.pump(server, client, watcher)
         except OSError:
             client.close()
 
-    def note(self, ident):
+    def record(self, ident):
         now = time.monotonic()
         if ident in self.last:
             self.gaps.append((now, now - self.last[ident]))

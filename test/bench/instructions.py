@@ -70,20 +70,20 @@ def request(t, program, op, count):
     return collections.Counter({k: (many[k] - few[k]) / (count - count // 5) for k in many})
 
 
-def table(op, counts, most):
+def table(op, counts, limit):
     """Prints the total, the top modules and the top functions. With two programs, the rows are the largest
     differences.
     """
     print(f'{op}: ' + ' -> '.join(f'{sum(c.values()):,.0f}' for c in counts) + ' instructions')
-    rooms = [collections.Counter() for _ in counts]
-    for r, c in zip(rooms, counts):
+    modules = [collections.Counter() for _ in counts]
+    for r, c in zip(modules, counts):
         for (name, _), n in c.items():
             r[name] += n
-    for title, columns, key in (('room', rooms, str), ('function', counts, lambda k: f'{k[1]} ({k[0]})')):
+    for title, columns, key in (('module', modules, str), ('function', counts, lambda k: f'{k[1]} ({k[0]})')):
         print(f'  by {title}')
         first = columns[0] if len(columns) > 1 else {}
         by_weight = sorted(set(columns[-1]) | set(first), key=lambda k: (-abs(columns[-1][k] - first.get(k, 0)), k))
-        for name in by_weight[:most]:
+        for name in by_weight[:limit]:
             print('  ' + ''.join(f'{c[name]:9,.0f}' for c in columns) + f'  {key(name)}')
     sys.stdout.flush()
 
@@ -91,9 +91,9 @@ def table(op, counts, most):
 def main():
     ap = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     ap.add_argument('--build', default='build')
-    ap.add_argument('--against', help='the server of another commit')
+    ap.add_argument('--against', help='a second server binary to compare with')
     ap.add_argument('--count', type=int, default=20_000, help='requests of each kind')
-    ap.add_argument('--most', type=int, default=12, help='lines of each part')
+    ap.add_argument('--most', type=int, default=12, help='rows per table')
     args = ap.parse_args()
     t = Test((HERE.parent.parent / args.build).resolve(), 'instructions')
     programs = [pathlib.Path(args.against).resolve()] if args.against else []

@@ -35,11 +35,11 @@ READ = h2client.field(1, b'none')
 PREFIX = '/registry/pods/some-namespace/some-'
 FILL_S = INDEX_S = 7200  # timeouts for writing the largest database and its index file
 PUTS = 20000
-SECS_MOST, BYTES_A_KEY_MOST = 2, 50  # targets for ten million keys
+SECS_MAX, BYTES_PER_KEY_MAX = 2, 50  # targets for ten million keys
 
 # These decide when a new index file is due. They must match state_machine/index.c.
-INDEX_KEY_BYTES, INDEX_BYTES_LEAST, INDEX_RECORD_BYTES = 32, 128 * MIB, 256
-VALUE_MOST, RECORD_BYTES = 700, 70  # largest value of a put; record overhead in bytes
+INDEX_KEY_BYTES, INDEX_BYTES_MIN, INDEX_RECORD_BYTES = 32, 128 * MIB, 256
+VALUE_MAX, RECORD_BYTES = 700, 70  # largest value of a put; record overhead in bytes
 
 
 @dataclasses.dataclass(frozen=True)
@@ -53,8 +53,8 @@ class Size:
         """Returns the disk space needed, including the WAL, the index file and headroom for a compaction."""
         return self.keys * (12000 if self.is_sparse else (self.value + 140) * 5 // 4) + 2 * GIB
 
-    def memory_bytes(self, a_key):
-        return self.keys * a_key + GIB
+    def memory_bytes(self, per_key):
+        return self.keys * per_key + GIB
 
 
 SIZES = [Size('1M', 1_000_000, 700), Size('10M', 10_000_000, 700), Size('100M', 100_000_000, 16), Size('100G', 100_000, 1_000_000, True)]
@@ -68,10 +68,10 @@ def memory_free():
     return int(text.split('MemAvailable:')[1].split()[0]) * 1024
 
 
-def skip_reason(size, where, who):
-    if who == 'cairn' and shutil.disk_usage(where).free < size.disk_bytes():
+def skip_reason(size, where, program):
+    if program == 'cairn' and shutil.disk_usage(where).free < size.disk_bytes():
         return f'needs {size.disk_bytes() / GIB:.0f} GiB of disk'
-    need = size.memory_bytes(MEMORY_PER_KEY[who])
+    need = size.memory_bytes(MEMORY_PER_KEY[program])
     return f'needs {need / GIB:.0f} GiB of memory' if memory_free() < need else None
 
 
@@ -137,7 +137,7 @@ class Run:
 
     def load(self, server, *how):
         self.t.run([str(self.t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', server.endpoint, '--prefix', PREFIX,
-                    '--keys', str(min(self.size.keys, 100_000)), '--value', str(min(self.size.value, VALUE_MOST)), *map(str, how)],
+                    '--keys', str(min(self.size.keys, 100_000)), '--value', str(min(self.size.value, VALUE_MAX)), *map(str, how)],
                    timeout=FILL_S)
 
     def fill(self):
@@ -173,7 +173,7 @@ class Run:
         server.stop()
         return first
 
-    def fall_behind(self):
+    def make_index_stale(self):
         """Makes the index file as stale as it can get: compacts to write a new one, then puts until the next is
         nearly due.
         """
@@ -181,53 +181,53 @@ class Run:
         start(server)
         size_operations.Work(self, server, drop_cache).compact()
         files = self.index_files()
-        due = max(self.size.keys * INDEX_KEY_BYTES, INDEX_BYTES_LEAST)
-        each = max(min(self.size.value, VALUE_MOST) + RECORD_BYTES, INDEX_RECORD_BYTES)
+        due = max(self.size.keys * INDEX_KEY_BYTES, INDEX_BYTES_MIN)
+        each = max(min(self.size.value, VALUE_MAX) + RECORD_BYTES, INDEX_RECORD_BYTES)
         self.load(server, '--op', 'put', '--keys', self.size.keys, '--count', due * 98 // 100 // each)
         server.stop()
         assert self.index_files() <= files, 'the next index file was written: state_machine/index.c has other bounds'
 
     def row(self, name, state, server, got):
-        secs, disk, asked, cpu = got
-        a_key = (server.memory_mib() - self.empty_mib.get(name, 0)) * MIB / self.size.keys
-        print(f'| {name} | {state} | {secs:.2f} s | {disk / MIB:.0f} MiB | {asked / MIB:.0f} MiB | {cpu:.2f} s | {a_key:.0f} B |', flush=True)
-        return secs, a_key
+        secs, disk, requested, cpu = got
+        per_key = (server.memory_mib() - self.empty_mib.get(name, 0)) * MIB / self.size.keys
+        print(f'| {name} | {state} | {secs:.2f} s | {disk / MIB:.0f} MiB | {requested / MIB:.0f} MiB | {cpu:.2f} s | {per_key:.0f} B |', flush=True)
+        return secs, per_key
 
     def started(self, name, state, prepare=drop_cache, binary=None, is_killed=False):
         server = self.server(binary)
         prepare(server)
-        told = self.row(name, state, server, start(server))
+        result = self.row(name, state, server, start(server))
         if is_killed:
             self.load(server, '--op', 'put', '--secs', '1')
             server.kill()
         else:
             server.stop()
-        return told
+        return result
 
     def all(self, etcd):
         self.fill()
         first = self.serve()
-        print('| program | files | first read | from the disk | asked for | CPU | memory a key |\n|---|---|---|---|---|---|---|')
+        print('| program | files | first read | from the disk | requested | CPU | memory per key |\n|---|---|---|---|---|---|---|')
         print('| cairn | no index file, warm | {:.2f} s | {:.0f} MiB | {:.0f} MiB | {:.2f} s | |'.format(
             first[0], first[1] / MIB, first[2] / MIB, first[3]), flush=True)
-        secs, a_key = self.started('cairn', 'cold')
+        secs, per_key = self.started('cairn', 'cold')
         self.started('cairn', 'warm', warm, is_killed=True)
         self.started('cairn', 'after kill -9, cold')
-        self.fall_behind()
-        secs_behind, _ = self.started('cairn', 'as far behind its index file as it gets, cold')
-        why = skip_reason(self.size, self.data, 'etcd') if etcd else 'not asked for'
+        self.make_index_stale()
+        secs_stale, _ = self.started('cairn', 'stalest possible index file, cold')
+        why = skip_reason(self.size, self.data, 'etcd') if etcd else 'not requested'
         if why is None and not self.size.is_sparse:
             self.started('etcd', 'cold', binary=etcd)
             self.started('cairn', 'after etcd ran, cold')
         else:
-            print(f'| etcd | SKIPPED: {why or "it would write 100 GB anew"} | | | | | |')
+            print(f'| etcd | SKIPPED: {why or "it would rewrite 100 GB"} | | | | | |')
         if self.size.name == '10M':
-            print(f'first read within {SECS_MOST} s: {verdict(secs, SECS_MOST)}, far behind: {verdict(secs_behind, SECS_MOST)}; '
-                  f'at most {BYTES_A_KEY_MOST} bytes a key: {verdict(a_key, BYTES_A_KEY_MOST)}')
+            print(f'first read within {SECS_MAX} s: {verdict(secs, SECS_MAX)}, stale index file: {verdict(secs_stale, SECS_MAX)}; '
+                  f'at most {BYTES_PER_KEY_MAX} bytes per key: {verdict(per_key, BYTES_PER_KEY_MAX)}')
 
 
-def verdict(got, most):
-    return 'met' if got <= most else 'MISSED'
+def verdict(got, limit):
+    return 'met' if got <= limit else 'MISSED'
 
 
 def empty(t, binaries):
@@ -243,9 +243,9 @@ def empty(t, binaries):
 def main():
     ap = argparse.ArgumentParser()
     ap.add_argument('--build', default='build')
-    ap.add_argument('--server', type=lambda path: pathlib.Path(path).resolve(), help='the Cairn that is measured (that of the build)')
+    ap.add_argument('--server', type=lambda path: pathlib.Path(path).resolve(), help='the Cairn server to measure (default: the one in the build directory)')
     ap.add_argument('--sizes', default=','.join(s.name for s in SIZES))
-    ap.add_argument('--etcd', help="an etcd to have beside; '': none")
+    ap.add_argument('--etcd', help="the etcd binary to compare with; '' for none")
     args = ap.parse_args()
     t = Test((ROOT / args.build).resolve(), 'size')
     skipped = 0

@@ -113,9 +113,8 @@ static void on_reply(struct load_conn *c, struct load_slot *s)
     if (!is_valid) {
         l->errors++;
         (void)snprintf(l->last_error, sizeof(l->last_error), "%s",
-                       s->is_ok
-                           ? "the answer is not what it must be (are the keys there? --op fill)"
-                           : c->grpc_message);
+                       s->is_ok ? "unexpected response (do the keys exist? run --op fill first)"
+                                : c->grpc_message);
     }
     if (is_due(l) && may_start(l, c)) {
         start_one(l, c, s);
@@ -230,8 +229,8 @@ static const char usage[] =
     "         [--secs 2 [--rate N] | --count N] [--keys 10000] [--value 256] [--prefix key/]\n"
     "         [--limit 1000] [--batch 50] [--first 0] [--seed 1]\n"
     "         [--cacert FILE [--cert FILE --key FILE]]\n"
-    "Loads an etcd or a Cairn, checks every answer, and prints a line of JSON.\n"
-    "What reads or deletes needs its keys: --op fill --count KEYS/BATCH first.\n"
+    "Generates load on etcd or Cairn, checks every response, and prints JSON.\n"
+    "Reads and deletes need existing keys: run --op fill --count KEYS/BATCH first.\n"
     "OP:";
 
 _Noreturn static void help(void)
@@ -298,10 +297,10 @@ static void options_parse(struct load *l, int argc, char **argv)
         option_set(l, which, optarg != NULL ? optarg : argv[0]);
     }
     if (l->op == NULL || l->endpoint_count == 0) {
-        load_die("--endpoints is needed, and an --op of those that --help lists");
+        load_die("--endpoints and a valid --op are required; see --help");
     }
     if (l->ops.keys == 0 || !(l->secs > 0)) {
-        load_die("--keys and --secs are numbers above 0");
+        load_die("--keys and --secs must be greater than 0");
     }
     if (l->connections == 0 || l->connections > CONNECTIONS_MAX || l->streams == 0 ||
         l->streams > LOAD_STREAMS_MAX) {

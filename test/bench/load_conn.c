@@ -325,11 +325,11 @@ static void handle_stream_frame(struct load_conn *c, uint8_t type, uint8_t flags
 {
     if ((flags & (FLAG_PADDED | FLAG_PRIORITY)) != 0 ||
         (type == FRAME_HEADERS && (flags & FLAG_END_HEADERS) == 0)) {
-        load_die("padding, priority or continuation: not in this client");
+        load_die("padding, priority or continuation: not supported");
     }
     struct load_slot *s = slot_of(c, stream);
     if (s == NULL) {
-        load_die("an answer on stream %u, which is not open", stream);
+        load_die("a response on stream %u, which is not open", stream);
     }
     if (type == FRAME_DATA) {
         c->unacked += body.len;
@@ -367,7 +367,7 @@ static void handle_frame(struct load_conn *c, const uint8_t *head, struct slice 
         }
         break;
     case FRAME_RST: handle_reset(c, stream, body); break;
-    case FRAME_GOAWAY: load_die("the server says GOAWAY");
+    case FRAME_GOAWAY: load_die("the server sent GOAWAY");
     default: break;
     }
 }

@@ -178,7 +178,7 @@ static void on_reply(struct load_conn *c, struct load_slot *s)
 {
     struct watch_load *l = c->arg;
     if (!s->is_ok || c != l->put_conn) {
-        load_die("an answer was an error: %s", c->grpc_message);
+        load_die("request failed: %s", c->grpc_message);
     }
     l->in_flight--;
     l->done++;
@@ -225,7 +225,7 @@ static void on_data(struct load_conn *c, struct load_slot *s, struct slice data)
         for (; messages < st->count.messages; messages++) {
             l->done++;
             if (st->count.fields[FIELD_TTL] < st->count.messages) {
-                load_die("a lease is not there");
+                load_die("lease not found");
             }
             if (l->is_putting) {
                 send_renewal(l, c, s);
@@ -268,7 +268,7 @@ static void run_until(struct watch_load *l, bool (*is_done)(const struct watch_l
             seen = now;
             progress_ns = l->now_ns;
         } else if (l->now_ns > progress_ns + (uint64_t)STALL_S * 1000000000) {
-            load_die("nothing comes any more: %" PRIu64 " events, %" PRIu64 " answers", l->events,
+            load_die("no progress after %" PRIu64 " events, %" PRIu64 " answers", l->events,
                      l->done);
         }
     }
@@ -495,7 +495,7 @@ static void options_check(const struct watch_load *l)
         l->streams / l->connections > LOAD_STREAMS_MAX || l->puts == 0 ||
         l->puts > LOAD_STREAMS_MAX || l->value_bytes > VALUE_BYTES_MAX || l->keys == 0 ||
         strlen(l->prefix) + 11 > KEY_BYTES_MAX || l->prefix[0] == 0) {
-        load_die("--endpoint and --op are needed, and sizes within bounds");
+        load_die("--endpoint and --op are required, and sizes must be within bounds");
     }
 }
 

@@ -10,13 +10,13 @@ import time
 
 import h2client
 from bench import cpu_of, peak_reset, revision, status_mib
-from bench_space import BUSY_TURNS, TURNS
+from bench_space import BUSY_STALLS, STALLS
 from bench_watch import metric
 from cairn_test import until
 
 MIB = 1 << 20
 HANG_S = 7200
-DEAD_MOST, LARGE_PUTS, LARGE_VALUE, GETS = 1_000_000, 20_000, 8000, 2000
+DEAD_MAX, LARGE_PUTS, LARGE_VALUE, GETS = 1_000_000, 20_000, 8000, 2000
 REVISION = 'etcd_debugging_mvcc_current_revision'
 COMMITS = 'etcd_disk_backend_commit_duration_seconds'
 
@@ -36,7 +36,7 @@ class ResourceUsage:
 
     def read(self):
         return {'s': time.monotonic(), 'cpu': cpu_of(self.server), 'peak': status_mib(self.pid, 'VmHWM'), **io_of(self.pid),
-                **{name: metric(self.server, name) for name in (TURNS, BUSY_TURNS, f'{COMMITS}_sum', f'{COMMITS}_count')}}
+                **{name: metric(self.server, name) for name in (STALLS, BUSY_STALLS, f'{COMMITS}_sum', f'{COMMITS}_count')}}
 
     def since(self):
         return {name: n - self.before[name] for name, n in self.read().items()}
@@ -45,18 +45,18 @@ class ResourceUsage:
 class Work:
     """The operations. `run` is the Run of large_store.py; `drop_cache` evicts a server's files from the page cache."""
 
-    def __init__(self, run, server, forget):
-        self.run, self.server, self.forget, self.keys = run, server, forget, run.size.keys
+    def __init__(self, run, server, drop_cache):
+        self.run, self.server, self.drop_cache, self.keys = run, server, drop_cache, run.size.keys
 
     def ctl(self, *args):
         return self.server.ctl('--command-timeout', f'{HANG_S}s', *args, timeout=HANG_S)[0]
 
     def row(self, what, work, more=lambda _: ''):
-        spent = ResourceUsage(self.server)
+        usage = ResourceUsage(self.server)
         work()
-        d = spent.since()
+        d = usage.since()
         print(f'| {what} | {d["s"]:.1f} s | {d["cpu"]:.1f} s | {d["rchar"] / MIB:.0f} MiB | {d["peak"]:.0f} MiB | '
-              f'{d[TURNS]:.0f} ({d[BUSY_TURNS]:.0f}) | {more(d)} |', flush=True)
+              f'{d[STALLS]:.0f} ({d[BUSY_STALLS]:.0f}) | {more(d)} |', flush=True)
 
     def compact(self):
         self.ctl('compact', str(revision(self.server)), '--physical')
@@ -64,7 +64,7 @@ class Work:
     def put_large(self):
         self.run.load(self.server, '--op', 'put', '--prefix', 'large/', '--value', LARGE_VALUE, '--streams', 1, '--count', LARGE_PUTS)
 
-    def put_beside_reader(self):
+    def put_during_snapshot(self):
         reader = h2client.Client(self.server.client_port)
         stream = reader.call('/etcdserverpb.Maintenance/Snapshot', b'')
         # then stop reading, so that flow control stalls it
@@ -91,7 +91,7 @@ class Work:
             print(f'| a new member catches up | SKIPPED: needs {1.5 * size / (1 << 30):.0f} GiB of disk | | | | | |')
             return
         other = self.run.t.server(name='joiner', args=self.server.args)
-        self.row('a new member catches up', lambda: self.join(other), lambda d: f'{size / d["s"] / 1e6:.0f} MB a second, its start included')
+        self.row('a new member catches up', lambda: self.join(other), lambda d: f'{size / d["s"] / 1e6:.0f} MB/s, including startup')
         self.ctl('member', 'remove', other.name)
         other.stop()
         shutil.rmtree(other.data_dir)
@@ -99,16 +99,16 @@ class Work:
     def all(self):
         def commits(d):
             return f'a commit takes {d[f"{COMMITS}_sum"] / d[f"{COMMITS}_count"] * 1000:.0f} ms'
-        dead = min(self.keys // 10, DEAD_MOST)
-        print('| work | took | CPU | asked for | memory, more | turns above 5 ms (computing) | |\n|---|---|---|---|---|---|---|')
+        dead = min(self.keys // 10, DEAD_MAX)
+        print('| operation | time | CPU | bytes read | extra memory | loop iterations above 5 ms (CPU-bound) | |\n|---|---|---|---|---|---|---|')
         self.run.load(self.server, '--op', 'put', '--keys', self.keys, '--count', dead)
         self.row(f'compaction of {dead} records from all over the file', self.compact)
-        self.row(f'{LARGE_PUTS} puts of {LARGE_VALUE} bytes into its holes', self.put_large, commits)
-        self.row('the same while a snapshot stands still, and its end', self.put_beside_reader, commits)
+        self.row(f'{LARGE_PUTS} puts of {LARGE_VALUE} bytes into the freed pages', self.put_large, commits)
+        self.row('the same during a stalled snapshot, and its release', self.put_during_snapshot, commits)
         self.ctl('del', 'large/', '--prefix')
         self.row('compaction of those', self.compact)
         self.row('HashKV', lambda: self.ctl('endpoint', 'hashkv'))
-        self.forget(self.server)
-        self.row(f'{GETS} gets, cold', self.get_cold, lambda d: f'{d["read_bytes"] / GETS / 1024:.0f} KiB from the disk for each')
+        self.drop_cache(self.server)
+        self.row(f'{GETS} uncached gets', self.get_cold, lambda d: f'{d["read_bytes"] / GETS / 1024:.0f} KiB from the disk for each')
         self.new_member()
         print(flush=True)

@@ -14,7 +14,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / 'lib')]
 from cairn_test import ROOT, Test  # noqa: E402
 from well_behaved_client import percentile_ms  # noqa: E402
-from swarm import HOW, Beside, cluster_of, quiet, random_kinds  # noqa: E402
+from swarm import HOW, AbuseRun, cluster_of, quiet, random_kinds  # noqa: E402
 
 PROGRESS_INTERVAL_S = 30
 
@@ -24,7 +24,7 @@ def print_progress(c, innocent, began, at):
     times = innocent.times[at:]
     sizes = ' '.join(f'{m.memory_mib():.0f}' for m in c.members)
     print(f'{time.monotonic() - began:5.0f} s: {len(times)} requests, p50 {percentile_ms(times, 0.5):.1f}, p99 {percentile_ms(times, 0.99):.1f}, '
-          f'most {percentile_ms(times, 1):.1f} ms; members have {sizes} MiB', flush=True)
+          f'max {percentile_ms(times, 1):.1f} ms; member memory {sizes} MiB', flush=True)
     return at + len(times)
 
 
@@ -43,13 +43,13 @@ def main():
         c = cluster_of(t, args.members, args.how)
         print(f'alone: p99 {quiet(c, 5).p99_ms:.1f} ms')
         began, at = time.monotonic(), 0
-        with Beside(c, random_kinds(args.clients, args.seed), args.seed) as b:
+        with AbuseRun(c, random_kinds(args.clients, args.seed), args.seed) as b:
             while time.monotonic() - began < args.minutes * 60 and not b.innocent.wrong:
                 time.sleep(min(PROGRESS_INTERVAL_S, args.minutes * 60))
                 at = print_progress(c, b.innocent, began, at)
         is_good = True
-        print(f'{len(b.innocent.times)} requests, none went wrong; p50 {b.innocent.p50_ms:.1f}, p99 {b.innocent.p99_ms:.1f}, '
-              f'most {b.innocent.max_ms:.1f} ms; the leader kept its place')
+        print(f'{len(b.innocent.times)} requests, no errors; p50 {b.innocent.p50_ms:.1f}, p99 {b.innocent.p99_ms:.1f}, '
+              f'max {b.innocent.max_ms:.1f} ms; the leader did not change')
     finally:
         if not is_good:
             print(f'the logs are in {t.dir}')

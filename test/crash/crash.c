@@ -218,7 +218,7 @@ static bool run_cut(struct run *r, uint64_t op)
     if (was_cut && err == 0) {
         /* A failed sync must not be reported as success. */
         struct buf reason = BUF_INIT;
-        buf_append_cstr(&reason, "the workload says 0 although the power went");
+        buf_append_cstr(&reason, "the workload returned 0 despite the power cut");
         record_failure(r, &(struct point){at, SIM_CRASH_KEEP_ALL, 0, UINT64_MAX}, &reason);
         buf_deinit(&reason);
     }

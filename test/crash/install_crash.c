@@ -200,7 +200,7 @@ static int start_and_compare_offline_view(struct cluster_fixture *f, struct buf 
     }
     struct core_status st = cf_status(f, 0);
     if (st.raft.last_index != last.index || st.raft.hard.commit != committed) {
-        buf_printf(out, "a look gives entry %llu, committed %llu; the start %llu and %llu",
+        buf_printf(out, "offline: last %llu, committed %llu; after start: %llu and %llu",
                    (unsigned long long)last.index, (unsigned long long)committed,
                    (unsigned long long)st.raft.last_index, (unsigned long long)st.raft.hard.commit);
         return ERR_MISMATCH;

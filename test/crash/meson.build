@@ -9,7 +9,7 @@ crash_test_inc = [inc, include_directories('../lib')]
 member_crash_sources = files('member_crash.c', 'member_model.c', '../lib/member_fixture.c')
 member_crash = executable('member_crash', member_crash_sources, include_directories: crash_test_inc,
   dependencies: [crash_dep, node_dep])
-foreach group : ['basic', 'files', 'compact', 'odd', 'double', 'mutants', 'cut']
+foreach group : ['basic', 'files', 'compact', 'misc', 'double', 'mutants', 'cut']
   test('crash-' + group, member_crash, args: group, suite: 'crash', timeout: 900)
 endforeach
 
@@ -25,10 +25,10 @@ foreach group : ['new', 'volumes', 'cut', 'errors', 'alarms']
   test('crash-restore-' + group, restore_crash, args: group, suite: 'crash', timeout: 300)
 endforeach
 
-beside_crash = executable('beside_crash', 'staging_crash.c', '../lib/member_fixture.c',
+staging_crash = executable('staging_crash', 'staging_crash.c', '../lib/member_fixture.c',
   include_directories: crash_test_inc, dependencies: [crash_dep, node_dep, restore_dep])
 foreach group : ['inside', 'outside', 'cut']
-  test('crash-beside-' + group, beside_crash, args: group, suite: 'crash', timeout: 300)
+  test('crash-staging-' + group, staging_crash, args: group, suite: 'crash', timeout: 300)
 endforeach
 
 # Mutation tests: the affected sources, compiled again with a deliberate bug.

@@ -156,7 +156,7 @@ static int check_failed(struct sim_disk *d, struct buf *out)
     }
     buf_clear(out);
     if (env_exists(disk, "d") || env_exists(disk, "d.restoring")) {
-        buf_append_cstr(out, "something stays");
+        buf_append_cstr(out, "files were left over");
         return ERR_CORRUPT;
     }
     return restore(disk, out);

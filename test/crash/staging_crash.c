@@ -103,14 +103,14 @@ static int restart(const struct ctx *c, struct env_disk *disk, struct buf *out)
     if (has_data) {
         err = restore_staging_clear(&b, out);
     } else if ((c->is_plan_published && !is_staged) || c->is_member) {
-        buf_append_cstr(out, "what the others have seen is gone");
+        buf_append_cstr(out, "a published plan was lost");
         err = ERR_CORRUPT;
     } else {
         err = is_staged ? 0 : stage(&b, out);
         err = err == 0 ? restore_staging_install(&b, out) : err;
     }
     if (is_staged && !slice_equal_cstr(buf_slice(&plan), "plan")) {
-        buf_append_cstr(out, "half a plan");
+        buf_append_cstr(out, "the plan is incomplete");
         err = ERR_CORRUPT;
     }
     buf_deinit(&plan);
@@ -126,11 +126,11 @@ static int check(void *arg, struct env_disk *disk, struct buf *out)
         return err;
     }
     if (env_exists(disk, "d/" RESTORE_STAGING_DIR)) {
-        buf_append_cstr(out, "something stays beside the member");
+        buf_append_cstr(out, "the staging directory was not removed");
         return ERR_CORRUPT;
     }
     if (wal_dir[0] != '\0' && wal_exists(disk, "d/member/wal")) {
-        buf_append_cstr(out, "an old log stays where nobody looks for it");
+        buf_append_cstr(out, "a stale WAL remains in the data directory");
         return ERR_CORRUPT;
     }
     member_fixture_init(&m, disk);
@@ -138,7 +138,7 @@ static int check(void *arg, struct env_disk *disk, struct buf *out)
     err = mf_start(&m);
     err = err == 0 ? mf_get(&m, "key", 0, &value) : err;
     if (err != 0 || !slice_equal_cstr(buf_slice(&value), "value")) {
-        buf_printf(out, "no member comes back: %s %s", err_text(err), m.text);
+        buf_printf(out, "the restored member fails: %s %s", err_text(err), m.text);
         err = ERR_CORRUPT;
     }
     buf_deinit(&value);

@@ -17,7 +17,7 @@ def lines(log, text):
 def wait_for(what):
     end = time.monotonic() + HANG_S
     while not what():
-        assert time.monotonic() < end, 'it does not come'
+        assert time.monotonic() < end, 'timed out'
         time.sleep(0.1)
 
 

@@ -120,8 +120,8 @@ def test_restore_must_be_requested(t):
     put = c.json('put', 'a', '1')['header']['revision']
     wait_for_revision(t, url, put)
     lose([m])
-    said = failed_start_log(m)
-    assert f'holds a backup up to revision {put}' in said and 'ETCD_RESTORE=latest' in said, said
+    output = failed_start_log(m)
+    assert f'holds a backup up to revision {put}' in output and 'ETCD_RESTORE=latest' in output, output
     m.env = {'ETCD_RESTORE': str(put)}
     c.start()
     assert c.ctl('get', 'a', '--print-value-only')[0].strip() == '1'
@@ -136,8 +136,8 @@ def test_unreachable_repository_fails_the_first_start(t):
     c, url = cluster(t, size=1)
     m = c.members[0]
     (t.dir / 'store').rmdir()
-    said = failed_start_log(m)
-    assert 'cannot be seen' in said and str(t.dir / 'store') in said and 'ETCD_RESTORE=none' in said, said
+    output = failed_start_log(m)
+    assert 'cannot be seen' in output and str(t.dir / 'store') in output and 'ETCD_RESTORE=none' in output, output
     m.env = {'ETCD_RESTORE': 'none'}
     c.start()
     m.stop()
@@ -155,11 +155,11 @@ def test_encrypted(t):
     wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
     lose([m])
     m.env = {'ETCD_RESTORE': 'latest'}
-    said = failed_start_log(m)
-    assert 'it is encrypted: give the private key with ETCD_RESTORE_KEY_FILE' in said, said[-3000:]
+    output = failed_start_log(m)
+    assert 'it is encrypted: give the private key with ETCD_RESTORE_KEY_FILE' in output, output[-3000:]
     m.env['ETCD_RESTORE_KEY_FILE'] = str(t.dir / 'missing.key')
-    said = failed_start_log(m)
-    assert f'ETCD_RESTORE_KEY_FILE: cannot read {t.dir}/missing.key' in said, said[-3000:]
+    output = failed_start_log(m)
+    assert f'ETCD_RESTORE_KEY_FILE: cannot read {t.dir}/missing.key' in output, output[-3000:]
     m.env['ETCD_RESTORE_KEY_FILE'] = str(key)
     c.start()
     assert c.ctl('get', 'a', '--print-value-only')[0].strip() == '1'
@@ -197,9 +197,9 @@ def test_no_restore_while_the_cluster_runs(t):
     rest = c.members[:2]
     m.env = {'ETCD_RESTORE': 'latest'}
     lose([m])
-    said = failed_start_log(m)
-    advice = re.search(r'cairnctl (member replace m3);', said)
-    assert advice, said[-3000:]
+    output = failed_start_log(m)
+    advice = re.search(r'cairnctl (member replace m3);', output)
+    assert advice, output[-3000:]
     c.wait(rest)  # it may have been the leader
     added = c.ctl(*advice[1].split(), members=rest)[0]
     m.initial = ('existing', re.search(r'ETCD_INITIAL_CLUSTER="(\S+)"', added)[1])
@@ -258,8 +258,8 @@ def test_restore_without_a_lost_machine(t):
     c.wait(rest)
     assert c.ctl('get', 'a', '--print-value-only', members=rest)[0].strip() == '1'
     assert len(c.json('member', 'list', members=rest)['members']) == 2
-    said = failed_start_log(late)
-    assert 'is not a member' in said and 'member add m3' in said, said[-3000:]
+    output = failed_start_log(late)
+    assert 'is not a member' in output and 'member add m3' in output, output[-3000:]
 
 
 if __name__ == '__main__':

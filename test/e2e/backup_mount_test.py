@@ -37,10 +37,10 @@ class Mount:
                 stdout=log, stderr=log, cwd=t.dir)
         t.processes.append(self.process)
         if wait:
-            until('serving', lambda: 'serving revision' in self.said() or self.process.poll() is not None)
-            assert self.process.poll() is None, self.said()
+            until('serving', lambda: 'serving revision' in self.output() or self.process.poll() is not None)
+            assert self.process.poll() is None, self.output()
 
-    def said(self):
+    def output(self):
         return self.path.read_text()
 
     def ctl(self, *args, **kw):
@@ -81,7 +81,7 @@ def test_every_revision_can_be_read(t):
     m.ctl('snapshot', 'save', 'point.db')
     assert m.value('leased') == 'x'  # its lease would have expired long ago
     assert (t.dir / 'backup-mount.tmp').exists()
-    assert m.end() == 0, m.said()
+    assert m.end() == 0, m.output()
     assert not (t.dir / 'backup-mount.tmp').exists()
     s.stop()
 
@@ -157,7 +157,7 @@ def test_other_web_pages_cannot_read_it(t):
         return r.status, r.getheader('Access-Control-Allow-Origin')
     assert post(Origin='http://evil.example') == (200, None)
     assert post(Host='evil.example')[0] == 421
-    assert 'can read the decrypted backup' in m.said()
+    assert 'can read the decrypted backup' in m.output()
 
 
 def test_bad_input(t):

@@ -74,8 +74,8 @@ def test_a_body_limit_stops_only_base_backups(t):
         del s3.objects[name]
     s.start()
     expect_everywhere([s], {'base-failing', 'no-recovery-point'})
-    said = status(s)[1]
-    assert said['base_backup'] == 'warning' and any('413' in f['text'] for f in said['findings']), said
+    report = status(s)[1]
+    assert report['base_backup'] == 'warning' and any('413' in f['text'] for f in report['findings']), report
     assert len(re.findall(r'base backup upload is failing.*413', s.log())) == 1, s.log()[-3000:]
     s3.reject = lambda h, body: None
     expect_everywhere([s], set())

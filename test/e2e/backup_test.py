@@ -86,7 +86,7 @@ def wait_for_revision(t, url, rev, life=0):
         if len(points) > life and points[life][0] >= rev:
             return points[life]
         time.sleep(0.2)
-    raise AssertionError(f'revision {rev} never came into the store: {utl(t, "ls", url)[0]}')
+    raise AssertionError(f'revision {rev} never reached the repository: {utl(t, "ls", url)[0]}')
 
 
 def numbers(c):
@@ -96,12 +96,12 @@ def numbers(c):
 
 def restore_all(c, url, *args):
     """Runs the same restore command for each member. Returns the new cluster ID, on which all must agree."""
-    said = set()
+    cluster_ids = set()
     for m in c.members:
         out = utl(c.t, 'restore', url, '--name', m.name, '--data-dir', m.data_dir, *args)[0]
-        said.add(re.search(r'cluster id ([0-9a-f]+)', out)[1])
-    assert len(said) == 1, said
-    return said.pop()
+        cluster_ids.add(re.search(r'cluster id ([0-9a-f]+)', out)[1])
+    assert len(cluster_ids) == 1, cluster_ids
+    return cluster_ids.pop()
 
 
 def test_restore_after_losing_all_members(t):

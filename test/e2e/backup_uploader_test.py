@@ -45,17 +45,17 @@ def uploader(c, members=None):
     members = members or c.members
 
     def agreed():
-        said = set()
+        names = set()
         for m in members:
             out = status(c, [m])[0]
-            said.add((re.findall(r'by (m\d)', out) or [''])[0])
-        return said.pop() if len(said) == 1 else None
-    name = until('all say the same', agreed)
+            names.add((re.findall(r'by (m\d)', out) or [''])[0])
+        return names.pop() if len(names) == 1 else None
+    name = until('all members name the same uploader', agreed)
     return next(m for m in c.members if m.name == name)
 
 
 def wait_for_other_uploader(c, old, members):
-    return until('another one ships', lambda: (s := uploader(c, members)) is not old and s)
+    return until('another member uploads', lambda: (s := uploader(c, members)) is not old and s)
 
 
 def check_uploader_failover(t, is_tls):
@@ -82,7 +82,7 @@ def check_uploader_failover(t, is_tls):
     out, _, rc = status(c)
     assert rc == 1 and f'{second.name}: cannot use the backup repository' in out, out
     (t.dir / f'mount{c.members.index(second) + 1}').symlink_to(t.dir / 'store')
-    out, err, rc = until('a young point', lambda: (r := status(c))[2] == 0 and r)
+    out, err, rc = until('a recent recovery point', lambda: (r := status(c))[2] == 0 and r)
     assert re.search(r'^repository +ok: file://\S+, timeline 1\nchange log +ok: revision \d+ of 20[-\d]{8}T[:\d]{8}Z, \d+ s ago, '
                      r'by m\d\nbase backup +ok: 20\S+\nverification +', out), out
     seen = json.loads(c.ctl('backup', 'status', '-w', 'json', ok=False)[0])
@@ -110,7 +110,7 @@ def test_repository_that_is_not_shared(t):
     rev = c.json('put', 'a', '1')['header']['revision']
     for i, m in enumerate(c.members):  # each member uploads to its own directory until an operator fixes the setup
         wait_for_revision(t, f'file://{t.dir}/mount{i + 1}', rev)
-        until('it is told', lambda m=m: 'goes to another place than ours' in m.log())
+        until('the warning', lambda m=m: 'goes to another place than ours' in m.log())
 
 
 def test_restore_while_the_old_cluster_runs(t):
@@ -129,7 +129,7 @@ def test_restore_while_the_old_cluster_runs(t):
     assert '"parent":"0001-' in next(store.glob('0002-*/origin')).read_text()
     old.stop()
     old.start()
-    until('the old one hears of it', lambda: 'this cluster was restored elsewhere' in old.log())
+    until('the old cluster detects the restore', lambda: 'this cluster was restored elsewhere' in old.log())
     assert re.search(r'cairn_backup_superseded\{[^}]*\} 1\n', old.get('/metrics')[1])
     assert 'restored elsewhere' not in new.log() and 'another cluster writes' not in new.log(), new.log()[-3000:]
 
@@ -145,7 +145,7 @@ def test_status_without_a_backup(t):
     out, err, rc = s.ctl('backup', 'status', ok=False)
     assert rc == 1 and 'nothing is uploaded yet' in out, (out, err, rc)
     (t.dir / 'missing').mkdir()
-    until('it is well', lambda: s.ctl('backup', 'status', ok=False)[2] == 0)
+    until('a good status', lambda: s.ctl('backup', 'status', ok=False)[2] == 0)
     s.stop()
     shutil.rmtree(t.dir / 'missing')
 

@@ -16,13 +16,13 @@ from backup_test import cluster, utl, wait_for_revision  # noqa: E402
 from cairn_test import HANG_S, main  # noqa: E402
 
 
-def wait_for(what, say, times=1):
+def wait_for(what, describe, times=1):
     end = time.monotonic() + times * HANG_S
     while time.monotonic() < end:
         if found := what():
             return found
         time.sleep(0.2)
-    raise AssertionError(say())
+    raise AssertionError(describe())
 
 
 def logs(c):

@@ -128,10 +128,10 @@ def test_unreadable_meta_pages_need_a_quorum(t):
 def test_a_running_member_rejects_a_database(t):
     c = Cluster(t).start()
     leader = c.leader()
-    giver, target = [m for m in c.members if m is not leader]
+    donor, target = [m for m in c.members if m is not leader]
     header = c.status([target])[target.url]['header']
-    assert post(giver, '/cairn/database', header['member_id'], {'X-Etcd-Cluster-Id': f'{header["cluster_id"]:x}'}) == 200
-    until('it was refused', lambda: 'failed to send database snapshot' in giver.log())
+    assert post(donor, '/cairn/database', header['member_id'], {'X-Etcd-Cluster-Id': f'{header["cluster_id"]:x}'}) == 200
+    until('it was refused', lambda: 'failed to send database snapshot' in donor.log())
     assert 'changed leader' not in target.log() and not list(target.data_dir.glob('member/snap/*.snap.db'))
 
 

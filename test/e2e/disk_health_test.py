@@ -70,7 +70,7 @@ def test_stalled_idle_leader_transfers_leadership(t):
     others = [m for m in c.members if m is not leader]
     until('another leader', lambda: any('etcd_server_is_leader 1' in m.get('/metrics')[1] for m in others))
     others[0].ctl('put', 'a', '1')
-    until('the disk goes on', lambda: ENDS in leader.log())
+    until('the end of the stall', lambda: ENDS in leader.log())
     until('the value', lambda: leader.ctl('get', 'a', '--print-value-only', '--consistency', 's')[0] == '1\n')
 
 
@@ -89,7 +89,7 @@ def test_cpu_starvation_is_reported(t):
     thief = threading.Thread(target=take)
     thief.start()
     try:
-        until('said', lambda: starves in s.log())
+        until('the warning', lambda: starves in s.log())
         expect_condition(s, 'cpu_starved', ctl=lambda *a, **kw: s.ctl(*a, '--command-timeout', '30s', **kw))
         status, body = s.get('/readyz')
         assert status == 503 and f'[-]work failed: cairn: {starves}' in body, body
@@ -99,7 +99,7 @@ def test_cpu_starvation_is_reported(t):
     finally:
         is_over.set()
         thief.join()
-    until('well again', lambda: s.get('/readyz') == (200, 'ok\n'))
+    until('readiness', lambda: s.get('/readyz') == (200, 'ok\n'))
     s.ctl('endpoint', 'health')
 
 

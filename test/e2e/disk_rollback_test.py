@@ -87,7 +87,7 @@ def test_majority_rollback_is_detected(t):
     last.start()
     while last.is_running():
         r = c.ctl('get', 'k1', '--command-timeout', '1s', members=[last], ok=False)
-        assert 'first history' not in r[0], 'two truths'
+        assert 'first history' not in r[0], 'it served the conflicting history'
         time.sleep(0.05)
     log = failed_exit_log(last)
     assert 'A disk from the past' in log and 'two histories' in log, log[-2000:]

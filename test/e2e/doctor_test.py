@@ -101,8 +101,8 @@ SLOW_MACHINE = {'disk', 'network', 'stall', 'disk_stalled', 'cpu_starved'}
 RC = {'note': 0, 'warning': 1, 'critical': 2}
 
 
-def worst(said):
-    return max([RC[f['severity']] for f in said['findings']], default=0)
+def worst(report):
+    return max([RC[f['severity']] for f in report['findings']], default=0)
 
 
 def doctor(c, *args, members=None):
@@ -111,17 +111,17 @@ def doctor(c, *args, members=None):
     """
     out, err, rc = c.ctl('doctor', '-w', 'json', *args, members=members, ok=False)
     assert 'Error' not in err, err
-    said = json.loads(out)
-    assert rc == worst(said), (rc, said)
-    said['findings'] = [f for f in said['findings'] if f['check'] not in SLOW_MACHINE]
-    return worst(said), {(f['check'], f.get('member')): f['severity'] for f in said['findings']}, said
+    report = json.loads(out)
+    assert rc == worst(report), (rc, report)
+    report['findings'] = [f for f in report['findings'] if f['check'] not in SLOW_MACHINE]
+    return worst(report), {(f['check'], f.get('member')): f['severity'] for f in report['findings']}, report
 
 
 def test_healthy_cluster_has_no_findings(t):
     c = Cluster(t, is_tls=True, args=['--peer-cert-allowed-cn=member']).start()
     c.ctl('put', 'secret-key', 'secret-value')
-    rc, found, said = doctor(c, members=c.members[:1])
-    assert (rc, found, said['members']) == (0, {}, 3), said
+    rc, found, report = doctor(c, members=c.members[:1])
+    assert (rc, found, report['members']) == (0, {}, 3), report
     path = t.dir / 'report.tar.gz'
     c.ctl('doctor', f'--bundle={path}')
     with tarfile.open(path) as tar:
@@ -149,18 +149,18 @@ def test_lagging_and_dead_members(t):
     assert failpoint_request(deaf.points, 'DELETE', '/raftDropHeartbeat')[0] == 204
     c.wait([deaf])
     deaf.kill()
-    rc, found, said = doctor(c)
-    assert (rc, found) == (1, {('member', deaf.name): 'warning'}), said
-    assert 'nothing listens there' in said['findings'][0]['what'], said
+    rc, found, report = doctor(c)
+    assert (rc, found) == (1, {('member', deaf.name): 'warning'}), report
+    assert 'nothing listens there' in report['findings'][0]['what'], report
     other.kill()
     until('the leader steps down', lambda: c.status([leader])[leader.url].get('leader', 0) == 0)
-    rc, found, said = doctor(c)
-    assert rc == 2 and found[('quorum', None)] == found[('leader', leader.name)] == 'critical', said
+    rc, found, report = doctor(c)
+    assert rc == 2 and found[('quorum', None)] == found[('leader', leader.name)] == 'critical', report
     err = c.ctl('put', 'a', 'b', members=[leader], ok=False)[1]
     assert 'no leader: no quorum' in err and 'cairnctl doctor' in err, err
     leader.kill()
-    rc, found, said = doctor(c, members=[leader])
-    assert (rc, found) == (2, {('endpoint', ''): 'critical'}), said
+    rc, found, report = doctor(c, members=[leader])
+    assert (rc, found) == (2, {('endpoint', ''): 'critical'}), report
 
 
 def test_quota_findings(t):
@@ -175,8 +175,8 @@ def test_quota_findings(t):
     while rc == 0:
         rc = s.ctl('put', f'k{i}', input=value, ok=False)[2]
         i += 1
-    rc, found, said = doctor(c)
-    assert rc == 2 and found[('nospace', 'default')] == 'critical', said
+    rc, found, report = doctor(c)
+    assert rc == 2 and found[('nospace', 'default')] == 'critical', report
 
 
 def test_time_and_certificates(t):
@@ -184,9 +184,9 @@ def test_time_and_certificates(t):
     c = Cluster(t)
     c.members[1].env = clock_ahead(t, 60)
     c.start()
-    rc, found, said = doctor(c)
-    assert (rc, found) == (1, {('clock', 'm2'): 'warning'}), said
-    assert re.fullmatch(r'its clock is (59|60|61) s off', said['findings'][0]['what']), said
+    rc, found, report = doctor(c)
+    assert (rc, found) == (1, {('clock', 'm2'): 'warning'}), report
+    assert re.fullmatch(r'its clock is (59|60|61) s off', report['findings'][0]['what']), report
     certs = Certs(t).cert('server', 'server', 'IP:127.0.0.1', 'serverAuth,clientAuth', days=5).cert('client', 'root')
     s = TlsServer(t, certs, name='secure').start()
     out, _, rc = s.tool('doctor', ok=False)
@@ -207,10 +207,10 @@ def test_unstarted_members_and_learners(t):
     c = Cluster(t, size=1).start()
     first = c.members[0]
     other = Member(c, 'm2')
-    told = c.ctl('member', 'add', 'm2', '--learner', f'--peer-urls={other.peer_url}')[0]
-    rc, found, said = doctor(c)
-    assert (rc, found) == (1, {('unstarted', ''): 'warning'}), said
-    other.initial = ('existing', re.search(r'ETCD_INITIAL_CLUSTER="(\S+)"', told)[1])
+    added = c.ctl('member', 'add', 'm2', '--learner', f'--peer-urls={other.peer_url}')[0]
+    rc, found, report = doctor(c)
+    assert (rc, found) == (1, {('unstarted', ''): 'warning'}), report
+    other.initial = ('existing', re.search(r'ETCD_INITIAL_CLUSTER="(\S+)"', added)[1])
     other.start()
     until('it is a learner', lambda: doctor(c, members=[first])[1] == {('learner', 'm2'): 'note'})
     c.ctl('member', 'promote', 'm2', members=[first])
@@ -220,14 +220,14 @@ def test_unstarted_members_and_learners(t):
 def test_downgrade_and_mixed_versions(t):
     c = Cluster(t, size=1).start()
     until('the version is decided', lambda: c.ctl('downgrade', 'enable', '3.6', ok=False)[2] == 0)
-    rc, found, said = doctor(c)
-    assert rc == 0 and found[('downgrade', None)] == 'note', said
+    rc, found, report = doctor(c)
+    assert rc == 0 and found[('downgrade', None)] == 'note', report
     if not os.environ.get('CAIRN_REFERENCE'):
         return
     old = pathlib.Path(os.environ['CAIRN_REFERENCE']) / 'etcd-3.6/bin/etcd'
     c = Cluster(t.part('mixed'), binary=[None, None, old]).start()
-    rc, found, said = until('the cluster has its version', lambda: (r := doctor(c))[1] and r)
-    assert rc == 1 and found[('version', 'm3')] == 'warning', said
+    rc, found, report = until('the cluster has its version', lambda: (r := doctor(c))[1] and r)
+    assert rc == 1 and found[('version', 'm3')] == 'warning', report
 
 
 if __name__ == '__main__':

@@ -64,12 +64,12 @@ def test_slow_requests_are_logged(t):
     s.ctl('compaction', '2')
     wait_for(s, 'finished scheduled compaction')
     assert '\netcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count 1\n' in s.get('/metrics')[1]
-    told = {x['response type']: x for x in lines(s.log()) if x['msg'] == 'request stats'}
-    assert told['/etcdserverpb.KV/Put']['request content'] == 'key:"some/key"', told
+    stats = {x['response type']: x for x in lines(s.log()) if x['msg'] == 'request stats'}
+    assert stats['/etcdserverpb.KV/Put']['request content'] == 'key:"some/key"', stats
     want = 'key:"some/" range_end:"some0" limit:3'
-    assert told['/etcdserverpb.KV/Range']['request content'] == want, told
-    assert told['/etcdserverpb.KV/Range']['request size'] == 16, told
-    assert told['/etcdserverpb.KV/Txn']['request content'] == 'compare key:"other"', told
+    assert stats['/etcdserverpb.KV/Range']['request content'] == want, stats
+    assert stats['/etcdserverpb.KV/Range']['request size'] == 16, stats
+    assert stats['/etcdserverpb.KV/Txn']['request content'] == 'compare key:"other"', stats
     assert 'apply request took too long' in messages(s.log(), 'warn')
     assert 'a-secret' not in s.log()
     s.stop()

@@ -44,7 +44,7 @@ def until(what):
         if what():
             return
         time.sleep(0.02)
-    raise AssertionError('it did not come')
+    raise AssertionError('timed out')
 
 
 def metric(s, name):

@@ -40,13 +40,13 @@ def pod(i):
     return PODS + b'ns/%d' % i
 
 
-def expect_status(code_and_words, fn):
+def expect_status(code_and_details, fn):
     try:
         fn()
     except Status as e:
-        assert (e.code, e.words) == code_and_words, e
+        assert (e.code, e.details) == code_and_details, e
         return
-    raise AssertionError(f'no error; wanted {code_and_words}')
+    raise AssertionError(f'no error; wanted {code_and_details}')
 
 
 class Scenario:
@@ -62,8 +62,8 @@ class Scenario:
 
     def row(self, name, fn):
         begin = time.monotonic()
-        told = fn()
-        print(f'  {name}: {told or "ok"} ({time.monotonic() - begin:.1f} s)', flush=True)
+        result = fn()
+        print(f'  {name}: {result or "ok"} ({time.monotonic() - begin:.1f} s)', flush=True)
         self.rows.append(name)
 
     def watch(self, *specs):
@@ -216,11 +216,11 @@ class Scenario:
         assert len(won) == COMPACT_ROUNDS and len(set(won)) == COMPACT_ROUNDS, [c.won for c in loops]
         compacts = [r for c in loops for r in c.compacted]
         assert len(compacts) == COMPACT_ROUNDS - 1, compacts  # the first round has no revision to compact yet
-        told = [w.read().events for _ in range(COMPACT_ROUNDS)]
-        assert [len(e) for e in told] == [1] * COMPACT_ROUNDS
-        assert [e[0]['kv']['version'] for e in told] == list(range(1, COMPACT_ROUNDS + 1))
+        result = [w.read().events for _ in range(COMPACT_ROUNDS)]
+        assert [len(e) for e in result] == [1] * COMPACT_ROUNDS
+        assert [e[0]['kv']['version'] for e in result] == list(range(1, COMPACT_ROUNDS + 1))
         w.close()
-        self.store.rev = max(self.store.rev, *(e[0]['kv']['mod'] for e in told))
+        self.store.rev = max(self.store.rev, *(e[0]['kv']['mod'] for e in result))
         self.compacted = max(compacts)
         return f'{COMPACT_ROUNDS} rounds, compactions at {compacts}'
 
@@ -274,7 +274,7 @@ class Scenario:
         counts = self.watches.finish()
         self.watches.compare(s.events)
         assert counts['events'] and counts['progress'] and counts['bookmarks'] and counts['reconnects'], counts
-        return f'{len(s.events)} changes; {len(self.watches.specs)} watches were told each exactly: {counts}'
+        return f'{len(s.events)} changes; {len(self.watches.specs)} watches received exactly these: {counts}'
 
 
 class Compactor(threading.Thread):

@@ -19,9 +19,9 @@ DELETE = '/etcdserverpb.KV/DeleteRange'
 COUNT = MANY + field(7, 1) + field(9, 1)  # serializable, count_only
 
 
-def counts_until(way, is_over):
+def counts_until(endpoint, is_over):
     """Polls one member until `is_over` is set. Returns the set of (revision, count) pairs seen."""
-    p, seen = way.peer(), set()
+    p, seen = endpoint.peer(), set()
     while not is_over.is_set():
         f = dict(fields(p.request(RANGE, COUNT)))
         seen.add((dict(fields(f[1]))[3], f.get(4, 0)))
@@ -29,8 +29,8 @@ def counts_until(way, is_over):
     return seen
 
 
-def readers(ways, is_over, seen):
-    return [threading.Thread(target=lambda w=w: seen.append(counts_until(w, is_over)), daemon=True) for w in ways]
+def readers(endpoints, is_over, seen):
+    return [threading.Thread(target=lambda w=w: seen.append(counts_until(w, is_over)), daemon=True) for w in endpoints]
 
 
 def test_large_delete_is_atomic(t):
@@ -39,17 +39,17 @@ def test_large_delete_is_atomic(t):
     """
     c = cluster_of(t, 3, 'plain', keys=KEYS)
     until('all members have all keys', lambda: len({s['header']['revision'] for s in c.status().values()}) == 1)
-    watch = WatchStream(c.ways[1].port)
+    watch = WatchStream(c.endpoints[1].port)
     watch.create(key=b'many/', end=b'many0')
-    other = WatchStream(c.ways[1].port)
+    other = WatchStream(c.endpoints[1].port)
     other.create(key=b'other')
     assert watch.read().created and other.read().created
     is_over, seen = threading.Event(), []
     with AbuseRun(c, [], 1):
-        threads = readers(c.ways, is_over, seen)
+        threads = readers(c.endpoints, is_over, seen)
         for r in threads:
             r.start()
-        p = c.ways[0].peer()
+        p = c.endpoints[0].peer()
         deletes = field(2, field(3, MANY)) + field(2, field(2, put(b'other', b'told')))  # and a put, in one revision
         answer = dict(fields(p.request(TXN, deletes)))
         rev = dict(fields(answer[1]))[3]
@@ -62,8 +62,8 @@ def test_large_delete_is_atomic(t):
     for of_member in seen:
         assert {n for _, n in of_member} <= {0, KEYS}, sorted(of_member)
         assert all((n == 0) == (at >= rev) for at, n in of_member), (rev, sorted(of_member))
-    told = watch.read()
-    assert len(told.events) == KEYS and {e['kv']['mod'] for e in told.events} == {rev}
+    response = watch.read()
+    assert len(response.events) == KEYS and {e['kv']['mod'] for e in response.events} == {rev}
     assert other.read().events[0]['kv']['mod'] == rev
     c.assert_equal()
 

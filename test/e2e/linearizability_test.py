@@ -151,11 +151,11 @@ def one_round(t, seed, is_tls):
         failover.check_logs(c)
     known = sum(o.outcome != 'unknown' for o in ops)
     print(f'seed {seed}{" tls" if is_tls else ""}: {len(ops)} operations, {len(ops) - known} without an answer, '
-          f'{snapshots} snapshots; faults: {", ".join(f"{f} {m}" for _, f, m in nemesis.told)}', flush=True)
+          f'{snapshots} snapshots; faults: {", ".join(f"{f} {m}" for _, f, m in nemesis.injected)}', flush=True)
     assert known > 100, f'{known} answers of {len(ops)}'
     history.check_revisions(ops)
     fault = linearizability.check(ops)
-    assert fault is None, f'seed {seed}, {nemesis.told}\n{fault}'
+    assert fault is None, f'seed {seed}, {nemesis.injected}\n{fault}'
     return ops
 
 

@@ -20,7 +20,7 @@ UNKNOWN, DEADLINE_EXCEEDED = 2, 4
 def wait_for(what):
     end = time.monotonic() + HANG_S
     while not what():
-        assert time.monotonic() < end, 'it does not come'
+        assert time.monotonic() < end, 'timed out'
         time.sleep(0.05)
 
 
@@ -195,9 +195,9 @@ def test_election(t):
     wait_for(lambda: len(keys(s.ctl, 'e/')) == 2)
     assert wait.is_waiting() and seen.is_waiting()
     for value in ('1a', '1b'):
-        said = g.election(port, 'Proclaim', field(1, raw) + field(2, value.encode())).answer()
+        proclaimed = g.election(port, 'Proclaim', field(1, raw) + field(2, value.encode())).answer()
         got = seen.next()
-        assert g.leader_kv(got)['value'] == value and g.header(got)['rev'] == g.header(said)['rev']
+        assert g.leader_kv(got)['value'] == value and g.header(got)['rev'] == g.header(proclaimed)['rev']
     assert g.leader_kv(g.election(port, 'Leader', name).answer())['value'] == '1b'
     late = g.election(port, 'Observe', name)
     assert g.leader_kv(late.next())['value'] == '1b'

@@ -26,9 +26,9 @@ def settings(script):
     return dict(re.findall(r'^(ETCD_\w+)="(.*)"$', script, re.M))
 
 
-def start_replacement(c, m, told):
-    assert told['ETCD_NAME'] == m.name and told['ETCD_INITIAL_ADVERTISE_PEER_URLS'] == m.peer_url, told
-    m.initial = (told['ETCD_INITIAL_CLUSTER_STATE'], told['ETCD_INITIAL_CLUSTER'])
+def start_replacement(c, m, variables):
+    assert variables['ETCD_NAME'] == m.name and variables['ETCD_INITIAL_ADVERTISE_PEER_URLS'] == m.peer_url, variables
+    m.initial = (variables['ETCD_INITIAL_CLUSTER_STATE'], variables['ETCD_INITIAL_CLUSTER'])
     m.start()
     # The promotion waits until the new member has the data.
     until('m3 is known by its name', lambda: f', {m.name}, ' in c.ctl('member', 'list', members=c.members[:2])[0])
@@ -66,9 +66,9 @@ def test_interrupted_replace_can_be_repeated(t):
     assert b'removing m3' in run.stderr.readline()
     run.kill()
     run.wait()
-    told = settings(c.ctl('member', 'replace', 'm3', f'--peer-urls={lost.peer_url}', members=rest)[0])
+    variables = settings(c.ctl('member', 'replace', 'm3', f'--peer-urls={lost.peer_url}', members=rest)[0])
     assert len(c.json('member', 'list', members=rest)['members']) == 3
-    start_replacement(c, lost, told)
+    start_replacement(c, lost, variables)
     # After an interruption between the removal and the addition, the old peer URLs are unknown.
     lose(lost)
     c.wait(rest)

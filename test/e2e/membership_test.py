@@ -17,9 +17,9 @@ from cluster import Cluster  # noqa: E402
 def expect_error(s, text, *args, rc=1, ctl='etcdctl'):
     """Checks the error line, ignoring the hints that cairnctl adds."""
     out, err, got = s.ctl(*args, ctl=ctl, ok=False)
-    said = err.splitlines(keepends=True)
-    assert (out, got) == ('', rc) and said[0] == f'Error: {text}\n', (args, out, err, got)
-    assert len(said) == 1 or ctl == 'cairnctl', err
+    err_lines = err.splitlines(keepends=True)
+    assert (out, got) == ('', rc) and err_lines[0] == f'Error: {text}\n', (args, out, err, got)
+    assert len(err_lines) == 1 or ctl == 'cairnctl', err
 
 
 def ids(s):

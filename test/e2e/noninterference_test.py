@@ -52,40 +52,40 @@ def prepare(server, secrets, many):
     return [Caller(port), Caller(port, 'invalid.1'), user(port, b'nobody'), user(port, b'public')]
 
 
-def random_op(dice, depth):
-    key, end = dice.choice(KEYS), dice.choice(ENDS)
-    kind = dice.randrange(4 if depth < 2 else 3)
+def random_op(rng, depth):
+    key, end = rng.choice(KEYS), rng.choice(ENDS)
+    kind = rng.randrange(4 if depth < 2 else 3)
     if kind == 0:
-        return op_range(key, end, (3, dice.choice([0, 0, 1])), (dice.choice([7, 8, 9]), dice.randrange(2)))
+        return op_range(key, end, (3, rng.choice([0, 0, 1])), (rng.choice([7, 8, 9]), rng.randrange(2)))
     if kind == 1:
-        return op_put(key, dice.choice([b'', b'v']), (dice.choice([4, 5, 6]), dice.randrange(2)))
-    return op_delete(key, end, (3, dice.randrange(2))) if kind == 2 else op_txn(random_txn(dice, depth + 1))
+        return op_put(key, rng.choice([b'', b'v']), (rng.choice([4, 5, 6]), rng.randrange(2)))
+    return op_delete(key, end, (3, rng.randrange(2))) if kind == 2 else op_txn(random_txn(rng, depth + 1))
 
 
-def random_branch(dice, depth):
-    if depth == 0 and dice.random() < 0.4:  # more than 2 GiB of response, or more work than a Txn may take
-        return tree(dice.choice([op_range(b'p/big'), op_range(b's/', b's0')]), 60, 60)
-    return [random_op(dice, depth) for _ in range(dice.randrange(3))]
+def random_branch(rng, depth):
+    if depth == 0 and rng.random() < 0.4:  # more than 2 GiB of response, or more work than a Txn may take
+        return tree(rng.choice([op_range(b'p/big'), op_range(b's/', b's0')]), 60, 60)
+    return [random_op(rng, depth) for _ in range(rng.randrange(3))]
 
 
-def random_txn(dice, depth=0):
-    compares = [compare(dice.choice(KEYS), dice.choice(ENDS), dice.randrange(5), dice.randrange(4))
-                for _ in range(dice.randrange(3))]
-    return txn(compares, random_branch(dice, depth), random_branch(dice, depth))
+def random_txn(rng, depth=0):
+    compares = [compare(rng.choice(KEYS), rng.choice(ENDS), rng.randrange(5), rng.randrange(4))
+                for _ in range(rng.randrange(3))]
+    return txn(compares, random_branch(rng, depth), random_branch(rng, depth))
 
 
-def random_request(dice):
-    kind = dice.randrange(8)
+def random_request(rng):
+    kind = rng.randrange(8)
     if kind < 3:
-        return KV + 'Txn', random_txn(dice)
+        return KV + 'Txn', random_txn(rng)
     if kind == 3:  # read-only, with up to 2.5 GiB of response
-        return KV + 'Txn', txn([compare(dice.choice(SECRETS))], [op_range(b's/', b's0')] * 128)
+        return KV + 'Txn', txn([compare(rng.choice(SECRETS))], [op_range(b's/', b's0')] * 128)
     if kind < 6:
-        number, body = next(iter(fields(random_op(dice, 2))))
+        number, body = next(iter(fields(random_op(rng, 2))))
         return KV + {1: 'Range', 2: 'Put', 3: 'DeleteRange'}[number], body
-    path = dice.choice(OTHER_METHODS)
-    second = 7 if path.startswith('/v3') else dice.choice([0, 1])  # without a lease, Lock grants one with a random ID
-    return path, message((1, dice.choice([b's', b's/a', 7])), (2, second))
+    path = rng.choice(OTHER_METHODS)
+    second = 7 if path.startswith('/v3') else rng.choice([0, 1])  # without a lease, Lock grants one with a random ID
+    return path, message((1, rng.choice([b's', b's/a', 7])), (2, second))
 
 
 def without_ids(outcome):
@@ -100,10 +100,10 @@ def test_random_requests(t):
     a, b = start_pair(t)
     callers = list(zip(prepare(a, [(key, BIG) for key in SECRETS[:4] * 5] + [(b's/z%d' % i, BIG) for i in range(16)], b's/n'),
                        prepare(b, [(key, b'v') for key in SECRETS[4:] * 9], b't/n')))
-    dice, outcomes = random.Random(SEED), set()
+    rng, outcomes = random.Random(SEED), set()
     for i in range(REQUESTS):
-        path, body = random_request(dice)
-        who = dice.randrange(len(callers))
+        path, body = random_request(rng)
+        who = rng.randrange(len(callers))
         first, second = (without_ids(c.outcome(path, body)) for c in callers[who])
         assert first == second, f'request {i}, caller {who}, {path} {body[:200]}: {str(first)[:300]} != {str(second)[:300]}'
         outcomes.add(first[1] if isinstance(first, tuple) else 'OK')

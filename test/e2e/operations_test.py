@@ -21,13 +21,13 @@ SECTIONS = {
     'Renewing certificates': 'test_renewing_certificates',
     'Day to day': 'test_day_to_day', 'Space': 'test_day_to_day', 'Who costs what': 'test_day_to_day',
     'Before you stop anything, save': 'test_day_to_day', 'Upgrade Cairn itself': 'test_day_to_day',
-    'Add one': 'test_members_come_and_go', 'Remove one': 'test_members_come_and_go',
-    "Change a member's peer address": 'test_members_come_and_go',
+    'Add one': 'test_membership_changes', 'Remove one': 'test_membership_changes',
+    "Change a member's peer address": 'test_membership_changes',
     'Losing a member': 'test_losing_a_member', 'Losing the quorum': 'test_losing_the_quorum',
-    'Quorum lost, disks there': 'test_quorum_lost_disks_there',
+    'Quorum lost, disks there': 'test_recovery_from_a_surviving_disk',
     'Kubernetes: kubeadm and static pods': 'test_static_pod',
     'Backup and restore': 'test_backup_and_restore',
-    'A backup that runs by itself': 'test_a_backup_that_runs_by_itself',
+    'A backup that runs by itself': 'test_continuous_backup',
     'Migration from etcd': 'interop', 'Back to etcd': 'interop', 'Finish the upgrade': 'interop',
     'One version down again': 'interop',
 }
@@ -147,11 +147,11 @@ def add_one(r, name='m4'):
     """Runs the section "Add one" for the machine `name`, which is installed but not yet configured."""
     add, start, promote = r.section('Add one', 3)
     r.settle()
-    told = r.run(add)
+    printed = r.run(add)
     settings, _, _ = r.section('The first start', 3)
     r.run(settings, on=[name])
-    lines = '\n'.join(line for line in told.splitlines() if line.startswith('ETCD_'))
-    assert lines.count('\n') == 3, told
+    lines = '\n'.join(line for line in printed.splitlines() if line.startswith('ETCD_'))
+    assert lines.count('\n') == 3, printed
     r.at(name, f"cat >> /etc/default/cairn <<'EOF'\n{lines}\nEOF")
     r.run(start)
     r.run(promote)
@@ -253,10 +253,10 @@ def test_recovery_from_a_surviving_disk(t):
     for name in ('m2', 'm3'):
         r.at(name, 'rm -rf /var/lib/cairn/default')
     assert 'last entry ' in r.run(look)
-    told = r.run(recover)
+    printed = r.run(recover)
     r.run(aside)
     for name in r.members:
-        r.at(name, told.split(f'\non {name}:\n')[1].splitlines()[0])
+        r.at(name, printed.split(f'\non {name}:\n')[1].splitlines()[0])
     r.run(start)
     r.wait_healthy()
     assert r.admin('cairnctl get /registry/ --prefix')[0] == before

@@ -27,16 +27,16 @@ def lose(run, other, _):
     return run[:8] + other[8:PAGE]
 
 
-def tear(run, _, chance):
-    return run[:512] + chance.randbytes(PAGE - 512)
+def tear(run, _, rng):
+    return run[:512] + rng.randbytes(PAGE - 512)
 
 
 def misplace(_, other, __):
     return other[:PAGE]
 
 
-def flip(run, _, chance):
-    bit, out = chance.randrange(len(run) * 8), bytearray(run)
+def flip(run, _, rng):
+    bit, out = rng.randrange(len(run) * 8), bytearray(run)
     out[bit // 8] ^= 1 << bit % 8
     return out
 
@@ -45,36 +45,36 @@ def has_records(run):
     return run.bucket == b'key' and not run.is_branch
 
 
-def corrupt(path, chance):
+def corrupt(path, rng):
     """Corrupts the file. Bad writes go first to the few pages that are not record leaves. Returns {run: corrupted
     bytes}.
     """
     data = path.read_bytes()
     runs = bolt_file.runs(data)
-    chance.shuffle(runs)
+    rng.shuffle(runs)
     runs.sort(key=has_records)
     assert len(runs) > FLIPS + WRITES and {b'lease', None} <= {r.bucket for r in runs[:WRITES]}, len(runs)
     ways = [(lose, tear, misplace)[i % 3] for i in range(WRITES)] + [flip] * FLIPS
-    spoiled = {}
+    corrupted = {}
     with open(path, 'r+b') as f:
         for run, way in zip(runs, ways):
-            other = chance.choice(runs[len(ways):])
+            other = rng.choice(runs[len(ways):])
             was = data[run.page * PAGE:(run.page + run.pages) * PAGE]
-            spoiled[run] = way(was, data[other.page * PAGE:(other.page + 1) * PAGE], chance)
-            os.pwrite(f.fileno(), spoiled[run], run.page * PAGE)
-    return spoiled
+            corrupted[run] = way(was, data[other.page * PAGE:(other.page + 1) * PAGE], rng)
+            os.pwrite(f.fileno(), corrupted[run], run.page * PAGE)
+    return corrupted
 
 
 def metric(page, name):
     return sum(float(line.split()[-1]) for line in page.get('/metrics')[1].splitlines() if line.startswith(name))
 
 
-def is_intact(t, path, spoiled):
+def is_intact(t, path, corrupted):
     """Returns whether the file passes the consistency check and no reachable page still has its corrupted content."""
     data, copy = path.read_bytes(), t.dir / 'copy.db'
     copy.write_bytes(data)
     return (t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(copy)], ok=False)[2] == 0
-            and not any(r in spoiled and data.startswith(spoiled[r], r.page * PAGE) for r in bolt_file.runs(data)))
+            and not any(r in corrupted and data.startswith(corrupted[r], r.page * PAGE) for r in bolt_file.runs(data)))
 
 
 def filled(t, *args):
@@ -103,20 +103,20 @@ def test_all_corrupt_pages_are_repaired(t):
     healthy = c.assert_equal()  # also ensures that all data is on disk
     want = c.ctl('--command-timeout', f'{HANG_S}s', 'get', '', '--prefix', members=c.members[1:])[0]
     path = m.data_dir / 'member/snap/db'
-    spoiled = corrupt(path, random.Random(1))
+    corrupted = corrupt(path, random.Random(1))
 
     def is_served():
         out, _, rc = c.ctl('--command-timeout', f'{HANG_S}s', 'get', '', '--prefix', '--consistency', 's', members=[m], ok=False)
-        assert rc != 0 or out == want, 'it has believed its disk'
+        assert rc != 0 or out == want, 'it served corrupt data'
         return rc == 0
     until('all keys are served', is_served, 5 * HANG_S)
-    until('the file is whole', lambda: is_intact(t, path, spoiled), 5 * HANG_S)
+    until('the file is whole', lambda: is_intact(t, path, corrupted), 5 * HANG_S)
     assert is_served()
     # Other pages may be rewritten from memory, together with a leaf below them, before they are ever read.
-    found, leaves = metric(page, DAMAGED), sum(has_records(r) for r in spoiled)
-    assert leaves <= found <= len(spoiled), (leaves, found)
+    found, leaves = metric(page, DAMAGED), sum(has_records(r) for r in corrupted)
+    assert leaves <= found <= len(corrupted), (leaves, found)
     assert f'{path}: page ' in m.log()
-    print(f'{len(spoiled)} runs were spoiled, {leaves} of them leaves with records; {found:.0f} were told')
+    print(f'{len(corrupted)} runs were corrupted, {leaves} of them leaves with records; {found:.0f} were reported')
     assert c.assert_equal() == healthy
     m.kill()
     m.start()  # startup reads the whole file and would fail on corruption
@@ -139,7 +139,7 @@ def test_all_leaves_of_a_branch_are_repaired_while_idle(t):
     else:
         assert 'damaged its database' in err and not list(t.dir.glob('saved.db*')), err
     c.ctl('endpoint', 'hashkv', members=[m], ok=False)
-    until('all have come back', lambda: metric(page, DAMAGED) == len(leaves) and metric(page, LOST) == 0, HANG_S)
+    until('all pages are repaired', lambda: metric(page, DAMAGED) == len(leaves) and metric(page, LOST) == 0, HANG_S)
     until('it can be saved', lambda: c.ctl('snapshot', 'save', str(saved), members=[m], ok=False)[2] == 0, HANG_S)
     t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(saved)])
     assert c.assert_equal() == healthy

@@ -32,7 +32,7 @@ def until(what):
         if got:
             return got
         time.sleep(0.02)
-    raise AssertionError('it did not come')
+    raise AssertionError('timed out')
 
 
 class Proxy:

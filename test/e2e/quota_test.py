@@ -32,10 +32,10 @@ def test_recovers_without_an_operator(t):
     assert 50 < count < 64, count
     assert s.ctl('alarm', 'list')[0] == '' and s.get('/health')[0] == 200
 
-    def is_told():
+    def is_reported():
         s.ctl('put', '/registry/events/default/000', input=BIG[:40000])
         return 'new keys are refused' in str(s.json('endpoint', 'status')[0]['Status'].get('errors'))
-    until('it says so', is_told)
+    until('the warning in Status', is_reported)
     # A large update adds a version and would leave no space for the write that starts a compaction.
     assert s.ctl('put', '/registry/events/default/001', ok=False, input=BIG)[2] != 0
     assert s.ctl('alarm', 'list')[0] == ''
@@ -48,23 +48,23 @@ def test_recovers_without_an_operator(t):
     rev = s.json('get', 'compact_rev_key')['header']['revision']
     s.ctl('compaction', str(rev), '--physical')
     s.ctl('put', '/registry/events/default/new', BIG[:100000])
-    until('the log says that it is over', lambda: 'writes are no longer refused' in s.log())
+    until('the recovery is logged', lambda: 'writes are no longer refused' in s.log())
     assert s.log().count('writes are refused for lack of space') == 1
 
 
 def test_quota_change_is_persistent(t):
     s = t.server(args=['--quota-backend-bytes', str(64 * MIB)]).start()
     count = fill(s)
-    said = s.ctl('quota')[0]
-    assert ' of 67 MB used, 9' in said, said
+    out = s.ctl('quota')[0]
+    assert ' of 67 MB used, 9' in out, out
     assert s.ctl('quota', '--set', '1MiB', ok=False)[2] != 0  # less than the current usage
     assert ' of 134 MB used' in s.ctl('quota', '--set', '128MiB')[0]
     assert fill(s, count) > count + 50
     s.stop()
     s.start()
     assert ' of 134 MB used' in s.ctl('quota')[0]
-    told = [x for x in s.log().splitlines() if 'enabled backend quota' in x]
-    assert str(128 * MIB) in told[-1], told
+    lines = [x for x in s.log().splitlines() if 'enabled backend quota' in x]
+    assert str(128 * MIB) in lines[-1], lines
     row = s.json('quota')
     assert (row['name'], row['quota_bytes'], row['kept']) == ('default', 128 * MIB, True), row
     assert 110 * MIB < row['used_bytes'] < 128 * MIB, row
@@ -87,10 +87,10 @@ def test_quota_is_not_set_while_a_member_is_down(t):
     c.wait(c.members[:2])
     _, err, rc = c.ctl('quota', '--set', '16GiB', members=c.members[:2], ok=False)
     assert rc != 0 and '(m3) does not answer, so nothing was changed' in err and '--running-only' in err, err
-    said = c.ctl('quota', members=c.members[:2])[0]
-    assert said.count(' of 2.1 GB used') == 2 and 'm3: does not answer' in said, said
-    said = c.ctl('quota', '--set', '16GiB', '--running-only', '-w', 'json', members=c.members[:2])[0]
-    assert {r['name']: r.get('quota_bytes') for r in map(json.loads, said.splitlines())} == {'m1': 16 << 30, 'm2': 16 << 30, 'm3': None}, said
+    out = c.ctl('quota', members=c.members[:2])[0]
+    assert out.count(' of 2.1 GB used') == 2 and 'm3: does not answer' in out, out
+    out = c.ctl('quota', '--set', '16GiB', '--running-only', '-w', 'json', members=c.members[:2])[0]
+    assert {r['name']: r.get('quota_bytes') for r in map(json.loads, out.splitlines())} == {'m1': 16 << 30, 'm2': 16 << 30, 'm3': None}, out
 
 
 def test_sighup_reloads_the_quota(t):

@@ -43,9 +43,9 @@ def shell(t, typed):
     log = (t.dir / 'log').read_text()
     if p.returncode == 99 or 'unshare' in log:
         raise Skip(f'no network of its own here: {log.strip()}')
-    said = re.findall(r'(.*?)@@ (\d+)\n', out, re.S)
-    assert len(said) == len(typed), f'{out}\n{log[-2000:]}'
-    return [(text, int(rc)) for text, rc in said]
+    results = re.findall(r'(.*?)@@ (\d+)\n', out, re.S)
+    assert len(results) == len(typed), f'{out}\n{log[-2000:]}'
+    return [(text, int(rc)) for text, rc in results]
 
 
 def test_session(t):
@@ -60,11 +60,11 @@ def test_session(t):
         if line.endswith('&'):
             typed.append([IS_UP, []])
     typed = [[RUNS, []], [IS_UP, []], *typed, [GET_GREETING, []]]
-    said = shell(t, [line for line, _ in typed])
-    for (line, below), (text, rc) in zip(typed, said):
+    results = shell(t, [line for line, _ in typed])
+    for (line, below), (text, rc) in zip(typed, results):
         assert rc == 0, f'{line}: {rc}\n{text}'
         assert not below or text.split() == ' '.join(below).split(), f'{line}: {text}'
-    before, after = (int(re.search(r'"revision":(\d+)', text)[1]) for (line, _), (text, _) in zip(typed, said) if line == GET_GREETING)
+    before, after = (int(re.search(r'"revision":(\d+)', text)[1]) for (line, _), (text, _) in zip(typed, results) if line == GET_GREETING)
     assert after > before + 900_000_000, (before, after)
 
 
@@ -85,14 +85,14 @@ def test_cluster(t):
     in use.
     """
     start = f'{sys.executable} {ROOT}/tools/cluster.py --bin build/bin --dir cluster.etcd'
-    said = shell(t, [
+    results = shell(t, [
         'export ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCD_NAME=other ETCD_BACKUP_TO=file://$PWD/new/backup',
         f'{start} > first & until grep -q "members are up" first; do kill -0 $! || break; sleep 0.1; done',
         f'{start} 2>&1',
         'kill -TERM $!; wait $!; cat first'])
-    text, rc = said[2]
+    text, rc = results[2]
     assert rc == 1 and '127.0.0.1:2379 is in use' in text, (rc, text)
-    assert 'three members are up' in said[3][0], said
+    assert 'three members are up' in results[3][0], results
     assert list(t.dir.glob('**/new/backup'))
 
 

@@ -46,7 +46,7 @@ def test_learners_added_after_the_last_backend_commit(t):
         added = until('it may be added', lambda add=add: s.ctl(*add, ok=False)[0])
         learner.args += ['--initial-cluster-state', 'existing', '--initial-cluster', added.split('ETCD_INITIAL_CLUSTER="')[1].split('"')[0]]
         learner.start(wait=False)
-        until('it has told its name', lambda name=name: name in [m.get('name') for m in s.json('member', 'list')['members']])
+        until('it has published its name', lambda name=name: name in [m.get('name') for m in s.json('member', 'list')['members']])
     revision = s.json('put', 'last', 'word')['header']['revision']
     s.kill()
     db.write_bytes(before)

@@ -42,15 +42,15 @@ def test_unit(t):
         return m1.sh(f'ETCDCTL_ENDPOINTS=http://10.0.0.1:2379 cairnctl {text}', ok=ok)
 
     until('both serve', lambda: ctl('endpoint health --cluster', ok=False)[2] == 0)
-    until('it says who leads', lambda: show(m1, 'StatusText').startswith(('leads', 'follows m2')))
+    until('the status names the leader', lambda: show(m1, 'StatusText').startswith(('leads', 'follows m2')))
 
     pid = show(m1, 'MainPID')
     assert m1.sh(f'ps -o user= -p {pid}')[0].strip() == 'cairn'
     m1.sh('systemctl reload cairn')
-    until('it has heard of it', lambda: '"signal":"hangup"' in m1.log())
+    until('the reload is logged', lambda: '"signal":"hangup"' in m1.log())
     assert show(m1, 'MainPID') == pid
     m1.sh(f'kill -9 {pid}')
-    until('it comes back by itself', lambda: show(m1, 'MainPID') not in ('0', pid))
+    until('systemd restarts it', lambda: show(m1, 'MainPID') not in ('0', pid))
     until('both serve', lambda: ctl('endpoint health --cluster', ok=False)[2] == 0)
 
     # A removed member stops, and starting it again does not cause a restart loop.
@@ -65,7 +65,7 @@ def test_unit(t):
     # is writable.
     script = ctl('member replace m2 --peer-urls=http://10.0.0.2:2380')[0]
     m2.sh('echo ETCD_DATA_DIR=/opt/data >> /etc/default/cairn\n' + script, ok=False)
-    until('it says what is wrong', lambda: '/opt/data may only be read' in m2.log())
+    until('the error is logged', lambda: '/opt/data may only be read' in m2.log())
     m2.sh("""systemctl stop cairn
 install -d -m 0700 -o cairn -g cairn /var/lib/etcd
 echo ETCD_DATA_DIR=/var/lib/etcd >> /etc/default/cairn

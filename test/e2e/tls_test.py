@@ -109,7 +109,7 @@ class TlsServer(Server):
         flags = self.certs.flags() if flags is None else flags
         return self.t.run([str(self.t.bin(ctl)), *flags, '--endpoints', url or self.url, *args], ok=ok)
 
-    def refuses(self, text, ctl='etcdctl', flags=None, url=None):
+    def expect_rejected(self, text, ctl='etcdctl', flags=None, url=None):
         """Checks that a request fails with `text` on stderr."""
         out, err, rc = self.tool('--command-timeout', '1s', 'get', 'k', ctl=ctl, flags=flags, url=url,
                                  ok=False)
@@ -187,7 +187,7 @@ def test_trusted_ca_alone_is_mandatory(t):
     c = certs_of(t)
     s = TlsServer(t, c, '--trusted-ca-file', c.path('ca.crt'), ca=False).start()
     s.tool('put', 'k', 'v')
-    s.refuses('remote error: tls: certificate required', flags=['--cacert', c.path('ca.crt')])
+    s.expect_rejected('remote error: tls: certificate required', flags=['--cacert', c.path('ca.crt')])
     line = s.wait_line(REJECTED, "tls: client didn't provide a certificate")[0]
     assert line['level'] == 'warn' and line['server-name'] == '', line
 
@@ -201,13 +201,13 @@ def test_wrong_certificates(t):
     c.cert('old', 'old', days=-1).cert('server-only', 'so', usage='serverAuth')
     s = TlsServer(t, c).start()
     ca = ['--cacert', c.path('ca.crt')]
-    for flags, told, logged in (
+    for flags, message, logged in (
             (ca + other.flags()[2:], 'unknown certificate authority',
              'x509: certificate signed by unknown authority'),
             (c.flags('old'), 'expired certificate', 'x509: certificate has expired or is not yet valid'),
             (c.flags('server-only'), 'bad certificate',
              'x509: certificate specifies an incompatible key usage')):
-        s.refuses('remote error: tls: ' + told, flags=flags)
+        s.expect_rejected('remote error: tls: ' + message, flags=flags)
         s.wait_line(REJECTED, 'tls: failed to verify certificate: ' + logged)
     s.tool('put', 'k', 'v')
 
@@ -219,7 +219,7 @@ def test_name_constraints_do_not_apply_to_the_common_name(t):
     c.server().cert('client', 'alice.smith').cert('outside', 'bob', 'DNS:bob.example')
     s = TlsServer(t, c).start()
     s.tool('put', 'k', 'v')
-    s.refuses('', ctl='cairnctl', flags=c.flags('outside'))
+    s.expect_rejected('', ctl='cairnctl', flags=c.flags('outside'))
     s.wait_line(REJECTED, 'not authorized to sign for this name')
 
 
@@ -230,8 +230,8 @@ def test_wrong_server(t):
     s = TlsServer(t, c, ca=False).start()
     unknown = ('transport: authentication handshake failed: tls: failed to verify certificate: x509: '
                'certificate signed by unknown authority')
-    s.refuses(unknown, flags=['--cacert', other.path('ca.crt')])
-    s.refuses(unknown, flags=[])
+    s.expect_rejected(unknown, flags=['--cacert', other.path('ca.crt')])
+    s.expect_rejected(unknown, flags=[])
     assert s.tool('put', 'k', 'v', flags=['--insecure-skip-tls-verify'])[0] == 'OK\n'
     assert s.tool('put', 'k', 'v', flags=['--cacert', c.path('ca.crt')], url=s.url[8:])[0] == 'OK\n'
     by_name = f'https://localhost:{s.client_port}'
@@ -239,13 +239,13 @@ def test_wrong_server(t):
     s.stop()
     c.cert('server', 'elsewhere', 'IP:10.0.0.1', 'serverAuth')
     s.start()
-    s.refuses('x509: certificate is valid for 10.0.0.1, not 127.0.0.1', flags=['--cacert', c.path('ca.crt')])
+    s.expect_rejected('x509: certificate is valid for 10.0.0.1, not 127.0.0.1', flags=['--cacert', c.path('ca.crt')])
 
 
 def test_plain_and_tls_mixed_up(t):
     c = certs_of(t)
     s = TlsServer(t, c, ca=False).start()
-    s.refuses('error reading server preface', flags=[], url=s.url.replace('https', 'http'))
+    s.expect_rejected('error reading server preface', flags=[], url=s.url.replace('https', 'http'))
     s.wait_line(REJECTED, 'tls: first record does not look like a TLS handshake')
     with socket.create_connection(('127.0.0.1', s.client_port), HANG_S) as k:
         k.sendall(b'GET /health HTTP/1.1\r\nHost: x\r\n\r\n')
@@ -388,7 +388,7 @@ def test_ca_rotation(t):
     trusted.write_text(old_ca)
     s = TlsServer(t, c, '--trusted-ca-file', str(trusted), ca=False).start()
     keeper = OpenConnections(s, c, 2)
-    s.refuses('unknown certificate authority', flags=flags)
+    s.expect_rejected('unknown certificate authority', flags=flags)
     trusted.write_text(old_ca + new_ca)
     s.wait_line('reloaded TLS files; new connections use them')
     s.tool('put', 'k', 'v', flags=flags)
@@ -396,7 +396,7 @@ def test_ca_rotation(t):
     trusted.write_text(new_ca)
     s.wait_line('reloaded TLS files; new connections use them', count=2)
     s.tool('put', 'k', 'v', flags=flags)
-    s.refuses('unknown certificate authority')
+    s.expect_rejected('unknown certificate authority')
     keeper.request()
     keeper.close()
 
@@ -408,7 +408,7 @@ def test_revoked(t):
     s.tool('put', 'k', 'v')
     c.revoke('client', 'list')
     s.wait_line('reloaded TLS files; new connections use them')
-    s.refuses('error reading server preface')
+    s.expect_rejected('error reading server preface')
     line = s.wait_line(REJECTED, f'transport: certificate serial {c.serial("client")} revoked')[0]
     assert line['ip-addresses'] == [] and line['dns-names'] == [], line
     s.tool('put', 'k', 'v', flags=c.flags('second'))
@@ -417,7 +417,7 @@ def test_revoked(t):
 def test_allowed_hostname(t):
     c = certs_of(t).cert('named', 'x', 'DNS:*.clients.example')
     s = TlsServer(t, c, '--client-cert-allowed-hostname', 'other.example,a.clients.example').start()
-    s.refuses('remote error: tls: bad certificate')
+    s.expect_rejected('remote error: tls: bad certificate')
     s.wait_line(REJECTED, 'client certificate authentication failed')
     s.tool('put', 'k', 'v', flags=c.flags('named'))
 
@@ -490,7 +490,7 @@ def test_config_file_and_environment(t):
     env = {'ETCDCTL_CACERT': flags[1], 'ETCDCTL_CERT': flags[3], 'ETCDCTL_KEY': flags[5],
            'ETCDCTL_ENDPOINTS': s.url}
     assert t.run([str(t.bin('etcdctl')), 'put', 'k', 'v'], env=env)[0] == 'OK\n'
-    s.refuses('certificate required', flags=['--cacert', c.path('ca.crt')])
+    s.expect_rejected('certificate required', flags=['--cacert', c.path('ca.crt')])
 
 
 def test_config_file_merges(t):
@@ -499,7 +499,7 @@ def test_config_file_merges(t):
     s = use_config_file(TlsServer(t, c), 'x-tls: &tls\n' + files(c) + 'client-transport-security:\n  <<: *tls\n  alowed-cn: [x]\n')
     s.start()
     s.tool('put', 'k', 'v')
-    s.refuses('certificate required', flags=['--cacert', c.path('ca.crt')])
+    s.expect_rejected('certificate required', flags=['--cacert', c.path('ca.crt')])
     line = s.wait_line('unknown keys in the configuration file have no effect: check their spelling')[0]
     assert line['keys'] == ['client-transport-security.alowed-cn', 'x-tls'], line
 
@@ -508,7 +508,7 @@ def test_config_file_allowed_cn(t):
     """allowed-cn exists only in the configuration file."""
     c = certs_of(t).cert('second', 'second')
     s = use_config_file(TlsServer(t, c), 'client-transport-security:\n' + files(c) + '  allowed-cn: [first, second]\n').start()
-    s.refuses('remote error: tls: bad certificate')
+    s.expect_rejected('remote error: tls: bad certificate')
     s.tool('put', 'k', 'v', flags=c.flags('second'))
 
 
@@ -634,7 +634,7 @@ def test_untrusted_peers_are_rejected(t):
     c = certs_of(t).cert('far', 'far', 'IP:10.9.9.9')
     other = Certs(t, 'other').cert('client', 'mallory')
     members = start_three(t, c)
-    told = 'rejected connection on peer endpoint'
+    message = 'rejected connection on peer endpoint'
     m = members[0]
 
     def dial(x, plain=False):
@@ -649,16 +649,16 @@ def test_untrusted_peers_are_rejected(t):
 
     assert b'etcdserver' in dial(context(c, 'client'))
     assert dial(context(c, 'far')) == b''
-    line = m.wait_line(told, 'x509: certificate is valid for 10.9.9.9, not 127.0.0.1')[0]
+    line = m.wait_line(message, 'x509: certificate is valid for 10.9.9.9, not 127.0.0.1')[0]
     assert line['ip-addresses'] == ['10.9.9.9'], line
     x = context(c)
     x.load_cert_chain(other.path('client.crt'), other.path('client.key'))
     assert dial(x) == b''
-    m.wait_line(told, 'x509: certificate signed by unknown authority')
+    m.wait_line(message, 'x509: certificate signed by unknown authority')
     assert dial(context(c)) == b''
-    m.wait_line(told, "tls: client didn't provide a certificate")
+    m.wait_line(message, "tls: client didn't provide a certificate")
     assert dial(None, plain=True) == b''
-    m.wait_line(told, 'tls: first record does not look like a TLS handshake')
+    m.wait_line(message, 'tls: first record does not look like a TLS handshake')
 
 
 LIBRARY = r'''

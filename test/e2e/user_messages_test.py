@@ -104,16 +104,16 @@ def test_waits_for_quorum(t):
     c.members[0].env['NOTIFY_SOCKET'] = str(t.dir / 'notify')
     c.members[0].start()
     m2 = c.members[1]
-    told = until('it says for whom it waits', lambda: [x for x in lines(c.members[0].log()) if 'waiting' in x['msg']])[0]
-    assert told['level'] == 'warn' and told['msg'].startswith('waiting for quorum: 1 of 3; '), told
-    assert f'{m2.peer_url}: connection refused' in told['msg'], told
-    assert status.recv(4096).decode() == 'STATUS=' + told['msg']
+    waiting = until('the quorum warning', lambda: [x for x in lines(c.members[0].log()) if 'waiting' in x['msg']])[0]
+    assert waiting['level'] == 'warn' and waiting['msg'].startswith('waiting for quorum: 1 of 3; '), waiting
+    assert f'{m2.peer_url}: connection refused' in waiting['msg'], waiting
+    assert status.recv(4096).decode() == 'STATUS=' + waiting['msg']
     for m in c.members[1:]:
         m.start()
     c.wait()
-    said = ''
-    while not said.startswith(('STATUS=leads', 'STATUS=follows m')) or 'catches up' in said:
-        said = status.recv(4096).decode()
+    notification = ''
+    while not notification.startswith(('STATUS=leads', 'STATUS=follows m')) or 'catches up' in notification:
+        notification = status.recv(4096).decode()
     leader = until('the leader by name', lambda: [x for x in lines(c.members[0].log()) if 'leader' in x])[-1]
     assert leader['leader'] in ('m1', 'm2', 'm3'), leader
     assert any(' elected leader ' in x['msg'] and x['logger'] == 'raft' for x in lines(c.members[0].log()) if 'logger' in x)
@@ -161,38 +161,38 @@ def test_tools_at_a_terminal(t):
     """On a terminal, the tools print tables, hints and next steps, except under etcd's program names."""
     s = t.server().start()
 
-    def says(*args, tool='cairnctl', typed=b'', rc=0):
+    def output_of(*args, tool='cairnctl', typed=b'', rc=0):
         to = [] if tool.endswith('utl') else ['--endpoints', s.endpoint]
         text, code = run_in_terminal(t, [t.bin(tool), *to, *args], typed, NO_COLOR='1')
         assert code == rc, (args, code, text)
         return text
 
-    assert 'ctrl-D' in says('put', 'a', typed=b'typed\n\x04') and s.ctl('get', 'a')[0] == 'a\ntyped\n\n'
+    assert 'ctrl-D' in output_of('put', 'a', typed=b'typed\n\x04') and s.ctl('get', 'a')[0] == 'a\ntyped\n\n'
     for words in (['member', 'list'], ['endpoint', 'status'], ['endpoint', 'hashkv']):
-        assert '│' in says(*words) and '│' not in says(*words, '-w', 'simple') + says(*words, tool='etcdctl'), words
-    assert 'no such key' in says('get', 'none') and 'no such keys' in says('get', 'none', '--prefix')
-    assert says('get', 'none', tool='etcdctl') == ''
-    assert 'one of simple, table' in says('get', 'a', '-w', 'tabel', rc=4) and 'user add root' in says('auth', 'enable', rc=1)
-    assert 'cairnctl get --help' in says('get', rc=128) and '--help' not in says('get', tool='etcdctl', rc=128)
-    assert 'endpoint hashkv' in says('compaction', '999', rc=1)
-    assert 'unknown command "lst" for "cairnctl backup"' in says('backup', 'lst', rc=1)
-    assert 'unknown' not in says('member', 'ls', tool='etcdctl')
+        assert '│' in output_of(*words) and '│' not in output_of(*words, '-w', 'simple') + output_of(*words, tool='etcdctl'), words
+    assert 'no such key' in output_of('get', 'none') and 'no such keys' in output_of('get', 'none', '--prefix')
+    assert output_of('get', 'none', tool='etcdctl') == ''
+    assert 'one of simple, table' in output_of('get', 'a', '-w', 'tabel', rc=4) and 'user add root' in output_of('auth', 'enable', rc=1)
+    assert 'cairnctl get --help' in output_of('get', rc=128) and '--help' not in output_of('get', tool='etcdctl', rc=128)
+    assert 'endpoint hashkv' in output_of('compaction', '999', rc=1)
+    assert 'unknown command "lst" for "cairnctl backup"' in output_of('backup', 'lst', rc=1)
+    assert 'unknown' not in output_of('member', 'ls', tool='etcdctl')
     assert s.ctl('move-leader', 'default')[0] == 'default leads already\n'
     # In cairnctl a flag overrides the environment variable. etcdctl rejects the conflict.
     text, code = run_in_terminal(t, [t.bin('cairnctl'), '--endpoints', s.endpoint, 'get', 'a'], ETCDCTL_ENDPOINTS='127.0.0.1:1')
     assert code == 0 and 'typed' in text, text
     text, code = run_in_terminal(t, [t.bin('etcdctl'), '--endpoints', s.endpoint, 'get', 'a'], ETCDCTL_ENDPOINTS='127.0.0.1:1')
     assert code == 1 and 'conflicting environment variable' in text, text
-    saved = says('snapshot', 'save', 'b.db')
+    saved = output_of('snapshot', 'save', 'b.db')
     assert 'Snapshot saved at b.db\n' in saved and 'fetching' not in saved, saved
-    restored = says('snapshot', 'restore', 'b.db', '--data-dir', 'r', '--name', 'm1',
+    restored = output_of('snapshot', 'restore', 'b.db', '--data-dir', 'r', '--name', 'm1',
                     '--initial-cluster', 'm1=http://localhost:2380', tool='cairnutl')
     assert 'cairn --data-dir r --name m1\n' in restored and '{' not in restored, restored
-    assert '--data-dir=NEW' in says('snapshot', 'restore', 'b.db', '--data-dir', 'r', tool='cairnutl', rc=1)
-    assert '│' in says('hashkv', 'r', tool='cairnutl') and 'start a member' not in says(
+    assert '--data-dir=NEW' in output_of('snapshot', 'restore', 'b.db', '--data-dir', 'r', tool='cairnutl', rc=1)
+    assert '│' in output_of('hashkv', 'r', tool='cairnutl') and 'start a member' not in output_of(
         'snapshot', 'restore', 'b.db', '--data-dir', 'other', tool='etcdutl')
-    assert 'https://10.0.0.2:2380' in says('member', 'add', 'm2', '--peer-urls=127.0.0.1:1', rc=1)
-    assert 'nothing can be written' in says('member', 'add', 'm2', '--peer-urls=http://127.0.0.1:1')
+    assert 'https://10.0.0.2:2380' in output_of('member', 'add', 'm2', '--peer-urls=127.0.0.1:1', rc=1)
+    assert 'nothing can be written' in output_of('member', 'add', 'm2', '--peer-urls=http://127.0.0.1:1')
 
 
 def test_journal_and_reload(t):
@@ -203,7 +203,7 @@ def test_journal_and_reload(t):
     s.env['JOURNAL_STREAM'] = f'{st.st_dev}:{st.st_ino}'
     s.start()
     s.process.send_signal(signal.SIGHUP)
-    until('it says so', lambda: 'no TLS files to reload' in s.log())
+    until('the reload message', lambda: 'no TLS files to reload' in s.log())
     assert s.ctl('put', 'a', '1')[0] == 'OK\n'
     assert all(x[:4] in ('<6>{', '<4>{') for x in s.log().splitlines()), s.log()
 

@@ -89,7 +89,7 @@ static void on_message(void *arg, struct slice msg)
 {
     struct pending_op *f = arg;
     if (!history_parse_response(&f->op, msg)) {
-        (void)fprintf(stderr, "an answer that is none\n");
+        (void)fprintf(stderr, "malformed response\n");
         abort();
     }
 }

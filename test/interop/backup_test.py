@@ -67,7 +67,7 @@ def test_etcd_restores_cairn_backups(t):
         s.client_port, s.peer_port = first.client_port, first.peer_port
         s.start()
         pieces = wait_for(store, '*/image/*/*.zst')
-        in_image = s.json('get', 'k', '--prefix')['kvs']
+        in_base_backup = s.json('get', 'k', '--prefix')['kvs']
         for i in range(5):
             s.ctl('put', 'k1', f'new{i}')
         s.ctl('del', 'k2')
@@ -77,7 +77,7 @@ def test_etcd_restores_cairn_backups(t):
         image = t.dir / f'image-{version}.db'
         with open(image, 'wb') as f:
             subprocess.run(['zstd', '-dcq', *map(str, pieces)], stdout=f, check=True)
-        assert restore_and_read(t, tools, version, image, 'image') == in_image, version
+        assert restore_and_read(t, tools, version, image, 'image') == in_base_backup, version
         point = t.dir / f'point-{version}.db'
         t.run([str(t.bin('cairnutl')), 'backup', 'get', str(point), f'file://{store}'])
         assert restore_and_read(t, tools, version, point, 'point') == now, version

@@ -74,7 +74,7 @@ class ServerCase:
     def request(self, *args):
         return self.t.run([str(self.t.dir / 'certs'), args[0], self.server.endpoint, *map(str, args[1:])])[0].strip()
 
-    def ending(self):
+    def startup_failure_log(self):
         """Returns the log of a server that fails to start. Waits for the exit: etcd listens before it reads the
         files.
         """
@@ -82,7 +82,7 @@ class ServerCase:
         self.server.process.wait(HANG_S)
         return self.server.log()
 
-    def answers(self, host):
+    def handshake_results(self, host):
         self.server.start(wait=False)
         end = time.monotonic() + HANG_S
         while time.monotonic() < end and self.server.process.poll() is None:
@@ -112,10 +112,10 @@ def check(t, program, binary, name, verdicts):
     row = ServerCase(t, binary, name)
     why = next((verdicts[k] for k in ('pair', 'pool') if verdicts[k] != 'ok'), None)
     if why is not None:
-        got = row.ending()
+        got = row.startup_failure_log()
         good = why in got.replace('\\"', '"')
     else:
-        got = row.answers(verdicts.get('host', '127.0.0.1'))
+        got = row.handshake_results(verdicts.get('host', '127.0.0.1'))
         # Both texts come from the Go client. Mask the time, which is that of the request.
         good = {k: re.sub(r'time \S+', 'time', v) for k, v in got.items()} == \
             {k: re.sub(r'time \S+', 'time', v) for k, v in expected(verdicts).items()}

@@ -139,7 +139,7 @@ def test_churn_3_7(t):
 def test_churn_older_cairn(t):
     older = os.environ.get('CAIRN_OLDER')
     if older is None:
-        raise Skip('CAIRN_OLDER names no program')
+        raise Skip('CAIRN_OLDER is not set')
     try:
         client = reference.client(t.build)
     except reference.Missing as e:

@@ -65,7 +65,7 @@ class ClusterSide(side_by_side.Side):
         self.cluster.wait()
         end = time.monotonic() + HANG_S
         while self.cluster.leader() is not m:
-            assert time.monotonic() < end, f'member {number} does not come to lead'
+            assert time.monotonic() < end, f'member {number} did not become leader'
             self.cluster.ctl('move-leader', self.kept[f'id{number}'], members=[self.cluster.leader()], ok=False)
 
 

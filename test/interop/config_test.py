@@ -134,10 +134,10 @@ VALUES = {
 def logged_config(line):
     """Returns the configuration fields of a log line, or None if it is not a configuration message."""
     try:
-        said = json.loads(line)
+        entry = json.loads(line)
     except ValueError:
         return None
-    return {k: v for k, v in said.items() if k not in IGNORED_LOG_FIELDS} if said.get('msg') in CONFIG_LOG_MESSAGES else None
+    return {k: v for k, v in entry.items() if k not in IGNORED_LOG_FIELDS} if entry.get('msg') in CONFIG_LOG_MESSAGES else None
 
 
 def normalize_error(text):
@@ -151,11 +151,11 @@ def last_error(lines):
         if line.startswith('panic: '):
             return line
         try:
-            said = json.loads(line)
+            entry = json.loads(line)
         except ValueError:
             continue
-        if said.get('level') in ('warn', 'error', 'fatal', 'panic') and 'error' in said:
-            return said['msg'] + ': ' + said['error']
+        if entry.get('level') in ('warn', 'error', 'fatal', 'panic') and 'error' in entry:
+            return entry['msg'] + ': ' + entry['error']
     plain = [line for line in lines if not line.startswith('{')]
     return plain[0] if plain else ''
 
@@ -187,8 +187,8 @@ def outcome(t, binary, given, args, env):
         p.wait(HANG_S)
     t.run(['rm', '-rf', str(t.dir / 'm.etcd')])
     if is_up:
-        said = [logged_config(line) for line in lines]
-        return {f'{s["msg"]}: {k}': v for s in said if s is not None for k, v in s.items()}
+        entry = [logged_config(line) for line in lines]
+        return {f'{s["msg"]}: {k}': v for s in entry if s is not None for k, v in s.items()}
     return {'ended': rc, 'why': normalize_error(last_error(lines))}
 
 

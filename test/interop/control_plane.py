@@ -130,7 +130,7 @@ class Informers(Client):
     def __init__(self, api):
         super().__init__(api.t, 'informers', api.url)
 
-    def look(self):
+    def report(self):
         """Returns {resource: {'cache': ..., 'events': ...}}. Both values map object names to resource versions."""
         self.process.stdin.write('\n')
         self.process.stdin.flush()

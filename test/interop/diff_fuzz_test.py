@@ -157,7 +157,7 @@ class Shrinker:
         _, before, compacted = line.split()[:3]
         return f'@pad {before} {compacted}'
 
-    def shows(self, lines):
+    def reproduces(self, lines):
         """Replays `lines` on fresh servers. Returns the difference report, or None if there is no difference."""
         self.tries += 1
         path = self.t.dir / 'replay.log'
@@ -174,7 +174,7 @@ class Shrinker:
         while self.tries < SHRINK_TRIES:
             lines = self.lines[-count:]
             first = next(line for line in lines if not line.startswith('@'))
-            if self.shows([self.pad_before(first), *lines]):
+            if self.reproduces([self.pad_before(first), *lines]):
                 return [self.pad_before(first), *lines]
             if count >= len(self.lines):
                 return None
@@ -197,7 +197,7 @@ class Shrinker:
             while at < len(lines) - 1 and self.tries < SHRINK_TRIES:
                 end = min(at + step, len(lines) - 1)
                 shorter = lines[:at] + self.without(lines[at:end]) + lines[end:]
-                if len(shorter) < len(lines) and self.shows(shorter):
+                if len(shorter) < len(lines) and self.reproduces(shorter):
                     lines = shorter
                 else:
                     at = end
@@ -211,11 +211,11 @@ def report(t, binary, pair, log, text):
     shrink = Shrinker(t, binary, pair, log)
     lines = shrink.run()
     if lines is None:
-        print('the difference does not show again on new servers')
+        print('the difference does not reproduce on fresh servers')
     else:
         path = t.build / 'interop' / f'diff-{pair.version}.log'
         path.write_text('\n'.join(lines) + '\n')
-        print(f'{len(lines)} lines show it again ({shrink.tries} tries; interop-diff -replay {path}), the last:')
+        print(f'{len(lines)} lines reproduce it ({shrink.tries} tries; interop-diff -replay {path}), the last:')
         print('\n'.join(line[:PRINTED_BYTES] for line in lines[-PRINTED_LINES:]))
 
 

@@ -39,7 +39,7 @@ def fuzz(t, version, seed):
     pair = WatchPair(t, etcd, version)
     pair.fresh()
     status, text = run_generator(t, binary, pair, [
-        '-story', 'watch', '-level', version, '-seed', str(seed), '-requests', str(REQUESTS),
+        '-scenario', 'watch', '-level', version, '-seed', str(seed), '-requests', str(REQUESTS),
         f'-check={"true" if REQUESTS >= CHECKED_REQUESTS else "false"}'])
     print(text)
     assert status == 0, f'seed {seed}, level {version}: {pair.ours.log()[-2000:] if status > 1 else "see above"}'

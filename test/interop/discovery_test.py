@@ -70,9 +70,9 @@ def test_mixed_cluster_bootstraps_through_cairn(t):
     check_mixed_bootstrap(t, 'cairn')
 
 
-def assert_same_logs(t, say):
+def assert_same_logs(t, scenario):
     """Calls scenario(kind, binary) for Cairn and for etcd, and checks that the returned log lines are equal."""
-    ours, theirs = (say(kind, binary) for kind, binary in sorted(programs(t).items()))
+    ours, theirs = (scenario(kind, binary) for kind, binary in sorted(programs(t).items()))
     assert ours == theirs, '\n'.join(['ours:', *sorted(set(ours) - set(theirs)),
                                       'theirs:', *sorted(set(theirs) - set(ours))])
     return ours
@@ -80,7 +80,7 @@ def assert_same_logs(t, say):
 
 def test_token_logs_match_etcd(t):
     """Each binary gets its own discovery service, because both use the same token names."""
-    def say(kind, binary):
+    def scenario(kind, binary):
         part = t.part(kind)
         d = part.server(name='service', binary=programs(t)['etcd']).start()
         d.ctl('put', f'{REGISTRY}/letters/_config/size', 'x')
@@ -93,26 +93,26 @@ def test_token_logs_match_etcd(t):
         d.ctl('put', f'{REGISTRY}/bad/members/2', ' c=http://d:1 ')
         d.ctl('put', f'{REGISTRY}/bad/members/3', 'nonsense')
         d.ctl('put', f'{REGISTRY}/double/_config/size', '2')
-        told = []
+        logged = []
         for token, *args in [['none'], ['letters'], ['blank'], ['full'], ['bad'],
                              ['none', '--initial-cluster-state', 'existing'], ['none', '--discovery-endpoints', f'{d.url},,'],
                              ['none', '--discovery-cacert', 'nowhere'], ['none', '--discovery-key', 'k'],
                              ['none', '--discovery-user', 'x', '--discovery-password', 'y']]:
-            s = member(part, f'{token}{len(told)}', token, d.url, *args, binary=binary).start(wait=False)
+            s = member(part, f'{token}{len(logged)}', token, d.url, *args, binary=binary).start(wait=False)
             assert s.process.wait(HANG_S) == 1, s.log()
-            told += [f'-- {token}', *discovery_log(s, [s, d])]
+            logged += [f'-- {token}', *discovery_log(s, [s, d])]
         for token in ('plus', 'a//./b/../plus'):
             d.ctl('put', f'{REGISTRY}/a/plus/_config/size', '1')
-            s = member(part, f'good{len(told)}', token, d.url, binary=binary).start()
-            told += [f'-- {token}', *discovery_log(s, [s, d])]
+            s = member(part, f'good{len(logged)}', token, d.url, binary=binary).start()
+            logged += [f'-- {token}', *discovery_log(s, [s, d])]
             s.kill()
-        return told
-    told = '\n'.join(assert_same_logs(t, say))
-    assert told.count(FAILED[0]) == 8 and 'cluster is full' in told and 'discovery joined' in told, told
+        return logged
+    logged = '\n'.join(assert_same_logs(t, scenario))
+    assert logged.count(FAILED[0]) == 8 and 'cluster is full' in logged and 'discovery joined' in logged, logged
 
 
 def test_logs_while_waiting_for_peers_match_etcd(t):
-    def say(kind, binary):
+    def scenario(kind, binary):
         part = t.part(kind)
         d = part.server(name='service', binary=programs(t)['cairn']).start()
         d.ctl('put', f'{REGISTRY}/tk/_config/size', '2')
@@ -131,8 +131,8 @@ def test_logs_while_waiting_for_peers_match_etcd(t):
         first.stop()
         first.start()
         return [x for s in servers[:3] for x in (f'-- {s.name}', *discovery_log(s, servers))]
-    told = '\n'.join(assert_same_logs(t, say))
-    assert 'discovery token is ignored' in told and 'found all needed peers' in told, told
+    logged = '\n'.join(assert_same_logs(t, scenario))
+    assert 'discovery token is ignored' in logged and 'found all needed peers' in logged, logged
 
 
 if __name__ == '__main__':

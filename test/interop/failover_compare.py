@@ -30,7 +30,7 @@ def measure(build, binary, rounds, hold_s):
             c = Cluster(t, binary=binary, args=QUIET)
             net = network_of(c, stack)
             c.start()
-            ops, silence, returns = failover.run(c, net, rounds, hold_s)
+            ops, downtime, returns = failover.run(c, net, rounds, hold_s)
             failover.check(c, ops)
     finally:
         t.close(False)
@@ -39,15 +39,15 @@ def measure(build, binary, rounds, hold_s):
         for _ in range(min(rounds, 2)):
             t = Test(build, 'failover')
             try:
-                silence.setdefault(name, []).append(failover.full_disk(t, of_leader, binary)[2])
+                downtime.setdefault(name, []).append(failover.full_disk(t, of_leader, binary)[2])
             except Skip as e:
                 print(f'without {name}: {e}')
             except AssertionError as e:
                 print(f'{name}, {binary or "cairn"}: {str(e)[:300]}')
             finally:
                 t.close(False)
-    silence.update({f'{name}: back after': seconds for name, seconds in returns.items()})
-    return silence
+    downtime.update({f'{name}: back after': seconds for name, seconds in returns.items()})
+    return downtime
 
 
 def main():

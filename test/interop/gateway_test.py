@@ -81,7 +81,7 @@ def comparable_response(a, server):
     return a.status, headers, form, masked_body(a, server)
 
 
-def twins(t, version, *args):
+def start_pair(t, version, *args):
     ours, theirs = two_servers(t, etcd_programs(t, version)['etcd'], t.bin('cairn'), *args)
     for s in (ours, theirs):
         s.leases = set()
@@ -114,7 +114,7 @@ def compare_request(count, pair, row):
 
 
 def requests(t, version):
-    pair = twins(t, version)
+    pair = start_pair(t, version)
     count = Tally(f'requests, {version}')
     for row in REQUESTS:
         compare_request(count, pair, row)
@@ -164,7 +164,7 @@ def comparable_stream(s, path, body, headers, until):
 
 
 def streams(t, version):
-    pair = twins(t, version)
+    pair = start_pair(t, version)
     count = Tally(f'streams, {version}')
     for name, prepare, path, body, headers, until in STREAMS:
         for row in prepare:
@@ -197,8 +197,8 @@ def test_streams_3_7(t):
 
 
 def check_http_endpoints(t, version):
-    pair = twins(t, version)
-    count = Tally(f'pages, {version}')
+    pair = start_pair(t, version)
+    count = Tally(f'endpoints, {version}')
     for row in ENDPOINT_REQUESTS:
         compare_request(count, pair, row)
     keys = []
@@ -226,7 +226,7 @@ def test_http_endpoints_3_7(t):
 def test_http_flags_match_etcd(t):
     """Covers --cors, --host-whitelist, --enable-grpc-gateway and --enable-pprof."""
     count = Tally('flags, 3.7')
-    pair = twins(t.part('a'), '3.7', '--cors', 'http://a.example:80,https://b.example:443',
+    pair = start_pair(t.part('a'), '3.7', '--cors', 'http://a.example:80,https://b.example:443',
                  '--host-whitelist', '127.0.0.1,good.example', '--enable-pprof')
     for host in ('127.0.0.1:1', 'good.example', 'good.example:99', 'bad.example', '[::1]:5', '[::1]',
                  'a:b:c', ''):
@@ -238,7 +238,7 @@ def test_http_flags_match_etcd(t):
              for s in pair]
     count.add('/debug/pprof/cmdline', *pprof)
     compare_request(count, pair, ('pprof', 'GET', '/debug/pprof/nothing', '', ()))
-    pair = twins(t.part('b'), '3.7', '--enable-grpc-gateway=false')
+    pair = start_pair(t.part('b'), '3.7', '--enable-grpc-gateway=false')
     for method, path in (('POST', '/v3/kv/range'), ('POST', '/v3'), ('GET', '/v3/'), ('GET', '/version'),
                          ('OPTIONS', '/v3/kv/range')):
         compare_request(count, pair, ('no gateway', method, path, '', ()))
@@ -275,7 +275,7 @@ def families(text):
 
 
 def metrics(t, version):
-    pair = twins(t, version)
+    pair = start_pair(t, version)
     for row in REQUESTS[:12]:
         compare_request(Tally(''), pair, row)
     ours, theirs = [families(request(s.client_port, 'GET', '/metrics').text) for s in pair]

@@ -59,7 +59,7 @@ def test_no_false_alarm_with_older_cairn(t):
     """Members compare hashes every second during an upgrade, also when the newest revision is compacted."""
     older = os.environ.get('CAIRN_OLDER')
     if older is None:
-        raise Skip('CAIRN_OLDER names no program')
+        raise Skip('CAIRN_OLDER is not set')
     c = Cluster(t, binary=[older, None, None], args=['--corrupt-check-time=1s']).start()
     for leader in c.members[:2]:
         make_leader(c, leader, True)

@@ -15,8 +15,8 @@ from cairn_test import Skip  # noqa: E402
 INSTALL_S = 900
 
 
-def run(cmd, folder):
-    r = subprocess.run(cmd, cwd=folder, capture_output=True, text=True, timeout=INSTALL_S)
+def run(cmd, directory):
+    r = subprocess.run(cmd, cwd=directory, capture_output=True, text=True, timeout=INSTALL_S)
     if r.returncode != 0:
         raise Skip(f'{cmd[0]}: {(r.stdout + r.stderr).strip()[-300:]}')
 
@@ -26,15 +26,15 @@ def command(t):
     for program in ('mvn', 'javac', 'java'):
         if shutil.which(program) is None:
             raise Skip(f'{program} is not installed')
-    folder = t.build / 'interop' / 'java'
-    folder.mkdir(parents=True, exist_ok=True)
-    shutil.copy(HERE / 'java' / 'pom.xml', folder)
-    if not (folder / 'ready').exists():
-        run(['mvn', '-q', '-B', 'dependency:copy-dependencies', '-DoutputDirectory=lib'], folder)
-        (folder / 'ready').touch()
+    directory = t.build / 'interop' / 'java'
+    directory.mkdir(parents=True, exist_ok=True)
+    shutil.copy(HERE / 'java' / 'pom.xml', directory)
+    if not (directory / 'ready').exists():
+        run(['mvn', '-q', '-B', 'dependency:copy-dependencies', '-DoutputDirectory=lib'], directory)
+        (directory / 'ready').touch()
     source = HERE / 'java' / 'src' / 'main' / 'java' / 'Checks.java'
-    run(['javac', '-d', 'classes', '-cp', 'lib/*', str(source)], folder)
-    return ['java', '-cp', f'{folder}/classes:{folder}/lib/*', 'Checks']
+    run(['javac', '-d', 'classes', '-cp', 'lib/*', str(source)], directory)
+    return ['java', '-cp', f'{directory}/classes:{directory}/lib/*', 'Checks']
 
 
 if __name__ == '__main__':

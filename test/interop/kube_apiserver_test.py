@@ -191,21 +191,21 @@ def test_node_heartbeats_continue_at_quota(t):
     count = 0
     while write_fits_quota(api, 'POST', maps, large_config_map(count, 'a')):
         count += 1
-        assert count * LARGE < QUOTA, 'it was never full'
+        assert count * LARGE < QUOTA, 'the quota was never reached'
     assert count * LARGE > QUOTA // 2, count
     for _ in range(10):
         assert not write_fits_quota(api, 'POST', maps, large_config_map(count, 'a'))
     beats = node.beats
-    until('the node goes on', lambda: node.beats > beats + 20)
+    until('heartbeats continue', lambda: node.beats > beats + 20)
     assert not node.refused, node.refused[0]
     # Old versions of large objects take space until the next compaction, which must still be able to start.
     done = sum(write_fits_quota(api, 'PUT', f'{maps}/large-{i:04}', large_config_map(i, 'b')) for i in range(20))
     beats = node.beats
-    until('the node goes on again', lambda: node.beats > beats + 20)
+    until('heartbeats continue after the updates', lambda: node.beats > beats + 20)
     print(f'  {count} large objects, {done} of 20 changes; the node was refused {len(node.refused)} times')
     for i in range(count // 2):
         api.ok('DELETE', f'{maps}/large-{i:04}')
-    until('there is room', lambda: write_fits_quota(api, 'POST', maps, large_config_map(count, 'c')))
+    until('space is available', lambda: write_fits_quota(api, 'POST', maps, large_config_map(count, 'c')))
     node.is_over = True
     node.join(HANG_S)
     assert not s.json('alarm', 'list').get('alarms'), s.log()[-2000:]

@@ -57,7 +57,7 @@ class Writer(threading.Thread):
             except (OSError, http.client.HTTPException):
                 time.sleep(0.1)
 
-    def go_on(self, count=20):
+    def wait_for_writes(self, count=20):
         """Waits until `count` more writes have succeeded."""
         want = self.done + count
         until('writes are done', lambda: self.done >= want)
@@ -82,34 +82,34 @@ def assert_caches_match_store(c, informers):
     end = time.monotonic() + HANG_S
     for informer in informers:
         while True:
-            got = informer.look()
+            got = informer.report()
             wrong = [(r, what, dict(set(got[r][what].items()) ^ set(want[r].items()))) for r in RESOURCES
-                     for what in ('cache', 'told') if got[r][what] != want[r]]
+                     for what in ('cache', 'events') if got[r][what] != want[r]]
             if not wrong:
                 break
             assert time.monotonic() < end, wrong
             time.sleep(0.2)
 
 
-def run_scenario(t, c, save, bring_back):
+def run_scenario(t, c, save, restore_cluster):
     """save() ensures that a backup exists. Later writes are lost, and the informers must discard them."""
     apis = [ApiServer(t, c.members) for _ in range(2)]
     informers = [Informers(api) for api in apis]
     writers = [Writer(api, i * OBJECTS) for i, api in enumerate(apis)]
     for w in writers:
-        w.go_on(3 * OBJECTS)
+        w.wait_for_writes(3 * OBJECTS)
     save()
     for w in writers:
-        w.go_on()
+        w.wait_for_writes()
     auto_restore_test.lose(c.members)
     apis[1].process.kill()  # the other apiserver keeps running
     apis[1].process.wait(HANG_S)
-    bring_back()
+    restore_cluster()
     back = time.monotonic()
     apis[1].start()
     for w in writers:
-        w.go_on()
-        print(f'  writes go on after {time.monotonic() - back:.1f} s')
+        w.wait_for_writes()
+        print(f'  writes resume after {time.monotonic() - back:.1f} s')
     for w in writers:
         w.end()
     assert_caches_match_store(c, informers)
@@ -121,12 +121,12 @@ def test_informers_recover_after_automatic_restore(t):
     c, url = auto_restore_test.cluster(t, is_tls=True)
     c.start()
 
-    def bring_back():
+    def restore_cluster():
         for m in c.members:
             m.env = {'ETCD_RESTORE': 'latest'}
             m.start()
         c.wait()
-    run_scenario(t, c, lambda: wait_for_revision(t, url, c.json('get', 'x')['header']['revision']), bring_back)
+    run_scenario(t, c, lambda: wait_for_revision(t, url, c.json('get', 'x')['header']['revision']), restore_cluster)
 
 
 def test_informers_recover_after_snapshot_restore(t):
@@ -134,14 +134,14 @@ def test_informers_recover_after_snapshot_restore(t):
     c = Cluster(t, is_tls=True)
     c.start()
 
-    def bring_back():
+    def restore_cluster():
         c.token = 'another'
         for m in c.members:
             t.run([t.bin('cairnutl'), 'snapshot', 'restore', 'snap.db', '--data-dir', m.data_dir, '--name', m.name,
                    '--initial-cluster', c.initial_cluster(), '--initial-cluster-token', c.token,
                    '--initial-advertise-peer-urls', m.peer_url, '--bump-revision', '1000000000', '--mark-compacted'])
         c.start()
-    run_scenario(t, c, lambda: c.ctl('snapshot', 'save', 'snap.db', members=c.members[:1]), bring_back)
+    run_scenario(t, c, lambda: c.ctl('snapshot', 'save', 'snap.db', members=c.members[:1]), restore_cluster)
 
 
 if __name__ == '__main__':

@@ -30,7 +30,7 @@ def wait_for(what, cond, seconds=HANG_S):
         got = cond()
         if got:
             return got
-        assert time.monotonic() < end, f'hangs: {what}'
+        assert time.monotonic() < end, f'timed out waiting for: {what}'
         time.sleep(0.05)
 
 
@@ -85,7 +85,7 @@ class MixedMember(Member):
     def resume(self):
         self.process.send_signal(signal.SIGCONT)
 
-    def ends(self):
+    def wait_exit(self):
         """Waits for the member to exit by itself and returns its exit code."""
         return self.process.wait(HANG_S)
 
@@ -133,10 +133,10 @@ class MixedCluster(Cluster):
         self.start()
         for m, k in zip(self.members, self.kinds):
             if m.is_cairn != (k == 'c'):
-                self.turn(m)
+                self.switch_binary(m)
         return self
 
-    def turn(self, m, wait=True):
+    def switch_binary(self, m, wait=True):
         """Restarts the member with the other server binary on the same data directory."""
         m.stop()
         m.become(not m.is_cairn)
@@ -148,7 +148,7 @@ class MixedCluster(Cluster):
         """Adds a member to the cluster and returns it without starting it."""
         m = m or MixedMember(self, name, is_cairn)
         args = ['member', 'add', m.name, f'--peer-urls={m.peer_url}'] + (['--learner'] if learner else [])
-        self.patiently(*args, members=[via] if via else None)
+        self.change_membership(*args, members=[via] if via else None)
         m.initial = ('existing', ','.join(f'{x.name}={x.peer_url}' for x in [*self.members, m]))
         return m
 
@@ -160,10 +160,10 @@ class MixedCluster(Cluster):
 
     def leave(self, m, via=None):
         rest = [x for x in self.members if x is not m]
-        self.patiently('member', 'remove', f'{self.id(m):x}', members=[via] if via else rest)
+        self.change_membership('member', 'remove', f'{self.id(m):x}', members=[via] if via else rest)
         self.members = rest
 
-    def patiently(self, *args, members=None):
+    def change_membership(self, *args, members=None):
         """Runs a membership change and retries transient errors.
 
         etcd rejects membership changes during the first 5 s of a peer connection. A request that timed out may still
@@ -221,7 +221,7 @@ class MixedCluster(Cluster):
         wait_for(f'{count} entries', lambda: index() > end)
         storm.end()
 
-    def refusal(self, via, text, *args):
+    def assert_rejected(self, via, text, *args):
         """Asserts that the command fails with `text`.
 
         Timeouts are retried. They occur when etcd's Raft still has the previous, rejected change pending.
@@ -243,12 +243,12 @@ class MixedCluster(Cluster):
 
     def applied(self):
         """Waits until all running members have the same applied index. Call it only while there are no writes."""
-        def is_level():
+        def is_caught_up():
             s = self.status(self.running())
             return len(s) == len(self.running()) and len({x['raftAppliedIndex'] for x in s.values()}) == 1
-        wait_for('all at one index', is_level)
+        wait_for('all at one index', is_caught_up)
 
-    def same(self):
+    def assert_consistent(self):
         """Asserts that HashKV and the member list are equal on all running members."""
         self.applied()
         self.assert_equal(self.running())
@@ -257,7 +257,7 @@ class MixedCluster(Cluster):
 
     def finish(self):
         """Checks consistency, stops all members and compares the buckets of their database files."""
-        self.same()
+        self.assert_consistent()
         lead = self.leader()  # stopped last, or it would wait for a leadership transfer
         stopped = [m for m in self.running() if m is not lead] + [lead]
         for m in stopped:
@@ -305,9 +305,9 @@ class WriteLoad:
 
 
 @contextlib.contextmanager
-def under_load(storm, say):
+def under_load(storm, report):
     """Runs the body of a with statement under load, then checks the writes and reports statistics."""
     yield storm
     got = storm.end()
     assert got['acknowledged'] > 0, got
-    say(f'{got["acknowledged"]} puts acknowledged, {got["errors"]} errors, longest pause {got["longest"]} ms')
+    report(f'{got["acknowledged"]} puts acknowledged, {got["errors"]} errors, longest pause {got["longest"]} ms')

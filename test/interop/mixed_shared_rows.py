@@ -95,7 +95,7 @@ def row_3_operations(c):
         c.lead(kind)
         for m in c.members:
             operations(c, m)
-        c.same()
+        c.assert_consistent()
 
 
 def row_3_leases(c):
@@ -103,7 +103,7 @@ def row_3_leases(c):
     c.lead('etcd')
     for m in c.members:
         leases(c, m)
-    c.same()
+    c.assert_consistent()
 
 
 def row_3_leases_led_by_cairn(c):
@@ -111,7 +111,7 @@ def row_3_leases_led_by_cairn(c):
     c.lead('cairn')
     for m in c.members:
         leases(c, m)
-    c.same()
+    c.assert_consistent()
 
 
 def row_4_reads(c):
@@ -152,7 +152,7 @@ def row_5_writers(c):
         with under_load(c.storm(clients=40, pin=True), report) as load:
             time.sleep(STORM_S)
         assert [stream_resets(m) for m in c.members] == before, kind
-        c.same()
+        c.assert_consistent()
     del load
 
 
@@ -174,7 +174,7 @@ def row_6_kill(c):
             report(f'written {time.monotonic() - started:.1f} s after {kind} leader was killed')
             lead.start()
             c.wait()
-    c.same()
+    c.assert_consistent()
 
 
 RECEIVED = 'received and saved database snapshot'
@@ -186,7 +186,7 @@ def catch_up_by_snapshot(c, m, count=6 * 50):
     c.put_many(count, [x for x in c.members if x is not m][0])
     m.start()
     c.wait()
-    c.same()
+    c.assert_consistent()
     assert re.search('database snapshot', m.new_log()), m.new_log()[-3000:]
 
 
@@ -196,7 +196,7 @@ def populate_buckets(c):
     if e:
         c.ctl('lease', 'grant', '5000', ctl=c.etcdctl, members=e[:1])
     added = c.add('gone', learner=True)
-    c.patiently('member', 'remove', f'{[x["ID"] for x in c.listed() if added.peer_url in x["peerURLs"]][0]:x}')
+    c.change_membership('member', 'remove', f'{[x["ID"] for x in c.listed() if added.peer_url in x["peerURLs"]][0]:x}')
 
 
 def row_7_snapshot_to_cairn(c):
@@ -208,7 +208,7 @@ def row_7_snapshot_to_cairn(c):
     m.kill()
     m.start()
     c.wait()
-    c.same()
+    c.assert_consistent()
 
 
 def row_8_snapshot_from_cairn(c):
@@ -224,16 +224,16 @@ def row_8_snapshot_from_cairn(c):
     c.lead(m)
     for x in c.members:
         operations(c, x)
-    c.same()
+    c.assert_consistent()
 
 
 def check_member_lifecycle(c, lead, via, is_cairn):
     """Adds, starts, promotes, updates and removes a learner. All requests go through `via`."""
     c.lead(lead)
     m = c.add(f'x{len(list(c.t.dir.iterdir()))}', is_cairn, learner=True, via=via)
-    c.refusal(via, 'too many learner members in cluster', 'member', 'add', 'y', '--learner',
-              '--peer-urls=http://127.0.0.1:9')
-    c.refusal(via, 'Peer URLs already exists', 'member', 'add', 'y', f'--peer-urls={c.members[0].peer_url}')
+    c.assert_rejected(via, 'too many learner members in cluster', 'member', 'add', 'y', '--learner',
+                      '--peer-urls=http://127.0.0.1:9')
+    c.assert_rejected(via, 'Peer URLs already exists', 'member', 'add', 'y', f'--peer-urls={c.members[0].peer_url}')
     c.members.append(m)
     number = f'{c.id(m):x}'
     m.start()
@@ -242,10 +242,10 @@ def check_member_lifecycle(c, lead, via, is_cairn):
     c.ctl('member', 'update', number, f'--peer-urls={m.peer_url},http://127.0.0.1:9', members=[via])
     c.ctl('member', 'update', number, f'--peer-urls={m.peer_url}', members=[via])
     c.put(m, '/by-the-new', m.name)
-    c.same()
+    c.assert_consistent()
     c.leave(m, via=via)
-    m.ends()
-    c.same()
+    m.wait_exit()
+    c.assert_consistent()
 
 
 def row_9_membership(c):
@@ -257,11 +257,11 @@ def row_9_membership(c):
     m.stop()
     m.start()
     c.wait([m])
-    c.refusal(m, 'unhealthy cluster', 'member', 'add', 'y', '--peer-urls=http://127.0.0.1:9')
+    c.assert_rejected(m, 'unhealthy cluster', 'member', 'add', 'y', '--peer-urls=http://127.0.0.1:9')
 
 
 def assert_exits_after_removal(c, m):
-    code = m.ends()
+    code = m.wait_exit()
     assert 'permanently removed' in m.log() or 'server has been stopped' in m.log() or code == 0, (
         code, m.log()[-2000:])
 
@@ -281,7 +281,7 @@ def row_10_removal(c):
         c.leave(again)
         again.start()
         assert_exits_after_removal(c, again)
-        c.same()
+        c.assert_consistent()
 
 
 def row_11_wrong_member_list(c):
@@ -290,7 +290,7 @@ def row_11_wrong_member_list(c):
         m = MixedMember(c, f'w{is_cairn}', is_cairn)
         m.initial = ('existing', f'{m.name}={m.peer_url},{c.members[0].name}={c.members[0].peer_url}')
         m.start()
-        assert m.ends() == 1, m.log()[-2000:]
+        assert m.wait_exit() == 1, m.log()[-2000:]
         assert 'member count is unequal' in m.log(), m.log()[-2000:]
 
 
@@ -323,7 +323,7 @@ def row_14_no_space(c):
     assert c.ctl('alarm', 'list')[0] == ''
     for m in before:
         c.put(m, 'k', m.name)
-    c.same()
+    c.assert_consistent()
 
 
 def row_14_alarm_clears_automatically(c):
@@ -357,7 +357,7 @@ def row_14_alarm_clears_automatically(c):
         wait_for('no alarm', lambda m=m: c.ctl('alarm', 'list', members=[m])[0] == '')
     for m in c.members:
         c.put(m, 'k', m.name)
-    c.same()
+    c.assert_consistent()
 
 
 def row_16_rejections(c):

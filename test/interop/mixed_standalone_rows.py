@@ -25,7 +25,7 @@ def wait_cluster(c, version):
 
 def assert_start_fails(m, text):
     m.start()
-    assert m.ends() == 1, m.new_log()[-2000:]
+    assert m.wait_exit() == 1, m.new_log()[-2000:]
     assert text in m.new_log(), m.new_log()[-2000:]
 
 
@@ -151,16 +151,16 @@ def row_13_auth(t, version):
         for m in c.members:
             assert c.ctl(*alice, 'get', 'a', '--print-value-only', members=[m])[0] == kind + '\n'
             c.ctl(*alice, 'put', 'a', kind, members=[m])
-            c.refusal(m, 'etcdserver: permission denied', *alice, 'get', 'c')
-            c.refusal(m, 'etcdserver: permission denied', *alice, 'put', 'x', 'v')
-            c.refusal(m, 'etcdserver: permission denied', *alice, 'user', 'list')
-            c.refusal(m, 'etcdserver: user name is empty', 'get', 'a')
-            c.refusal(m, 'invalid user ID or password', '--user', 'alice:no', 'get', 'a')
+            c.assert_rejected(m, 'etcdserver: permission denied', *alice, 'get', 'c')
+            c.assert_rejected(m, 'etcdserver: permission denied', *alice, 'put', 'x', 'v')
+            c.assert_rejected(m, 'etcdserver: permission denied', *alice, 'user', 'list')
+            c.assert_rejected(m, 'etcdserver: user name is empty', 'get', 'a')
+            c.assert_rejected(m, 'invalid user ID or password', '--user', 'alice:no', 'get', 'a')
             c.ctl(*root, 'user', 'passwd', 'alice', '--interactive=false', members=[m], input='apw')
         check_tokens_on_all_members(c)
         c.ctl(*root, 'role', 'revoke-permission', 'r', 'a', 'b', members=[lead])
         for m in c.members:
-            c.refusal(m, 'etcdserver: permission denied', *alice, 'get', 'a')
+            c.assert_rejected(m, 'etcdserver: permission denied', *alice, 'get', 'a')
         c.ctl(*root, 'auth', 'disable', members=[lead])
         for args in (('user', 'delete', 'alice'), ('user', 'delete', 'root'), ('role', 'delete', 'r')):
             c.ctl(*args, members=[lead])
@@ -175,7 +175,7 @@ def check_tokens_on_all_members(c):
             assert c.ctl('--auth-jwt-token', token, 'get', 'a', members=[m])[0] != '', (m.kind, token)
     c.ctl('--user', 'root:rpw', 'user', 'passwd', 'alice', '--interactive=false', members=[c.members[0]], input='apw')
     for m in c.members:
-        c.refusal(m, 'etcdserver: invalid auth token', '--auth-jwt-token', tokens[0], 'get', 'a')
+        c.assert_rejected(m, 'etcdserver: invalid auth token', '--auth-jwt-token', tokens[0], 'get', 'a')
 
 
 def sign(c, name, cn='member', san='IP:127.0.0.1', usage='serverAuth,clientAuth'):
@@ -264,24 +264,24 @@ def corruption(t, version, victim):
     lead = c.lead('cairn' if victim == 'etcd' else 'etcd')
     time.sleep(2.5)  # let one or two checks run; they must find nothing
     assert c.ctl('alarm', 'list')[0] == ''
-    c.same()
-    hurt = [m for m in c.of(victim) if m is not lead][0]
-    number = c.id(hurt)
-    hurt.stop()
-    if hurt.is_cairn:  # defragmenting with etcdutl removes the page checksums, which would detect the flipped bit first
-        t.run([str(reference.programs(t.build, version)['etcdutl']), 'defrag', '--data-dir', str(hurt.data_dir)])
-    flip_bits(hurt.data_dir / 'member/snap/db', b'a-value-to-be-flipped')
-    hurt.start()
+    c.assert_consistent()
+    corrupted = [m for m in c.of(victim) if m is not lead][0]
+    number = c.id(corrupted)
+    corrupted.stop()
+    if corrupted.is_cairn:  # defragmenting with etcdutl removes the page checksums, which would detect the flipped bit first
+        t.run([str(reference.programs(t.build, version)['etcdutl']), 'defrag', '--data-dir', str(corrupted.data_dir)])
+    flip_bits(corrupted.data_dir / 'member/snap/db', b'a-value-to-be-flipped')
+    corrupted.start()
     # Without a snapshot, etcd 3.5 does not know its peers yet at startup and skips the check.
-    if version != '3.5' or hurt.is_cairn:
-        assert hurt.ends() == 1, hurt.new_log()[-2000:]
-        assert 'found data inconsistency with peers' in hurt.new_log(), hurt.new_log()[-2000:]
-        hurt.args = []
-        hurt.start()
+    if version != '3.5' or corrupted.is_cairn:
+        assert corrupted.wait_exit() == 1, corrupted.new_log()[-2000:]
+        assert 'found data inconsistency with peers' in corrupted.new_log(), corrupted.new_log()[-2000:]
+        corrupted.args = []
+        corrupted.start()
     alarm = wait_for('alarm', lambda: c.ctl('alarm', 'list', members=[lead], ok=False)[0])
     # etcd 3.5 reports member ID 0.
     assert alarm in [f'memberID:{x} alarm:CORRUPT\n' for x in [number, *([0] if version == '3.5' else [])]], alarm
-    for m in hurt, lead:
+    for m in corrupted, lead:
         wait_for('refusal', lambda m=m: 'corrupt cluster' in c.ctl('put', 'a', 'b', members=[m], ok=False)[1])
 
 
@@ -298,7 +298,7 @@ def row_17_corruption_of_etcd(t, version):
 def force_new_cluster(t, version, first):
     c = MixedCluster(t, version, 'ece', how='dir').up()
     c.put(c.members[0], '/before', first)
-    c.same()
+    c.assert_consistent()
     m = c.of(first)[0]
     m.stop()  # stop cleanly: --force-new-cluster drops entries that are not known to be committed
     for x in c.members:
@@ -387,7 +387,7 @@ def row_19_one_way_partition(t, version):
                 time.sleep(6)
                 n.drop(a, b, False)
                 c.wait()
-            c.same()
+            c.assert_consistent()
             term = next(iter(c.status().values()))['raftTerm']
             report(f'{term - before} new terms, {c.members[a].kind} to {c.members[b].kind}, led by {kind}')
             assert term - before <= 2, (before, term)
@@ -422,7 +422,7 @@ def replace(c, m, is_cairn):
     new.client_port = m.client_port
     c.leave(m)
     if m.is_running():
-        m.ends()
+        m.wait_exit()
     c.join(new)
 
 
@@ -432,7 +432,7 @@ def row_21_migration_same_directories(t, version):
     with under_load(c.storm(), report):
         for _ in range(2):
             for m in list(c.members):
-                c.turn(m)
+                c.switch_binary(m)
     c.finish()
 
 
@@ -451,7 +451,7 @@ def row_21_snapshots_after_migration(t, version):
     c = MixedCluster(t, version, 'ecc', how='dir', snapshots=True).up()
     c.lead('cairn')
     catch_up_by_snapshot(c, c.of('etcd')[0])
-    c.turn(c.members[1])
+    c.switch_binary(c.members[1])
     c.lead('etcd')
     catch_up_by_snapshot(c, c.of('cairn')[0])
     c.finish()

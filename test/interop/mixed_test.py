@@ -29,8 +29,8 @@ FIRST = [rows.row_1_ids, rows.row_2_status, rows.row_3_operations, rows.row_3_le
          rows.row_3_leases_led_by_cairn, rows.row_4_reads]
 LOADED = [*FIRST, rows.row_5_writers, rows.row_6_kill]
 SMALL = [rows.row_7_snapshot_to_cairn, rows.row_8_snapshot_from_cairn, rows.row_9_membership,
-         rows.row_10_removal, rows.row_11_joins, rows.row_16_refusals,
-         rows.row_14_no_space, rows.row_14_room_again]
+         rows.row_10_removal, rows.row_11_wrong_member_list, rows.row_16_rejections,
+         rows.row_14_no_space, rows.row_14_alarm_clears_automatically]
 TWO = [rows.row_7_snapshot_to_cairn, rows.row_8_snapshot_from_cairn, rows.row_9_membership]
 
 
@@ -63,7 +63,7 @@ class Run:
     def one(self, label, name, call, text):
         """Runs one row, then counts and prints its result. Returns False if it failed."""
         started, result, why, more = time.monotonic(), 'passed', '', ''
-        rows.said.lines = []
+        rows.row_output.lines = []
         try:
             call()
         except Skip as e:
@@ -74,7 +74,7 @@ class Run:
         line = f'{word} {label} {name}: {text}{why} ({time.monotonic() - started:.0f} s)'
         with self.lock:
             self.counts[result] += 1
-            print(more + '\n'.join([line, *rows.said.lines]), flush=True)
+            print(more + '\n'.join([line, *rows.row_output.lines]), flush=True)
         return result != 'failed'
 
     def shared(self, version, name, how, todo):

@@ -20,16 +20,16 @@ def command(t):
     for program in ('node', 'npm'):
         if shutil.which(program) is None:
             raise Skip(f'{program} is not installed')
-    folder = t.build / 'interop' / 'npm'
-    folder.mkdir(parents=True, exist_ok=True)
+    directory = t.build / 'interop' / 'npm'
+    directory.mkdir(parents=True, exist_ok=True)
     for f in (HERE / 'npm').iterdir():
-        shutil.copy(f, folder)
-    if not (folder / 'node_modules' / 'etcd3').exists():
-        r = subprocess.run(['npm', 'install', '--no-package-lock', '--ignore-scripts'], cwd=folder,
+        shutil.copy(f, directory)
+    if not (directory / 'node_modules' / 'etcd3').exists():
+        r = subprocess.run(['npm', 'install', '--no-package-lock', '--ignore-scripts'], cwd=directory,
                            capture_output=True, text=True, timeout=INSTALL_S)
         if r.returncode != 0:
             raise Skip(f'npm install: {r.stderr.strip()[-300:]}')
-    return ['node', str(folder / 'checks.js')]
+    return ['node', str(directory / 'checks.js')]
 
 
 if __name__ == '__main__':

@@ -144,7 +144,7 @@ def migrate(t, version):
 
 
 def test_migration_3_4(t):
-    raise Skip("Debian's etcd 3.4 has no place in a cluster of 3.5 and newer; its directory opens (handover_test.py)")
+    raise Skip("Debian's etcd 3.4 cannot be in a cluster with 3.5 or newer; smoke.py covers its data directory")
 
 
 def test_migration_3_5(t):

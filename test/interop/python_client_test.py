@@ -26,12 +26,12 @@ def run(cmd):
 
 def command(t):
     """Creates a virtual environment in build/interop/python on first use and returns the command line."""
-    folder = t.build / 'interop' / 'python'
-    python = folder / 'bin' / 'python'
-    if not (folder / 'ready').exists():
-        run([sys.executable, '-m', 'venv', str(folder)])
+    directory = t.build / 'interop' / 'python'
+    python = directory / 'bin' / 'python'
+    if not (directory / 'ready').exists():
+        run([sys.executable, '-m', 'venv', str(directory)])
         run([str(python), '-m', 'pip', 'install', '-q', '-r', str(HERE / 'python' / 'requirements.txt')])
-        (folder / 'ready').touch()
+        (directory / 'ready').touch()
     return [str(python), str(HERE / 'python' / 'checks.py'), str(LIB)]
 
 

@@ -39,7 +39,7 @@ def test_recovers_etcd_data_directory(t):
 
 def test_recovers_older_cairn_data_directory(t):
     if 'CAIRN_OLDER' not in os.environ:
-        raise Skip('CAIRN_OLDER names no program')
+        raise Skip('CAIRN_OLDER is not set')
     check_recovery(t, os.environ['CAIRN_OLDER'], 'cairnutl')
 
 

@@ -17,13 +17,13 @@ class Missing(Exception):
     pass
 
 
-def go_build(folder, out, package):
+def go_build(directory, out, package):
     if shutil.which('go') is None:
         raise Missing('Go is not installed')
-    r = subprocess.run(['go', 'build', '-o', str(out), package], cwd=folder, capture_output=True,
+    r = subprocess.run(['go', 'build', '-o', str(out), package], cwd=directory, capture_output=True,
                        text=True, timeout=1500)
     if r.returncode != 0:
-        raise Missing(f'go build {package} in {folder.name}: {r.stderr.strip()[-300:]}')
+        raise Missing(f'go build {package} in {directory.name}: {r.stderr.strip()[-300:]}')
 
 
 def programs(build, version):
@@ -37,13 +37,13 @@ def programs(build, version):
     return {name: bin_dir / name for name in PROGRAMS}
 
 
-def build_go_client(build, folder, name):
+def build_go_client(build, directory, name):
     """Returns the path of one of the Go test clients. Rebuilds it if its source is newer."""
     out = build / 'interop' / name
     out.parent.mkdir(parents=True, exist_ok=True)
-    newest = max(f.stat().st_mtime for f in folder.iterdir())
+    newest = max(f.stat().st_mtime for f in directory.iterdir())
     if not out.exists() or out.stat().st_mtime < newest:
-        go_build(folder, out, '.')
+        go_build(directory, out, '.')
     return out
 
 

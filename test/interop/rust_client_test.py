@@ -19,14 +19,14 @@ def command(t):
     """Builds the program incrementally in build/interop/rust and returns the command line."""
     if shutil.which('cargo') is None:
         raise Skip('cargo is not installed')
-    folder = t.build / 'interop' / 'rust'
-    (folder / 'src').mkdir(parents=True, exist_ok=True)
-    shutil.copy(HERE / 'rust' / 'Cargo.toml', folder)
-    shutil.copy2(HERE / 'rust' / 'src' / 'main.rs', folder / 'src')
-    r = subprocess.run(['cargo', 'build', '-q'], cwd=folder, capture_output=True, text=True, timeout=BUILD_S)
+    directory = t.build / 'interop' / 'rust'
+    (directory / 'src').mkdir(parents=True, exist_ok=True)
+    shutil.copy(HERE / 'rust' / 'Cargo.toml', directory)
+    shutil.copy2(HERE / 'rust' / 'src' / 'main.rs', directory / 'src')
+    r = subprocess.run(['cargo', 'build', '-q'], cwd=directory, capture_output=True, text=True, timeout=BUILD_S)
     if r.returncode != 0:
         raise Skip(f'cargo build: {r.stderr.strip()[-300:]}')
-    return [str(folder / 'target' / 'debug' / 'cairn-interop-rust')]
+    return [str(directory / 'target' / 'debug' / 'cairn-interop-rust')]
 
 
 if __name__ == '__main__':

@@ -66,17 +66,17 @@ def set_up(t, pair):
         what = f'{name} on Cairn | on etcd {version}'
     sides = []
     for number, (p, s) in enumerate(zip(programs, servers)):
-        folder = t.dir / f'side{number}'
-        folder.mkdir()
-        sides.append(side_by_side.Side(p, s, folder, env.items()))
+        directory = t.dir / f'side{number}'
+        directory.mkdir()
+        sides.append(side_by_side.Side(p, s, directory, env.items()))
     return sides, what, pair != 'tools'
 
 
 def reason_to_skip(row, sides, quick):
     if quick and '&' in row.marks:
-        return 'takes long: only in make interop'
+        return 'slow: only in make interop'
     if quick and row.interrupt_s:
-        return 'stays until it is ended: only in make interop'
+        return 'runs until interrupted: only in make interop'
     if row.program not in sides[1].programs:
         return f'no {row.program} of that version'
     return ''
@@ -122,7 +122,7 @@ def main():
     ap = argparse.ArgumentParser()
     ap.add_argument('--build', default='build')
     ap.add_argument('--pairs', default=','.join(PAIRS))
-    ap.add_argument('--quick', action='store_true', help='what Debian packages allow, without slow rows')
+    ap.add_argument('--quick', action='store_true', help='only pairs that use Debian packages, without slow rows')
     ap.add_argument('--rows', default='', help='only rows that contain this text')
     ap.add_argument('--quiet', action='store_true', help='print no equal rows')
     ap.add_argument('--keep', action='store_true', help='keep the files')

@@ -21,7 +21,7 @@ class Load:
     """Writes continuously through all members and records the acknowledged values."""
 
     def __init__(self, cluster):
-        self.cluster, self.told, self.is_over = cluster, {}, False
+        self.cluster, self.acked, self.is_over = cluster, {}, False
         self.thread = threading.Thread(target=self.run, daemon=True)
         self.thread.start()
 
@@ -30,16 +30,16 @@ class Load:
         while not self.is_over:
             i += 1
             if self.cluster.ctl('put', f'load/{i % 500}', str(i), ok=False)[2] == 0:
-                self.told[f'load/{i % 500}'] = i
+                self.acked[f'load/{i % 500}'] = i
 
     def end(self):
         self.is_over = True
         self.thread.join(HANG_S)
         lines = self.cluster.ctl('get', 'load/', '--prefix')[0].split('\n')
         have = dict(zip(lines[::2], lines[1::2]))
-        assert self.told
+        assert self.acked
         # A larger value is allowed: it comes from a later write that was applied but not acknowledged.
-        lost = {k: (v, have.get(k)) for k, v in self.told.items() if int(have.get(k, 0)) < v}
+        lost = {k: (v, have.get(k)) for k, v in self.acked.items() if int(have.get(k, 0)) < v}
         assert not lost, lost
 
 
@@ -56,7 +56,7 @@ def rolling_restart(c, binary):
 def check_upgrade_and_rollback(t, is_tls):
     older = os.environ.get('CAIRN_OLDER')
     if older is None:
-        raise Skip('CAIRN_OLDER names no program')
+        raise Skip('CAIRN_OLDER is not set')
     c = Cluster(t, is_tls=is_tls, binary=older).start()
     today = str(t.bin('cairn'))
     for binary in (today, older, today):
@@ -77,7 +77,7 @@ def test_both_versions_share_a_repository(t):
     """Both versions upload to one repository alternately, and each can restore it, with and without encryption."""
     older = os.environ.get('CAIRN_OLDER')
     if older is None:
-        raise Skip('CAIRN_OLDER names no program')
+        raise Skip('CAIRN_OLDER is not set')
     programs = [pathlib.Path(older), t.bin('cairn')]
     cert, key = key_pair(t, 'backup', ['rsa:2048'])
     for name, encrypt, decrypt in (('plain', [], []), ('encrypted', ['--backup-encrypt-to', str(cert)], ['--key', str(key)])):

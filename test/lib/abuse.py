@@ -29,9 +29,9 @@ def put(key, value):
     return field(1, key) + field(2, value)
 
 
-def fill(way, count):
+def fill(endpoint, count):
     """Writes `count` keys under many/ whose values are not sorted."""
-    p = way.peer()
+    p = endpoint.peer()
     for at in range(0, count, 125):
         p.request(TXN, b''.join(field(2, field(2, put(b'many/%07d' % i, b'%07d' % (i * 7919 % count) * 10)))
                             for i in range(at, min(at + 125, count))))
@@ -91,200 +91,200 @@ def hold(peers, secs):
         time.sleep(RETRY_S)
 
 
-def open_connections(way, dice, most, **kw):
+def open_connections(endpoint, rng, most, **kw):
     """Opens between 1 and `most` connections."""
-    return [way.peer(**kw) for _ in range(dice.randint(1, most))]
+    return [endpoint.peer(**kw) for _ in range(rng.randint(1, most))]
 
 
 # ---- kinds of client ----
 
-def streams(way, dice):
+def streams(endpoint, rng):
     """Opens very many streams and sends no message on them."""
-    peers = [p.drain() for p in open_connections(way, dice, 4)]
+    peers = [p.drain() for p in open_connections(endpoint, rng, 4)]
     for p in peers:
-        open_streams(p, dice.choice((1000, 30_000, 95_000)))
-    hold(peers, dice.uniform(1, 10))
+        open_streams(p, rng.choice((1000, 30_000, 95_000)))
+    hold(peers, rng.uniform(1, 10))
     return peers
 
 
-def silent_connections(way, dice):
+def silent_connections(endpoint, rng):
     """Opens hundreds of TCP connections and sends nothing."""
-    conns = [way.raw_socket() for _ in range(dice.randint(50, 400))]
-    time.sleep(dice.uniform(0.5, 3))
+    conns = [endpoint.raw_socket() for _ in range(rng.randint(50, 400))]
+    time.sleep(rng.uniform(0.5, 3))
     return conns
 
 
-def half_puts(way, dice):
+def half_puts(endpoint, rng):
     """Starts many large puts and never completes them."""
-    peers = [p.drain() for p in open_connections(way, dice, 5)]
-    for _ in range(dice.randint(100, 1060)):
+    peers = [p.drain() for p in open_connections(endpoint, rng, 5)]
+    for _ in range(rng.randint(100, 1060)):
         for p in peers:
             half_put(p)
-    hold(peers, dice.uniform(1, 10))
+    hold(peers, rng.uniform(1, 10))
     return peers
 
 
-def large_writes(way, dice):
+def large_writes(endpoint, rng):
     """Sends large transactions at full speed without waiting for responses. Their compare fails, so the database
     does not grow.
     """
     never = field(1, b'\x08\x03\x10\x02' + field(3, b'never') + b'\x30\x00')  # mod != 0
     body = never + field(2, field(2, put(b'never', bytes(1_500_000))))
-    peers = open_connections(way, dice, 4)
-    for _ in range(dice.randint(10, 100)):
+    peers = open_connections(endpoint, rng, 4)
+    for _ in range(rng.randint(10, 100)):
         for p in peers:
             p.send_request(TXN, body)
     return peers
 
 
-def small_frames(way, dice):
+def small_frames(endpoint, rng):
     """Floods a connection that has very many streams with frames that affect all of them."""
-    p = way.peer().drain()
-    open_streams(p, dice.choice((1000, 30_000)))
-    one = dice.choice((h2.frame(h2.SETTINGS, h2.ACK, 0), h2.frame(h2.GOAWAY, 0, 0, bytes(8)),
+    p = endpoint.peer().drain()
+    open_streams(p, rng.choice((1000, 30_000)))
+    one = rng.choice((h2.frame(h2.SETTINGS, h2.ACK, 0), h2.frame(h2.GOAWAY, 0, 0, bytes(8)),
                        h2.settings(*[(4, 65_535 + i % 2) for i in range(32)])))
-    end = time.monotonic() + dice.uniform(0.5, 3)
+    end = time.monotonic() + rng.uniform(0.5, 3)
     while time.monotonic() < end and p.send(one * (65_536 // len(one))):
         pass
     return [p]
 
 
-def incomplete_messages(way, dice):
+def incomplete_messages(endpoint, rng):
     """Sends very many messages without their last byte, then completes them one by one."""
-    p, count = way.peer().drain(), dice.choice((1000, 30_000))
+    p, count = endpoint.peer().drain(), rng.choice((1000, 30_000))
     head = h2.request(PUT, *p.headers)
     for at in range(1, 2 * count, 2000):
         p.send(b''.join(h2.frame(h2.HEADERS, h2.END_HEADERS, sid, head) +
                         h2.frame(h2.DATA, 0, sid, h2.message(b'\x0a', length=2)) for sid in range(at, at + 2000, 2)))
     for at in range(1, 2 * count, 2000):
         p.send(b''.join(h2.frame(h2.DATA, h2.END_STREAM, sid, b'\0') for sid in range(at, at + 2000, 2)))
-    hold([p], dice.uniform(0.5, 3))
+    hold([p], rng.uniform(0.5, 3))
     return [p]
 
 
-def trickle(way, dice):
+def trickle(endpoint, rng):
     """Sends requests one byte at a time, with pauses."""
-    p = way.peer().drain()
-    ids = [p.open(path=PUT) for _ in range(dice.randint(1, 300))]
+    p = endpoint.peer().drain()
+    ids = [p.open(path=PUT) for _ in range(rng.randint(1, 300))]
     p.send(b''.join(h2.frame(h2.DATA, 0, sid, h2.message(b'\x0a', length=1000)) for sid in ids))
-    while p.is_open() and dice.random() > 0.05:
+    while p.is_open() and rng.random() > 0.05:
         p.send(b''.join(h2.frame(h2.DATA, 0, sid, b'a') for sid in ids))
-        time.sleep(dice.uniform(0.1, 1))
+        time.sleep(rng.uniform(0.1, 1))
     return [p]
 
 
-def watches(way, dice):
+def watches(endpoint, rng):
     """Creates thousands of watches on one stream, on one key or overlapping ranges, and writes a key that matches
     all.
     """
-    p = way.peer(is_wide=True).drain()
+    p = endpoint.peer(is_wide=True).drain()
     sid = p.open(path=WATCH)
-    for i in range(dice.randint(20, 200)):
-        ends = [b'~%05d' % (i * 200 + n) for n in range(200)] if dice.random() < 0.5 else [b''] * 200
+    for i in range(rng.randint(20, 200)):
+        ends = [b'~%05d' % (i * 200 + n) for n in range(200)] if rng.random() < 0.5 else [b''] * 200
         p.send(b''.join(h2.frame(h2.DATA, 0, sid, h2.message(field(1, field(1, b'a') + (field(2, e) if e else b''))))
                         for e in ends))
-    other = way.peer()
-    for i in range(dice.randint(1, 200)):
+    other = endpoint.peer()
+    for i in range(rng.randint(1, 200)):
         other.request(PUT, put(b'a', b'%d' % i))
     return [p, other]
 
 
-def unread_watches(way, dice):
+def unread_watches(endpoint, rng):
     """Opens watches that are never read and generates many events for them."""
-    peers = [way.peer(is_wide=True, receive_buffer=4096) for _ in range(dice.randint(20, 100))]
+    peers = [endpoint.peer(is_wide=True, receive_buffer=4096) for _ in range(rng.randint(20, 100))]
     for p in peers:
         p.send(h2.frame(h2.DATA, 0, p.open(path=WATCH), h2.message(field(1, field(1, b'loud') + field(2, b'loue')))))
-    writer = way.peer()
-    for i in range(dice.randint(10, 100)):
+    writer = endpoint.peer()
+    for i in range(rng.randint(10, 100)):
         writer.request(PUT, put(b'loud%d' % (i % 10), bytes(100_000)))
     return [*peers, writer]
 
 
-def unread_gets(way, dice):
+def unread_gets(endpoint, rng):
     """Sends gets and never accepts the responses: either the window stays closed or the socket is not read."""
-    is_wide = dice.random() < 0.5
-    p = way.peer(is_wide=is_wide, receive_buffer=4096 if is_wide else 0)
+    is_wide = rng.random() < 0.5
+    p = endpoint.peer(is_wide=is_wide, receive_buffer=4096 if is_wide else 0)
     p.request(PUT, put(b'mid', bytes(60_000)))
     if not is_wide:
         p.drain()
     p.s.settimeout(2)
     try:
-        for _ in range(dice.randint(1000, 20_000)):
+        for _ in range(rng.randint(1000, 20_000)):
             p.call(field(1, b'mid'))
     except TimeoutError:
         pass  # the member stopped reading
-    hold([p], dice.uniform(0.5, 5))
+    hold([p], rng.uniform(0.5, 5))
     return [p]
 
 
-def lists(way, dice):
+def lists(endpoint, rng):
     """Lists all keys on several connections at once."""
-    peers = open_connections(way, dice, 8, is_wide=True)
-    for _ in range(dice.randint(1, 5)):
+    peers = open_connections(endpoint, rng, 8, is_wide=True)
+    for _ in range(rng.randint(1, 5)):
         sids = [p.call(MANY) for p in peers]
         for p, sid in zip(peers, sids):
             p.answer(sid)
     return peers
 
 
-def metrics_scrapes(way, dice):
+def metrics_scrapes(endpoint, rng):
     """Pipelines up to thousands of requests for /metrics, the largest HTTP response."""
-    if way.context:  # the TLS context offers only HTTP/2
-        p = way.peer().drain()
-        for _ in range(dice.choice((10, 5000))):
+    if endpoint.context:  # the TLS context offers only HTTP/2
+        p = endpoint.peer().drain()
+        for _ in range(rng.choice((10, 5000))):
             p.open(headers=h2.block((':method', 'GET'), (':scheme', 'https'), (':path', '/metrics'), (':authority', 'x')),
                    flags=h2.END_HEADERS | h2.END_STREAM)
         return [p]
-    c = way.raw_socket()
+    c = endpoint.raw_socket()
     c.settimeout(2)
     threading.Thread(target=h2.swallow, args=(c,), daemon=True).start()
-    c.sendall(b'GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n' * dice.choice((10, 5000)))
-    time.sleep(dice.uniform(0.5, 3))
+    c.sendall(b'GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n' * rng.choice((10, 5000)))
+    time.sleep(rng.uniform(0.5, 3))
     return [c]
 
 
-def snapshots(way, dice):
+def snapshots(endpoint, rng):
     """Requests many snapshots and never opens the window for them."""
-    peers = [p.drain() for p in open_connections(way, dice, 4)]
+    peers = [p.drain() for p in open_connections(endpoint, rng, 4)]
     for p in peers:
-        send_many(p, dice.randint(10, 1000), SNAPSHOT)
-    hold(peers, dice.uniform(0.5, 5))
+        send_many(p, rng.randint(10, 1000), SNAPSHOT)
+    hold(peers, rng.uniform(0.5, 5))
     return peers
 
 
-def hashes(way, dice):
+def hashes(endpoint, rng):
     """Sends up to 30,000 HashKV requests per connection, more than may be in flight."""
-    peers = [p.drain() for p in open_connections(way, dice, 4)]
+    peers = [p.drain() for p in open_connections(endpoint, rng, 4)]
     for p in peers:
-        send_many(p, dice.choice((100, 30_000)), HASH)
-    hold(peers, dice.uniform(0.5, 5))
+        send_many(p, rng.choice((100, 30_000)), HASH)
+    hold(peers, rng.uniform(0.5, 5))
     return peers
 
 
-def sorted_lists(way, dice):
+def sorted_lists(endpoint, rng):
     """Repeatedly sorts all keys by value."""
-    p = way.peer()
-    for _ in range(dice.randint(1, 20)):
+    p = endpoint.peer()
+    for _ in range(rng.randint(1, 20)):
         p.request(RANGE, BY_VALUE)
     return [p]
 
 
-def large_txns(way, dice):
+def large_txns(endpoint, rng):
     """Sends transactions with 128 operations that each scan all keys."""
-    p = way.peer()
+    p = endpoint.peer()
     compare = field(1, b'\x08\x03\x10\x02' + field(3, b'many/') + b'\x30\x00' + field(64, b'many0'))  # mod != 0
-    for _ in range(dice.randint(1, 5)):
-        p.request(TXN, field(2, field(1, BY_VALUE)) * 128 if dice.random() < 0.5 else
+    for _ in range(rng.randint(1, 5)):
+        p.request(TXN, field(2, field(1, BY_VALUE)) * 128 if rng.random() < 0.5 else
               compare * 127 + field(2, field(1, MANY + b'\x48\x01')))
     return [p]
 
 
-def gzip_bombs(way, dice):
+def gzip_bombs(endpoint, rng):
     """Sends hundreds of highly compressed puts."""
-    peers = [p.drain() for p in open_connections(way, dice, 10)]
+    peers = [p.drain() for p in open_connections(endpoint, rng, 10)]
     for p in peers:
-        bombs(p, dice.randint(10, 200))
-    hold(peers, dice.uniform(0.5, 3))
+        bombs(p, rng.randint(10, 200))
+    hold(peers, rng.uniform(0.5, 3))
     return peers
 
 
@@ -294,16 +294,16 @@ KINDS = {fn.__name__: fn for fn in (streams, silent_connections, half_puts, larg
 
 # ---- client processes ----
 
-def run_client(kind, way, seed):
+def run_client(kind, endpoint, seed):
     """Runs one kind of client repeatedly until the parent process exits."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     os.nice(19)  # like a client on another machine, it must not take CPU from the members
-    dice, parent = random.Random(seed), os.getppid()
+    rng, parent = random.Random(seed), os.getppid()
     sys.stdout = sys.stderr = open(os.devnull, 'w')
     while os.getppid() == parent:  # exit if the test was killed
         peers = []
         try:
-            peers = KINDS[kind](way, dice) or []
+            peers = KINDS[kind](endpoint, rng) or []
         except (OSError, AssertionError, TypeError):
             pass  # being rejected or disconnected is expected
         for p in peers:

@@ -58,7 +58,7 @@ def until(what, probe, secs=HANG_S):
         if got := probe():
             return got
         time.sleep(0.1)
-    raise AssertionError(f'never: {what}')
+    raise AssertionError(f'timed out waiting for: {what}')
 
 
 class Server:

@@ -566,7 +566,7 @@ int cf_equal(struct cluster_fixture *f, struct buf *error)
     struct mvcc_hash_value first = {0}, h = {0};
     const struct core *one = NULL;
     if (!cf_run_until(f, has_leader, RUN_MS) || !cf_run_until(f, is_settled, RUN_MS)) {
-        buf_append_cstr(error, "the members do not come to the same index");
+        buf_append_cstr(error, "the members do not reach the same index");
         return ERR_TIMED_OUT;
     }
     for (unsigned i = 0; i < f->count; i++) {

@@ -88,9 +88,9 @@ def literals(block):
 
 class Status(Exception):
     """Raised for a call that ends with a gRPC status other than OK."""
-    def __init__(self, code, words):
-        super().__init__(f'{code} {words}')
-        self.code, self.words = code, words
+    def __init__(self, code, details):
+        super().__init__(f'{code} {details}')
+        self.code, self.details = code, details
 
 
 class ConnectionLost(Exception):
@@ -213,8 +213,8 @@ class Client:
     def on_headers(self, stream, block):
         f = literals(block)
         if GRPC_STATUS in f:
-            words = urllib.parse.unquote(f.get(GRPC_MESSAGE, b'').decode())
-            stream.status = (int(f[GRPC_STATUS]), words)
+            details = urllib.parse.unquote(f.get(GRPC_MESSAGE, b'').decode())
+            stream.status = (int(f[GRPC_STATUS]), details)
 
     def finish(self, number):
         """Waits for the end of the call and returns its messages. Raises Status on an error."""

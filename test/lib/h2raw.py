@@ -89,7 +89,7 @@ class Peer:
         self.buf = b''
         self.is_closed_by_server = False  # as far as observed
         self.next_id = 1
-        self.sending, self.room, self.conn_window = 0, 0, 65535
+        self.sending, self.stream_window, self.conn_window = 0, 0, 65535
         if preface:
             self.send(preface)
         if hello:
@@ -171,14 +171,14 @@ class Peer:
     def wait_window(self, sid, size):
         """Accounts for `size` bytes of the server's windows, and waits for updates while less than 16 KiB remains."""
         if self.sending != sid:
-            self.sending, self.room = sid, 65535
-        self.room -= size
+            self.sending, self.stream_window = sid, 65535
+        self.stream_window -= size
         self.conn_window -= size
-        while self.room < 16384 or self.conn_window < 16384:
+        while self.stream_window < 16384 or self.conn_window < 16384:
             f = self.read()
             assert f is not None and f[0] not in (RST, GOAWAY), f
             if f[0] == WINDOW:
-                self.room += int.from_bytes(f[3], 'big') if f[2] == sid else 0
+                self.stream_window += int.from_bytes(f[3], 'big') if f[2] == sid else 0
             elif f[0] == HEADERS and f[2] == sid and f[1] & END_STREAM:
                 self.buf = frame(*f) + self.buf
                 return

@@ -153,7 +153,7 @@ class Api:
             try:
                 return self.call_once(path, body), was_lost
             except (ConnectionLost, Status) as e:
-                if isinstance(e, Status) and e.code not in TRANSIENT_CODES and (e.code, e.words) != DROPPED:
+                if isinstance(e, Status) and e.code not in TRANSIENT_CODES and (e.code, e.details) != DROPPED:
                     raise
                 assert time.monotonic() < end, e
                 was_lost = True

@@ -55,7 +55,7 @@ class Watch:
 
     def __init__(self, number, key, end, rev, ports, path):
         self.number, self.key, self.end, self.ports, self.at = number, key, end, ports, number
-        self.next_rev, self.bookmark, self.told = rev, 0, rev - 1
+        self.next_rev, self.bookmark, self.synced_rev = rev, 0, rev - 1
         self.out = open(path, 'w')
         self.client, self.stream, self.queries = None, None, 0.0
         self.counts = {'events': 0, 'bookmarks': 0, 'progress': 0, 'reconnects': -1, 'no leader': 0}
@@ -98,16 +98,16 @@ class Watch:
             if not one.get(3):
                 assert rev >= self.bookmark, 'a bookmark went back'
                 self.counts['progress' if ident == -1 else 'bookmarks'] += 1
-                self.told = self.bookmark = max(rev, self.bookmark)
+                self.synced_rev = self.bookmark = max(rev, self.bookmark)
                 self.next_rev = max(self.next_rev, rev + 1)
             return
         revs = []
         for data in events:
-            mod, words = event_line(data)
+            mod, text = event_line(data)
             assert mod >= self.next_rev, f'watch {self.number}: revision {mod}, wanted from {self.next_rev} on'
             assert not revs or mod >= revs[-1], 'out of order'
             revs.append(mod)
-            self.out.write(words + '\n')
+            self.out.write(text + '\n')
         assert rev >= revs[-1], 'the header is older than its events'
         self.counts['events'] += len(events)
         self.next_rev = revs[-1] + 1
@@ -152,7 +152,7 @@ class Follower:
                     self.tried(key.data, Watch.read)
             for w in self.made:
                 self.tried(w, Watch.request)
-            if self.wanted is not None and all(w.told >= self.wanted for w in self.made):
+            if self.wanted is not None and all(w.synced_rev >= self.wanted for w in self.made):
                 self.wanted = None
                 self.pipe.send(True)
         for w in self.made:

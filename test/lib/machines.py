@@ -48,7 +48,7 @@ if [ "$INIT" != systemd ]; then
     rm -f "$root/usr/bin/systemctl"
     install -m 0755 "$REPO/test/lib/systemctl.py" "$root/usr/bin/systemctl"
 fi
-# A machine on which nobody has installed etcd.
+# Simulate a machine without etcd.
 rm -rf "$root"/etc/default/etcd "$root"/var/lib/etcd "$root"/usr/bin/etcd{,ctl,utl} "$root"/usr/lib/systemd/system/etcd.service
 chroot "$root" make --version > /dev/null
 if [ "$INIT" = systemd ]; then
@@ -58,7 +58,7 @@ if [ "$INIT" = systemd ]; then
     mknod -m 666 "$root/dev/tty" c 5 0
     ln -s pts/ptmx "$root/dev/ptmx"
     : > "$root/etc/machine-id"
-    # This machine's own services and timers are nobody's here.
+    # Do not start the host's services and timers.
     rm -rf "$root"/etc/systemd/system/*.wants
     cd "$root"
     pivot_root . mnt
@@ -69,7 +69,7 @@ if [ "$INIT" = systemd ]; then
 fi
 echo ready
 exec 1> /dev/null 2> /dev/null
-# Until the test is gone, however it ended; this process is the init that all others end with.
+# Wait until the test exits. This process is init, so all others end with it.
 while read -r; do :; done
 '''
 
@@ -111,12 +111,12 @@ class Machine:
         self.holder = subprocess.Popen(['bash', '-c', START], env=env, text=True, stdin=subprocess.PIPE,
                                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         site.t.processes.append(self.holder)
-        told = ''
-        while not told.endswith('ready\n'):
+        output = ''
+        while not output.endswith('ready\n'):
             line = self.holder.stdout.readline()
             if not line:
-                raise Skip(f'no machine of its own here: {told.strip()}')
-            told += line
+                raise Skip(f'cannot create a simulated machine: {output.strip()}')
+            output += line
         if site.has_systemd:
             site.t.at_end.append(self.remove_cgroup)
             self.boot()
@@ -126,7 +126,7 @@ class Machine:
         end = time.monotonic() + BOOT_S
         while self.sh('systemctl is-active basic.target', ok=False, cwd='/')[2] != 0:
             if self.holder.poll() is not None or time.monotonic() > end:
-                raise Skip('no systemd of its own for a machine here')
+                raise Skip('systemd does not boot in a simulated machine')
             time.sleep(0.1)
 
     def remove_cgroup(self):
@@ -183,7 +183,7 @@ class Site:
     def __init__(self, t, names=('m1', 'm2', 'm3'), shares_net=False, over_repo=None,
                  has_systemd=os.environ.get('CAIRN_SYSTEMD') == '1'):
         if os.getuid() != 0 or not all(shutil.which(p) for p in ('unshare', 'nsenter', 'ip', 'openssl', 'make')):
-            raise Skip('machines of their own need root, util-linux, iproute2, openssl and make')
+            raise Skip('simulated machines need root, util-linux, iproute2, openssl and make')
         if has_systemd and not os.path.exists('/lib/systemd/systemd'):
             raise Skip('systemd is not installed')
         self.t = t
@@ -218,7 +218,7 @@ class Site:
         r = subprocess.run(['nsenter', f'--net=/proc/{admin.holder.pid}/ns/net', 'ip', 'link', 'add', wire, 'type', 'veth',
                             'peer', 'name', 'eth0', 'netns', str(m.holder.pid)], capture_output=True, text=True)
         if r.returncode != 0:
-            raise Skip(f'no virtual wires here: {r.stderr.strip()}')
+            raise Skip(f'cannot create a veth pair: {r.stderr.strip()}')
         ip(admin, 'link', 'set', wire, 'master', 'br0', 'up')
         ip(m, 'addr', 'add', ADDRESSES[m.name] + '/24', 'dev', 'eth0')
         ip(m, 'link', 'set', 'eth0', 'up')

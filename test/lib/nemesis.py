@@ -25,7 +25,7 @@ class Nemesis:
 
     def __init__(self, cluster, network, rng):
         self.cluster, self.network, self.rng = cluster, network, rng
-        self.told = []
+        self.injected = []
 
     def victim(self):
         if self.rng.random() < 0.6:
@@ -48,7 +48,7 @@ class Nemesis:
     def round(self, hold_s):
         """Injects one random fault for `hold_s` seconds."""
         m, fault = self.victim(), self.rng.choice(self.FAULTS + (self.CUTS if self.network else []))
-        self.told.append((round(time.monotonic(), 3), fault, m.name))
+        self.injected.append((round(time.monotonic(), 3), fault, m.name))
         if fault in ('kill', 'kill all'):
             self.kill([m] if fault == 'kill' else self.cluster.members, hold_s)
         elif fault == 'stop':
@@ -59,7 +59,7 @@ class Nemesis:
             self.move(self.rng.choice(self.cluster.members))
         elif fault == 'cut from one peer':
             other = self.rng.choice([o for o in self.cluster.members if o is not m])
-            self.network.part(m, other)
+            self.network.disconnect(m, other)
             time.sleep(hold_s)
             self.network.reconnect(m, other)
         else:

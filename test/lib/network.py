@@ -86,7 +86,7 @@ class Network:
         for side in sides:
             ip('link', 'set', self.wire(m, side), 'up')
 
-    def part(self, a, b):
+    def disconnect(self, a, b):
         """Drops peer traffic between these two members. The others still reach both."""
         for m, other in ((a, b), (b, a)):
             ip('-n', self.name(m), 'route', 'add', 'blackhole', other.peer_host + '/32')
@@ -116,5 +116,5 @@ def network_of(c, stack):
     try:
         return stack.enter_context(Network(c))
     except Skip as e:
-        print(f'without cuts: {e}')
+        print(f'without partitions: {e}')
         return None

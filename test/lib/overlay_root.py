@@ -14,9 +14,9 @@ mkdir "$1/over" "$1/work" "$1/root"
 mount -t overlay cairn-test -o "lowerdir=/,upperdir=$1/over,workdir=$1/work" "$1/root"
 mount -t proc proc "$1/root/proc"
 mount --rbind /dev "$1/root/dev"
-printf '#!/bin/sh\\nexit 101\\n' > "$1/root/usr/sbin/policy-rc.d" # nothing that is installed is started
+printf '#!/bin/sh\\nexit 101\\n' > "$1/root/usr/sbin/policy-rc.d" # do not start installed services
 chmod +x "$1/root/usr/sbin/policy-rc.d"
-rm -f "$1/root/var/lib/man-db/auto-update" # all pages of the machine would be read anew each time
+rm -f "$1/root/var/lib/man-db/auto-update" # do not reindex all man pages on each install
 echo ready
 exec cat
 '''
@@ -31,9 +31,9 @@ class Root:
         self.holder = subprocess.Popen(['unshare', '--mount', 'sh', '-c', LAY, 'sh', str(t.dir / 'mnt')],
                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         t.processes.append(self.holder)
-        said = self.holder.stdout.readline().strip()
-        if said != 'ready':
-            raise Skip(f'no root to throw away can be made here: {said}')
+        output = self.holder.stdout.readline().strip()
+        if output != 'ready':
+            raise Skip(f'cannot create an overlay root: {output}')
 
     def run(self, script, ok=True, timeout=HANG_S * 10):
         """Runs a shell script in the root. Returns (combined output, exit status)."""
@@ -53,4 +53,4 @@ class Root:
         names = ' '.join(packages)
         if self.run(f'dpkg -s {names} >/dev/null 2>&1 || {APT} install -y --no-install-recommends {names}', ok=False)[1] != 0 \
                 and self.run(f'{APT} update && {APT} install -y --no-install-recommends {names}', ok=False)[1] != 0:
-            raise Skip(f'no packages can be had here: {names}')
+            raise Skip(f'cannot install packages: {names}')

@@ -81,7 +81,7 @@ class Caller(Client):
         try:
             return 0, self.finish(self.start(path, body))
         except Status as e:
-            return e.code, e.words
+            return e.code, e.details
 
     def put(self, key, value):
         code, text = self.outcome(KV + 'Put', message((1, key), (2, value)))

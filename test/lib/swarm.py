@@ -24,9 +24,9 @@ def cluster_of(t, size, how, keys=KEYS, **kw):
         flags = c.flags
         c.flags = lambda members=None: [*flags(members), '--user', 'root:root']
         c.wait()  # until all members have enabled authentication
-    c.ways = [Endpoint(m.client_port, certs=c.certs, user='root' if how == 'users' else '')
+    c.endpoints = [Endpoint(m.client_port, certs=c.certs, user='root' if how == 'users' else '')
               for m in sorted(c.members, key=lambda m: m is not leader)]
-    fill(c.ways[0], keys)
+    fill(c.endpoints[0], keys)
     return c
 
 
@@ -41,10 +41,10 @@ class AbuseRun:
     """
 
     def __init__(self, c, kinds, seed):
-        dice = random.Random(seed)
+        rng = random.Random(seed)
         self.c, self.term, self.leader = c, terms(c), c.leader()
-        self.abuse = Abuse([(k, c.ways[0] if i % 2 == 0 else dice.choice(c.ways), f'{seed}/{i}') for i, k in enumerate(kinds)])
-        self.innocent = WellBehavedClient(c.ways[0])
+        self.abuse = Abuse([(k, c.endpoints[0] if i % 2 == 0 else rng.choice(c.endpoints), f'{seed}/{i}') for i, k in enumerate(kinds)])
+        self.innocent = WellBehavedClient(c.endpoints[0])
 
     def __enter__(self):
         self.abuse.__enter__()
@@ -59,22 +59,22 @@ class AbuseRun:
 
     def verify(self):
         assert not self.innocent.wrong, self.innocent.wrong
-        assert self.innocent.times, 'nothing was asked'
+        assert self.innocent.times, 'no request was sent'
         now = terms(self.c)
         assert now == self.term and self.c.leader() is self.leader, f'the leader has changed: term {self.term}, now {now}'
 
 
 def random_kinds(count, seed):
     """Returns `count` random kinds of client, with every kind included if the count allows."""
-    dice = random.Random(seed)
-    kinds = [*KINDS, *dice.choices(list(KINDS), k=count)][:count] if count >= len(KINDS) else dice.sample(list(KINDS), count)
-    dice.shuffle(kinds)
+    rng = random.Random(seed)
+    kinds = [*KINDS, *rng.choices(list(KINDS), k=count)][:count] if count >= len(KINDS) else rng.sample(list(KINDS), count)
+    rng.shuffle(kinds)
     return kinds
 
 
 def quiet(c, secs):
     """Runs the well-behaved client alone for `secs` seconds, as a baseline, and returns it."""
-    with WellBehavedClient(c.ways[0]) as i:
+    with WellBehavedClient(c.endpoints[0]) as i:
         time.sleep(secs)
     assert not i.wrong, i.wrong
     return i

@@ -182,7 +182,7 @@ def main():
         if verb in ('start', 'restart') or (verb == 'enable' and now):
             start(path)
     if verb not in ('enable', 'disable', 'start', 'stop', 'restart', 'reload', 'show', 'daemon-reload'):
-        raise Failed(f'{verb}: this stand-in does not know it')
+        raise Failed(f'{verb}: not supported by this emulation')
 
 
 if __name__ == '__main__':

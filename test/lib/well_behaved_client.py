@@ -25,8 +25,8 @@ class WellBehavedClient:
     errors.
     """
 
-    def __init__(self, way):
-        self.way, self.key = way, b'mine/%d' % random.getrandbits(40)
+    def __init__(self, endpoint):
+        self.endpoint, self.key = endpoint, b'mine/%d' % random.getrandbits(40)
         self.times, self.wrong, self.is_over = [], [], False
         self.threads = [threading.Thread(target=self.guard, args=(fn,), daemon=True) for fn in (self.request, self.renew)]
 
@@ -37,7 +37,7 @@ class WellBehavedClient:
             self.wrong.append(f'{fn.__name__}, after {len(self.times)} requests: {type(e).__name__} {e}')
 
     def request(self):
-        p = self.way.peer()
+        p = self.endpoint.peer()
         due = time.monotonic()
         while not self.is_over:
             value = b'%d' % len(self.times)
@@ -51,7 +51,7 @@ class WellBehavedClient:
         p.close()
 
     def renew(self):
-        lease, p = random.getrandbits(62) + 1, self.way.peer()
+        lease, p = random.getrandbits(62) + 1, self.endpoint.peer()
         p.request(GRANT, field(1, TTL_S) + field(2, lease))
         sid = p.open(path=KEEPALIVE)
         while not self.is_over:

@@ -37,15 +37,15 @@ done''')
 
 def test_packages(t):
     root = built(t)
-    said, _ = root.run(f'cd {OUT} && lintian --allow-root --fail-on error,warning *.deb', ok=False)
-    assert [line for line in said.splitlines() if line[:2] in ('E:', 'W:')] == [], said
+    output, _ = root.run(f'cd {OUT} && lintian --allow-root --fail-on error,warning *.deb', ok=False)
+    assert [line for line in output.splitlines() if line[:2] in ('E:', 'W:')] == [], output
 
     # Installed alongside etcd, which keeps its program names.
     root.install('etcd-server', 'etcd-client')
     root.run(f'cd {OUT} && dpkg -i cairn_*.deb cairn-client_*.deb')
     assert 'etcd-server' in root.run('dpkg -S /usr/bin/etcd')[0]
-    said, rc = root.run(f'cd {OUT} && dpkg -i cairn-etcd-compat_*.deb', ok=False)
-    assert rc != 0 and 'conflict' in said, said
+    output, rc = root.run(f'cd {OUT} && dpkg -i cairn-etcd-compat_*.deb', ok=False)
+    assert rc != 0 and 'conflict' in output, output
     root.run('dpkg -s etcd-server >/dev/null && test ! -L /usr/bin/etcd')
     assert root.run(START)[0] == 'a\nb\n', root.run('cat /tmp/log')[0]
 

@@ -125,16 +125,16 @@ def on_debian(t, release):
     """Runs the static programs in a fresh root of the Debian release."""
     root = Root(t)
     root.install('debootstrap')
-    said, rc = root.run(f'debootstrap --variant=minbase {release} /srv/debian', ok=False)
+    output, rc = root.run(f'debootstrap --variant=minbase {release} /srv/debian', ok=False)
     if rc != 0:
-        raise Skip(f'no root of {release} can be had here: {said.strip().splitlines()[-1]}')
+        raise Skip(f'no root of {release} can be had here: {output.strip().splitlines()[-1]}')
     if not made:
         tree = next(d for d in built(t, 'one').glob('cairn-*') if d.is_dir())
         made.update({program: (tree / program).read_bytes() for program in PROGRAMS})
     for program, data in made.items():
         root.write(f'/srv/debian/opt/{program}', data)
-    said, _ = root.run(f"chroot /srv/debian sh -c '. /etc/os-release; echo $VERSION_CODENAME; cd /opt; {smoke_script()}'")
-    assert said.startswith(f'{release}\n') and 'a\nb\n' in said, said
+    output, _ = root.run(f"chroot /srv/debian sh -c '. /etc/os-release; echo $VERSION_CODENAME; cd /opt; {smoke_script()}'")
+    assert output.startswith(f'{release}\n') and 'a\nb\n' in output, output
 
 
 def test_debian_12(t):
@@ -151,10 +151,10 @@ def test_arm64(t):
     if os.uname().machine != 'x86_64' or root.run(f'cd {ROOT} && tools/deps.sh arm64', ok=False)[1] != 0:
         raise Skip('no compiler, qemu or libraries for arm64 can be had here')
     root.run(f'cd {ROOT} && tools/dist.sh /tmp/arm arm64', timeout=BUILD_S)
-    said = root.run(f'''cd /tmp/arm && sha256sum -c SHA256SUMS && cd cairn-*-linux-arm64 || exit 1
+    output = root.run(f'''cd /tmp/arm && sha256sum -c SHA256SUMS && cd cairn-*-linux-arm64 || exit 1
 readelf -h cairn | grep AArch64 && ! readelf -lW cairn | grep INTERP || exit 1
 {smoke_script('qemu-aarch64-static')}''')[0]
-    assert 'linux/arm64' in said and 'a\nb\n' in said, said
+    assert 'linux/arm64' in output and 'a\nb\n' in output, output
 
 
 if __name__ == '__main__':

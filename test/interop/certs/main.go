@@ -2,9 +2,9 @@
 
 // certs generates certificate test cases and records how Go's crypto/tls handles them.
 //
-// 	certs make DIR [NOW]      writes DIR/certs.txt and DIR/verdicts.txt; NOW is in Unix seconds
-// 	certs dial ADDR HOST CA   connects and verifies the server's certificate
-// 	certs show ADDR CERT KEY  connects and presents a client certificate
+//	certs make DIR [NOW]      writes DIR/certs.txt and DIR/verdicts.txt; NOW is in Unix seconds
+//	certs dial ADDR HOST CA   connects and verifies the server's certificate
+//	certs show ADDR CERT KEY  connects and presents a client certificate
 package main
 
 import (
@@ -41,7 +41,7 @@ func makeAll(dir string, now time.Time) {
 		if c.host != defaultHost {
 			fmt.Fprintf(&verdicts, "host    %s\n", c.host)
 		}
-		for _, v := range c.judge(now) {
+		for _, v := range c.verdicts(now) {
 			fmt.Fprintf(&verdicts, "%-7s %s\n", v[0], v[1])
 		}
 	}

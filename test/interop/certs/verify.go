@@ -53,9 +53,9 @@ func poolOf(ca string) (*x509.CertPool, error) {
 
 // verifyPeerChain mirrors how crypto/tls verifies a peer's certificates. Unlike a real handshake, it also works if Go
 // cannot use the private key.
-func judgeShown(c *testCase, pool *x509.CertPool, now time.Time, who string, usage x509.ExtKeyUsage) error {
+func verifyPeerChain(c *testCase, pool *x509.CertPool, now time.Time, role string, usage x509.ExtKeyUsage) error {
 	opts := x509.VerifyOptions{Roots: pool, CurrentTime: now, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
-	if who == "server" {
+	if role == "server" {
 		opts.DNSName = c.host
 	}
 	var leaf *x509.Certificate
@@ -69,10 +69,10 @@ func judgeShown(c *testCase, pool *x509.CertPool, now time.Time, who string, usa
 		}
 		one, err := x509.ParseCertificate(b.Bytes)
 		if err != nil {
-			return fmt.Errorf("tls: failed to parse %s: %w", map[string]string{"server": "certificate from server", "client": "client certificate"}[who], err)
+			return fmt.Errorf("tls: failed to parse %s: %w", map[string]string{"server": "certificate from server", "client": "client certificate"}[role], err)
 		}
 		if key, ok := one.PublicKey.(*rsa.PublicKey); ok && key.N.BitLen() > 8192 {
-			return fmt.Errorf("tls: %s sent certificate containing RSA key larger than 8192 bits", who)
+			return fmt.Errorf("tls: %s sent certificate containing RSA key larger than 8192 bits", role)
 		}
 		if leaf == nil {
 			leaf = one
@@ -87,20 +87,20 @@ func judgeShown(c *testCase, pool *x509.CertPool, now time.Time, who string, usa
 	case *rsa.PublicKey:
 		// Go rejects some keys only when it first verifies a signature.
 		if err := rsa.VerifyPKCS1v15(key, crypto.SHA256, make([]byte, 32), make([]byte, key.Size())); err != rsa.ErrVerification {
-			return fmt.Errorf("tls: invalid signature by the %s certificate: %w", who, err)
+			return fmt.Errorf("tls: invalid signature by the %s certificate: %w", role, err)
 		}
 		return nil
 	case *ecdsa.PublicKey, ed25519.PublicKey:
 		return nil
 	}
-	if who == "server" {
+	if role == "server" {
 		return fmt.Errorf("tls: server's certificate contains an unsupported type of public key: %T", leaf.PublicKey)
 	}
 	return fmt.Errorf("tls: client certificate contains an unsupported public key of type %T", leaf.PublicKey)
 }
 
 // handshake runs a TLS handshake in memory and returns the result on each side.
-func shake(server, client *tls.Config) (atServer, atClient string) {
+func handshake(server, client *tls.Config) (atServer, atClient string) {
 	far, near := newPipe()
 	done := make(chan error, 1)
 	go func() {
@@ -118,39 +118,39 @@ func shake(server, client *tls.Config) (atServer, atClient string) {
 	return text(<-done), text(err)
 }
 
-func (c *testCase) judge(now time.Time) (out [][2]string) {
-	say := func(what, verdict string) { out = append(out, [2]string{what, verdict}) }
+func (c *testCase) verdicts(now time.Time) (out [][2]string) {
+	record := func(what, verdict string) { out = append(out, [2]string{what, verdict}) }
 	pair, pairErr := tls.X509KeyPair([]byte(c.cert), []byte(c.key))
-	say("pair", text(pairErr))
+	record("pair", text(pairErr))
 	pool, poolErr := poolOf(c.ca)
-	say("pool", text(poolErr))
+	record("pool", text(poolErr))
 	if poolErr != nil || strings.Contains(text(pairErr), "certificate input") {
 		return
 	}
-	server := judgeShown(c, pool, now, "server", x509.ExtKeyUsageServerAuth)
-	client := judgeShown(c, pool, now, "client", x509.ExtKeyUsageClientAuth)
-	say("server", text(server))
-	say("client", text(client))
+	server := verifyPeerChain(c, pool, now, "server", x509.ExtKeyUsageServerAuth)
+	client := verifyPeerChain(c, pool, now, "client", x509.ExtKeyUsageClientAuth)
+	record("server", text(server))
+	record("client", text(client))
 	if pairErr != nil {
 		return
 	}
 	// Record a handshake result only if it does not follow from the two verdicts above.
-	sayUnusual := func(what, verdict, usual string) {
+	recordIfUnexpected := func(what, verdict, usual string) {
 		if verdict != usual {
-			say(what, verdict)
+			record(what, verdict)
 		}
 	}
 	clock := func() time.Time { return now }
 	for _, v := range []uint16{tls.VersionTLS13, tls.VersionTLS12} {
 		name := map[uint16]string{tls.VersionTLS13: "13", tls.VersionTLS12: "12"}[v]
 		if c.host != "" {
-			s, cl := shake(&tls.Config{Certificates: []tls.Certificate{pair}, Time: clock, MaxVersion: v},
+			s, cl := handshake(&tls.Config{Certificates: []tls.Certificate{pair}, Time: clock, MaxVersion: v},
 				&tls.Config{RootCAs: pool, ServerName: c.host, Time: clock})
-			sayUnusual("serve"+name, s+" | "+cl, usual(text(server), "remote error: tls: bad certificate | "+text(server)))
+			recordIfUnexpected("serve"+name, s+" | "+cl, usual(text(server), "remote error: tls: bad certificate | "+text(server)))
 		}
-		s, cl := shake(&tls.Config{Certificates: []tls.Certificate{own}, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert, Time: clock, MaxVersion: v},
+		s, cl := handshake(&tls.Config{Certificates: []tls.Certificate{validCert}, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert, Time: clock, MaxVersion: v},
 			&tls.Config{InsecureSkipVerify: true, Time: clock, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }})
-		sayUnusual("show"+name, s+" | "+cl, usual(text(client), text(client)+" | remote error: tls: "+alertFor(client)))
+		recordIfUnexpected("show"+name, s+" | "+cl, usual(text(client), text(client)+" | remote error: tls: "+alertFor(client)))
 	}
 	return
 }
@@ -175,14 +175,14 @@ func alertFor(err error) string {
 }
 
 // validCert is the certificate of the side that is not under test.
-var own = func() tls.Certificate {
-	c := newBench(time.Now()).finish("own")
+var validCert = func() tls.Certificate {
+	c := newFixture(time.Now()).finish("own")
 	return must(tls.X509KeyPair([]byte(c.cert), []byte(c.key)))
 }()
 
 // ---- probes for running servers ----
 
-func ask(addr string, config *tls.Config) string {
+func probe(addr string, config *tls.Config) string {
 	raw, err := net.DialTimeout("tcp", addr, 5*time.Second)
 	if err != nil {
 		return text(err)
@@ -199,7 +199,7 @@ func ask(addr string, config *tls.Config) string {
 
 func dial(addr, host, caFile string) string {
 	pool := must(poolOf(string(must(os.ReadFile(caFile)))))
-	return ask(addr, &tls.Config{RootCAs: pool, ServerName: host})
+	return probe(addr, &tls.Config{RootCAs: pool, ServerName: host})
 }
 
 func show(addr, certFile, keyFile string) string {
@@ -207,6 +207,6 @@ func show(addr, certFile, keyFile string) string {
 	if err != nil {
 		return text(err)
 	}
-	return ask(addr, &tls.Config{InsecureSkipVerify: true,
+	return probe(addr, &tls.Config{InsecureSkipVerify: true,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }})
 }

@@ -30,7 +30,7 @@ type checker struct {
 	out      io.Writer
 }
 
-func (k *checker) say(name string, format string, args ...any) {
+func (k *checker) report(name string, format string, args ...any) {
 	fmt.Fprintf(k.out, "%s: %s\n", name, fmt.Sprintf(format, args...))
 }
 
@@ -64,37 +64,37 @@ func pairs(r *clientv3.GetResponse) string {
 func (k *checker) get(name, key string, opts ...clientv3.OpOption) {
 	r, err := k.c.Get(k.ctx, key, opts...)
 	if err != nil {
-		k.say(name, "%s", failure(err))
+		k.report(name, "%s", failure(err))
 		return
 	}
-	k.say(name, "%s", pairs(r))
+	k.report(name, "%s", pairs(r))
 }
 
 func (k *checker) put(name, key, value string, opts ...clientv3.OpOption) {
 	r, err := k.c.Put(k.ctx, key, value, opts...)
 	if err != nil {
-		k.say(name, "%s", failure(err))
+		k.report(name, "%s", failure(err))
 		return
 	}
-	k.say(name, "rev=%d prev=%v", r.Header.Revision, r.PrevKv)
+	k.report(name, "rev=%d prev=%v", r.Header.Revision, r.PrevKv)
 }
 
 func (k *checker) del(name, key string, opts ...clientv3.OpOption) {
 	r, err := k.c.Delete(k.ctx, key, opts...)
 	if err != nil {
-		k.say(name, "%s", failure(err))
+		k.report(name, "%s", failure(err))
 		return
 	}
-	k.say(name, "rev=%d deleted=%d prev=%v", r.Header.Revision, r.Deleted, r.PrevKvs)
+	k.report(name, "rev=%d deleted=%d prev=%v", r.Header.Revision, r.Deleted, r.PrevKvs)
 }
 
 func (k *checker) txn(name string, cmps []clientv3.Cmp, then, other []clientv3.Op) {
 	r, err := k.c.Txn(k.ctx).If(cmps...).Then(then...).Else(other...).Commit()
 	if err != nil {
-		k.say(name, "%s", failure(err))
+		k.report(name, "%s", failure(err))
 		return
 	}
-	k.say(name, "succeeded=%v rev=%d %v", r.Succeeded, r.Header.Revision, r.Responses)
+	k.report(name, "succeeded=%v rev=%d %v", r.Succeeded, r.Header.Revision, r.Responses)
 }
 
 func (k *checker) puts() {
@@ -191,10 +191,10 @@ func (k *checker) revisions() {
 func (k *checker) compact(name string, rev int64, opts ...clientv3.CompactOption) {
 	r, err := k.c.Compact(k.ctx, rev, opts...)
 	if err != nil {
-		k.say(name, "%s", failure(err))
+		k.report(name, "%s", failure(err))
 		return
 	}
-	k.say(name, "rev=%d", r.Header.Revision)
+	k.report(name, "rev=%d", r.Header.Revision)
 }
 
 func (k *checker) compares() {
@@ -293,12 +293,12 @@ func (k *checker) concurrent() {
 	for _, kv := range r.Kvs {
 		versions += kv.Version
 	}
-	k.say("50 clients put", "%s rev=%d count=%d versions=%d", failure(err), r.Header.Revision, r.Count, versions)
+	k.report("50 clients put", "%s rev=%d count=%d versions=%d", failure(err), r.Header.Revision, r.Count, versions)
 
 	err = k.each(10, func(i int, c *clientv3.Client) error { return count(k.ctx, c, 20) })
-	k.say("10 clients count up", "%s", failure(err))
+	k.report("10 clients count up", "%s", failure(err))
 	n, _ := k.c.Get(k.ctx, "counter")
-	k.say("the counter", "%s", pairs(n))
+	k.report("the counter", "%s", pairs(n))
 
 	err = k.each(20, func(i int, c *clientv3.Client) error {
 		r, err := c.Get(k.ctx, "c/", clientv3.WithPrefix())
@@ -307,7 +307,7 @@ func (k *checker) concurrent() {
 		}
 		return err
 	})
-	k.say("20 clients list", "%s", failure(err))
+	k.report("20 clients list", "%s", failure(err))
 }
 
 // count increments the counter n times with compare-and-swap.
@@ -344,13 +344,13 @@ func (k *checker) large() {
 			h.Write(kv.Value)
 		}
 	}
-	k.say("get 10 MB", "%s %x", failure(err), h.Sum(nil))
+	k.report("get 10 MB", "%s %x", failure(err), h.Sum(nil))
 	k.del("del 10 MB with prev", "large/", clientv3.WithPrefix())
 	from, n := "m", 0
 	for {
 		r, err := k.c.Get(k.ctx, from, clientv3.WithRange("n"), clientv3.WithLimit(7))
 		if err != nil || len(r.Kvs) == 0 {
-			k.say("pages of 7", "%s %d keys", failure(err), n)
+			k.report("pages of 7", "%s %d keys", failure(err), n)
 			return
 		}
 		n += len(r.Kvs)
@@ -361,37 +361,37 @@ func (k *checker) large() {
 func (k *checker) others() {
 	ns := namespace.NewKV(k.c, "ns/")
 	_, err := ns.Put(k.ctx, "a", "1")
-	k.say("namespace put", "%s", failure(err))
+	k.report("namespace put", "%s", failure(err))
 	g, err := ns.Get(k.ctx, "", clientv3.WithFromKey())
-	k.say("namespace get", "%s %s", failure(err), pairs(g))
+	k.report("namespace get", "%s %s", failure(err), pairs(g))
 	k.get("namespace from outside", "ns/", clientv3.WithPrefix())
 	done, cancel := context.WithCancel(k.ctx)
 	cancel()
 	_, err = k.c.Get(done, "a")
-	k.say("a cancelled context", "%s", failure(err))
+	k.report("a cancelled context", "%s", failure(err))
 	late, cancel := context.WithDeadline(k.ctx, time.Now().Add(-time.Second))
 	_, err = k.c.Put(late, "a", "b")
 	cancel()
-	k.say("a deadline in the past", "%s", failure(err))
+	k.report("a deadline in the past", "%s", failure(err))
 }
 
 func (k *checker) maintenance() {
 	h, err := k.c.HashKV(k.ctx, k.endpoint, 0)
-	k.say("hash", "%s %d compact=%d", failure(err), h.Hash, h.CompactRevision)
+	k.report("hash", "%s %d compact=%d", failure(err), h.Hash, h.CompactRevision)
 	_, err = k.c.HashKV(k.ctx, k.endpoint, 1<<40)
-	k.say("hash in the future", "%s", failure(err))
+	k.report("hash in the future", "%s", failure(err))
 	_, err = k.c.HashKV(k.ctx, k.endpoint, 1)
-	k.say("hash compacted", "%s", failure(err))
+	k.report("hash compacted", "%s", failure(err))
 	a, err := k.c.AlarmList(k.ctx)
-	k.say("alarms", "%s %v", failure(err), a.Alarms)
+	k.report("alarms", "%s %v", failure(err), a.Alarms)
 	m, err := k.c.MemberList(k.ctx)
-	k.say("members", "%s %d %x %s %v", failure(err), len(m.Members), m.Members[0].ID, m.Members[0].Name, m.Members[0].IsLearner)
+	k.report("members", "%s %d %x %s %v", failure(err), len(m.Members), m.Members[0].ID, m.Members[0].Name, m.Members[0].IsLearner)
 	s, err := k.c.Status(k.ctx, k.endpoint)
-	k.say("status", "%s %s leader=%v term=%d index=%d applied=%v errors=%v learner=%v", failure(err), s.Version[:3], s.Leader == s.Header.MemberId, s.RaftTerm, s.RaftIndex, s.RaftAppliedIndex == s.RaftIndex, s.Errors, s.IsLearner)
+	k.report("status", "%s %s leader=%v term=%d index=%d applied=%v errors=%v learner=%v", failure(err), s.Version[:3], s.Leader == s.Header.MemberId, s.RaftTerm, s.RaftIndex, s.RaftAppliedIndex == s.RaftIndex, s.Errors, s.IsLearner)
 	_, err = k.c.Defragment(k.ctx, k.endpoint)
-	k.say("defragment", "%s", failure(err))
+	k.report("defragment", "%s", failure(err))
 	k.get("get after it", "t", clientv3.WithPrefix())
-	k.say("snapshot", "%s", k.snapshot())
+	k.report("snapshot", "%s", k.snapshot())
 }
 
 // snapshot downloads a snapshot and checks its trailing SHA-256 digest.
@@ -449,11 +449,11 @@ func checks(ctx context.Context, c *clientv3.Client, endpoint string, out io.Wri
 	k.others()
 	k.leases()
 	k.watches()
-	k.cuts()
+	k.droppedConnections()
 	k.locks()
 	k.elections()
 	k.maintenance()
-	k.counted()
+	k.mutualExclusion()
 	k.stms()
 	k.concurrent() // must be last: its write order is nondeterministic, so hashes differ afterwards
 }

@@ -88,12 +88,12 @@ func churnOne(ctx context.Context, c *clientv3.Client, rng *rand.Rand, name stri
 	return err == nil
 }
 
-func churnCompact(ctx context.Context, c *clientv3.Client, behind int64) bool {
+func churnCompact(ctx context.Context, c *clientv3.Client, lag int64) bool {
 	ctx, cancel := context.WithTimeout(ctx, churnWait)
 	defer cancel()
 	r, err := c.Get(ctx, "x")
 	if err == nil {
-		_, _ = c.Compact(ctx, r.Header.Revision-behind) // fails harmlessly if the revision is already compacted
+		_, _ = c.Compact(ctx, r.Header.Revision-lag) // fails harmlessly if the revision is already compacted
 	}
 	return err == nil
 }

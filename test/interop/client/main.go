@@ -1,20 +1,20 @@
 // interop-client drives a server through the official Go client and prints its state. Tests use it to compare two
 // servers, or one data directory under two servers.
 //
-// 	fill -keys N -seed S [-leases]       batched puts, updates and deletes, a compaction, leases
-// 	dump                                 prints the revision, key count and a digest of all pairs
-// 	checks ENDPOINT                      runs the client checks and prints one line for each
-// 	odd                                  sends writes with non-canonical protobuf encodings
-// 	buckets FILE                         checks a closed database; prints each bucket's size and digest
-// 	torture -state FILE -clients C       verifies the acknowledged writes recorded in FILE, writes
-// 	                                     until the server dies, and updates FILE
-// 	churn -state FILE -clients C -ops N  like torture, with many value sizes, deletes and compactions;
-// 	                                     stops after N writes
-// 	storm -name N -clients C [-pin]      writes through failures until standard input is closed, then
-// 	                                     verifies that no acknowledged write was lost
-// 	nested -name N                       runs a nested transaction
-// 	decode FILE                          prints the buckets that must be equal on all members
-// 	bench -clients C -seconds S          measures put throughput (manual use only)
+//	fill -keys N -seed S [-leases]       batched puts, updates and deletes, a compaction, leases
+//	dump                                 prints the revision, key count and a digest of all pairs
+//	checks ENDPOINT                      runs the client checks and prints one line for each
+//	odd                                  sends writes with non-canonical protobuf encodings
+//	buckets FILE                         checks a closed database; prints each bucket's size and digest
+//	torture -state FILE -clients C       verifies the acknowledged writes recorded in FILE, writes
+//	                                     until the server dies, and updates FILE
+//	churn -state FILE -clients C -ops N  like torture, with many value sizes, deletes and compactions;
+//	                                     stops after N writes
+//	storm -name N -clients C [-pin]      writes through failures until standard input is closed, then
+//	                                     verifies that no acknowledged write was lost
+//	nested -name N                       runs a nested transaction
+//	decode FILE                          prints the buckets that must be equal on all members
+//	bench -clients C -seconds S          measures put throughput (manual use only)
 package main
 
 import (
@@ -147,7 +147,7 @@ func dump(ctx context.Context, c *clientv3.Client, endpoint string) {
 
 // Meta keys that are not compared. The consistent index and term change at every start, and the format allows
 // confState to be stale.
-var moving = map[string]bool{"consistent_index": true, "term": true, "confState": true}
+var volatileMetaKeys = map[string]bool{"consistent_index": true, "term": true, "confState": true}
 
 func buckets(file string) {
 	db, err := bolt.Open(file, 0600, &bolt.Options{ReadOnly: true, Timeout: 10 * time.Second})
@@ -161,7 +161,7 @@ func buckets(file string) {
 			h, n := sha256.New(), 0
 			c := b.Cursor()
 			for k, v := c.First(); k != nil; k, v = c.Next() {
-				if string(name) == "meta" && moving[string(k)] {
+				if string(name) == "meta" && volatileMetaKeys[string(k)] {
 					continue
 				}
 				die(binary.Write(h, binary.BigEndian, int64(len(k))))
@@ -270,10 +270,10 @@ func main() {
 	clients := flag.Int("clients", 20, "")
 	seconds := flag.Int("seconds", 3, "")
 	state := flag.String("state", "torture.json", "")
-	certs := flag.String("certs", "", "a folder of tools/certs.sh")
+	certs := flag.String("certs", "", "directory created by tools/certs.sh")
 	ops := flag.Int64("ops", 1<<40, "")
 	name := flag.String("name", "s", "")
-	pin := flag.Bool("pin", false, "each writer knows one endpoint")
+	pin := flag.Bool("pin", false, "each writer uses a single endpoint")
 	flag.Parse()
 	switch flag.Arg(0) {
 	case "buckets":

@@ -19,22 +19,22 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
-const patience = 60 * time.Second
+const hangTimeout = 60 * time.Second
 
 // wait runs a blocking check with a timeout and prints its result. The timeout only detects hangs.
 func (k *checker) wait(name string, what func(ctx context.Context) string) {
-	ctx, cancel := context.WithTimeout(k.ctx, patience)
+	ctx, cancel := context.WithTimeout(k.ctx, hangTimeout)
 	defer cancel()
-	k.say(name, "%s", what(ctx))
+	k.report(name, "%s", what(ctx))
 }
 
 func (k *checker) grant(id, ttl int64) clientv3.LeaseID {
 	r, err := pb.NewLeaseClient(k.c.ActiveConnection()).LeaseGrant(k.ctx, &pb.LeaseGrantRequest{ID: id, TTL: ttl})
 	if err != nil {
-		k.say(fmt.Sprintf("grant %d for %d s", id, ttl), "%s", failure(err))
+		k.report(fmt.Sprintf("grant %d for %d s", id, ttl), "%s", failure(err))
 		return clientv3.LeaseID(id)
 	}
-	k.say(fmt.Sprintf("grant %d for %d s", id, ttl), "rev=%d id=%d ttl=%d", r.Header.Revision, r.ID, r.TTL)
+	k.report(fmt.Sprintf("grant %d for %d s", id, ttl), "rev=%d id=%d ttl=%d", r.Header.Revision, r.ID, r.TTL)
 	return clientv3.LeaseID(id)
 }
 
@@ -51,22 +51,22 @@ func (k *checker) leases() {
 	k.get("get with a lease", "lease/", clientv3.WithPrefix())
 	t, err := k.c.TimeToLive(k.ctx, id, clientv3.WithAttachedKeys())
 	slices.SortFunc(t.Keys, bytes.Compare) // etcd returns them in map order
-	k.say("time to live", "%s granted=%d some=%v keys=%q", failure(err), t.GrantedTTL, t.TTL > 900, t.Keys)
+	k.report("time to live", "%s granted=%d some=%v keys=%q", failure(err), t.GrantedTTL, t.TTL > 900, t.Keys)
 	t, err = k.c.TimeToLive(k.ctx, 999)
-	k.say("time to live of none", "%s granted=%d ttl=%d", failure(err), t.GrantedTTL, t.TTL)
+	k.report("time to live of none", "%s granted=%d ttl=%d", failure(err), t.GrantedTTL, t.TTL)
 	a, err := k.c.KeepAliveOnce(k.ctx, id)
-	k.say("keep alive once", "%s ttl=%d", failure(err), a.TTL)
+	k.report("keep alive once", "%s ttl=%d", failure(err), a.TTL)
 	_, err = k.c.KeepAliveOnce(k.ctx, 999)
-	k.say("keep alive of none", "%s", failure(err))
+	k.report("keep alive of none", "%s", failure(err))
 	k.put("put that takes the lease away", "lease/b", "3")
 	t, err = k.c.TimeToLive(k.ctx, id, clientv3.WithAttachedKeys())
-	k.say("time to live after it", "%s keys=%q", failure(err), t.Keys)
+	k.report("time to live after it", "%s keys=%q", failure(err), t.Keys)
 	l, err := k.c.Leases(k.ctx)
-	k.say("leases", "%s %v", failure(err), l.Leases)
+	k.report("leases", "%s %v", failure(err), l.Leases)
 	r, err := k.c.Revoke(k.ctx, id)
-	k.say("revoke", "%s rev=%d", failure(err), r.Header.Revision)
+	k.report("revoke", "%s rev=%d", failure(err), r.Header.Revision)
 	_, err = k.c.Revoke(k.ctx, id)
-	k.say("revoke again", "%s", failure(err))
+	k.report("revoke again", "%s", failure(err))
 	k.get("get after it", "lease/", clientv3.WithPrefix())
 	k.keptAlive()
 	k.expiry()
@@ -78,12 +78,12 @@ func (k *checker) keptAlive() {
 	k.wait("kept alive", func(ctx context.Context) string {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		answers, err := k.c.KeepAlive(ctx, id)
+		responses, err := k.c.KeepAlive(ctx, id)
 		if err != nil {
 			return failure(err)
 		}
 		for i := 0; i < 6; i++ { // one response per second, for twice the TTL
-			a, ok := <-answers
+			a, ok := <-responses
 			if !ok || a.TTL != 3 {
 				return fmt.Sprint("answer ", i, ok, a)
 			}
@@ -100,23 +100,23 @@ func (k *checker) expiry() {
 	die(err)
 	k.wait("a lease ends", func(ctx context.Context) string {
 		w := k.c.Watch(ctx, "lease/", clientv3.WithPrefix(), clientv3.WithRev(r.Header.Revision+1), clientv3.WithPrevKV())
-		return told(<-w)
+		return formatWatchResponse(<-w)
 	})
 	k.wait("a lease that ends ends keep alive", func(ctx context.Context) string {
 		id := k.grant(107, 2)
 		k.c.Revoke(ctx, id)
-		answers, err := k.c.KeepAlive(ctx, id)
+		responses, err := k.c.KeepAlive(ctx, id)
 		if err != nil {
 			return failure(err)
 		}
-		_, ok := <-answers
+		_, ok := <-responses
 		return fmt.Sprint("open ", ok)
 	})
 }
 
 // ---- watches ----
 
-func told(r clientv3.WatchResponse) string {
+func formatWatchResponse(r clientv3.WatchResponse) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "rev=%d", r.Header.Revision)
 	if r.Canceled || r.Err() != nil {
@@ -141,7 +141,7 @@ func events(w clientv3.WatchChan, count int) string {
 	for n := 0; n < count; {
 		r, ok := <-w
 		if !ok || r.Err() != nil {
-			return b.String() + " end: " + told(r)
+			return b.String() + " end: " + formatWatchResponse(r)
 		}
 		for _, e := range r.Events {
 			fmt.Fprintf(&b, "%v %s=%q@%d ", e.Type, e.Kv.Key, e.Kv.Value, e.Kv.ModRevision)
@@ -154,7 +154,7 @@ func events(w clientv3.WatchChan, count int) string {
 	return b.String()
 }
 
-func (k *checker) some(prefix string, count int) (first int64) {
+func (k *checker) putSeries(prefix string, count int) (first int64) {
 	for i := 0; i < count; i++ {
 		r, err := k.c.Put(k.ctx, fmt.Sprintf("%s%d", prefix, i%3), fmt.Sprint(i))
 		die(err)
@@ -166,7 +166,7 @@ func (k *checker) some(prefix string, count int) (first int64) {
 }
 
 func (k *checker) watches() {
-	first := k.some("w/", 9)
+	first := k.putSeries("w/", 9)
 	_, err := k.c.Delete(k.ctx, "w/1")
 	die(err)
 	from := []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithRev(first)}
@@ -188,12 +188,12 @@ func (k *checker) watches() {
 		k.wait(w.name, func(ctx context.Context) string { return events(k.c.Watch(ctx, w.key, w.opts...), w.count) })
 	}
 	k.wait("watch, created", func(ctx context.Context) string {
-		return told(<-k.c.Watch(ctx, "w/", clientv3.WithCreatedNotify()))
+		return formatWatchResponse(<-k.c.Watch(ctx, "w/", clientv3.WithCreatedNotify()))
 	})
 	k.wait("watch from the future", func(ctx context.Context) string {
 		w := k.c.Watch(ctx, "w/", clientv3.WithPrefix(), clientv3.WithRev(first+12), clientv3.WithCreatedNotify())
 		<-w
-		k.some("w/", 4)
+		k.putSeries("w/", 4)
 		return events(w, 2)
 	})
 	k.wait("watch a transaction", func(ctx context.Context) string {
@@ -201,7 +201,7 @@ func (k *checker) watches() {
 		<-w
 		_, err := k.c.Txn(ctx).Then(clientv3.OpPut("w/1", "x"), clientv3.OpDelete("w/2"), clientv3.OpPut("w/3", "y")).Commit()
 		die(err)
-		return told(<-w) // all events of a revision arrive in one response
+		return formatWatchResponse(<-w) // all events of a revision arrive in one response
 	})
 	k.wait("watch, progress on request", func(ctx context.Context) string {
 		w := k.c.Watch(ctx, "nothing", clientv3.WithCreatedNotify())
@@ -215,7 +215,7 @@ func (k *checker) watches() {
 	die(err)
 	k.compact("compact under watches", g.Header.Revision)
 	k.wait("watch what is compacted", func(ctx context.Context) string {
-		return told(<-k.c.Watch(ctx, "w/", from...))
+		return formatWatchResponse(<-k.c.Watch(ctx, "w/", from...))
 	})
 	k.wait("watch what is just not compacted", func(ctx context.Context) string {
 		w := k.c.Watch(ctx, "w/", clientv3.WithPrefix(), clientv3.WithRev(g.Header.Revision), clientv3.WithPrevKV())
@@ -250,7 +250,7 @@ func (k *checker) manyWatches() {
 // ---- dropped connections ----
 
 // faultProxy is a TCP proxy that can drop its connections. While `held` is set, it also closes new ones.
-type cutter struct {
+type faultProxy struct {
 	listener net.Listener
 	to       string
 	mu       sync.Mutex
@@ -258,10 +258,10 @@ type cutter struct {
 	held     bool
 }
 
-func newCutter(to string) *cutter {
+func newFaultProxy(to string) *faultProxy {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	die(err)
-	c := &cutter{listener: l, to: to}
+	c := &faultProxy{listener: l, to: to}
 	go func() {
 		for {
 			in, err := l.Accept()
@@ -287,7 +287,7 @@ func newCutter(to string) *cutter {
 	return c
 }
 
-func (c *cutter) cut(hold bool) {
+func (c *faultProxy) cut(hold bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.held = hold
@@ -297,20 +297,20 @@ func (c *cutter) cut(hold bool) {
 	c.conns = nil
 }
 
-func (k *checker) cuts() {
-	p := newCutter(k.endpoint)
+func (k *checker) droppedConnections() {
+	p := newFaultProxy(k.endpoint)
 	defer p.listener.Close()
-	through, err := clientv3.New(clientv3.Config{Endpoints: []string{p.listener.Addr().String()}, DialTimeout: patience})
+	through, err := clientv3.New(clientv3.Config{Endpoints: []string{p.listener.Addr().String()}, DialTimeout: hangTimeout})
 	die(err)
 	defer through.Close()
 	k.wait("watch through cuts", func(ctx context.Context) string {
 		w := through.Watch(ctx, "cut/", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 		<-w
-		k.some("cut/", 3)
+		k.putSeries("cut/", 3)
 		saw := events(w, 3)
 		for i := 0; i < 3; i++ {
 			p.cut(true)
-			k.some("cut/", 4)
+			k.putSeries("cut/", 4)
 			p.cut(false)
 			saw += "| " + events(w, 4)
 		}
@@ -319,10 +319,10 @@ func (k *checker) cuts() {
 	k.wait("watch that is compacted while cut", func(ctx context.Context) string {
 		w := through.Watch(ctx, "cut/", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 		<-w
-		k.some("cut/", 1)
+		k.putSeries("cut/", 1)
 		saw := events(w, 1)
 		p.cut(true)
-		last := k.some("cut/", 6) + 5
+		last := k.putSeries("cut/", 6) + 5
 		_, err := k.c.Compact(ctx, last)
 		die(err)
 		p.cut(false)
@@ -331,12 +331,12 @@ func (k *checker) cuts() {
 	k.wait("a lease through cuts", func(ctx context.Context) string {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		answers, err := through.KeepAlive(ctx, k.grant(108, 5))
+		responses, err := through.KeepAlive(ctx, k.grant(108, 5))
 		if err != nil {
 			return failure(err)
 		}
 		for i := 0; i < 3; i++ {
-			if a, ok := <-answers; !ok || a.TTL != 5 {
+			if a, ok := <-responses; !ok || a.TTL != 5 {
 				return fmt.Sprint("answer ", i, ok, a)
 			}
 			p.cut(false)
@@ -441,8 +441,8 @@ func (k *checker) locks() {
 }
 
 // mutualExclusion checks that only one of 20 clients at a time holds a lock.
-func (k *checker) counted() {
-	inside, most := 0, 0
+func (k *checker) mutualExclusion() {
+	inside, maxHolders := 0, 0
 	err := k.each(20, func(i int, c *clientv3.Client) error {
 		s, err := concurrency.NewSession(c)
 		if err != nil {
@@ -455,7 +455,7 @@ func (k *checker) counted() {
 				return err
 			}
 			inside++
-			most = max(most, inside)
+			maxHolders = max(maxHolders, inside)
 			r, err := c.Get(k.ctx, "count")
 			if err != nil {
 				return err
@@ -475,7 +475,7 @@ func (k *checker) counted() {
 		return nil
 	})
 	r, _ := k.c.Get(k.ctx, "count")
-	k.say("20 clients lock", "%s most=%d count=%s", failure(err), most, r.Kvs[0].Value)
+	k.report("20 clients lock", "%s most=%d count=%s", failure(err), maxHolders, r.Kvs[0].Value)
 }
 
 func (k *checker) election(id int64) (*concurrency.Session, *concurrency.Election) {
@@ -488,8 +488,8 @@ func (k *checker) elections() {
 	s1, e1 := k.election(301)
 	s2, e2 := k.election(302)
 	_, err := e1.Leader(k.ctx)
-	k.say("leader of none", "%s", failure(err))
-	k.say("proclaim before", "%s", failure(e1.Proclaim(k.ctx, "x")))
+	k.report("leader of none", "%s", failure(err))
+	k.report("proclaim before", "%s", failure(e1.Proclaim(k.ctx, "x")))
 	watch, cancel := context.WithCancel(k.ctx)
 	seen := e2.Observe(watch)
 	next := func(name string) {
@@ -499,21 +499,21 @@ func (k *checker) elections() {
 			return pairs(&r)
 		})
 	}
-	k.say("campaign", "%s %s rev=%d", failure(e1.Campaign(k.ctx, "one")), e1.Key(), e1.Rev())
+	k.report("campaign", "%s %s rev=%d", failure(e1.Campaign(k.ctx, "one")), e1.Key(), e1.Rev())
 	next("observe the first")
-	k.say("proclaim", "%s", failure(e1.Proclaim(k.ctx, "uno")))
+	k.report("proclaim", "%s", failure(e1.Proclaim(k.ctx, "uno")))
 	next("observe what is proclaimed")
 	r, err := e2.Leader(k.ctx)
-	k.say("leader", "%s %s", failure(err), pairs(r))
+	k.report("leader", "%s %s", failure(err), pairs(r))
 	done := make(chan error)
 	go func() { done <- e2.Campaign(k.ctx, "two") }()
 	k.keys(k.ctx, "elect/", 2)
-	k.say("campaign again", "%s rev=%d", failure(e1.Campaign(k.ctx, "eins")), e1.Rev())
+	k.report("campaign again", "%s rev=%d", failure(e1.Campaign(k.ctx, "eins")), e1.Rev())
 	next("observe what is campaigned")
-	k.say("resign", "%s", failure(e1.Resign(k.ctx)))
+	k.report("resign", "%s", failure(e1.Resign(k.ctx)))
 	k.wait("the next", func(ctx context.Context) string { return failure(<-done) })
 	next("observe the next")
-	k.say("proclaim after", "%s", failure(e1.Proclaim(k.ctx, "x")))
+	k.report("proclaim after", "%s", failure(e1.Proclaim(k.ctx, "x")))
 	k.wait("campaign with a time-out", func(ctx context.Context) string {
 		ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 		defer cancel()
@@ -522,12 +522,12 @@ func (k *checker) elections() {
 		return failure(err)
 	})
 	resumed := concurrency.ResumeElection(s2, "elect/", e2.Key(), e2.Rev())
-	k.say("resumed", "%s", failure(resumed.Proclaim(k.ctx, "again")))
+	k.report("resumed", "%s", failure(resumed.Proclaim(k.ctx, "again")))
 	next("observe the resumed")
 	die(s2.Close())
 	k.keys(k.ctx, "elect/", 0)
 	_, err = e1.Leader(k.ctx)
-	k.say("leader when the session has ended", "%s", failure(err))
+	k.report("leader when the session has ended", "%s", failure(err))
 	cancel()
 	die(s1.Close())
 }
@@ -547,15 +547,15 @@ func (k *checker) stms() {
 	levels := []concurrency.Isolation{concurrency.SerializableSnapshot, concurrency.Serializable, concurrency.RepeatableReads, concurrency.ReadCommitted}
 	for i, level := range levels {
 		r, err := concurrency.NewSTM(k.c, move("stm/a", "stm/b"), concurrency.WithIsolation(level))
-		k.say(fmt.Sprintf("stm at isolation %d", i), "%s rev=%d", failure(err), r.Header.Revision)
+		k.report(fmt.Sprintf("stm at isolation %d", i), "%s rev=%d", failure(err), r.Header.Revision)
 	}
 	r, err := concurrency.NewSTM(k.c, func(t concurrency.STM) error {
 		t.Del("stm/b")
 		return nil
 	}, concurrency.WithIsolation(concurrency.SerializableSnapshot))
-	k.say("stm delete", "%s rev=%d", failure(err), r.Header.Revision)
+	k.report("stm delete", "%s rev=%d", failure(err), r.Header.Revision)
 	_, err = concurrency.NewSTM(k.c, func(t concurrency.STM) error { return fmt.Errorf("no") })
-	k.say("stm that gives up", "%s", failure(err))
+	k.report("stm that gives up", "%s", failure(err))
 	err = k.each(10, func(i int, c *clientv3.Client) error {
 		for n := 0; n < 5; n++ {
 			if _, err := concurrency.NewSTM(c, move("stm/a", fmt.Sprintf("stm/%d", i))); err != nil {
@@ -564,11 +564,11 @@ func (k *checker) stms() {
 		}
 		return nil
 	})
-	k.say("10 clients move", "%s", failure(err))
+	k.report("10 clients move", "%s", failure(err))
 	g, err := k.c.Get(k.ctx, "stm/", clientv3.WithPrefix())
-	k.say("after them", "%s keys=%d", failure(err), len(g.Kvs))
+	k.report("after them", "%s keys=%d", failure(err), len(g.Kvs))
 	k.get("what is left", "stm/a", clientv3.WithKeysOnly())
 	for _, kv := range g.Kvs {
-		k.say("moved "+string(kv.Key), "%s", kv.Value)
+		k.report("moved "+string(kv.Key), "%s", kv.Value)
 	}
 }

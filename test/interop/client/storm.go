@@ -35,7 +35,7 @@ func certificates(dir string) *tls.Config {
 	return &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{pair}}
 }
 
-type stormer struct {
+type stormWriter struct {
 	key      string
 	acked    int
 	tried    int
@@ -44,9 +44,9 @@ type stormer struct {
 	longest  time.Duration // longest interval between two acknowledged puts
 }
 
-func (w *stormer) run(c *clientv3.Client, isOver *atomic.Bool) error {
+func (w *stormWriter) run(c *clientv3.Client, stopped *atomic.Bool) error {
 	last := time.Now()
-	for !isOver.Load() {
+	for !stopped.Load() {
 		w.tried++
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 		r, err := c.Put(ctx, w.key, strconv.Itoa(w.tried))
@@ -66,7 +66,7 @@ func (w *stormer) run(c *clientv3.Client, isOver *atomic.Bool) error {
 	return nil
 }
 
-func (w *stormer) check(c *clientv3.Client) error {
+func (w *stormWriter) check(c *clientv3.Client) error {
 	var r *clientv3.GetResponse
 	var err error
 	for i := 0; i < 20; i++ {
@@ -107,8 +107,8 @@ func storm(list []string, certs *tls.Config, name string, clients int, pin bool)
 	for _, e := range list {
 		pinned[e] = connect([]string{e})
 	}
-	writers := make([]stormer, clients)
-	var isOver atomic.Bool
+	writers := make([]stormWriter, clients)
+	var stopped atomic.Bool
 	var wg sync.WaitGroup
 	for i := range writers {
 		c := all
@@ -117,14 +117,14 @@ func storm(list []string, certs *tls.Config, name string, clients int, pin bool)
 		}
 		writers[i].key = fmt.Sprintf("/storm/%s/%d", name, i)
 		wg.Add(1)
-		go func(w *stormer) {
+		go func(w *stormWriter) {
 			defer wg.Done()
-			die(w.run(c, &isOver))
+			die(w.run(c, &stopped))
 		}(&writers[i])
 	}
 	_, err := io.Copy(io.Discard, os.Stdin)
 	die(err)
-	isOver.Store(true)
+	stopped.Store(true)
 	wg.Wait()
 	acked, failed, longest := 0, 0, time.Duration(0)
 	for i := range writers {

@@ -54,7 +54,7 @@ func (g *generator) oneIn(n int) bool { return g.rnd.Intn(n) == 0 }
 func (g *generator) key() []byte { return keys[g.rnd.Intn(len(keys))] }
 
 // keyOrEmpty occasionally returns an empty key, which the server rejects.
-func (g *generator) keyOrOdd() []byte {
+func (g *generator) keyOrEmpty() []byte {
 	if g.oneIn(100) {
 		return nil
 	}
@@ -98,7 +98,7 @@ func (g *generator) span() ([]byte, []byte) {
 	if g.oneIn(4) {
 		return []byte{0}, []byte{0}
 	}
-	key := g.keyOrOdd()
+	key := g.keyOrEmpty()
 	return key, g.rangeEnd(key)
 }
 
@@ -120,14 +120,14 @@ func (g *generator) revision() int64 {
 	case 6:
 		return g.compacted + 1
 	case 7:
-		return g.odd64()
+		return g.boundary64()
 	default:
 		lo := max(g.compacted, 0)
 		return lo + g.rnd.Int63n(max(g.rev-lo, 0)+1)
 	}
 }
 
-func (g *generator) odd64() int64 {
+func (g *generator) boundary64() int64 {
 	odd := []int64{-1, -2, -1000, math.MinInt64, math.MaxInt64, math.MaxInt32, math.MinInt32, 1, 2}
 	return odd[g.rnd.Intn(len(odd))]
 }
@@ -142,7 +142,7 @@ func (g *generator) limit() int64 {
 	case 0, 1, 2, 3:
 		return 0
 	case 4:
-		return g.odd64()
+		return g.boundary64()
 	default:
 		return 1 + int64(g.rnd.Intn(12))
 	}
@@ -183,7 +183,7 @@ func (g *generator) rangeFilters(r *pb.RangeRequest) {
 		if g.oneIn(2) {
 			*f = g.pastRevision()
 			if g.oneIn(20) {
-				*f = g.odd64()
+				*f = g.boundary64()
 			}
 		}
 	}
@@ -223,7 +223,7 @@ func (g *generator) streamRequest() *pb.RangeRequest {
 }
 
 func (g *generator) putRequest() *pb.PutRequest {
-	r := &pb.PutRequest{Key: g.keyOrOdd(), Value: g.value(), Lease: g.lease(), PrevKv: g.oneIn(3)}
+	r := &pb.PutRequest{Key: g.keyOrEmpty(), Value: g.value(), Lease: g.lease(), PrevKv: g.oneIn(3)}
 	if g.oneIn(12) {
 		r.IgnoreValue = true
 		if !g.oneIn(6) {
@@ -240,7 +240,7 @@ func (g *generator) putRequest() *pb.PutRequest {
 }
 
 func (g *generator) deleteRequest() *pb.DeleteRangeRequest {
-	r := &pb.DeleteRangeRequest{Key: g.keyOrOdd(), PrevKv: g.oneIn(2)}
+	r := &pb.DeleteRangeRequest{Key: g.keyOrEmpty(), PrevKv: g.oneIn(2)}
 	// Keep wide deletes rare, so that the store is usually not empty.
 	if g.oneIn(3) {
 		r.RangeEnd = g.rangeEnd(r.Key)
@@ -333,7 +333,7 @@ func (g *generator) next() request {
 	for {
 		r := g.draw()
 		if g.oneIn(25) {
-			r = g.damage(r)
+			r = g.mutate(r)
 		}
 		if r.isKiller = g.kills(r); r.isKiller || !mayPanic(r) {
 			return r
@@ -372,7 +372,7 @@ func (g *generator) draw() request {
 	case n < 1976:
 		return request{method: kv + []string{"Nothing", "range"}[g.rnd.Intn(2)], marks: []string{"unknown method"}}
 	default:
-		return g.twice()
+		return g.hotKeyPut()
 	}
 }
 
@@ -403,7 +403,7 @@ func (g *generator) stream() request {
 const firstChunk = 10
 
 // hotKeyPut writes one of four keys, so that versions above 1 are common.
-func (g *generator) twice() request {
+func (g *generator) hotKeyPut() request {
 	key := keys[5+g.rnd.Intn(4)]
 	return encode(kv+"Put", &pb.PutRequest{Key: key, Value: g.value()})
 }

@@ -33,7 +33,7 @@ func (g *generator) near(n int64) int64 {
 	case 1:
 		return n + 1
 	case 2:
-		return g.odd64()
+		return g.boundary64()
 	case 3:
 		return 0
 	default:

@@ -41,13 +41,13 @@ type hashKey struct{ compacted, rev int64 }
 // compaction starts before the previous one finishes, its hash is not cached. The response therefore depends on
 // timing, but the hash for each hashKey does not.
 type hashFacts struct {
-	values   map[hashKey]uint32
-	empty    map[int64]bool // revisions without live keys, recorded before they are compacted
-	inFlight bool           // a compaction may be running on either server
-	isLax    bool           // compactions have overlapped since the last restart
+	values     map[hashKey]uint32
+	empty      map[int64]bool // revisions without live keys, recorded before they are compacted
+	inFlight   bool           // a compaction may be running on either server
+	overlapped bool           // compactions have overlapped since the last restart
 }
 
-func (f *hashFacts) restarted() { f.inFlight, f.isLax = true, false }
+func (f *hashFacts) restarted() { f.inFlight, f.overlapped = true, false }
 
 func (f *hashFacts) learn(r request, theirs reply) {
 	if r.method != kv+"Compact" {
@@ -58,7 +58,7 @@ func (f *hashFacts) learn(r request, theirs reply) {
 		return
 	}
 	if theirs.ok() {
-		f.isLax = f.isLax || f.inFlight
+		f.overlapped = f.overlapped || f.inFlight
 		f.inFlight = !req.Physical
 	} else if req.Physical && theirs.text == compactedText {
 		f.inFlight = false
@@ -106,7 +106,7 @@ func (run *runner) hashDifference(r request, theirs, mine reply, what string) st
 		run.rows.add("hashkv: no key lives, a compaction runs")
 		return ""
 	}
-	if what != "" && (run.hashes.inFlight || run.hashes.isLax) && isLag(answers, theirs, mine) {
+	if what != "" && (run.hashes.inFlight || run.hashes.overlapped) && isLag(answers, theirs, mine) {
 		run.rows.add("hashkv: only one had the compaction's hash")
 		return ""
 	}
@@ -202,7 +202,7 @@ func (run *runner) phase(part int) error {
 		steps = append(steps, run.hashesAroundRestart(part))
 	}
 	if part == 1 {
-		steps = append(steps, run.hashesOfNothing)
+		steps = append(steps, run.hashesOfEmptyStore)
 	}
 	steps = append(steps, func() error { return run.do(encode(maintenance+"Hash", &pb.HashRequest{})) })
 	for _, step := range steps {

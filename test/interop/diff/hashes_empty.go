@@ -6,20 +6,20 @@ import (
 )
 
 // Number of compactions in this phase, each to a random recent revision.
-const nothingRounds = 16
+const emptyStoreRounds = 16
 
 // hashesOfEmptyStore compares hashes at revisions without live keys. The set of kept revisions is empty there, and
 // only the hash computed by the compaction skips older records. One revision thus has two hashes, and Cairn must
 // return the same one as the reference. Each compaction is awaited.
-func (run *runner) hashesOfNothing() error {
+func (run *runner) hashesOfEmptyStore() error {
 	if err := run.restart("stop"); err != nil {
 		return err
 	}
 	if err := run.barrier(); err != nil {
 		return err
 	}
-	for i := 0; i < nothingRounds; i++ {
-		for _, step := range []func() error{run.shortLives, run.compactSomewhere} {
+	for i := 0; i < emptyStoreRounds; i++ {
+		for _, step := range []func() error{run.shortLivedKeys, run.compactSomewhere} {
 			if err := step(); err != nil {
 				return err
 			}
@@ -38,7 +38,7 @@ func (run *runner) hashesOfNothing() error {
 }
 
 // shortLivedKeys writes a few keys and deletes them, individually or all at once.
-func (run *runner) shortLives() error {
+func (run *runner) shortLivedKeys() error {
 	for n := 1 + run.gen.rnd.Intn(8); n > 0; n-- {
 		r := encode(kv+"Put", &pb.PutRequest{Key: run.gen.key(), Value: run.gen.value()})
 		if run.gen.oneIn(3) {
@@ -56,9 +56,9 @@ func (run *runner) shortLives() error {
 }
 
 func (run *runner) compactSomewhere() error {
-	behind := run.gen.rev - max(run.gen.compacted, 0)
-	if behind == 0 {
+	lag := run.gen.rev - max(run.gen.compacted, 0)
+	if lag == 0 {
 		return nil
 	}
-	return run.compactAt(run.gen.rev-run.gen.rnd.Int63n(min(behind, 4)), true)
+	return run.compactAt(run.gen.rev-run.gen.rnd.Int63n(min(lag, 4)), true)
 }

@@ -43,20 +43,20 @@ func init() {
 }
 
 // maskedID replaces lease IDs that the server generated.
-const drawnID = 1
+const maskedID = 1
 
-func isDrawn(id int64) bool { return id > 1<<32 }
+func isServerGenerated(id int64) bool { return id > 1<<32 }
 
 // maskLease normalizes the fields that depend on clocks or randomness.
 func maskLease(m proto.Message) {
 	switch r := m.(type) {
 	case *pb.LeaseGrantResponse:
-		if isDrawn(r.ID) {
-			r.ID = drawnID
+		if isServerGenerated(r.ID) {
+			r.ID = maskedID
 		}
 	case *pb.LeaseTimeToLiveResponse:
-		if isDrawn(r.ID) {
-			r.ID = drawnID
+		if isServerGenerated(r.ID) {
+			r.ID = maskedID
 		}
 		if r.TTL > 0 && r.TTL <= r.GrantedTTL && r.TTL > r.GrantedTTL-int64(hangLimit/time.Second)*10 {
 			r.TTL = r.GrantedTTL
@@ -73,7 +73,7 @@ func maskLease(m proto.Message) {
 
 func isBase(id int64) bool { return id >= leaseFirst && id < leaseFirst+leaseCount }
 
-func (st *story) leaseID() int64 {
+func (st *scenario) leaseID() int64 {
 	if st.rnd(12) == 0 {
 		return []int64{0, 77, -1, 1 << 40}[st.rnd(4)]
 	}
@@ -81,7 +81,7 @@ func (st *story) leaseID() int64 {
 }
 
 // drawLease picks the lease for a put. Half of the puts have none.
-func (st *story) drawLease() int64 {
+func (st *scenario) drawLease() int64 {
 	if st.rnd(2) == 0 {
 		return 0
 	}
@@ -91,7 +91,7 @@ func (st *story) drawLease() int64 {
 	return st.leaseID()
 }
 
-func (st *story) leaseOp() error {
+func (st *scenario) leaseOp() error {
 	switch n := st.rnd(20); {
 	case n < 5:
 		return st.grant()
@@ -110,16 +110,16 @@ func (st *story) leaseOp() error {
 	}
 }
 
-func (st *story) timeToLive(id int64, keys bool) error {
+func (st *scenario) timeToLive(id int64, keys bool) error {
 	return st.do(encode(lease+"LeaseTimeToLive", &pb.LeaseTimeToLiveRequest{ID: id, Keys: keys}))
 }
 
-func (st *story) grant() error {
+func (st *scenario) grant() error {
 	id := dynamicFirst + int64(st.rnd(dynamicCount))
 	ttl := ttlStep*(id-dynamicFirst+1) + int64(st.rnd(1000))
 	switch st.rnd(16) {
 	case 0:
-		return st.drawn(ttl)
+		return st.grantWithoutID(ttl)
 	case 1:
 		ttl = []int64{leaseMax + 1, 1 << 62}[st.rnd(2)]
 	case 2:
@@ -137,9 +137,9 @@ func (st *story) grant() error {
 }
 
 // grantWithoutID lets each server choose the lease ID, then queries and revokes the lease under each server's ID.
-func (st *story) drawn(ttl int64) error {
+func (st *scenario) grantWithoutID(ttl int64) error {
 	r := encode(lease+"LeaseGrant", &pb.LeaseGrantRequest{TTL: ttl})
-	st.say("a lease without an id")
+	st.trace("a lease without an id")
 	st.run.number++
 	theirs, mine := st.run.pair.send(r)
 	if what := difference(r, theirs, mine); what != "" {
@@ -170,7 +170,7 @@ func (st *story) drawn(ttl int64) error {
 }
 
 // revoke revokes a lease. The resulting watch events are compared at the next barrier.
-func (st *story) revoke(id int64) error {
+func (st *scenario) revoke(id int64) error {
 	before := st.run.gen.rev
 	err := st.do(encode(lease+"LeaseRevoke", &pb.LeaseRevokeRequest{ID: id}))
 	st.run.rows.addIf(err == nil && st.run.gen.rev > before, "lease: revoked with keys")
@@ -214,9 +214,9 @@ func renewals(conn *grpc.ClientConn, ids []int64) ([]*pb.LeaseKeepAliveResponse,
 	}
 }
 
-func (st *story) keepAlive(ids []int64) error {
+func (st *scenario) keepAlive(ids []int64) error {
 	st.run.number++
-	st.say("rev %d: keepalive %v", st.run.gen.rev, ids)
+	st.trace("rev %d: keepalive %v", st.run.gen.rev, ids)
 	theirs, errTheirs := renewals(st.run.pair.conns[ref], ids)
 	mine, errMine := renewals(st.run.pair.conns[ours], ids)
 	if (errTheirs == nil) != (errMine == nil) || len(theirs) != len(mine) || len(mine) != len(ids) {
@@ -238,7 +238,7 @@ func (st *story) keepAlive(ids []int64) error {
 
 // expire lets a lease with the minimum TTL and up to three keys expire on both servers. No other writes are sent
 // meanwhile.
-func (st *story) expire() error {
+func (st *scenario) expire() error {
 	if err := st.barrier(); err != nil {
 		return err
 	}
@@ -255,7 +255,7 @@ func (st *story) expire() error {
 			return err
 		}
 	}
-	if err := st.gone(); err != nil {
+	if err := st.waitExpired(); err != nil {
 		return err
 	}
 	st.run.rows.add("lease: expired with %d keys", min(count, 2))
@@ -272,7 +272,7 @@ func (st *story) expire() error {
 }
 
 // waitExpired waits until the expiring lease is gone from both servers.
-func (st *story) gone() error {
+func (st *scenario) waitExpired() error {
 	r := encode(lease+"LeaseLeases", &pb.LeaseLeasesRequest{})
 	for end := time.Now().Add(hangLimit); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		is := false

@@ -16,7 +16,7 @@ import (
 
 // requestLog writes one line per request:
 //
-// 	NUMBER REV-BEFORE COMPACTED-BEFORE REV-AFTER METHOD FLAGS BODY REF-BODY
+//	NUMBER REV-BEFORE COMPACTED-BEFORE REV-AFTER METHOD FLAGS BODY REF-BODY
 //
 // Bodies are in base64, or "-" if empty. FLAGS is "k" for a request that goes only to Cairn. A line "@restart HOW"
 // records a restart. A line "@pad REV COMPACTED" brings fresh servers to that state; the minimizer writes it in place
@@ -98,11 +98,11 @@ func bytes64(text string) []byte {
 
 // pad advances both servers to a revision by writing a key that the generator does not use.
 func (run *runner) pad(rev, compacted int64) error {
-	const lanes = 8
+	const workers = 8
 	var group sync.WaitGroup
-	todo := make(chan bool, lanes)
+	todo := make(chan bool, workers)
 	put := encode(kv+"Put", &pb.PutRequest{Key: []byte("~pad")})
-	for i := 0; i < lanes; i++ {
+	for i := 0; i < workers; i++ {
 		group.Add(1)
 		go func() {
 			defer group.Done()

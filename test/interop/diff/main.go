@@ -1,8 +1,8 @@
 // interop-diff sends the same requests to etcd and Cairn and compares every response. The servers run on copies of one
 // data directory. -scenario selects "kv" or "watch", which includes leases. diff_fuzz_test.py starts it.
 //
-// 	interop-diff -reference HOST:PORT -ours HOST:PORT -level 3.5 -seed S -requests N -log FILE
-// 	interop-diff -reference HOST:PORT -ours HOST:PORT -replay FILE
+//	interop-diff -reference HOST:PORT -ours HOST:PORT -level 3.5 -seed S -requests N -log FILE
+//	interop-diff -reference HOST:PORT -ours HOST:PORT -replay FILE
 //
 // To request a restart of both servers, it prints "@restart stop" or "@restart kill" and waits for one line on
 // standard input. log.go describes the log format.
@@ -107,15 +107,15 @@ func (run *runner) requests(n int) error {
 }
 
 // scenarios lists the available workloads, each with the coverage that it must reach.
-var stories = map[string]struct {
+var scenarios = map[string]struct {
 	run      func(run *runner, n int) error
 	required func(level string) []string
 }{
-	"kv":    {kvStory, required},
-	"watch": {watchStory, requiredWatch},
+	"kv":    {kvScenario, required},
+	"watch": {watchScenario, requiredWatch},
 }
 
-func kvStory(run *runner, n int) error {
+func kvScenario(run *runner, n int) error {
 	if err := run.begin(); err != nil {
 		return err
 	}
@@ -131,17 +131,17 @@ func main() {
 	run := runner{rows: table{}, hashes: hashFacts{values: map[hashKey]uint32{}, empty: map[int64]bool{}}, stdin: bufio.NewReader(os.Stdin)}
 	flag.StringVar(&run.pair.endpoints[ref], "reference", "", "real etcd")
 	flag.StringVar(&run.pair.endpoints[ours], "ours", "", "Cairn")
-	level := flag.String("level", "3.7", "version of etcd, and Cairn's level")
+	level := flag.String("level", "3.7", "etcd version and Cairn's compatibility version")
 	seed := flag.Int64("seed", 1, "seed")
 	requests := flag.Int("requests", 30000, "requests to generate; the phases of HashKV come on top")
 	logPath := flag.String("log", "", "file to write the requests to")
 	replay := flag.String("replay", "", "send the requests of this file instead")
-	told := flag.String("story", "kv", "what the requests are about: kv or watch")
+	scenarioName := flag.String("scenario", "kv", "what the requests are about: kv or watch")
 	check := flag.Bool("check", true, "fail when a branch was not taken")
 	flag.Parse()
-	story, has := stories[*told]
+	scenario, has := scenarios[*scenarioName]
 	if !has {
-		fail(2, fmt.Errorf("no story %s", *told))
+		fail(2, fmt.Errorf("unknown scenario %s", *scenarioName))
 	}
 	run.gen = newGenerator(*seed, *level)
 	if err := run.pair.connect(); err != nil {
@@ -152,7 +152,7 @@ func main() {
 		err = run.replay(*replay)
 	} else {
 		if run.log, err = newLog(*logPath); err == nil {
-			err = story.run(&run, *requests)
+			err = scenario.run(&run, *requests)
 		}
 		run.log.close()
 	}
@@ -169,7 +169,7 @@ func main() {
 	}
 	run.rows.print(os.Stdout)
 	fmt.Printf("%d requests, seed %d, level %s, all answered alike\n", run.number, *seed, *level)
-	if missing := run.rows.missing(story.required(*level)); *check && len(missing) > 0 {
+	if missing := run.rows.missing(scenario.required(*level)); *check && len(missing) > 0 {
 		for _, row := range missing {
 			fmt.Printf("       0  %s\n", row)
 		}

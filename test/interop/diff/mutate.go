@@ -50,7 +50,7 @@ func longVarint(v uint64, extra int) []byte {
 
 // mutate re-encodes a request in an equivalent form, or corrupts it. Mutations that the gogo decoder of etcd 3.5 and
 // 3.6 reads differently from 3.7 are used only with 3.7, because Cairn decodes as 3.7 does.
-func (g *generator) damage(r request) request {
+func (g *generator) mutate(r request) request {
 	if len(r.body) == 0 || len(r.body) > 100000 || isStream(r.method) {
 		return r
 	}

@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-func (st *story) countCreate(s *pairStream, r *pb.WatchCreateRequest, w *watch) {
+func (st *scenario) countCreate(s *pairStream, r *pb.WatchCreateRequest, w *watch) {
 	t, g := st.run.rows, st.run.gen
 	if w == nil {
 		t.addIf(r.StartRevision < 0, "watch refused: negative revision")
@@ -37,7 +37,7 @@ func (st *story) countCreate(s *pairStream, r *pb.WatchCreateRequest, w *watch) 
 	t.addIf(len(s.watches) > 4, "watch: more than four of a stream")
 }
 
-func (st *story) countEvent(e *mvccpb.Event) {
+func (st *scenario) countEvent(e *mvccpb.Event) {
 	t := st.run.rows
 	t.addIf(e.Type == mvccpb.DELETE, "event: delete")
 	t.addIf(e.Type == mvccpb.PUT && e.Kv.Version == 1, "event: create")
@@ -47,16 +47,16 @@ func (st *story) countEvent(e *mvccpb.Event) {
 }
 
 // countWatch counts the events that a watch received since the last comparison.
-func (st *story) countWatch(w *watch, isNew bool) {
+func (st *scenario) countWatch(w *watch, isNew bool) {
 	t := st.run.rows
 	t["events compared"] += len(w.want) - w.counted
-	for _, e := range w.told[ours].events[w.counted:] {
-		t.addIf(w.request.PrevKv && e.PrevKv != nil, "told: prev_kv")
-		t.addIf(w.request.PrevKv && e.PrevKv == nil && (e.Type == mvccpb.DELETE || e.Kv.Version > 1), "told: prev_kv is compacted")
+	for _, e := range w.received[ours].events[w.counted:] {
+		t.addIf(w.request.PrevKv && e.PrevKv != nil, "received: prev_kv")
+		t.addIf(w.request.PrevKv && e.PrevKv == nil && (e.Type == mvccpb.DELETE || e.Kv.Version > 1), "received: prev_kv is compacted")
 	}
 	w.counted = len(w.want)
-	t.addIf(isNew && w.request.StartRevision > 0, "told: from a revision on")
-	t.addIf(isNew && len(w.request.Filters) > 0, "told: filtered")
+	t.addIf(isNew && w.request.StartRevision > 0, "received: from a revision on")
+	t.addIf(isNew && len(w.request.Filters) > 0, "received: filtered")
 }
 
 // requiredWatch returns the coverage rows that a full run of the watch scenario must reach.
@@ -66,11 +66,11 @@ func requiredWatch(string) []string {
 		"watch: from the next revision", "watch: from the future", "watch: from the compacted revision", "watch: from the past",
 		"watch: id of the client", "watch: negative id of the client", "watch: prev_kv", "watch: progress_notify",
 		"watch: one filter", "watch: two filters", "watch: unknown filter", "watch: more than four of a stream",
-		"watch: told that it is compacted", "watch: cancelled", "watch: cancelled after it was compacted",
+		"watch: canceled by compaction", "watch: cancelled", "watch: cancelled after it was compacted",
 		"watch: cancel of an unknown id", "watch: an empty request", "watch: resumed after a restart", "watch: fragments",
 		"progress: answered", "progress: no watches", "progress: a watch from the future", "progress: a compacted watch",
 		"event: delete", "event: create", "event: update", "event: with a lease", "event: not the only one of its revision",
-		"told: prev_kv", "told: prev_kv is compacted", "told: from a revision on", "told: filtered", "events compared",
+		"received: prev_kv", "received: prev_kv is compacted", "received: from a revision on", "received: filtered", "events compared",
 		"restart: stop", "restart: kill", "lease: id drawn", "lease: revoked with keys", "lease: revoked without keys",
 		"keepalive: renewed", "keepalive: not there", "keepalive: nothing asked", "keepalive: several on one stream",
 		"lease: expired with 0 keys", "lease: expired with 1 keys", "lease: expired with 2 keys",

@@ -50,8 +50,8 @@ func isFiltered(r *pb.WatchCreateRequest, e *mvccpb.Event) bool {
 
 // learn appends the matching events from the unprocessed part of the history to w.want.
 func (w *watch) learn(history []*mvccpb.Event) {
-	for ; w.learnt < len(history); w.learnt++ {
-		e := history[w.learnt]
+	for ; w.processed < len(history); w.processed++ {
+		e := history[w.processed]
 		if e.Kv.ModRevision >= w.from && covers(w.request, e.Kv.Key) && !isFiltered(w.request, e) {
 			w.want = append(w.want, e)
 		}
@@ -68,7 +68,7 @@ func sameAsHistory(want, got *mvccpb.Event) bool {
 // eventsDifference compares both servers' new events with each other and with the history.
 func (w *watch) eventsDifference() error {
 	want := w.want
-	theirs, mine := w.told[ref].events, w.told[ours].events
+	theirs, mine := w.received[ref].events, w.received[ours].events
 	if len(theirs) != len(want) || len(mine) != len(want) {
 		return fmt.Errorf("watch %d from %d (%s): %d events, the reference sent %d, ours %d%s", w.id, w.from, text(w.request),
 			len(want), len(theirs), len(mine), w.surplus())
@@ -86,8 +86,8 @@ func (w *watch) eventsDifference() error {
 // surplus describes the first unexpected extra event from each server.
 func (w *watch) surplus() string {
 	out := ""
-	for i := range w.told {
-		if extra := w.told[i].events; len(extra) > len(w.want) {
+	for i := range w.received {
+		if extra := w.received[i].events; len(extra) > len(w.want) {
 			out += fmt.Sprintf("\n%s sent too much: %s", name(i), text(extra[len(w.want)]))
 		}
 	}

@@ -13,20 +13,20 @@ import (
 )
 
 const (
-	streamCount  = 4
-	watchesMax   = 12 // per stream
-	askAgain     = 150 * time.Millisecond
-	recentMax    = 60
-	watchParts   = 6 // the servers restart after each part
-	bigKeys      = 12
-	bigValue     = 60000 // bytes; with --max-request-bytes 65536, 12 such values exceed one response
-	bigEvery     = 1500
-	expireEvery  = 2500
-	barrierEvery = 8
+	streamCount           = 4
+	watchesMax            = 12 // per stream
+	progressRetryInterval = 150 * time.Millisecond
+	recentMax             = 60
+	watchParts            = 6 // the servers restart after each part
+	bigKeys               = 12
+	bigValue              = 60000 // bytes; with --max-request-bytes 65536, 12 such values exceed one response
+	bigEvery              = 1500
+	expireEvery           = 2500
+	barrierEvery          = 8
 )
 
 // scenario is the state of a watch and lease run: unary requests, plus the open watch streams.
-type story struct {
+type scenario struct {
 	run     *runner
 	streams [streamCount]*pairStream
 	witness *pairStream
@@ -35,22 +35,22 @@ type story struct {
 	recent  []string
 }
 
-func (st *story) say(format string, args ...any) {
+func (st *scenario) trace(format string, args ...any) {
 	st.recent = append(st.recent, cut(fmt.Sprintf(format, args...)))
 	if len(st.recent) > recentMax {
 		st.recent = st.recent[1:]
 	}
 }
 
-func (st *story) do(r request) error {
-	st.say("rev %d: %s", st.run.gen.rev, r.print())
+func (st *scenario) do(r request) error {
+	st.trace("rev %d: %s", st.run.gen.rev, r.print())
 	return st.run.do(r)
 }
 
-func (st *story) rnd(n int) int { return st.run.gen.rnd.Intn(n) }
+func (st *scenario) rnd(n int) int { return st.run.gen.rnd.Intn(n) }
 
 // differ prints a difference found outside a unary response, with the most recent requests.
-func (st *story) differ(stream int, err error) error {
+func (st *scenario) differ(stream int, err error) error {
 	fmt.Printf("DIFFERENCE at request %d: stream %d: %v\nrevision %d, compacted %d\nlast requests:\n", st.run.number, stream, err,
 		st.run.gen.rev, st.run.gen.compacted)
 	for _, line := range st.recent {
@@ -62,7 +62,7 @@ func (st *story) differ(stream int, err error) error {
 // ---- event comparison ----
 
 // barrier waits until all watches have received their expected events, and compares them.
-func (st *story) barrier() error {
+func (st *scenario) barrier() error {
 	if err := st.extend(); err != nil {
 		return st.differ(-1, err)
 	}
@@ -75,20 +75,20 @@ func (st *story) barrier() error {
 }
 
 // extend appends the witness's new events to the history.
-func (st *story) extend() error {
+func (st *scenario) extend() error {
 	w := st.witness.watches[0]
-	for i := range w.told {
+	for i := range w.received {
 		err := st.witness.until(i, hangLimit, func() bool {
-			t := w.told[i]
+			t := w.received[i]
 			return st.run.gen.rev < w.from || (len(t.events) > 0 && t.events[len(t.events)-1].Kv.ModRevision >= st.run.gen.rev)
 		})
 		if err != nil {
 			return fmt.Errorf("the witness at %s: %w", name(i), err)
 		}
 	}
-	theirs, mine := w.told[ref].events, w.told[ours].events
+	theirs, mine := w.received[ref].events, w.received[ours].events
 	if len(theirs) != len(mine) {
-		return fmt.Errorf("the witness was told %d events by the reference, %d by ours", len(theirs), len(mine))
+		return fmt.Errorf("the witness received %d events from the reference, %d from ours", len(theirs), len(mine))
 	}
 	for i := range theirs {
 		if !proto.Equal(theirs[i], mine[i]) {
@@ -97,18 +97,18 @@ func (st *story) extend() error {
 		st.countEvent(theirs[i])
 		st.history = append(st.history, theirs[i])
 	}
-	w.told[ref].events, w.told[ours].events = nil, nil
-	w.told[ref].last, w.told[ours].last = nil, nil
+	w.received[ref].events, w.received[ours].events = nil, nil
+	w.received[ref].last, w.received[ours].last = nil, nil
 	w.from = st.run.gen.rev + 1
 	return nil
 }
 
-func (st *story) compare(s *pairStream) error {
+func (st *scenario) compare(s *pairStream) error {
 	for _, w := range s.sorted() {
 		w.learn(st.history)
-		for i := range w.told {
-			err := s.until(i, hangLimit, func() bool { return len(w.told[i].events) >= len(w.want) })
-			if err != nil && !errors.Is(err, errLate) {
+		for i := range w.received {
+			err := s.until(i, hangLimit, func() bool { return len(w.received[i].events) >= len(w.want) })
+			if err != nil && !errors.Is(err, errTimeout) {
 				return err
 			}
 		}
@@ -121,14 +121,14 @@ func (st *story) compare(s *pairStream) error {
 		if err := w.eventsDifference(); err != nil {
 			return err
 		}
-		w.isProven = w.isProven || isNew
+		w.isSynced = w.isSynced || isNew
 		st.countWatch(w, isNew)
 	}
 	return st.checkProgress(s)
 }
 
 // checkProgress verifies that no event at or below a progress notification's revision arrived after it.
-func (st *story) checkProgress(s *pairStream) error {
+func (st *scenario) checkProgress(s *pairStream) error {
 	for i := range s.progress {
 		for _, p := range s.progress[i] {
 			for id, count := range p.counts {
@@ -160,7 +160,7 @@ func (s *pairStream) sorted() []*watch {
 
 // ---- requests ----
 
-func (st *story) createRequest() *pb.WatchCreateRequest {
+func (st *scenario) createRequest() *pb.WatchCreateRequest {
 	g := st.run.gen
 	r := &pb.WatchCreateRequest{PrevKv: g.oneIn(2), ProgressNotify: g.oneIn(4), Fragment: g.oneIn(4)}
 	r.Key, r.RangeEnd = g.span()
@@ -188,10 +188,10 @@ func (st *story) createRequest() *pb.WatchCreateRequest {
 	return r
 }
 
-func (st *story) create(i int, r *pb.WatchCreateRequest) error {
+func (st *scenario) create(i int, r *pb.WatchCreateRequest) error {
 	s := st.streams[i]
 	st.run.number++
-	st.say("rev %d: stream %d create %s", st.run.gen.rev, i, text(r))
+	st.trace("rev %d: stream %d create %s", st.run.gen.rev, i, text(r))
 	if err := s.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}}); err != nil {
 		return err
 	}
@@ -208,28 +208,28 @@ func (st *story) create(i int, r *pb.WatchCreateRequest) error {
 			err = answersDifference(both)
 		}
 		if err == nil && (!both[ours].Canceled || both[ours].CompactRevision != st.run.gen.compacted) {
-			err = fmt.Errorf("not told that it is compacted: %v", both[ours])
+			err = fmt.Errorf("expected a compaction error: %v", both[ours])
 		}
 		if err != nil {
 			return st.differ(i, err)
 		}
-		st.run.rows.add("watch: told that it is compacted")
+		st.run.rows.add("watch: canceled by compaction")
 	}
 	return nil
 }
 
-func (st *story) isCompacted(r *pb.WatchCreateRequest) bool {
+func (st *scenario) isCompacted(r *pb.WatchCreateRequest) bool {
 	return r.StartRevision > 0 && r.StartRevision < st.run.gen.compacted
 }
 
 // created waits for both creation responses and returns the watch, or nil if it was rejected. Each server's responses
 // are ordered, so the watch is registered before its first event is dispatched.
-func (st *story) created(s *pairStream, r *pb.WatchCreateRequest) (*watch, error) {
-	w := &watch{request: r, from: r.StartRevision, isProven: r.StartRevision == 0 || r.StartRevision > st.run.gen.rev}
+func (st *scenario) created(s *pairStream, r *pb.WatchCreateRequest) (*watch, error) {
+	w := &watch{request: r, from: r.StartRevision, isSynced: r.StartRevision == 0 || r.StartRevision > st.run.gen.rev}
 	if r.StartRevision == 0 {
 		w.from = st.run.gen.rev + 1
 	}
-	w.learnt = sort.Search(len(st.history), func(k int) bool { return st.history[k].Kv.ModRevision >= w.from })
+	w.processed = sort.Search(len(st.history), func(k int) bool { return st.history[k].Kv.ModRevision >= w.from })
 	var both [2]*pb.WatchResponse
 	for i := range s.sides {
 		if err := s.until(i, hangLimit, func() bool { return len(s.answers[i]) > 0 }); err != nil {
@@ -241,7 +241,7 @@ func (st *story) created(s *pairStream, r *pb.WatchCreateRequest) (*watch, error
 			w.id = both[i].WatchId
 			s.watches[w.id] = w
 		}
-		w.isMade[i] = true
+		w.isCreated[i] = true
 	}
 	if err := answersDifference(both); err != nil {
 		return nil, err
@@ -265,7 +265,7 @@ func answersDifference(both [2]*pb.WatchResponse) error {
 	return fmt.Errorf("other answers\n--- reference\n%s\n--- ours\n%s", text(both[ref]), text(both[ours]))
 }
 
-func (st *story) cancel(i int, id int64) error {
+func (st *scenario) cancel(i int, id int64) error {
 	s := st.streams[i]
 	w := s.watches[id]
 	if w != nil {
@@ -275,7 +275,7 @@ func (st *story) cancel(i int, id int64) error {
 		}
 	}
 	st.run.number++
-	st.say("rev %d: stream %d cancel %d", st.run.gen.rev, i, id)
+	st.trace("rev %d: stream %d cancel %d", st.run.gen.rev, i, id)
 	err := s.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}})
 	if err != nil {
 		return err
@@ -302,7 +302,7 @@ func (st *story) cancel(i int, id int64) error {
 
 // progress requests a progress notification. If one is expected, it retries until both servers send it. An unexpected
 // one is detected when later responses are read.
-func (st *story) progress(i int) error {
+func (st *scenario) progress(i int) error {
 	s := st.streams[i]
 	isDue := len(s.watches) > 0
 	isFuture, isDead := false, false
@@ -312,36 +312,36 @@ func (st *story) progress(i int) error {
 	}
 	isDue = isDue && !isFuture && !isDead
 	st.run.number++
-	st.say("rev %d: stream %d progress, due %v", st.run.gen.rev, i, isDue)
-	ask := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}
+	st.trace("rev %d: stream %d progress, due %v", st.run.gen.rev, i, isDue)
+	progressRequest := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}
 	if !isDue {
 		st.run.rows.addIf(len(s.watches) == 0, "progress: no watches")
 		st.run.rows.addIf(isFuture, "progress: a watch from the future")
 		st.run.rows.addIf(isDead, "progress: a compacted watch")
-		return s.send(ask)
+		return s.send(progressRequest)
 	}
 	st.run.rows.add("progress: answered")
 	for end := time.Now().Add(hangLimit); ; {
-		if err := s.send(ask); err != nil {
+		if err := s.send(progressRequest); err != nil {
 			return err
 		}
-		s.asked[ref]++
-		s.asked[ours]++
+		s.pendingProgress[ref]++
+		s.pendingProgress[ours]++
 		has := func(k int) func() bool {
 			return func() bool {
 				n := len(s.progress[k])
 				return n > 0 && s.progress[k][n-1].rev == st.run.gen.rev
 			}
 		}
-		isLate := false
+		timedOut := false
 		for k := range s.sides {
-			err := s.until(k, askAgain, has(k))
-			if err != nil && !errors.Is(err, errLate) {
+			err := s.until(k, progressRetryInterval, has(k))
+			if err != nil && !errors.Is(err, errTimeout) {
 				return st.differ(i, err)
 			}
-			isLate = isLate || err != nil
+			timedOut = timedOut || err != nil
 		}
-		if !isLate {
+		if !timedOut {
 			break
 		}
 		if time.Now().After(end) {
@@ -349,21 +349,21 @@ func (st *story) progress(i int) error {
 		}
 	}
 	for _, w := range s.watches {
-		w.isProven = true
+		w.isSynced = true
 	}
 	return nil
 }
 
-func (st *story) nothing(i int) error {
+func (st *scenario) sendEmptyRequest(i int) error {
 	st.run.number++
-	st.say("stream %d: an empty request", i)
+	st.trace("stream %d: an empty request", i)
 	st.run.rows.add("watch: an empty request")
 	return st.streams[i].send(&pb.WatchRequest{})
 }
 
 // reopen closes a stream with all its watches and opens a new one.
-func (st *story) reopen(i int) error {
-	st.say("stream %d opened anew", i)
+func (st *scenario) reopen(i int) error {
+	st.trace("stream %d reopened", i)
 	st.streams[i].close()
 	var err error
 	st.streams[i], err = st.run.pair.openStream()
@@ -374,7 +374,7 @@ func (st *story) reopen(i int) error {
 
 // compact first cancels the watches that may still be unsynced, because timing decides whether a compaction cancels
 // them.
-func (st *story) compact() error {
+func (st *scenario) compact() error {
 	g := st.run.gen
 	r := &pb.CompactionRequest{Revision: g.revision(), Physical: g.oneIn(3)}
 	if g.rev-r.Revision < 40 && !g.oneIn(4) {
@@ -388,7 +388,7 @@ func (st *story) compact() error {
 	}
 	for i, s := range st.streams {
 		for _, w := range s.sorted() {
-			if !w.isProven && w.from < r.Revision {
+			if !w.isSynced && w.from < r.Revision {
 				if err := st.cancel(i, w.id); err != nil {
 					return err
 				}
@@ -399,7 +399,7 @@ func (st *story) compact() error {
 }
 
 // restart restarts both servers and resumes about half of the watches from their next revision.
-func (st *story) restart(how string) error {
+func (st *scenario) restart(how string) error {
 	if err := st.barrier(); err != nil {
 		return err
 	}
@@ -415,7 +415,7 @@ func (st *story) restart(how string) error {
 		s.close()
 	}
 	st.witness.close()
-	st.say("restart: %s", how)
+	st.trace("restart: %s", how)
 	if err := st.run.restart(how); err != nil {
 		return err
 	}
@@ -435,7 +435,7 @@ func (st *story) restart(how string) error {
 }
 
 // open creates the streams and the witness.
-func (st *story) open() error {
+func (st *scenario) open() error {
 	for i := range st.streams {
 		var err error
 		if st.streams[i], err = st.run.pair.openStream(); err != nil {
@@ -456,7 +456,7 @@ func (st *story) open() error {
 
 // ---- request mix ----
 
-func (st *story) write() error {
+func (st *scenario) write() error {
 	g := st.run.gen
 	switch g.rnd.Intn(10) {
 	case 0, 1, 2, 3, 4:
@@ -475,7 +475,7 @@ func (st *story) write() error {
 	}
 }
 
-func (st *story) watchOp() error {
+func (st *scenario) watchOp() error {
 	i := st.rnd(streamCount)
 	s := st.streams[i]
 	switch n := st.rnd(20); {
@@ -491,11 +491,11 @@ func (st *story) watchOp() error {
 	case n == 18 && st.rnd(4) == 0:
 		return st.reopen(i)
 	default:
-		return st.nothing(i)
+		return st.sendEmptyRequest(i)
 	}
 }
 
-func (st *story) anyID(s *pairStream) int64 {
+func (st *scenario) anyID(s *pairStream) int64 {
 	if len(s.watches) == 0 || st.rnd(10) == 0 {
 		return []int64{999, -2, 0, 1 << 40}[st.rnd(4)]
 	}
@@ -508,7 +508,7 @@ func (st *story) anyID(s *pairStream) int64 {
 }
 
 // big deletes enough data in one revision to fragment the responses of watches that allow fragmentation.
-func (st *story) big() error {
+func (st *scenario) big() error {
 	key := func(n int) []byte { return []byte(fmt.Sprintf("big/%02d", n)) }
 	if err := st.barrier(); err != nil {
 		return err
@@ -530,7 +530,7 @@ func (st *story) big() error {
 	}
 	for _, s := range st.streams {
 		for _, w := range s.watches {
-			w.told[ref].fragments, w.told[ours].fragments = nil, nil
+			w.received[ref].fragments, w.received[ours].fragments = nil, nil
 		}
 	}
 	if err := st.do(encode(kv+"DeleteRange", &pb.DeleteRangeRequest{Key: []byte("big/"), RangeEnd: []byte("big0")})); err != nil {
@@ -541,11 +541,11 @@ func (st *story) big() error {
 	}
 	for i, s := range st.streams {
 		for _, w := range s.sorted() {
-			if w.told[ref].fragments == nil && w.told[ours].fragments == nil {
+			if w.received[ref].fragments == nil && w.received[ours].fragments == nil {
 				continue
 			}
-			if !equalInts(w.told[ref].fragments, w.told[ours].fragments) {
-				return st.differ(i, fmt.Errorf("watch %d is cut otherwise: %v and %v", w.id, w.told[ref].fragments, w.told[ours].fragments))
+			if !equalInts(w.received[ref].fragments, w.received[ours].fragments) {
+				return st.differ(i, fmt.Errorf("watch %d is fragmented differently: %v and %v", w.id, w.received[ref].fragments, w.received[ours].fragments))
 			}
 			st.run.rows.add("watch: fragments")
 		}
@@ -553,7 +553,7 @@ func (st *story) big() error {
 	return nil
 }
 
-func (st *story) step() error {
+func (st *scenario) step() error {
 	n := st.run.number
 	switch x := st.rnd(1000); {
 	case x < 560:
@@ -572,8 +572,8 @@ func (st *story) step() error {
 const maintenanceStatus = maintenance + "Status"
 
 // watchScenario sends n requests in several parts, with a clean restart or a kill after each part.
-func watchStory(run *runner, n int) error {
-	st := &story{run: run}
+func watchScenario(run *runner, n int) error {
+	st := &scenario{run: run}
 	run.gen.drawLease = st.drawLease
 	if err := run.begin(); err != nil {
 		return err

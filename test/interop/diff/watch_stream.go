@@ -89,7 +89,7 @@ func (s *watchSide) take(wait time.Duration) (*pb.WatchResponse, error) {
 }
 
 // received holds what one server sent to one watch.
-type told struct {
+type received struct {
 	events    []*mvccpb.Event
 	last      *pb.WatchResponse // last response with events
 	fragments []int             // number of events in each fragment
@@ -98,17 +98,17 @@ type told struct {
 
 // watch is one watch that exists on both servers.
 type watch struct {
-	id       int64
-	request  *pb.WatchCreateRequest
-	from     int64 // first revision
-	isDead   bool  // canceled by a compaction
-	isMade   [2]bool
-	isProven bool // known to be synced on both servers
-	told     [2]told
-	want     []*mvccpb.Event
-	learnt   int // history events already processed
-	checked  int // events already compared
-	counted  int
+	id        int64
+	request   *pb.WatchCreateRequest
+	from      int64 // first revision
+	isDead    bool  // canceled by a compaction
+	isCreated [2]bool
+	isSynced  bool // known to be synced on both servers
+	received  [2]received
+	want      []*mvccpb.Event
+	processed int // history events already processed
+	checked   int // events already compared
+	counted   int
 }
 
 type progress struct {
@@ -118,11 +118,11 @@ type progress struct {
 
 // pairStream is the same Watch stream on both servers.
 type pairStream struct {
-	sides    [2]*watchSide
-	watches  map[int64]*watch
-	asked    [2]int // progress requests without a response
-	progress [2][]progress
-	answers  [2][]*pb.WatchResponse // creation and cancellation responses not yet consumed
+	sides           [2]*watchSide
+	watches         map[int64]*watch
+	pendingProgress [2]int // progress requests without a response
+	progress        [2][]progress
+	answers         [2][]*pb.WatchResponse // creation and cancellation responses not yet consumed
 }
 
 func (p *pair) openStream() (*pairStream, error) {
@@ -170,7 +170,7 @@ func (s *pairStream) sort(server int, m *pb.WatchResponse) error {
 	if w == nil {
 		return fmt.Errorf("%s sends events to watch %d, which is not there: %v", name(server), m.WatchId, m)
 	}
-	t := &w.told[server]
+	t := &w.received[server]
 	first, last := m.Events[0].Kv.ModRevision, m.Events[len(m.Events)-1].Kv.ModRevision
 	if t.last != nil && !t.last.Fragment && first <= t.events[len(t.events)-1].Kv.ModRevision {
 		return fmt.Errorf("%s cuts revision %d of watch %d", name(server), first, m.WatchId)
@@ -187,16 +187,16 @@ func (s *pairStream) sort(server int, m *pb.WatchResponse) error {
 }
 
 func (s *pairStream) sortProgress(server int, m *pb.WatchResponse) error {
-	if m.WatchId != -1 || s.asked[server] == 0 {
-		return fmt.Errorf("%s: progress that nobody asked for: %v", name(server), m)
+	if m.WatchId != -1 || s.pendingProgress[server] == 0 {
+		return fmt.Errorf("%s: unrequested progress notification: %v", name(server), m)
 	}
-	s.asked[server]--
+	s.pendingProgress[server]--
 	p := progress{rev: m.Header.Revision, counts: map[int64]int{}}
 	for id, w := range s.watches {
-		if !w.isMade[server] {
+		if !w.isCreated[server] {
 			continue
 		}
-		p.counts[id] = len(w.told[server].events)
+		p.counts[id] = len(w.received[server].events)
 	}
 	s.progress[server] = append(s.progress[server], p)
 	return nil
@@ -211,7 +211,7 @@ func (s *pairStream) until(server int, wait time.Duration, is func() bool) error
 			return fmt.Errorf("%s: the stream has ended: %w", name(server), err)
 		}
 		if m == nil {
-			return errLate
+			return errTimeout
 		}
 		if err = s.sort(server, m); err != nil {
 			return err
@@ -220,7 +220,7 @@ func (s *pairStream) until(server int, wait time.Duration, is func() bool) error
 	return nil
 }
 
-var errLate = fmt.Errorf("what must come does not come")
+var errTimeout = fmt.Errorf("timed out waiting for a watch response")
 
 // answer returns the next creation or cancellation response from each server.
 func (s *pairStream) answer() (both [2]*pb.WatchResponse, err error) {

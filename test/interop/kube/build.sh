@@ -6,9 +6,9 @@
 set -eu
 version=$1 out=$(realpath -m "$2")
 program=k8s.io/kubernetes/cmd/$(basename "$out")
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-cd "$folder"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+cd "$directory"
 printf 'module kube\n\ngo 1.24.0\n\nrequire k8s.io/kubernetes v%s\n' "$version" > go.mod
 # The module refers to its staging modules by local paths. Replace them with the published v0.MINOR.PATCH releases.
 GOFLAGS=-mod=mod go mod download "k8s.io/kubernetes@v$version"

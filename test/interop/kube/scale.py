@@ -40,8 +40,8 @@ def buckets(text, family, label):
     out = collections.defaultdict(collections.Counter)
     for name, labels, count in SAMPLE.findall(text):
         if name == family:
-            said = dict(re.findall(r'(\w+)="([^"]*)"', labels))
-            out[said[label]][float(said['le'])] += int(count)
+            parsed = dict(re.findall(r'(\w+)="([^"]*)"', labels))
+            out[parsed[label]][float(parsed['le'])] += int(count)
     return out
 
 
@@ -59,7 +59,7 @@ class HistogramDelta:
                 total[value].update(counts)
         return total
 
-    def look(self):
+    def delta(self):
         """Returns the new counts per label value, and their sum under 'all'."""
         now = self.read()
         new = {value: {le: n - self.before[value][le] for le, n in counts.items()} for value, counts in now.items()}
@@ -144,10 +144,10 @@ def measure(t, name, binary, pods):
     load(apis, pods)
     took, cpu = time.monotonic() - begin, cpu_of(c) - cpu
     print(f'  {name}: {pods} pods up, half down, up and down in {took:.0f} s; members used {cpu:.1f} s of CPU')
-    by_operation = asked.look()
-    print_latencies('asked by apiservers', by_operation)
-    print_latencies('served by members', served.look())
-    print_latencies('of that, by stage', {k: v for k, v in stages.look().items() if k != 'all'})
+    by_operation = asked.delta()
+    print_latencies('seen by apiservers', by_operation)
+    print_latencies('served by members', served.delta())
+    print_latencies('of that, by stage', {k: v for k, v in stages.delta().items() if k != 'all'})
     return [quantile_ms(by_operation['all'], q) for q in (0.5, 0.99)]
 
 

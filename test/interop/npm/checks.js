@@ -167,7 +167,7 @@ const masked = (key) => String(key).replace(/\/[0-9a-f]+$/, '/ID');
 const within = (promise, what) => {
   let timer;
   const late = new Promise((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`${what}: nothing came`)), 60000);
+    timer = setTimeout(() => reject(new Error(`${what}: timed out`)), 60000);
   });
   return Promise.race([promise, late]).finally(() => clearTimeout(timer));
 };
@@ -177,7 +177,7 @@ async function until(what) {
     if (await what()) return true;
     await sleep(100);
   }
-  throw new Error('it does not come');
+  throw new Error('timed out waiting for a condition');
 }
 
 async function leases() {

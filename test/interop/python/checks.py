@@ -56,7 +56,7 @@ def check(name, action, *args, **kw):
 def until(what):
     end = time.monotonic() + HANG_S
     while not what():
-        assert time.monotonic() < end, 'it does not come'
+        assert time.monotonic() < end, 'timed out waiting for a condition'
         time.sleep(0.05)
     return True
 

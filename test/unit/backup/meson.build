@@ -3,18 +3,18 @@ foreach name : ['object_name', 'time_marks', 'object_format', 'plan', 'db_builde
     include_directories: inc, dependencies: [backup_dep, sim_dep, cmocka_dep]),
     protocol: 'exitcode', suite: 'unit', timeout: 120)
 endforeach
-test('backup_ship', executable('backup_uploader_test', 'uploader_test.c', '../../lib/member_fixture.c',
+test('backup_uploader', executable('backup_uploader_test', 'uploader_test.c', '../../lib/member_fixture.c',
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [node_dep, bucket_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)
-test('backup_heir', executable('backup_restored_cluster_test', 'restored_cluster_test.c',
+test('backup_restored_cluster', executable('backup_restored_cluster_test', 'restored_cluster_test.c',
   include_directories: inc, dependencies: [backup_dep, bucket_dep, cmocka_dep]), suite: 'unit', timeout: 120)
-test('backup_care', executable('backup_prune_test', 'prune_test.c', '../objstore/bed.c',
+test('backup_prune', executable('backup_prune_test', 'prune_test.c', '../objstore/bed.c',
   include_directories: inc, dependencies: [backup_dep, bucket_dep, cmocka_dep]), suite: 'unit')
 test('backup_cms', executable('backup_cms_test', 'cms_test.c', '../../lib/certs.c', '../../lib/memfs.c',
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [backup_dep, crypto_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit', timeout: 120)
-test('backup_audit', executable('backup_verify_test', 'verify_test.c', '../../lib/member_fixture.c',
+test('backup_verify', executable('backup_verify_test', 'verify_test.c', '../../lib/member_fixture.c',
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [node_dep, bucket_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)

@@ -116,7 +116,7 @@ static void malformed_names_are_rejected(void **state)
     for (size_t i = 0; i < ARRAY_LEN(names); i++) {
         if (backup_segment_parse(names[i], &timeline, &log) ||
             backup_base_parse(names[i], &timeline, &base)) {
-            fail_msg("taken: %s", names[i]);
+            fail_msg("accepted: %s", names[i]);
         }
     }
     assert_false(backup_timeline_parse("0001-9f2c41d07be6a855", &timeline));

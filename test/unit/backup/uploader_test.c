@@ -311,7 +311,7 @@ static void points_are_exact_with_a_healthy_repository(void **state)
         assert_true(!w->never_restarts || w->gaps == 0);
         world_close(w);
     }
-    print_message("%zu points, %zu holes\n", points, gaps);
+    print_message("%zu points, %zu gaps\n", points, gaps);
     assert_true(points > 100);
 }
 
@@ -346,7 +346,7 @@ static void points_are_exact_with_a_faulty_repository(void **state)
         gaps += w->gaps;
         world_close(w);
     }
-    print_message("%zu points, %zu holes\n", points, gaps);
+    print_message("%zu points, %zu gaps\n", points, gaps);
     assert_true(points > 40 && gaps > 10);
 }
 

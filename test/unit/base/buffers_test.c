@@ -184,5 +184,5 @@ int main(void)
         cmocka_unit_test(arrays_grow_by_doubling),
         cmocka_unit_test(array_accepts_32_bit_capacity),
     };
-    return cmocka_run_group_tests_name("base/bytes", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("base/buffers", tests, NULL, NULL);
 }

@@ -200,5 +200,5 @@ int main(void)
         cmocka_unit_test(decodes_base64_variants),
         cmocka_unit_test(base64_round_trips),
     };
-    return cmocka_run_group_tests_name("base/text", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("base/encoding", tests, NULL, NULL);
 }

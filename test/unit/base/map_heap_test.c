@@ -110,5 +110,5 @@ int main(void)
         cmocka_unit_test(map_matches_model),
         cmocka_unit_test(heap_matches_model),
     };
-    return cmocka_run_group_tests_name("base/index", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("base/map_heap", tests, NULL, NULL);
 }

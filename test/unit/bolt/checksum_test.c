@@ -347,7 +347,7 @@ static void scrub_finds_corrupt_pages(void **state)
     uint64_t unrepairable = scrub(db, 50000, false); /* not all of them are cached */
     assert_int_equal(bolt_db_corruption(db).detected, lost);
     assert_int_equal(bolt_db_corruption(db).repairable, lost - unrepairable);
-    print_message("%d runs lost, %d of them in memory\n", (int)lost, (int)(lost - unrepairable));
+    print_message("%d extents corrupt, %d of them cached\n", (int)lost, (int)(lost - unrepairable));
     bolt_db_close(db);
     extents_free(&extents);
     buf_deinit(&want);
@@ -450,7 +450,7 @@ static void corrupt_leaves_are_repaired_from_a_peer(void **state)
     assert_true(lost > 10);
     assert_int_equal(bolt_db_corruption(db).missing, lost);
     repair_all(db, other);
-    print_message("%d leaves came back\n", (int)lost);
+    print_message("%d leaves repaired\n", (int)lost);
     assert_int_equal(bolt_db_corruption(db).missing, 0);
     relocate_all(db);
     bolt_db_close(db);

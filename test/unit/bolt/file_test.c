@@ -246,7 +246,7 @@ static void expect_problem(struct db_file m, const char *want)
     int err = fixture_check(db, &text);
     assert_int_equal(err, want[0] == 0 ? 0 : ERR_CORRUPT);
     if (strstr(buf_cstr(&text), want) == NULL) {
-        fail_msg("'%s' does not say '%s'", buf_cstr(&text), want);
+        fail_msg("'%s' does not contain '%s'", buf_cstr(&text), want);
     }
     buf_deinit(&text);
     bolt_db_close(db);

@@ -156,7 +156,7 @@ static void expect_rejected(size_t off, uint64_t value, size_t width, const char
     memcpy(page + off, &value, width);
     assert_int_equal(page_validate(page, sizeof(page), 3, 4, &why), ERR_CORRUPT);
     if (strstr(why.text, what) == NULL) {
-        fail_msg("'%s' does not say '%s'", why.text, what);
+        fail_msg("'%s' does not contain '%s'", why.text, what);
     }
 }
 

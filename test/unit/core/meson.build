@@ -11,5 +11,5 @@ foreach name : ['auth', 'cluster', 'lease', 'leader_change', 'watch']
     '../../lib/cluster_fixture.c', include_directories: core_test_inc,
     dependencies: core_test_deps), suite: 'unit', timeout: 300)
 endforeach
-test('core_salvage', executable('core_wal_replay_test', 'wal_replay_test.c', '../../lib/cluster_fixture.c',
+test('core_wal_replay', executable('core_wal_replay_test', 'wal_replay_test.c', '../../lib/cluster_fixture.c',
   include_directories: core_test_inc, dependencies: [core_test_deps, restore_dep]), suite: 'unit', timeout: 300)

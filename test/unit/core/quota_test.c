@@ -56,7 +56,7 @@ static int fill(void)
             return i;
         }
     }
-    fail_msg("nothing was refused");
+    fail_msg("no put was rejected");
     return 0;
 }
 

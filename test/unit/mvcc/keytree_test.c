@@ -199,8 +199,8 @@ static void test_memory_per_key(void **state)
         assert_true(keyindex_get(&x, pod_name(order[i], b), KEYINDEX_NEWEST, &s));
     }
     double t3 = now_s();
-    print_message("%u keys: %.1f bytes a key, its name of 49 included, insert %.0f ns, get %.0f ns "
-                  "(of the thread, names printed)\n",
+    print_message("%u keys: %.1f bytes per key (49-byte key included), insert %.0f ns, get %.0f ns "
+                  "(thread CPU time, including key formatting)\n",
                   n, (double)used / n, (t1 - t0) * 1e9 / n, (t3 - t2) * 1e9 / n);
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
     if (used > 0) { /* 0 with a different allocator */

@@ -11,12 +11,12 @@ foreach name : ['keyindex', 'keytree', 'store', 'plan', 'hash', 'txn_check', 'tx
     dependencies: [mvcc_dep, cmocka_dep]),
     protocol: 'exitcode', suite: 'unit')
 endforeach
-test('mvcc_index_file', executable('mvcc_index_db_read_test', 'index_file_test.c',
+test('mvcc_index_file', executable('mvcc_index_file_test', 'index_file_test.c',
   meson.project_source_root() / 'test/lib/memfs.c',
   objects: mvcc_test_lib.extract_all_objects(recursive: false),
   include_directories: [include_directories('../..'), include_directories('../../lib')],
   dependencies: [mvcc_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit')
-test('mvcc_file', executable('mvcc_db_read_test', 'db_read_test.c',
+test('mvcc_db_read', executable('mvcc_db_read_test', 'db_read_test.c',
   meson.project_source_root() / 'test/lib/memfs.c',
   include_directories: [include_directories('../..'), include_directories('../../lib')],
   dependencies: [mvcc_dep, os_dep, cmocka_dep]),

@@ -779,8 +779,8 @@ static void bit_flips_and_bad_writes_are_repaired(void **state)
         assert_int_equal(after.sum, before.sum);
     }
     print_message(
-        "%d bits turned, %d writes were lost, torn or misplaced, in %u rounds: each was found, "
-        "none believed (%u times a reader was refused), all were mended\n",
+        "%d bits flipped, %d writes were lost, torn or misplaced, in %u rounds: each was found, "
+        "none was served (%u reads failed), all were repaired\n",
         FLIPS, BAD_WRITES, rounds, failed_reads);
     world_free(&w);
 }

@@ -131,5 +131,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(full_file_system_is_reported_and_recovers, setup, teardown),
         cmocka_unit_test_setup_teardown(hung_file_system_does_not_block_shutdown, setup, teardown),
     };
-    return cmocka_run_group_tests_name("object/share", tests, setup_mounts, NULL);
+    return cmocka_run_group_tests_name("object/file_os", tests, setup_mounts, NULL);
 }

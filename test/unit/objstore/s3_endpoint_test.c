@@ -89,5 +89,5 @@ int main(void)
         cmocka_unit_test(resolves_bucket_urls),
         cmocka_unit_test(errors_do_not_leak_secrets),
     };
-    return cmocka_run_group_tests_name("object/s3_place", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("object/s3_endpoint", tests, NULL, NULL);
 }

@@ -93,5 +93,5 @@ int main(void)
         cmocka_unit_test(malformed_listing_is_rejected),
         cmocka_unit_test(errors_are_read_as_plain_text),
     };
-    return cmocka_run_group_tests_name("object/s3_answer", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("object/s3_xml", tests, NULL, NULL);
 }

@@ -225,5 +225,5 @@ int os_async_log_tests(void)
         cmocka_unit_test_setup_teardown(test_rotates_without_chown, setup, teardown),
         cmocka_unit_test_setup_teardown(test_rejects_unsafe_paths, setup, teardown),
     };
-    return cmocka_run_group_tests_name("os late file", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("os/async_log", tests, NULL, NULL);
 }

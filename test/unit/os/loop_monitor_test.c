@@ -113,5 +113,5 @@ int os_loop_monitor_tests(void)
         cmocka_unit_test(test_long_iteration_is_attributed),
         cmocka_unit_test(test_blocking_is_not_cpu_time),
     };
-    return cmocka_run_group_tests_name("os turns", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("os/loop_monitor", tests, NULL, NULL);
 }

@@ -236,5 +236,5 @@ int os_send_queue_tests(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(closed_peer_ends_the_connection, setup, teardown),
     };
-    return cmocka_run_group_tests_name("os/out", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("os/send_queue", tests, NULL, NULL);
 }

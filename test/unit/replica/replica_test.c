@@ -181,7 +181,7 @@ static struct node *leader(struct cluster *c)
         }
         run(c, 1);
     }
-    fail_msg("nobody leads");
+    fail_msg("no leader was elected");
     return NULL;
 }
 

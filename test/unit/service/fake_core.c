@@ -126,7 +126,7 @@ static void *peer_request_start(void *arg, const struct service_peer_request *q,
             return a;
         }
     }
-    fail_msg("too many questions");
+    fail_msg("too many peer requests");
     return NULL;
 }
 

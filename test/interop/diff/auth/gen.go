@@ -141,7 +141,7 @@ func (g *generator) grantable() string {
 	return role
 }
 
-func (g *generator) look() request {
+func (g *generator) authQuery() request {
 	switch g.rnd.Intn(6) {
 	case 0, 1:
 		return call("Auth", "UserGet", &pb.AuthUserGetRequest{Name: g.user()}, &pb.AuthUserGetResponse{})
@@ -207,7 +207,7 @@ func (g *generator) txnRequest(depth int) *pb.TxnRequest {
 	return r
 }
 
-func (g *generator) keyed() request {
+func (g *generator) keyRequest() request {
 	switch g.rnd.Intn(12) {
 	case 0, 1, 2:
 		return call("KV", "Range", g.rangeRequest(), &pb.RangeResponse{})
@@ -286,9 +286,9 @@ func (g *generator) next() request {
 	case n < 18:
 		return g.manage()
 	case n < 26:
-		return g.look()
+		return g.authQuery()
 	case n < 76:
-		return g.keyed()
+		return g.keyRequest()
 	case n < 90:
 		return g.lease()
 	case n < 97:

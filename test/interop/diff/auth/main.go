@@ -1,7 +1,7 @@
 // interop-diff-auth sends requests from many users to etcd and Cairn and compares the authorization decisions, error
 // messages and responses. The servers run on copies of one data directory. diff_auth_test.py starts it.
 //
-// 	interop-diff-auth -reference HOST:PORT -ours HOST:PORT -level 3.7 -seed S -requests N [-jwt]
+//	interop-diff-auth -reference HOST:PORT -ours HOST:PORT -level 3.7 -seed S -requests N [-jwt]
 //
 // Exit status: 0 if all responses are equal, 1 for a difference or missing coverage, 2 for any other error.
 package main
@@ -97,11 +97,11 @@ func (run *runner) login(name, password string) (tokens, bool) {
 	return t, theirs.ok()
 }
 
-func (run *runner) do(who caller, r request) reply {
-	theirs, mine := run.servers.call(r, who.tokens)
-	run.compare(who, r, theirs, mine)
+func (run *runner) do(sender caller, r request) reply {
+	theirs, mine := run.servers.call(r, sender.tokens)
+	run.compare(sender, r, theirs, mine)
 	if theirs.code == codeUnauthenticated {
-		run.forget(who.name)
+		run.forget(sender.name)
 	}
 	if h, is := theirs.body.(headed); is && h.GetHeader() != nil {
 		run.gen.rev = max(run.gen.rev, h.GetHeader().Revision)
@@ -117,12 +117,12 @@ func (run *runner) forget(name string) {
 	}
 }
 
-func (run *runner) compare(who caller, r request, theirs, mine reply) {
+func (run *runner) compare(sender caller, r request, theirs, mine reply) {
 	run.number++
-	line := fmt.Sprintf("%d %s: %s -> %d %s", run.number, who.name, r, theirs.code, theirs.text)
+	line := fmt.Sprintf("%d %s: %s -> %d %s", run.number, sender.name, r, theirs.code, theirs.text)
 	if what := difference(theirs, mine); what != "" {
 		run.differs++
-		fmt.Printf("DIFFERENCE (%s) by %s: %s\n--- reference\n%s\n--- ours\n%s\n", what, who.name, r, theirs, mine)
+		fmt.Printf("DIFFERENCE (%s) by %s: %s\n--- reference\n%s\n--- ours\n%s\n", what, sender.name, r, theirs, mine)
 		for _, h := range run.history {
 			fmt.Println("  before:", h)
 		}
@@ -171,7 +171,7 @@ func (run *runner) callerWhenOff() caller {
 
 // on recreates the root user and enables authentication. It also tries to enable it before each prerequisite is met.
 func (run *runner) on() {
-	who := caller{name: "(off)"}
+	sender := caller{name: "(off)"}
 	enable := call("Auth", "AuthEnable", &pb.AuthEnableRequest{}, &pb.AuthEnableResponse{})
 	grant := call("Auth", "UserGrantRole", &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"},
 		&pb.AuthUserGrantRoleResponse{})
@@ -182,13 +182,13 @@ func (run *runner) on() {
 		enable, grant, enable,
 	}
 	for _, r := range steps {
-		run.do(who, r)
+		run.do(sender, r)
 	}
 }
 
 // ---- fixed cases that random requests rarely reach ----
 
-func (run *runner) tour() {
+func (run *runner) fixedCases() {
 	root := run.user("root")
 	perm := &authpb.Permission{Key: []byte("t"), RangeEnd: []byte("u")}
 	for _, r := range []request{
@@ -230,7 +230,7 @@ func (run *runner) tour() {
 
 func (run *runner) requests(n int) {
 	run.on()
-	run.tour()
+	run.fixedCases()
 	for run.number < n && run.differs < 10 {
 		switch {
 		case run.gen.oneIn(400):
@@ -258,7 +258,7 @@ func main() {
 	var endpoints [sides]string
 	flag.StringVar(&endpoints[ref], "reference", "", "real etcd")
 	flag.StringVar(&endpoints[ours], "ours", "", "Cairn")
-	level := flag.String("level", "3.7", "version of etcd, and Cairn's level")
+	level := flag.String("level", "3.7", "etcd version and Cairn's compatibility version")
 	seed := flag.Int64("seed", 1, "seed")
 	requests := flag.Int("requests", 10000, "requests to send")
 	isJWT := flag.Bool("jwt", false, "the servers have --auth-token jwt with one key")

@@ -12,7 +12,7 @@ const (
 )
 
 // requiredErrors lists the errors that each method must have returned.
-var everywhere = map[string][]string{
+var requiredErrors = map[string][]string{
 	"Range": {denied, emptyUser, badToken}, "Put": {denied, emptyUser, badToken},
 	"DeleteRange": {denied, emptyUser, badToken}, "Txn": {denied, emptyUser, badToken},
 	"Compact": {denied}, "UserAdd": {denied, emptyUser, "9 etcdserver: user name already exists"},
@@ -36,7 +36,7 @@ var maintenance35 = map[string]bool{"Hash": true, "HashKV": true, "Snapshot": tr
 
 // leaseMethods are not required to fail in JWT runs, where the token is often stale before permissions on a lease's
 // keys are checked.
-var leaseOfAnother = map[string]bool{"LeaseRevoke": true, "LeaseTimeToLive": true, "LeaseLeases": true, "LeaseKeepAlive": true}
+var leaseMethods = map[string]bool{"LeaseRevoke": true, "LeaseTimeToLive": true, "LeaseLeases": true, "LeaseKeepAlive": true}
 
 var succeeded = []string{"Range", "Put", "DeleteRange", "Txn", "Watch", "Compact", "UserAdd", "UserDelete",
 	"UserChangePassword", "UserGet", "UserList", "UserGrantRole", "UserRevokeRole", "RoleAdd", "RoleDelete", "RoleGet",
@@ -46,12 +46,12 @@ var succeeded = []string{"Range", "Put", "DeleteRange", "Txn", "Watch", "Compact
 // missing returns the required rows that no response of the reference has covered.
 func (run *runner) missing() []string {
 	var want, out []string
-	for method, texts := range everywhere {
+	for method, texts := range requiredErrors {
 		for _, text := range texts {
 			if text == denied && run.level == "3.5" && maintenance35[method] {
 				text = "2 auth: permission denied"
 			}
-			if !run.isJWT || !leaseOfAnother[method] {
+			if !run.isJWT || !leaseMethods[method] {
 				want = append(want, "error "+method+" "+text)
 			}
 		}

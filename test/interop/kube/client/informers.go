@@ -17,13 +17,13 @@ import (
 )
 
 // trackedInformer holds an informer and the state reconstructed from the events that it delivered.
-type seen struct {
-	informer cache.SharedIndexInformer
-	mutex    sync.Mutex
-	told     map[string]string // namespace/name -> resourceVersion
+type trackedInformer struct {
+	informer   cache.SharedIndexInformer
+	mutex      sync.Mutex
+	fromEvents map[string]string // namespace/name -> resourceVersion
 }
 
-func (s *seen) set(o any, isThere bool) {
+func (s *trackedInformer) set(o any, exists bool) {
 	if gone, ok := o.(cache.DeletedFinalStateUnknown); ok {
 		o = gone.Obj
 	}
@@ -34,15 +34,15 @@ func (s *seen) set(o any, isThere bool) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	key := m.GetNamespace() + "/" + m.GetName()
-	if isThere {
-		s.told[key] = m.GetResourceVersion()
+	if exists {
+		s.fromEvents[key] = m.GetResourceVersion()
 	} else {
-		delete(s.told, key)
+		delete(s.fromEvents, key)
 	}
 }
 
-func watch(informer cache.SharedIndexInformer) *seen {
-	s := &seen{informer: informer, told: map[string]string{}}
+func watch(informer cache.SharedIndexInformer) *trackedInformer {
+	s := &trackedInformer{informer: informer, fromEvents: map[string]string{}}
 	_, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
 		AddFunc:    func(o any) { s.set(o, true) },
 		UpdateFunc: func(_, o any) { s.set(o, true) },
@@ -56,12 +56,12 @@ func watch(informer cache.SharedIndexInformer) *seen {
 
 // report is the JSON output for one resource.
 type report struct {
-	Cache map[string]string `json:"cache"`
-	Told  map[string]string `json:"told"`
+	Cache  map[string]string `json:"cache"`
+	Events map[string]string `json:"events"`
 }
 
-func (s *seen) report() report {
-	r := report{Cache: map[string]string{}, Told: map[string]string{}}
+func (s *trackedInformer) report() report {
+	r := report{Cache: map[string]string{}, Events: map[string]string{}}
 	for _, o := range s.informer.GetStore().List() {
 		m, err := meta.Accessor(o)
 		if err != nil {
@@ -71,8 +71,8 @@ func (s *seen) report() report {
 	}
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	for k, v := range s.told {
-		r.Told[k] = v
+	for k, v := range s.fromEvents {
+		r.Events[k] = v
 	}
 	return r
 }
@@ -80,7 +80,7 @@ func (s *seen) report() report {
 // informers prints one JSON line with the state of all informers for each line of standard input.
 func informers(c *kubernetes.Clientset) {
 	f := factory.NewSharedInformerFactory(c, 0)
-	all := map[string]*seen{
+	all := map[string]*trackedInformer{
 		"configmaps": watch(f.Core().V1().ConfigMaps().Informer()),
 		"pods":       watch(f.Core().V1().Pods().Informer()),
 	}

@@ -28,7 +28,7 @@ const (
 )
 
 // shard acts as scheduler and kubelet for the pods assigned to one apiserver.
-type share struct {
+type shard struct {
 	client *kubernetes.Clientset
 	pods   corev1.PodLister
 	queue  workqueue.TypedRateLimitingInterface[string]
@@ -40,7 +40,7 @@ func number(text string, below int) int {
 	return int(h.Sum32() % uint32(below))
 }
 
-func (s *share) tell(p *v1.Pod, reason string) error {
+func (s *shard) recordEvent(p *v1.Pod, reason string) error {
 	now := metav1.Now()
 	_, err := s.client.CoreV1().Events(p.Namespace).Create(context.TODO(), &v1.Event{
 		ObjectMeta:     metav1.ObjectMeta{GenerateName: p.Name + ".", Namespace: p.Namespace},
@@ -51,7 +51,7 @@ func (s *share) tell(p *v1.Pod, reason string) error {
 	return err
 }
 
-func (s *share) bind(p *v1.Pod) error {
+func (s *shard) bind(p *v1.Pod) error {
 	err := s.client.CoreV1().Pods(p.Namespace).Bind(context.TODO(), &v1.Binding{
 		ObjectMeta: metav1.ObjectMeta{Name: p.Name, UID: p.UID},
 		Target:     v1.ObjectReference{Kind: "Node", Name: fmt.Sprintf("node-%d", number(p.Name, nodes))},
@@ -59,10 +59,10 @@ func (s *share) bind(p *v1.Pod) error {
 	if err != nil {
 		return err
 	}
-	return s.tell(p, "Scheduled")
+	return s.recordEvent(p, "Scheduled")
 }
 
-func (s *share) run(p *v1.Pod) error {
+func (s *shard) run(p *v1.Pod) error {
 	p = p.DeepCopy()
 	now := metav1.Now()
 	p.Status.Phase, p.Status.StartTime = v1.PodRunning, &now
@@ -73,11 +73,11 @@ func (s *share) run(p *v1.Pod) error {
 	if _, err := s.client.CoreV1().Pods(p.Namespace).UpdateStatus(context.TODO(), p, metav1.UpdateOptions{}); err != nil {
 		return err
 	}
-	return s.tell(p, "Started")
+	return s.recordEvent(p, "Started")
 }
 
 // step advances the pod's lifecycle by one step. The resulting watch event triggers the next step.
-func (s *share) step(key string) error {
+func (s *shard) step(key string) error {
 	namespace, name, err := cache.SplitMetaNamespaceKey(key)
 	if err != nil {
 		return err
@@ -98,10 +98,10 @@ func (s *share) step(key string) error {
 	return nil
 }
 
-func (s *share) work() {
+func (s *shard) work() {
 	for {
-		key, isOver := s.queue.Get()
-		if isOver {
+		key, shutdown := s.queue.Get()
+		if shutdown {
 			return
 		}
 		err := s.step(key)
@@ -118,7 +118,7 @@ func (s *share) work() {
 func kubelets(clients []*kubernetes.Clientset) {
 	for i, c := range clients {
 		f := factory.NewSharedInformerFactory(c, 0)
-		s := &share{client: c, pods: f.Core().V1().Pods().Lister(),
+		s := &shard{client: c, pods: f.Core().V1().Pods().Lister(),
 			queue: workqueue.NewTypedRateLimitingQueue(workqueue.NewTypedItemExponentialFailureRateLimiter[string](
 				10*time.Millisecond, time.Second))}
 		add := func(o any) {

@@ -2,8 +2,8 @@
 
 // kube-client simulates clients of a kube-apiserver with the official client-go.
 //
-// 	kube-client informers URL TOKEN      runs informers and reports their caches on request
-// 	kube-client kubelets URL,URL TOKEN   binds, starts and terminates every pod immediately
+//	kube-client informers URL TOKEN      runs informers and reports their caches on request
+//	kube-client kubelets URL,URL TOKEN   binds, starts and terminates every pod immediately
 //
 // Both commands exit when standard input is closed.
 package main
