@@ -30,7 +30,7 @@ struct map {
 void map_init(struct map *m);
 /* Frees the table, but not the values. */
 void map_deinit(struct map *m);
-/* Sets the value of `key`, which must not be NULL. Returns the previous value, or NULL. */
+/* Maps `key` to `value`. `value` must not be NULL. Returns the previous value, or NULL. */
 void *map_put(struct map *m, uint64_t key, void *value);
 /* Returns the value of `key`, or NULL. */
 void *map_get(const struct map *m, uint64_t key);

@@ -77,7 +77,7 @@ struct rate_limiter {
     unsigned quota_percent;
 };
 
-/* Initializes the limiter. `max_rate` is in bytes per second and is raised to at least
+/* Initializes the limiter. `requested_max` is in bytes per second and is raised to at least
  * RATE_LIMITER_MIN_BYTES. */
 void rate_limiter_init(struct rate_limiter *p, uint64_t requested_max);
 

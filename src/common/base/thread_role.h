@@ -11,7 +11,7 @@
  *
  * The default is THREAD_ALL. It applies to tools, to unit tests, and to a program before and after
  * its event loop. Code that builds an object which no other thread can see yet sets it too
- * (core/epoch).
+ * (state_machine/db_generation.h).
  */
 #ifndef BASE_THREAD_ROLE_H
 #define BASE_THREAD_ROLE_H

@@ -3,9 +3,9 @@
  * Gives WAL writes priority over background I/O on the same disk.
  *
  * Clients wait for every WAL sync, and so for all I/O that is queued before it. The WAL thread
- * marks the start and end of each job with an atomic increment. Background writers split their I/O
- * into chunks of 64 to 512 KiB, and wait before each chunk for the WAL job in progress to finish.
- * The WAL thus waits for at most one chunk.
+ * marks the start and end of each job with an atomic increment. Background work splits its I/O into
+ * chunks of 64 to 512 KiB, so that the WAL waits for at most one chunk. Database commits and the
+ * index file writer also wait between chunks for the WAL job in progress to finish.
  *
  * The chunk size adapts so that a chunk takes about as long as one WAL sync. Clients then lose the
  * same fraction of time on every disk, and slow disks are not flooded with syncs. Chunks are larger
@@ -13,8 +13,8 @@
  *
  * Invariant W1: a background writer waits for at most one WAL job, so a busy WAL cannot starve it.
  *
- * Used by bolt/commit.c, mvcc/index_file.c, wal/cut.c and env_read_background. Tests:
- * test/unit/env/io_priority_test.c.
+ * Used by bolt/commit.c, mvcc/index_file.c, wal/cut.c, os/disk.c and env/fs_util.c.
+ * See test/unit/env/io_priority_test.c.
  */
 #ifndef ENV_IO_PRIORITY_H
 #define ENV_IO_PRIORITY_H

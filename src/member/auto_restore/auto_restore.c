@@ -183,7 +183,7 @@ static enum restore_action startup_decide(struct auto_restore *ar)
 
 /* ---- progress ---- */
 
-/* Publishes v->status.  Returns false if the last report is too recent. */
+/* Publishes ar->status.  Returns false if the last report is too recent. */
 static bool status_report(struct auto_restore *ar, const char *prefix)
 {
     uint64_t now = env_mono_ms(ar->env);

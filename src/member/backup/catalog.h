@@ -21,7 +21,8 @@ struct backup_catalog {
     bool is_origins_only;             /* revisions and times stay 0; saves two listings each */
     void (*on_done)(struct backup_catalog *c);
     void *arg;
-    /* Out.  On failure see call.err and call.why.  call.timeout_ms may be set before the start. */
+    /* Out.  On failure see call.err and call.error.  call.timeout_ms may be set before the
+     * start. */
     struct backup_timeline_info *timelines; /* in name order */
     size_t count;
     struct objstore_call call;

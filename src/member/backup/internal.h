@@ -149,7 +149,7 @@ struct uploader_base {
     uint64_t progress_log_ms; /* last progress message */
     int64_t bytes;
     struct backup_seal seal;   /* of the next piece */
-    uint64_t corruption_count; /* bolt_corruption.found at the start */
+    uint64_t corruption_count; /* bolt_corruption.detected at the start */
 };
 
 struct backup_uploader {
@@ -202,7 +202,7 @@ struct backup_uploader {
     uint64_t log_segments;
     int64_t base_s;
     int64_t base_rev;
-    uint64_t base_corruption_count; /* bolt_corruption.found when that base backup began */
+    uint64_t base_corruption_count; /* bolt_corruption.detected when that base backup began */
     int64_t base_bytes;
 
     struct backup_segment_writer segment;

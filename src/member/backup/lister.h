@@ -7,7 +7,7 @@
  * all other pieces, so one read exposes forged, empty and truncated base backups. A rejected one is
  * marked in the list, and the next older one is tried.
  *
- * The caller zeroes the struct and sets the inputs. Errors are in call.err and call.why. A list
+ * The caller zeroes the struct and sets the inputs. Errors are in call.err and call.error. A list
  * holds at most BACKUP_LIST_MAX names of each kind.
  * Thread: main.
  */

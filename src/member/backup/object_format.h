@@ -10,7 +10,8 @@
  * An object has at most LIMIT_OBJECT_BYTES. Input is untrusted: decompression produces at most
  * raw_bytes and uses a window of at most 8 MiB.
  *
- * Errors: ERR_MALFORMED (not an object), ERR_CORRUPT, ERR_VERSION (the format is too new).
+ * Errors: ERR_MALFORMED (not an object), ERR_CORRUPT, ERR_VERSION (the format is too new),
+ * ERR_LIMIT (more than BACKUP_MARKS_MAX marks), or an error of the protobuf scanner.
  * Thread: any.
  * See docs/backup-format.md; test/unit/backup, test/fuzz/backup_object_fuzz.c.
  */

@@ -66,7 +66,7 @@ static bool is_rejection(int err)
     return err == ERR_CORRUPT || err == ERR_NOT_FOUND;
 }
 
-/* Downloads, verifies and decrypts an object, and parses its header into r->head. */
+/* Downloads, verifies and decrypts an object, and parses its header into r->header. */
 static int object_load(struct replay *r, const char *name, struct backup_seal *seal,
                        struct buf *why)
 {

@@ -35,7 +35,7 @@ struct backup_read {
     void (*on_done)(struct backup_read *r);
     void *arg;
     /* Out.  call.err is 0, ERR_NOT_FOUND, ERR_CORRUPT (the object is rejected), or an error of the
-     * repository.  call.why has the reason. */
+     * repository.  call.error has the reason. */
     struct objstore_call call;
     struct backup_seal seal;
     uint64_t bytes;

@@ -46,7 +46,7 @@ void backup_marks_add(struct backup_mark_history *h, struct backup_sample sample
 /* Frees the samples and leaves an empty history. */
 void backup_marks_deinit(struct backup_mark_history *h);
 
-/* Fills head->marks for the object that follows head->from.
+/* Fills header->marks for the segment that starts after revision header->from.
  *
  * sent_ms    monotonic time up to which the repository has marks.
  * offset_ms  the repository's clock minus the monotonic clock.

@@ -22,8 +22,8 @@
  * - I4 A Raft snapshot at index i is saved only after the database file holds i.
  *
  * Every request (core/request.h) is returned exactly once in core_ready.replies, even after a
- * cancellation. LIMIT_PENDING_REQUESTS, LIMIT_APPLY_GAP and LIMIT_TAIL_* bound the memory. After a
- * disk failure or corruption, core_ready.fatal is set and the member must stop.
+ * cancellation. LIMIT_PENDING_REQUESTS, LIMIT_APPLY_GAP and LIMIT_WRITE_BUFFER_* bound the memory.
+ * After a disk failure or corruption, core_ready.fatal is set and the member must stop.
  *
  * Thread: main. See architecture.md; client-api 2.0; peer-protocol 4.6; test/unit/core.
  */

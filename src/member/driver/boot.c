@@ -148,7 +148,8 @@ static int find_snapshot(struct boot *b)
     return err == 0 ? 0 : boot_fail(b, err, "cannot read the WAL: %s", detail.text);
 }
 
-/* Installs a received database if a crash interrupted its installation (F4). */
+/* Installs a received database if a crash interrupted its installation (storage-formats 8, case
+ * F4). */
 static int catch_up_database(struct boot *b)
 {
     if (b->snap.index <= schema_of(b)->consistent_index) {

@@ -100,7 +100,7 @@ struct scrub_job {
     uint64_t began_ms;
     uint64_t took_ms;
     int err;
-    uint64_t reported;    /* bolt_corruption.found at the last report */
+    uint64_t reported;    /* bolt_corruption.detected at the last report */
     uint64_t progress_ms; /* last time that no page was unrepaired, or one was repaired */
     bool is_repair_stuck; /* no progress for REPAIR_TIMEOUT_MS */
     bool has_reported_freelist;

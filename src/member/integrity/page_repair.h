@@ -2,10 +2,10 @@
  *
  * Repairs corrupt leaf pages of the database with records from the other members.
  *
- * While pages are unrepaired (bolt_corruption.lost), a worker finds the affected leaves and their
- * key ranges. The member then requests each range from one peer after another (/cairn/records). A
- * response is accepted only if it rebuilds the page with the checksum that was recorded when the
- * page was written. Ordinary commits then write the page to a new place.
+ * While pages are unrepaired (bolt_corruption.missing), a worker finds the affected leaves and
+ * their key ranges. The member then requests each range from one peer after another
+ * (/cairn/records). A response is accepted only if it rebuilds the page with the checksum that was
+ * recorded when the page was written. Ordinary commits then write the page to a new place.
  *
  * A round covers at most PAGE_REPAIR_LEAVES_MAX leaves, with one request at a time. If it repairs
  * nothing, the next one starts after PAGE_REPAIR_RETRY_MS. Peers cannot repair a branch page, or a
@@ -45,7 +45,7 @@ struct page_repair {
     void (*on_repaired)(void *arg);    /* all corruption found so far is repaired */
     void *arg;
     /* Private. */
-    uint64_t last_found; /* bolt_corruption.found at the last on_repaired */
+    uint64_t last_found; /* bolt_corruption.detected at the last on_repaired */
     struct env_timer timer;
     struct env_job job;
     struct backend_view *view; /* pinned for the job; NULL: it is not running */

@@ -3,7 +3,8 @@
  * Continuous backup (--backup-to): connects the uploader (backup/uploader.h) to a driver, and
  * reports its status and metrics.
  *
- * The node owns struct node_backup and zeroes it. Without a backup URL, all functions do nothing.
+ * The node owns struct node_backup and zeroes it. Without a backup URL, all functions may still be
+ * called, but no backup runs.
  *
  * Thread: main.
  */
@@ -88,8 +89,8 @@ struct node_backup_status {
 
 /* Fills `out` with the backup findings of the whole cluster, as this member knows them. */
 bool node_backup_evaluate(const struct node_backup *b, struct node_backup_status *out);
-/* Appends the response body of /cairn/backup.  `request` is the request body: empty from 0.2.0,
- * otherwise one byte of enum backup_request bits. */
+/* Appends the response body of /cairn/backup.  `request` is the request body: empty if the peer
+ * runs Cairn 0.2.0, otherwise one byte of enum backup_request bits. */
 bool node_backup_peer_report(struct node_backup *b, struct slice request, struct buf *out);
 /* Appends the response of cairnpb.Backup/Status.  All members act on the `requests` bits. */
 bool node_backup_status(struct node_backup *b, uint64_t requests, struct buf *out);

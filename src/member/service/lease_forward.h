@@ -34,9 +34,9 @@ struct lease_query {
 /* Starts a renewal or lookup. Calls on_done once, never before returning, and then frees the
  * handle. `response` is borrowed, and NULL on error. A renewal sets only ttl_s.
  *
- * Errors: ERR_RPC_LEASE_NOT_FOUND, _NO_LEADER, _TIMEOUT, _TIMEOUT_WAIT_APPLIED and _STOPPED. A
- * renewal can also fail with _NOT_PRIMARY_LESSOR or a permission error, and a lookup with
- * _LEADER_CHANGED. */
+ * Errors: ERR_RPC_LEASE_NOT_FOUND, _NO_LEADER, _TIMEOUT, _TIMEOUT_WAIT_APPLIED, or an error of
+ * admission to the core, such as _TOO_MANY_REQUESTS or _STOPPED. A renewal can also fail with
+ * _NOT_PRIMARY_LESSOR or a permission error, and a lookup with _LEADER_CHANGED. */
 struct lease_forward *lease_forward_start(struct service *s, const struct lease_query *q,
                                           void (*on_done)(void *user, int err,
                                                           const struct service_lease *response),

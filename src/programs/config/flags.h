@@ -105,8 +105,8 @@ void flags_deinit(struct flags *f);
 MUST_USE int flags_parse(struct flags *f, char *const *argv, size_t count, struct buf *error);
 /* Returns true for a setting that etcd does not have: every row of flags.def after --help. */
 bool flag_is_extension(enum flag_id id);
-/* Finds the setting of an environment variable: ETCD_<NAME> for every flag, and CAIRN_<NAME> for
- * extensions. Returns false for any other variable. */
+/* Finds the setting of an environment variable: ETCD_<NAME> for every flag except --help and
+ * --version, and CAIRN_<NAME> for extensions. Returns false for any other variable. */
 bool flag_of_variable(const char *variable, enum flag_id *out);
 /* Applies one environment variable. Call it once per variable, because feature gates accumulate.
  * ERR_NOT_FOUND: the name is unknown or the value is empty. ERR_EXISTS: the flag of the same name

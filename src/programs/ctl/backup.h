@@ -60,7 +60,7 @@ MUST_USE int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t m
  * repository, appends the cluster's repository to the arguments. */
 MUST_USE int ctl_backup_prepare(struct ctl *c, size_t url_index);
 
-/* The `row` of a command that ctl_run_backup_read runs. */
+/* The cli_cmd.user_data of a command that ctl_run_backup_read runs. */
 struct ctl_backup_reader {
     int (*run)(struct cli_ctx *ctx); /* cairnutl's implementation */
     size_t url_index;

@@ -4,7 +4,7 @@
  *
  * Keys and values are slices, because they may contain any byte ("\x00"). Results point into the
  * line or the arena. Functions that can fail return 0 or an exit status. The text for `Error: ` is
- * then in fail->text, and any usage text that precedes it is in fail->before.
+ * then in fail->text, and any usage text that precedes it is in fail->preamble.
  *
  * Thread: any. Tests: test/unit/ctl/txn_test.c, test/fuzz/ctl_txn_fuzz.c.
  */

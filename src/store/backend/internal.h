@@ -63,7 +63,7 @@ struct online_defrag {
     uint64_t writes_active_until_ms; /* clients count as writing until this time */
     uint64_t next_run_ms;            /* earliest start of the next automatic run */
     uint64_t next_repair_ms;         /* earliest start of the next run for corrupt pages */
-    uint64_t repairable;             /* copy of bolt_corruption.mendable */
+    uint64_t repairable;             /* copy of bolt_corruption.repairable */
     enum bolt_freelist_state freelist_state; /* copy of bolt_db_freelist_state */
     bool needs_repair;                       /* the next pass must also rewrite corrupt pages */
     uint64_t next_poll_ms; /* while idle, the file is not polled before this time */

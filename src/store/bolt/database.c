@@ -110,7 +110,7 @@ static int write_new(struct bolt_db *db, const char *path, uint32_t page_size)
 }
 
 /* Writes the file under a temporary name, which startup deletes, and then renames it. A crash never
- * leaves a partial database (B6). */
+ * leaves a partial database (storage-formats 8, case B6). */
 static int create_file(struct bolt_db *db, uint32_t page_size)
 {
     if (!meta_page_size_is_usable(page_size)) {
