@@ -22,7 +22,7 @@ struct metric_family {
     struct metric_node *overflow;
     const double *bounds;
     size_t bound_count;
-    bool is_hidden;
+    bool is_hidden; /* omitted from the output (metrics_hide) */
 };
 
 struct metrics_collector {

@@ -2,7 +2,7 @@
  *
  * Private state of a replica.
  *
- * Each part of struct replica belongs to the file named beside it. No other file accesses its
+ * Each part of struct replica belongs to the file named in its comment. No other file accesses its
  * fields, which tools/layers.py enforces.
  */
 #ifndef REPLICA_INTERNAL_H

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Lists the timelines of a repository asynchronously, with their origins and their first and last
- * revisions.
+ * revisions. A timeline is one history of one cluster. Its origin records its identity and its
+ * parent (backup/timeline_origin.h).
  *
  * More than BACKUP_CATALOG_MAX timelines fail with ERR_LIMIT.
  * Thread: main.

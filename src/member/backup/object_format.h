@@ -7,6 +7,10 @@
  * the header and outputs the content. Readers skip unknown header fields, and reject an object
  * whose header requires a newer format.
  *
+ * An object is either a *piece* of a base backup or a *segment* of the change log. The *seal* in
+ * its header holds its checksum and the link to the previous object (backup/seal.h). An *unchained*
+ * object has no seal, because version 0.2.0 wrote it.
+ *
  * An object has at most LIMIT_OBJECT_BYTES. Input is untrusted: decompression produces at most
  * raw_bytes and uses a window of at most 8 MiB.
  *
@@ -91,8 +95,8 @@ size_t backup_header_insert_seal(struct rcbuf **object, struct slice seal);
  * `object`. */
 MUST_USE int backup_header_read(struct slice object, struct backup_header *out,
                                 struct slice *content);
-/* Returns true if the header agrees with all fields that the name repeats. Used for objects without
- * a seal. */
+/* Returns true if the header agrees with all fields that the object's `name` repeats. Used for
+ * objects without a seal. */
 bool backup_header_matches_name(const struct backup_header *header, const char *name);
 /* Decompresses `content` and passes it to `callback` in chunks. Returns a callback's nonzero
  * result, ERR_CORRUPT, or 0 if the content is complete and has the declared size. */

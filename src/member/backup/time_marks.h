@@ -62,7 +62,7 @@ uint64_t backup_marks_fill(const struct backup_mark_history *h, uint64_t sent_ms
 struct backup_located_mark {
     struct backup_mark mark;
     struct backup_segment object;
-    bool is_chained;
+    bool is_chained; /* false: the object has no seal, because version 0.2.0 wrote it */
     bool is_set;
 };
 
@@ -72,10 +72,11 @@ struct backup_time_search {
     int64_t time_s;
     struct backup_located_mark before;  /* the latest mark at or before time_s */
     struct backup_located_mark after;   /* the earliest mark after it */
-    struct backup_located_mark bracket; /* has a usable successor in its own object */
-    int64_t bracket_end;                /* the revision of that successor */
-    int64_t lowest_later; /* the lowest revision of any mark well after time_s; 0: none */
-    int64_t conflict;     /* another bracket has this revision: a clock was wrong; 0: none */
+    struct backup_located_mark bracket; /* the first mark of the bracket */
+    int64_t bracket_end;                /* the revision of its second mark */
+    /* the lowest revision of any chained mark after time_s + BACKUP_TIME_PRECISION_S; 0: none */
+    int64_t lowest_later;
+    int64_t conflict; /* another bracket has this revision: a clock was wrong; 0: none */
 };
 
 /* Returns true if the marks of l->segments[i] may be relevant to `time_s`. */

@@ -2,8 +2,11 @@
  *
  * The state of the core and the functions that its files share. Private to the core module.
  *
- * Each sub-struct of struct core belongs to the file named beside it. No other file may access its
- * fields; tools/layers.py enforces this.
+ * Each sub-struct of struct core belongs to the file named in its comment. No other file may access
+ * its fields; tools/layers.py enforces this.
+ *
+ * A member is *fenced* when its data files were lost: it leaves Raft and serves only `snapshot
+ * save` (stop.c). `which` is always the type of a request, an enum wire_internal_field.
  */
 #ifndef CORE_INTERNAL_H
 #define CORE_INTERNAL_H
@@ -31,11 +34,11 @@ enum {
     CORE_PROPOSED_BYTES_MAX = 16 << 20,
     CORE_SENDS_MAX = 16,       /* outgoing snapshots in flight (peer-protocol 2.9) */
     CORE_SEND_HOLD_MS = 30000, /* the log is retained this long after sending a snapshot */
-    CORE_CATCH_UP_MS = 1000,
+    CORE_CATCH_UP_MS = 1000,   /* timeout of core_catch_up */
     /* a peer connected this long counts as healthy (peer-protocol 6.6) */
     CORE_HEALTHY_MS = 5000,
     CORE_VERSIONS_MS = 4000, /* interval between version checks */
-    /* delay from applying the own removal to stopping (peer-protocol 6.7) */
+    /* delay from applying this member's removal to stopping (peer-protocol 6.7) */
     CORE_REMOVED_MS = 1000,
     /* a leader whose last tick is older must confirm its leadership */
     CORE_ACTIVE_TICKS = 3,
@@ -192,7 +195,7 @@ struct core_sends {
 
 struct core_integrity {
     bool is_diverged;
-    bool is_disputed;
+    bool is_disputed; /* see core_set_disputed */
     bool is_wal_corrupt;
     bool has_wal_failure;     /* since the last leadership transfer */
     uint64_t pages_intact_ms; /* last time at which no page was unrepaired */
@@ -242,7 +245,7 @@ struct core_stop {
 };
 
 struct core_versions {
-    uint64_t next_check_ms; /* the next look */
+    uint64_t next_check_ms; /* time of the next version check */
     bool is_wanted;         /* the other members must be polled */
     bool is_proposed;
     bool is_downgrade_proposed;
@@ -577,7 +580,7 @@ void core_parked_expire(struct core *c);
 bool core_has_parked(const struct core *c);
 /* Initializes the shutdown state. */
 void core_stop_init(struct core *c);
-/* 0, or the error for a request that arrives while the member stops or is fenced. */
+/* Returns 0, or the error for a request that arrives while the member stops or is fenced. */
 int core_stop_admit(const struct core *c, const struct core_request *r);
 
 /* ---- disk_space.c ---- */
@@ -588,7 +591,7 @@ void core_disk_init(struct core *c);
 void core_disk_reported(struct core *c, const struct core_disk_report *report);
 /* A write failed with ENOSPC: a leader starts a leadership transfer at once. */
 void core_disk_filled(struct core *c);
-/* The log message for a leadership transfer that a full disk requires, or NULL. */
+/* Returns the log message for a leadership transfer that a full disk requires, or NULL. */
 const char *core_disk_transfer_reason(const struct core *c);
 /* Checks the reserve, and forces a Raft snapshot if the WAL needs space. */
 void core_disk_tick(struct core *c);
@@ -644,7 +647,7 @@ void core_install_written(struct core *c, struct replica_install *in);
 /* Returns the installation for the driver, once, when the database is idle. Otherwise returns
  * NULL. */
 struct replica_install *core_install_poll(struct core *c);
-/* Switches to the received database, or fails the member if `err` is set. */
+/* Switches to the received database `epoch`, or fails the member if `err` is set. */
 void core_installed(struct core *c, struct db_generation *epoch, int err);
 /* Frees an unfinished installation. */
 void core_install_deinit(struct core *c);

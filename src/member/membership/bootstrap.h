@@ -3,7 +3,8 @@
  * Builds the first log entries for a new cluster, `snapshot restore` and `--force-new-cluster`.
  *
  * All members of a new cluster must independently create identical entries: one AddNode per member
- * in ascending ID order, at term 1 and indexes 1..n, all committed.
+ * in ascending ID order, at term 1 and indexes 1..n, all committed. `emission` selects the protobuf
+ * encoding of the entries, which depends on the compatibility version.
  *
  * Ownership: struct member_bootstrap owns its entries. Thread: any.
  * See peer-protocol 4.5, 6.8; storage-formats 5.4 steps 8-10, 7.6;

@@ -26,7 +26,7 @@ struct member_version_info {
  * invalid. */
 MUST_USE int version_target_parse(struct slice text, struct semver *out);
 /* Returns ERR_RPC_DOWNGRADE_INVALID unless `target` is one minor version below `cluster` and at
- * least 3.5, or ERR_RPC_DOWNGRADE_IN_PROGRESS. */
+ * least 3.5. Otherwise returns ERR_RPC_DOWNGRADE_IN_PROGRESS if `downgrade` is enabled, or 0. */
 MUST_USE int version_downgrade_check(struct semver cluster, struct semver target,
                                      const struct schema_downgrade *downgrade);
 

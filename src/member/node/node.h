@@ -83,7 +83,7 @@ struct node_events {
     /* A quorum hash has reached the backup, so it can be verified. Call node_verification_ended
      * afterwards. `timeline` is the timeline's directory, a slash, and its ID in hex. */
     void (*on_backup_verifiable)(void *arg, const char *timeline);
-    /* Raises the conditions that only the process knows. */
+    /* Adds the health conditions (health/conditions.h) that only the process knows to `set`. */
     void (*on_conditions)(void *arg, struct condition_set *set);
     /* For tests: replaces peer_send, and may drop, duplicate and reorder messages. */
     void (*on_messages)(void *arg, const struct raft_message *messages, size_t count);

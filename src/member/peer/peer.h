@@ -85,7 +85,7 @@ struct peer_config {
     /* for https:// and unixs://; if NULL, such URLs fail */
     const struct net_tls_factory *tls;
     const struct peer_events *events;
-    const struct peer_endpoints *endpoints; /* if NULL, those paths return 404 */
+    const struct peer_endpoints *endpoints; /* non-Raft paths; NULL: they return 404 */
     bool allows_insecure;                   /* allow /cairn/ without TLS from other machines */
     /* The member is waiting for a replacement database. It accepts only a resync snapshot, and its
      * endpoints return 503. */

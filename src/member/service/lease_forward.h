@@ -6,9 +6,9 @@
  *     leader:    submit to the local core
  *     follower:  POST /leases or /leases/internal to the leader
  *
- * After NOT_LEADER or a failed request, it pauses and retries until the request timeout. A lease's
- * keys always come from this member. At most LEASE_FORWARDS_MAX requests to the leader are in
- * flight, and the others wait.
+ * After ERR_RPC_NOT_LEADER or a failed request, it pauses and retries until the request timeout. A
+ * lease's keys always come from this member. At most LEASE_FORWARDS_MAX requests to the leader are
+ * in flight, and the others wait.
  *
  * Source: client-api 2.3, peer-protocol 2.13.
  */
@@ -27,7 +27,8 @@ struct lease_query {
     bool wants_keys; /* lookups only */
     /* Credentials for a renewal, borrowed until it ends. NULL skips the permission check. */
     const struct auth_credentials *caller;
-    /* for the fair share of the queue; valid until canceled; may be NULL */
+    /* Identifies the client for its share of the request queue. Valid until the operation ends or
+     * is canceled; may be NULL. */
     struct grpc_call *call;
 };
 

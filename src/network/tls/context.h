@@ -74,10 +74,12 @@ void tls_context_common_name(struct tls_context *c, struct buf *out);
 int64_t tls_context_cert_expiry_s(struct tls_context *c);
 /* Returns whether c verifies the other side's certificate. */
 bool tls_context_verifies(struct tls_context *c);
-/* Returns whether certificates meant for `other`, which may be NULL, can also pass `c`. That is so
- * if `c` does not verify certificates. It is also so if `c` has no allowed names, and trusts either
- * the system's CAs or a CA that is equal to, above or below a CA of `other`. Verifies one signature
- * per CA, so do not call it on the event loop. */
+/* Returns true if `c` may accept certificates that were issued for `other`, which may be NULL:
+ * - `c` does not verify certificates, or
+ * - `c` has no allowed names and trusts the system's CAs, or
+ * - `c` has no allowed names, and a CA of one context equals or chains to a CA of the other.
+ *
+ * Verifies one signature per CA, so do not call it on the event loop. */
 bool tls_context_admits(struct tls_context *c, struct tls_context *other);
 /* Rereads the files, which blocks. On success, *out_changed is true if new contents are now in use.
  * On error, the old state stays. The same bad contents are retried on each call, but reported only

@@ -49,6 +49,7 @@ enum flag_group {
     FLAG_GROUP_COUNT,
 };
 
+/* Whether a flag is implemented. flags.def describes the values. */
 enum flag_support { FLAG_WORKS, FLAG_SECRET, FLAG_IGNORED, FLAG_REFUSED };
 
 enum flag_id {

@@ -6,7 +6,8 @@
  * A value is hidden entirely if its row in flags.def is marked SECRET, or if its name is unknown
  * and looks like that of a secret. In any other value, credentials inside a URL or in
  * "user:password@host" are hidden, up to the last @ of the value. So is the part of
- * --discovery-user after a colon.
+ * --discovery-user after a colon, and any URL query parameter whose name looks like that of a
+ * secret.
  *
  * Thread: any. See test/e2e/secrets_test.py.
  */

@@ -20,7 +20,7 @@ const char *config_file_path(const struct flags *f);
  * command line is fatal. */
 MUST_USE int config_load_environment(struct flags *f, struct buf *error);
 /* Applies the variables of Cairn's own settings after config_load_file. CAIRN_<NAME> overrides the
- * file. The alias ETCD_<NAME> does not, because 0.2.0 ignored it next to a file. */
+ * file. The alias ETCD_<NAME> does not, because 0.2.0 ignored it when a file was used. */
 MUST_USE int config_load_extension_variables(struct flags *f, struct buf *error);
 /* Logs a warning for each of Cairn's own flags that a configuration file is about to discard. */
 void config_warn_discarded_flags(const struct flags *f);

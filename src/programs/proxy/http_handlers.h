@@ -6,6 +6,7 @@
  *   /health         a read through the cluster client
  *   /proxy/metrics  the proxy's own metrics
  *   /proxy/health   a read through the proxy's advertised address
+ *   any other path  404
  *
  * Ownership: the proxy owns the struct. Thread: main.
  * See cli.md 1.11; test/e2e/proxy_test.py.
@@ -34,7 +35,7 @@ struct proxy_http {
     struct net_http_handler handlers[PROXY_HTTP_HANDLERS];
 };
 
-/* Fills in `handlers`. The first four fields must be set before a request arrives. */
+/* Fills in `handlers`. Set `cluster`, `self`, `grpc` and `watches` before a request arrives. */
 void proxy_http_init(struct proxy_http *p);
 
 #endif

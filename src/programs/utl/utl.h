@@ -21,9 +21,12 @@
 #include "restore/offline_member.h"
 #include "schema/compat_version.h"
 
+/* The flags of `snapshot restore`. */
 extern const struct cli_flag utl_restore_flags[];
 
-/* Runs `snapshot restore` with the flags in `ctx`. Returns the exit status, not an ERR_* code. */
+/* Runs `snapshot restore` with the flags in `ctx`. Returns the exit status, not an ERR_* code.
+ * `is_etcd_name` is true if the program runs under one of etcd's names and must print etcd's
+ * texts. */
 MUST_USE int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name,
                              struct buf *reason);
 

@@ -13,8 +13,9 @@
  * existing pins keep the old frame alive.
  *
  * Resident frames are exempt from eviction while the newest state contains their page. They are the
- * branch pages and everything outside the record bucket. They are few (one branch per MiB), every
- * lookup needs them, and no peer can repair them if the disk corrupts them.
+ * branch pages and everything outside the bucket of key-value records (etcd's `key` bucket). They
+ * are few (about one branch page per MiB of data), every lookup needs them, and no peer can repair
+ * them if the disk corrupts them.
  *
  * Invariants:
  * - C1: `bytes` is the total of the frames on the clock, `resident_bytes` that of the others.

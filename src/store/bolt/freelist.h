@@ -10,13 +10,13 @@
  * begins. An extent is attached to the oldest reader that can reach it, and examined again when
  * that reader ends. It becomes free once no reader can reach it.
  *
- * A reader cannot reach a page that was free at any time during its life. When its state stops
- * being the newest, it therefore gets one copy of the free bitmap, which stays valid for as long as
- * it is open.
+ * A reader cannot reach a page that was free at any time during its life. When a newer tx has
+ * committed, the reader therefore gets one copy of the free bitmap, which stays valid for as long
+ * as it is open.
  *
  * Allocation is first-fit from low page numbers, so that the end of the file empties. If the file
- * was opened without a walk, all pages start as unknown and only the number of free ones is known.
- * Unknown pages are never allocated (freelist_rebuild.h).
+ * was opened without walking its B+trees, all pages start as unknown and only the number of free
+ * ones is known. Unknown pages are never allocated (freelist_rebuild.h).
  *
  * Invariants:
  * - F1: Free and pending are disjoint. Pages 0 and 1 are neither.

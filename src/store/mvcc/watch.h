@@ -54,7 +54,7 @@ struct watchable_store;
 struct watcher;
 
 /* The events for one response. Each buffer holds one Event with its WatchResponse tag and length,
- * or several if the watcher accepts_blocks. */
+ * or a *block* of several consecutive ones if the watcher has accepts_blocks set. */
 struct watch_delivery {
     int64_t header_rev;
     struct rcbuf *const *events; /* borrowed; take a reference to keep one */
@@ -90,10 +90,10 @@ struct watcher {
     struct watch_interval *interval; /* NULL after compaction has canceled the watcher */
     struct watch_stream *stream;
     int64_t next_rev;
-    uint32_t batch_first; /* its chain of watch_refs during a delivery round */
+    uint32_t batch_first; /* its chain of struct watch_ref during a delivery round */
     uint32_t batch_last;
     uint32_t batch_count;
-    bool is_synced; /* also set while demoted; see watch_is_in_synced_set */
+    bool is_synced; /* also set while demoted (watch_internal.h); see watch_is_in_synced_set */
     bool is_active;
     bool wants_prev;
     bool no_put;

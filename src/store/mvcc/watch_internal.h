@@ -14,9 +14,9 @@
  * - active: unsynced and sharing the current chunk. Chunks start alternately at the lowest cursor,
  *   so that many watchers share them, and at the cursor of the watcher that has waited longest, so
  *   that none starves. Each active watcher scans the chunk itself.
- * - held: matched by a multi-step write, or became synced during one. Such a write may have
- *   millions of events, which are not collected. Held watchers are demoted after its last step; all
- *   others stay synced.
+ * - held: matched by a multi-step write (a delete that spans loop iterations), or became synced
+ *   during one. Such a write may have millions of events, which are not collected. Held watchers
+ *   are demoted after its last step; all others stay synced.
  *
  * At most one chunk exists at a time. During a delivery round, each watcher's events are chained
  * through one shared array (`refs`), so watchers need no buffers.
@@ -35,6 +35,7 @@
 #include "mvcc/internal.h"
 #include "mvcc/watch.h"
 
+/* An event's previous value: not looked up yet, absent, located at prev_rev, or read by a job. */
 enum watch_prev { WATCH_PREV_UNKNOWN, WATCH_PREV_NONE, WATCH_PREV_UNREAD, WATCH_PREV_LOADED };
 
 struct watch_event {
@@ -75,6 +76,7 @@ struct watch_chunk {
     struct arena bytes;
 };
 
+/* SCAN reads a chunk from the file. PREV reads the previous values that are not cached. */
 enum watch_job_kind { WATCH_JOB_SCAN, WATCH_JOB_PREV };
 
 struct watch_job {
