@@ -13,3 +13,8 @@ foreach name : ['auth', 'cluster', 'lease', 'leader_change', 'watch']
 endforeach
 test('core_wal_replay', executable('core_wal_replay_test', 'wal_replay_test.c', '../../lib/cluster_fixture.c',
   include_directories: core_test_inc, dependencies: [core_test_deps, restore_dep]), suite: 'unit', timeout: 300)
+
+# The core leaves all I/O to the driver: it may not link against env, wal, snap or os.
+test('core_link', find_program('link_test.py'),
+  args: [core_lib, replica_lib, raft_lib, '--allow', base_lib, wire_lib, backend_lib, schema_lib, lease_lib,
+    auth_lib, mvcc_lib, member_lib, apply_lib, state_machine_lib], suite: 'unit')
