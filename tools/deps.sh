@@ -30,7 +30,7 @@ packages() {
     # The libFuzzer runtime must match the version that the clang package installs, which may not be the newest.
     fuzz) echo "clang llvm $(apt-cache depends clang | sed -n 's/^ *Depends: clang-\([0-9]*\)$/libclang-rt-\1-dev/p')" ;;
     arm64)
-        echo "gcc-aarch64-linux-gnu qemu-user-static libc6-dev:arm64 libnghttp2-dev:arm64 libuv1-dev:arm64" \
+        echo "gcc-aarch64-linux-gnu qemu-user-static libc6-dev:arm64 libuv1-dev:arm64" \
             "libssl-dev:arm64 libprotobuf-c-dev:arm64 libyaml-dev:arm64 libcrypt-dev:arm64 zlib1g-dev:arm64" \
             "libzstd-dev:arm64 $(packages build | grep -o 'lib[a-z-]*http[a-z-]*parser-dev\|libllhttp-dev'):arm64"
         ;;
