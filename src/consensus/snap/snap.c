@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "base/thread_role.h"
 #include "base/log.h"
+#include "env/data_dir.h"
 
 enum { HEX_DIGITS = 16 };
 
@@ -381,7 +382,7 @@ char *snap_db_path(const char *dir, raft_index index)
 int snap_db_install(struct env_disk *disk, const char *dir, raft_index index)
 {
     char *from = snap_db_path(dir, index);
-    char *to = env_path_join(dir, "db");
+    char *to = data_dir_db_from_snap(dir);
     assert_thread(THREAD_WORKER | THREAD_WAL | THREAD_BACKEND);
     int err = disk->ops->rename(disk, from, to);
     if (err == 0) {

@@ -156,12 +156,6 @@ int wal_find_foreign_file(struct env_disk *disk, const char *dir, char *out, siz
     return disk->ops->list(disk, dir, foreign_find, &f);
 }
 
-char *wal_dir_of(const char *data_dir, const char *wal_dir_flag)
-{
-    bool is_set = wal_dir_flag != NULL && wal_dir_flag[0] != 0;
-    return is_set ? mem_strdup(wal_dir_flag) : env_path_join(data_dir, "member/wal");
-}
-
 char *wal_name_path(const char *dir, struct wal_name name)
 {
     char text[WAL_NAME_MAX];

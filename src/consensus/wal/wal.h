@@ -55,10 +55,6 @@ struct wal_options {
 
 /* ---- lifecycle ---- */
 
-/* Returns the WAL directory: `wal_dir_flag` (--wal-dir), or <data_dir>/member/wal if that is NULL
- * or empty. The caller frees it. Any thread. */
-char *wal_dir_of(const char *data_dir, const char *wal_dir_flag);
-
 /* Returns true if `dir` contains a name that ends in ".wal". */
 bool wal_exists(struct env_disk *disk, const char *dir);
 

@@ -9,6 +9,7 @@
 #include "backup/reservation.h"
 #include "base/gocompat.h"
 #include "base/log.h"
+#include "env/data_dir.h"
 #include "membership/initial_cluster.h"
 #include "wal/wal.h"
 
@@ -523,9 +524,8 @@ int auto_restore_run(const struct auto_restore_options *options, struct auto_res
 static bool has_data(const struct restore_staging *b)
 {
     struct buf plan = BUF_INIT;
-    char *wal =
-        b->wal_dir[0] != '\0' ? mem_strdup(b->wal_dir) : env_path_join(b->data_dir, "member/wal");
-    char *db = env_path_join(b->data_dir, "member/snap/db");
+    char *wal = data_dir_wal(b->data_dir, b->wal_dir);
+    char *db = data_dir_path(b->data_dir, DATA_DIR_DB);
     /* A restore copies the WAL to --wal-dir before it activates the member. */
     bool has = env_exists(b->disk, db) ||
                (wal_exists(b->disk, wal) && !restore_staging_is_ready(b, &plan));

@@ -7,6 +7,7 @@
 #include "base/err.h"
 #include "base/hex.h"
 #include "base/json.h"
+#include "env/data_dir.h"
 
 /* ---- writing ---- */
 
@@ -169,12 +170,11 @@ int backup_about_parse(struct slice in, uint64_t *out_repo_id)
 /* ---- member/origin ---- */
 
 enum { FILE_MODE = 0600 };
-#define MEMBER_ORIGIN "member/" BACKUP_ORIGIN_NAME
 
 int backup_origin_save(struct env_disk *disk, const char *data_dir, const struct backup_origin *o)
 {
     struct buf text = BUF_INIT;
-    char *path = env_path_join(data_dir, MEMBER_ORIGIN);
+    char *path = data_dir_path(data_dir, DATA_DIR_ORIGIN);
     backup_origin_write(o, &text);
     int err = env_write_file(disk, path, buf_slice(&text), FILE_MODE);
     buf_deinit(&text);
@@ -185,7 +185,7 @@ int backup_origin_save(struct env_disk *disk, const char *data_dir, const struct
 int backup_origin_load(struct env_disk *disk, const char *data_dir, struct backup_origin *out)
 {
     struct buf text = BUF_INIT;
-    char *path = env_path_join(data_dir, MEMBER_ORIGIN);
+    char *path = data_dir_path(data_dir, DATA_DIR_ORIGIN);
     int err = env_read_file(disk, path, BACKUP_ORIGIN_BYTES_MAX, &text);
     err = err != 0 ? err : backup_origin_parse(buf_slice(&text), out);
     buf_deinit(&text);

@@ -23,7 +23,7 @@
 #include "backup/seal.h"
 
 #define BACKUP_ABOUT_NAME "about"
-#define BACKUP_ORIGIN_NAME "origin" /* in a timeline's directory, and in member/ */
+#define BACKUP_ORIGIN_NAME "origin" /* in a timeline's directory; see also DATA_DIR_ORIGIN */
 
 enum { BACKUP_ORIGIN_BYTES_MAX = 4096 };
 

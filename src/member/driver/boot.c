@@ -12,6 +12,7 @@
 #include "driver/quota_file.h"
 #include "driver/db_replace.h"
 #include "driver/v2_check.h"
+#include "env/data_dir.h"
 #include "membership/bootstrap.h"
 #include "membership/initial_cluster.h"
 #include "membership/v2store.h"
@@ -77,10 +78,10 @@ static int make_dirs(struct boot *b)
     struct driver *d = b->d;
     ensure(d->snap_dir == NULL);
     struct env_disk *disk = d->env->disk;
-    char *member = env_path_join(d->config.data_dir, "member");
-    d->snap_dir = env_path_join(member, "snap");
+    char *member = data_dir_path(d->config.data_dir, DATA_DIR_MEMBER);
+    d->snap_dir = data_dir_path(d->config.data_dir, DATA_DIR_SNAP);
     d->has_separate_wal_dir = d->config.wal_dir != NULL && d->config.wal_dir[0] != 0;
-    d->wal_dir = wal_dir_of(d->config.data_dir, d->config.wal_dir);
+    d->wal_dir = data_dir_wal(d->config.data_dir, d->config.wal_dir);
     int err = env_mkdir_all(disk, d->snap_dir, DIR_MODE);
     if (err != 0) {
         err = boot_fail(b, err, "cannot access data directory: %s: %s", d->snap_dir,
@@ -108,7 +109,7 @@ static int make_dirs(struct boot *b)
 static int reject_partial_restore(struct boot *b)
 {
     const struct driver *d = b->d;
-    char *path = env_path_join(d->snap_dir, "db");
+    char *path = data_dir_db_from_snap(d->snap_dir);
     bool is_reserved = snap_is_placeholder(d->env->disk, path);
     mem_free(path);
     if (!is_reserved) {
@@ -723,7 +724,7 @@ static int open_new(struct boot *b)
  * vanished. */
 static void warn_if_database_missing(const struct driver *d)
 {
-    char *path = env_path_join(d->snap_dir, "db");
+    char *path = data_dir_db_from_snap(d->snap_dir);
     if (!env_exists(d->env->disk, path) && wal_exists(d->env->disk, d->wal_dir)) {
         log_warn("the database file is gone, though the log is there; if nobody has removed it, "
                  "look at this disk",

@@ -5,9 +5,8 @@
 #include <stdio.h>
 
 #include "base/thread_role.h"
+#include "env/data_dir.h"
 #include "snap/snap.h"
-
-#define MARKER_PATH "member/cairn/repair-wanted"
 
 enum { DIR_MODE = 0700, FILE_MODE = 0600, MARKER_BYTES_MAX = 4096 };
 
@@ -45,7 +44,7 @@ static int read_db_info(struct env_disk *disk, const char *path, struct db_info 
 static int read_wal(struct db_replace *l, const struct driver_config *dc,
                     struct raft_snapshot_meta *snap, char *text)
 {
-    char *dir = wal_dir_of(dc->data_dir, dc->wal_dir);
+    char *dir = data_dir_wal(dc->data_dir, dc->wal_dir);
     struct wal_error_text detail = {""};
     const struct wal_options o = {.disk = l->disk,
                                   .dir = dir,
@@ -83,7 +82,7 @@ static int check_db_not_ahead(struct db_replace *l, char *text)
 {
     struct db_info corrupt = {.index = 0};
     raft_index last = l->min_index + l->contents.count;
-    char *path = env_path_join(l->snap_dir, "db");
+    char *path = data_dir_db_from_snap(l->snap_dir);
     l->is_blank = read_db_info(l->disk, path, &corrupt) == 0 && corrupt.index == 0;
     l->is_wal_confirmed = corrupt.index > 0;
     bool is_ahead = corrupt.index > last;
@@ -102,7 +101,7 @@ int db_replace_open(const struct driver_config *config, struct db_replace *out, 
     struct db_replace l = {.disk = config->env->disk, .data_dir = config->data_dir};
     struct raft_snapshot_meta snap = {0};
     unsigned before = thread_role_set(THREAD_ALL); /* no other thread uses the directory */
-    l.snap_dir = env_path_join(config->data_dir, "member/snap");
+    l.snap_dir = data_dir_path(config->data_dir, DATA_DIR_SNAP);
     wal_contents_init(&l.contents);
     int err = read_wal(&l, config, &snap, text);
     l.min_index = snap.index;
@@ -171,8 +170,8 @@ static int record_in_wal(struct db_replace *l, const struct raft_message *m, str
 
 static int keep_old_file(const struct db_replace *l)
 {
-    char *from = env_path_join(l->snap_dir, "db"),
-         *to = env_path_join(l->data_dir, DB_REPLACE_OLD_FILE);
+    char *from = data_dir_db_from_snap(l->snap_dir),
+         *to = data_dir_path(l->data_dir, DATA_DIR_OLD_DB);
     char *dir = env_path_dir(to);
     int err = env_mkdir_all(l->disk, dir, DIR_MODE);
     if (err == 0 && env_exists(l->disk, from) && !(l->is_blank && env_exists(l->disk, to))) {
@@ -214,7 +213,7 @@ int resync_marker_set(struct env_disk *disk, const char *data_dir, enum resync_m
 {
     const struct slice contents =
         slice_cstr(marker == RESYNC_MARKER_DIVERGED ? DIVERGED_TEXT : CORRUPT_TEXT);
-    char *path = env_path_join(data_dir, MARKER_PATH), *dir = env_path_dir(path);
+    char *path = data_dir_path(data_dir, DATA_DIR_RESYNC_MARKER), *dir = env_path_dir(path);
     int err;
     if (marker != RESYNC_MARKER_NONE) {
         err = env_mkdir_all(disk, dir, DIR_MODE);
@@ -232,9 +231,9 @@ int resync_marker_set(struct env_disk *disk, const char *data_dir, enum resync_m
     return err;
 }
 
-static bool has_file(struct env_disk *disk, const char *data_dir, const char *name)
+static bool has_file(struct env_disk *disk, const char *data_dir, enum data_dir_entry entry)
 {
-    char *path = env_path_join(data_dir, name);
+    char *path = data_dir_path(data_dir, entry);
     bool exists = env_exists(disk, path);
     mem_free(path);
     return exists;
@@ -242,11 +241,11 @@ static bool has_file(struct env_disk *disk, const char *data_dir, const char *na
 
 enum resync_marker resync_marker_get(struct env_disk *disk, const char *data_dir)
 {
-    if (!has_file(disk, data_dir, MARKER_PATH)) {
+    if (!has_file(disk, data_dir, DATA_DIR_RESYNC_MARKER)) {
         return RESYNC_MARKER_NONE;
     }
     struct buf text = BUF_INIT;
-    char *path = env_path_join(data_dir, MARKER_PATH);
+    char *path = data_dir_path(data_dir, DATA_DIR_RESYNC_MARKER);
     bool is_corrupt = env_read_file(disk, path, MARKER_BYTES_MAX, &text) == 0 &&
                       slice_equal_cstr(buf_slice(&text), CORRUPT_TEXT);
     mem_free(path);
@@ -257,5 +256,5 @@ enum resync_marker resync_marker_get(struct env_disk *disk, const char *data_dir
 
 bool db_replace_has_old_file(struct env_disk *disk, const char *data_dir)
 {
-    return has_file(disk, data_dir, DB_REPLACE_OLD_FILE);
+    return has_file(disk, data_dir, DATA_DIR_OLD_DB);
 }

@@ -8,7 +8,7 @@
  *
  * The copy is recorded like a snapshot from the leader: the `.snap` file, the term, the WAL's
  * snapshot record, and only then the database file. Later WAL entries are kept, so no acknowledged
- * entry is lost. The corrupt file is kept as DB_REPLACE_OLD_FILE until the next resync.
+ * entry is lost. The corrupt file is kept as member/cairn/db.damaged until the next resync.
  *
  * A running member that finds corruption writes a resync marker, because the next start may read
  * too little of the file to notice.
@@ -30,8 +30,6 @@
 
 #include "driver/driver.h"
 #include "wal/wal.h"
-
-#define DB_REPLACE_OLD_FILE "member/cairn/db.damaged"
 
 struct db_replace {
     /* Read-only for the caller. */

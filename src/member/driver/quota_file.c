@@ -5,13 +5,9 @@
 
 #include "base/json.h"
 #include "base/log.h"
+#include "env/data_dir.h"
 
 enum { DIR_MODE = 0700, FILE_MODE = 0600 };
-
-static char *path_of(const char *data_dir)
-{
-    return env_path_join(data_dir, "member/cairn/quota");
-}
 
 void quota_file_format(const struct quota_file *q, struct buf *out)
 {
@@ -48,7 +44,7 @@ int quota_file_parse(struct slice text, struct quota_file *out)
 int quota_file_write(struct env_disk *disk, const char *data_dir, const struct quota_file *q)
 {
     struct buf text = BUF_INIT;
-    char *path = path_of(data_dir), *dir = env_path_dir(path);
+    char *path = data_dir_path(data_dir, DATA_DIR_QUOTA), *dir = env_path_dir(path);
     quota_file_format(q, &text);
     int err = env_mkdir_all(disk, dir, DIR_MODE);
     err = err != 0 ? err : env_write_file(disk, path, buf_slice(&text), FILE_MODE);
@@ -62,7 +58,7 @@ int64_t quota_file_load(struct env_disk *disk, const char *data_dir, int64_t fla
 {
     struct buf text = BUF_INIT;
     struct quota_file q = {.quota_bytes = flag_bytes, .flag_bytes = flag_bytes};
-    char *path = path_of(data_dir);
+    char *path = data_dir_path(data_dir, DATA_DIR_QUOTA);
     int err = env_read_file(disk, path, QUOTA_FILE_BYTES_MAX, &text);
     err = err != 0 ? err : quota_file_parse(buf_slice(&text), &q);
     if (err != 0 && err != ERR_NOT_FOUND) {

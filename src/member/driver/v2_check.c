@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/strv.h"
 #include "core/v2_data.h"
+#include "env/data_dir.h"
 #include "membership/v2store.h"
 #include "snap/snap.h"
 #include "wal/wal.h"
@@ -17,7 +18,7 @@ static bool is_newer_than_3_5(struct env_disk *disk, const char *snap_dir)
 {
     struct bolt_tx *tx;
     struct schema_boot schema;
-    char *path = env_path_join(snap_dir, "db");
+    char *path = data_dir_db_from_snap(snap_dir);
     bool is_newer = false;
     if (bolt_open_readonly(disk, path, NULL, &tx) == 0) {
         is_newer = schema_boot_load(tx, &schema) == 0 &&
@@ -103,8 +104,8 @@ static const char *find_data(struct env_disk *disk, const char *snap_dir, const 
 
 int v2_check_directory(const struct driver_config *config, char *text)
 {
-    char *snap_dir = env_path_join(config->data_dir, "member/snap");
-    char *wal_dir = wal_dir_of(config->data_dir, config->wal_dir);
+    char *snap_dir = data_dir_path(config->data_dir, DATA_DIR_SNAP);
+    char *wal_dir = data_dir_wal(config->data_dir, config->wal_dir);
     const char *place = find_data(config->env->disk, snap_dir, wal_dir);
     mem_free(snap_dir);
     mem_free(wal_dir);

@@ -7,6 +7,7 @@
 #include <inttypes.h>
 
 #include "bolt/bolt.h"
+#include "env/data_dir.h"
 #include "snap/snap.h"
 #include "wal/wal.h"
 
@@ -22,7 +23,7 @@ struct dir_reader {
 
 char *offline_member_wal_dir(const struct offline_member_dirs *dirs)
 {
-    return wal_dir_of(dirs->data_dir, dirs->wal_dir);
+    return data_dir_wal(dirs->data_dir, dirs->wal_dir);
 }
 
 /* ---- data directory ---- */
@@ -223,8 +224,8 @@ int offline_member_open(const struct offline_member_dirs *dirs, struct offline_m
     struct dir_reader r = {.dirs = dirs, .out = out, .reason = reason};
     *out = (struct offline_member){.lock = NULL};
     membership_init(&out->members);
-    r.snap_dir = env_path_join(dirs->data_dir, "member/snap");
-    r.db_path = env_path_join(r.snap_dir, "db");
+    r.snap_dir = data_dir_path(dirs->data_dir, DATA_DIR_SNAP);
+    r.db_path = data_dir_db_from_snap(r.snap_dir);
     r.wal_dir = offline_member_wal_dir(dirs);
     int err = read_all(&r);
     mem_free(r.snap_dir);

@@ -6,6 +6,7 @@
 #include "restore/staging.h"
 
 #include "base/strv.h"
+#include "env/data_dir.h"
 #include "snap/snap.h"
 #include "wal/wal.h"
 
@@ -22,24 +23,16 @@ struct paths {
     char *member;     /* D/member */
 };
 
-static char *join3(const char *a, const char *b, const char *c)
-{
-    char *ab = env_path_join(a, b);
-    char *abc = env_path_join(ab, c);
-    mem_free(ab);
-    return abc;
-}
-
 static void paths_init(struct paths *p, const struct restore_staging *b)
 {
     p->top = env_path_join(b->data_dir, RESTORE_STAGING_DIR);
     p->plan = env_path_join(p->top, "plan");
     p->point = env_path_join(p->top, "point.db");
     p->staged = env_path_join(p->top, "made");
-    p->new_member = env_path_join(p->staged, "member");
-    p->new_db = join3(p->new_member, "snap", "db");
-    p->new_wal = env_path_join(p->new_member, "wal");
-    p->member = env_path_join(b->data_dir, "member");
+    p->new_member = data_dir_path(p->staged, DATA_DIR_MEMBER);
+    p->new_db = data_dir_path(p->staged, DATA_DIR_DB);
+    p->new_wal = data_dir_path(p->staged, DATA_DIR_DEFAULT_WAL);
+    p->member = data_dir_path(b->data_dir, DATA_DIR_MEMBER);
 }
 
 static void paths_deinit(struct paths *p)
@@ -167,7 +160,7 @@ int restore_staging_build(const struct restore_staging *b, const struct restore_
 
 char *restore_staging_data_dir(const struct restore_staging *b)
 {
-    return join3(b->data_dir, RESTORE_STAGING_DIR, "made");
+    return env_path_join(b->data_dir, RESTORE_STAGING_DIR "/made");
 }
 
 int restore_staging_write_plan(const struct restore_staging *b, struct slice plan,

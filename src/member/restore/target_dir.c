@@ -5,6 +5,7 @@
 #include "restore/target_dir.h"
 
 #include "base/gocompat.h"
+#include "env/data_dir.h"
 #include "snap/snap.h"
 #include "wal/wal.h"
 
@@ -23,18 +24,16 @@ void restore_target_dir_init(struct restore_target_dir *p, const struct restore_
     struct buf name = BUF_INIT;
     buf_printf(&name, "%s.etcd", conf->name);
     const char *data_dir = conf->data_dir[0] != '\0' ? conf->data_dir : buf_cstr(&name);
-    char *member = env_path_join(data_dir, "member");
     *p = (struct restore_target_dir){
         .disk = conf->disk,
         .disk_error = conf->disk_error,
         .data_dir = mem_strdup(data_dir),
-        .wal_dir = wal_dir_of(data_dir, conf->wal_dir),
-        .snap_dir = env_path_join(member, "snap"),
+        .wal_dir = data_dir_wal(data_dir, conf->wal_dir),
+        .snap_dir = data_dir_path(data_dir, DATA_DIR_SNAP),
     };
-    p->db_path = env_path_join(p->snap_dir, "db");
+    p->db_path = data_dir_db_from_snap(p->snap_dir);
     /* startup removes db.tmp.* */
     p->tmp_db_path = env_path_join(p->snap_dir, "db.tmp.restored");
-    mem_free(member);
     buf_deinit(&name);
 }
 

@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 #include "base/thread_role.h"
 #include "base/log.h"
+#include "env/data_dir.h"
 #include "env/env.h"
 
 PRINTF_LIKE(3, 4) static int format_error(char *error_text, int err, const char *fmt, ...)
@@ -44,22 +45,14 @@ static void records_drop(struct db_generation *e)
     e->records = NULL;
 }
 
-static char *index_dir_of(const char *dir)
-{
-    char *member = env_path_dir(dir);
-    char *path = env_path_join(member, "cairn");
-    mem_free(member);
-    return path;
-}
-
 static int open_backend(struct db_generation *e, char *error_text)
 {
     ensure(e->backend == NULL);
     ensure(e->records == NULL);
     const struct db_generation_options *opts = e->options;
-    char *path = env_path_join(opts->dir, "db");
+    char *path = data_dir_db_from_snap(opts->dir);
     char error[BOLT_ERROR_TEXT_BYTES] = "";
-    e->index_dir = index_dir_of(opts->dir);
+    e->index_dir = data_dir_cairn_from_snap(opts->dir);
     e->records = mvcc_loader_create(opts->disk, e->index_dir);
     const struct bolt_item_visitor items = {.bucket = SCHEMA_BUCKET_NAMES[SCHEMA_KEY],
                                             .wants_items = mvcc_loader_needs_records,

@@ -15,6 +15,7 @@
 #include "backup/verify.h"
 #include "base/hex.h"
 #include "base/log.h"
+#include "env/data_dir.h"
 #include "os/log_sink.h"
 #include "os/os.h"
 #include "server/server.h"
@@ -48,7 +49,7 @@ static void on_progress(void *arg, size_t done, size_t count)
 static bool has_disk_space(struct child *c)
 {
     char *dir = env_path_dir(c->file);
-    char *db = env_path_join(dir, "db");
+    char *db = data_dir_db_from_snap(dir);
     struct env_stat st = {0};
     uint64_t free_bytes = 0;
     int err = c->env->disk->ops->stat(c->env->disk, db, &st);

@@ -6,10 +6,10 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "env/data_dir.h"
 #include "os/os.h"
 #include "restore/staging.h"
 #include "server/run.h"
-#include "wal/wal.h"
 
 struct dir_contents {
     const char *dir;
@@ -100,7 +100,7 @@ static void warn_mode(const struct server_run *r)
 
 char *server_wal_dir(const struct server_run *r)
 {
-    return wal_dir_of(r->config.data_dir, flag_text(r->flags, FLAG_ID_WAL_DIR));
+    return data_dir_wal(r->config.data_dir, flag_text(r->flags, FLAG_ID_WAL_DIR));
 }
 
 int server_data_dir_check(const struct server_run *r)

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "env/data_dir.h"
 #include "node/db_resync.h"
 #include "base/log.h"
 #include "driver/db_replace.h"
@@ -28,7 +29,7 @@ static void on_ended(void *arg, int err, const char *text)
 
 static void log_replaced(const struct server_run *r)
 {
-    char *kept = env_path_join(r->config.data_dir, DB_REPLACE_OLD_FILE);
+    char *kept = data_dir_path(r->config.data_dir, DATA_DIR_OLD_DB);
     log_warn("another member's database has taken the place of the damaged one; replace this disk, "
              "and delete the old file when nobody wants to look at it",
              LOG_STR("old-file", kept));

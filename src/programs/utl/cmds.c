@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "cli/commit.h"
 #include "cli/failure.h"
+#include "env/data_dir.h"
 #include "utl/utl.h"
 #include "base/version.h"
 #include "os/os.h"
@@ -53,7 +54,7 @@ static const char *db_path(struct cli_ctx *ctx)
     const char *path = cli_cstr(ctx, ctx->args[0]);
     struct env_stat st;
     if (!u->is_etcd_name && u->env->disk->ops->stat(u->env->disk, path, &st) == 0 && st.is_dir) {
-        char *db = env_path_join(path, "member/snap/db");
+        char *db = data_dir_path(path, DATA_DIR_DB);
         path = env_exists(u->env->disk, db) ? cli_cstr(ctx, slice_cstr(db)) : path;
         mem_free(db);
     }

@@ -11,6 +11,7 @@
 
 #include "base/gocompat.h"
 #include "base/log.h"
+#include "env/data_dir.h"
 #include "utl/utl.h"
 #include "os/os.h"
 
@@ -117,7 +118,7 @@ static int defrag_db(struct env *env, struct bolt_db *db, const char *path, stru
 
 int utl_defrag(struct env *env, const char *data_dir, uint64_t lock_timeout_ms, struct buf *reason)
 {
-    char *path = env_path_join(data_dir, "member/snap/db");
+    char *path = data_dir_path(data_dir, DATA_DIR_DB);
     struct bolt_db *db;
     int err = utl_db_open(env, path, false, lock_timeout_ms, &db, reason);
     if (err == 0) {

@@ -5,6 +5,7 @@
  */
 #include "base/gocompat.h"
 #include "base/log.h"
+#include "env/data_dir.h"
 #include "utl/utl.h"
 #include "os/os.h"
 
@@ -148,10 +149,10 @@ int utl_member_copy(struct env *env, const struct offline_member_dirs *from, con
                             .reason = reason,
                             .extra_bytes = extra_bytes,
                             .progress_log_ms = env_mono_ms(env)};
-    char *snap = env_path_join(from->data_dir, "member/snap");
+    char *snap = data_dir_path(from->data_dir, DATA_DIR_SNAP);
     char *wal = offline_member_wal_dir(from);
-    char *to_snap = env_path_join(to, "member/snap");
-    char *to_wal = env_path_join(to, "member/wal");
+    char *to_snap = data_dir_path(to, DATA_DIR_SNAP);
+    char *to_wal = data_dir_path(to, DATA_DIR_DEFAULT_WAL);
     int err = directory_add(&c, snap, to_snap);
     err = err != 0 ? err : directory_add(&c, wal, to_wal);
     for (size_t i = 0; err == 0 && i < c.from.count; i++) {

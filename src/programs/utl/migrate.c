@@ -12,6 +12,7 @@
 
 #include "base/gocompat.h"
 #include "base/log.h"
+#include "env/data_dir.h"
 #include "utl/utl.h"
 #include "schema/schema.h"
 #include "wal/wal.h"
@@ -93,7 +94,7 @@ static int wal_min_version(struct env *env, const char *data_dir, struct semver 
                            struct buf *reason)
 {
     struct wal_error_text detail = {""};
-    char *dir = env_path_join(data_dir, "member/wal");
+    char *dir = data_dir_path(data_dir, DATA_DIR_DEFAULT_WAL);
     const struct wal_options o = {.disk = env->disk, .dir = dir, .detail = &detail};
     struct raft_snapshot_meta snap;
     int err = wal_newest_snapshot(&o, &snap);
@@ -218,7 +219,7 @@ static int migrate(const struct utl_migrate_conf *conf, struct bolt_tx *tx, stru
 
 int utl_migrate(const struct utl_migrate_conf *conf, struct buf *reason)
 {
-    char *path = env_path_join(conf->data_dir, "member/snap/db");
+    char *path = data_dir_path(conf->data_dir, DATA_DIR_DB);
     struct bolt_db *db;
     struct bolt_tx *tx;
     int err = utl_db_open(conf->env, path, false, conf->lock_timeout_ms, &db, reason);

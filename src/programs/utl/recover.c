@@ -13,6 +13,7 @@
 #include "base/json.h"
 #include "base/log.h"
 #include "cli/failure.h"
+#include "env/data_dir.h"
 #include "utl/utl.h"
 #include "utl/cmds.h"
 #include "driver/wal_replay.h"
@@ -330,7 +331,7 @@ static int wal_apply(struct recover *r, const char *dir)
 static int snapshot_create(struct recover *r, const char *dir)
 {
     struct env_disk *disk = r->u->env->disk;
-    char *db = env_path_join(dir, "member/snap/db");
+    char *db = data_dir_path(dir, DATA_DIR_DB);
     int err = utl_db_append_checksum(r->u->env, db, r->why);
     if (err == 0) {
         err = disk->ops->rename(disk, db, r->file);
