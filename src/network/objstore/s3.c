@@ -18,7 +18,7 @@
  *
  * Thread: main; job_run on the backup worker.
  */
-#include "objstore/s3.h"
+#include "objstore/s3_internal.h"
 
 #include <stdio.h>
 

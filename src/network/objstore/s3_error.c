@@ -2,7 +2,7 @@
  *
  * Maps S3 failures to objstore error codes and to messages with advice.
  */
-#include "objstore/s3.h"
+#include "objstore/s3_internal.h"
 
 struct error_rule {
     int status;       /* 0: any */

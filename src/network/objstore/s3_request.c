@@ -2,7 +2,7 @@
  *
  * Builds and signs the HTTP request for an S3 call.
  */
-#include "objstore/s3.h"
+#include "objstore/s3_internal.h"
 
 #include "base/base64.h"
 

@@ -2,8 +2,8 @@
  *
  * Structures and functions shared by the files of the S3 store.
  */
-#ifndef OBJSTORE_S3_H
-#define OBJSTORE_S3_H
+#ifndef OBJSTORE_S3_INTERNAL_H
+#define OBJSTORE_S3_INTERNAL_H
 
 #include "objstore/http.h"
 #include "objstore/internal.h"
