@@ -8,60 +8,11 @@
  */
 #include "base/bytes.h"
 #include "raft/raft.h"
+#include "raft/scan.h"
 
-enum { WIRE_VARINT = 0, WIRE_FIXED64 = 1, WIRE_BYTES = 2, WIRE_FIXED32 = 5 };
-
-struct field {
-    uint64_t number;
-    unsigned wire;
-    uint64_t value;     /* varint */
-    struct slice bytes; /* length-delimited */
-};
-
-static bool read_varint(struct slice *in, uint64_t *out)
+static bool is_field(const struct scan *s, uint32_t field, enum scan_type type)
 {
-    size_t n = varint_get(in->data, in->len, out);
-    *in = slice_skip(*in, n);
-    return n > 0;
-}
-
-static bool skip_bytes(struct slice *in, size_t n)
-{
-    if (in->len < n) {
-        return false;
-    }
-    *in = slice_skip(*in, n);
-    return true;
-}
-
-/* Consumes one field of the non-empty `in`. Returns false if it is malformed. */
-static bool read_field(struct slice *in, struct field *f)
-{
-    uint64_t key;
-    ensure(in->len > 0);
-    *f = (struct field){0};
-    if (!read_varint(in, &key) || key >> 3 == 0) {
-        return false;
-    }
-    f->number = key >> 3;
-    f->wire = (unsigned)(key & 7);
-    switch (f->wire) {
-    case WIRE_VARINT: return read_varint(in, &f->value);
-    case WIRE_FIXED64: return skip_bytes(in, 8);
-    case WIRE_FIXED32: return skip_bytes(in, 4);
-    case WIRE_BYTES:
-        if (!read_varint(in, &f->value) || f->value > in->len) {
-            return false;
-        }
-        f->bytes = slice_make(in->data, (size_t)f->value);
-        return skip_bytes(in, (size_t)f->value);
-    default: return false;
-    }
-}
-
-static bool is_field(const struct field *f, uint64_t number, unsigned wire)
-{
-    return f->number == number && f->wire == wire;
+    return s->field == field && s->type == type;
 }
 
 static bool to_type(uint64_t v, enum raft_conf_change_type *out)
@@ -73,77 +24,70 @@ static bool to_type(uint64_t v, enum raft_conf_change_type *out)
 int raft_conf_change_v1_decode(struct slice data, struct raft_conf_change *out_cc)
 {
     struct raft_conf_change cc = {0};
-    struct field f;
-    while (data.len > 0) {
-        if (!read_field(&data, &f)) {
-            return ERR_MALFORMED;
-        }
-        if (is_field(&f, 1, WIRE_VARINT)) {
-            cc.id = f.value;
-        } else if (is_field(&f, 2, WIRE_VARINT)) {
-            if (!to_type(f.value, &cc.type)) {
+    struct scan s;
+    for (scan_init(&s, data); scan_next(&s);) {
+        if (is_field(&s, 1, SCAN_VARINT)) {
+            cc.id = s.number;
+        } else if (is_field(&s, 2, SCAN_VARINT)) {
+            if (!to_type(s.number, &cc.type)) {
                 return ERR_MALFORMED;
             }
-        } else if (is_field(&f, 3, WIRE_VARINT)) {
-            cc.node_id = f.value;
-        } else if (is_field(&f, 4, WIRE_BYTES)) {
-            cc.context = f.bytes;
+        } else if (is_field(&s, 3, SCAN_VARINT)) {
+            cc.node_id = s.number;
+        } else if (is_field(&s, 4, SCAN_LEN)) {
+            cc.context = s.bytes;
         }
     }
-    *out_cc = cc;
-    return 0;
+    if (s.err == 0) {
+        *out_cc = cc;
+    }
+    return s.err;
 }
 
 static int decode_single(struct slice data, struct raft_conf_single *out)
 {
-    struct field f;
+    struct scan s;
     *out = (struct raft_conf_single){RAFT_CONF_ADD_NODE, 0};
-    while (data.len > 0) {
-        if (!read_field(&data, &f)) {
+    for (scan_init(&s, data); scan_next(&s);) {
+        if (is_field(&s, 1, SCAN_VARINT) && !to_type(s.number, &out->type)) {
             return ERR_MALFORMED;
         }
-        if (is_field(&f, 1, WIRE_VARINT) && !to_type(f.value, &out->type)) {
-            return ERR_MALFORMED;
-        }
-        if (is_field(&f, 2, WIRE_VARINT)) {
-            out->node_id = f.value;
+        if (is_field(&s, 2, SCAN_VARINT)) {
+            out->node_id = s.number;
         }
     }
-    return 0;
+    return s.err;
 }
 
-static int decode_v2_field(const struct field *f, struct raft_conf_change_v2 *cc)
+static int decode_v2_field(const struct scan *s, struct raft_conf_change_v2 *cc)
 {
     ensure(cc->count <= RAFT_MEMBERS_MAX);
-    if (is_field(f, 1, WIRE_VARINT)) {
-        cc->transition = (enum raft_conf_transition)f->value;
-        return f->value <= RAFT_TRANSITION_JOINT_EXPLICIT ? 0 : ERR_MALFORMED;
+    if (is_field(s, 1, SCAN_VARINT)) {
+        cc->transition = (enum raft_conf_transition)s->number;
+        return s->number <= RAFT_TRANSITION_JOINT_EXPLICIT ? 0 : ERR_MALFORMED;
     }
-    if (is_field(f, 2, WIRE_BYTES)) {
+    if (is_field(s, 2, SCAN_LEN)) {
         if (cc->count == RAFT_MEMBERS_MAX) {
             return ERR_LIMIT;
         }
-        return decode_single(f->bytes, &cc->changes[cc->count++]);
+        return decode_single(s->bytes, &cc->changes[cc->count++]);
     }
-    if (is_field(f, 3, WIRE_BYTES)) {
-        cc->context = f->bytes;
+    if (is_field(s, 3, SCAN_LEN)) {
+        cc->context = s->bytes;
     }
     return 0;
 }
 
 static int decode_v2(struct slice data, struct raft_conf_change_v2 *cc)
 {
-    struct field f;
-    while (data.len > 0) {
-        if (!read_field(&data, &f)) {
-            return ERR_MALFORMED;
-        }
-        int rv = decode_v2_field(&f, cc);
+    struct scan s;
+    for (scan_init(&s, data); scan_next(&s);) {
+        int rv = decode_v2_field(&s, cc);
         if (rv != 0) {
             return rv;
         }
     }
-    return 0;
+    return s.err;
 }
 
 int raft_conf_change_decode(enum raft_entry_type type, struct slice data,

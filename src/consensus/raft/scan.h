@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Strict, inline protobuf field scanner for Raft messages and WAL records. Also used by
- * member/peer.
+ * member/peer and store/schema.
  *
  * It is separate from wire/scan for two reasons. First, it rejects a known field with the wrong
  * wire type, as etcd's raftpb and walpb decoders do, which detects corrupt or foreign records. The

@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
-#include "base/bytes.h"
 #include "base/err.h"
+#include "raft/scan.h"
 
 static const struct compat_rules RULES[] = {
     {
@@ -228,55 +228,26 @@ int compat_storage_next(struct semver storage, struct semver cluster, struct sem
 
 enum { FIELD_DOWNGRADE_VERSION_TEST = 9900 };
 
-/* Consumes one protobuf field. Returns false at the end or if the field is malformed. */
-static bool field_next(struct slice *in, uint64_t *out_field, struct slice *out_bytes)
+/* Returns the content of the current field, or an empty slice if it is not length-delimited. */
+static struct slice field_bytes(const struct scan *s)
 {
-    uint64_t tag;
-    uint64_t v;
-    size_t n = in->len == 0 ? 0 : varint_get(in->data, in->len, &tag);
-    if (n == 0) {
-        return false;
-    }
-    *in = slice_skip(*in, n);
-    *out_field = tag >> 3;
-    *out_bytes = SLICE_NULL;
-    size_t fixed = (tag & 7) == 1 ? 8 : (tag & 7) == 5 ? 4 : 0;
-    if (fixed > 0) {
-        if (in->len < fixed) {
-            return false;
-        }
-        *in = slice_skip(*in, fixed);
-        return true;
-    }
-    n = varint_get(in->data, in->len, &v);
-    if (n == 0) {
-        return false;
-    }
-    *in = slice_skip(*in, n);
-    if ((tag & 7) == 2) {
-        if (v > in->len) {
-            return false;
-        }
-        *out_bytes = slice_make(in->data, (size_t)v);
-        *in = slice_skip(*in, (size_t)v);
-    }
-    return (tag & 7) == 0 || (tag & 7) == 2;
+    return s->type == SCAN_LEN ? s->bytes : SLICE_NULL;
 }
 
 struct semver compat_entry_min_version(struct slice data)
 {
     struct semver min = {0, 0, 0};
-    uint64_t field;
-    struct slice bytes;
-    while (field_next(&data, &field, &bytes)) {
-        if (field != FIELD_DOWNGRADE_VERSION_TEST) {
+    struct scan s;
+    for (scan_init(&s, data); scan_next(&s);) {
+        if (s.field != FIELD_DOWNGRADE_VERSION_TEST) {
             continue;
         }
-        struct slice inner;
+        struct scan inner;
         struct semver v;
         min = (struct semver){3, 6, 0};
-        while (field_next(&bytes, &field, &inner)) {
-            if (field == 1 && semver_parse(inner, &v) == 0 && semver_compare(v, min) > 0) {
+        for (scan_init(&inner, field_bytes(&s)); scan_next(&inner);) {
+            if (inner.field == 1 && semver_parse(field_bytes(&inner), &v) == 0 &&
+                semver_compare(v, min) > 0) {
                 min = v;
             }
         }

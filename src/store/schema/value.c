@@ -8,8 +8,8 @@
 #include "base/bytes.h"
 #include "base/hex.h"
 #include "base/json.h"
+#include "raft/scan.h"
 #include "schema/schema.h"
-#include "schema/varfield.h"
 
 const char *const SCHEMA_BUCKET_NAMES[SCHEMA_BUCKET_COUNT] = {
     [SCHEMA_KEY] = "key",
@@ -174,16 +174,38 @@ int schema_downgrade_decode(struct slice json, struct schema_downgrade *out)
 
 /* ---- alarm, lease ---- */
 
+/* Appends a varint field with a number below 16. A value of 0 is omitted, as in proto3. */
+static void varint_field_put(struct buf *out, unsigned field, uint64_t v)
+{
+    if (v != 0) {
+        buf_append_byte(out, (uint8_t)(field << 3));
+        buf_append_varint(out, v);
+    }
+}
+
+/* Decodes varint fields 1 to `count` into out[0] to out[count - 1] and skips the others. Returns 0
+ * or ERR_MALFORMED. */
+static int varint_fields_decode(struct slice in, uint64_t *out, unsigned count)
+{
+    struct scan s;
+    for (scan_init(&s, in); scan_next(&s);) {
+        if (s.field <= count) {
+            scan_u64(&s, &out[s.field - 1]);
+        }
+    }
+    return s.err;
+}
+
 void schema_alarm_encode(struct buf *out, struct schema_alarm a)
 {
-    varfield_put(out, 1, a.member_id);
-    varfield_put(out, 2, (uint64_t)(int64_t)a.type);
+    varint_field_put(out, 1, a.member_id);
+    varint_field_put(out, 2, (uint64_t)(int64_t)a.type);
 }
 
 int schema_alarm_decode(struct slice key, struct schema_alarm *out)
 {
     uint64_t v[2] = {0, 0};
-    int err = varfield_scan(key, v, 2);
+    int err = varint_fields_decode(key, v, 2);
     if (err == 0) {
         *out = (struct schema_alarm){.member_id = v[0], .type = (int32_t)(uint32_t)v[1]};
     }
@@ -192,15 +214,15 @@ int schema_alarm_decode(struct slice key, struct schema_alarm *out)
 
 void schema_lease_encode(struct buf *out, const struct schema_lease *l)
 {
-    varfield_put(out, 1, (uint64_t)l->id);
-    varfield_put(out, 2, (uint64_t)l->ttl_s);
-    varfield_put(out, 3, (uint64_t)l->remaining_ttl_s);
+    varint_field_put(out, 1, (uint64_t)l->id);
+    varint_field_put(out, 2, (uint64_t)l->ttl_s);
+    varint_field_put(out, 3, (uint64_t)l->remaining_ttl_s);
 }
 
 int schema_lease_decode(struct slice value, struct schema_lease *out)
 {
     uint64_t v[3] = {0, 0, 0};
-    int err = varfield_scan(value, v, 3);
+    int err = varint_fields_decode(value, v, 3);
     if (err == 0) {
         *out = (struct schema_lease){(int64_t)v[0], (int64_t)v[1], (int64_t)v[2]};
     }
