@@ -15,7 +15,7 @@ enum { REASON_BYTES = 200 };
 struct snap_out {
     struct list_node node;
     struct peer_transport *transport;
-    struct peer *peer;              /* valid while `client` is set */
+    struct peer *peer;              /* NULL once the transfer has ended */
     struct net_http_client *client; /* NULL once the transfer has ended */
     struct peer_snapshot source;    /* its borrowed fields are invalid after the start */
     raft_index index;
@@ -68,6 +68,7 @@ static void finish(struct snap_out *out, int err)
     }
     net_http_client_destroy(out->client);
     out->client = NULL;
+    out->peer = NULL;
     if (err == 0) {
         log_info("sent database snapshot", LOG_U64("snapshot-index", out->index),
                  LOG_STR("remote-peer-id", p->hex), LOG_U64("bytes", out->at));
@@ -272,7 +273,7 @@ void peer_snaps_out_stop(struct peer_transport *t, uint64_t id)
 {
     LIST_FOREACH (&t->snaps_out, n) {
         struct snap_out *out = LIST_ENTRY(n, struct snap_out, node);
-        if (id == 0 || out->peer->id == id) {
+        if (out->peer != NULL && (id == 0 || out->peer->id == id)) {
             finish(out, ERR_CLOSED);
         }
     }

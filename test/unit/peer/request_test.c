@@ -353,6 +353,29 @@ static void snapshot_send_reports_its_outcome(void **state)
     assert_int_equal(b->snapshots_failed, 6 + LIMIT_PEER_SNAPSHOTS);
 }
 
+static bool has_snapshot_failed(void *arg)
+{
+    return ((struct peer_fixture *)arg)->snapshots_failed > 0;
+}
+
+/* A transfer that waits for its last read must not access its peer, which is already freed. */
+static void snapshot_read_outlives_its_peer(void **state)
+{
+    struct peer_fixture *b = *state;
+    struct strv urls = {NULL, 0};
+    strv_add(&urls, SLICE_LIT("http://them:2380"));
+    peer_remote_add(b->t, 2, &urls);
+    peer_remote_add(b->t, 3, &urls);
+    strv_deinit(&urls);
+    snapshot_send(b, 2000000);
+    peer_remove(b->t, 2);
+    assert_true(sim_run_until(b->sim, has_snapshot_failed, b, 100));
+    assert_int_equal(b->released, 0); /* the read is still in progress */
+    peer_remove(b->t, 3);
+    sim_advance_ms(b->sim, 100);
+    assert_true(b->snapshots_failed == 1 && b->released == 1);
+}
+
 /* ---- HTTP endpoints ---- */
 
 static void http_request(struct peer_fixture *b, struct raw_conn *r, const char *method,
@@ -541,7 +564,7 @@ int main(void)
         CASE(slow_disk_applies_backpressure),  CASE(snapshot_send_reports_its_outcome),
         CASE(synchronous_endpoints_respond),   CASE(stopping_member_rejects_renewals_with_503),
         CASE(asynchronous_endpoints_respond),  CASE(endpoints_survive_aborted_requests),
-        CASE(outgoing_request_tries_each_url),
+        CASE(outgoing_request_tries_each_url), CASE(snapshot_read_outlives_its_peer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
