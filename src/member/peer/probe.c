@@ -40,27 +40,55 @@ static bool parse_digits(struct slice s, size_t at, size_t n, int *out)
     return true;
 }
 
-/* Parses a UTC time such as 2026-11-24T11:28:30.123456789Z. */
+/* Removes the trailing "Z", "+hh:mm" or "-hh:mm" from `s` and sets the zone's offset from UTC. */
+static bool split_zone(struct slice *s, int *out_offset_s)
+{
+    int hours = 0, minutes = 0;
+    if (s->len > 0 && s->data[s->len - 1] == 'Z') {
+        s->len--;
+        *out_offset_s = 0;
+        return true;
+    }
+    if (s->len < strlen("+hh:mm")) {
+        return false;
+    }
+    struct slice zone = slice_skip(*s, s->len - strlen("+hh:mm"));
+    if ((zone.data[0] != '+' && zone.data[0] != '-') || !parse_digits(zone, 1, 2, &hours) ||
+        zone.data[3] != ':' || !parse_digits(zone, 4, 2, &minutes)) {
+        return false;
+    }
+    s->len -= zone.len;
+    *out_offset_s = (zone.data[0] == '-' ? -60 : 60) * (hours * 60 + minutes);
+    return true;
+}
+
+/* Parses an RFC 3339 time such as 2026-11-24T11:28:30.123456789+01:00; etcd sends its local time.
+ * Accepts only 1970 to 2262, so that the result and its difference from the local clock fit. */
 static int time_parse(struct slice s, int64_t *out_ns)
 {
     struct tm tm = {.tm_isdst = 0};
-    if (s.len < 20 || !parse_digits(s, 0, 4, &tm.tm_year) || !parse_digits(s, 5, 2, &tm.tm_mon) ||
-        !parse_digits(s, 8, 2, &tm.tm_mday) || !parse_digits(s, 11, 2, &tm.tm_hour) ||
-        !parse_digits(s, 14, 2, &tm.tm_min) || !parse_digits(s, 17, 2, &tm.tm_sec) ||
-        s.data[s.len - 1] != 'Z') {
+    int offset_s = 0;
+    if (!split_zone(&s, &offset_s) || !parse_digits(s, 0, 4, &tm.tm_year) ||
+        !parse_digits(s, 5, 2, &tm.tm_mon) || !parse_digits(s, 8, 2, &tm.tm_mday) ||
+        !parse_digits(s, 11, 2, &tm.tm_hour) || !parse_digits(s, 14, 2, &tm.tm_min) ||
+        !parse_digits(s, 17, 2, &tm.tm_sec)) {
         return ERR_MALFORMED;
     }
     tm.tm_year -= 1900;
     tm.tm_mon -= 1;
     int64_t frac = 0, unit = 100000000;
-    for (size_t i = 20; i + 1 < s.len && unit > 0; i++, unit /= 10) {
+    for (size_t i = 20; i < s.len && unit > 0; i++, unit /= 10) {
         int d = 0;
         if (!parse_digits(s, i, 1, &d)) {
             return ERR_MALFORMED;
         }
         frac += d * unit;
     }
-    *out_ns = (int64_t)timegm(&tm) * 1000000000 + frac;
+    int64_t seconds = (int64_t)timegm(&tm) - offset_s;
+    if (seconds < 0 || seconds >= INT64_MAX / 1000000000) {
+        return ERR_MALFORMED;
+    }
+    *out_ns = seconds * 1000000000 + frac;
     return 0;
 }
 

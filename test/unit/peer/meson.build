@@ -1,4 +1,4 @@
-foreach name : ['message', 'frame']
+foreach name : ['message', 'frame', 'probe']
   test('peer_' + name, executable('peer_' + name + '_test', name + '_test.c',
     include_directories: inc, dependencies: [peer_dep, cmocka_dep]), suite: 'unit')
 endforeach
