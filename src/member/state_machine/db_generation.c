@@ -64,6 +64,7 @@ static int open_backend(struct db_generation *e, char *error_text)
         .bucket_names = SCHEMA_BUCKET_NAMES,
         .bucket_count = SCHEMA_BUCKET_COUNT,
         .compaction_end_key = SCHEMA_META_FINISHED_COMPACT,
+        .compaction_end_bucket = SCHEMA_META,
         .page_cache_bytes = opts->page_cache_bytes,
         .batch_interval_ms = opts->batch_interval_ms,
         .batch_ops = opts->batch_ops,

@@ -91,6 +91,7 @@ static void apply_options(struct backend *b, const struct backend_options *o)
     b->batch_ops = o->batch_ops ? o->batch_ops : LIMIT_BATCH_OPS;
     b->rate_limiter = o->rate_limiter;
     b->compaction_end_key = o->compaction_end_key;
+    b->compaction_end_bucket = o->compaction_end_bucket;
     b->on_batch = o->on_batch;
     b->on_batch_arg = o->on_batch_arg;
 }

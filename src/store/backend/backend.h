@@ -71,6 +71,7 @@ struct backend_options {
     /* The key whose put marks a compaction as finished. It is never written before the removals
      * that precede it. Static; NULL: there is none. */
     const char *compaction_end_key;
+    unsigned compaction_end_bucket; /* ID of the bucket that holds this key */
     /* 0 selects the default, here and in the next two fields. */
     size_t page_cache_bytes;
     uint64_t batch_interval_ms;

@@ -38,13 +38,12 @@ int deferred_remove(struct backend *b, struct bolt_bucket *records, struct backe
 bool deferred_hold_put(struct backend *b, const struct write_buffer_op *op)
 {
     struct deferred *d = &b->deferred;
-    if (d->count == 0 || b->compaction_end_key == NULL ||
+    if (d->count == 0 || b->compaction_end_key == NULL || op->bucket != b->compaction_end_bucket ||
         !slice_equal_cstr(op->key, b->compaction_end_key)) {
         return false;
     }
     buf_clear(&d->end_value);
     buf_append_slice(&d->end_value, op->value);
-    d->end_bucket = op->bucket;
     return true;
 }
 
@@ -63,7 +62,7 @@ int deferred_retry(struct backend *b, struct bolt_bucket *const *buckets)
     d->count -= done;
     memmove(d->revs, d->revs + done, d->count * sizeof(d->revs[0]));
     if (d->count == 0 && d->end_value.len > 0) {
-        err = bolt_bucket_put(buckets[d->end_bucket], slice_cstr(b->compaction_end_key),
+        err = bolt_bucket_put(buckets[b->compaction_end_bucket], slice_cstr(b->compaction_end_key),
                               buf_slice(&d->end_value));
         buf_clear(&d->end_value);
         return err;

@@ -109,7 +109,6 @@ struct deferred {
     size_t cap;
     /* value of the latest put to compaction_end_key; empty: none is deferred */
     struct buf end_value;
-    unsigned end_bucket;
 };
 
 struct backend {
@@ -141,6 +140,7 @@ struct backend {
     struct online_defrag defrag;
     struct index_refs index_refs;
     const char *compaction_end_key;
+    unsigned compaction_end_bucket;
     struct deferred deferred; /* backend thread only */
     /* the main thread's copy of deferred.count > 0, as of the last commit */
     bool has_deferred;

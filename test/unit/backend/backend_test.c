@@ -17,7 +17,7 @@
 #include "bolt/page.h"
 #include "sim/disk.h"
 
-static const char *const buckets[] = {"key", "meta"};
+static const char *const buckets[] = {"key", "meta", "users"};
 
 struct fixture {
     struct sim_disk *disk;
@@ -41,8 +41,9 @@ static void open_backend(struct fixture *f)
         .disk = sim_disk_env(f->disk),
         .path = "db",
         .bucket_names = buckets,
-        .bucket_count = 2,
+        .bucket_count = ARRAY_LEN(buckets),
         .compaction_end_key = "finished",
+        .compaction_end_bucket = 1,
         .on_batch = on_batch,
         .on_batch_arg = f,
     };
@@ -446,13 +447,14 @@ static void fill_and_corrupt_a_leaf(struct fixture *f, struct bolt_missing_page 
     assert_int_equal(found, 1);
 }
 
-static bool is_compaction_finished(struct fixture *f)
+static bool has_finished_key(struct fixture *f, const char *bucket_name)
 {
     struct backend_view *v = backend_view_pin(f->b);
-    struct bolt_bucket *meta;
+    struct bolt_bucket *bucket;
     struct bolt_value value = {0};
-    assert_int_equal(bolt_bucket_open(backend_view_tx(v), NULL, 0, SLICE_LIT("meta"), &meta), 0);
-    int err = bolt_bucket_get(meta, 0, SLICE_LIT("finished"), &value);
+    assert_int_equal(
+        bolt_bucket_open(backend_view_tx(v), NULL, 0, slice_cstr(bucket_name), &bucket), 0);
+    int err = bolt_bucket_get(bucket, 0, SLICE_LIT("finished"), &value);
     bolt_value_release(&value);
     backend_view_unpin(v);
     return err == 0;
@@ -470,12 +472,14 @@ static void a_compaction_waits_at_a_corrupt_page(void **state)
     backend_record_remove(f->b, first, 0);
     backend_record_remove(f->b, rev(RECORDS + 1), 0);
     backend_put(f->b, 1, SLICE_LIT("finished"), SLICE_LIT("yes"));
+    backend_put(f->b, 2, SLICE_LIT("finished"), SLICE_LIT("a user with the marker's name"));
     record(f, RECORDS + 2, "later");
     backend_seal(f->b, 6, 1, 200);
     assert_int_equal(commit(f, 6, 200), 0);
     expect(f, RECORDS + 1, "a record");
     expect(f, RECORDS + 2, "later");
-    assert_false(is_compaction_finished(f));
+    assert_false(has_finished_key(f, "meta"));
+    assert_true(has_finished_key(f, "users"));
     assert_true(backend_has_deferred_removals(f->b) && backend_compaction_must_wait(f->b));
 
     assert_int_equal(repair_leaf(f, &missing, 1), ERR_MISMATCH);
@@ -484,7 +488,7 @@ static void a_compaction_waits_at_a_corrupt_page(void **state)
     assert_int_equal(commit(f, 7, 300), 0);
     expect(f, first.main, NULL);
     expect(f, RECORDS + 1, NULL);
-    assert_true(is_compaction_finished(f));
+    assert_true(has_finished_key(f, "meta"));
     assert_false(backend_has_deferred_removals(f->b) || backend_compaction_must_wait(f->b));
     bolt_missing_page_deinit(&missing);
 }
