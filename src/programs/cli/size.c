@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/size.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -8,7 +9,7 @@
 static int unit_of(const char *text, double *out)
 {
     static const char letters[] = "KMGT";
-    const char *at = text[0] == 0 ? NULL : strchr(letters, text[0] & ~0x20);
+    const char *at = text[0] == 0 ? NULL : strchr(letters, toupper((unsigned char)text[0]));
     bool is_bytes = text[0] == 0 || strcasecmp(text, "B") == 0;
     if (at == NULL) {
         *out = 1;
