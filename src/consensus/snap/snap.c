@@ -257,11 +257,10 @@ int snap_read(struct env_disk *disk, const char *path, struct snap_file *out)
     return err;
 }
 
-static void mark_broken(struct env_disk *disk, const char *path, int read_err)
+static void mark_broken(struct env_disk *disk, const char *path)
 {
     struct buf broken = BUF_INIT;
     buf_printf(&broken, "%s.broken", path);
-    log_warn("failed to read a snap file", LOG_STR("path", path), LOG_ERR(read_err));
     int err = disk->ops->rename(disk, path, buf_cstr(&broken));
     if (err != 0) {
         log_warn("failed to rename a broken snap file", LOG_STR("path", path),
@@ -284,18 +283,25 @@ static bool matches_wal(const struct snap_file *s, const struct raft_snapshot_me
     return wal_snaps == NULL;
 }
 
-/* Reads one file and sets `*out_found` if it matches the WAL. Transient errors (I/O, memory, file
- * descriptors) are returned. Any other error marks the file as broken. */
+static bool is_content_error(int err)
+{
+    return err == ERR_TRUNCATED || err == ERR_CHECKSUM || err == ERR_MALFORMED ||
+           err == ERR_LIMIT || err == ERR_TOO_LARGE;
+}
+
+/* Reads one file and sets `*out_found` if it matches the WAL. Invalid content marks the file as
+ * broken. Any other error is returned (P3). */
 static int try_file(struct env_disk *disk, const char *path,
                     const struct raft_snapshot_meta *wal_snaps, size_t count, struct snap_file *out,
                     bool *out_found)
 {
     int err = snap_read(disk, path, out);
-    if (err == ERR_NOMEM || err == ERR_IO || err == ERR_TOO_MANY_FILES) {
-        return err;
-    }
     if (err != 0) {
-        mark_broken(disk, path, err);
+        log_warn("failed to read a snap file", LOG_STR("path", path), LOG_ERR(err));
+        if (!is_content_error(err)) {
+            return err;
+        }
+        mark_broken(disk, path);
         return 0;
     }
     *out_found = matches_wal(out, wal_snaps, count);

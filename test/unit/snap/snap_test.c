@@ -89,6 +89,8 @@ static void loads_newest_snapshot_known_to_wal(void **state)
     /* A read error does not mark any file as broken. */
     memfs_fail(fs, MEMFS_READ, 0, ERR_IO);
     assert_int_equal(snap_load_newest(&fs->disk, DIR, NULL, 0, &s), ERR_IO);
+    memfs_fail(fs, MEMFS_OPEN, 0, ERR_ACCESS);
+    assert_int_equal(snap_load_newest(&fs->disk, DIR, NULL, 0, &s), ERR_ACCESS);
     assert_int_equal(snap_load_newest(&fs->disk, DIR, NULL, 0, &s), 0);
     assert_true(s.meta.index == 15);
     snap_file_deinit(&s);
