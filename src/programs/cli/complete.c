@@ -46,10 +46,12 @@ static void append_cmd_path(const struct cmd_walk *p)
 static void append_flag(void *arg, const struct cli_flag *f, bool is_inherited)
 {
     (void)is_inherited;
-    buf_printf(arg, " --%s", f->name);
+    if (!f->is_hidden) {
+        buf_printf(arg, " --%s", f->name);
+    }
 }
 
-/* Appends the visible subcommands and all flags, each preceded by a space. */
+/* Appends the visible subcommands and flags, each preceded by a space. */
 static void append_candidates(const struct cmd_walk *p)
 {
     const struct cli_cmd *sub = cli_sub_first(p->app, current_cmd(p));

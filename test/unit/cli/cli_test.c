@@ -25,6 +25,7 @@ static const struct cli_flag get_flags[] = {
     {"limit", 0, CLI_INT64, NULL, "most results"},
     {"prefix", 0, CLI_BOOL, NULL, "by prefix"},
     {"order", 'o', CLI_STRING, NULL, "order"},
+    {"hidden-flag", 0, CLI_BOOL, NULL, "an old name", .is_hidden = true},
     {.name = NULL},
 };
 static const struct cli_flag need_flags[] = {
