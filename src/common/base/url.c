@@ -4,6 +4,7 @@
  */
 #include "base/url.h"
 
+#include <arpa/inet.h>
 #include <strings.h>
 
 #include "base/err.h"
@@ -309,12 +310,23 @@ void url_net_address(const char *url, struct buf *out)
     buf_append_slice(out, url_address(url));
 }
 
+static bool is_ipv4_loopback(struct slice host)
+{
+    char text[INET_ADDRSTRLEN] = "";
+    struct in_addr ip;
+    if (host.len >= sizeof(text) || !slice_has_prefix(host, SLICE_LIT("127."))) {
+        return false;
+    }
+    memcpy(text, host.data, host.len);
+    return inet_pton(AF_INET, text, &ip) == 1;
+}
+
 bool url_is_local(const char *url)
 {
     struct slice address = url_address(url);
-    return url_is_unix(url) || slice_has_prefix(address, SLICE_LIT("127.")) ||
-           slice_has_prefix(address, SLICE_LIT("localhost")) ||
-           slice_has_prefix(address, SLICE_LIT("[::1]"));
+    struct slice host = head(address, find_last(address, ':'));
+    return url_is_unix(url) || is_ipv4_loopback(host) || slice_equal_cstr(host, "localhost") ||
+           slice_equal_cstr(host, "[::1]");
 }
 
 /* ---- comparison ---- */

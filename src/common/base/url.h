@@ -30,8 +30,8 @@ struct slice url_address(const char *url);
 bool url_is_unix(const char *url);
 /* Returns whether the scheme is https or unixs. */
 bool url_is_secure(const char *url);
-/* Returns whether the URL is a Unix socket or its host starts with "127.", "localhost" or
- * "[::1]". */
+/* Returns whether the URL is a Unix socket or its host is "localhost", "[::1]" or an IPv4 address
+ * in 127.0.0.0/8. */
 bool url_is_local(const char *url);
 /* Appends the address in the form that env_net accepts: "host:port" or "unix:/path". */
 void url_net_address(const char *url, struct buf *out);

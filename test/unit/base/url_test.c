@@ -97,6 +97,29 @@ static void extracts_scheme_and_address(void **state)
     assert_true(slice_equal_cstr(url_address("unix:/tmp/s"), "/tmp/s"));
 }
 
+static void only_loopback_hosts_are_local(void **state)
+{
+    (void)state;
+    static const char *const local[] = {"http://localhost:2379", "https://127.0.0.1:1",
+                                        "http://u@127.8.9.10:", "http://[::1]:2379",
+                                        "unix:///tmp/s"};
+    static const char *const remote[] = {"http://localhost.corp.example:2379",
+                                         "http://localhost2:2379",
+                                         "http://127.example.com:2379",
+                                         "http://127.0.0.1.example.com:1",
+                                         "http://127.0.0.256:1",
+                                         "http://localhost:1@example.com:1",
+                                         "http://10.0.0.1:1",
+                                         "http://[::]:1",
+                                         "http://:1"};
+    for (size_t i = 0; i < ARRAY_LEN(local); i++) {
+        assert_true(url_is_local(local[i]));
+    }
+    for (size_t i = 0; i < ARRAY_LEN(remote); i++) {
+        assert_false(url_is_local(remote[i]));
+    }
+}
+
 static int resolve(void *arg, const char *host_port, struct buf *out)
 {
     (void)arg;
@@ -140,6 +163,7 @@ int main(void)
         cmocka_unit_test(rejects_invalid_urls),
         cmocka_unit_test(lists_are_sorted_and_deduplicated),
         cmocka_unit_test(extracts_scheme_and_address),
+        cmocka_unit_test(only_loopback_hosts_are_local),
         cmocka_unit_test(compares_after_resolving_hosts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
