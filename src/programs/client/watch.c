@@ -79,6 +79,17 @@ static void response_push(struct client_watcher *w, struct client_watch_response
     w->on_ready(w->arg);
 }
 
+/* May deliver buffered messages before it returns. */
+static void resume_if_drained(struct client_watcher *w)
+{
+    if (w->is_paused && w->response_count < CLIENT_WATCH_QUEUE_MAX / 2) {
+        w->is_paused = false;
+        if (w->call != NULL) {
+            client_call_resume(w->call);
+        }
+    }
+}
+
 struct client_watch_response *client_watcher_pop(struct client_watcher *w)
 {
     struct list_node *node = list_first(&w->responses);
@@ -87,12 +98,7 @@ struct client_watch_response *client_watcher_pop(struct client_watcher *w)
     }
     list_remove(node);
     w->response_count--;
-    if (w->is_paused && w->response_count < CLIENT_WATCH_QUEUE_MAX / 2) {
-        w->is_paused = false;
-        if (w->call != NULL) {
-            client_call_resume(w->call);
-        }
-    }
+    resume_if_drained(w);
     return LIST_ENTRY(node, struct client_watch_response, node);
 }
 
@@ -430,6 +436,7 @@ void client_watch_stop(struct client_watch *watch)
         }
     }
     watch_free(watch);
+    resume_if_drained(w);
 }
 
 void client_watcher_request_progress(struct client_watcher *w)

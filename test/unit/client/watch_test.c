@@ -217,6 +217,26 @@ static void slow_reader_pauses_the_stream(void **state)
     client_destroy(c);
 }
 
+static void stopping_a_watch_resumes_the_stream(void **state)
+{
+    (void)state;
+    unsigned ready;
+    struct client *c = fixture_client(1);
+    struct client_watcher *w = watcher(c, &ready);
+    struct client_watch *watch = watch_key(w, &ready);
+    run_deferred();
+    channel_up(0);
+    created(1);
+    for (int i = 0; i < CLIENT_WATCH_QUEUE_MAX; i++) {
+        event(1, 11 + i);
+    }
+    assert_true(calls[0].is_paused);
+    client_watch_stop(watch);
+    assert_false(calls[0].is_paused);
+    client_watcher_destroy(w);
+    client_destroy(c);
+}
+
 static void stopped_watch_is_canceled_and_gets_no_events(void **state)
 {
     (void)state;
@@ -305,6 +325,7 @@ int main(void)
         cmocka_unit_test(watch_with_a_client_certificate_retries_without_login),
         cmocka_unit_test(a_watch_ends_with_a_reason),
         cmocka_unit_test(slow_reader_pauses_the_stream),
+        cmocka_unit_test(stopping_a_watch_resumes_the_stream),
         cmocka_unit_test(stopped_watch_is_canceled_and_gets_no_events),
         cmocka_unit_test(a_session_is_renewed_until_the_lease_is_lost),
         cmocka_unit_test(session_without_responses_is_lost),
