@@ -10,6 +10,7 @@ struct client_session {
     struct client_call *call; /* the in-flight renewal, or NULL */
     struct env_timer renew;
     struct env_timer expiry;
+    bool is_overdue; /* the next renewal became due before `call` ended */
     bool is_lost;
 };
 
@@ -60,10 +61,13 @@ static void on_done(void *arg, const struct client_status *status)
     struct client_session *s = arg;
     struct env_exec *exec = s->opts.env->exec;
     s->call = NULL;
-    if (status->code == GRPC_OK || s->is_lost || s->renew.is_active) {
+    if (s->is_lost || s->renew.is_active) {
         return;
     }
-    if (status->code == GRPC_UNAVAILABLE || status->code == GRPC_INTERNAL) {
+    if (s->is_overdue) {
+        exec->ops->timer_start(exec, &s->renew, 0);
+    } else if (status->code == GRPC_OK || status->code == GRPC_UNAVAILABLE ||
+               status->code == GRPC_INTERNAL) {
         exec->ops->timer_start(exec, &s->renew, CLIENT_SESSION_RETRY_MS);
     } else {
         mark_lost(s); /* a permanent error */
@@ -90,7 +94,8 @@ static void renew(struct client_session *s)
 static void on_renew(struct env_timer *t)
 {
     struct client_session *s = container_of(t, struct client_session, renew);
-    if (s->call == NULL) {
+    s->is_overdue = s->call != NULL;
+    if (!s->is_overdue) {
         renew(s);
     }
 }

@@ -41,6 +41,7 @@ static void fake_fill(struct env_rand *r, void *out, size_t len)
 static void fake_stop(struct env_exec *e, struct env_timer *t)
 {
     (void)e;
+    t->is_active = false;
     LIST_FOREACH (&world.timers, n) {
         struct armed *a = LIST_ENTRY(n, struct armed, node);
         if (a->timer == t) {
@@ -56,6 +57,7 @@ static void fake_start(struct env_exec *e, struct env_timer *t, uint64_t delay_m
     struct armed *a = malloc(sizeof(*a));
     *a = (struct armed){.timer = t, .at_ms = world.now_ms + delay_ms};
     list_push_back(&world.timers, &a->node);
+    t->is_active = true;
 }
 
 static void fake_defer(struct env_exec *e, void (*fn)(void *arg), void *arg)
@@ -101,6 +103,7 @@ void advance_ms(uint64_t ms)
         world.now_ms = next->at_ms > world.now_ms ? next->at_ms : world.now_ms;
         list_remove(&next->node);
         free(next);
+        t->is_active = false;
         t->fire(t);
         run_deferred();
     }

@@ -298,6 +298,36 @@ static void a_session_is_renewed_until_the_lease_is_lost(void **state)
     client_destroy(c);
 }
 
+static void session_is_renewed_after_a_late_or_empty_stream(void **state)
+{
+    (void)state;
+    unsigned lost = 0;
+    static const uint8_t alive[] = {0x10, 7, 0x18, 3};
+    struct client *c = fixture_client(1);
+    struct client_session *s =
+        client_session_open(&(struct client_session_options){.client = c,
+                                                             .env = &fake_env,
+                                                             .lease = 7,
+                                                             .first_timeout_ms = 3000,
+                                                             .on_lost = on_lost,
+                                                             .arg = &lost});
+    run_deferred();
+    channel_up(0);
+    calls[0].ops->on_message(calls[0].arg, &calls[0], slice_make(alive, sizeof(alive)));
+    advance_ms(1500); /* the next renewal was due at 1000 ms */
+    end_call(&calls[0], GRPC_OK, "", true);
+    advance_ms(1);
+    assert_int_equal(call_count, 2);
+    end_call(&calls[1], GRPC_OK, "", true); /* without a response */
+    advance_ms(CLIENT_SESSION_RETRY_MS - 1);
+    assert_int_equal(call_count, 2);
+    advance_ms(2);
+    assert_int_equal(call_count, 3);
+    assert_int_equal(lost, 0);
+    client_session_close(s);
+    client_destroy(c);
+}
+
 static void session_without_responses_is_lost(void **state)
 {
     (void)state;
@@ -328,6 +358,7 @@ int main(void)
         cmocka_unit_test(stopping_a_watch_resumes_the_stream),
         cmocka_unit_test(stopped_watch_is_canceled_and_gets_no_events),
         cmocka_unit_test(a_session_is_renewed_until_the_lease_is_lost),
+        cmocka_unit_test(session_is_renewed_after_a_late_or_empty_stream),
         cmocka_unit_test(session_without_responses_is_lost),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
