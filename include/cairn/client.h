@@ -91,7 +91,7 @@ struct cairn_options {
 };
 
 /* Creates a client. With a user and a password it connects and authenticates now; otherwise the
- * first call connects. Makes the process ignore SIGPIPE.
+ * first call connects. Signal handlers are not changed, and a closed connection raises no SIGPIPE.
  *
  * On failure *out is NULL, unless authentication failed or a certificate file is invalid. In those
  * cases cairn_client_error has the reason, and the caller must close the client. */

@@ -140,7 +140,8 @@ int cairn_client_open(const struct cairn_options *o, struct cairn_client **out)
         return CAIRN_E_MEMORY;
     }
     *c = (struct cairn_client){.timeout_ms = o->timeout_ms != 0 ? o->timeout_ms : TIMEOUT_MS};
-    if (os_env_create(&(struct os_options){.no_workers = true}, &c->env) != 0) {
+    if (os_env_create(&(struct os_options){.no_workers = true, .keeps_sigpipe = true}, &c->env) !=
+        0) {
         mem_free(c);
         return CAIRN_E_SYSTEM;
     }
