@@ -4,6 +4,7 @@
  * changes, leadership transfers, defragmentation and writes.
  */
 #include "auth/auth.h"
+#include "core/components.h"
 #include "sim/run.h"
 
 static void on_reply(struct core_request *req)

@@ -13,6 +13,7 @@
  */
 #include <inttypes.h>
 
+#include "core/components.h"
 #include "node/backup.h"
 #include "sim/bucket.h"
 #include "sim/run.h"

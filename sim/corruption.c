@@ -21,6 +21,7 @@
 #include "bolt/bolt.h"
 #include "bolt/meta.h"
 #include "bolt/page.h"
+#include "core/components.h"
 #include "driver/driver.h"
 #include "core/internal.h"
 #include "sim/disk.h"

@@ -14,6 +14,7 @@
  */
 #include "bolt/meta.h"
 #include "core/internal.h"
+#include "core/components.h"
 #include "mvcc/hash.h"
 #include "mvcc/index_file.h"
 #include "sim/disk.h"

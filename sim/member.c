@@ -3,6 +3,7 @@
 
 #include "auth/auth.h"
 #include "auth/password.h"
+#include "core/components.h"
 #include "node/backup.h"
 #include "base/err.h"
 #include "base/thread_role.h"

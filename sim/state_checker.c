@@ -22,6 +22,7 @@
 
 #include "base/hash.h"
 #include "bolt/bolt.h"
+#include "core/components.h"
 #include "mvcc/hash.h"
 #include "sim/disk.h"
 #include "sim/run.h"

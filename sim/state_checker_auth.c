@@ -7,6 +7,7 @@
 
 #include "auth/auth.h"
 #include "core/internal.h"
+#include "core/components.h"
 #include "sim/run.h"
 
 static bool bytes_equal(const struct buf *a, const struct buf *b)

@@ -2,7 +2,7 @@
 """make check: rejects includes that violate the layering described in docs/architecture.md.
 
 A module may include its own headers and those of modules that have a lower rank and are in its own or an earlier
-layer of LAYERS. ONLY and NEVER add stricter rules. Prints each violation, and exits with 1 if there is one.
+layer of LAYERS. ONLY, NEVER and RESTRICTED add stricter rules. Prints each violation, and exits with 1 if there is one.
 """
 import pathlib
 import re
@@ -30,6 +30,8 @@ VALUES = {'raft/types.h'}  # headers with plain value types, exempt from NEVER
 OS_USERS = {'config', 'server', 'utl', 'ctl', 'main', 'os'}
 # Exceptions for single files: (file, included module).
 ALLOW = {('src/programs/client/api.c', 'os')}
+# Headers that only the .c files of the listed modules may include. A header would pass the access on to its users.
+RESTRICTED = {'core/components.h': {'core', 'driver'}}
 PART = re.compile(r'^    struct \w+ (\w+); +/\* (\w+\.c) \*/$', re.M)
 INCLUDE = re.compile(r'^\s*#\s*include\s+"([a-z0-9_]+)/')
 
@@ -62,6 +64,9 @@ def main():
                 continue
             included = m.group(1)
             where = f'{path.relative_to(root)}:{number}'
+            for header, users in RESTRICTED.items():
+                if f'"{header}"' in line and (module not in users or path.suffix != '.c'):
+                    bad.append(f'{where}: only .c files of {sorted(users)} may include {header}')
             if included == module or (str(path.relative_to(root)), included) in ALLOW:
                 continue
             if module in ONLY and included not in ONLY[module]:

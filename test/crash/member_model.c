@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/components.h"
+
 /* ---- values and steps ---- */
 
 void model_value(const struct model_step *s, struct buf *out)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/limits.h"
+#include "core/components.h"
 #include "snap/snap.h"
 
 enum { RUN_MS = 60000, PACKETS_MAX = 1 << 20 };

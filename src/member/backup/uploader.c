@@ -37,10 +37,10 @@ void uploader_unpin(struct backup_uploader *s)
 
 struct backend_view *uploader_pin_view(const struct backup_uploader *s, int64_t *rev)
 {
-    struct backend *b = s->options.source.backend(s->options.source.arg);
-    int64_t first = backend_buffer_first_rev(b);
+    int64_t first;
+    struct backend_view *view = s->options.source.pin_view(s->options.source.arg, &first);
     *rev = first == INT64_MAX ? mvcc_rev(s->mvcc) : first - 1;
-    return backend_view_pin(b);
+    return view;
 }
 
 static void state_reset(struct backup_uploader *s)

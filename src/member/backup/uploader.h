@@ -57,7 +57,11 @@ struct backup_source {
      * elected again. */
     uint64_t (*term)(void *arg);
     struct mvcc_store *(*store)(void *arg);
-    struct backend *(*backend)(void *arg);
+    /* Pins a view of the last commit. `*out_first_buffered_rev` is the first revision that is not
+     * committed yet, or INT64_MAX if there is none. */
+    struct backend_view *(*pin_view)(void *arg, int64_t *out_first_buffered_rev);
+    /* Returns the counts of corrupt pages in the database file. */
+    struct bolt_corruption (*corruption)(void *arg);
     /* Starts a linearizable read and calls `done` once, later. Returns false instead if the member
      * knows no leader. Never called while another read is in flight. */
     bool (*linearizable_read)(void *arg,

@@ -16,7 +16,7 @@
 
 static struct bolt_corruption corruption_stats(const struct backup_uploader *s)
 {
-    return backend_corruption(s->options.source.backend(s->options.source.arg));
+    return s->options.source.corruption(s->options.source.arg);
 }
 
 /* Returns true if corruption was found after the last base backup began and has been repaired

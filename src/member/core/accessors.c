@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Accessors that expose the replica and the state machine through core.h. Those that return
- * pointers into the database state assert the main thread.
+ * Accessors that expose the replica and the state machine through core.h and components.h. Those
+ * that return pointers into the database state assert the main thread.
  */
 #include "base/thread_role.h"
 #include "core/internal.h"
+#include "core/components.h"
 
 size_t core_raft_progress(const struct core *c, struct raft_member_status *out, size_t max)
 {

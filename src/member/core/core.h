@@ -25,6 +25,8 @@
  * cancellation. LIMIT_PENDING_REQUESTS, LIMIT_APPLY_GAP and LIMIT_WRITE_BUFFER_* bound the memory.
  * After a disk failure or corruption, core_ready.fatal is set and the member must stop.
  *
+ * core/db_access.h has the queries on keys, leases, users and the database file.
+ *
  * Thread: main. See architecture.md; client-api 2.0; peer-protocol 4.6; test/unit/core.
  */
 #ifndef CORE_CORE_H
@@ -349,19 +351,11 @@ raft_term core_term(const struct core *c);
 const struct raft_conf_state *core_conf(const struct core *c);
 /* Returns the current store revision. */
 int64_t core_rev(const struct core *c);
-/* Returns the applied member list. This pointer and the five below are borrowed, and become invalid
- * when a snapshot replaces the database (core_ready.db_replaced). */
+/* Returns the applied member list. This pointer and the next are borrowed, and become invalid when
+ * a snapshot replaces the database (core_ready.db_replaced). */
 const struct membership *core_members(const struct core *c);
 /* Returns the apply state: alarms, versions and downgrade information. */
 struct apply *core_apply(struct core *c);
-/* Returns the MVCC store. */
-struct mvcc_store *core_store(struct core *c);
-/* Returns the database backend. */
-struct backend *core_backend(struct core *c);
-/* Returns the lessor. */
-struct lessor *core_lessor(struct core *c);
-/* Returns the auth store. */
-struct auth_store *core_auth(struct core *c);
 /* Returns the cluster version, or none while it is undecided. */
 struct semver core_cluster_version(const struct core *c);
 /* Returns the storage version, or none below 3.6. */

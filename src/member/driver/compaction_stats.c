@@ -12,6 +12,7 @@
 #include "base/thread_role.h"
 #include "base/log.h"
 #include "driver/internal.h"
+#include "core/components.h"
 
 /* Returns the hash of the compaction at `rev`, or 0 if none was computed
  * (state_machine/compact.c). */

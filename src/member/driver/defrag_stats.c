@@ -5,6 +5,7 @@
 #include "base/thread_role.h"
 #include "base/log.h"
 #include "driver/internal.h"
+#include "core/components.h"
 
 static void log_pass(const struct backend_defrag_stats *t)
 {

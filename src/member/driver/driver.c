@@ -11,6 +11,7 @@
 #include "base/failpoint.h"
 #include "base/thread_role.h"
 #include "base/log.h"
+#include "core/components.h"
 #include "driver/boot.h"
 #include "driver/db_replace.h"
 #include "driver/internal.h"

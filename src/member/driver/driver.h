@@ -127,8 +127,8 @@ struct driver_config {
     /* Request /version from all other members, then call driver_versions. Called on the leader,
      * every 4 s. */
     void (*on_want_versions)(void *arg);
-    /* A snapshot was installed, which replaces core_store, core_backend, core_lessor and
-     * core_apply. Open plans and views keep their old data. */
+    /* A snapshot was installed, which replaces the store, backend, lessor, auth store and apply
+     * state. Open plans and views keep their old data. */
     void (*on_db_replaced)(void *arg);
     /* The cluster has removed this member. Log it and stop. */
     void (*on_removed)(void *arg);

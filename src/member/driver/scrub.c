@@ -22,6 +22,7 @@
 #include "base/thread_role.h"
 #include "base/log.h"
 #include "driver/internal.h"
+#include "core/components.h"
 
 enum {
     STEP_BYTES = 256 << 10,

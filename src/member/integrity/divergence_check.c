@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "core/conditions.h"
+#include "core/db_access.h"
 #include "mvcc/digest.h"
 #include "peer/endpoints.h"
 
@@ -326,7 +327,7 @@ static void digest_start(struct divergence_check *c, const struct digest_request
     j->owner = c;
     j->request = request;
     j->chunk = *chunk;
-    j->view = backend_view_pin(core_backend(core_of(c)));
+    j->view = core_pin_view(core_of(c));
     j->job.run = digest_run;
     j->job.done = digest_done;
     exec_of(c)->ops->submit(exec_of(c), ENV_THREAD_WORKER, &j->job);

@@ -7,6 +7,7 @@
 #include "base/array.h"
 #include "base/thread_role.h"
 #include "base/log.h"
+#include "core/db_access.h"
 #include "driver/db_replace.h"
 #include "membership/record_body.h"
 #include "peer/endpoints.h"
@@ -61,7 +62,7 @@ void page_repair_update_marker(struct page_repair *p)
     if (driver_lost_files(p->driver) != NULL) {
         return; /* the directory may belong to another member by now */
     }
-    bool has_unrepaired = backend_corruption(core_backend(core_of(p))).missing > 0;
+    bool has_unrepaired = core_db_corruption(core_of(p)).missing > 0;
     enum resync_marker marker = core_is_diverged(core_of(p)) ? RESYNC_MARKER_DIVERGED
                                 : has_unrepaired             ? RESYNC_MARKER_CORRUPT
                                                              : RESYNC_MARKER_NONE;
@@ -126,7 +127,7 @@ static int repair_leaf(struct page_repair *p, struct slice body)
         items[count++] = (struct bolt_item){.key = key, .value = value};
     }
     if (err == ERR_END) {
-        err = backend_page_repair(p->backend, &p->leaves[p->current], items, count);
+        err = core_repair_page(core_of(p), &p->leaves[p->current], items, count);
     }
     mem_free(items);
     return err;
@@ -136,7 +137,7 @@ static void on_response(void *arg, const struct net_response *a)
 {
     struct page_repair *p = arg;
     p->request = NULL;
-    if (p->backend != core_backend(core_of(p))) { /* a snapshot has replaced the database */
+    if (p->db_identity != core_db_identity(core_of(p))) { /* a snapshot has replaced the database */
         round_end(p);
         return;
     }
@@ -217,8 +218,8 @@ static void find_done(struct env_job *job)
 static void on_timer(struct env_timer *t)
 {
     struct page_repair *p = container_of(t, struct page_repair, timer);
-    p->backend = core_backend(core_of(p));
-    const struct bolt_corruption corruption = backend_corruption(p->backend);
+    p->db_identity = core_db_identity(core_of(p));
+    const struct bolt_corruption corruption = core_db_corruption(core_of(p));
     page_repair_update_marker(p);
     if (corruption.missing == 0) {
         if (corruption.detected != p->last_found) {
@@ -229,7 +230,7 @@ static void on_timer(struct env_timer *t)
         return;
     }
     ensure(p->view == NULL);
-    p->view = backend_view_pin(p->backend);
+    p->view = core_pin_view(core_of(p));
     p->current = p->next_member = 0;
     p->repaired_count = p->rejected = 0;
     p->job.run = find_run;
@@ -307,7 +308,7 @@ void page_repair_respond(struct page_repair *p, struct slice body, struct peer_r
     struct records_job *r = mem_zalloc(sizeof(*r));
     r->owner = p;
     r->request = request;
-    r->view = backend_view_pin(core_backend(core_of(p)));
+    r->view = core_pin_view(core_of(p));
     r->job.run = records_run;
     r->job.done = records_done;
     buf_append_slice(&r->request_body, body);

@@ -49,7 +49,7 @@ struct page_repair {
     struct env_timer timer;
     struct env_job job;
     struct backend_view *view; /* pinned for the job; NULL: it is not running */
-    struct backend *backend;   /* the database that `leaves` belong to */
+    uintptr_t db_identity;     /* the database that `leaves` belong to */
     struct bolt_missing_page leaves[PAGE_REPAIR_LEAVES_MAX];
     size_t count;
     size_t current;

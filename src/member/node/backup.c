@@ -9,6 +9,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "core/db_access.h"
 
 static struct core *core_of(void *arg)
 {
@@ -25,22 +26,29 @@ static uint64_t upload_token(void *arg)
 
 static struct mvcc_store *store(void *arg)
 {
-    return core_store(core_of(arg));
+    return core_store_for_backup(core_of(arg));
 }
 
-static struct backend *backend(void *arg)
+static struct backend_view *pin_view(void *arg, int64_t *out_first_buffered_rev)
 {
-    return core_backend(core_of(arg));
+    *out_first_buffered_rev = core_first_buffered_rev(core_of(arg));
+    return core_pin_view(core_of(arg));
+}
+
+static struct bolt_corruption corruption(void *arg)
+{
+    return core_db_corruption(core_of(arg));
 }
 
 static void on_reply(struct core_request *r)
 {
     struct node_backup *b = r->user;
     struct core_status st;
-    const struct auth_store *auth = core_auth(core_of(b));
-    core_status(core_of(b), &st);
+    struct core *core = core_of(b);
+    core_status(core, &st);
     const struct backup_applied_state at = {
-        st.rev, st.applied, backup_auth_version(auth_revision(auth), auth_is_enabled(auth))};
+        st.rev, st.applied,
+        backup_auth_version(core_auth_revision(core), core_auth_is_enabled(core))};
     b->on_barrier(b->barrier_user, r->err, &at);
 }
 
@@ -108,7 +116,7 @@ void node_backup_init(struct node_backup *b, struct objstore *to, uint64_t inter
     struct backup_uploader_options o = {
         .env = driver_env(driver),
         .repo = &b->repo,
-        .source = {upload_token, store, backend, barrier, b},
+        .source = {upload_token, store, pin_view, corruption, barrier, b},
         .cluster_id = core_cluster_id(driver_core(driver)),
         .member_id = core_member_id(driver_core(driver)),
         .is_new = st.rev <= 1 && st.snapshot_index == 0 && st.committed <= RAFT_MEMBERS_MAX,

@@ -5,6 +5,7 @@
 #include "node/uploader_election.h"
 
 #include "base/log.h"
+#include "core/db_access.h"
 
 enum {
     POLL_INTERVAL_MS = 2000,
@@ -47,7 +48,7 @@ void node_election_state(const struct node_election *e, struct backup_member_sta
     struct core *core = core_of(e);
     struct backup_uploader_stats st;
     /* -1: the whole history is available */
-    int64_t history = mvcc_history_rev(core_store(core));
+    int64_t history = core_history_rev(core);
     backup_uploader_stats(e->uploader, &st);
     bool is_broken = st.is_uploading && st.failing_ms >= FAILING_MIN_MS;
     *out = (struct backup_member_state){

@@ -99,9 +99,9 @@ static int fields_encode(const struct auth_rpc *rpc, const struct fields *f, str
 
 static void status_reply(struct service_call *sc)
 {
-    const struct auth_store *auth = core_auth(sc->service->core);
-    wire_append_u64(&sc->response, 2, auth_is_enabled(auth));
-    wire_append_u64(&sc->response, 3, auth_revision(auth));
+    struct core *core = sc->service->core;
+    wire_append_u64(&sc->response, 2, core_auth_is_enabled(core));
+    wire_append_u64(&sc->response, 3, core_auth_revision(core));
     service_respond(sc);
 }
 

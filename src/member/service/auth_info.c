@@ -46,7 +46,7 @@ int service_identify(struct grpc_call *call, struct auth_info *out)
     struct auth_credentials caller;
     service_caller_of(call, &caller);
     uint64_t now_ms = caller.token.data != NULL ? env_mono_ms(driver_env(s->driver)) : 0;
-    int err = auth_identify(core_auth(s->core), &caller, now_ms, out);
+    int err = core_auth_identify(s->core, &caller, now_ms, out);
     if (err == 0) {
         client_quota_set_identity(grpc_call_quota(call), out->user, true);
     }
@@ -59,7 +59,7 @@ static void identify_once(struct grpc_call *call)
     const struct service *s = grpc_call_service(call);
     const struct client_quota *share = grpc_call_quota(call);
     struct auth_info identity;
-    if (share != NULL && !share->is_user && auth_is_enabled(core_auth(s->core))) {
+    if (share != NULL && !share->is_user && core_auth_is_enabled(s->core)) {
         int err = service_identify(call, &identity);
         ensure(err == 0 || !share->is_user); /* on error, the core rejects the read */
     }
@@ -69,7 +69,7 @@ struct slice service_user(struct grpc_call *call)
 {
     const struct service *s = grpc_call_service(call);
     struct auth_info identity;
-    bool is_known = auth_is_enabled(core_auth(s->core)) && service_identify(call, &identity) == 0;
+    bool is_known = core_auth_is_enabled(s->core) && service_identify(call, &identity) == 0;
     return is_known ? identity.user : SLICE_NULL;
 }
 
@@ -77,15 +77,15 @@ int service_check_access(struct grpc_call *call, enum service_access access)
 {
     struct service *s = grpc_call_service(call);
     struct auth_info identity;
-    if (!auth_is_enabled(core_auth(s->core))) {
+    if (!core_auth_is_enabled(s->core)) {
         return 0;
     }
     int err = service_identify(call, &identity);
     if (err != 0) {
         return err;
     }
-    return access == SERVICE_ROOT ? auth_check_root(core_auth(s->core), &identity)
-                                  : auth_check_authenticated(core_auth(s->core), &identity);
+    return access == SERVICE_ROOT ? core_auth_check_root(s->core, &identity)
+                                  : core_auth_check_authenticated(s->core, &identity);
 }
 
 bool service_authorize(struct grpc_call *call, enum service_access access)
@@ -152,5 +152,5 @@ void service_call_read(struct service_call *sc)
 
 bool service_auth_enabled(const struct service *s)
 {
-    return auth_is_enabled(core_auth(s->core));
+    return core_auth_is_enabled(s->core);
 }

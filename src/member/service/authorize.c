@@ -34,7 +34,7 @@ static int check_permissions(const struct service_call *sc, const struct auth_in
 {
     const struct core_proposal *p = &sc->proposal;
     struct core *core = sc->service->core;
-    if (!auth_is_enabled(core_auth(core))) {
+    if (!core_auth_is_enabled(core)) {
         return 0;
     }
     return apply_authorize_request(core_apply(core), identity, p->which, p->body, &sc->txn);
@@ -69,9 +69,9 @@ static int recheck_permissions(struct service_call *sc, struct auth_info *out_id
  * decoded a second time unless authentication has changed. */
 static bool is_verdict_final(const struct service_call *sc, const struct parked *parked)
 {
-    const struct auth_store *auth = core_auth(sc->service->core);
-    return parked->verdict == ERR_RPC_USER_EMPTY && auth_is_enabled(auth) &&
-           auth_revision(auth) == parked->auth_revision;
+    struct core *core = sc->service->core;
+    return parked->verdict == ERR_RPC_USER_EMPTY && core_auth_is_enabled(core) &&
+           core_auth_revision(core) == parked->auth_revision;
 }
 
 static void on_read_index(struct core_request *r)
@@ -101,7 +101,7 @@ COLD static void confirm_with_read_index(struct service_call *sc, int verdict)
     parked->proposal = sc->proposal;
     parked->proposal.body = slice_make(parked->body, body.len);
     parked->verdict = verdict;
-    parked->auth_revision = auth_revision(core_auth(sc->service->core));
+    parked->auth_revision = core_auth_revision(sc->service->core);
     if (body.len > 0) {
         memcpy(parked->body, body.data, body.len);
     }

@@ -131,7 +131,7 @@ bool service_is_anonymous_burst(struct grpc_call *call)
     const struct service *s = grpc_call_service(call);
     const struct client_quota *share = grpc_call_quota(call);
     return share != NULL && !share->is_user && share->used[CLIENT_QUOTA_STREAMS] > 1 &&
-           auth_is_enabled(core_auth(s->core)) && service_user(call).len == 0;
+           core_auth_is_enabled(s->core) && service_user(call).len == 0;
 }
 
 /* Fair shares alone do not keep the reserve free: each new connection or address brings a share. */

@@ -240,7 +240,7 @@ static void check_begin(struct corruption_checker *c, enum corrupt_kind kind)
     if (kind == CORRUPT_COMPACT) {
         struct mvcc_hash_value cached[MVCC_HASHES_MAX];
         struct member_hash hashes[MVCC_HASHES_MAX];
-        size_t count = mvcc_hash_list_cached(core_store(s->core), cached);
+        size_t count = core_compaction_hashes(s->core, cached);
         for (size_t i = 0; i < count; i++) {
             hashes[i] = member_hash_of(&cached[i], 0);
         }

@@ -12,6 +12,7 @@
 
 #include "apply/apply.h"
 #include "base/arena.h"
+#include "core/db_access.h"
 #include "membership/corrupt_check.h"
 #include "service/service.h"
 #include "usage/key.h"

@@ -51,8 +51,7 @@ static int put_check_cost(struct service_call *sc, const struct auth_info *ident
         wire_put_req_decode(sc->proposal.body, &put) != 0) {
         return 0;
     }
-    return check_response_size(sc->call,
-                               mvcc_put_response_bytes(core_store(sc->service->core), &put));
+    return check_response_size(sc->call, core_put_response_bytes(sc->service->core, &put));
 }
 
 static void put_on_message(struct grpc_call *call, struct slice msg)
@@ -83,8 +82,7 @@ static int delete_check_cost(struct service_call *sc, const struct auth_info *id
     if (wire_delete_req_decode(sc->proposal.body, &del) != 0) {
         return 0;
     }
-    return check_response_size(sc->call,
-                               mvcc_delete_response_bytes(core_store(sc->service->core), &del));
+    return check_response_size(sc->call, core_delete_response_bytes(sc->service->core, &del));
 }
 
 static void delete_on_message(struct grpc_call *call, struct slice msg)
@@ -185,17 +183,15 @@ static int txn_check_cost(struct service_call *sc, const struct auth_info *ident
 {
     const struct wire_txn_req *t = &sc->txn;
     struct core *core = sc->service->core;
-    struct mvcc_store *store = core_store(core);
     bool is_wide = is_txn_wide(t);
     if (!is_wide && !grpc_call_is_over_response_quota(sc->call)) {
         return 0;
     }
-    int err = check_response_size(sc->call, mvcc_txn_response_bytes(store, t));
+    int err = check_response_size(sc->call, core_txn_response_bytes(core, t));
     if (err != 0 || !is_wide) {
         return err;
     }
-    struct mvcc_txn_cost cost =
-        mvcc_txn_cost(store, t, apply_writes_unreadable(core_apply(core), identity, t));
+    struct mvcc_txn_cost cost = core_txn_cost(core, identity, t);
     if (sc->req.kind == CORE_PROPOSE && cost.work > LIMIT_TXN_KEYS) {
         return ERR_RPC_TXN_TOO_LONG;
     }

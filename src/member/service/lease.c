@@ -100,12 +100,12 @@ int service_check_lease_access(struct grpc_call *call, const struct lease_time *
 {
     struct service *s = service_of(call);
     struct auth_info identity;
-    if (!auth_is_enabled(core_auth(s->core))) {
+    if (!core_auth_is_enabled(s->core)) {
         return 0;
     }
     int err = service_identify(call, &identity);
     if (err == 0) {
-        err = auth_check_authenticated(core_auth(s->core), &identity);
+        err = core_auth_check_authenticated(s->core, &identity);
     }
     for (size_t i = 0; err == 0 && i < count; i++) {
         err = apply_authorize_lease_read(core_apply(s->core), &identity, leases[i].id);
@@ -116,9 +116,8 @@ int service_check_lease_access(struct grpc_call *call, const struct lease_time *
 /* Permissions may have changed while the lookup was in flight. */
 static int ttl_recheck_auth(struct service *s, const struct ttl_call *k)
 {
-    struct auth_store *auth = core_auth(s->core);
-    bool is_stale =
-        k->wants_keys && auth_is_enabled(auth) && k->auth_revision != auth_revision(auth);
+    bool is_stale = k->wants_keys && core_auth_is_enabled(s->core) &&
+                    k->auth_revision != core_auth_revision(s->core);
     return is_stale ? ERR_RPC_AUTH_OLD_REVISION : 0;
 }
 
@@ -156,7 +155,7 @@ static void ttl_on_message(struct grpc_call *call, struct slice msg)
     }
     struct ttl_call *k = mem_alloc(sizeof(*k));
     *k = (struct ttl_call){.call = call, .id = (int64_t)id, .wants_keys = wants_keys != 0};
-    k->auth_revision = auth_revision(core_auth(service_of(call)->core));
+    k->auth_revision = core_auth_revision(service_of(call)->core);
     err =
         service_check_lease_access(call, &(struct lease_time){.id = k->id}, k->wants_keys ? 1 : 0);
     if (err != 0) {

@@ -224,14 +224,13 @@ static void send_to_leader(struct lease_forward *fwd, const struct strv *urls, u
 static int check_permissions(const struct lease_forward *fwd, uint64_t now_ms)
 {
     struct service *s = fwd->service;
-    struct auth_store *auth = core_auth(s->core);
     struct auth_info identity;
-    if (fwd->q.caller == NULL || !auth_is_enabled(auth)) {
+    if (fwd->q.caller == NULL || !core_auth_is_enabled(s->core)) {
         return 0;
     }
-    int err = auth_identify(auth, fwd->q.caller, now_ms, &identity);
+    int err = core_auth_identify(s->core, fwd->q.caller, now_ms, &identity);
     if (err == 0) {
-        err = auth_check_authenticated(auth, &identity);
+        err = core_auth_check_authenticated(s->core, &identity);
     }
     return err == 0 ? apply_authorize_lease_write(core_apply(s->core), &identity, fwd->q.id) : err;
 }

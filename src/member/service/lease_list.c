@@ -84,11 +84,11 @@ static void start_job(struct lease_lists *lists)
     if (lists->times != NULL || list_is_empty(&lists->waiting)) {
         return;
     }
-    const struct lessor *l = core_lessor(lists->service->core);
+    struct core *core = lists->service->core;
     list_splice_back(&lists->serving, &lists->waiting);
-    lists->count = lessor_count(l);
+    lists->count = core_lease_count(core);
     lists->times = mem_alloc_array(lists->count + 1, sizeof(*lists->times));
-    lessor_times(l, lists->times);
+    core_lease_times(core, lists->times);
     lists->job = (struct env_job){.run = job_run, .done = job_done};
     service_job_start(lists->service, &lists->job);
 }
@@ -96,16 +96,16 @@ static void start_job(struct lease_lists *lists)
 /* ---- handler ---- */
 
 /* As in etcd, the caller must be allowed to read all keys of all leases. */
-static int check_permissions(struct grpc_call *call, const struct lessor *l)
+static int check_permissions(struct grpc_call *call, struct core *core)
 {
     int err = service_check_access(call, SERVICE_ANY_USER); /* before any O(leases) work */
     if (err != 0 || service_check_access(call, SERVICE_ROOT) == 0) {
         return err;
     }
-    size_t count = lessor_count(l);
+    size_t count = core_lease_count(core);
     struct lease_time *times = mem_alloc_array(count + 1, sizeof(*times));
     if (count > 0) {
-        lessor_times(l, times);
+        core_lease_times(core, times);
     }
     err = service_check_lease_access(call, times, count);
     mem_free(times);
@@ -115,7 +115,7 @@ static int check_permissions(struct grpc_call *call, const struct lessor *l)
 void lease_list_on_message(struct grpc_call *call, struct slice msg)
 {
     struct service *s = grpc_call_service(call);
-    const struct lessor *l = core_lessor(s->core);
+    struct core *core = s->core;
     struct lease_time few[INLINE_LEASES_MAX];
     uint64_t unused;
     int err = service_varint_field(msg, 1, &unused);
@@ -123,13 +123,13 @@ void lease_list_on_message(struct grpc_call *call, struct slice msg)
         service_reject_malformed(call, err);
         return;
     }
-    err = check_permissions(call, l);
+    err = check_permissions(call, core);
     if (err != 0) {
         service_reject(call, err);
-    } else if (lessor_count(l) <= INLINE_LEASES_MAX) {
-        lessor_times(l, few);
-        lease_times_sort(few, lessor_count(l));
-        struct rcbuf *ids = ids_encode(few, lessor_count(l));
+    } else if (core_lease_count(core) <= INLINE_LEASES_MAX) {
+        core_lease_times(core, few);
+        lease_times_sort(few, core_lease_count(core));
+        struct rcbuf *ids = ids_encode(few, core_lease_count(core));
         respond(s, call, ids);
         rcbuf_unref(ids);
     } else {

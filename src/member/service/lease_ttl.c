@@ -57,9 +57,8 @@ static void job_done(struct env_job *job)
 
 static void lookup_begin(struct service *s, struct ttl_lookup *lookup, int64_t id)
 {
-    struct lessor *l = core_lessor(s->core);
-    lessor_keys_copy(l, id, &lookup->copy);
-    if (lessor_key_count(l, id) > INLINE_KEYS_MAX) {
+    size_t key_count = core_lease_copy_keys(s->core, id, &lookup->copy);
+    if (key_count > INLINE_KEYS_MAX) {
         service_job_start(s, &lookup->job);
     } else {
         job_run(&lookup->job);
@@ -71,10 +70,9 @@ void lease_ttl_lookup(struct service *s, const struct lease_query *q, int not_pr
                       void (*on_done)(void *user, int err, const struct service_lease *response),
                       void *user)
 {
-    const struct lessor *l = core_lessor(s->core);
     struct lease_info info;
-    int err = lessor_info(l, q->id, env_mono_ms(driver_env(s->driver)), &info);
-    if (err == 0 && not_primary_err != 0 && !lessor_is_primary(l)) {
+    int err = core_lease_info(s->core, q->id, env_mono_ms(driver_env(s->driver)), &info);
+    if (err == 0 && not_primary_err != 0 && !core_is_primary_lessor(s->core)) {
         err = not_primary_err;
     }
     const struct service_lease response = {.ttl_s = info.expires_in_s,

@@ -261,10 +261,10 @@ static void login_locally(struct login *l, struct slice prefix)
 {
     struct core *core = l->service->core;
     struct buf token = BUF_INIT;
-    int err = auth_revision(core_auth(core)) != l->auth_revision
+    int err = core_auth_revision(core) != l->auth_revision
                   ? ERR_RPC_AUTH_OLD_REVISION
-                  : auth_login(core_auth(core), buf_slice(&l->name), prefix,
-                               core_applied_index(core) - 1, env_mono_ms(env_of(l)), &token);
+                  : core_auth_login_locally(core, buf_slice(&l->name), prefix,
+                                            env_mono_ms(env_of(l)), &token);
     wire_append_bytes(&l->response, 2, buf_slice(&token));
     buf_deinit(&token);
     l->req.header_rev = core_rev(core);
@@ -279,7 +279,7 @@ static void login_locally(struct login *l, struct slice prefix)
  * name in the header. */
 static void propose_login(struct login *l)
 {
-    struct auth_tokens *tokens = auth_store_tokens(core_auth(l->service->core));
+    struct auth_tokens *tokens = core_auth_tokens(l->service->core);
     struct buf body = BUF_INIT, prefix = BUF_INIT;
     if (tokens != NULL) {
         auth_tokens_prefix(tokens, env_of(l)->rand, &prefix);
@@ -345,10 +345,9 @@ static struct password_cache_entry cache_entry_of(const struct login *l)
 static void check_password(struct login *l)
 {
     struct service *s = l->service;
-    struct auth_store *auth = core_auth(s->core);
     struct slice hash;
-    l->auth_revision = auth_revision(auth);
-    int err = auth_get_password_hash(auth, buf_slice(&l->name), &hash);
+    l->auth_revision = core_auth_revision(s->core);
+    int err = core_auth_password_hash(s->core, buf_slice(&l->name), &hash);
     if (err != 0) {
         finish_with_error(l, err);
         return;
@@ -362,7 +361,7 @@ static void check_password(struct login *l)
 static void issue_token(struct login *l)
 {
     struct env_clock *clock = env_of(l)->clock;
-    l->tokens = auth_store_tokens(core_auth(l->service->core));
+    l->tokens = core_auth_tokens(l->service->core);
     if (l->tokens == NULL || auth_tokens_kind(l->tokens) != AUTH_TOKEN_JWT) {
         finish(l);
         return;
@@ -373,7 +372,7 @@ static void issue_token(struct login *l)
 
 static void login_applied(struct login *l)
 {
-    if (auth_revision(core_auth(l->service->core)) != l->auth_revision) {
+    if (core_auth_revision(l->service->core) != l->auth_revision) {
         check_password(l); /* the password may have changed, or the user may be deleted */
     } else {
         issue_token(l);
@@ -586,7 +585,7 @@ static void on_tick(struct env_timer *t)
 {
     struct logins *logins = container_of(t, struct logins, tick);
     struct env *env = driver_env(logins->service->driver);
-    struct auth_tokens *tokens = auth_store_tokens(core_auth(logins->service->core));
+    struct auth_tokens *tokens = core_auth_tokens(logins->service->core);
     if (tokens != NULL) {
         const struct auth_now now = {.mono_ms = env_mono_ms(env),
                                      .wall_ms = env->clock->ops->wall_ns(env->clock) / 1000000};

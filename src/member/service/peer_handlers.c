@@ -45,9 +45,9 @@ void service_peer_promote(struct service *s, uint64_t id, struct slice token,
         .wall_ms = env->clock->ops->wall_ns(env->clock) / 1000000,
     };
     struct auth_info identity;
-    int err = auth_identify(core_auth(s->core), &caller, env_mono_ms(env), &identity);
+    int err = core_auth_identify(s->core, &caller, env_mono_ms(env), &identity);
     if (err == 0) {
-        err = auth_check_root(core_auth(s->core), &identity);
+        err = core_auth_check_root(s->core, &identity);
     }
     if (err != 0) {
         on_done(arg, err, SLICE_NULL);

@@ -74,7 +74,7 @@ void service_append_prefixes(const struct service *s, struct buf *out, uint32_t 
 {
     struct mvcc_prefix largest[MVCC_PREFIXES_MAX];
     struct buf texts = BUF_INIT;
-    size_t count = mvcc_largest_prefixes(core_store(s->core), &texts, largest, max);
+    size_t count = core_largest_prefixes(s->core, &texts, largest, max);
     for (size_t i = 0; i < count; i++) {
         struct buf row = BUF_INIT;
         wire_append_bytes(&row, 1, largest[i].prefix);
@@ -98,11 +98,10 @@ static void prefixes_on_message(struct grpc_call *call, struct slice msg)
     if (!service_authorize(call, SERVICE_ROOT)) {
         return;
     }
-    const struct mvcc_store *store = core_store(s->core);
     struct buf *out = service_scratch(s);
     service_append_prefixes(s, out, 1, max == 0 ? PREFIXES_DEFAULT : max);
-    wire_append_u64(out, 2, mvcc_key_count(store));
-    wire_append_u64(out, 3, mvcc_live_bytes(store));
+    wire_append_u64(out, 2, core_key_count(s->core));
+    wire_append_u64(out, 3, core_live_bytes(s->core));
     grpc_call_finish_unary(call, buf_slice(out));
 }
 

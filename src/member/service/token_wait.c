@@ -93,14 +93,13 @@ static void on_timer(struct env_timer *t)
 static bool must_wait(struct grpc_call *call, uint64_t *out_index)
 {
     const struct service *s = grpc_call_service(call);
-    const struct auth_store *auth = core_auth(s->core);
     uint64_t token_index;
     struct auth_credentials caller;
-    if (!auth_is_enabled(auth) || auth_store_tokens(auth) == NULL) {
+    if (!core_auth_is_enabled(s->core) || core_auth_tokens(s->core) == NULL) {
         return false;
     }
     service_caller_of(call, &caller);
-    if (!auth_tokens_index(auth_store_tokens(auth), auth_bare_token(&caller), &token_index) ||
+    if (!auth_tokens_index(core_auth_tokens(s->core), auth_bare_token(&caller), &token_index) ||
         token_index == UINT64_MAX || token_index < core_applied_index(s->core)) {
         return false;
     }

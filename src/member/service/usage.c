@@ -59,7 +59,7 @@ static struct slice client_name(struct grpc_call *call, uint8_t name[SKETCH_NAME
 /* Distinguishes the tokens used on one connection. Returns 0 if authentication is off. */
 static uint64_t token_fingerprint(const struct service *s, const struct grpc_call *call)
 {
-    if (!auth_is_enabled(core_auth(s->core))) {
+    if (!core_auth_is_enabled(s->core)) {
         return 0;
     }
     struct slice token = service_token(call);

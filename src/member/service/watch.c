@@ -398,14 +398,14 @@ static const char *create_error(struct watch_call *wc, const struct wire_watch_r
  * formatted like an error of etcd's client. */
 static const char *permission_error(struct watch_call *wc, const struct wire_watch_req *req)
 {
-    struct auth_store *auth = core_auth(wc->watches->service->core);
+    struct core *core = wc->watches->service->core;
     struct auth_info identity;
-    if (!auth_is_enabled(auth)) {
+    if (!core_auth_is_enabled(core)) {
         return NULL;
     }
     int err = service_identify(wc->call, &identity);
     if (err == 0) {
-        err = auth_check_read(auth, &identity, req->key, req->range_end);
+        err = core_auth_check_read(core, &identity, req->key, req->range_end);
     }
     switch (err) {
     case 0: return NULL;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "apply/apply.h"
+#include "core/db_access.h"
 #include "node/backup.h"
 #include "base/limits.h"
 #include "lease/lessor.h"
@@ -137,7 +138,7 @@ static void collect_core(struct server *s, struct metrics *m)
     metrics_set(m, METRIC_SERVER_IS_LEADER, st.raft.role == RAFT_LEADER);
     metrics_set(m, METRIC_SERVER_IS_LEARNER, st.raft.is_learner);
     metrics_set(m, METRIC_DEBUGGING_AUTH_REVISION,
-                (double)auth_revision(core_auth(driver_core(s->parts->driver))));
+                (double)core_auth_revision(driver_core(s->parts->driver)));
     metrics_set(m, METRIC_DEBUGGING_LEASE_GRANTED_TOTAL, (double)st.leases_granted);
     metrics_set(m, METRIC_DEBUGGING_LEASE_REVOKED_TOTAL, (double)st.leases_revoked);
     metrics_set(m, METRIC_DEBUGGING_LEASE_RENEWED_TOTAL, (double)st.leases_renewed);
@@ -155,17 +156,16 @@ static void collect_core(struct server *s, struct metrics *m)
     metrics_set(m, METRIC_DEBUGGING_MVCC_CURRENT_REVISION, (double)st.rev);
     metrics_set(m, METRIC_DEBUGGING_MVCC_COMPACT_REVISION, (double)st.compact_rev);
     struct core *core = driver_core(s->parts->driver);
-    metrics_set(m, METRIC_DEBUGGING_MVCC_KEYS_TOTAL, (double)mvcc_key_count(core_store(core)));
+    metrics_set(m, METRIC_DEBUGGING_MVCC_KEYS_TOTAL, (double)core_key_count(core));
     collect_watch(s, m);
-    const struct mvcc_counts *n = mvcc_counts(core_store(core));
+    const struct mvcc_counts *n = core_op_counts(core);
     metrics_set(m, METRIC_MVCC_RANGE_TOTAL, (double)n->ranges);
     metrics_set(m, METRIC_DEBUGGING_MVCC_RANGE_TOTAL, (double)n->ranges);
     metrics_set(m, METRIC_MVCC_PUT_TOTAL, (double)n->puts);
     metrics_set(m, METRIC_MVCC_DELETE_TOTAL, (double)n->deletes);
     metrics_set(m, METRIC_MVCC_TXN_TOTAL, (double)n->txns);
     metrics_set(m, METRIC_DEBUGGING_MVCC_TOTAL_PUT_SIZE_IN_BYTES, (double)n->put_bytes);
-    metrics_set(m, METRIC_MVCC_DB_OPEN_READ_TRANSACTIONS,
-                (double)backend_open_views(core_backend(core)));
+    metrics_set(m, METRIC_MVCC_DB_OPEN_READ_TRANSACTIONS, (double)core_open_views(core));
     metrics_set(m, METRIC_DEBUGGING_MVCC_DB_COMPACTION_KEYS_TOTAL, (double)n->compacted);
     collect_driver(s, m);
     collect_quota(s, m, &st);
@@ -304,7 +304,7 @@ static void collect_alarms(struct server *s, struct metrics *m)
 
 static void collect_leases(struct server *s, struct metrics *m)
 {
-    const struct lease_ttls *t = lessor_ttls(core_lessor(driver_core(s->parts->driver)));
+    const struct lease_ttls *t = core_lease_ttls(driver_core(s->parts->driver));
     metric_set_histogram(metrics_at(m, METRIC_DEBUGGING_LEASE_TTL_TOTAL), t->counts,
                          (double)t->sum_s);
 }

@@ -21,6 +21,7 @@
 #include "base/thread_role.h"
 #include "base/prng.h"
 #include "member_fixture.h"
+#include "core/components.h"
 #include "schema/schema.h"
 #include "node/backup.h"
 #include "sim/bucket.h"

@@ -13,6 +13,7 @@
 
 #include "apply/apply.h"
 #include "cluster_fixture.h"
+#include "core/components.h"
 #include "wire/kv.h"
 
 #define HASH "JDJhJDA0JA==" /* base64 of "$2a$04$" */

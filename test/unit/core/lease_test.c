@@ -14,6 +14,7 @@
 
 #include "apply/apply.h"
 #include "cluster_fixture.h"
+#include "core/components.h"
 #include "lease/lessor.h"
 #include "wire/kv.h"
 

@@ -14,6 +14,7 @@
 #include "apply/apply.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "core/components.h"
 #include "lease/lessor.h"
 #include "member_case.h"
 

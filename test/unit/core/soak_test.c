@@ -17,6 +17,7 @@
 
 #include "base/prng.h"
 #include "member_fixture.h"
+#include "core/components.h"
 
 enum { SEEDS = 500, STEPS = 120, KEYS = 12, VALUE_MAX = 700, KEY_BYTES = 8, BURST_MAX = 10 };
 

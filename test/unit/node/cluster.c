@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "core/components.h"
 #include "node/db_resync.h"
 #include "auth/password.h"
 #include "base/array.h"

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "core/components.h"
 #include "integrity/divergence_check.h"
 #include "base/bytes.h"
 #include "base/prng.h"

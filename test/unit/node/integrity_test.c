@@ -6,6 +6,7 @@
 #include "cluster.h"
 
 #include "apply/apply.h"
+#include "core/components.h"
 #include "integrity/divergence_check.h"
 #include "base/log.h"
 #include "core/conditions.h"

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "apply/apply.h"
+#include "core/components.h"
 #include "node/node.h"
 #include "auth/password.h"
 #include "base/limits.h"

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "apply/apply.h"
+#include "core/components.h"
 #include "lease/lessor.h"
 #include "mvcc/watch.h"
 
