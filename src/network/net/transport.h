@@ -53,6 +53,7 @@ struct net_transport {
     bool is_closing;
     uint64_t bytes_in;
     uint64_t bytes_out;
+    size_t unread_tls_bytes; /* TLS responses that were queued behind a socket backlog */
 };
 
 /* Initializes empty buffers. */

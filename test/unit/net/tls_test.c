@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include <cmocka.h>
+#include <openssl/ssl.h>
 
 #include "base/limits.h"
 #include "base/log.h"
@@ -213,6 +214,69 @@ static void calls_work_over_tls(void **state)
         }
     }
     assert_int_equal(log_text.len, 0);
+    tls_fixture_deinit(&s);
+}
+
+/* Sends the pending output of `ssl` to the server and passes the received bytes to `ssl`. */
+static void ssl_exchange(SSL *ssl, struct fake_client *c)
+{
+    char *data;
+    long len = BIO_get_mem_data(SSL_get_wbio(ssl), &data);
+    fake_client_send(c, slice_make(data, (size_t)len));
+    (void)BIO_reset(SSL_get_wbio(ssl));
+    fake_env_advance(c->f, 0);
+    (void)BIO_write(SSL_get_rbio(ssl), c->got.data, (int)c->got.len);
+    buf_clear(&c->got);
+}
+
+/* Requests 5,000 key updates, which need 135 KB of responses. Stops if the connection ends. */
+static void request_key_updates(SSL *ssl, struct fake_client *c)
+{
+    for (int i = 1; i <= 5000 && !c->is_eof && !c->is_closed; i++) {
+        assert_int_equal(SSL_key_update(ssl, SSL_KEY_UPDATE_REQUESTED), 1);
+        assert_int_equal(SSL_do_handshake(ssl), 1);
+        if (i % 100 == 0) {
+            ssl_exchange(ssl, c);
+        }
+    }
+}
+
+/* TLS responds to key updates by itself, so HTTP's backpressure does not bound that output. */
+static void unread_key_update_responses_close_the_connection(void **state)
+{
+    (void)state;
+    struct tls_fixture s;
+    struct bed b;
+    struct cert cert;
+    struct fake_client c;
+    tls_fixture_init(&s, NULL);
+    bed_make(&b, &s.listen.factory, false, NET_ACCEPT_GRPC | NET_ACCEPT_HTTP);
+    b.f->window = 4096;
+    cert_make(&cert, &(struct certs_spec){.cn = "mallory"}, &s.ca);
+    SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
+    SSL *ssl = SSL_new(ctx);
+    assert_int_equal(SSL_use_certificate(ssl, cert.x509), 1);
+    assert_int_equal(SSL_use_PrivateKey(ssl, cert.key), 1);
+    SSL_set_bio(ssl, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
+    fake_client_open(&c, b.f);
+    assert_int_equal(SSL_connect(ssl), -1);
+    ssl_exchange(ssl, &c);
+    assert_int_equal(SSL_connect(ssl), 1);
+    ssl_exchange(ssl, &c);
+
+    request_key_updates(ssl, &c);
+    assert_false(c.is_eof || c.is_closed); /* a client that reads is not limited */
+    c.conn->ops->read_pause(c.conn);
+    request_key_updates(ssl, &c);
+    c.conn->ops->read_resume(c.conn);
+    fake_env_settle(b.f);
+    assert_true(c.is_eof);
+
+    fake_client_close(&c);
+    SSL_free(ssl);
+    SSL_CTX_free(ctx);
+    cert_free(&cert);
+    bed_free(&b);
     tls_fixture_deinit(&s);
 }
 
@@ -606,6 +670,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(calls_work_over_tls, log_begin, log_end),
+        cmocka_unit_test_setup_teardown(unread_key_update_responses_close_the_connection, log_begin,
+                                        log_end),
         cmocka_unit_test_setup_teardown(http_client_verifies_host_name, log_begin, log_end),
         cmocka_unit_test_setup_teardown(untrusted_client_is_rejected, log_begin, log_end),
         cmocka_unit_test_setup_teardown(scheme_mismatch_is_reported, log_begin, log_end),
