@@ -770,6 +770,35 @@ static void follows_key_updates(void **state)
     bed_free(&b);
 }
 
+/* A flood of key updates produces no more output than input. net/transport.c bounds that output if
+ * the client does not read it. */
+static void key_update_flood_is_not_amplified(void **state)
+{
+    (void)state;
+    enum { UPDATES = 1000 };
+    struct bed b;
+    struct raw w;
+    bed_make(&b);
+    b.server_conf.ca_file = NULL;
+    bed_open(&b);
+    raw_open(&w, TLS1_3_VERSION);
+    raw_run(&w, &b.server);
+    for (int i = 0; i < UPDATES; i++) {
+        assert_int_equal(SSL_key_update(w.ssl, SSL_KEY_UPDATE_REQUESTED), 1);
+        assert_int_equal(SSL_do_handshake(w.ssl), 1);
+    }
+    assert_int_equal(SSL_write(w.ssl, "x", 1), 1);
+    char *data;
+    long len = BIO_get_mem_data(w.out, &data);
+    assert_true(len > UPDATES);
+    struct slice flood = slice_make(data, (size_t)len);
+    assert_int_equal(tls_conn_feed(b.server.conn, flood, &b.server.got, &b.server.out), 0);
+    assert_true(slice_equal_cstr(buf_slice(&b.server.got), "x"));
+    assert_true(b.server.out.len <= flood.len);
+    raw_free(&w);
+    bed_free(&b);
+}
+
 static SSL_SESSION *ticket;
 
 static int on_session(SSL *ssl, SSL_SESSION *s)
@@ -835,6 +864,37 @@ static void resumption_rechecks_certificate(void **state)
     bed_free(&b);
 }
 
+static void ticket_does_not_bypass_revocation(void **state)
+{
+    (void)state;
+    struct bed b;
+    struct cert c;
+    struct buf crl = BUF_INIT, error = BUF_INIT;
+    bed_make(&b);
+    cert_make(&c, &(struct certs_spec){.cn = "carol"}, &b.ca);
+    certs_crl(&b.ca, &(const struct cert *){&b.other_ca}, 1, false, &crl);
+    memfs_put(b.env.fs, "crl", buf_slice(&crl));
+    b.server_conf.crl_file = "crl";
+    assert_false(resumes(&b, &c, false));
+    assert_true(resumes(&b, &c, true));
+    assert_true(tls_conn_is_ready(b.server.conn));
+    buf_clear(&crl);
+    certs_crl(&b.ca, &(const struct cert *){&c}, 1, false, &crl);
+    memfs_put(b.env.fs, "crl", buf_slice(&crl));
+    bool is_changed;
+    assert_int_equal(tls_context_reload(b.server.context, false, &is_changed, &error), 0);
+    assert_true(is_changed);
+    (void)resumes(&b, &c, true);
+    assert_false(tls_conn_is_ready(b.server.conn));
+    assert_non_null(strstr(tls_conn_error(b.server.conn), " revoked"));
+    SSL_SESSION_free(ticket);
+    ticket = NULL;
+    cert_free(&c);
+    buf_deinit(&crl);
+    buf_deinit(&error);
+    bed_free(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -859,7 +919,9 @@ int main(void)
         cmocka_unit_test(corrupt_records_yield_no_data),
         cmocka_unit_test(renegotiation_is_rejected),
         cmocka_unit_test(follows_key_updates),
+        cmocka_unit_test(key_update_flood_is_not_amplified),
         cmocka_unit_test(resumption_rechecks_certificate),
+        cmocka_unit_test(ticket_does_not_bypass_revocation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
