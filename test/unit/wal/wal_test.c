@@ -16,6 +16,33 @@
 #include "base/prng.h"
 #include "wal_fixture.h"
 
+/* The linker wraps malloc, realloc and calloc (meson.build) so that allocations can be counted. */
+static size_t alloc_count;
+void *__real_malloc(size_t n);
+void *__real_realloc(void *p, size_t n);
+void *__real_calloc(size_t n, size_t size);
+void *__wrap_malloc(size_t n);
+void *__wrap_realloc(void *p, size_t n);
+void *__wrap_calloc(size_t n, size_t size);
+
+void *__wrap_malloc(size_t n)
+{
+    alloc_count++;
+    return __real_malloc(n);
+}
+
+void *__wrap_realloc(void *p, size_t n)
+{
+    alloc_count++;
+    return __real_realloc(p, n);
+}
+
+void *__wrap_calloc(size_t n, size_t size)
+{
+    alloc_count++;
+    return __real_calloc(n, size);
+}
+
 static size_t count_names(struct memfs *fs, const char *suffix)
 {
     size_t n = 0;
@@ -459,6 +486,30 @@ static void large_batches_need_one_sync_each(void **state)
     wal_fixture_deinit(&f);
 }
 
+/* After a first batch has sized the WAL's buffer, a smaller batch allocates nothing. */
+static void append_does_not_allocate_per_record(void **state)
+{
+    (void)state;
+    static struct raft_entry entries[1000];
+    struct wal_fixture f;
+    wal_fixture_init(&f);
+    wal_fixture_create(&f, 1 << 24);
+    wal_fixture_append(&f, 1, 2000, 1, 64, 1);
+    size_t before = alloc_count;
+    struct rcbuf *data = rcbuf_from(SLICE_LIT("the payload of every entry"));
+    assert_true(alloc_count > before); /* the wrappers are in effect */
+    for (size_t i = 0; i < ARRAY_LEN(entries); i++) {
+        entries[i] = (struct raft_entry){
+            .term = 1, .index = 2001 + i, .owner = data, .data = rcbuf_slice(data)};
+    }
+    before = alloc_count;
+    assert_int_equal(wal_append(f.wal, entries, ARRAY_LEN(entries), NULL), 0);
+    assert_int_equal(wal_sync(f.wal), 0);
+    assert_int_equal(alloc_count, before);
+    rcbuf_unref(data);
+    wal_fixture_deinit(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -476,6 +527,7 @@ int main(void)
         cmocka_unit_test(create_failure_after_rename_leaves_nothing),
         cmocka_unit_test(create_removes_nothing),
         cmocka_unit_test(large_batches_need_one_sync_each),
+        cmocka_unit_test(append_does_not_allocate_per_record),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
