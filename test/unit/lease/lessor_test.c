@@ -413,7 +413,6 @@ int main(void)
         cmocka_unit_test(test_checkpoints),
         cmocka_unit_test(test_promote_spreads_expiries),
         cmocka_unit_test(test_promote_is_incremental),
-        cmocka_unit_test(test_promote_spreads_expiries),
         cmocka_unit_test(test_list_is_sorted_by_expiry),
         cmocka_unit_test(test_attached_keys_match_model),
         cmocka_unit_test(test_key_copy_is_a_snapshot),
