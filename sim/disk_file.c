@@ -326,9 +326,12 @@ static int sync_any(struct env_file *f, enum sim_op_kind kind)
 {
     struct sim_file *sf = file_of(f);
     int err = begin(sf, kind, 0, 0);
+    if (sf->is_dead) {
+        return err; /* the crash may have freed the inode */
+    }
     struct inode *n = sim_inode(sf->disk, sf->inode);
     if (err != 0) {
-        if (!sf->is_dead && !sf->disk->is_cut) {
+        if (!sf->disk->is_cut) {
             sim_file_sync_failed(sf->disk, n);
         }
         return err;
@@ -360,8 +363,11 @@ static int file_preallocate(struct env_file *f, uint64_t size)
 {
     struct sim_file *sf = file_of(f);
     int err = begin_change(sf, SIM_OP_PREALLOCATE, 0, size);
+    if (err != 0) {
+        return err;
+    }
     struct inode *n = sim_inode(sf->disk, sf->inode);
-    return err != 0 || size <= n->cur.size ? err : sim_file_resize(sf->disk, n, size);
+    return size <= n->cur.size ? 0 : sim_file_resize(sf->disk, n, size);
 }
 
 static int file_size(struct env_file *f, uint64_t *out_size)

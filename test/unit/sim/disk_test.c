@@ -144,6 +144,23 @@ static void locks_exclude_and_end_with_close_or_crash(void **state)
     sim_disk_destroy(d);
 }
 
+/* The crash frees the inode, because the file's name was never synced. */
+static void handle_of_a_lost_file_returns_errors(void **state)
+{
+    (void)state;
+    struct sim_disk *d = sim_disk_create();
+    struct env_file *f = must_create(d, "f");
+    sim_disk_crash(d, SIM_CRASH_LOSE_ALL, 0);
+    assert_string_equal(content(d, "f"), "-");
+    assert_int_equal(f->ops->sync(f), ERR_IO);
+    assert_int_equal(f->ops->sync_data(f), ERR_IO);
+    assert_int_equal(f->ops->preallocate(f, 10), ERR_IO);
+    assert_int_equal(f->ops->truncate(f, 10), ERR_IO);
+    assert_int_equal(put(f, "x", 1, 0), ERR_IO);
+    f->ops->close(f);
+    sim_disk_destroy(d);
+}
+
 static void only_synced_changes_survive_lose_all(void **state)
 {
     (void)state;
@@ -579,6 +596,7 @@ int sim_disk_tests(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(calls_behave_as_on_a_real_disk),
         cmocka_unit_test(locks_exclude_and_end_with_close_or_crash),
+        cmocka_unit_test(handle_of_a_lost_file_returns_errors),
         cmocka_unit_test(only_synced_changes_survive_lose_all),
         cmocka_unit_test(a_new_name_needs_sync_dir_not_fsync),
         cmocka_unit_test(sync_dir_persists_earlier_changes_of_a_name),
