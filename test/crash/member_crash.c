@@ -687,5 +687,9 @@ int main(int argc, char **argv)
     printf("%llu disk operations, %llu crashed disks\n", (unsigned long long)points,
            (unsigned long long)crashes);
     printf("%u passed, %u failed\n", passed, failed);
+    if (passed + failed == 0) {
+        (void)fprintf(stderr, "no group or workload matches the arguments\n");
+        return 1;
+    }
     return failed == 0 ? 0 : 1;
 }

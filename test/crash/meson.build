@@ -31,6 +31,11 @@ foreach group : ['inside', 'outside', 'cut']
   test('crash-staging-' + group, staging_crash, args: group, suite: 'crash', timeout: 300)
 endforeach
 
+# A group that is renamed in only one place must not pass without running anything.
+test('crash-unknown-group', member_crash, args: 'no-such-group', suite: 'crash', should_fail: true)
+test('crash-staging-unknown-group', staging_crash, args: 'no-such-group', suite: 'crash',
+  should_fail: true)
+
 # Mutation tests: the affected sources, compiled again with a deliberate bug.
 foreach mutant : ['SEAL_PAST_DURABLE', 'META_FIRST']
   mutant_exe = executable('member_crash_' + mutant.to_lower(), member_crash_sources,

@@ -149,6 +149,11 @@ static int check(void *arg, struct env_disk *disk, struct buf *out)
 int main(int argc, char **argv)
 {
     const char *which = argc > 1 ? argv[1] : "inside";
+    if (strcmp(which, "inside") != 0 && strcmp(which, "outside") != 0 &&
+        strcmp(which, "cut") != 0) {
+        (void)fprintf(stderr, "unknown mode '%s'; expected inside, outside or cut\n", which);
+        return 1;
+    }
     const struct crash_case c = {
         .name = which,
         .ctx_create = ctx_create,
