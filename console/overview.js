@@ -148,13 +148,15 @@ export class Overview {
   }
 
   addSample(now, status) {
+    // The counters start at zero when the member restarts, so the baseline must come from the same process.
+    const startOf = (sample) => sum(sample.families, 'process_start_time_seconds');
+    if (!this.first || startOf(this.first) !== startOf(now)) this.first = now;
     if (this.before) {
       this.samples.push(sampleOf(this.before, now));
       this.rtt = (id) => meanOf(this.first.families, now.families, 'etcd_network_peer_round_trip_time_seconds',
         (l) => l.To === id);
       this.p99 = quantileOf(this.first.families, now.families, 'etcd_disk_wal_fsync_duration_seconds', 0.99);
     }
-    this.first ||= now;
     this.before = now;
     const last = this.leaders[0];
     const id = status.leader || '0';

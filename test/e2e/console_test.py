@@ -123,6 +123,24 @@ def test_overview(t):
     b.wait_text('This member does not answer')
 
 
+def test_overview_after_a_restart(t):
+    """The round-trip time is computed from the counters of one process only."""
+    b = open_console(t, t.server().start())
+    means = b.run("""import('/console/overview.js').then(({ Overview }) => {
+      const view = Object.assign(Object.create(Overview.prototype), { samples: [], leaders: [] });
+      const rtt = 'etcd_network_peer_round_trip_time_seconds';
+      const row = (value) => [{ labels: { To: 'a' }, value }];
+      // [process start time, number of round trips, their total seconds]
+      return [[100, 10, 50], [100, 12, 52], [200, 1, 2], [200, 21, 42]].map(([start, n, total], i) => {
+        const families = new Map([['process_start_time_seconds', row(start)], [`${rtt}_count`, row(n)],
+          [`${rtt}_sum`, row(total)]]);
+        view.addSample({ at: i * 2000, families }, {});
+        return view.rtt?.('a') ?? null;
+      });
+    })""")
+    assert means == [None, 1, None, 2], means
+
+
 def test_top_panels(t):
     """Shows the busiest and largest prefixes and the slowest requests, including keys that contain markup."""
     s = t.server().start()
