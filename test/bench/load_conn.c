@@ -211,6 +211,9 @@ bool load_conn_flush(struct load_conn *c)
         if (n < 0 && errno != EINTR) {
             load_die("send: %m");
         }
+        if (n == 0) {
+            load_die("send: the TLS connection failed");
+        }
         if (n > 0 && (size_t)n == c->out.len) {
             buf_clear(&c->out);
         } else if (n > 0) {
