@@ -91,7 +91,9 @@ def test_members_in_json(t):
 
 
 def test_strict_reconfig_check(t):
-    """With the check, only one unstarted voter can be added. Without it, the learner limit still applies."""
+    """With the check, only one unstarted voter can be added. Without it, the learner limit still applies, and the
+    request for a second voter times out for lack of a quorum instead of being rejected.
+    """
     s = t.server(name='n1').start()
     s.ctl('member', 'add', 'n2', '--peer-urls=http://127.0.0.1:2')
     expect_error(s, 'etcdserver: re-configuration failed due to not enough started members',
@@ -101,6 +103,10 @@ def test_strict_reconfig_check(t):
         w.ctl('member', 'add', f'n{i}', '--learner', f'--peer-urls=http://127.0.0.1:{i}')
     expect_error(w, 'etcdserver: too many learner members in cluster',
             'member', 'add', 'n4', '--learner', '--peer-urls=http://127.0.0.1:4')
+    w.ctl('member', 'add', 'n5', '--peer-urls=http://127.0.0.1:5')
+    _, err, rc = w.ctl('--command-timeout=1s', 'member', 'add', 'n6', '--peer-urls=http://127.0.0.1:6',
+                       ctl='etcdctl', ok=False)
+    assert rc == 1 and re.search('deadline exceeded|timed out', err), (rc, err)
 
 
 def wait_for(what):

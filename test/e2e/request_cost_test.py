@@ -210,6 +210,8 @@ def test_one_connection_cannot_fill_the_login_queue(t):
         flood.finish(streams[-1])
     except Status as e:
         assert 'too many requests' in e.details, e.details
+    else:
+        raise AssertionError('a login with a wrong password succeeded')
     other = Caller(port)
     for s in [other.start(AUTH + 'Authenticate', message((1, b'root'), (2, b'root'))) for _ in range(20)]:
         other.finish(s)
