@@ -221,4 +221,4 @@ image: dist
 
 ## clean    remove the build directories
 clean:
-	@rm -rf build build-whole build-static* build-asan build-tsan build-cov build-fuzz
+	@rm -rf build build-whole build-static* build-asan build-tsan build-cov build-fuzz build-mutants

@@ -8,11 +8,22 @@ passed=0 failed=0 skipped=0
 for script in test/interop/*_test.py; do
     echo "== $script"
     out=$(python3 "$script" --build "$build" 2>&1)
+    status=$?
     echo "$out"
-    last=$(echo "$out" | tail -n 1)
-    passed=$((passed + $(echo "$last" | sed -n 's/^\([0-9]*\) passed.*/\1/p')))
-    failed=$((failed + $(echo "$last" | sed -n 's/.* \([0-9]*\) failed.*/\1/p')))
-    skipped=$((skipped + $(echo "$last" | sed -n 's/.* \([0-9]*\) skipped.*/\1/p')))
+    script_failed=0
+    if [[ ${out##*$'\n'} =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed,\ ([0-9]+)\ skipped$ ]]; then
+        passed=$((passed + BASH_REMATCH[1]))
+        script_failed=${BASH_REMATCH[2]}
+        skipped=$((skipped + BASH_REMATCH[3]))
+        if [ "$status" != 0 ] && [ "$script_failed" = 0 ]; then
+            echo "FAILED $script: exit status $status"
+            script_failed=1
+        fi
+    else
+        echo "FAILED $script: no summary line (exit status $status)"
+        script_failed=1
+    fi
+    failed=$((failed + script_failed))
 done
 echo "$passed passed, $failed failed, $skipped skipped"
 [ "$failed" = 0 ]
