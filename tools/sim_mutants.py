@@ -289,7 +289,7 @@ MUTANTS = [
      [('src/member/backup/time_marks.c', 'return time_s - before->time_s <= BACKUP_TIME_PRECISION_S;', 'return time_s >= before->time_s;')]),
     ('backup-unauthenticated', 'guarantee 4: the HMAC is not checked', 'backup_model',
      [('src/member/backup/seal.c', 'if (t->allows_unauthenticated || tag_is', 'if (true || tag_is')]),
-    ('backup-deletes-unverified', 'guarantee 5: retention trusts the names of base backups', 'backup_care',
+    ('backup-deletes-unverified', 'guarantee 5: retention trusts the names of base backups', 'backup_prune',
      [('src/member/backup/prune.c', 'unverified_find(s, deletes_anything(s));', 'unverified_find(s, deletes_anything(s)) * 0 + l->base_count;')]),
     ('backup-always-green', 'guarantee 6: the status omits the results of the presence check', 'backup_model',
      [('src/member/node/backup_status.c', 'add_if(r, BACKUP_PROBLEM_UNRESTORABLE, b->presence_check.corruption);', '')]),
