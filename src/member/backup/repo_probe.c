@@ -48,10 +48,12 @@ static void foreign_timeline_log(const struct backup_probe *s, const struct back
     }
 }
 
-/* A timeline after this cluster's is either restored from it or unrelated. Each is logged once. */
+/* A timeline after this cluster's is either restored from it or unrelated. Each is logged once,
+ * and again if an origin that appears later shows that it supersedes this cluster. */
 static void timelines_evaluate(struct backup_probe *s)
 {
     struct backup_timeline own = backup_probe_own_timeline(s);
+    bool was_superseded = s->is_superseded;
     s->is_superseded = false;
     for (size_t i = 0; own.number != 0 && i < s->lineage_count; i++) {
         const struct backup_lineage *b = &s->lineages[i];
@@ -59,8 +61,10 @@ static void timelines_evaluate(struct backup_probe *s)
             bool is_child =
                 backup_lineage_descends(s->lineages, s->lineage_count, b->timeline, own);
             s->is_superseded = s->is_superseded || is_child;
-            if (b->timeline.number > s->logged_timeline) {
+            if (b->timeline.number > s->logged_timeline || (is_child && !was_superseded)) {
                 foreign_timeline_log(s, b, is_child);
+            }
+            if (b->timeline.number > s->logged_timeline) {
                 s->logged_timeline = b->timeline.number;
             }
         }
@@ -109,11 +113,12 @@ static void write_test(struct backup_probe *s)
 
 static void on_origin(struct objstore_call *c);
 
-/* Origins are immutable, so the result of the previous probe is reused. */
+/* Origins are immutable, so the result of the previous probe is reused. A missing origin is
+ * requested again: in a file repository, a timeline's directory appears before its origin. */
 static bool origin_from_cache(const struct backup_probe *s, struct backup_lineage *b)
 {
     for (size_t i = 0; i < s->lineage_count; i++) {
-        if (s->lineages[i].timeline.number == b->timeline.number &&
+        if (s->is_origin_read[i] && s->lineages[i].timeline.number == b->timeline.number &&
             s->lineages[i].timeline.cluster_id == b->timeline.cluster_id) {
             *b = s->lineages[i];
             return true;
@@ -126,10 +131,11 @@ static void origins_read(struct backup_probe *s)
 {
     char name[BACKUP_NAME_BYTES];
     while (s->read_count < s->next_count && origin_from_cache(s, &s->next[s->read_count])) {
-        s->read_count++;
+        s->is_next_origin_read[s->read_count++] = true;
     }
     if (s->read_count == s->next_count) {
         memcpy(s->lineages, s->next, sizeof(s->lineages));
+        memcpy(s->is_origin_read, s->is_next_origin_read, sizeof(s->is_origin_read));
         s->lineage_count = s->next_count;
         s->has_listed = true;
         timelines_evaluate(s);
@@ -153,7 +159,7 @@ static void on_origin(struct objstore_call *c)
         /* treat an invalid origin as having no parent */
         b->origin = (struct backup_origin){0};
     }
-    s->read_count++;
+    s->is_next_origin_read[s->read_count++] = c->err == 0;
     origins_read(s);
 }
 
@@ -229,6 +235,7 @@ static void repo_id_update(struct backup_probe *s, struct slice about)
         s->repo_id = 1; /* unparsable: all members use the same placeholder */
     }
     if (old != 0 && old != s->repo_id) {
+        memset(s->is_origin_read, 0, sizeof(s->is_origin_read));
         s->swaps++;
         s->swap_ms = env_mono_ms(s->env);
         log_error("the backup repository was replaced or emptied; check the mount or the bucket",

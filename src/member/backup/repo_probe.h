@@ -59,8 +59,11 @@ struct backup_probe {
     uint64_t result_ms; /* start of the last completed probe */
     bool has_put_about; /* in the current probe */
     struct backup_lineage next[BACKUP_PROBE_TIMELINES_MAX]; /* timelines of the current probe */
+    /* The origin of this entry of `lineages`, or of `next`, was read from this repository. */
+    bool is_origin_read[BACKUP_PROBE_TIMELINES_MAX];
+    bool is_next_origin_read[BACKUP_PROBE_TIMELINES_MAX];
     size_t next_count;
-    size_t read_count;        /* entries of `next` whose origin is known */
+    size_t read_count;        /* entries of `next` that are processed */
     uint32_t logged_timeline; /* highest foreign timeline that was logged */
     struct buf after;
 };

@@ -106,6 +106,48 @@ static void probe_detects_a_superseded_timeline(void **state)
     probe_stop(s);
 }
 
+/* In a file repository, a timeline's directory appears before its origin. */
+static void probe_reads_a_missing_origin_again(void **state)
+{
+    (void)state;
+    struct sim *sim = sim_of(bed->env);
+    const struct backup_timeline own = {1, 7}, child = {2, 8};
+    char name[BACKUP_NAME_BYTES];
+    origin_put(own, (struct backup_timeline){0});
+    backup_timeline_path(&child, "other", name);
+    assert_int_equal(bed_put(bed, name, "x"), 0);
+    struct backup_probe *s = probe_start(0, own.cluster_id);
+    sim_advance_ms(sim, 1000);
+    assert_int_equal(s->lineage_count, 2);
+    assert_false(s->is_superseded);
+    origin_put(child, own);
+    sim_advance_ms(sim, BACKUP_PROBE_PERIOD_MS + 1000);
+    assert_true(s->is_superseded);
+    probe_stop(s);
+}
+
+static void probe_caches_origins_until_the_repository_is_replaced(void **state)
+{
+    (void)state;
+    struct sim *sim = sim_of(bed->env);
+    const struct backup_timeline own = {1, 7}, other = {2, 8};
+    char name[BACKUP_NAME_BYTES];
+    origin_put(own, (struct backup_timeline){0});
+    origin_put(other, (struct backup_timeline){0});
+    struct backup_probe *s = probe_start(0, own.cluster_id);
+    sim_advance_ms(sim, 1000);
+    backup_timeline_path(&other, BACKUP_ORIGIN_NAME, name);
+    assert_int_equal(bed_remove(bed, name), 0);
+    origin_put(other, own);
+    sim_advance_ms(sim, 2 * BACKUP_PROBE_PERIOD_MS + 1000);
+    assert_false(s->is_superseded);
+    assert_int_equal(bed_remove(bed, BACKUP_ABOUT_NAME), 0);
+    sim_advance_ms(sim, BACKUP_PROBE_PERIOD_MS + 1000);
+    assert_int_equal(s->swaps, 1);
+    assert_true(s->is_superseded);
+    probe_stop(s);
+}
+
 /* ---- pruning ---- */
 
 static const struct backup_trust trust = {.keys = {{7}}, .key_count = 1};
@@ -351,6 +393,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(probe_identifies_the_repository_and_detects_outages, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(probe_detects_a_superseded_timeline, setup, teardown),
+        cmocka_unit_test_setup_teardown(probe_reads_a_missing_origin_again, setup, teardown),
+        cmocka_unit_test_setup_teardown(probe_caches_origins_until_the_repository_is_replaced,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(base_backups_with_wrong_times_expire_nothing, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(prune_is_rate_limited_and_safe_to_interrupt, setup,
