@@ -47,6 +47,15 @@ def test_both_tools_have_the_same_flags(t):
         assert {'--backup-key'} <= flags('cairnutl', command) - {'--write-out', '--timeout'} <= flags('cairnctl', command), command
 
 
+def test_restore_to_a_directory_with_a_trailing_slash(t):
+    _, url = start_with_backup(t)
+    (t.dir / 'empty').mkdir()
+    for data_dir in ('missing/', 'empty//'):
+        t.run([str(t.bin('cairnutl')), 'backup', 'restore', url, '--name', 'default', '--data-dir', data_dir])
+        assert [p.name for p in (t.dir / data_dir).iterdir()] == ['member']
+    assert not list(t.dir.glob('*.point.db'))
+
+
 def test_relative_times(t):
     s, _ = start_with_backup(t)
     s.ctl('put', 'a', 'old')

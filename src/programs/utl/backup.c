@@ -366,7 +366,12 @@ int utl_run_backup_restore(struct cli_ctx *ctx)
     if (dir.len == 0) {
         buf_printf(&dir, "%s.etcd", name);
     }
-    buf_printf(&file, "%s.point.db", buf_cstr(&dir));
+    /* The file must be next to the data directory, which has to be empty. */
+    buf_append_slice(&file, buf_slice(&dir));
+    while (file.len > 1 && file.data[file.len - 1] == '/') {
+        file.len--;
+    }
+    buf_append_cstr(&file, ".point.db");
     err = err != 0 ? err : directory_check(&c, buf_cstr(&dir), name);
     err = err != 0 ? err : backup_cmd_fetch_point(&c, buf_cstr(&file), &point);
     if (err == 0) {
