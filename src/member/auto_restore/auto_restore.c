@@ -117,9 +117,9 @@ static enum restore_repo_state repository_inspect(struct auto_restore *ar, struc
                                 "ETCD_RESTORE_FROM names a repository");
         return RESTORE_REPO_UNREACHABLE;
     }
-    ar->fetch.call.timeout_ms = FIRST_CALL_MS;
+    ar->fetch.call.timeout_ms = ar->destination.call.timeout_ms = FIRST_CALL_MS;
     int err = auto_restore_list(ar, detail);
-    ar->fetch.call.timeout_ms = 0;
+    ar->fetch.call.timeout_ms = ar->destination.call.timeout_ms = 0;
     if (err != 0) {
         return RESTORE_REPO_UNREACHABLE;
     }

@@ -159,6 +159,7 @@ int backup_fetch_list(struct backup_fetch *f, struct backup_timeline timeline,
                               .timeline = timeline,
                               .target = target,
                               .lists_whole_log = target.kind == BACKUP_TO_TIME,
+                              .call.timeout_ms = f->call.timeout_ms,
                               .on_done = on_listed,
                               .arg = f};
     unsigned tries = 0;
@@ -186,8 +187,11 @@ static void on_catalog(struct backup_catalog *c)
 int backup_fetch_timelines(struct backup_fetch *f, struct backup_timeline_info **out_timelines,
                            size_t *out_count, struct buf *why)
 {
-    struct backup_catalog c = {
-        .store = f->store, .trust = &f->trust, .on_done = on_catalog, .arg = f};
+    struct backup_catalog c = {.store = f->store,
+                               .trust = &f->trust,
+                               .call.timeout_ms = f->call.timeout_ms,
+                               .on_done = on_catalog,
+                               .arg = f};
     unsigned tries = 0;
     do {
         f->is_done = false;

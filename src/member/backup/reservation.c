@@ -35,6 +35,7 @@ static void request_once(struct request *q, enum verb verb, const char *name, st
     q->is_done = false;
     q->call.on_done = on_done;
     q->call.arg = q;
+    q->call.timeout_ms = q->f->call.timeout_ms;
     switch (verb) {
     case VERB_PUT: objstore_put(store, name, body, &q->call); break;
     case VERB_GET: objstore_get(store, name, &q->call); break;

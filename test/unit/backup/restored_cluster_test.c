@@ -189,6 +189,30 @@ static void reservations_are_unique_under_repository_faults(void **state)
     assert_true(successes > SEEDS * STEPS / 2);
 }
 
+/* The repository responds within the default timeout, but not within the caller's. */
+static void listings_use_the_timeout_of_the_fetch(void **state)
+{
+    (void)state;
+    static const struct sim_bucket_faults slow = {.latency_min_ms = 2000, .latency_max_ms = 2000};
+    const struct backup_target latest = {.kind = BACKUP_LATEST};
+    struct backup_timeline_info *timelines;
+    struct backup_list list;
+    struct buf why = BUF_INIT;
+    struct fixture b;
+    size_t count;
+    int64_t highest;
+    fixture_open(&b, 1);
+    sim_bucket_faults_set(b.bucket, &slow);
+    assert_int_equal(backup_reservation_highest(&b.fetch, &highest, &why), 0);
+    b.fetch.call.timeout_ms = 1000;
+    assert_int_equal(backup_reservation_highest(&b.fetch, &highest, &why), ERR_NET);
+    assert_int_equal(backup_fetch_timelines(&b.fetch, &timelines, &count, &why), ERR_NET);
+    assert_int_equal(
+        backup_fetch_list(&b.fetch, (struct backup_timeline){1, 7}, latest, &list, &why), ERR_NET);
+    buf_deinit(&why);
+    fixture_close(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -196,6 +220,7 @@ int main(void)
         cmocka_unit_test(earlier_restore_of_a_point_is_found),
         cmocka_unit_test(machines_share_a_reservation_and_restores_do_not),
         cmocka_unit_test(reservations_are_unique_under_repository_faults),
+        cmocka_unit_test(listings_use_the_timeout_of_the_fetch),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
