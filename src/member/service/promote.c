@@ -5,6 +5,7 @@
  *
  *     local core --NOT_LEADER--> leader --failure--> pause, retry until the request timeout
  *
+ * A retry goes to the local core again if this member has become the leader.
  * A promotion that is canceled while the core has its request lives until the core replies.
  */
 #include <inttypes.h>
@@ -20,7 +21,7 @@ struct promotion {
     struct service *service;
     uint64_t id;
     struct buf token;
-    uint64_t deadline_ms; /* for forwarding */
+    uint64_t deadline_ms; /* for forwarding and retries; 0 before the first NOT_LEADER */
     struct env_timer timer;
     void *peer_request;
     bool is_in_core;
@@ -30,6 +31,7 @@ struct promotion {
 };
 
 static void send_to_leader(struct promotion *p);
+static void submit_to_core(struct promotion *p);
 
 static struct env *env_of(const struct promotion *p)
 {
@@ -50,7 +52,14 @@ static void finish(struct promotion *p, int err, const struct membership *member
 
 static void on_timer(struct env_timer *t)
 {
-    send_to_leader(container_of(t, struct promotion, timer));
+    struct promotion *p = container_of(t, struct promotion, timer);
+    struct core_status st;
+    core_status(p->service->core, &st);
+    if (st.leader == core_member_id(p->service->core) && env_mono_ms(env_of(p)) < p->deadline_ms) {
+        submit_to_core(p);
+    } else {
+        send_to_leader(p);
+    }
 }
 
 static void retry_later(struct promotion *p)
@@ -115,12 +124,24 @@ static void on_core_reply(struct core_request *r)
     struct service *s = p->service;
     p->is_in_core = false;
     if (r->err == ERR_RPC_NOT_LEADER && s->o.peers != NULL && p->on_done != NULL) {
-        p->deadline_ms = env_mono_ms(env_of(p)) + s->o.request_timeout_ms;
+        if (p->deadline_ms == 0) {
+            p->deadline_ms = env_mono_ms(env_of(p)) + s->o.request_timeout_ms;
+        }
         send_to_leader(p);
         return;
     }
     s->promotions_done += r->err == 0;
     finish(p, r->err, core_members(s->core));
+}
+
+static void submit_to_core(struct promotion *p)
+{
+    core_request_init(&p->change.req, CORE_CONF_CHANGE);
+    p->change.op = CORE_MEMBER_PROMOTE;
+    p->change.member_id = p->id;
+    p->change.req.on_reply = on_core_reply;
+    p->is_in_core = true;
+    driver_submit(p->service->driver, &p->change.req);
 }
 
 struct promotion *
@@ -134,13 +155,8 @@ promotion_start(struct service *s, uint64_t id, struct slice token,
     p->on_done = on_done;
     p->user = user;
     buf_append_slice(&p->token, token);
-    core_request_init(&p->change.req, CORE_CONF_CHANGE);
-    p->change.op = CORE_MEMBER_PROMOTE;
-    p->change.member_id = id;
-    p->change.req.on_reply = on_core_reply;
     list_push_back(&s->promotions, &p->node);
-    p->is_in_core = true;
-    driver_submit(s->driver, &p->change.req);
+    submit_to_core(p);
     return p;
 }
 

@@ -307,6 +307,36 @@ static void forwarded_promote_retries_until_timeout(void **state)
     expect(&fx.r, GRPC_UNAVAILABLE, "etcdserver: request timed out");
 }
 
+static void promote_returns_to_the_core_of_a_new_leader(void **state)
+{
+    (void)state;
+    fake.status.leader = 0;
+    rpc_id(PROMOTE, 0x33, NULL);
+    core_respond(fake_peek(CORE_CONF_CHANGE), ERR_RPC_NOT_LEADER);
+    fake_env_advance(fx.grpc.f, 300);
+    assert_true(fake_is_idle());
+    fake.status.leader = FAKE_SELF;
+    fake_env_advance(fx.grpc.f, 100);
+    struct core_request *r = fake_peek(CORE_CONF_CHANGE);
+    assert_int_equal(core_member_change_of(r)->op, CORE_MEMBER_PROMOTE);
+    assert_int_equal(core_member_change_of(r)->member_id, 0x33);
+    core_respond(r, 0);
+    expect_fields(HEADER " 2:" SELF);
+}
+
+static void resubmitted_promote_keeps_its_deadline(void **state)
+{
+    (void)state;
+    rpc_id(PROMOTE, 0x33, NULL);
+    for (unsigned ms = 0; ms < 7000; ms += 100) {
+        core_respond(fake_peek(CORE_CONF_CHANGE), ERR_RPC_NOT_LEADER);
+        assert_true(fake_is_idle()); /* no retry without a pause */
+        fake_env_advance(fx.grpc.f, 100);
+    }
+    settle(&fx.grpc);
+    expect(&fx.r, GRPC_UNAVAILABLE, "etcdserver: request timed out");
+}
+
 static void promote_is_canceled_at_any_stage(void **state)
 {
     (void)state;
@@ -348,6 +378,8 @@ int main(void)
         TEST(promote_is_forwarded_to_the_leader),
         TEST(forwarded_promote_reports_rejections),
         TEST(forwarded_promote_retries_until_timeout),
+        TEST(promote_returns_to_the_core_of_a_new_leader),
+        TEST(resubmitted_promote_keeps_its_deadline),
         TEST(promote_is_canceled_at_any_stage),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
