@@ -93,6 +93,16 @@ def test_quota_is_not_set_while_a_member_is_down(t):
     assert {r['name']: r.get('quota_bytes') for r in map(json.loads, out.splitlines())} == {'m1': 16 << 30, 'm2': 16 << 30, 'm3': None}, out
 
 
+def test_quota_with_an_unstarted_member(t):
+    s = t.server().start()
+    added = s.json('member', 'add', 'new', '--learner', '--peer-urls=http://127.0.0.1:1')['member']['ID']
+    _, err, rc = s.ctl('quota', '--set', '16GiB', ok=False)
+    assert rc != 0 and '(unstarted) does not answer, so nothing was changed' in err, err
+    out = s.ctl('quota')[0]
+    assert ' of 2.1 GB used' in out and f'{added:x} (unstarted): does not answer' in out, out
+    assert ' of 17 GB used' in s.ctl('quota', '--set', '16GiB', '--running-only')[0]
+
+
 def test_sighup_reloads_the_quota(t):
     file = t.dir / 'cairn.yaml'
     s = t.server()

@@ -5,7 +5,7 @@
  *
  * The quota is per member, like etcd's flag. All members are queried before any is changed, because
  * one that is down or runs etcd would silently keep its old quota. --running-only skips members
- * that are down.
+ * that are down or were never started.
  */
 #include <inttypes.h>
 
@@ -64,7 +64,11 @@ static int call_member(struct ctl *c, const Etcdserverpb__Member *m, int64_t new
 
 static void show(struct ctl *c, const Etcdserverpb__Member *m, const struct space *s)
 {
-    buf_printf(&c->out, "%s: ", m->name);
+    if (m->name[0] == '\0') {
+        buf_printf(&c->out, "%" PRIx64 " (unstarted): ", m->id);
+    } else {
+        buf_printf(&c->out, "%s: ", m->name);
+    }
     if (s->is_unreachable) {
         buf_append_cstr(&c->out, "does not answer, and keeps the quota that it has\n");
         return;
@@ -158,7 +162,13 @@ int ctl_run_quota(struct cli_ctx *ctx)
         rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--set takes a size like 16GiB, not \"%s\"",
                       ctl_cstr(c, cli_text(ctx, "set")));
     }
-    rc = rc != 0 ? rc : ctl_fetch_started_members(c, &list);
+    struct client *client;
+    rc = rc != 0 ? rc : ctl_connect(c, &client);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_fetch_members(c, client, &list);
+    client_destroy(client);
     if (rc != 0) {
         return rc;
     }
