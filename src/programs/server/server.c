@@ -179,12 +179,17 @@ void server_reload(struct server *s)
 
 static void on_quota(struct core_request *r)
 {
-    container_of(core_quota_set_of(r), struct server, quota)->is_setting_quota = false;
+    struct server *s = container_of(core_quota_set_of(r), struct server, quota);
+    s->is_setting_quota = false;
+    if (node_stage(s->member) < NODE_DRAINING) {
+        server_quota_reload(s, s->reloaded_quota_bytes); /* it may have changed meanwhile */
+    }
 }
 
 void server_quota_reload(struct server *s, int64_t quota_bytes)
 {
     struct driver *d = s->parts->driver;
+    s->reloaded_quota_bytes = quota_bytes;
     if (s->is_setting_quota || quota_bytes == driver_quota_flag(d)) {
         return;
     }
