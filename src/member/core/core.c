@@ -205,12 +205,12 @@ static void on_cancel(struct core *c, struct core_request *r)
     if (r->stage == CORE_STAGE_NONE) {
         return; /* its reply is already queued */
     }
-    if (r->has_job) {
+    if (r->stage == CORE_STAGE_MAINTENANCE) {
+        core_maintenance_cancel(c, r, ERR_RPC_CONTEXT_CANCELED); /* also stops a HashKV job */
+    } else if (r->has_job) {
         r->is_canceled = true;
     } else if (r->stage == CORE_STAGE_READING) {
         core_read_cancel(c, r, ERR_RPC_CONTEXT_CANCELED);
-    } else if (r->stage == CORE_STAGE_MAINTENANCE) {
-        core_maintenance_cancel(c, r, ERR_RPC_CONTEXT_CANCELED);
     } else if (r->stage == CORE_STAGE_PROPOSED && r->entry.data.len >= LIMIT_LARGE_REQUEST_BYTES) {
         return; /* a large entry counts against the limits until it is applied */
     } else {

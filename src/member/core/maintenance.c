@@ -318,8 +318,9 @@ void core_maintenance_job_done(struct core *c, struct core_job *job)
         struct core_hash *h = core_hash_of(r);
         h->hash = mvcc_hash_result(h->run);
         hash_end(h, err == 0);
-        /* ERR_CLOSED comes from mvcc_hash_cancel */
-        err = err == ERR_CLOSED ? ERR_RPC_STOPPED : err;
+        if (err == ERR_CLOSED) { /* from mvcc_hash_cancel */
+            err = c->is_stopping ? ERR_RPC_STOPPED : ERR_RPC_CONTEXT_CANCELED;
+        }
     } else if (job->kind == CORE_JOB_HASH_ALL) {
         core_hash_of(r)->hash.hash = job->hash_all;
     } else if (job->kind == CORE_JOB_SAVE_QUOTA) {

@@ -572,6 +572,25 @@ static void canceled_tasks_complete_once(void **state)
     verify_member();
 }
 
+static void cancel_stops_the_job_of_a_hash(void **state)
+{
+    (void)state;
+    struct async_request w;
+    start();
+    put_three();
+    sim_worker_hold(m.sim, ENV_THREAD_WORKER, true);
+    async_request_init(&w, CORE_HASH_KV);
+    driver_submit(m.driver, &w.req);
+    mf_wait_ms(&m, 300);
+    assert_true(w.req.has_job);
+    driver_cancel(m.driver, &w.req);
+    sim_worker_hold(m.sim, ENV_THREAD_WORKER, false);
+    expect_reply(&w, ERR_RPC_CONTEXT_CANCELED);
+    async_request_init(&w, CORE_HASH_KV);
+    assert_int_equal(submit_and_wait(&w), 0);
+    verify_member();
+}
+
 static void put_many_keys(unsigned count)
 {
     struct wire_op ops[TXN_OPS];
@@ -794,6 +813,7 @@ int main(void)
         TEST(defrag_needs_no_free_space),
         TEST(stop_waits_for_jobs_and_completes_all_requests),
         TEST(canceled_tasks_complete_once),
+        TEST(cancel_stops_the_job_of_a_hash),
         TEST(stop_completes_a_partly_built_plan),
         TEST(segments_are_cut_and_purged),
         TEST(f4_received_database_is_installed),
