@@ -378,7 +378,8 @@ bool net_channel_is_up(const struct net_channel *ch)
 
 int64_t net_channel_peer_cert_expiry_s(const struct net_channel *ch)
 {
-    const struct net_tls *tls = ch->transport.tls;
+    /* The transport frees the TLS session when the connection closes. */
+    const struct net_tls *tls = ch->is_open ? ch->transport.tls : NULL;
     return tls == NULL || tls->ops->peer_cert_expiry_s == NULL ? 0
                                                                : tls->ops->peer_cert_expiry_s(tls);
 }

@@ -60,7 +60,8 @@ void net_channel_destroy(struct net_channel *ch);
 struct grpc_client *net_channel_client(struct net_channel *ch);
 /* Returns whether the server has responded and the channel is not down yet. */
 bool net_channel_is_up(const struct net_channel *ch);
-/* Returns the expiry of the server's certificate in Unix seconds, or 0 if it presented none. */
+/* Returns the expiry of the server's certificate in Unix seconds, or 0 if it presented none or
+ * the channel is down. */
 int64_t net_channel_peer_cert_expiry_s(const struct net_channel *ch);
 
 #endif

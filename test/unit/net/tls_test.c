@@ -392,6 +392,28 @@ static void untrusted_client_is_rejected(void **state)
     tls_fixture_deinit(&untrusted);
 }
 
+/* The TLS session is freed with the connection, but the channel lives until it is destroyed. */
+static void closed_channel_has_no_certificate_expiry(void **state)
+{
+    (void)state;
+    struct tls_fixture s;
+    struct bed b;
+    struct chan c;
+    tls_fixture_init(&s, NULL);
+    bed_make(&b, &s.listen.factory, false, NET_ACCEPT_GRPC);
+    chan_open(&c, &b, &s.dial.factory);
+    fake_env_advance(b.f, 0);
+    assert_int_equal(c.ups, 1);
+    assert_true(net_channel_peer_cert_expiry_s(c.ch) > 0);
+    net_server_stop(b.net, 0, bed_on_stopped, &b);
+    fake_env_advance(b.f, 1000);
+    assert_int_equal(c.downs, 1);
+    assert_int_equal(net_channel_peer_cert_expiry_s(c.ch), 0);
+    net_channel_destroy(c.ch);
+    bed_free(&b);
+    tls_fixture_deinit(&s);
+}
+
 static void scheme_mismatch_is_reported(void **state)
 {
     (void)state;
@@ -674,6 +696,8 @@ int main(void)
                                         log_end),
         cmocka_unit_test_setup_teardown(http_client_verifies_host_name, log_begin, log_end),
         cmocka_unit_test_setup_teardown(untrusted_client_is_rejected, log_begin, log_end),
+        cmocka_unit_test_setup_teardown(closed_channel_has_no_certificate_expiry, log_begin,
+                                        log_end),
         cmocka_unit_test_setup_teardown(scheme_mismatch_is_reported, log_begin, log_end),
         cmocka_unit_test_setup_teardown(stalled_handshake_times_out, log_begin, log_end),
         cmocka_unit_test_setup_teardown(oldest_handshake_is_evicted, log_begin, log_end),
