@@ -107,10 +107,10 @@ static int reject(struct s3_endpoint *p, struct buf *error, const char *text)
 
 /* Builds the AWS host name. A bucket name with a dot needs path style, because the wildcard
  * certificate does not cover it. */
-static void amazon_fill(struct s3_endpoint *p)
+static void amazon_fill(struct s3_endpoint *p, struct slice style)
 {
     struct buf host = BUF_INIT, addr = BUF_INIT, path = BUF_INIT;
-    bool in_path = strchr(p->bucket, '.') != NULL;
+    bool in_path = slice_equal_cstr(style, "path") || strchr(p->bucket, '.') != NULL;
     buf_printf(&host, "%s%ss3.%s.amazonaws.com%s", in_path ? "" : p->bucket, in_path ? "" : ".",
                p->region, strncmp(p->region, "cn-", 3) == 0 ? ".cn" : "");
     buf_printf(&addr, "%s:443", buf_cstr(&host));
@@ -230,7 +230,7 @@ int s3_endpoint_resolve(const char *url, const struct s3_endpoint_defaults *defa
         return reject(&p, error, "the style is path or virtual");
     }
     if (given.endpoint.len == 0) {
-        amazon_fill(&p);
+        amazon_fill(&p, given.style);
     } else if (!endpoint_fill(&p, &given)) {
         return reject(&p, error, "an endpoint is https://host:port, without a path");
     }

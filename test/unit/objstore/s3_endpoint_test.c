@@ -22,6 +22,8 @@ static const struct row rows[] = {
      "backups.s3.eu-west-1.amazonaws.com backups.s3.eu-west-1.amazonaws.com:443 /  eu-west-1 1"},
     {"s3://my.dots/a/b/", NULL,
      "s3.us-east-1.amazonaws.com s3.us-east-1.amazonaws.com:443 /my.dots/ a/b/ us-east-1 1"},
+    {"s3://backups/p?style=path", NULL,
+     "s3.us-east-1.amazonaws.com s3.us-east-1.amazonaws.com:443 /backups/ p/ us-east-1 1"},
     {"s3://backups/?region=cn-north-1", NULL,
      "backups.s3.cn-north-1.amazonaws.com.cn backups.s3.cn-north-1.amazonaws.com.cn:443 /  "
      "cn-north-1 1"},
