@@ -168,8 +168,11 @@ static bool process_list_page(struct s3_call *call)
                                    call->store->base.url, call->store->endpoint.addr);
         return true;
     }
+    if (call->result.count == 0 && call->page.is_truncated && call->page.token.len > 0) {
+        return false;
+    }
     call->result.has_more |= call->page.is_truncated;
-    return call->result.count > 0 || !call->page.is_truncated || call->page.token.len == 0;
+    return true;
 }
 
 static void on_response(struct objstore_http_request *req, int err)

@@ -115,6 +115,7 @@ static void listing_skips_pages_of_foreign_names(void **state)
     assert_int_equal(bed_list(bed, "", NULL, false), 0);
     assert_string_equal(buf_cstr(&bed->text), "log/1");
     assert_int_equal(fake->foreign_pages, 0);
+    assert_false(bed->call.has_more);
 }
 
 /* ---- errors ---- */
