@@ -129,7 +129,8 @@ static int dirs_create(struct file_task *t)
                 t, buf_cstr(&path)); /* first, so that the next level inherits the group */
             err = env_sync_parent_of_copy(disk, buf_cstr(&path));
         }
-        err = err == 0 || err == ERR_EXISTS ? 0 : file_task_fail(t, err, "make the folder of", at);
+        err = err == 0 || err == ERR_EXISTS ? 0
+                                            : file_task_fail(t, err, "make the folder of", t->name);
     }
     buf_deinit(&path);
     return err;

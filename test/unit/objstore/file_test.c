@@ -119,6 +119,15 @@ static void disk_errors_are_reported_and_leave_no_object(void **state)
     }
 }
 
+static void mkdir_error_names_the_whole_object(void **state)
+{
+    (void)state;
+    sim_disk_fail_match(sim_disk_of(bed->env), SIM_OP_BIT(SIM_OP_MKDIR), "mnt/prod*", 1, false,
+                        ERR_ACCESS);
+    assert_int_equal(bed_put(bed, "0001-9f2c/log/1", "x"), ERR_ACCESS);
+    assert_non_null(strstr(bed->call.error, " of 0001-9f2c/log/1: "));
+}
+
 /* Cuts the power after each disk operation of a put. An acknowledged object must be intact. An
  * unacknowledged one must be intact or absent, and the put can be retried. */
 static void put_is_atomic_across_power_loss(void **state)
@@ -213,6 +222,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(missing_root_is_never_created, setup, teardown),
         cmocka_unit_test_setup_teardown(disk_errors_are_reported_and_leave_no_object, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(mkdir_error_names_the_whole_object, setup, teardown),
         cmocka_unit_test_setup_teardown(put_is_atomic_across_power_loss, setup, teardown),
         cmocka_unit_test_setup_teardown(stale_temp_files_are_removed_after_a_day, setup, teardown),
         cmocka_unit_test_setup_teardown(hung_file_system_costs_one_timeout, setup, teardown),
