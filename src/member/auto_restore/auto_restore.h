@@ -66,8 +66,9 @@ bool auto_restore_is_needed(const struct restore_staging *b);
 /* Runs the automatic restore. Blocks until all peers agree, without a time limit.
  *
  * Returns 0 if the member may start. Otherwise it must not: ERR_EXISTS for a refusal, ERR_CLOSED if
- * canceled, ERR_INVALID for a bad setting, or the error of the repository or disk. `why` describes
- * the remedy. A failed download or build leaves nothing in the data directory.
+ * canceled, ERR_INVALID for a bad setting, an error of backup_timeline_choose or
+ * backup_fetch_point, or the error of the repository, the disk or a listener. `why` describes the
+ * remedy. A failed download or build leaves nothing in the data directory.
  *
  * Thread: main, outside any callback. The call runs the event loop, and builds the directory on the
  * worker pool. */

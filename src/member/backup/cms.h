@@ -11,7 +11,7 @@
  * and a 16-byte tag. Anyone who can write to the repository controls both lengths. Long nonces have
  * overflowed a buffer in OpenSSL (CVE-2025-15467), and short tags can be guessed.
  *
- * On error, `why` names the file and the next step.
+ * On error, the reason is appended to `why`.
  * Thread: any. Loading blocks on the disk. Encryption and decryption may run concurrently.
  * See docs/backup-format.md; test/unit/backup/cms_test.c, test/fuzz/backup_cms_fuzz.c.
  */
@@ -33,7 +33,7 @@ struct cms_recipients; /* the certificates that objects are encrypted to */
 /* Loads certificates from `files`, a comma-separated list of PEM files with one or more each, and
  * tests each with a trial encryption. Free *out with cms_recipients_free.
  * Errors: ERR_INVALID (no certificate, or an unsuitable key), ERR_LIMIT (CMS_READERS_MAX or more
- * certificates), or the disk's. */
+ * certificates), ERR_TOO_LARGE (a file exceeds CMS_FILE_BYTES_MAX), or the disk's. */
 MUST_USE int cms_recipients_load(struct env_disk *disk, const char *files,
                                  struct cms_recipients **out, struct buf *why);
 /* Returns a hash of the set of public keys. It is 1 if `r` is NULL, and never 0. */
@@ -61,7 +61,7 @@ MUST_USE int cms_seal_find(struct slice object, struct slice *out_seal);
 struct cms_key;
 
 /* Loads a private key in PEM without a passphrase. Free *out with cms_key_free. Errors:
- * ERR_INVALID, or the disk's. */
+ * ERR_INVALID, ERR_TOO_LARGE (the file exceeds CMS_FILE_BYTES_MAX), or the disk's. */
 MUST_USE int cms_key_load(struct env_disk *disk, const char *file, struct cms_key **out,
                           struct buf *why);
 /* Frees `k`, which may be NULL. */

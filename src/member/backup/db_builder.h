@@ -55,7 +55,8 @@ struct backup_builder_options {
 MUST_USE int backup_builder_open(const struct backup_builder_options *o,
                                  struct backup_builder **out, struct buf *why);
 /* Applies a verified, decrypted segment. Returns ERR_CORRUPT if it is invalid or contradicts an
- * earlier segment, and ERR_VERSION if its format is too new. */
+ * earlier segment, ERR_VERSION if its format is too new, another error of backup_header_read or
+ * backup_segment_read, or an error of the database or disk. */
 MUST_USE int backup_builder_add(struct backup_builder *b, const struct backup_plan_segment *part,
                                 struct slice object, struct buf *why);
 /* Sets *out to the backup_auth_version of the users and roles that the file has now. */

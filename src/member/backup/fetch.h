@@ -88,11 +88,11 @@ struct backup_point {
     bool is_chained; /* false: it uses objects of version 0.2.0, whose order cannot be verified */
 };
 
-/* Builds and syncs the database file of exactly `target` at `path`. On failure the file is removed,
- * and `why` names the nearest recovery points.
+/* Builds and syncs the database file of exactly `target` at `path`. On failure the partial file is
+ * removed. If the point is unavailable, `why` names the nearest recovery points.
  * Errors: ERR_EXISTS (`path` exists), ERR_NOT_FOUND (the point is not in the backup), ERR_CORRUPT
- * (a required object is rejected), ERR_ACCESS (a key is missing), ERR_NO_SPACE, or those of the
- * disk and the repository. */
+ * (a required object is rejected), ERR_ACCESS (a key is missing), ERR_VERSION (the format is too
+ * new), ERR_NO_SPACE, or those of the disk and the repository. */
 MUST_USE int backup_fetch_point(struct backup_fetch *f, struct backup_timeline timeline,
                                 struct backup_target target, const char *path,
                                 struct backup_point *out, struct buf *why);

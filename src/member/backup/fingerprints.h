@@ -23,7 +23,8 @@ MUST_USE int backup_fingerprints_save(struct env_disk *disk, const char *snapsho
                                       const char *member_dir);
 /* Appends the file to `out`.  Leaves `out` empty if it is missing or unreadable. */
 void backup_fingerprints_load(struct env_disk *disk, const char *member_dir, struct buf *out);
-/* True if `file` has this fingerprint for this revision.  Any content of `file` is safe. */
+/* True if `file` has this fingerprint for this revision.  BACKUP_FINGERPRINT_EMPTY never matches.
+ * Any content of `file` is safe. */
 bool backup_fingerprints_match(struct slice file, int64_t revision, uint32_t fingerprint);
 
 #endif

@@ -38,7 +38,7 @@ struct backup_probe {
     struct objstore *store;
     uint64_t cluster_id;
     /* Out. */
-    uint64_t repo_id; /* from `about`; 0: not read yet */
+    uint64_t repo_id; /* from `about`; 0: not read yet; 1: malformed */
     uint32_t swaps;   /* changes of repo_id, caused by a mount, an unmount or deletion */
     uint64_t swap_ms; /* monotonic time of the last change */
     bool is_failing;  /* the last probe failed */
@@ -72,8 +72,8 @@ struct backup_probe {
 void backup_probe_start(struct backup_probe *s);
 /* Starts a probe now, unless one is running. Used when the repository has failed elsewhere. */
 void backup_probe_trigger(struct backup_probe *s);
-/* Like backup_probe_trigger, for a client's request. Ignored within a second after a probe
- * began. */
+/* Like backup_probe_trigger, for a client's request. Ignored until the first probe has completed,
+ * and within a second after a probe began. */
 void backup_probe_refresh(struct backup_probe *s);
 /* Returns the time since the last completed probe began, or UINT64_MAX before the first. */
 uint64_t backup_probe_age_ms(const struct backup_probe *s);

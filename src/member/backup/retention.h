@@ -39,7 +39,9 @@ MUST_USE int backup_retention_parse(const char *text, struct backup_retention *o
  * l            lists all base backups of the timeline.
  * now_s        by the repository's clock.
  * out_expired  array of l->base_count; true for each base backup to delete.
- * out_log_to   segments up to this revision have expired; 0: none. */
+ * out_log_to   segments up to this revision have expired; 0: none; INT64_MAX: all.
+ *
+ * An incomplete base backup expires after one day. A rejected one never expires. */
 void backup_retention_apply(const struct backup_retention *k, const struct backup_list *l,
                             int64_t now_s, bool is_newest_timeline, bool *out_expired,
                             int64_t *out_log_to);

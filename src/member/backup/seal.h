@@ -33,7 +33,8 @@ struct backup_trust {
 
 /* Loads authentication keys into `trust`.  `files` is a comma-separated list with one key per file;
  * NULL or "" loads none.  Blocks on the disk.
- * Errors: ERR_INVALID (key too short, too many files) or the disk's; `why` names the file. */
+ * Errors: ERR_INVALID (key too short, too many files), ERR_TOO_LARGE (a file exceeds 4 KiB) or the
+ * disk's; `why` names the file. */
 MUST_USE int backup_trust_load(struct backup_trust *trust, struct env_disk *disk, const char *files,
                                struct buf *why);
 

@@ -118,7 +118,8 @@ void backup_finding_text(const struct backup_finding *f, struct buf *out);
 /* Appends cairnpb.BackupStatusResponse, without the cluster's revision. */
 void backup_status_encode(const struct backup_status *s, struct buf *out);
 /* Decodes up to `max` reports (at least one) from that message, also from the 0.2.0 form.  They
- * borrow from `in`.  *out_revision is the cluster's revision, or 0.  Returns 0 or ERR_MALFORMED. */
+ * borrow from `in`.  *out_revision is the cluster's revision, or 0. Returns ERR_MALFORMED if the
+ * message is invalid or has more than `max` reports. */
 MUST_USE int backup_status_decode(struct slice in, struct backup_report *out, size_t max,
                                   size_t *out_count, int64_t *out_revision);
 

@@ -166,13 +166,15 @@ void backup_uploader_flush(struct backup_uploader *s);
 void backup_uploader_set_quorum_hash(struct backup_uploader *s,
                                      const struct backup_quorum_hash *quorum_hash);
 /* Records another member's report that this cluster wrote the timeline with this ID, up to
- * `revision`. */
+ * `revision`. A report about another timeline than the current one is ignored, unless it comes from
+ * the uploader and this member is not uploading. */
 void backup_uploader_learn_timeline(struct backup_uploader *s, uint64_t timeline_id,
                                     int64_t revision, bool is_from_uploader);
-/* Chooses the timeline and proves its head again, as after a takeover. */
+/* Chooses the timeline and proves its head again, as after a takeover. A base backup in progress is
+ * completed first. */
 void backup_uploader_restart(struct backup_uploader *s);
 /* Marks the current recovery point as unusable and schedules a new base backup. The change log
- * continues. */
+ * continues. Does nothing unless this member is uploading. */
 void backup_uploader_force_base(struct backup_uploader *s);
 
 #endif

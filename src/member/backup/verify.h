@@ -5,7 +5,8 @@
  * Verification reads the newest base backup and the whole change log after it. The last quorum hash
  * in that log (backup/quorum_hash.h) is the HashKV that a majority of the members had at one
  * revision. That revision is restored with the same history, the file's structure is checked, and
- * its HashKV is compared.
+ * its HashKV is compared. If that log has no usable quorum hash yet, the previous base backup is
+ * verified as well.
  *
  * Without the decryption key of an encrypted backup, verification can only show that all objects
  * are present and unchanged.

@@ -9,7 +9,7 @@
  *
  * A body, or one value of a stream, is limited to HTTPAPI_BODY_FACTOR times the maximum message
  * size. Buffered input counts against the client's quota (net_http_charge_memory). Exceeding either
- * limit fails the call with RESOURCE_EXHAUSTED.
+ * limit fails the call with RESOURCE_EXHAUSTED, or aborts the response if it has already begun.
  *
  * Thread: main. Source: client-api 5. Tests: test/e2e/gateway_test.py,
  * test/interop/gateway_test.py.

@@ -67,8 +67,9 @@ const struct net_http_handler *httpapi_metrics_handlers(struct httpapi *api, siz
 const struct net_http_header *httpapi_cors_headers(void *arg, struct net_http_req *req,
                                                    size_t *out_count);
 /* Filter that runs before the handlers of a client port. Checks the Host header, answers OPTIONS on
- * any path, and redirects to canonical paths. Returns true if it has responded. `arg` is the struct
- * httpapi. */
+ * any path, and redirects to canonical paths. With authentication and client certificate
+ * authentication enabled, it also rejects a request under /v3/ whose certificate has a common name,
+ * as etcd does. Returns true if it has responded. `arg` is the struct httpapi. */
 bool httpapi_filter(void *arg, struct net_http_req *req);
 /* Like httpapi_filter, for --listen-metrics-urls. It only redirects. */
 bool httpapi_metrics_filter(void *arg, struct net_http_req *req);

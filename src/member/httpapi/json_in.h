@@ -7,7 +7,8 @@
  * later use protojson under v2: fields are written in input order.
  *
  * Messages may nest JSON_IN_DEPTH_MAX levels deep (etcd: 10,000), because the cost grows with the
- * depth.
+ * depth. The v1 dialect scans each level again, and also fails when it has scanned 16 times the
+ * input plus 1 MiB.
  *
  * Thread: any. Source: client-api 5.1, 5.2. Tests: test/unit/httpapi/json_in_test.c.
  */

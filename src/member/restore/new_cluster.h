@@ -28,7 +28,8 @@ struct restore_new_cluster {
 void restore_new_cluster_deinit(struct restore_new_cluster *s);
 
 /* Appends the started voters of a database file to `out`, in the format of --initial-cluster.
- * Returns ERR_INVALID if there are none. */
+ * Returns ERR_INVALID if there are none or they cannot be parsed, or the error from opening the
+ * file. */
 MUST_USE int restore_members_read(struct env_disk *disk, const char *file, struct buf *out,
                                   struct buf *reason);
 /* Hashes the contents of a database file that have no revision: users, roles, leases and the

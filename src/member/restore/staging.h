@@ -43,7 +43,8 @@ bool restore_staging_is_ready(const struct restore_staging *b, struct buf *plan)
 /* Removes what an interrupted or finished restore left. Succeeds if there is nothing. Returns
  * ERR_EXISTS if the directory contains foreign files. */
 MUST_USE int restore_staging_clear(const struct restore_staging *b, struct buf *reason);
-/* Creates an empty staging directory. Sets *out_file to the path to which the caller must write the
+/* Creates an empty staging directory and removes an empty `member` directory. Fails if `member` has
+ * files or is a mount point. Sets *out_file to the path to which the caller must write the
  * database; the caller frees it. */
 MUST_USE int restore_staging_begin(const struct restore_staging *b, char **out_file,
                                    struct buf *reason);
@@ -57,7 +58,9 @@ char *restore_staging_data_dir(const struct restore_staging *b);
  * it after all other changes to the staged directory. */
 MUST_USE int restore_staging_write_plan(const struct restore_staging *b, struct slice plan,
                                         struct buf *reason);
-/* Moves the staged member into the data directory. After a crash or an error, call it again. */
+/* Moves the staged member into the data directory. After a crash or an error, call it again if
+ * restore_staging_is_ready is still true. Otherwise the member is in place, and only
+ * restore_staging_clear remains to be called. */
 MUST_USE int restore_staging_install(const struct restore_staging *b, struct buf *reason);
 
 #endif

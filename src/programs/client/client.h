@@ -14,7 +14,7 @@
  *                ^---- backoff <-'          the deadline ends a call in any state
  *
  * Invariants:
- * - I1 on_done is called exactly once per call.
+ * - I1 on_done is called exactly once per call, unless client_destroy drops the call.
  * - I2 A write is retried only after a status with is_sent false, or one that guarantees that it
  *   was not applied.
  * - I3 A stream is never retried after its first message.

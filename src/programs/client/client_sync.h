@@ -54,7 +54,8 @@ MUST_USE int client_sync_stream(struct client *c, const struct client_runner *r,
                                 struct client_error *error);
 
 /* Authenticates, and uses the token and the credentials for later calls. Also succeeds if the
- * cluster has authentication disabled. Errors are as for client_sync_call. */
+ * cluster has authentication disabled. Errors are as for client_sync_call, or the scanner's for a
+ * malformed response. */
 MUST_USE int client_login(struct client *c, const struct client_runner *r, const char *user,
                           const char *password, uint64_t timeout_ms, struct client_error *error);
 

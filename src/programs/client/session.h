@@ -3,7 +3,8 @@
  * Session that keeps a lease alive, as locks and elections require.
  *
  * Each renewal is a LeaseKeepAlive stream with one request and one response. The next renewal
- * starts a third of the TTL after the last response, and failures are retried on other endpoints.
+ * starts a third of the TTL after the last response, and UNAVAILABLE and INTERNAL are retried after
+ * CLIENT_SESSION_RETRY_MS. Any other error, or a TTL of 0, means that the lease is lost.
  * If no response arrives within the TTL, the lease counts as lost, even if the server still has it.
  *
  * Thread: the client's event loop. See client-api 3; cli.md 2.4 lease, lock, elect.

@@ -4,8 +4,8 @@
  *
  * All watches of a watcher share one Watch stream. Create requests are sent one at a time, so each
  * `created` response belongs to the pending watch. When the stream ends with a transient status
- * (UNAVAILABLE, INTERNAL), every watch is created again at the revision after the last one that it
- * saw.
+ * (UNAVAILABLE, INTERNAL, OK), every watch is created again at the revision after the last one that
+ * it saw.
  *
  *     NEW -> CREATING -> ACTIVE      when the stream ends: back to NEW, or a final response
  *

@@ -59,7 +59,7 @@ struct config {
  * exit. */
 MUST_USE int config_check_log(const struct flags *f, enum log_level *out_level, struct buf *error);
 /* Parses the rotation settings for the file in --log-outputs. out->bytes_max is 0 if rotation is
- * off. */
+ * off. `error` must be empty. */
 MUST_USE int config_log_rotation(const struct flags *f, struct os_log_rotation *out,
                                  struct buf *error);
 /* Runs the remaining checks of step 1 (cli.md 1.6) and logs their warnings. ERR_NOT_FOUND means

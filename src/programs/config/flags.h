@@ -114,11 +114,13 @@ bool flag_of_variable(const char *variable, enum flag_id *out);
  * is on the command line. ERR_INVALID: bad value, described in *error. */
 MUST_USE int flags_apply_variable(struct flags *f, const char *name, const char *value,
                                   struct buf *error);
-/* Resets all flags except --config-file to their defaults, and applies a YAML or JSON file.
+/* Resets all flags except --config-file to their defaults, and applies a YAML or JSON file. `error`
+ * must be empty.
  * ERR_UNSUPPORTED means that etcd prints the message to stderr unchanged, instead of logging it. */
 MUST_USE int flags_apply_file(struct flags *f, struct slice content, struct buf *error);
 
-/* Parses and sets one value. On failure, appends the cause ("parse error", "invalid value", ...) to
+/* Parses and sets one value. Feature gates are appended to the current list, and an empty URL list
+ * keeps the current value. On failure, appends the cause ("parse error", "invalid value", ...) to
  * `reason`. */
 MUST_USE int flag_set(struct flags *f, enum flag_id id, const char *text, enum flag_source source,
                       struct buf *reason);

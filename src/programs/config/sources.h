@@ -3,8 +3,8 @@
  * Loads flag values from the environment or from a configuration file.
  *
  * The load functions return -1 if startup should continue, and otherwise the exit status. `error`
- * then holds the message for "failed to verify flags", or is empty if the error has already been
- * reported.
+ * must be empty on entry. After a failure it holds the message for "failed to verify flags", or is
+ * empty if the error has already been reported.
  *
  * Thread: main, at startup. See cli.md 1.2, 1.3.
  */

@@ -10,9 +10,9 @@
 
 /* Returns true if the command line is `backup-check` with two arguments. */
 bool backup_verify_is_requested(int argc, char **argv);
-/* Runs the verification, with FILE as the temporary database. The repository settings come from
- * the ETCD_BACKUP_* variables. Returns the exit status, an enum server_verify_exit
- * (server/server.h). */
+/* Runs the verification, with FILE as the temporary database. TIMELINE is the directory name, a
+ * slash and the timeline ID in hexadecimal. The repository settings come from the ETCD_BACKUP_*
+ * variables. Returns the exit status, an enum server_verify_exit (server/server.h). */
 int backup_verify_main(int argc, char **argv);
 
 #endif

@@ -22,7 +22,8 @@
  * config->initial_cluster names only this member on entry, and the whole cluster on success.
  *
  * Transient errors (no response, no permission yet) are retried forever, after 2 s, 4 s, ... 256
- * s. If the token cannot be used, returns an error and appends etcd's text to `error`. Thread:
+ * s. If the token cannot be used, the endpoints or TLS files are invalid, or the initial login
+ * fails, returns an error and appends etcd's text to `error`. Thread:
  * main. */
 MUST_USE int server_discover_v3(struct env *env, struct config *config, struct buf *error);
 

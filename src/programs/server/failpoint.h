@@ -22,7 +22,7 @@
 struct failpoint_server;
 
 /* Arms the initial failpoints and starts the HTTP server. Sets `*out` to NULL if neither variable
- * is set.
+ * is set. An initial failpoint with an unknown name or invalid terms is only logged.
  *
  * Returns ERR_INVALID or a listen error, with the reason appended to `text`. The program must then
  * exit, or a test would pass without its faults. */

@@ -57,13 +57,15 @@ int server_run(struct server_run *r);
 /* Starts a graceful shutdown. Valid only after on_serving. */
 void server_run_stop(struct server_run *r);
 
-/* For a member with a backup but no data: restores it, or decides that the cluster is new. Does
- * nothing otherwise. On an error, r->error explains what to do. */
+/* For a member with a backup but no data: restores it, or decides that the cluster is new. If the
+ * member has data, only removes what an earlier restore left. On an error, r->error explains what
+ * to do. */
 MUST_USE int server_auto_restore(struct server_run *r);
 
 /* Calls `open` and returns its result. If the database is corrupt or has a resync marker, replaces
- * it with another member's, at most once. `text` (DRIVER_TEXT_BYTES) receives the error text of
- * `open`. */
+ * it with another member's, at most once, and then calls `open` again if it had failed. No resync
+ * happens at the first start, with --force-new-cluster or with --repair=false. `text`
+ * (DRIVER_TEXT_BYTES) receives the error text of `open`. */
 MUST_USE int server_open_with_resync(struct server_run *r,
                                      int (*open)(struct server_run *r, char *text), char *text);
 
