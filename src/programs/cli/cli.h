@@ -214,8 +214,9 @@ size_t cli_name_len(const struct cli_cmd *cmd);
 void cli_usage_hint(const struct cli_ctx *ctx, struct buf *out);
 /* The largest cli_distance() at which a name is suggested. */
 enum { CLI_SUGGEST_DISTANCE_MAX = 2 };
-/* Returns the case-insensitive edit distance between a typed word and a known name, or 0 if one is
- * a prefix of the other. Names of up to 4 characters tolerate only one edit. */
+/* Returns the case-insensitive edit distance between a typed word and a known name, or 0 if the
+ * word has at least 2 characters and one is a prefix of the other. Names of up to 4 characters
+ * tolerate only one edit. */
 size_t cli_distance(struct slice typed, struct slice name);
 /* Appends `text`, with each '@' replaced by the program name. */
 void cli_expand(const struct cli_app *app, struct buf *out, const char *text);

@@ -57,7 +57,9 @@ MUST_USE int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t m
 /* ---- commands that read the repository (backup_read.c) ---- */
 
 /* Call before backup_cmd_open. If neither the argument at `url_index` nor the environment names a
- * repository, appends the cluster's repository to the arguments. */
+ * repository, appends the cluster's repository to the arguments. Also resolves a relative --to.
+ * With such a time and the cluster's repository, it waits up to 5 s for pending changes to be
+ * uploaded. */
 MUST_USE int ctl_backup_prepare(struct ctl *c, size_t url_index);
 
 /* The cli_cmd.user_data of a command that ctl_run_backup_read runs. */

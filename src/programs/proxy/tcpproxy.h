@@ -44,8 +44,8 @@ struct tcpproxy_options {
 MUST_USE int tcpproxy_create(const struct tcpproxy_options *opts, struct tcpproxy **out);
 /* Returns the number of client connections. */
 size_t tcpproxy_count(const struct tcpproxy *f);
-/* Stops accepting and reading, flushes the received data, and then calls on_stopped(arg), possibly
- * before returning. */
+/* Stops accepting and reading, flushes the received data for at most TCPPROXY_FLUSH_MS, and then
+ * calls on_stopped(arg), possibly before returning. */
 void tcpproxy_stop(struct tcpproxy *f, void (*on_stopped)(void *arg), void *arg);
 /* Frees the proxy. Call it after on_stopped. */
 void tcpproxy_destroy(struct tcpproxy *f);

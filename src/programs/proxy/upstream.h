@@ -20,7 +20,8 @@
  * - I2: events below watch->next_rev are filtered out, so none is delivered twice.
  * - I3: no watch moves between feeds in the middle of a fragmented response.
  *
- * Ownership: the caller owns watches. A control message with `canceled` is a watch's last.
+ * Ownership: the caller owns watches. A control message with `canceled` is a watch's last, and
+ * upstream_leave must not be called for that watch.
  * Thread: main. See client-api 2.2; test/unit/proxy/upstream_test.c.
  */
 #ifndef PROXY_UPSTREAM_H
@@ -93,7 +94,8 @@ struct upstream {
     uint64_t events_shared;    /* deliveries beyond the first per event (metric) */
 };
 
-/* Initializes a zeroed upstream. The caller sets node, streams, identity and metadata. */
+/* Initializes a zeroed upstream. The caller sets node, streams, identity, metadata, metadata_count
+ * and wants_leader. */
 void upstream_init(struct upstream *h, struct proxy_cluster *cluster,
                    const struct upstream_ops *ops);
 /* Cancels the stream and frees all state. No watch may be left. */
@@ -103,7 +105,8 @@ void upstream_deinit(struct upstream *h);
  * namespace. */
 void upstream_watch_init(struct upstream *h, struct upstream_watch *w,
                          const struct wire_watch_req *q);
-/* Attaches `w` to a feed that delivers from w->next_rev, creating one if needed. */
+/* Attaches `w` to a feed that delivers from w->next_rev, creating one if needed. If it joins an
+ * existing feed, on_control may deliver `created` before this returns. */
 void upstream_join(struct upstream *h, struct upstream_watch *w);
 /* Ends `w`, and cancels its feed if no other watch uses it. */
 void upstream_leave(struct upstream *h, struct upstream_watch *w);
