@@ -96,7 +96,8 @@ MUST_USE int ctl_split_user(struct ctl *c, struct slice user, struct slice passw
 /* Loads the settings and connects to the cluster's endpoints. The caller destroys *out. */
 MUST_USE int ctl_connect(struct ctl *c, struct client **out);
 /* Returns the endpoints for a per-member command such as `defrag`: --endpoints, or with --cluster
- * the client URLs of all members. The array lives in the CLI's arena. */
+ * the client URLs of all members. --discovery-srv applies only with --cluster. The array lives in
+ * the CLI's arena. */
 MUST_USE int ctl_endpoints(struct ctl *c, struct slice **out, size_t *out_count);
 
 /* Frees the TLS contexts. Call it after all clients are destroyed. */
@@ -118,8 +119,9 @@ MUST_USE int ctl_rpc(struct ctl *c, struct client *client, const char *method, u
 MUST_USE int ctl_rpc_pb(struct ctl *c, struct client *client, const char *method, unsigned flags,
                         const ProtobufCMessage *req, const ProtobufCMessageDescriptor *desc,
                         ProtobufCMessage *resp, struct buf *raw);
-/* Explains the failure in c->error. As cairnctl, it replaces c->error.text with the cause and sets
- * c->advice. As etcdctl, it only logs a timeout. */
+/* Explains the failure in c->error. As cairnctl, it replaces c->error.text with the cause, if it
+ * knows one, and sets c->advice. After a timeout it first requests the member's status, for up to 1
+ * s. As etcdctl, it only logs a timeout. */
 void ctl_explain_error(struct ctl *c, struct client *client, const char *method);
 /* Like ctl_explain_error, for an asynchronous call. Appends the error text to `out`. */
 void ctl_explain_status(struct ctl *c, const struct client *client, const char *method,
@@ -132,7 +134,7 @@ MUST_USE int ctl_bad_reply(struct ctl *c, int err);
 /* Converts the result of a print_* function to an exit status. */
 MUST_USE int ctl_print_status(struct ctl *c, int err);
 
-/* Runs the event loop for `ms` milliseconds. */
+/* Runs the event loop for `ms` milliseconds. No other callback may stop the loop meanwhile. */
 void ctl_sleep(struct ctl *c, uint64_t ms);
 /* Writes the buffered stderr and stdout. */
 void ctl_flush(struct ctl *c);

@@ -25,8 +25,8 @@ MUST_USE int ctl_get_req(struct cli_ctx *ctx, struct wire_range_req *out, struct
  * or returns false if there is none. */
 MUST_USE int ctl_put_req(struct cli_ctx *ctx, bool (*read_value)(void *arg, struct slice *out),
                          void *arg, struct wire_put_req *out, struct cli_failure *fail);
-/* Builds the request of `del`. For a key range without --range, it also sets fail->is_delayed_del
- * and puts a warning in fail->preamble. */
+/* Builds the request of `del`. For a range_end argument without --range, it also sets
+ * fail->is_delayed_del and puts a warning in fail->preamble. */
 MUST_USE int ctl_del_req(struct cli_ctx *ctx, struct wire_delete_req *out,
                          struct cli_failure *fail);
 

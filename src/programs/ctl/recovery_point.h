@@ -30,7 +30,8 @@ struct ctl_recovery_point {
 
 /* Restores and opens the point, using the temporary directory `dir`. `b` must be open, and its
  * event loop is run. An empty `key` selects the point of --to. On failure, returns ERR_* with the
- * text in the error buffer of `b`. */
+ * text in the error buffer of `b`. With a key, ERR_NOT_FOUND can mean that it was never deleted,
+ * and ERR_UNSUPPORTED means that Kubernetes encrypts its value. */
 MUST_USE int ctl_recovery_point_open(struct ctl_recovery_point *s, struct backup_cmd *b,
                                      const char *dir, struct slice key);
 /* Closes the file and removes the directory. Also required after a failure. */

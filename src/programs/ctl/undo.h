@@ -83,7 +83,7 @@ void undo_txn_encode(const struct undo_step *steps, const struct slice *values, 
                      struct buf *out);
 /* After a transaction whose comparisons failed, moves the steps whose keys have changed to the end,
  * and sets *out_remaining to the number of other steps. Returns ERR_MALFORMED if `resp` does not
- * match the batch. */
+ * match the batch or shows no changed key. */
 MUST_USE int undo_partition_conflicts(struct undo_step *steps, size_t count,
                                       const struct wire_txn_resp *resp, size_t *out_remaining);
 
