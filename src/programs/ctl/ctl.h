@@ -120,8 +120,8 @@ MUST_USE int ctl_rpc_pb(struct ctl *c, struct client *client, const char *method
                         const ProtobufCMessage *req, const ProtobufCMessageDescriptor *desc,
                         ProtobufCMessage *resp, struct buf *raw);
 /* Explains the failure in c->error. As cairnctl, it replaces c->error.text with the cause, if it
- * knows one, and sets c->advice. After a timeout it first requests the member's status, for up to 1
- * s. As etcdctl, it only logs a timeout. */
+ * knows one, and sets c->advice. After a timeout it first requests the member's status, for up to
+ * 1 s. As etcdctl, it only logs a timeout. */
 void ctl_explain_error(struct ctl *c, struct client *client, const char *method);
 /* Like ctl_explain_error, for an asynchronous call. Appends the error text to `out`. */
 void ctl_explain_status(struct ctl *c, const struct client *client, const char *method,
