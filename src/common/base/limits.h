@@ -73,7 +73,7 @@
 #define LIMIT_PLAN_PIN_MS 60000   /* a reader that takes longer is reset */
 #define LIMIT_WATCHES 4194304     /* across all streams of a member; about 250 bytes each */
 #define LIMIT_WATCH_KEY_BYTES 256 /* this many key bytes count as one more watch */
-/* a client below this is still admitted while others are rejected (http/client_quota.h) */
+/* per connection, even under memory pressure (http/client_quota.h) */
 #define LIMIT_WATCHES_GUARANTEED 1024
 #define LIMIT_WATCH_CREATES_PER_ITER 512 /* per loop iteration, across all streams */
 /* watches of closed streams that are removed per loop iteration */
@@ -89,7 +89,7 @@
  * cannot lock out the others. A kube-apiserver has hundreds. */
 #define LIMIT_STREAMS_CONN 32768
 #define LIMIT_STREAMS_ADDRESS 131072
-/* a client below this is still admitted while others are rejected (http/client_quota.h) */
+/* per connection, even under memory pressure (http/client_quota.h) */
 #define LIMIT_STREAMS_GUARANTEED 1024
 #define LIMIT_REJECTION_LOG_MS 10000 /* minimum interval between log lines about rejections */
 /* Timeouts for clients that make no progress. */
@@ -102,7 +102,7 @@
 #define LIMIT_FIRST_MESSAGE_MS 3600000
 /* a connection that is idle this long may be evicted when capacity is needed */
 #define LIMIT_IDLE_MS 60000
-/* Unsent bytes above which a connection is no longer read. */
+/* Unsent bytes per connection above which HTTP handlers and outgoing connections stop writing. */
 #define LIMIT_CONN_OUT_BYTES (1u << 20)
 #define LIMIT_SENDER_BYTES                                                                         \
     (1u << 20) /* offloaded to the send thread; the main thread sends the rest itself */

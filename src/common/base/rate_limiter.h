@@ -19,7 +19,7 @@
  *
  * Invariants:
  * - P1 A user that keeps requesting receives a share of the budget within RATE_LIMITER_STEP_MS.
- * - P2 No second grants more than the maximum rate plus one step's worth.
+ * - P2 No second grants more than the maximum rate plus one step's worth per user.
  *
  * The limiter is deterministic. Thread: main.
  * See architecture.md, Storage; test/unit/base/rate_limiter_test.c.
@@ -85,7 +85,8 @@ void rate_limiter_init(struct rate_limiter *p, uint64_t requested_max);
  * clock.
  *
  * Returns how many items may be processed now, possibly 0. The caller requests the rest later.
- * Never blocks. A NULL limiter grants everything. */
+ * Never blocks. A NULL limiter grants everything. An item larger than one step's budget, about 100
+ * KiB at the minimum rate, is not granted until the rate has grown. */
 uint64_t rate_limiter_request(struct rate_limiter *p, enum rate_limiter_user user, uint64_t want,
                               uint64_t item_bytes, uint64_t now_ms);
 /* Returns granted bytes that were not used. `p` may be NULL. */

@@ -47,7 +47,8 @@ struct url_resolver {
  * only the text.
  *
  * Otherwise returns ERR_MISMATCH or the resolver's error, and appends etcd's text to `error`:
- * `len(..) != len(..)` or `resolved urls: "a" != "b"`. */
+ * `len(..) != len(..)` or `resolved urls: "a" != "b"` for a mismatch, and `failed to resolve ..`
+ * otherwise. localhost and Unix sockets are never resolved. */
 MUST_USE int urls_equal(const struct strv *a, const struct strv *b,
                         const struct url_resolver *resolver, struct buf *error);
 

@@ -91,7 +91,8 @@ struct env_file_ops {
     /* Reads up to `len` bytes at `off`. *out_n < len only at the end of the file. */
     int (*read_at)(struct env_file *f, void *dst, size_t len, uint64_t off, size_t *out_n);
     /* Like read_at, but only from the page cache. Returns ERR_COLD if the read would or might
-     * block. NULL means that nothing is ever cached. */
+     * block, and may do so for a range beyond the end of the file. NULL means that nothing is ever
+     * cached. */
     int (*read_cached)(struct env_file *f, void *dst, size_t len, uint64_t off, size_t *out_n);
     /* Asks the kernel to drop the range from the page cache, so that the next read reaches the
      * device. May be NULL. */
@@ -250,7 +251,8 @@ struct env_exec_ops {
     void (*timer_start)(struct env_exec *e, struct env_timer *t, uint64_t delay_ms);
     void (*timer_stop)(struct env_exec *e, struct env_timer *t);
     /* Calls fn(arg) once on the main thread at the end of this loop iteration, after all ready
-     * events. This is how work is batched. */
+     * events. This is how work is batched. A call deferred from a deferred call runs in the next
+     * iteration. It cannot be canceled. */
     void (*defer)(struct env_exec *e, void (*fn)(void *arg), void *arg);
     /* May be NULL. See env_record_lap. */
     struct env_lap (*lap)(struct env_exec *e, const char *label);
@@ -268,7 +270,7 @@ struct env_conn_events {
     void (*on_data)(void *arg, struct slice bytes);
     /* The peer has half-closed the connection and sends no more data. */
     void (*on_eof)(void *arg);
-    /* All queued bytes have been handed to the kernel. */
+    /* `queued` has dropped to 0. Need not follow a write that the kernel accepted at once. */
     void (*on_drain)(void *arg);
     /* The last event, delivered exactly once after close or an error. `err` is 0 after a local
      * close. The connection is freed when this returns. */
@@ -329,7 +331,7 @@ struct env_net {
 
 struct env_listen_options {
     bool reuse_port;
-    bool reuse_address;
+    bool reuse_address; /* ignored by the os module, which always sets SO_REUSEADDR */
     bool is_ipv6_only;
 };
 
@@ -341,7 +343,7 @@ struct env_net_ops {
                   void (*on_accept)(void *arg, struct env_conn *conn), void *arg,
                   struct env_listener **out);
     /* Resolves `addr` and connects asynchronously, both within `timeout_ms`. The first event is
-     * on_drain on success and on_close on failure. */
+     * on_drain on success and on_close on failure. If this returns an error, no events follow. */
     int (*connect)(struct env_net *n, const char *addr, uint64_t timeout_ms,
                    const struct env_conn_events *events, void *arg, struct env_conn **out);
 };

@@ -7,7 +7,7 @@
  *
  * All threads log, including the main thread, so a write does little under the lock: at most one
  * rename and one open. A low-priority thread removes and compresses rotated files. It runs after
- * each rotation, and at startup to finish work that a crash interrupted.
+ * each rotation, and when the file is opened, to finish work that a crash interrupted.
  *
  * Invariants:
  * - I1 A line is never split across files.

@@ -12,8 +12,8 @@
  * logger, caller, msg, the line's own fields, and stacktrace from level error upward. Line length
  * is not limited.
  *
- * Logging never stops the member. A line that cannot be written is dropped, or goes to stderr if
- * the output is a rotated file.
+ * A write error never stops the member, but a full pipe or a slow disk blocks the logging thread. A
+ * line that cannot be written is dropped, or goes to stderr if the output is a rotated file.
  *
  * Thread: set up the sink before starting threads. Any thread may then log.
  */
@@ -56,8 +56,8 @@ void os_log_sink_create(enum os_log_format format, struct os_log_sink **out);
  * Returns ERR_LIMIT above OS_LOG_OUTPUTS_MAX outputs, or the error of open (see
  * os_last_error_text). */
 MUST_USE int os_log_sink_add(struct os_log_sink *s, const char *output);
-/* Enables rotation for the paths that are added afterward. Adding such a path cannot fail to open:
- * the file and any missing directories are created at the first line. */
+/* Enables rotation for the paths that are added afterward. Requires bytes_max > 0. Adding such a
+ * path cannot fail to open: the file and any missing directories are created at the first line. */
 void os_log_sink_rotate(struct os_log_sink *s, const struct os_log_rotation *rotation);
 /* Makes `s` the sink of base/log.h, with `min` as the minimum level. */
 void os_log_sink_install(struct os_log_sink *s, enum log_level min);

@@ -8,8 +8,8 @@
  * writes are attempted immediately. Deferred calls run after the ready events of an iteration,
  * before the loop sleeps.
  *
- * Functions that can fail return 0 or a negative ERR_* code, and os_last_error_text() then gives
- * the kernel's reason.
+ * Functions that can fail return 0 or a negative ERR_* code. If a system call failed,
+ * os_last_error_text() then gives the kernel's reason.
  *
  * Thread: functions that take an env must be called on the thread that created it, unless noted.
  * See architecture.md, Threads; cli.md 1.2, 1.8, 1.9; test/unit/os.
@@ -111,7 +111,7 @@ struct os_thread_options {
  * returned. On failure everything is freed and `teardown` is not called. */
 MUST_USE int os_thread_start(const struct os_thread_options *opts, struct os_thread **out);
 /* Stops the thread's loop after its current iteration, waits for `teardown` and the thread's exit,
- * and frees `t`. */
+ * and frees `t`. Call it on the thread that called os_thread_start. */
 void os_thread_join(struct os_thread *t);
 
 /* ---- errors ---- */
@@ -161,11 +161,14 @@ void os_command_line(struct buf *out);
 /* Returns the number of online CPUs, at least 1. */
 uint32_t os_cpu_count(void);
 /* Turns this into a background process: lowest CPU and I/O priority, first choice of the OOM
- * killer, and killed when its parent exits. Best effort. */
+ * killer, and killed when its parent exits. Best effort. Call it before starting threads, because
+ * existing ones keep their priority. */
 void os_lower_priority(void);
-/* Returns the available memory in bytes: the lower of the machine's and the cgroup's. */
+/* Returns the available memory in bytes: the lower of the machine's and the cgroup's. UINT64_MAX if
+ * both are unknown. */
 uint64_t os_memory_available(void);
-/* Returns the total memory in bytes: the lower of the machine's and the cgroup's limit. */
+/* Returns the total memory in bytes: the lower of the machine's and the cgroup's limit. UINT64_MAX
+ * if both are unknown. */
 uint64_t os_memory_total(void);
 /* Returns the process's resident memory that is not file-backed, in bytes. */
 uint64_t os_memory_anonymous(void);
@@ -213,7 +216,8 @@ MUST_USE int os_default_host(char *out, size_t cap);
 bool os_address_has_name(const char *address, const char *names, size_t names_len);
 
 /* Resolves "name:port" and appends "ip:port", preferring IPv4. Returns ERR_NOT_FOUND for an unknown
- * host. Blocks on DNS, so use it only at startup. */
+ * host, or ERR_INVALID for a malformed address or a Unix socket. Blocks on DNS, so use it only at
+ * startup. */
 MUST_USE int os_resolve(const char *host_port, struct buf *out);
 /* After os_resolve has failed, appends Go's error text: "lookup m1.example on 127.0.0.1:53: no such
  * host". */
@@ -240,7 +244,7 @@ MUST_USE int os_lookup_srv(const char *service, const char *domain, struct os_sr
 typedef void os_srv_found(void *arg, bool is_secure, const struct os_srv *srv);
 /* Calls `found` for each SRV record of _etcd-client-ssl, then of _etcd-client. A nonempty `suffix`
  * is appended to the service as "-suffix". Returns false if both lookups fail; `error` then has the
- * reasons. Blocks on DNS. */
+ * reasons. On success, ignore any text in `error`. Blocks on DNS. */
 MUST_USE bool os_lookup_clients(const char *domain, const char *suffix, os_srv_found *found,
                                 void *arg, struct buf *error);
 
@@ -270,7 +274,8 @@ MUST_USE int os_write(enum os_stream s, struct slice bytes);
 /* Appends all of stdin to `out`. Returns ERR_TOO_LARGE above `max` bytes. */
 MUST_USE int os_read_stdin(struct buf *out, size_t max);
 /* Appends one line of stdin without its newline. Unbuffered, so it consumes nothing after the
- * newline. Returns ERR_END at the end of the input, or ERR_TOO_LARGE above `max` bytes. */
+ * newline. An unterminated last line counts as a line. Returns ERR_END if no input is left, or
+ * ERR_TOO_LARGE above `max` bytes. */
 MUST_USE int os_read_line(struct buf *out, size_t max);
 struct os_stdin_reader;
 
@@ -312,7 +317,8 @@ MUST_USE int os_spawn_wait(char *const argv[], const char *const env_extra[], st
 MUST_USE int os_spawn(char *const argv[], const char *const env_extra[], int *out_pid);
 /* Blocks until the child exits, and reaps it. */
 MUST_USE int os_child_wait(int pid, struct os_exit *out);
-/* Reaps the child if it has exited. Returns false if it is still running. */
+/* Reaps the child if it has exited. Returns false if it is still running, or if `pid` is not a
+ * child. */
 bool os_child_try_wait(int pid, struct os_exit *out);
 /* Appends the exit status as Go prints it: "exit status 7", "signal: killed". */
 void os_exit_text(const struct os_exit *e, struct buf *out);

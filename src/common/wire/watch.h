@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Codec for WatchResponse and its events. Watch control messages use wire/pb.h.
+ * Codec for WatchResponse and its events. For WatchRequest, see wire/watch_req.h.
  *
  * Thread: any. See client-api 1.3; test/unit/wire/response_test.c.
  */
