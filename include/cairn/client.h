@@ -18,9 +18,11 @@
  * skipping unreachable ones. Reads fail over to another endpoint. A write is retried only if it
  * certainly was not applied, so after a timeout or a lost connection its outcome is unknown.
  *
- * Functions that return int return 0, the server's gRPC status code (1 to 16), or a negative
- * CAIRN_E_* code. cairn_client_error then has the message that etcdctl would print. A response that
- * does not fit in memory fails with CAIRN_E_MEMORY and never aborts the program.
+ * Functions that return int return 0, a gRPC status code (1 to 16), or a negative CAIRN_E_* code.
+ * The status is the server's, or the library's own, such as DEADLINE_EXCEEDED (4) for a timeout.
+ * cairn_client_error then has the message that etcdctl would print. A response that does not fit in
+ * memory fails, usually with CAIRN_E_MEMORY or RESOURCE_EXHAUSTED (8), and never aborts the
+ * program.
  *
  * Requests are borrowed only during the call. A struct cairn_result owns everything that it points
  * to. It is returned only on success, and the caller frees it with cairn_result_free.
@@ -90,8 +92,9 @@ struct cairn_options {
     bool skips_verify; /* accept any server certificate (insecure; for tests) */
 };
 
-/* Creates a client. With a user and a password it connects and authenticates now; otherwise the
- * first call connects. Signal handlers are not changed, and a closed connection raises no SIGPIPE.
+/* Creates a client. With a user and a non-empty password it connects and authenticates now;
+ * otherwise the first call connects. Signal handlers are not changed, and a closed connection
+ * raises no SIGPIPE.
  *
  * On failure *out is NULL, unless authentication failed or a certificate file is invalid. In those
  * cases cairn_client_error has the reason, and the caller must close the client. */
@@ -290,7 +293,8 @@ CAIRN_API int cairn_member_list(struct cairn_client *c, bool is_serializable,
 CAIRN_API int cairn_alarm_list(struct cairn_client *c, struct cairn_result **out);
 /* Disarms one alarm, as returned by cairn_alarm_list. */
 CAIRN_API int cairn_alarm_disarm(struct cairn_client *c, const struct cairn_alarm *alarm);
-/* Defragments the database of the member that serves the call. */
+/* Defragments the database of the member that serves the call. timeout_ms applies, so raise it for
+ * a large database. */
 CAIRN_API int cairn_defragment(struct cairn_client *c);
 /* Returns 0 if the cluster serves a linearizable read and has no alarm. A read that is denied
  * permission counts as served. With an alarm, returns FAILED_PRECONDITION (9). */

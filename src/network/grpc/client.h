@@ -44,8 +44,8 @@ struct grpc_client_call_ops {
 struct grpc_client_call_options {
     const char *path; /* "/etcdserverpb.KV/Put" */
     const struct grpc_metadata *metadata;
-    size_t metadata_count;
-    uint64_t timeout_ms; /* 0: none; sent as grpc-timeout and enforced locally */
+    size_t metadata_count; /* at most 56; "-bin" values are base64-encoded when sent */
+    uint64_t timeout_ms;   /* 0: none; sent as grpc-timeout and enforced locally */
     const struct grpc_client_call_ops *ops;
     void *arg;
 };
@@ -69,7 +69,8 @@ struct grpc_client_call *grpc_client_start(struct grpc_client *c,
 struct grpc_client_call *grpc_client_request(struct grpc_client *c,
                                              const struct grpc_client_call_options *opts,
                                              struct slice msg);
-/* Queues a copy of `msg`. A message above send_bytes_max fails the call with RESOURCE_EXHAUSTED. */
+/* Queues a copy of `msg`. A message above send_bytes_max fails the call with RESOURCE_EXHAUSTED,
+ * from a timer. Must not follow a half-close. */
 void grpc_client_call_send(struct grpc_client_call *call, struct slice msg);
 /* Ends the request stream after the queued messages. */
 void grpc_client_call_half_close(struct grpc_client_call *call);

@@ -16,10 +16,10 @@
  * not use the call. Responding never fails: output for a disconnected client is dropped.
  *
  * Invariants:
- * - I1: on_cancel runs at most once, never after the final response, and never from inside a
- *   function of this layer that the service has called.
- * - I2: a unary method gets exactly one on_message and no on_half_close. Extra messages are
- *   dropped, as in grpc-go.
+ * - I1: on_cancel runs at most once, and never after the final response. The only function that can
+ *   run it inside a call by the service is grpc_call_unpause.
+ * - I2: a unary or server-streaming method gets at most one on_message, and a unary method no
+ *   on_half_close. Extra messages are dropped, as in grpc-go.
  * - I3: a source is closed exactly once.
  *
  * Ownership: a message slice is valid until on_message returns (see grpc_call_take_message).
@@ -90,8 +90,9 @@ void *grpc_call_service(const struct grpc_call *call);
  * zero. */
 void *grpc_call_user(struct grpc_call *call);
 /* Returns the first value of the request header `name` (lower case, such as "token" or
- * "hasleader"). `data` is NULL if the header is absent. "-bin" values are base64-decoded. The slice
- * is valid as long as the call. */
+ * "hasleader"). `data` is NULL if the header is absent. "-bin" values are base64-decoded. Headers
+ * that this layer consumes, such as grpc-timeout and te, may be absent. The slice is valid as long
+ * as the call. */
 static inline struct slice grpc_call_metadata(const struct grpc_call *call, const char *name);
 /* Iterates over the request headers, including repeated ones and excluding pseudo-headers. Start
  * with *cursor = 0. Returns false at the end. */
@@ -109,7 +110,7 @@ struct client_quota *grpc_call_quota(const struct grpc_call *call);
  * request of any size is therefore admitted. */
 MUST_USE bool grpc_call_reserve(struct grpc_call *call, uint64_t bytes);
 /* Returns the common name of the verified client certificate, "" if there is none, or NULL without
- * TLS. */
+ * TLS and for an in-process call. */
 const char *grpc_call_peer_common_name(const struct grpc_call *call);
 /* Summary of a call for logs and metrics. Sizes are in bytes. */
 struct grpc_summary {
@@ -135,7 +136,8 @@ struct slice grpc_call_status_message(const struct grpc_call *call);
 struct rcbuf *grpc_call_take_message(struct grpc_call *call);
 /* Stops on_message on a stream. Input is buffered until the client's window is exhausted. */
 void grpc_call_pause(struct grpc_call *call);
-/* Resumes on_message. Buffered messages may be delivered before this returns. */
+/* Resumes on_message. on_message, on_half_close and on_cancel may run before this returns, so the
+ * call may have ended by then. */
 void grpc_call_unpause(struct grpc_call *call);
 
 /* ---- responses ---- */
@@ -203,13 +205,14 @@ struct grpc_source {
  * OK. Above LIMIT_RESPONSE_BYTES, closes the source and fails the call with etcd's
  * RESOURCE_EXHAUSTED text. */
 void grpc_call_respond_source(struct grpc_call *call, uint64_t total_len, struct grpc_source *src);
-/* Queues one stream message of exactly `total_len` bytes from `src`. Only one source may be active,
- * and later messages follow it. on_writable is called when it has been consumed. */
+/* Queues one stream message of exactly `total_len` bytes from `src`. Requires total_len <=
+ * LIMIT_RESPONSE_BYTES. Only one source may be active, and later messages follow it. on_writable is
+ * called when it has been consumed. */
 void grpc_call_send_source(struct grpc_call *call, uint64_t total_len, struct grpc_source *src);
 /* Resumes pulling a source that returned ERR_AGAIN. Valid until the source is closed. */
 void grpc_call_resume(struct grpc_call *call);
 /* Resets the stream because its source has expired while the client was not reading. The source is
- * closed afterward. */
+ * closed afterward. An in-process call is only resumed, so the next pull must fail. */
 void grpc_call_expire(struct grpc_call *call);
 
 /* ---- statistics ---- */

@@ -54,7 +54,8 @@ struct grpc_local_options {
 
 /* Creates a dispatcher for in-process calls to `s`. */
 struct grpc_local *grpc_local_create(struct grpc_server *s);
-/* Frees the dispatcher. No call may be open. */
+/* Frees the dispatcher. No call may be open. Delivery is a deferred call, so none may be pending if
+ * the event loop runs again. */
 void grpc_local_destroy(struct grpc_local *l);
 
 /* Creates a call. If the method is unknown, returns NULL and sets *e to the error that a remote

@@ -28,7 +28,8 @@ struct grpc_server_options {
     uint64_t ping_interval_ms;       /* 0: 2 h (--grpc-keepalive-interval) */
     uint64_t ping_timeout_ms;        /* 0: 20 s (--grpc-keepalive-timeout) */
     size_t response_bytes_max;       /* 0: LIMIT_RESPONSE_BUFFER_BYTES */
-    /* Called when a call has finished, for logs and histograms. May be NULL. */
+    /* Called when a call has finished, for logs and histograms. Not called for invalid headers, an
+     * unknown method, or a remote unary call whose message never arrived. May be NULL. */
     void (*on_handled)(void *arg, struct grpc_call *call, enum grpc_code code,
                        uint64_t duration_ns);
     /* Called for each message of a streaming call, when it is sent or after the service has
@@ -85,7 +86,8 @@ MUST_USE int grpc_conn_recv(struct grpc_conn *c, struct slice bytes);
 bool grpc_conn_has_pending_input(const struct grpc_conn *c);
 /* Processes pending input. Errors are those of grpc_conn_recv. */
 MUST_USE int grpc_conn_resume(struct grpc_conn *c);
-/* Appends about `max` bytes of output at most to `out`. Call again when the socket has drained. */
+/* Appends about `max` bytes of output at most to `out`, then runs pending on_writable callbacks.
+ * Call again when the socket has drained. */
 MUST_USE int grpc_conn_send(struct grpc_conn *c, struct http_out *out, size_t max);
 /* Returns whether the session has ended and the connection can be closed. */
 bool grpc_conn_is_done(const struct grpc_conn *c);

@@ -42,9 +42,9 @@ enum client_quota_kind {
 enum client_quota_status {
     CLIENT_QUOTA_OK,
     CLIENT_QUOTA_OVER_CONN,
-    CLIENT_QUOTA_OVER_ADDRESS,
-    CLIENT_QUOTA_OVER_GLOBAL,
-    CLIENT_QUOTA_STALLED, /* not a limit: a request timed out; only for logging */
+    CLIENT_QUOTA_OVER_ADDRESS, /* above its fair share at the client limit or the global limit */
+    CLIENT_QUOTA_OVER_GLOBAL,  /* memory is short, or the connection limit is reached */
+    CLIENT_QUOTA_STALLED,      /* not a limit: a request timed out; only for logging */
 };
 
 struct client_quota_limits {

@@ -6,8 +6,8 @@
  * *_sent. A session handles one message at a time. The server buffers pipelined requests until the
  * current response is finished. Bodies are streamed, so the receiver must bound what it keeps.
  *
- * Ownership: a struct h1_head and its slices are valid until the message's on_end has returned and,
- * on the server, until the response is finished.
+ * Ownership: on the server, a struct h1_head and its slices are valid until the request is complete
+ * and the response is finished. On the client, they are no longer valid when on_end is called.
  * Errors: the server responds to a malformed request with 400, or 431 above
  * LIMIT_HTTP1_HEADER_BYTES, and then closes.
  * Thread: the event loop that owns the connection.
@@ -58,6 +58,7 @@ struct h1_server_ops {
     /* Delivers body bytes, or raw bytes after h1_server_upgrade. Not called once the response is
      * finished. */
     void (*on_body)(void *arg, struct slice bytes);
+    /* The request is complete. Not called if the response is already finished. */
     void (*on_end)(void *arg);
     /* There is output to send. May be called repeatedly. */
     void (*on_want_write)(void *arg);
@@ -100,7 +101,8 @@ void h1_server_begin(struct h1_server *s, int status, const struct h1_header *he
 void h1_server_write(struct h1_server *s, struct slice bytes);
 /* Ends the response. May start the next pipelined request. */
 void h1_server_finish(struct h1_server *s);
-/* Sends a complete response and adds Content-Length. `count` must be below 64. */
+/* Sends a complete response and adds Content-Length, except for 204 and 304. May start the next
+ * pipelined request. `count` must be below 64. */
 void h1_server_respond(struct h1_server *s, int status, const struct h1_header *headers,
                        size_t count, struct slice body);
 /* Responds with 101. The connection then carries raw bytes in both directions. */
@@ -129,7 +131,7 @@ enum { H1_BODY_CHUNKED = -1 };
 
 /* Creates a client session. `ops` must outlive it. */
 struct h1_client *h1_client_create(const struct h1_client_ops *ops, void *arg);
-/* Frees the session, which may be NULL. Must not be called from on_response or on_body. */
+/* Frees the session, which may be NULL. Must not be called from a callback. */
 void h1_client_destroy(struct h1_client *c);
 /* Starts a request. `body_bytes` is the exact body length or H1_BODY_CHUNKED. The session must be
  * neither busy nor done. */

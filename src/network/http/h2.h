@@ -134,8 +134,8 @@ void h2_session_pause(struct h2_session *s);
 bool h2_session_has_pending_input(const struct h2_session *s);
 /* Processes the buffered input. Errors are those of h2_session_recv. */
 MUST_USE int h2_session_resume(struct h2_session *s, uint64_t now_ms);
-/* Appends whole frames to `out` until none are left or at least `max` bytes were added. Returns
- * 0. */
+/* Appends whole frames to `out` until none are left or at least `max` bytes were added. Runs
+ * on_pull and on_close callbacks. Returns 0. */
 MUST_USE int h2_session_send(struct h2_session *s, struct http_out *out, size_t max);
 /* Returns whether h2_session_send has work to do. */
 bool h2_session_wants_write(const struct h2_session *s);
@@ -159,7 +159,8 @@ void h2_session_terminate(struct h2_session *s, uint32_t code, struct slice debu
 bool h2_session_take_has_sent(struct h2_session *s);
 
 /* Client only: starts a request. Without a body, the headers end the stream. The request waits if
- * the server's stream limit is reached. Returns 0 or ERR_NOMEM. */
+ * the server's stream limit is reached. After GOAWAY, the next send closes it with
+ * H2_REFUSED_STREAM. Returns 0 or ERR_NOMEM. */
 int h2_session_request(struct h2_session *s, const struct h2_header *headers, size_t count,
                        bool has_body, const struct h2_stream_ops *ops, void *user,
                        struct h2_stream **out);
@@ -171,7 +172,8 @@ void h2_stream_replay_header(struct h2_stream *st, struct slice name, struct sli
 /* Calls the stream's current on_headers_end. */
 void h2_stream_replay_headers_end(struct h2_stream *st, bool is_end);
 /* Server only: queues the response headers. Without a body, they end the stream. Returns ERR_EXISTS
- * if headers were already submitted. */
+ * if headers were already submitted. After a reset or h2_session_terminate, does nothing and
+ * returns 0. */
 int h2_stream_respond(struct h2_stream *st, const struct h2_header *headers, size_t count,
                       bool has_body);
 /* Queues trailers with END_STREAM. Valid inside on_pull before returning H2_PULL_END, or after

@@ -17,8 +17,8 @@
  *
  * Invariants:
  * - Q1: a stream is in at most one queue.
- * - Q2: on_close runs only from recv, send and destroy, never from an h2_stream_* call by the
- *   owner.
+ * - Q2: on_close runs only from recv, send, end_streams and destroy, never from an h2_stream_* call
+ *   by the owner.
  * - Q3: the IDs in `slots` are ascending.
  */
 #ifndef HTTP_H2_INTERNAL_H

@@ -19,7 +19,7 @@
 struct net_channel;
 
 struct net_channel_events {
-    /* The first bytes from the server have arrived. */
+    /* The first bytes from the server have arrived. May be NULL. */
     void (*on_up)(void *arg);
     /* The server sent GOAWAY. Running calls continue, but new ones need a new channel. May be
      * NULL. */
@@ -40,8 +40,8 @@ struct net_channel_options {
     uint64_t ping_interval_ms; /* keepalive; 0: none */
     uint64_t ping_timeout_ms;  /* 0: 20 s */
     bool ping_without_stream;
-    size_t recv_bytes_max;
-    size_t send_bytes_max;
+    size_t recv_bytes_max; /* per message; 0: 2^31-1 */
+    size_t send_bytes_max; /* per message; 0: 2^31-1 */
     const struct net_channel_events *events;
     void *arg;
 };

@@ -32,6 +32,7 @@ struct net_pooled_conn_options {
     const char *url;                   /* must be valid */
     uint64_t timeout_ms;               /* for connecting */
     bool must_be_new;
+    /* on_response, on_body, on_end and on_down are required; the others are never called */
     const struct net_http_client_events *events;
     void *arg;
 };

@@ -4,7 +4,7 @@
  *
  * A handshake step costs a millisecond of CPU or more, depending on the key size that the client
  * chooses, and the main thread must keep sending heartbeats. Each step therefore runs as a job on
- * the network worker (ENV_THREAD_NET). The job owns the TLS object, and the connection is not read
+ * the network thread (ENV_THREAD_NET). The job owns the TLS object, and the connection is not read
  * until it completes. At most LIMIT_TLS_FLIGHTS jobs are submitted. The rest wait in a FIFO queue,
  * where they can still be canceled.
  *
@@ -16,7 +16,7 @@
  * - I1: only one thread at a time uses a TLS object.
  * - I2: the server has not stopped while a handshake job is running.
  *
- * Thread: main; handshake_job_run on the network worker, lookup_run on the worker pool.
+ * Thread: main; handshake_job_run on the network thread, lookup_run on the worker pool.
  */
 #include "base/limits.h"
 #include "net/internal.h"

@@ -11,7 +11,8 @@
  *     net_http_begin, net_http_write*, net_http_finish   streamed response
  *
  * A handler with buffers_body gets only on_request, once the whole body is available from
- * net_http_body.
+ * net_http_body. A body above the limit gets 413, and one over the client's quota gets 429, without
+ * on_request. A path without a handler gets 404.
  *
  * Ownership: the request and its slices are valid until the response is finished or on_disconnect
  * has returned.
@@ -42,9 +43,11 @@ struct net_http_handler {
     /* unless buffers_body */
     void (*on_body)(void *arg, struct net_http_req *req, struct slice bytes);
     void (*on_end)(void *arg, struct net_http_req *req); /* unless buffers_body */
-    /* The client disconnected before the response was finished. This is the final callback. May be
-     * NULL if the handler always responds inside its callbacks. */
+    /* The client disconnected before the response was finished. This is the final callback. With
+     * buffers_body it can come without on_request. May be NULL if the handler always responds
+     * inside its callbacks. */
     void (*on_disconnect)(void *arg, struct net_http_req *req);
+    /* The output has drained after net_http_can_write returned false. May be NULL. */
     void (*on_writable)(void *arg, struct net_http_req *req);
     void *arg;
 };
@@ -89,7 +92,8 @@ void net_http_set_user(struct net_http_req *req, void *user);
 void *net_http_user(const struct net_http_req *req);
 
 /* Sends a complete response and ends the request. Copies the body, which is omitted for HEAD, and
- * adds Content-Length and Date. */
+ * adds Content-Length and Date. Requires fewer than 48 headers, including the listener's extra
+ * headers. Over HTTP/1.1, the handler of a pipelined request may run before this returns. */
 void net_http_respond(struct net_http_req *req, int status, const struct net_http_header *headers,
                       size_t count, struct slice body);
 /* Starts a streamed response. Over HTTP/1.1 it is chunked unless `headers` include
@@ -100,7 +104,8 @@ void net_http_begin(struct net_http_req *req, int status, const struct net_http_
 void net_http_write(struct net_http_req *req, struct slice bytes);
 /* Returns false if LIMIT_CONN_OUT_BYTES are queued. on_writable then follows. */
 bool net_http_can_write(struct net_http_req *req);
-/* Ends a streamed response and the request. */
+/* Ends a streamed response and the request. Like net_http_respond, it may run the handler of a
+ * pipelined request. */
 void net_http_finish(struct net_http_req *req);
 /* Ends the request by closing the connection (HTTP/1) or resetting the stream (HTTP/2). */
 void net_http_abort(struct net_http_req *req);
@@ -109,7 +114,7 @@ void net_http_truncate(struct net_http_req *req);
 /* Applies backpressure to a streamed request body. HTTP/1 stops on_body. HTTP/2 stops replenishing
  * the window, so data within it is still delivered. */
 void net_http_body_pause(struct net_http_req *req);
-/* Reverses net_http_body_pause. */
+/* Reverses net_http_body_pause. Over HTTP/1.1, on_body and on_end may run before this returns. */
 void net_http_body_resume(struct net_http_req *req);
 /* Responds with 101 and these headers, for WebSocket. on_body and net_http_write then carry raw
  * bytes. Returns false on HTTP/2. */
@@ -119,7 +124,8 @@ bool net_http_upgrade(struct net_http_req *req, const struct net_http_header *he
 /* Replaces the contents of `out` with the first percent-decoded value of the parameter `name`.
  * Returns false if it is absent. */
 bool net_http_query_get(struct slice query, const char *name, struct buf *out);
-/* Decodes the first parameter of *query and advances *query past it. Returns false at the end. */
+/* Decodes the first parameter of *query and advances *query past it. Skips parameters with a
+ * semicolon or an invalid escape, as Go does. Returns false at the end. */
 bool net_http_query_next(struct slice *query, struct buf *out_name, struct buf *out_value);
 
 #endif

@@ -22,7 +22,9 @@
 struct net_request_handle;
 
 struct net_response {
-    int err; /* 0, or the last attempt's error if all URLs failed */
+    /* 0, or the last attempt's error if all URLs failed: ERR_REFUSED also for an unacceptable
+     * status, ERR_TIMED_OUT, ERR_TOO_LARGE for the body, or another error of the connection */
+    int err;
     int status;
     uint64_t cluster_id; /* X-Etcd-Cluster-Id; 0: absent or invalid */
     struct slice body;   /* valid during the callback */

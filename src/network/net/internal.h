@@ -90,7 +90,7 @@ struct net_server {
     struct list handshakes;     /* oldest first */
     size_t handshake_count;
     struct list handshake_queue;
-    size_t handshake_jobs;     /* submitted to the network worker */
+    size_t handshake_jobs;     /* submitted to the network thread */
     struct list lookups;       /* queued DNS lookups */
     struct net_lookup *lookup; /* the running DNS lookup */
     struct net_scratch scratch;
@@ -154,7 +154,7 @@ void net_handshake_begin(struct net_conn *c);
 void net_handshake_end(struct net_conn *c);
 /* Queues the reverse DNS check. net_transport_dns_check_done follows. */
 void net_handshake_check_dns(struct net_conn *c);
-/* Queues handshake bytes for the network worker. net_transport_handshake_done follows. */
+/* Queues handshake bytes for the network thread. net_transport_handshake_done follows. */
 void net_handshake_offload(struct net_conn *c, struct slice bytes);
 /* Logs that the handshake is abandoned. The caller closes the connection. */
 void net_handshake_reject(struct net_conn *c, const char *reason);

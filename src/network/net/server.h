@@ -85,7 +85,7 @@ void net_listener_close(struct net_listener *l);
 void net_listener_set_paused(struct net_listener *l, bool is_paused);
 /* Starts a graceful shutdown: closes the listeners and notifies each client of its last accepted
  * request. on_drained runs once, when all are notified or after LIMIT_DRAIN_MS. In-flight requests
- * continue. net_server_stop must follow. */
+ * continue. net_server_stop must follow, but not before on_drained has run. */
 void net_server_drain(struct net_server *s, void (*on_drained)(void *arg), void *arg);
 /* Drains the server if necessary, and closes each connection when its requests have finished or
  * after `grace_ms`. Then calls on_stopped once. */

@@ -6,7 +6,7 @@
  * connection, and the connection destroys it. After a negative result, the connection writes `out`
  * (an alert) and closes.
  *
- * Thread: one at a time per object. A server runs handshake steps on the network worker.
+ * Thread: one at a time per object. A server runs handshake steps on the network thread.
  */
 #ifndef NET_TLS_H
 #define NET_TLS_H

@@ -84,7 +84,7 @@ void net_transport_dns_check_done(struct net_transport *t, bool is_match);
 const char *net_transport_tls_error(const struct net_transport *t);
 /* Writes all of `out` in one call. May take over its buffers and leave it empty. */
 void net_transport_write(struct net_transport *t, struct http_out *out);
-/* Returns the bytes that the socket has not sent yet. */
+/* Returns the bytes that wait in the send queue (env_conn_ops.queued), or 0 after on_closed. */
 size_t net_transport_queued(const struct net_transport *t);
 /* Stops or resumes reading. */
 void net_transport_pause(struct net_transport *t, bool paused);

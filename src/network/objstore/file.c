@@ -3,7 +3,7 @@
  * The file:// store: a directory, typically on a network file system.
  *
  * If the file server is unreachable, any access can block forever, and there is no way to test for
- * that. Each call therefore runs as a job on the backup worker (file_task.h). On timeout the call
+ * that. Each call therefore runs as a job on the backup thread (file_task.h). On timeout the call
  * fails while its job stays blocked. New calls then fail immediately until the job returns, so that
  * jobs do not pile up. At most LIMIT_OBJECT_CALLS jobs exist, including abandoned ones.
  *
@@ -11,7 +11,7 @@
  * - I1: the store owns a job until its `done` callback, whether or not the call has completed.
  * - I2: the store stays allocated while it has jobs.
  *
- * Thread: main; the file_task_* functions run on the backup worker.
+ * Thread: main; the file_task_* functions run on the backup thread.
  */
 #include <stdio.h>
 

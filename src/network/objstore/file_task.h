@@ -3,6 +3,8 @@
  * The blocking operations of the file:// store: put, get, list and remove.
  *
  * An object is a file. A put writes a temporary file, syncs it, renames it and syncs the directory.
+ * The check for an existing name precedes the rename, so simultaneous puts of one name from two
+ * machines may both succeed.
  * Subdirectories are created on demand and removed when empty. The root is never created: its
  * absence means that the file system is not mounted, and backups would go to the local disk.
  *
@@ -11,7 +13,7 @@
  * Directories are checked just before use, so another writer to the repository can race that check.
  * The check of the file itself cannot be raced.
  *
- * Thread: the backup worker (ENV_THREAD_BACKUP). The main thread only sets is_abandoned.
+ * Thread: the backup thread (ENV_THREAD_BACKUP). The main thread only sets is_abandoned.
  */
 #ifndef OBJSTORE_FILE_TASK_H
 #define OBJSTORE_FILE_TASK_H

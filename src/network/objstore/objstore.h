@@ -24,11 +24,12 @@
  *     ERR_NO_SPACE   the store is full, or a quota is exhausted
  *     ERR_NET        unavailable: timeout, overload, not mounted, or no such bucket.
  *                    A put or remove may have taken effect, or may do so later.
- *     ERR_TOO_LARGE  get: the object exceeds LIMIT_OBJECT_BYTES
+ *     ERR_TOO_LARGE  get: the object exceeds LIMIT_OBJECT_BYTES;
+ *                    S3 list: the response exceeds LIMIT_OBJECT_LIST_BYTES
  *     ERR_IO         anything else
  *
  * Limits: LIMIT_OBJECT_BYTES per object, LIMIT_OBJECT_NAMES per listing, LIMIT_OBJECT_CALLS
- * concurrent calls.
+ * concurrent calls. A further call fails with ERR_NET. An invalid name fails an assertion.
  * Thread: main.
  * See test/unit/objstore.
  */

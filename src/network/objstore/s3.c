@@ -5,7 +5,7 @@
  * Backups need only four requests. Existing libraries are large or produce signatures that strict
  * servers reject, and none runs in the simulator.
  *
- * A call first runs on the backup worker, which reads the credentials and hashes the body. It then
+ * A call first runs on the backup thread, which reads the credentials and hashes the body. It then
  * sends a signed request (s3_request.c) and interprets the response (s3_error.c). It is retried
  * only for clock skew or an unsupported header, up to S3_TRIES attempts. A listing also continues
  * past pages without valid names. At most LIMIT_OBJECT_CALLS calls run at once, including abandoned
@@ -16,7 +16,7 @@
  *   completed.
  * - I2: the store stays allocated while one of its calls is on the worker.
  *
- * Thread: main; job_run on the backup worker.
+ * Thread: main; job_run on the backup thread.
  */
 #include "objstore/s3_internal.h"
 

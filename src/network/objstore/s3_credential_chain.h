@@ -3,8 +3,9 @@
  * Selects the source of an S3 store's credentials.
  *
  * The first available source is used: the configured credentials file, AWS_ACCESS_KEY_ID and
- * related variables, the AWS profile (s3_config.h), or temporary credentials
- * (s3_credential_provider.h). A file is reread for each request, so rotating it needs no restart.
+ * related variables, a web identity from AWS_ROLE_ARN (unless AWS_SHARED_CREDENTIALS_FILE is set),
+ * the AWS profile (s3_config.h), or the container or instance role (s3_credential_provider.h). A
+ * file is reread for each request, so rotating it needs no restart.
  *
  * Thread: main, except for s3_credential_chain_read.
  */
@@ -27,7 +28,7 @@ struct s3_credential_provider *
 s3_credential_chain_provider(const struct s3_credential_chain *chain);
 /* Reads static credentials into *out. With a provider, instead reads its token file, if any, into
  * `identity_token`. Returns 0, or ERR_ACCESS with a message in `result` that never includes file
- * contents. Blocks, so it runs on the backup worker. */
+ * contents. Blocks, so it runs on the backup thread. */
 MUST_USE int s3_credential_chain_read(const struct s3_credential_chain *chain,
                                       struct s3_credentials *out, struct buf *identity_token,
                                       struct objstore_call *result);

@@ -5,7 +5,7 @@
  * The configuration selects one source, in this order: web identity (a token file exchanged at
  * STS), a container credentials endpoint, or the instance metadata service (IMDSv2, with a fallback
  * to IMDSv1). Credentials are cached, and refreshed on use shortly before they expire. One refresh
- * takes at most S3_CREDENTIAL_TIMEOUT_MS.
+ * takes at most S3_CREDENTIAL_TIMEOUT_MS, or up to 18 s from IMDS if IMDSv1 is disabled.
  *
  * Thread: main.
  */

@@ -7,7 +7,8 @@
  *     ...&style=virtual                                        virtual-hosted style
  *     ...&sse=aws:kms&sse-kms-key-id=alias/backups             server-side encryption
  *
- * `sse` may also be AES256 or aws:kms:dsse.
+ * `sse` may also be AES256 or aws:kms:dsse. `style` applies only with an endpoint. AWS uses
+ * virtual-hosted style unless the bucket name has a dot.
  *
  * Thread: any; the functions are pure.
  */

@@ -31,7 +31,7 @@ struct s3_store {
     struct tls_context *tls;
     struct net_tls_profile tls_profile;
     struct objstore_http *http;
-    size_t jobs;                /* calls on the backup worker */
+    size_t jobs;                /* calls on the backup thread */
     size_t calls;               /* allocated calls, including abandoned ones */
     int64_t skew_s;             /* server clock minus ours; set after a skew error */
     enum s3_put_mode put_mode;  /* the mode that last succeeded */

@@ -43,7 +43,7 @@ void tls_conn_destroy(struct tls_conn *t);
  * an earlier failure. */
 MUST_USE int tls_conn_feed(struct tls_conn *t, struct slice bytes, struct buf *in, struct buf *out);
 /* Encrypts the parts into full records and appends them to `out`. Returns ERR_CLOSED if the
- * connection is not ready or has failed. */
+ * connection is not ready or has failed, or ERR_MALFORMED if OpenSSL fails. */
 MUST_USE int tls_conn_encrypt(struct tls_conn *t, const struct slice *parts, size_t count,
                               struct buf *out);
 /* Appends close_notify to `out`, best effort. */

@@ -37,7 +37,8 @@ struct tls_names {
     size_t count;
 };
 
-/* Strings are copied and may be NULL. */
+/* Strings are copied and may be NULL. The CRL and the allowed names apply only if the peer's
+ * certificate is verified (tls_context_verifies). */
 struct tls_config {
     enum tls_side side;
     const char *cert_file;

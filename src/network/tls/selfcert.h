@@ -2,9 +2,9 @@
  *
  * Generates the self-signed certificate for --auto-tls and --peer-auto-tls, as etcd does.
  *
- * The files are <dir>/cert.pem and <dir>/key.pem (mode 0600). The key is ECDSA P-521, the
- * organization is "etcd", and the hosts are subject alternative names. As in etcd, an existing pair
- * is kept even if it has expired. Remove the files to get a new one.
+ * The files are <dir>/cert.pem (mode 0644) and <dir>/key.pem (mode 0600). The key is ECDSA P-521,
+ * the organization is "etcd", and the hosts are subject alternative names. As in etcd, an existing
+ * pair is kept even if it has expired. Remove the files to get a new one.
  *
  * Thread: any, at startup.
  * See cli.md 1.3; test/unit/tls/selfcert_test.c.
