@@ -7,7 +7,7 @@
  * (config.inflight_max; etcd uses 512) and by bytes (config.inflight_bytes_max). The byte limit is
  * soft: the message that reaches it is still sent.
  *
- * The ring doubles on demand, because fixed arrays would waste 1 MB on a leader of 60 members. It
+ * The ring doubles on demand, because a fixed array of 512 slots would take 8 KiB per member. It
  * keeps its memory when emptied. That memory belongs to the enclosing raft_progress and is shared
  * by copies of a configuration (see raft_tracker_replace).
  *

@@ -15,9 +15,9 @@
  * Committed entries are returned only once they are durable locally. The caller applies them in
  * order and steps RAFT_EV_APPLIED.
  *
- * The in-memory log is bounded in bytes. Applied, durable entries are evicted oldest first and read
- * back on demand (`log_reads`, RAFT_EV_ENTRIES_READ). After raft_log_compact(), followers that need
- * them receive a snapshot.
+ * The in-memory log is bounded by `log_bytes_max`, or an eighth of it in a single-member cluster.
+ * Applied, durable entries are evicted oldest first and read back on demand (`log_reads`,
+ * RAFT_EV_ENTRIES_READ). After raft_log_compact(), followers that need them receive a snapshot.
  *
  * Invariants: the term and the commit index never decrease. A member votes once per term. It
  * acknowledges only entries in its log. Committed entries are returned without gaps. These hold
@@ -32,7 +32,7 @@
  * Limits: LIMIT_RAFT_LOG_BYTES, RAFT_MEMBERS_MAX, RAFT_CONTEXT_BYTES_MAX, RAFT_PENDING_READS_MAX,
  * config.inflight_max.
  * Thread: main.
- * See peer-protocol 5, test/unit/raft and the golden scripts in ../shared/golden/raft.
+ * See peer-protocol 5, test/unit/raft and the golden scripts (README.md, Tests).
  */
 #ifndef RAFT_RAFT_H
 #define RAFT_RAFT_H
@@ -82,7 +82,8 @@ struct raft_config {
     /* Send MsgVote before the new term is durable. This is unsafe. It exists because etcd's raft
      * does so with asynchronous writes, and its golden scripts expect it. */
     bool unsafe_early_vote_requests;
-    /* Receives every trace event (trace.h), for logging and golden scripts. May be NULL. */
+    /* Receives every trace event (trace.h), for logging and golden scripts. Runs inside the call
+     * that causes the event, including raft_create(). May be NULL. */
     void (*trace)(void *arg, const struct raft *r, const struct raft_trace_line *line);
     void *trace_arg;
 };
@@ -253,8 +254,8 @@ MUST_USE int raft_apply_conf_change(struct raft *r, const struct raft_conf_chang
 /* Sets the snapshot that is sent to followers that need compacted entries. Its index must be
  * committed. */
 void raft_set_snapshot(struct raft *r, const struct raft_snapshot *snapshot);
-/* Discards the entries up to `index`. They must be applied and covered by a snapshot (Raft paper
- * 7). */
+/* Discards the entries up to `index`. They must be applied, durable and covered by a snapshot (Raft
+ * paper 7). Does nothing if they are already compacted. */
 void raft_log_compact(struct raft *r, raft_index index);
 
 /* Decodes the payload of a conf change entry of either version. `out_cc->context` points into

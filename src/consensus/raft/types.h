@@ -150,7 +150,7 @@ struct raft_message {
     enum raft_message_type type;
     uint64_t to;
     uint64_t from;
-    raft_term term; /* 0 only in PROP and READ_INDEX */
+    raft_term term; /* may be 0 only in PROP, READ_INDEX and TRANSFER_LEADER */
     raft_term log_term;
     raft_index index;
     raft_index commit;

@@ -18,7 +18,8 @@
  *
  * Ownership: the caller returns each append with replica_appended() or replica_append_failed(), and
  * each save with replica_saved(). The arrays in a Ready and outgoing messages are borrowed until
- * the next call that is not a query.
+ * the next call that is not a query or replica_take_work(). `committed` also survives
+ * replica_change_members().
  *
  * ERR_CORRUPT means that the local log conflicts with what the cluster committed. The member must
  * stop. Times ending in _ms use the monotonic clock.
@@ -110,8 +111,9 @@ MUST_USE int replica_bootstrap(struct replica *r, const struct raft_entry *entri
 /* Starts a step at `now_ms`. Call before reporting any event. Invalidates the messages of the
  * previous step. */
 void replica_begin_step(struct replica *r, uint64_t now_ms);
-/* Marks the member as stopping. It takes and accepts no more snapshots and takes part in no
- * leadership transfer for shutdown. */
+/* Marks the member as stopping. It takes and accepts no more snapshots, ignores MsgTimeoutNow,
+ * starts no fast election or disk probe, and neither starts nor waits for a transfer for
+ * shutdown. */
 void replica_stop(struct replica *r);
 /* Asserts the invariants of the replica and of raft. */
 void replica_check(const struct replica *r);
@@ -133,7 +135,8 @@ MUST_USE int replica_propose(struct replica *r, const struct raft_entry *entries
 /* Starts a ReadIndex request. The non-empty `context` is returned in replica_ready.reads. Returns
  * ERR_DROPPED if there is no leader or too many reads are pending. */
 MUST_USE int replica_read_index(struct replica *r, const struct raft_context *context);
-/* Reports that the state machine has applied all entries up to `index`. */
+/* Reports that the state machine has applied all entries up to `index`, which must not exceed
+ * replica_durable_index(). */
 void replica_applied(struct replica *r, raft_index index);
 /* Applies a committed membership change. See raft_apply_conf_change(). */
 MUST_USE int replica_change_members(struct replica *r, const struct raft_conf_change_v2 *cc);
@@ -173,7 +176,7 @@ void replica_take_work(struct replica *r, struct replica_work *out);
 /* ---- write completion (append.c) ---- */
 
 /* Reports that `a` is durable, delivers its messages and takes it back. Returns its snapshot, which
- * the caller must install and free, or NULL. */
+ * the caller must install and free, or NULL. Call it before replica_take_work() in a step. */
 MUST_USE struct replica_install *replica_appended(struct replica *r, struct replica_append *a);
 /* Takes back an append that could not be written. The member must stop. */
 void replica_append_failed(struct replica *r, struct replica_append *a);
@@ -193,7 +196,7 @@ void replica_force_save(struct replica *r, bool compact_all);
  * replica_should_save(). */
 void replica_save_begin(struct replica *r, raft_index applied, raft_term term, struct buf *v2_json);
 /* Reports that the database file contains all entries up to `db_index`. Releases a waiting snapshot
- * for writing once its index is reached. */
+ * for writing once its index is reached. After replica_stop() it discards that snapshot instead. */
 void replica_save_step(struct replica *r, raft_index db_index);
 /* Returns true while a snapshot waits for the database commit. */
 bool replica_save_is_waiting(const struct replica *r);
@@ -241,9 +244,9 @@ size_t replica_connected_voters(const struct replica *r, uint64_t since_ms);
 
 /* ---- leadership (leadership.c) ---- */
 
-/* Returns true while no leader is known, but the previous one was heard from, or began a leadership
- * transfer, less than one election timeout ago. After a crash, etcd keeps reporting the old leader
- * for that long. */
+/* Returns true while no leader is known, but the previous one was heard from, or this member began
+ * a leadership transfer, less than one election timeout ago. After a crash, etcd keeps reporting
+ * the old leader for that long. */
 bool replica_is_replacing_leader(const struct replica *r);
 /* Returns the leader's ID as of the last Ready, or 0 if none is known. */
 uint64_t replica_leader(const struct replica *r);
@@ -283,8 +286,9 @@ void replica_step_down_cancel(struct replica *r);
 
 /* ---- disk stall detection (disk_stall.c) ---- */
 
-/* Detects that this process was suspended and returns for how long, usually 0. That time does not
- * count as a disk stall, so the caller adds it to its own wait timestamps. Call on every tick,
+/* Detects that this process was suspended and returns for how long: the time since the last call if
+ * that is at least one election timeout and the disk is not stalled, otherwise 0. That time does
+ * not count as a disk stall, so the caller adds it to its own wait timestamps. Call on every tick,
  * before replica_disk_tick(). */
 uint64_t replica_detect_pause_ms(struct replica *r);
 /* Checks for a disk stall, transfers leadership during one, and probes an idle disk.

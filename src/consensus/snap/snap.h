@@ -10,10 +10,10 @@
  * Invariants:
  * P1  A file with a final name is complete and durable.
  * P2  Files with unrecognized names are never read, renamed or removed.
- * P3  A file is marked as broken because of its content, not because of an I/O error.
+ * P3  ERR_IO, ERR_NOMEM and ERR_TOO_MANY_FILES never mark a file as broken.
  *
  * Functions that access the disk block and may return its error.
- * Thread: any except the main thread.
+ * Thread: any except the main thread, for functions that access the disk.
  * See storage-formats 4, 8; test/unit/snap/snap_test.c.
  */
 #ifndef SNAP_SNAP_H
@@ -48,11 +48,13 @@ MUST_USE int snap_decode(struct slice in, struct snap_file *out);
 /* Atomically and durably writes the `.snap` file for `meta` into `dir`. */
 MUST_USE int snap_save(struct env_disk *disk, const char *dir, struct slice data,
                        const struct raft_snapshot_meta *meta, enum raftpb_encoding encoding);
-/* Reads and decodes the file at `path`, which may have at most SNAP_FILE_BYTES_MAX bytes. */
+/* Reads the file at `path` and decodes it into the initialized `out`. Returns ERR_TOO_LARGE above
+ * SNAP_FILE_BYTES_MAX bytes, or an error of snap_decode(). */
 MUST_USE int snap_read(struct env_disk *disk, const char *path, struct snap_file *out);
 /* Loads the newest snapshot whose term and index match one of the `count` records in `wal_snaps`.
- * If `wal_snaps` is NULL, any snapshot matches. Corrupt files are renamed to *.broken and skipped.
- * Returns ERR_NOT_FOUND if there is no usable snapshot. */
+ * If `wal_snaps` is NULL, any snapshot matches. A file that is corrupt, or cannot be read for a
+ * reason not listed in P3, is renamed to *.broken and skipped. Returns ERR_NOT_FOUND if there is no
+ * usable snapshot. */
 MUST_USE int snap_load_newest(struct env_disk *disk, const char *dir,
                               const struct raft_snapshot_meta *wal_snaps, size_t count,
                               struct snap_file *out);

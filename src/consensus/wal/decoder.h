@@ -7,8 +7,9 @@
  * until the next call, or for as long as the caller holds a reference to `d->chunk`. A record that
  * crosses the end of a chunk is moved to the next chunk.
  *
- * A torn write can be repaired, but corruption cannot. A bad record counts as torn only if it is in
- * the last segment and its part of some sector is all zeros (storage-formats 3.10).
+ * A torn write can be repaired, but corruption cannot. A record counts as torn if it extends past
+ * the end of its file, or if it is invalid, is in the last segment and its part of some sector is
+ * all zeros (storage-formats 3.10).
  *
  * Invariants:
  * D1  valid_off is the end of the last complete record and a multiple of 8.

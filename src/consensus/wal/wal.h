@@ -94,10 +94,12 @@ raft_index wal_contents_drop_stale(struct wal_contents *c, raft_term term);
  * (ERR_LOCKED). Call wal_read_all() before appending. */
 MUST_USE int wal_open(const struct wal_options *opts, struct raft_entry_id snapshot, bool write,
                       struct wal **out);
-/* Replays the WAL into `out`, which the caller releases with wal_contents_deinit().
+/* Replays the WAL into `out`, which the caller releases with wal_contents_deinit(). On an error
+ * `out` is unchanged, except as noted below.
  *
  * A writable WAL is then zeroed after its last record and is ready for appending. A torn tail
- * returns ERR_TRUNCATED (see wal_repair).
+ * returns ERR_TRUNCATED (see wal_repair). A missing snapshot record is not an error; check
+ * `has_snapshot`.
  *
  * In a read-only WAL a torn tail counts as the end. A missing snapshot record returns
  * ERR_NOT_FOUND, but `out` is still filled. */
@@ -122,19 +124,22 @@ int wal_close(struct wal *w);
  * exceeds 1 MiB. */
 MUST_USE int wal_append(struct wal *w, const struct raft_entry *entries, size_t count,
                         const struct raft_hard_state *hs);
-/* Writes all buffered records with one call and starts a new segment if the active one is full. The
+/* Writes all buffered records with one call. Starts a new segment, which syncs the old one, if the
+ * active one is full or if it was not zero-filled and a zero-filled one is ready (cut.c). The
  * records are not durable until wal_sync() succeeds. */
 MUST_USE int wal_write(struct wal *w);
-/* Overwrites a few zeros after the last record with zeros, so that the next wal_sync() reaches the
- * disk. Used to detect disk stalls. A full disk is not a stall and returns 0. */
+/* Calls wal_write(), then overwrites a few zeros after the last record with zeros, so that the next
+ * wal_sync() reaches the disk. Used to detect disk stalls. A full disk is not a stall and returns
+ * 0. */
 MUST_USE int wal_touch(struct wal *w);
 /* Calls wal_write(), then fdatasync if anything was written since the last sync. */
 MUST_USE int wal_sync(struct wal *w);
 /* Returns true if entries, a term or a vote are not synced yet. A change of the commit index alone
  * needs no sync (storage-formats 3.6). */
 bool wal_needs_sync(const struct wal *w);
-/* Writes and syncs a snapshot record. The backend and the `.snap` file must already be durable
- * (storage-formats 4.2). */
+/* Writes and syncs a snapshot record. Raises the saved commit index to `snap->index` if it is
+ * lower. `snap->conf` must have a voter unless the index is 0. The backend and the `.snap` file
+ * must already be durable (storage-formats 4.2). */
 MUST_USE int wal_append_snapshot(struct wal *w, const struct raft_snapshot_meta *snap);
 /* Sets the encoding of future records, after the compatibility version has changed. */
 void wal_set_encoding(struct wal *w, enum raftpb_encoding encoding);
@@ -214,7 +219,8 @@ struct wal_cursor {
  * The entries must be durable and part of the current log. The scan continues until a hard state
  * commits them or the WAL ends, so an overwritten entry is never returned.
  *
- * Returns ERR_NOT_FOUND if `lo` is not in the WAL. Thread: worker pool. */
+ * Returns ERR_NOT_FOUND if `lo` is not in the WAL or its segment was purged during the read. On an
+ * error nothing is appended. Thread: worker pool. */
 MUST_USE int wal_read_range(const struct wal_options *opts, raft_index lo, raft_index hi,
                             size_t max_bytes, struct wal_cursor *cursor, struct wal_contents *out);
 
