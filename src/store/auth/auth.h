@@ -125,11 +125,13 @@ MUST_USE int auth_get_password_hash(const struct auth_store *a, struct slice nam
 /* Enables authentication. Returns ERR_RPC_ROOT_USER_NOT_EXIST, or ERR_RPC_ROOT_ROLE_NOT_EXIST if
  * the root user lacks the root role. */
 MUST_USE int auth_enable(struct auth_store *a);
-/* Disables authentication and invalidates all simple tokens. */
+/* Disables authentication, increments the auth revision and invalidates all simple tokens. Does
+ * nothing if it is already disabled. */
 void auth_disable(struct auth_store *a);
-/* Applies a login whose password the proposing member has verified. `index` is the entry's index
- * minus 1. Appends the simple token to `out`. With JWT it appends nothing, because the member that
- * received the request signs the token.
+/* Applies a login whose password the proposing member has verified. `prefix` is from
+ * auth_tokens_prefix(), `index` is the entry's index minus 1, and `now_ms` is monotonic. Appends
+ * the simple token to `out`. With JWT it appends nothing, because the member that received the
+ * request signs the token.
  *
  * Returns ERR_RPC_AUTH_NOT_ENABLED or ERR_RPC_AUTH_FAILED. */
 MUST_USE int auth_login(struct auth_store *a, struct slice name, struct slice prefix,
@@ -149,12 +151,13 @@ MUST_USE int auth_user_add(struct auth_store *a, struct slice name, bool no_pass
 /* Deletes a user and its simple tokens. Returns ERR_RPC_INVALID_AUTH_MGMT (root while auth is
  * enabled) or ERR_RPC_USER_NOT_FOUND. */
 MUST_USE int auth_user_delete(struct auth_store *a, struct slice name);
-/* Replaces a user's password and invalidates its simple tokens. Returns ERR_RPC_USER_NOT_FOUND, or
- * ERR_RPC_NO_PASSWORD_USER if `p` is unusable. */
+/* Replaces a user's password and invalidates its simple tokens. `p` is ignored for a user that was
+ * added with `no_password`. Returns ERR_RPC_USER_NOT_FOUND, or ERR_RPC_NO_PASSWORD_USER if `p` is
+ * unusable. */
 MUST_USE int auth_user_change_password(struct auth_store *a, struct slice name,
                                        const struct auth_new_password *p);
-/* Grants `role` to a user. The root role need not exist. Returns ERR_RPC_USER_NOT_FOUND or
- * ERR_RPC_ROLE_NOT_FOUND. */
+/* Grants `role` to a user. The root role need not exist. Changes nothing if the user already has
+ * the role. Returns ERR_RPC_USER_NOT_FOUND or ERR_RPC_ROLE_NOT_FOUND. */
 MUST_USE int auth_user_grant(struct auth_store *a, struct slice name, struct slice role);
 /* Revokes `role` from a user. Returns ERR_RPC_INVALID_AUTH_MGMT (root from root while auth is
  * enabled), ERR_RPC_USER_NOT_FOUND or ERR_RPC_ROLE_NOT_GRANTED. */

@@ -84,7 +84,7 @@ bool jwt_header_has_alg(struct slice json, const char *alg);
  * to `error`, or a similar one where Go would expose details of its ASN.1 parser. */
 MUST_USE int jwt_parse_private_key(enum jwt_family family, struct slice pem, struct buf *error,
                                    EVP_PKEY **out);
-/* Like jwt_parse_private_key(), for a public key or a certificate. */
+/* Like jwt_parse_private_key(), for a public key or, except with EdDSA, a certificate. */
 MUST_USE int jwt_parse_public_key(enum jwt_family family, struct slice pem, struct buf *error,
                                   EVP_PKEY **out);
 

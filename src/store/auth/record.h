@@ -3,8 +3,8 @@
  * User and role records, and their protobuf encoding in the authUsers and authRoles buckets.
  * Private to auth.
  *
- *   User        1 name, 2 password (bcrypt hash), 3 roles (repeated, sorted), 4 options {1
- *               no_password}
+ *   User        1 name, 2 password (bcrypt hash), 3 roles (repeated, sorted),
+ *               4 options {1 no_password}
  *   Role        1 name, 2 permissions (repeated, sorted by key)
  *   Permission  1 type, 2 key, 3 range_end
  *

@@ -67,7 +67,8 @@ enum auth_token_kind auth_tokens_kind(const struct auth_tokens *t);
 
 /* Allows simple tokens to be assigned. Call when auth is enabled, including at startup. */
 void auth_tokens_enable(struct auth_tokens *t);
-/* Invalidates all simple tokens and clears the JWT cache. */
+/* Invalidates all simple tokens and clears the JWT cache. No simple token is assigned until
+ * auth_tokens_enable(). */
 void auth_tokens_disable(struct auth_tokens *t);
 
 /* ---- login ---- */

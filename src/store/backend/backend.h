@@ -11,7 +11,7 @@
  * publishes a new view.
  *
  *     main thread:     append ... seal | append ... seal | batch_prepare
- *     backend thread:                                      batch_commit (2 syncs)
+ *     backend thread:                                      batch_commit
  *     main thread:                                         batch_finish (new view)
  *
  * A view is a reference-counted bolt read transaction. Views may be passed to other threads; the
@@ -91,7 +91,8 @@ struct backend_options {
     char *error_text;
     size_t error_text_size;
     /* Called on the main thread when a batch is prepared. Uses backend_batch_put to add what every
-     * commit must contain (consistent_index, term, confState). */
+     * commit must contain (consistent_index, term, confState). Not called for a maintenance batch,
+     * which leaves these unchanged. May be NULL. */
     void (*on_batch)(void *arg, struct backend_batch *batch, uint64_t index, uint64_t term);
     void *on_batch_arg;
 };
@@ -130,7 +131,7 @@ void backend_multistep_begin(struct backend *b);
 void backend_multistep_end(struct backend *b);
 
 /* Returns true if applying must pause (backpressure): LIMIT_WRITE_BUFFER_BYTES or
- * LIMIT_WRITE_BUFFER_BATCHES is exceeded. */
+ * LIMIT_WRITE_BUFFER_BATCHES is exceeded. The records of the last multi-step entry do not count. */
 bool backend_is_full(const struct backend *b);
 /* Returns true if compaction must pause: it has used its share of the write buffer, it has reached
  * LIMIT_COMMIT_LEAVES_BYTES, or removals are deferred at a corrupt page. */
@@ -147,7 +148,8 @@ uint64_t backend_committed_position(const struct backend *b);
 /* Returns the time at which the next batch is due, by the batch interval or for defragmentation, or
  * UINT64_MAX if nothing is pending. */
 uint64_t backend_due_ms(const struct backend *b);
-/* Returns true if there are changes, or an advanced index, that are not in a batch yet. */
+/* Returns true if there are sealed changes, or an advanced index, that are not in a batch yet, and
+ * during a multi-step entry. Other changes in the open segment do not count. */
 bool backend_is_dirty(const struct backend *b);
 /* Returns true while a batch is in flight. */
 bool backend_is_busy(const struct backend *b);
@@ -159,9 +161,9 @@ bool backend_is_busy(const struct backend *b);
  * reached. `force` ignores these two limits, and commits even if only the index advanced. */
 struct backend_batch *backend_batch_prepare(struct backend *b, uint64_t durable_index,
                                             uint64_t now_ms, bool force);
-/* Writes the batch in one bolt transaction (two syncs) and opens a view of the new state. ERR_AGAIN
- * means that the disk is full: call again later, or give up with backend_batch_finish, which then
- * returns ERR_NO_SPACE. Thread: backend. */
+/* Writes the batch in one bolt transaction (at least two syncs) and opens a view of the new state.
+ * ERR_AGAIN means that the disk is full: call again later, or give up with backend_batch_finish,
+ * which then returns ERR_NO_SPACE. Thread: backend. */
 MUST_USE int backend_batch_commit(struct backend_batch *batch);
 /* Completes and frees the batch. `err` is the result of backend_batch_commit. If it is 0, the new
  * view is published and the segments are dropped. Returns 0 or an error, which is fatal. */
@@ -179,7 +181,7 @@ struct backend_record {
 };
 
 /* Reads the record at `rev` from the write buffer or cached pages. Never blocks. Returns 0,
- * ERR_COLD or ERR_NOT_FOUND. */
+ * ERR_COLD, ERR_NOT_FOUND or ERR_CORRUPT. */
 MUST_USE int backend_record_get(struct backend *b, struct backend_rev rev,
                                 struct backend_record *out);
 /* Reads up to BOLT_MULTI_GET_MAX records from memory at once. out[i].value.data is NULL if a record
@@ -199,7 +201,7 @@ struct bolt_tx *backend_view_tx(struct backend_view *v);
 /* Returns the Raft index of the view's state. Thread: any. */
 uint64_t backend_view_index(const struct backend_view *v);
 /* Reads the record at `rev`, from the disk if necessary. Returns 0, ERR_NOT_FOUND or a read error.
- * Thread: any, but one per view at a time. */
+ * Thread: any that may block. Several threads may read one view at the same time. */
 MUST_USE int backend_view_record_get(struct backend_view *v, struct backend_rev rev,
                                      struct backend_record *out);
 /* Like backend_view_record_get, for `key` in any bucket. */
@@ -213,8 +215,9 @@ struct backend_leaf {
     uint64_t bytes;
 };
 
-/* Lists up to `max` consecutive leaves, starting with the one that holds `rev`, without reading
- * them. Returns their number, or 0 if a branch page is not cached or `rev` is not committed yet. */
+/* Lists up to min(`max`, 64) consecutive leaves of one branch page, starting with the one that
+ * holds `rev`, without reading them. Returns their number, or 0 if a branch page is not cached or
+ * `rev` is not committed yet. */
 size_t backend_leaves(struct backend *b, struct backend_rev rev, struct backend_leaf *out,
                       size_t max);
 
@@ -229,7 +232,7 @@ bool backend_buffer_next(const struct backend *b, struct backend_rev from, struc
                          struct slice *value);
 /* Calls `each` for the view's records with main >= from, in order. Returns the first non-zero
  * result of `each`, a read error, or ERR_END after the last record. `value` is valid during the
- * callback only. Thread: any, but one per view at a time. */
+ * callback only. Thread: as for backend_view_record_get. */
 MUST_USE int backend_view_scan(struct backend_view *v, int64_t from,
                                int (*each)(void *arg, struct backend_rev rev, struct slice value),
                                void *arg);
@@ -245,7 +248,7 @@ struct backend_batch *backend_batch_prepare_maintenance(struct backend *b, uint6
  * ignored, and backend_batch_prepare_maintenance returns batches until the work is done. */
 uint64_t backend_defrag_request(struct backend *b, bool is_exclusive);
 /* Returns ERR_AGAIN while the request is in progress (backend_batch_prepare_maintenance drives it),
- * then 0 or the error that ended it. */
+ * then the result of the last finished request: 0 or the error that ended it. */
 int backend_defrag_result(const struct backend *b, uint64_t request_id);
 /* Returns true while a requested defragmentation is pending or running. */
 bool backend_is_defragmenting(const struct backend *b);
@@ -276,7 +279,7 @@ void backend_index_set(struct backend *b, const struct bolt_index_ref *index);
 /* Returns the index file reference that batches currently write. */
 struct bolt_index_ref backend_index(const struct backend *b);
 /* Returns the number of commits that wrote the current reference, or 0 if the last
- * backend_index_set has not taken effect yet. */
+ * backend_index_set has not taken effect yet. The count starts at 1 when the file is opened. */
 uint64_t backend_index_commits(const struct backend *b);
 
 /* ---- integrity and statistics ---- */

@@ -32,8 +32,8 @@
  *
  * Ownership: a db ends with close, a tx with commit or rollback. Bucket handles belong to their tx.
  * Keys and values are copied in, except by bolt_bucket_put_ref. Results are borrowed: a bolt_value
- * until bolt_value_release (it may outlive its tx), a cursor's item until the cursor moves or is
- * released.
+ * until bolt_value_release (it may outlive a read tx, but not a write tx), a cursor's item until
+ * the cursor moves or is released.
  *
  * Thread: any thread may begin and end a read tx and read statistics. A write tx belongs to one
  * thread, never the main thread (asserted). Several threads may use one read tx at the same time
@@ -45,9 +45,10 @@
  * Limits: the BOLT_* constants. The cache exceeds page_cache_bytes only while pinned frames force
  * it to.
  *
- * Errors: any function that reads pages may return ERR_CORRUPT or ERR_IO. bolt_tx_error and
- * bolt_db_error then name the page and the cause, and the db stays usable. A failed write or sync
- * is permanent: all later writes return that error, while reads continue.
+ * Errors: any function that reads pages may return ERR_CORRUPT, ERR_IO or ERR_NOMEM. bolt_tx_error
+ * and bolt_db_error then name the page and the cause, and the db stays usable. A failed write or
+ * sync is permanent: all later writes return that error, while reads continue. The exception is
+ * ERR_AGAIN from bolt_tx_try_commit.
  *
  * See storage-formats.md 1; test/unit/bolt.
  */
@@ -112,7 +113,8 @@ struct bolt_options {
     int (*on_lock_wait)(void *arg, unsigned attempt);
     void *on_lock_wait_arg;
     /* Receives a bucket's items during the walk at open, which saves a second pass over the file.
-     * The items cannot be trusted until bolt_db_open has returned 0. May be NULL. */
+     * The items cannot be trusted until bolt_db_open has returned 0. Ignored with read_only. May be
+     * NULL. */
     const struct bolt_item_visitor *items;
     /* The bucket for which commits maintain a bolt_rolling_checksum. Must equal items->bucket if
      * both are set. If NULL, commits discard the stored checksum. */
@@ -126,7 +128,8 @@ struct bolt_options {
 };
 
 /* Opens and locks the file. Blocks, and may read the whole file. Returns 0, ERR_NOT_FOUND,
- * ERR_LOCKED, ERR_CORRUPT, ERR_CHECKSUM, ERR_VERSION or an I/O error. */
+ * ERR_LOCKED, ERR_CORRUPT, ERR_CHECKSUM, ERR_VERSION, ERR_INVALID (unusable page_size for a new
+ * file), the error of on_lock_wait or an I/O error. Thread: not the main thread (asserted). */
 MUST_USE int bolt_db_open(const struct bolt_options *opts, struct bolt_db **out);
 /* Closes the file. All transactions must have ended and all bolt_values must be released. */
 void bolt_db_close(struct bolt_db *db);
@@ -240,7 +243,7 @@ MUST_USE int bolt_tx_try_commit(struct bolt_tx *tx);
 void bolt_tx_abort_commit(struct bolt_tx *tx);
 /* Commits the tx and then an empty one, so that neither meta page refers to the earlier state. Use
  * it when a fallback to that state would be harmful: a partial copy, or the data of another cluster
- * or version. */
+ * or version. The second commit clears the index file reference. */
 MUST_USE int bolt_tx_commit_twice(struct bolt_tx *tx);
 /* Ends a read tx, or discards a write tx. */
 void bolt_tx_rollback(struct bolt_tx *tx);
@@ -297,7 +300,8 @@ MUST_USE int bolt_bucket_create(struct bolt_tx *tx, struct bolt_bucket *parent, 
 /* Opens the bucket, creating it first if it does not exist. */
 MUST_USE int bolt_bucket_create_if_missing(struct bolt_tx *tx, struct bolt_bucket *parent,
                                            struct slice name, struct bolt_bucket **out);
-/* Deletes a bucket and all buckets nested in it. Their handles become invalid. */
+/* Deletes a bucket and all buckets nested in it. Their handles become invalid. Returns 0 or an
+ * error of bolt_bucket_open, such as ERR_NOT_FOUND. */
 MUST_USE int bolt_bucket_delete(struct bolt_tx *tx, struct bolt_bucket *parent, struct slice name);
 
 /* Looks up `key`. Release `out` after success. Returns 0, ERR_NOT_FOUND (also if the key is a
@@ -306,9 +310,9 @@ MUST_USE int bolt_bucket_get(struct bolt_bucket *b, unsigned read_flags, struct 
                              struct bolt_value *out);
 enum { BOLT_MULTI_GET_MAX = 16 };
 /* Looks up `count` <= BOLT_MULTI_GET_MAX keys of a read tx in the page cache, much faster than one
- * by one. Never blocks. out[i].value.data is NULL if a key is absent or not cached; bolt_bucket_get
- * tells which. Release all of `out`, in order: among consecutive results on one page, only the last
- * holds the pin. */
+ * by one. Never blocks. out[i].value.data is NULL if a key is absent or not cached, the bucket is
+ * inline, or another thread holds the cache mutex; repeat that lookup with bolt_bucket_get. Release
+ * all of `out`, in order: among consecutive results on one page, only the last holds the pin. */
 void bolt_bucket_multi_get(const struct bolt_bucket *b, const struct slice *keys, size_t count,
                            struct bolt_value *out);
 /* Sets `key` to `value`. Returns 0, ERR_INVALID if the key is empty or is a bucket, or
@@ -447,7 +451,7 @@ void bolt_scrub_deinit(struct bolt_scrub *s);
  * error. Corrupt extents are counted and skipped. Thread: worker pool. */
 MUST_USE int bolt_scrub_step(struct bolt_tx *tx, struct bolt_scrub *s, uint64_t bytes_max);
 /* Runs a complete scrub. Returns ERR_CORRUPT if the contents of an extent are missing;
- * bolt_tx_error names it. */
+ * bolt_tx_error names it. Thread: worker pool. */
 MUST_USE int bolt_scrub_all(struct bolt_tx *tx);
 
 /* A corrupt leaf of the record bucket whose contents are unknown. It held all records with keys in
@@ -463,7 +467,8 @@ struct bolt_missing_page {
 /* Frees the key range. */
 void bolt_missing_page_deinit(struct bolt_missing_page *missing);
 /* Fills `out` with the first missing leaves, at most `max`, and returns their number. The caller
- * deinitializes each. Reads all branch pages. Thread: any that may block. */
+ * deinitializes each. Reads all branch pages. Requires bolt_options.record_bucket. Thread: any that
+ * may block. */
 size_t bolt_missing_pages_find(struct bolt_tx *tx, struct bolt_missing_page *out, size_t max);
 /* Rebuilds a corrupt leaf from `items`, all records of its range in key order, which are copied. On
  * success, reads are served from the rebuilt page, and the next relocation pass writes it to a new
@@ -477,10 +482,11 @@ MUST_USE int bolt_page_repair(struct bolt_db *db, const struct bolt_missing_page
 
 /* ---- whole file ---- */
 
-/* Checks the file's consistency like bbolt's Tx.Check, and calls on_problem with bbolt's message
- * for each problem. Returns 0 if there is none, ERR_CORRUPT if there are problems, or another error
- * if the check could not run. Leaked pages ("unreachable unfreed") are detected only if the file
- * has a stored freelist, or if the tx shows the newest state and no write tx is open. */
+/* Checks the file's consistency like bbolt's Tx.Check, and calls on_problem (may be NULL) with
+ * bbolt's message for each problem. Read tx only. Returns 0 if there is none, ERR_CORRUPT if there
+ * are problems, or another error if the check could not run. Leaked pages ("unreachable unfreed")
+ * are detected only if the file has a stored freelist, or if the db is writable, its free pages are
+ * known, the tx shows the newest state and no write tx is open. */
 MUST_USE int bolt_check(struct bolt_tx *tx, void (*on_problem)(void *arg, const char *text),
                         void *arg);
 
@@ -499,7 +505,7 @@ MUST_USE int bolt_copy_read(struct bolt_tx *tx, uint64_t off, void *dst, size_t 
 MUST_USE int bolt_copy_read_verified(struct bolt_tx *tx, struct bolt_scrub *progress, uint64_t off,
                                      void *dst, size_t len);
 /* Passes the whole copy (see bolt_copy_read) to `write` in chunks. Stops at the first non-zero
- * result of `write` and returns it. Blocks. */
+ * result of `write` and returns it. Blocks, so it must not run on the main thread (asserted). */
 MUST_USE int bolt_tx_write_to(struct bolt_tx *tx, int (*write)(void *arg, struct slice chunk),
                               void *arg);
 

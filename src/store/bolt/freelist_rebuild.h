@@ -19,7 +19,7 @@
  * Invariants:
  * - N1: Unknown pages become free only if all used pages were visited and the remaining count
  *   equals the one in the meta page (ext.free).
- * - N2: Only files last written by Cairn skip the walk. Files from etcd are always walked.
+ * - N2: Only files last written by Cairn may skip the walk. Files from etcd are always walked.
  *
  * A corrupt branch hides used pages. The count then differs, no page is adopted, and the next scrub
  * tries again. If the count differs without corruption, the pages stay unused and the next start
@@ -34,7 +34,9 @@
 
 #include "bolt/internal.h"
 
-/* Walks the file now, or prepares the deferred scan. */
+/* Walks the file now, or prepares the deferred scan. The scan is deferred only if o->items is set
+ * and declines the records, force_freelist_scan is off, the meta page has a count of free pages and
+ * no stored freelist, and the disk has 1 GiB plus a tenth of the file size free. */
 MUST_USE int freelist_rebuild(struct bolt_db *db, const struct bolt_options *o);
 
 /* Called when a scrub starts. Returns true if this scrub must also find the free pages. */

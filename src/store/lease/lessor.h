@@ -32,7 +32,7 @@ enum {
     LEASE_EXPIRED_MAX = 500, /* revocations per scan, and in flight */
     /* per second; with this many leases, promotion spreads expiries */
     LEASE_REVOKE_RATE = 1000,
-    /* the caller's scan interval; a full scan resumes at the next tick */
+    /* the caller's scan interval; a scan that hits LEASE_EXPIRED_MAX resumes at the next tick */
     LEASE_SCAN_MS = 500,
     LEASE_RETRY_MS = 3000,         /* delay before an expired lease is listed again */
     LEASE_CHECKPOINT_MS = 300000,  /* default checkpoint interval */
@@ -59,7 +59,8 @@ void lessor_destroy(struct lessor *l);
 /* Removes all leases from memory, before they are reloaded with lessor_load(). */
 void lessor_reset(struct lessor *l);
 /* Loads one key-value pair of the `lease` bucket. Call before mvcc restores the keys. Raises the
- * TTL to the minimum. Returns ERR_MALFORMED for an invalid or duplicate lease. */
+ * TTL to the minimum. The lease has no expiry time until lessor_promote() or a renewal. Returns
+ * ERR_MALFORMED for an invalid or duplicate lease. */
 MUST_USE int lessor_load(struct lessor *l, struct slice key, struct slice value);
 
 /* ---- changes made by applied entries ---- */
@@ -87,7 +88,8 @@ bool lessor_attach(struct lessor *l, int64_t id, struct slice key);
 void lessor_detach(struct lessor *l, int64_t id, struct slice key);
 /* Returns the number of attached keys, or 0 for an unknown lease. */
 size_t lessor_key_count(struct lessor *l, int64_t id);
-/* Returns attached key `i` in byte order. It is valid until the lease's next attach or detach. */
+/* Returns attached key `i` in byte order. The lease must exist and have more than `i` keys. It is
+ * valid until the lease's next attach or detach. */
 struct slice lessor_key_at(struct lessor *l, int64_t id, size_t i);
 /* Creates a point-in-time copy of the keys of an existing lease. This is cheap even for a million
  * keys. Release it with lease_copy_release(). */
@@ -99,7 +101,8 @@ void lessor_keys_copy(struct lessor *l, int64_t id, struct lease_copy *out);
  * does not expire until it has been restarted. */
 bool lessor_promote_step(struct lessor *l);
 /* Makes this lessor the primary. Each lease restarts with its checkpointed or full TTL plus
- * `extend_ms`. Only the first batch is restarted here; call lessor_promote_step() until it returns
+ * `extend_ms`, or later if there are at least LEASE_REVOKE_RATE leases and too many would expire in
+ * one second. Only the first batch is restarted here; call lessor_promote_step() until it returns
  * false. */
 void lessor_promote(struct lessor *l, uint64_t now_ms, uint64_t extend_ms);
 /* Ends the primary role and clears all expiry times. */
@@ -138,7 +141,7 @@ struct lease_info {
     int64_t id;
     int64_t granted_ttl_s;
     int64_t remaining_ttl_s; /* from the last checkpoint; 0 = none */
-    int64_t expires_in_s;    /* truncated; the full TTL if there is no expiry time */
+    int64_t expires_in_s;    /* truncated; <= 0 once expired; the full TTL without an expiry time */
 };
 
 /* Fills `out` for lease `id`. Returns ERR_RPC_LEASE_NOT_FOUND. */

@@ -98,7 +98,8 @@ struct mvcc_file_status {
     uint64_t key_count;  /* live keys; reported by etcd 3.6 and later */
     uint64_t pair_count; /* entries in all buckets; reported by etcd 3.5 */
 };
-/* Scans the whole file and computes its snapshot status. Returns 0 or a read error. */
+/* Scans the whole file and computes its snapshot status. Returns 0, a read error, or ERR_CORRUPT or
+ * ERR_MALFORMED for an invalid record. */
 MUST_USE int mvcc_file_status(struct bolt_tx *tx, struct mvcc_file_status *out);
 
 #endif

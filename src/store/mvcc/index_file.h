@@ -67,7 +67,8 @@ struct bolt_index_ref mvcc_index_file_id(const struct mvcc_index_file *f);
 void mvcc_index_file_end(struct mvcc_index_file *f);
 
 /* Loads the file for `index` into the empty index `x`. On error (ERR_NOT_FOUND, ERR_TRUNCATED,
- * ERR_CORRUPT, ERR_CHECKSUM, ERR_VERSION, I/O errors) `x` is empty again. */
+ * ERR_CORRUPT, ERR_CHECKSUM, ERR_NOMEM, I/O errors, or ERR_VERSION if the header does not match
+ * `index` and this format) `x` is empty again. */
 MUST_USE int mvcc_index_file_load(struct env_disk *disk, const char *dir,
                                   const struct bolt_index_ref *index, struct keyindex *x);
 /* Appends the leaves of one block to `x`. Returns ERR_CORRUPT if they are invalid or out of

@@ -119,8 +119,8 @@ struct slice values_get_present(const struct mvcc_values *v, int64_t main, int64
 
 /* ---- write.c ---- */
 
-/* Starts a write. `deletes` is a lower bound for the keys that it deletes, or 0 if it cannot be
- * suspended. */
+/* Starts a write. `deletes` is an estimate of the keys that it deletes, or 0 if it cannot be
+ * suspended. Above opts.write_keys it becomes a multi-step write. */
 void write_begin(struct mvcc_store *s, uint64_t deletes);
 /* Ends the write and advances the revision if anything changed. */
 void write_end(struct mvcc_store *s);

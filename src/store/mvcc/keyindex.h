@@ -9,7 +9,8 @@
  * Invariants: see keyhistory.h and keytree.h.
  * Ownership: keys are copied in. A returned key slice is valid until the index changes. A position
  * is valid until a key is inserted or removed.
- * Thread: main. See storage-formats 6.2-6.5; test/unit/mvcc/keyindex_test.c.
+ * Thread: one at a time; main once the store owns the index. See storage-formats 6.2-6.5;
+ * test/unit/mvcc/keyindex_test.c.
  */
 #ifndef MVCC_KEYINDEX_H
 #define MVCC_KEYINDEX_H
@@ -57,8 +58,9 @@ enum keyindex_kind {
     KEYINDEX_HISTORY, /* keys that compaction may affect: several revisions, or deleted */
     KEYINDEX_LEASED,  /* keys that may have a lease (a superset) */
 };
-/* Advances `pos` to the next key of `kind` without decoding the keys in between. Also stops at the
- * end of the index or after `leaves_max` leaves. Returns the number of leaves passed. */
+/* Advances `pos` to the first key of `kind` at or after it, without decoding the keys in between.
+ * Also stops at the end of the index or after `leaves_max` leaves. Returns the number of leaves
+ * passed. */
 unsigned keyindex_skip(const struct keyindex *x, struct keyindex_pos *pos, enum keyindex_kind kind,
                        unsigned leaves_max);
 /* Gives the key at `pos` a keyhistory, so that view.suffix is the whole key. */
@@ -98,14 +100,16 @@ void keyindex_iter_init(struct keyindex_iter *it, const struct keyindex *x, stru
 bool keyindex_iter_next(struct keyindex_iter *it, struct keyview *key, struct keystate *out);
 /* Returns the next key of the interval, whether or not it exists at that revision. */
 bool keyindex_iter_next_entry(struct keyindex_iter *it, struct keyview *key);
-/* Copies the next key to visit into `key`, for resuming later. Returns false if there is none. */
+/* Copies the next key to visit into `key`, for resuming later. That key may lie beyond `end`.
+ * Returns false if there is none. */
 bool keyindex_iter_save(const struct keyindex_iter *it, struct buf *key);
 
-/* Returns the count and size of the live keys in an interval, in O(log n). */
+/* Returns the count and size of the live keys in an interval, in O(log n). Returns zeros for a
+ * single key; see write_range_sum. */
 struct keysum keyindex_sum(const struct keyindex *x, const struct keyrange *r);
 /* Returns the number of index entries that a scan of the interval visits: live keys and deleted
- * keys that are not compacted yet. Costs one step per leaf, and stops once the count exceeds
- * `max`. */
+ * keys that are not compacted yet. Costs one step per leaf, and stops once the count exceeds `max`.
+ * `r` must not be a single key. */
 uint64_t keyindex_span(const struct keyindex *x, const struct keyrange *r, uint64_t max);
 
 /* Drops the oldest `n` revisions of the key at `pos`. If none is left, removes the key, which

@@ -19,7 +19,7 @@
  *
  * Ownership: the tree owns keys and histories. A path is valid until the next insert or remove. A
  * view's key is valid until the next change.
- * Thread: main. Tests: test/unit/mvcc/keytree_test.c.
+ * Thread: the index's. Tests: test/unit/mvcc/keytree_test.c.
  */
 #ifndef MVCC_KEYTREE_H
 #define MVCC_KEYTREE_H

@@ -80,7 +80,7 @@ struct mvcc_options {
     const struct compat_state *compat;
     uint32_t refill_items; /* items that a plan buffers; 0 = MVCC_REFILL_ITEMS */
     uint32_t write_keys;   /* keys deleted per step; 0 = MVCC_WRITE_KEYS */
-    /* Called once per change, in revision order. May be NULL. */
+    /* Called inside the write, once per change, in revision order. May be NULL. */
     void (*on_event)(void *arg, const struct mvcc_event *event);
     void *on_event_arg;
 };
@@ -149,7 +149,7 @@ int64_t mvcc_rev(const struct mvcc_store *s);
 int64_t mvcc_compact_rev(const struct mvcc_store *s);
 /* Returns the number of live keys (metric etcd_debugging_mvcc_keys_total). */
 uint64_t mvcc_key_count(const struct mvcc_store *s);
-/* Operation counters since startup (metrics etcd_mvcc_*_total). Operations inside a Txn count
+/* Operation counters since mvcc_create (metrics etcd_mvcc_*_total). Operations inside a Txn count
  * individually, and a Txn with several operations also counts in `txns`. */
 struct mvcc_counts {
     uint64_t ranges;
@@ -182,7 +182,8 @@ uint64_t mvcc_live_bytes(const struct mvcc_store *s);
 /* A value for slack_bytes that makes every put count as growth. */
 #define MVCC_ANY_PUT_GROWS INT64_MIN
 /* Returns true if the put creates a key or enlarges its record by more than `slack_bytes`. Always
- * false for the put with which Kubernetes starts a compaction. See also mvcc_txn_grows. */
+ * false for the put with which Kubernetes starts a compaction, even with MVCC_ANY_PUT_GROWS. See
+ * also mvcc_txn_grows. */
 bool mvcc_put_grows(const struct mvcc_store *s, const struct wire_put_req *req,
                     int64_t slack_bytes);
 /* Estimates the bytes that the tombstones of this delete would add to the file, in O(log n). */
@@ -240,7 +241,9 @@ MUST_USE int mvcc_prefetch_delete(struct mvcc_store *s, const struct wire_delete
  * body  receives the response without its header; NULL if no client is waiting.
  *
  * ERR_RPC_LEASE_NOT_FOUND and ERR_RPC_KEY_NOT_FOUND leave the store unchanged. With
- * ERR_RPC_RESPONSE_TOO_LARGE the write has taken effect, but the response cannot be sent. */
+ * ERR_RPC_RESPONSE_TOO_LARGE the write has taken effect, but the response cannot be sent. Reading
+ * the old value fails, without any effect, with ERR_CORRUPT, or with ERR_COLD if it was not
+ * prefetched. */
 MUST_USE int mvcc_apply_put(struct mvcc_store *s, const struct wire_put_req *req,
                             struct mvcc_values *v, struct buf *body);
 /* Applies a DeleteRange as one revision. Arguments and ERR_RPC_RESPONSE_TOO_LARGE are as for
@@ -353,7 +356,8 @@ struct mvcc_plan {
  * ERR_RPC_RESPONSE_TOO_LARGE. Call mvcc_plan_end only after success. */
 MUST_USE int mvcc_plan_range(struct mvcc_store *s, const struct wire_range_req *req,
                              struct mvcc_plan *plan);
-/* Like mvcc_plan_range, but leaves the index scan to mvcc_plan_build. */
+/* Like mvcc_plan_range, but leaves the index scan to mvcc_plan_build. Unlike mvcc_plan_range, it
+ * counts the request in mvcc_counts.ranges. */
 MUST_USE int mvcc_plan_begin(struct mvcc_store *s, const struct wire_range_req *req,
                              struct mvcc_plan *plan);
 /* Visits up to `keys_max` keys. Returns 0 when the plan is built, or ERR_AGAIN to continue. On
@@ -366,7 +370,7 @@ void mvcc_plan_end(struct mvcc_plan *plan);
  * mvcc_prefetch_put. */
 MUST_USE int mvcc_plan_values(struct mvcc_plan *plan, struct mvcc_values *v);
 /* Sorts with the collected values and applies the limit. Errors: ERR_CORRUPT,
- * ERR_RPC_RESPONSE_TOO_LARGE. */
+ * ERR_RPC_RESPONSE_TOO_LARGE. The caller must still end the plan after an error. */
 MUST_USE int mvcc_plan_sort_values(struct mvcc_plan *plan, struct mvcc_values *v);
 
 /* Prepares a plan with `needs_sort` for a worker by copying the values that are only in the write
@@ -394,7 +398,8 @@ struct backend *mvcc_plan_backend(const struct mvcc_plan *plan);
 /* A part of the response body, with gaps for the values that are not cached. */
 struct mvcc_fragment;
 /* Takes the next items, up to about `bytes_max` but at least one, as a fragment that the caller
- * owns. Returns ERR_END if no item is left; mvcc_plan_next may still have the trailer to write. */
+ * owns. Returns ERR_END if no item is left; mvcc_plan_next may still have the trailer to write.
+ * Also fails with ERR_CORRUPT. */
 MUST_USE int mvcc_plan_fragment(struct mvcc_plan *plan, size_t bytes_max,
                                 struct mvcc_fragment **out);
 /* Fills the gaps from `view`, which must be at least as new as the backend's newest view when the
@@ -432,8 +437,8 @@ MUST_USE int mvcc_delete_validate(const struct wire_delete_req *req);
 
 /* ---- compaction ---- */
 
-/* Sets the compact revision immediately and schedules the physical removal. Errors:
- * ERR_RPC_COMPACTED, ERR_RPC_FUTURE_REV. */
+/* Sets the compact revision immediately and schedules the physical removal. No write may be in
+ * progress. Errors: ERR_RPC_COMPACTED, ERR_RPC_FUTURE_REV. */
 MUST_USE int mvcc_compact(struct mvcc_store *s, int64_t rev);
 
 enum mvcc_compact_state {
@@ -446,8 +451,9 @@ enum mvcc_compact_state {
 
 /* Returns the state of the physical compaction. */
 enum mvcc_compact_state mvcc_compact_state(const struct mvcc_store *s);
-/* Runs one step of physical compaction and returns the number of records removed. Seal the backend
- * afterwards. The last step writes finishedCompactRev.
+/* Runs one step of physical compaction and returns the number of records removed, which is 0 for a
+ * step that only scans the index. Does nothing unless the state is MVCC_COMPACT_RUN. Seal the
+ * backend afterwards. The last step writes finishedCompactRev.
  *
  * records_max  normally LIMIT_COMPACTION_BATCH.
  * bytes        in/out budget for rewriting database leaves; NULL = unlimited.

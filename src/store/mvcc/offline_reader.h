@@ -5,7 +5,7 @@
  * The reader builds the same in-memory index as a member.
  *
  * Ownership: the transaction outlives the reader. Release all records before closing it.
- * Thread: any that may block, one at a time. Errors: ERR_CORRUPT and read errors.
+ * Thread: any that may block, one at a time. Errors: ERR_CORRUPT, ERR_MALFORMED, read errors.
  * Tests: test/unit/backup/db_builder_test.c.
  */
 #ifndef MVCC_OFFLINE_READER_H
@@ -34,8 +34,8 @@ MUST_USE int mvcc_offline_get(const struct mvcc_offline_reader *p, struct slice 
                               struct mvcc_offline_record *out);
 /* Releases a record returned by mvcc_offline_get. */
 void mvcc_offline_release(struct mvcc_offline_record *r);
-/* Calls `on_key` in order for each key with `prefix` that existed at `rev`. Stops at the first
- * nonzero result and returns it. */
+/* Calls `on_key` in order for each key with `prefix` that existed at `rev`, which must not be below
+ * the compact revision. Skips the empty key. Stops at the first nonzero result and returns it. */
 int mvcc_offline_scan(const struct mvcc_offline_reader *p, struct slice prefix, int64_t rev,
                       int (*on_key)(void *arg, struct slice key), void *arg);
 

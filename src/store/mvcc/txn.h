@@ -2,10 +2,10 @@
  *
  * The Txn request: validation, compares, execution and cost estimates.
  *
- * A Txn is atomic and has the same effect on every member, although etcd 3.5, 3.6 and 3.7 check for
- * errors in different orders. Execution follows etcd 3.7. All compares, including those of nested
- * Txns on the chosen path, see the state before the Txn. The chosen path is then prechecked, and
- * only then applied.
+ * A Txn is atomic and has the same effect on every member. etcd 3.5, 3.6 and 3.7 check for errors
+ * in different orders, and the compatibility version selects the order. All compares, including
+ * those of nested Txns on the chosen path, see the state before the Txn. The chosen path is then
+ * prechecked, and only then applied.
  *
  * Invariants:
  * - After a successful prefetch, execution needs no uncached value.
@@ -22,7 +22,8 @@
 /* Validates a Txn (client-api 2.1.5, steps 2-5). `ops_max` is --max-txn-ops, and `scratch` provides
  * memory for the overlap check.
  *
- * Returns 0, ERR_RPC_TOO_MANY_OPS, ERR_RPC_DUPLICATE_KEY or the first invalid operation's error. */
+ * Returns 0, ERR_RPC_TOO_MANY_OPS, ERR_RPC_EMPTY_KEY (in a compare), ERR_RPC_DUPLICATE_KEY or the
+ * first invalid operation's error, which is ERR_RPC_KEY_NOT_FOUND for an empty operation. */
 MUST_USE int mvcc_txn_validate(const struct wire_txn_req *req, const struct compat_rules *rules,
                                size_t ops_max, struct arena *scratch);
 /* Returns true if all top-level operations of both branches are ranges. Such a Txn bypasses the
@@ -42,10 +43,12 @@ MUST_USE int mvcc_prefetch_txn(struct mvcc_store *s, const struct wire_txn_req *
  * out_rev  receives the revision for the header.
  *
  * Errors: those of mvcc_apply_put, ERR_RPC_FUTURE_REV, ERR_RPC_COMPACTED, and ERR_AGAIN like
- * mvcc_apply_delete. */
+ * mvcc_apply_delete. A branch with a nested Txn is always applied in one step. *out_rev is not set
+ * after ERR_AGAIN, or after an error in the compares or the precheck. */
 MUST_USE int mvcc_apply_txn(struct mvcc_store *s, const struct wire_txn_req *req,
                             struct mvcc_values *v, struct buf *body, int64_t *out_rev);
-/* Returns whether the compares of the last mvcc_apply_txn held. Valid until the next Txn begins. */
+/* Returns whether the compares of the last mvcc_apply_txn held. Valid until the next Txn is
+ * prefetched or applied. */
 bool mvcc_txn_has_succeeded(const struct mvcc_store *s);
 /* Like mvcc_put_response_bytes, for a Txn. */
 uint64_t mvcc_txn_response_bytes(struct mvcc_store *s, const struct wire_txn_req *req);
@@ -62,7 +65,7 @@ struct mvcc_txn_cost {
 /* Estimates the cost of applying `req` now, from the index alone. Always counts the more expensive
  * branch, because an earlier write can change the result of any compare.
  *
- * has_unreadable  the client may delete keys that it may not read. Each range delete then
+ * has_unreadable  the client may delete keys that it may not read. A range delete without prev_kv
  *                 counts as the whole index, so the result does not reveal its contents.
  *
  * `work` is UINT64_MAX if even the estimate is too expensive. */

@@ -23,7 +23,7 @@ struct mvcc_txn_read;
  * without its header, and is valid only after a step has returned 0. */
 struct mvcc_txn_read *mvcc_txn_read_begin(struct mvcc_store *s, const struct wire_txn_req *req,
                                           struct buf *response);
-/* Runs one step that visits up to `keys_max` keys.
+/* Runs one step that visits up to `keys_max` > 0 keys.
  *
  * Returns 0 when done, or ERR_AGAIN to continue. On ERR_COLD, first run a job: mvcc_plan_sort_run
  * on mvcc_txn_read_sort or, if that is NULL, an mvcc_fetch for mvcc_txn_read_values. Any other

@@ -65,7 +65,9 @@ struct watch_delivery {
 
 struct watch_stream_ops {
     /* Sends events. Returns false if the stream is full; the watcher then becomes unsynced and
-     * catches up after watch_stream_unblock. Neither callback may add or remove watchers. */
+     * catches up after watch_stream_unblock. The rejected events are delivered again. Both
+     * callbacks run inside watchable_flush or watchable_catch_up, and neither may add or remove
+     * watchers. */
     bool (*deliver)(struct watcher *w, const struct watch_delivery *d);
     /* The watcher's next revision was compacted. It gets no more events but must still be
      * removed. */
@@ -120,7 +122,7 @@ void watchable_flush(struct watchable_store *ws);
 /* Delivers a bounded amount of history to unsynced watchers. Call it after a flush.
  *
  * Returns ERR_AGAIN if more work is ready, 0 if idle or waiting for a job or commit, or the error
- * that prevents reading history. */
+ * that prevents reading history. Every later call returns that error again. */
 MUST_USE int watchable_catch_up(struct watchable_store *ws);
 
 /* A read of history from the file. */

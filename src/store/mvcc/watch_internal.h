@@ -151,8 +151,8 @@ bool watch_event_add(struct watch_events *es, struct backend_rev rev, struct sli
 void watch_events_clear(struct watch_events *es);
 /* Also frees the array. */
 void watch_events_deinit(struct watch_events *es);
-/* Returns the event's cached encoding, creating it if needed. ERR_COLD: the previous value is not
- * cached. */
+/* Returns the event's cached encoding, which the event owns, creating it if needed. Fails with
+ * ERR_COLD if the previous value is not cached, or with ERR_CORRUPT. */
 MUST_USE int watch_event_encoded(const struct mvcc_store *s, struct watch_event *e, bool wants_prev,
                                  struct rcbuf **out);
 
@@ -184,7 +184,8 @@ MUST_USE bool watch_match(struct watchable_store *ws, struct watch_event *events
                           size_t to);
 /* Matches the chunk against one unsynced watcher. */
 void watch_match_chunk(struct watchable_store *ws, struct watcher *w);
-/* Delivers the watcher's matched events. Returns ERR_AGAIN if its stream is full, or ERR_COLD. */
+/* Delivers the watcher's matched events. Returns ERR_AGAIN if its stream is full, or an error of
+ * watch_event_encoded. */
 MUST_USE int watch_deliver(struct watchable_store *ws, struct watcher *w,
                            struct watch_event *events, int64_t header_rev);
 /* Ends a delivery round. */

@@ -128,7 +128,8 @@ struct compat_storage_step {
 };
 
 /* Computes the next step of the storage version toward the cluster version, one minor version at a
- * time. A member calls it when the cluster version changes and every 4 s.
+ * time. The step is COMPAT_STORAGE_KEEP if both are equal or the cluster version is undecided. A
+ * member calls it when the cluster version changes and every 4 s.
  *
  * storage  result of compat_storage_detect().
  * wal_min  lowest version that can read the WAL since the last snapshot; none = any.

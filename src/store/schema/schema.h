@@ -10,7 +10,8 @@
  *   schema_tx_*         write directly to a bolt transaction, for offline tools
  *
  * Functions that take a bolt transaction run on the thread that owns it and may return its errors.
- * The SCHEMA_*_MAX limits bound the memory that a corrupt file can consume.
+ * The SCHEMA_*_MAX limits bound the memory that a corrupt file can consume. The number of leases is
+ * not limited.
  *
  * See storage-formats 2; test/unit/schema/.
  */
@@ -138,16 +139,18 @@ struct schema_boot {
     const char *failed_bucket; /* after a failure: the bucket that could not be read */
 };
 
-/* Loads `out` from `tx`. Missing buckets count as empty. Returns ERR_CORRUPT for an unreadable
- * value or too many entries. Call schema_boot_deinit() even after a failure. */
+/* Loads `out` from `tx`. Missing buckets count as empty. An invalid confState or storageVersion
+ * counts as absent. Returns ERR_CORRUPT for any other invalid value or too many entries, or
+ * ERR_NOMEM. Call schema_boot_deinit() even after a failure. */
 MUST_USE int schema_boot_load(struct bolt_tx *tx, struct schema_boot *out);
 /* Frees everything that was loaded. */
 void schema_boot_deinit(struct schema_boot *b);
-/* Returns the main revision of the newest record in the `key` bucket, or 0 if it is empty. */
+/* Sets `*out` to the main revision of the newest record in the `key` bucket, or to 0 if the bucket
+ * is empty or missing. Returns ERR_MALFORMED if the last key is not a revision. */
 MUST_USE int schema_last_revision(struct bolt_tx *tx, int64_t *out);
-/* Calls `each` for every key-value pair of a bucket, in key order. Stops at the first nonzero
- * result and returns it. The slices are valid only during the callback. A missing bucket counts as
- * empty. */
+/* Calls `each` for every key-value pair of a bucket, in key order. Skips nested buckets. Stops at
+ * the first nonzero result and returns it, or 0 for ERR_END. The slices are valid only during the
+ * callback. A missing bucket counts as empty. */
 MUST_USE int schema_bucket_walk(struct bolt_tx *tx, enum schema_bucket bucket,
                                 int (*each)(void *arg, struct slice key, struct slice value),
                                 void *arg);
@@ -185,7 +188,7 @@ void schema_put_alarm(struct backend *b, struct schema_alarm a);
 void schema_delete_alarm(struct backend *b, struct schema_alarm a);
 /* Stores a lease, whose ID must not be 0. */
 void schema_put_lease(struct backend *b, const struct schema_lease *l);
-/* Deletes a lease. */
+/* Deletes a lease. `id` must not be 0. */
 void schema_delete_lease(struct backend *b, int64_t id);
 /* Writes auth/authEnabled. */
 void schema_put_auth_enabled(struct backend *b, bool enabled);
