@@ -244,7 +244,7 @@ MUST_USE int core_create(const struct core_config *config, const struct core_boo
 void core_destroy(struct core *c);
 /* Processes one event. Only events that come from a peer can fail:
  * - ERR_MALFORMED: the message is invalid; close its connection.
- * - ERR_NOT_FOUND: the sender is not a member.
+ * - ERR_NOT_FOUND: the message is a response from a member outside Raft's configuration.
  * - ERR_DROPPED: the message was discarded.
  * - ERR_CORRUPT, ERR_UNSUPPORTED: the logs conflict, or a snapshot has v2 data. Both are fatal.
  *
@@ -287,7 +287,8 @@ struct core_status {
 /* Fills `out` with the current status. A fenced member reports itself as a follower without a
  * leader. */
 void core_status(const struct core *c, struct core_status *out);
-/* Returns true if a write of `cost` bytes would reach the quota (client-api 2.5.1). */
+/* Returns true if a write of `cost` bytes would reach the quota (client-api 2.5.1). Returns false
+ * if `cost` is 0 or there is no quota. */
 bool core_is_over_quota(const struct core *c, uint64_t cost);
 /* Returns true if the database is so close to its quota that writes which add data are rejected
  * (quota.c). */
@@ -312,8 +313,8 @@ bool core_is_leader(const struct core *c);
 /* Returns how long the disk has been stalled, or 0 if it works. A stall is reported after two
  * election timeouts at the earliest. An idle member detects it too (LIMIT_DISK_IDLE_MS). */
 uint64_t core_disk_stall_ms(const struct core *c);
-/* Returns true if the WAL or the database cannot grow. Writes that add data then fail with
- * ERR_RPC_DISK_FULL. */
+/* Returns true if the WAL or the database cannot grow, or only the disk reserve is left. Writes
+ * that add data then fail with ERR_RPC_DISK_FULL. */
 bool core_disk_is_full(const struct core *c);
 /* Returns true if the disk is so full that commits fail. Deleting and compacting cannot free space
  * in this state. */

@@ -384,7 +384,7 @@ void core_proposals_check(const struct core *c);
 /* Returns true if any proposal other than an internal one is queued or pending. */
 bool core_has_proposals(const struct core *c);
 /* Queues an entry built from `p`, with `r` as its waiter. `r` need not be p->req. On an error, `r`
- * was not admitted and is in no list. */
+ * is in no list, and the caller must complete it. */
 MUST_USE int core_propose_as(struct core *c, struct core_request *r, const struct core_proposal *p);
 /* Like core_propose_as, for an encoded membership change whose ID is r->id. */
 MUST_USE int core_propose_change(struct core *c, struct core_request *r, struct slice change);
@@ -405,7 +405,8 @@ void core_proposals_peer_reset(struct core *c, uint64_t peer);
 /* Drops the queued internal proposals whose type `matches`. */
 void core_internal_withdraw(struct core *c, bool (*matches)(uint32_t which));
 /* After a snapshot installation: fails the internal proposals that Raft has accepted, and marks the
- * outcome of the others as unknown. */
+ * outcome as unknown for membership changes and for the writes that this member appended as the
+ * leader. */
 void core_internal_abandon(struct core *c);
 /* The first entry of `term` was applied. Fails the proposals of older terms that can no longer
  * commit. */

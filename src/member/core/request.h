@@ -8,6 +8,9 @@
  *
  * The caller owns the memory, but must not modify a request between submission and reply.
  * Everything that it points to must stay valid for that time, unless the field is marked "copied".
+ * Any request can fail with ERR_RPC_TOO_MANY_REQUESTS, ERR_RPC_STOPPED or ERR_RPC_CONTEXT_CANCELED.
+ * On a fenced member, all but CORE_VIEW fail with ERR_RPC_DATA_FILES_LOST. On a read-only member,
+ * writes fail with ERR_RPC_READ_ONLY.
  *
  * Thread: main.
  */
@@ -35,8 +38,8 @@ enum core_kind {
     CORE_CATCH_UP,
     CORE_CONF_CHANGE,     /* core_member_change; no timeout */
     CORE_TRANSFER_LEADER, /* core_transfer; no timeout */
-    /* core_request: raises the compatibility version by one minor version (architecture.md,
-     * Levels) */
+    /* core_request: raises the compatibility version to one minor version above the cluster version
+     * (architecture.md, Levels) */
     CORE_RAISE_COMPAT_VERSION,
     CORE_LEASE_RENEW, /* core_renewal; no timeout while it waits for a revocation */
     CORE_INTERNAL,    /* private: proposed by the member itself */
@@ -167,7 +170,8 @@ enum core_member_op {
  * ERR_RPC_MEMBER_NOT_FOUND, ERR_RPC_LEARNER_NOT_READY or ERR_RPC_TIMEOUT_WAIT_APPLIED.
  *
  * Errors when applying: ERR_RPC_MEMBER_EXISTS, ERR_RPC_PEER_URL_EXISTS, ERR_RPC_MEMBER_NOT_FOUND,
- * ERR_RPC_MEMBER_NOT_LEARNER, ERR_RPC_TOO_MANY_LEARNERS. */
+ * ERR_RPC_MEMBER_NOT_LEARNER, ERR_RPC_TOO_MANY_LEARNERS. ERR_RPC_TIMEOUT_LEADER_FAIL means that a
+ * newer leader overwrote the entry. */
 struct core_member_change {
     struct core_request req;
     enum core_member_op op;
@@ -176,18 +180,21 @@ struct core_member_change {
     int64_t unix_s;               /* add: wall clock, from which the ID is derived */
 };
 
-/* A leadership transfer. It completes when `member_id` is the leader. */
+/* A leadership transfer. It completes when `member_id` is the leader. Errors: ERR_RPC_NOT_LEADER,
+ * ERR_RPC_BAD_TRANSFEREE (not a voter), ERR_RPC_TIMEOUT_LEADER_TRANSFER (Raft aborted it). If a
+ * third member becomes the leader, the request keeps waiting. */
 struct core_transfer {
     struct core_request req;
     uint64_t member_id;
 };
 
-/* A lease renewal. Errors:
+/* A lease renewal. Besides permission errors and those of a linearizable read (ERR_RPC_TIMEOUT,
+ * ERR_RPC_LEADER_CHANGED), it can fail with:
  * - ERR_RPC_LEASE_NOT_FOUND: for an expired lease, only after its revocation.
  * - ERR_RPC_TIMEOUT_WAIT_APPLIED: the member did not catch up in time.
  * - ERR_RPC_NOT_LEADER: forward it to the leader, or retry.
- * - ERR_RPC_NOT_PRIMARY_LESSOR: leadership could not be confirmed, or a peer forwarded it to a
- *   member that is not the leader. */
+ * - ERR_RPC_NOT_PRIMARY_LESSOR: this member lost leadership during the ReadIndex round, or a peer
+ *   forwarded it to a member that is not the leader. */
 struct core_renewal {
     struct core_request req;
     /* Input. */

@@ -11,7 +11,7 @@
  *
  * Invariants:
  * - T1 At most CORE_SENDS_MAX snapshots are past the waiting stage.
- * - T2 The log is not compacted during a transfer or for CORE_SEND_HOLD_MS after it.
+ * - T2 The log is not compacted during a transfer or for CORE_SEND_HOLD_MS after a successful one.
  * - T3 After a failure, the next snapshot for that follower waits with exponential backoff.
  * - T4 No snapshot is started while the data is diverged or disputed.
  */
