@@ -86,7 +86,8 @@ MUST_USE int db_generation_open(struct db_generation *e, char *error_text);
 MUST_USE int db_generation_load(struct db_generation *e, uint64_t seed, char *error_text);
 /* Frees `schema`, once the state machine has been created from it. */
 void db_generation_schema_drop(struct db_generation *e);
-/* Returns true while range plans, views or hashes of this generation are open. */
+/* Returns true while range plans, views or hashes of this generation are open. The generation must
+ * be loaded. */
 bool db_generation_has_readers(const struct db_generation *e);
 /* Frees everything and closes the file. The generation must have no readers and be in no list. */
 void db_generation_close(struct db_generation *e);

@@ -67,8 +67,8 @@ void state_machine_check(const struct state_machine *m);
 void state_machine_push(struct state_machine *m, const struct raft_entry *entries, size_t count);
 /* Returns the number of queued entries that are not applied yet. */
 size_t state_machine_queue_len(const struct state_machine *m);
-/* Returns the next entry to apply, or NULL if the queue is empty, the write buffer is full, a fetch
- * is in flight or the state machine is frozen. */
+/* Returns the next entry to apply, or NULL if the queue is empty, the write buffer is full (unless
+ * an entry is partly applied), a fetch is in flight or the state machine is frozen. */
 const struct raft_entry *state_machine_next(const struct state_machine *m);
 /* Decodes a normal, non-empty entry, as apply_begin does. Call state_machine_apply next. */
 MUST_USE int state_machine_apply_begin(struct state_machine *m, const struct raft_entry *e,
@@ -118,7 +118,8 @@ bool state_machine_is_auth_stale(const struct state_machine *m, uint64_t revisio
 struct mvcc_txn_read;
 struct mvcc_values;
 /* Runs one step of a range. Returns:
- * - 0 when the plan is ready;
+ * - 0 when the plan is ready. If plan->needs_sort is set, a worker must run mvcc_plan_sort_run, and
+ *   the call is repeated;
  * - ERR_AGAIN to be called again in a later loop iteration;
  * - ERR_COLD to be called again after a worker has run mvcc_fetch_create(*values);
  * - any other error as the request's result; the plan has then been ended. */
@@ -143,8 +144,8 @@ bool state_machine_poll_durable(struct state_machine *m, uint64_t position);
 bool state_machine_poll_index_durable(struct state_machine *m, raft_index index);
 /* Requests a commit without waiting for the batch interval. */
 void state_machine_commit_soon(struct state_machine *m);
-/* Prepares a batch of the changes up to the WAL's `durable` index, if one is due or `force` is
- * set. */
+/* Prepares a batch of the changes up to the WAL's `durable` index, if one is due or `force` is set.
+ * Does nothing while a batch is in flight or the state machine is frozen. */
 void state_machine_commit_maybe(struct state_machine *m, raft_index durable, bool force);
 /* Returns the prepared batch, once, or NULL. The caller runs backend_batch_commit on the backend
  * thread. */
@@ -157,7 +158,8 @@ MUST_USE int state_machine_batch_done(struct state_machine *m, struct backend_ba
 uint64_t state_machine_commit_deadline_ms(const struct state_machine *m);
 /* Excludes `pause_ms` from the time that the batch in flight has taken. */
 void state_machine_commit_deadline_extend(struct state_machine *m, uint64_t pause_ms);
-/* Calls backend_defrag_request. The ID is valid for the current generation only. */
+/* Calls backend_defrag_request. The ID is valid for the current generation only. Not allowed after
+ * state_machine_shutdown. */
 uint64_t state_machine_defrag_request(struct state_machine *m);
 /* See backend_defrag_result. */
 MUST_USE int state_machine_defrag_result(const struct state_machine *m, uint64_t request_id);
@@ -198,12 +200,13 @@ void state_machine_index_done(struct state_machine *m, int err);
 /* ---- replacing the database ---- */
 
 /* Stops applying and discards the queued entries, because a new database will contain everything up
- * to `index`. Later entries may be pushed and wait in the queue. */
+ * to `index`. `index` must be above state_machine_committed. Later entries may be pushed and wait
+ * in the queue. */
 void state_machine_freeze(struct state_machine *m, raft_index index);
 /* Returns true between freeze and replace. */
 bool state_machine_is_frozen(const struct state_machine *m);
-/* Switches to a new, loaded generation and resumes. No batch or fetch may be in flight. The caller
- * remains responsible for closing the old generation. */
+/* Switches to a new, loaded generation that still has its schema, and resumes. No batch or fetch
+ * may be in flight. The caller remains responsible for closing the old generation. */
 void state_machine_replace(struct state_machine *m, struct db_generation *generation,
                            raft_index applied, raft_term term);
 
