@@ -92,7 +92,7 @@ struct apply_result {
  * Only a hint for prefetching. */
 struct slice apply_first_key(struct slice data);
 /* Decodes a normal, non-empty entry. Sets *out_id to its request ID, or 0 if it has none.
- * ERR_MALFORMED means that no etcd version writes such an entry, and the member must stop. */
+ * An error means that no etcd version writes such an entry, and the member must stop. */
 MUST_USE int apply_begin(struct apply *a, struct slice data, uint64_t *out_id);
 /* Collects in `v` the stored values that the entry needs. `has_waiter` includes those that only the
  * response needs. On ERR_COLD, read the missing values on a worker thread and call again. */
@@ -107,7 +107,8 @@ struct apply_context {
 };
 /* Applies the entry with the values from apply_prefetch and fills `out`. Appends the response
  * fields to `body`, which is NULL if no client is waiting. Returns 0 even if the request is
- * rejected. ERR_AGAIN means that a large entry is partly applied and the call must be repeated. */
+ * rejected. ERR_AGAIN means that a large entry is partly applied and the call must be repeated.
+ * ERR_VERSION means that the entry sets a cluster version newer than this release supports. */
 MUST_USE int apply_run(struct apply *a, struct mvcc_values *v, const struct apply_context *ctx,
                        struct buf *body, struct apply_result *out);
 
