@@ -46,16 +46,17 @@ struct db_replace {
     bool is_blank; /* the database was missing, and startup created an empty one */
 };
 
-/* Locks and reads the WAL. `config` must outlive `out`. On failure, `text` (DRIVER_TEXT_BYTES)
- * explains why a resync is impossible: ERR_NOT_FOUND for a single member, ERR_CORRUPT for R3, or
- * the WAL's error. */
+/* Locks and reads the WAL. `config` must outlive `out`. Call db_replace_close only after a success.
+ * On failure, `text` (DRIVER_TEXT_BYTES) explains why a resync is impossible: ERR_NOT_FOUND for a
+ * single member, ERR_CORRUPT for R3, or the WAL's error. */
 MUST_USE int db_replace_open(const struct driver_config *config, struct db_replace *out,
                              char *text);
 /* Returns 0 if the database of the MsgSnap `m` can be used. Returns ERR_GAP if it is too old,
  * ERR_MISMATCH if it has a different history, or ERR_MALFORMED. */
 MUST_USE int db_replace_check(const struct db_replace *l, const struct raft_message *m);
 /* Installs the database of `m`, which must have passed db_replace_check and been stored by
- * snap_db_commit. Call it at most once. Returns 0 or the disk's error. Thread: WAL. */
+ * snap_db_commit. Removes the resync marker. Call it at most once. Returns 0, the disk's error, or
+ * the error of reading the received database. Thread: WAL. */
 MUST_USE int db_replace_install(struct db_replace *l, const struct raft_message *m,
                                 struct slice v2_json);
 /* Closes the WAL and frees the contents of `l`. */

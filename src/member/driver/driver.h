@@ -109,7 +109,8 @@ struct driver_config {
     bool is_read_only;            /* see core_config */
 
     void (*on_ready)(void *arg); /* the member may serve; not called once a stop has begun */
-    /* Called at most once. The member must then be stopped. */
+    /* Required, like on_ready and on_stopped. Called at most once. The member must then be
+     * stopped. */
     void (*on_fatal)(void *arg, int err, const char *text);
     /* driver_stop has finished, and driver_close may follow. */
     void (*on_stopped)(void *arg);
@@ -124,8 +125,8 @@ struct driver_config {
     void (*on_send_snapshot)(void *arg, const struct driver_snapshot *s);
     /* core_members() has different members or URLs. */
     void (*on_members_changed)(void *arg);
-    /* Request /version from all other members, then call driver_versions. Called on the leader,
-     * every 4 s. */
+    /* Request /version from all other members, then call driver_versions. Called every 4 s on a
+     * leader that has other members. */
     void (*on_want_versions)(void *arg);
     /* A snapshot was installed, which replaces the store, backend, lessor, auth store and apply
      * state. Open plans and views keep their old data. */
@@ -217,18 +218,19 @@ struct env *driver_env(struct driver *d);
 const struct compat_state *driver_compat_version(const struct driver *d);
 
 /* Returns when the entry `index` was appended, durable, committed and applied, in mono_ns. A field
- * is 0 if that is too long ago or has not happened. Meant for requests that have just completed. */
+ * is 0 if that has not happened. For an entry older than the trace, `last` is 0 and the other times
+ * may be too late. Meant for requests that have just completed. */
 struct core_log_positions driver_entry_times(const struct driver *d, uint64_t index);
 
 /* Counters and state for metrics and health conditions. */
 struct driver_stats {
     uint64_t wal_syncs;
-    uint64_t wal_sync_ns; /* duration of the last one */
+    uint64_t wal_sync_ns; /* unused, like commit_ns; always 0 */
     uint64_t commits;
     uint64_t commit_ns;
     uint64_t wal_bytes;
     uint64_t moved_bytes;      /* moved by online defragmentation */
-    uint64_t corrupt_pages;    /* corrupt pages (with their overflow) found so far */
+    uint64_t corrupt_pages;    /* corrupt page runs found, plus 1 if db.damaged exists at startup */
     uint64_t unrepaired_pages; /* those whose contents are still unknown */
     uint64_t scrubbed_ms;      /* env_mono_ms at the end of the last scrub pass; 0: none yet */
     uint64_t slow_applies;
@@ -267,9 +269,10 @@ void driver_timing_hook(struct driver *d,
                         void (*hook)(void *arg, enum driver_timing timing, uint64_t ns), void *arg);
 /* The stages of a write's latency, on the member that received it. */
 enum driver_stage {
-    /* until its WAL write starts; on a follower this includes the round trip to the leader */
+    /* until its entry is handed to the WAL thread; on a follower this includes the round trip to
+     * the leader */
     DRIVER_STAGE_QUEUE,
-    DRIVER_STAGE_WAL,   /* until it is locally durable */
+    DRIVER_STAGE_WAL,   /* until it is locally durable; includes waiting for the WAL thread */
     DRIVER_STAGE_PEERS, /* until it is committed and applying starts */
     DRIVER_STAGE_APPLY, /* applying, together with the rest of its Ready */
     /* until all responses of the Ready are passed to their connections */

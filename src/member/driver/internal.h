@@ -217,6 +217,7 @@ int driver_step(struct driver *d, struct core_event *ev);
 uint64_t driver_random(struct driver *d);
 
 /* jobs.c */
+/* Starts a WAL job if there is work and none is running. */
 void driver_wal_start(struct driver *d);
 /* Timer callback: writes the appends that were deferred. */
 void driver_wal_lazy_flush(struct env_timer *t);
@@ -248,11 +249,12 @@ void driver_stages_replied(struct driver *d);
 /* Frees the measurement state. */
 void driver_stages_end(struct driver *d);
 /* file_check.c */
+/* Starts the timer of the file check. */
 void driver_files_start(struct driver *d);
 /* Stops the timer of the file check. */
 void driver_files_end(struct driver *d);
-/* Fences the member, because `file` in `dir` has failed its check with `err`. Later calls do
- * nothing. */
+/* Fences the member, because `file` in `dir` has failed its check with `err`. Does nothing if the
+ * member is already fenced or has failed. */
 void driver_fence(struct driver *d, const char *file, const char *dir, int err);
 /* Returns the free bytes on the database's disk, or UINT64_MAX if unknown. Thread: backend. */
 uint64_t driver_free_bytes(const struct driver *d);

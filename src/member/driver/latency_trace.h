@@ -33,7 +33,8 @@ struct latency_trace {
 void latency_trace_add(struct latency_trace *trace, uint64_t now_ns,
                        struct core_log_positions positions);
 /* Returns, in each field, the time in ns at which the entry `index` reached that stage. A field is
- * 0 if that has not happened. `last` is also 0 if the entry is older than the ring. */
+ * 0 if that has not happened. If the entry is older than the ring, `last` is 0 too, and the other
+ * times may be too late. */
 struct core_log_positions latency_trace_lookup(const struct latency_trace *trace, uint64_t index);
 
 #endif
