@@ -133,8 +133,8 @@ struct service_call *service_call_begin(struct service *s, struct grpc_call *cal
 void service_call_set_kind(struct service_call *sc, enum core_kind kind);
 /* Returns `sc` to the pool. Does not respond. */
 void service_call_end(struct service_call *sc);
-/* Keeps the request message alive until the call ends. Slices into the returned bytes stay
- * valid. */
+/* Keeps the request message alive until the call ends. Use the returned bytes, not `msg`: only
+ * slices into them stay valid. */
 struct slice service_call_retain_message(struct service_call *sc, struct slice msg);
 /* Submits the core request without checking permissions. */
 void service_call_submit(struct service_call *sc);
@@ -317,6 +317,7 @@ void change_password_on_message(struct grpc_call *call, struct slice msg);
 /* on_cancel of the three methods above. */
 void login_on_cancel(struct grpc_call *call, int err);
 /* corruption_checker.c */
+/* Creates s->checker. */
 void corruption_checker_create(struct service *s);
 /* Frees the corruption checker. */
 void corruption_checker_destroy(struct service *s);
@@ -328,6 +329,7 @@ void corruption_checker_stop(struct service *s);
 /* Frees the pooled calls. */
 void calls_destroy(struct service *s);
 /* watch.c */
+/* Creates s->watches. */
 void watches_create(struct service *s);
 /* Ends all Watch streams. */
 void watches_stop(struct service *s);
@@ -340,6 +342,7 @@ void sessions_stop(struct service *s);
 /* Frees s->sessions. All sessions must have ended. */
 void sessions_destroy(struct service *s);
 /* compactor.c */
+/* Creates s->compactor, if automatic compaction is configured. */
 void compactor_create(struct service *s);
 /* Starts automatic compaction, if it is configured. */
 void compactor_start(struct service *s);
@@ -362,6 +365,7 @@ void service_usage_create(struct service *s, const struct grpc_server *server);
 /* Frees the usage counters. */
 void service_usage_destroy(struct service *s);
 /* snapshot.c */
+/* Handles Maintenance.Snapshot. */
 void snapshot_on_message(struct grpc_call *call, struct slice msg);
 /* Continues sending the snapshot. */
 void snapshot_on_writable(struct grpc_call *call);

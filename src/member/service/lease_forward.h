@@ -48,7 +48,8 @@ void lease_forward_cancel(struct lease_forward *fwd);
 void lease_forwards_stop(struct service *s);
 
 /* Looks up a lease on this member (lease_ttl.c). Calls on_done once, possibly before returning.
- * Fails with `not_primary_err` if that is not 0 and the lessor is not primary. */
+ * `response` is borrowed, and NULL on error. Fails with ERR_RPC_LEASE_NOT_FOUND, or with
+ * `not_primary_err` if that is not 0 and the lessor is not primary. */
 void lease_ttl_lookup(struct service *s, const struct lease_query *q, int not_primary_err,
                       void (*on_done)(void *user, int err, const struct service_lease *response),
                       void *user);

@@ -25,7 +25,8 @@ void lease_list_on_message(struct grpc_call *call, struct slice msg);
 /* Stops waiting for the list. */
 void lease_list_on_cancel(struct grpc_call *call, int err);
 
-/* Returns 0 if the caller is authenticated and may read every key of these leases (lease.c). */
+/* Returns 0 if authentication is off, or if the caller is authenticated and may read every key of
+ * these leases (lease.c). */
 int service_check_lease_access(struct grpc_call *call, const struct lease_time *leases,
                                size_t count);
 

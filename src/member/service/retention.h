@@ -48,7 +48,8 @@ void retention_init(struct retention *r, enum service_compaction mode, int64_t k
 void retention_deinit(struct retention *r);
 /* Starts a round at the current revision `rev`. Returns the milliseconds to wait. */
 uint64_t retention_wait(struct retention *r, int64_t rev);
-/* Ends a round. Returns true and sets the target revision if a compaction is due. */
+/* Ends a round. Returns true and sets the target revision if a compaction is due. None is due
+ * unless `is_leader` is set. */
 bool retention_is_due(struct retention *r, uint64_t now_ms, int64_t rev, bool is_leader,
                       int64_t *out_rev);
 /* Records that the store is compacted to `rev`, by this round or earlier. */

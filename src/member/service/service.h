@@ -104,8 +104,9 @@ void service_destroy(struct service *s);
 void service_register(struct service *s, struct grpc_server *server);
 
 /* Callback for grpc_server_options.admit, with the service as `arg`. Rejects the call and returns
- * false if the member has diverged or is fenced, the cluster version is unknown, a learner cannot
- * serve the method, or a required leader is missing (client-api 2.0.1, 2). */
+ * false if a diverged member, a fenced member or a learner cannot serve the method, the cluster
+ * version is unknown, `client-api-version` is not UTF-8, or a required leader is missing
+ * (client-api 2.0.1, 2). */
 bool service_admit(void *arg, struct grpc_call *call, struct slice msg);
 /* Starts the periodic corruption checks, automatic compaction and token expiry. Call it from
  * on_ready. */
@@ -127,7 +128,8 @@ void service_drain(struct service *s, void (*on_ended)(void *arg), void *arg);
 void service_on_diverged(struct service *s);
 /* Runs the initial corruption check (gate InitialCorruptCheck). Call it once, before serving
  * clients. on_done later receives 0, ERR_CORRUPT, or the error that prevented the check. On
- * failure, `text` is the startup error message. */
+ * failure, `text` is the startup error message. on_done is not called if service_stop or
+ * service_fence comes first. */
 void service_check_initial(struct service *s, void (*on_done)(void *arg, int err, const char *text),
                            void *arg);
 
@@ -137,8 +139,8 @@ void service_check_initial(struct service *s, void (*on_done)(void *arg, int err
 void service_peer_members(struct service *s, struct buf *out);
 /* Appends the JSON object for /version. */
 void service_peer_version(struct service *s, struct buf *out);
-/* Promotes learner `id`. `token` must belong to root if authentication is on. On success, `json` is
- * the new member list, borrowed during on_done. */
+/* Promotes learner `id`, through the leader if necessary. `token` must belong to root if
+ * authentication is on. On success, `json` is the new member list, borrowed during on_done. */
 void service_peer_promote(struct service *s, uint64_t id, struct slice token,
                           void (*on_done)(void *arg, int err, struct slice json), void *arg);
 struct service_hash {
@@ -157,8 +159,8 @@ struct service_lease {
     struct rcbuf *keys; /* encoded as in LeaseTimeToLiveResponse; NULL unless requested */
 };
 /* Renews a lease (/leases) or looks up its TTL (/leases/internal) on the leader. `l` is borrowed
- * during on_done. Errors include ERR_RPC_LEASE_NOT_FOUND, ERR_RPC_NOT_PRIMARY_LESSOR, and
- * ERR_TIMED_OUT if this member does not catch up. */
+ * during on_done, and valid only if `err` is 0. Errors include ERR_RPC_LEASE_NOT_FOUND,
+ * ERR_RPC_NOT_PRIMARY_LESSOR, and ERR_TIMED_OUT if this member does not catch up. */
 void service_peer_lease(struct service *s, int64_t id, bool is_renewal, bool wants_keys,
                         void (*on_done)(void *arg, int err, const struct service_lease *l),
                         void *arg);
@@ -195,8 +197,8 @@ size_t service_watch_stream_count(const struct service *s);
 /* Returns the number of learners that this member has promoted as the leader. */
 uint64_t service_promotion_count(const struct service *s);
 
-/* Reads one key for a health check, serializably or linearizably. Calls on_done once, possibly
- * before returning. */
+/* Reads one key for a health check, serializably or linearizably. On a fenced member, a
+ * serializable probe succeeds without a read. Calls on_done once, possibly before returning. */
 void service_probe(struct service *s, bool is_serializable, void (*on_done)(void *arg, int err),
                    void *arg);
 

@@ -10,8 +10,9 @@
  *
  * The last action of each step is to start one operation (session_txn, session_grant,
  * session_delete) or one watch (session_watch). Operations use the caller's credentials, as in KV.
- * Watchers cannot be added or removed during event delivery, so on_wake is deferred to the end of
- * the loop iteration.
+ * A rejected operation may call on_result, and so end the session, before the function that starts
+ * it returns. Watchers cannot be added or removed during event delivery, so on_wake is deferred to
+ * the end of the loop iteration.
  *
  * As in etcd, a failed operation is reported with the code UNKNOWN and its usual text. Limits:
  * LIMIT_SESSIONS, LIMIT_WATCHES.
@@ -92,7 +93,8 @@ void session_on_cancel(struct grpc_call *call, int err);
 /* Resumes event delivery after backpressure. */
 void session_on_writable(struct grpc_call *call);
 
-/* Fails the call with `err` and ends the session. */
+/* Fails the call with the text of `err` and ends the session. The code is UNKNOWN, except for a
+ * deadline or a cancellation. */
 void session_fail(struct session *session, int err);
 /* Fails the call with UNKNOWN and `text`, and ends the session. */
 void session_fail_text(struct session *session, const char *text);
@@ -113,13 +115,14 @@ struct session_txn {
 struct session_txn *session_txn_new(struct session *session);
 /* Sets the comparison: the create revision of `key` equals `rev`. */
 void session_txn_if(struct session_txn *t, struct slice key, int64_t rev);
-/* Adds an operation to the success branch. */
+/* Adds an operation to the success branch. A branch holds at most two. */
 void session_txn_then(struct session_txn *t, const struct wire_op *op);
 /* Adds an operation to the failure branch. */
 void session_txn_else(struct session_txn *t, const struct wire_op *op);
 /* Submits the Txn. */
 void session_txn(struct session *session, struct session_txn *t);
-/* Grants a lease. Returns false and starts nothing if the session already has one. */
+/* Grants a lease of SESSION_TTL_S and stores its ID in session->lease. Returns false and starts
+ * nothing if the session already has one. */
 bool session_grant(struct session *session);
 /* Deletes `key`. */
 void session_delete(struct session *session, struct slice key);
@@ -148,7 +151,8 @@ void session_release_resign(struct service_call *sc, const struct session *sessi
 
 enum session_event { SESSION_PUTS = 1, SESSION_DELETES = 2 };
 
-/* Watches [key, end) from revision `rev`. `events` is a mask of enum session_event. */
+/* Watches [key, end) from revision `rev`. `events` is a mask of enum session_event. on_wake may
+ * receive ERR_RPC_COMPACTED, or ERR_RPC_TOO_MANY_REQUESTS at LIMIT_WATCHES. */
 void session_watch(struct session *session, struct slice key, struct slice end, int64_t rev,
                    unsigned events);
 
