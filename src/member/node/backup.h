@@ -63,15 +63,15 @@ struct node_backup {
 MUST_USE int node_backup_open(struct node_backup *b, const struct objstore_options *o,
                               uint64_t interval_ms, struct driver *driver,
                               char text[DRIVER_TEXT_BYTES]);
-/* Sets up the backup on the open repository `to`, and takes ownership of it. */
+/* Sets up the backup on the open repository `to`, and takes ownership of it. Loads no keys. */
 void node_backup_init(struct node_backup *b, struct objstore *to, uint64_t interval_ms,
                       struct driver *driver);
 /* Starts the election, the uploader and the periodic checks. */
 void node_backup_start(struct node_backup *b);
 /* Announces the shutdown, so that another member can take over uploading. Idempotent. */
 void node_backup_prepare_stop(struct node_backup *b);
-/* Uploads the last changes, then calls on_stopped(arg), possibly before returning. All applied
- * entries must be in the database file. */
+/* Uploads the last changes, then calls on_stopped(arg), possibly before returning. Call
+ * node_backup_prepare_stop first. All applied entries must be in the database file. */
 void node_backup_stop(struct node_backup *b, void (*on_stopped)(void *arg), void *arg);
 /* Frees the uploader and closes the repository. Call it before driver_close. */
 void node_backup_close(struct node_backup *b);
@@ -89,8 +89,9 @@ struct node_backup_status {
 
 /* Fills `out` with the backup findings of the whole cluster, as this member knows them. */
 bool node_backup_evaluate(const struct node_backup *b, struct node_backup_status *out);
-/* Appends the response body of /cairn/backup.  `request` is the request body: empty if the peer
- * runs Cairn 0.2.0, otherwise one byte of enum backup_request bits. */
+/* Appends the response body of /cairn/backup, or ELECTION_NOT_CONFIGURED if it returns false.
+ * `request` is the request body: empty if the peer runs Cairn 0.2.0, otherwise one byte of enum
+ * backup_request bits. */
 bool node_backup_peer_report(struct node_backup *b, struct slice request, struct buf *out);
 /* Appends the response of cairnpb.Backup/Status.  All members act on the `requests` bits. */
 bool node_backup_status(struct node_backup *b, uint64_t requests, struct buf *out);

@@ -12,9 +12,9 @@
  *
  * Raft does not run meanwhile, so the member neither votes nor acknowledges entries.
  *
- * The resync gives up after DB_RESYNC_WAIT_MS (at least five election timeouts) without a transfer,
- * and requests at most DB_RESYNC_TRANSFERS_MAX transfers. After a failure, the database is
- * unchanged or as R2 of driver/db_replace.h describes.
+ * The resync gives up after DB_RESYNC_WAIT_MS or five election timeouts, whichever is longer,
+ * without a transfer, and requests at most DB_RESYNC_TRANSFERS_MAX transfers. After a failure, the
+ * database is unchanged or as R2 of driver/db_replace.h describes.
  *
  * Thread: main. See docs/operations.md, "A disk that damages"; sim/corruption.c;
  * test/e2e/db_resync_test.py.
@@ -27,7 +27,7 @@
 enum { DB_RESYNC_WAIT_MS = 10000, DB_RESYNC_TRANSFERS_MAX = 4 };
 
 /* Completion callback. With `err` 0, the member can be opened. ERR_TIMED_OUT means that no database
- * arrived. `text` is borrowed. */
+ * arrived. Other errors come from db_replace_install. `text` is borrowed. */
 typedef void (*node_resync_fn)(void *arg, int err, const char *text);
 
 /* Starts a resync, which frees itself when it ends. `config` must outlive it. Returns 0 if on_ended

@@ -59,6 +59,7 @@ struct node {
 };
 
 /* listen.c */
+/* Binds the peer URLs on `net`, with the transport's handlers. An error is described in `text`. */
 MUST_USE int node_listen_peers(const struct node_config *c, struct net_server *net,
                                const struct peer_transport *transport, char *text);
 /* Pauses or resumes accepting client connections. */

@@ -19,6 +19,7 @@
  * Invariants:
  * - I1 Stages only advance. A stop may begin in any stage from STARTING on.
  * - I2 The transport runs until the driver has stopped, because the leadership transfer needs it.
+ *   Only a fenced member stops its transport at once.
  *
  * Everything that the configuration points to must outlive the node, except what driver_config uses
  * only at startup. Functions with a `text` argument describe their error there, in etcd's words.
@@ -61,7 +62,8 @@ struct node_urls {
     size_t count;
 };
 
-/* Functions that need a real operating system. The simulator has none. */
+/* Functions that need a real operating system. node_config.host may be NULL, as in the
+ * simulator. */
 struct node_host {
     struct httpapi_process process;
     const char *(*error_text)(void); /* of the last failed system call */
@@ -83,7 +85,8 @@ struct node_events {
     /* A quorum hash has reached the backup, so it can be verified. Call node_verification_ended
      * afterwards. `timeline` is the timeline's directory, a slash, and its ID in hex. */
     void (*on_backup_verifiable)(void *arg, const char *timeline);
-    /* Adds the health conditions (health/conditions.h) that only the process knows to `set`. */
+    /* Adds the health conditions (health/conditions.h) that only the process knows to `set`. Not
+     * called on a fenced member. */
     void (*on_conditions)(void *arg, struct condition_set *set);
     /* For tests: replaces peer_send, and may drop, duplicate and reorder messages. */
     void (*on_messages)(void *arg, const struct raft_message *messages, size_t count);
@@ -92,7 +95,7 @@ struct node_events {
 struct node_config {
     struct env *env;
     struct driver_config driver; /* the node sets env, tokens, the callbacks and arg */
-    /* the node sets driver, peers and the values from driver_config */
+    /* the node sets driver, peers, backup, conditions and the values from driver_config */
     struct service_options service;
     struct auth_tokens_options tokens; /* the node sets disk */
     struct node_urls client_urls;
@@ -185,7 +188,8 @@ void node_close(struct node *n);
 
 /* Returns the current stage. */
 enum node_stage node_stage(const struct node *n);
-/* Returns true if the node is stopping, or has stopped, because of a fatal error. */
+/* Returns true if the node is stopping, or has stopped, because of a fatal error or a failed
+ * initial corruption check. */
 bool node_has_failed(const struct node *n);
 /* Returns the components; borrowed until node_close. */
 const struct node_parts *node_parts(const struct node *n);

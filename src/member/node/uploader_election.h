@@ -70,7 +70,7 @@ struct node_election {
     raft_index committed; /* at the last tick */
     bool is_lagging;
     bool is_resigning;
-    uint64_t holdoff_ms; /* length of the last holdoff; doubles with each failure */
+    uint64_t holdoff_ms; /* length of the last holdoff; doubles per failure, up to 60 s */
     uint64_t holdoff_until_ms;
 };
 
@@ -85,7 +85,9 @@ void node_election_state(const struct node_election *e, struct backup_member_sta
 /* Fills one report per other member, at most RAFT_MEMBERS_MAX, and returns their number. Their
  * strings are borrowed until the event loop runs again. */
 size_t node_election_reports(const struct node_election *e, struct backup_report *out);
-/* Polls the other members now and passes on these enum backup_request bits. */
+/* Passes these enum backup_request bits to the other members. Polls a member now, unless a poll is
+ * in flight, its last one failed or is less than 100 ms old. The bits then go with its next
+ * poll. */
 void node_election_forward(struct node_election *e, uint64_t requests);
 
 #endif
