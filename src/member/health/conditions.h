@@ -62,7 +62,8 @@ struct condition_set {
 void condition_raise_if(struct condition_set *set, enum condition_id id, bool is_active);
 
 /* Marks `id` as active, with a printf-formatted detail that is truncated to CONDITION_DETAIL_BYTES.
- * The first detail is kept. Probes show details without authentication, so include no secret. */
+ * Does nothing if `id` is already active, even without a detail. Probes show details without
+ * authentication, so include no secret. */
 __attribute__((format(printf, 3, 4))) void
 condition_raise(struct condition_set *set, enum condition_id id, const char *format, ...);
 
