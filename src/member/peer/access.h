@@ -5,8 +5,8 @@
  *
  * Over TLS the caller needs a certificate that passed the peer CA and the allowed names. If clients
  * share that CA and no names are configured, the certificate must also be valid for the host of a
- * member's peer URL. Without TLS the caller must be on this machine, unless --backup-plain-peers is
- * set.
+ * member's peer URL. Without TLS the caller must connect from a loopback address, unless
+ * --backup-plain-peers is set.
  *
  * Ownership: the caller owns struct peer_access, which needs no cleanup.
  * Thread: main. See SECURITY.md; test/e2e/peer_access_test.py.

@@ -3,9 +3,10 @@
  * Endpoints of the peer port that the member implements: /members, /version, /leases and others
  * (peer-protocol 2.13).
  *
- * The transport checks the method, cluster ID and body, and calls the endpoint's callback. It also
- * maps errors to etcd's status codes and texts. /cairn/backup, /cairn/records and /cairn/database
- * are Cairn's own and restricted to members (peer/access.h).
+ * The transport checks the method and the body, and calls the endpoint's callback. It requires the
+ * cluster ID for /cairn/ and the digest, and checks it for /members/hashkv if it is present. It
+ * also maps errors to etcd's status codes and texts. /cairn/backup, /cairn/records and
+ * /cairn/database are Cairn's own and restricted to members (peer/access.h).
  *
  * Ownership: complete each struct peer_request exactly once, immediately or later, with
  * peer_reply_* or peer_request_fail, which free it. If the connection has closed, the response is

@@ -67,9 +67,11 @@ void peer_writer_init(struct peer_writer *w, struct peer *p, enum peer_channel c
 void peer_writer_deinit(struct peer_writer *w);
 /* Starts the response to the peer's GET, ending any previous stream. */
 void peer_writer_attach(struct peer_writer *w, struct net_http_req *req);
-/* Forgets the request and drops queued frames. `must_finish` also ends the response. */
+/* Forgets the request and drops queued frames; if there were any, it reports the peer unreachable.
+ * `must_finish` also ends the response. */
 void peer_writer_detach(struct peer_writer *w, bool must_finish);
-/* Queues a message. Returns false if it was dropped because the queue is full. */
+/* Queues a message on an attached writer. Returns false if it was dropped because the queue is
+ * full. */
 bool peer_writer_push(struct peer_writer *w, const struct raft_message *m);
 /* Writes queued frames while the connection accepts them. */
 void peer_writer_flush(struct peer_writer *w);
@@ -117,7 +119,7 @@ struct peer_pipe {
     struct peer_post *post; /* the message in flight */
     uint64_t used_ms;
     int status;
-    /* since the connection was opened, so the peer accepts our certificate */
+    /* a response has arrived on this connection, so the peer accepts our certificate */
     bool has_response;
 };
 
@@ -159,7 +161,7 @@ struct peer_probe {
 void peer_probe_init(struct peer_probe *b, struct peer *p);
 /* Closes its connection and frees its buffer. */
 void peer_probe_deinit(struct peer_probe *b);
-/* Sends a probe every PEER_PROBE_MS. */
+/* Sends a probe every PEER_PROBE_MS, except to a remote. */
 void peer_probe_tick(struct peer_probe *b, uint64_t now_ms);
 /* Parses the peer's wall clock time from a probe response. Returns ERR_MALFORMED if it is
  * invalid. */
@@ -349,6 +351,7 @@ bool peer_request_check(struct peer_transport *t, struct net_http_req *req, cons
 void peer_remote_from_headers(struct peer_transport *t, struct net_http_req *req);
 
 /* pipeline_recv.c */
+/* Starts a POST /raft. */
 void peer_post_in_request(void *arg, struct net_http_req *req);
 /* Buffers the body, within the size limits. */
 void peer_post_in_body(void *arg, struct net_http_req *req, struct slice bytes);
@@ -360,6 +363,7 @@ void peer_post_in_gone(void *arg, struct net_http_req *req);
 void peer_posts_in_stop(struct peer_transport *t);
 
 /* snapshot_recv.c */
+/* Starts receiving a snapshot. */
 void peer_snap_in_request(void *arg, struct net_http_req *req);
 /* Parses the message and writes the database in chunks. */
 void peer_snap_in_body(void *arg, struct net_http_req *req, struct slice bytes);
@@ -373,11 +377,13 @@ void peer_snaps_in_tick(struct peer_transport *t, uint64_t now_ms);
 void peer_snaps_in_stop(struct peer_transport *t);
 
 /* snapshot_send.c */
+/* Times out stalled outgoing snapshots. */
 void peer_snaps_out_tick(struct peer_transport *t, uint64_t now_ms);
 /* Aborts the snapshots being sent to `id`, or all of them if it is 0. */
 void peer_snaps_out_stop(struct peer_transport *t, uint64_t id);
 
 /* endpoints.c */
+/* Checks access, method and cluster ID, and starts an endpoint request. */
 void peer_endpoint_request(void *arg, struct net_http_req *req);
 /* Buffers the body, up to LIMIT_PEER_SMALL_BODY_BYTES. */
 void peer_endpoint_body(void *arg, struct net_http_req *req, struct slice bytes);

@@ -17,8 +17,9 @@
  * overtake data. As in etcd, a message that does not fit is dropped and the peer is reported
  * unreachable.
  *
- * Callbacks: on_message and on_snapshot run from socket events and job completions. Reports run at
- * the end of the loop iteration. No function here calls struct peer_events synchronously.
+ * Callbacks: on_message, on_snapshot and on_rtt run from socket events and job completions. The
+ * other reports run at the end of the loop iteration, and are discarded after a stop. No function
+ * here calls struct peer_events synchronously.
  * Ownership: the transport copies its arguments, except where noted.
  * Errors: none is fatal. Failures are logged, counted and retried. An invalid message closes its
  * connection.
@@ -96,7 +97,7 @@ struct peer_config {
 /* Creates a transport without peers. The env, TLS factory and callback tables must outlive it. */
 struct peer_transport *peer_transport_create(const struct peer_config *config);
 /* Ends all streams, requests and transfers, and rejects new ones. Call it before stopping the
- * listener, which attached streams would keep open. */
+ * listener, which attached streams would keep open. Idempotent. */
 void peer_transport_stop(struct peer_transport *t);
 /* After a stop, calls `on_idle` once, possibly immediately, when no snapshot job is running. Views
  * passed to peer_send_snapshot must stay open until then. */
@@ -128,8 +129,8 @@ void peer_members_set(struct peer_transport *t, const struct membership *ms);
 
 /* ---- sending ---- */
 
-/* Queues and sends messages, preserving their order within a channel. Drops MsgSnap and messages to
- * unknown IDs. Never blocks. */
+/* Queues and sends messages, preserving their order within a channel. Drops MsgSnap, messages to
+ * unknown IDs, and a MsgAppResp that the next message supersedes. Never blocks. */
 void peer_send(struct peer_transport *t, const struct raft_message *messages, size_t count);
 
 /* A MsgSnap with its database. */
@@ -149,8 +150,9 @@ struct peer_snapshot {
     void *arg;
 };
 
-/* Starts sending a snapshot. The result always arrives through on_snapshot_status, and a failure
- * also through on_unreachable. */
+/* Starts sending a snapshot. Unless the transport stops first, the result arrives through
+ * on_snapshot_status, and a failure also through on_unreachable. If the transfer cannot start,
+ * s->release is called before this function returns. */
 void peer_send_snapshot(struct peer_transport *t, const struct peer_snapshot *s);
 
 /* ---- queries ---- */
@@ -193,7 +195,8 @@ bool peer_is_receiving(const struct peer_transport *t, uint64_t *out_bytes);
 /* Returns the error with which saving or verifying a received snapshot last failed. Returns 0 if
  * none failed, or if `applied`, the member's applied index, has reached that snapshot since. */
 int peer_snapshot_save_error(const struct peer_transport *t, raft_index applied);
-/* Returns the peer's URLs, or NULL if `id` is unknown. */
+/* Returns the peer's URLs, or NULL if `id` is unknown. They are borrowed until the peer is updated
+ * or removed. */
 const struct strv *peer_urls(const struct peer_transport *t, uint64_t id);
 
 /* Asserts all invariants. */
