@@ -84,7 +84,7 @@ enum corrupt_step corrupt_step(const struct corrupt_check *c, int64_t *out_rev);
 /* Reports the local hash. A nonzero `err` ends the check. */
 void corrupt_on_local(struct corrupt_check *c, int err, const struct member_hash *hash);
 /* Reports a peer's hash. `err` is the result of member_hash_response_parse, or any other error if
- * the peer was unreachable. */
+ * the peer was unreachable. `hash` is read only if `err` is 0. */
 void corrupt_on_peer(struct corrupt_check *c, uint64_t id, int err, const struct member_hash *hash);
 /* Reports the linearizable read. A nonzero `err` ends the check. */
 void corrupt_on_read(struct corrupt_check *c, int err);

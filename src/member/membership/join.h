@@ -10,8 +10,8 @@
  *   join_create -> (join_next_request -> GET -> join_on_response)* -> join_finish
  *
  * For a new cluster it requests /members from the other peer URLs until one responds. For an
- * existing cluster it continues until a list matches the flags, then requests /version from every
- * other member.
+ * existing cluster it continues until a list is empty, which is an error, or matches the flags. It
+ * then requests /version from every other member.
  *
  * Errors: functions return ERR_* and append etcd's message to *error. Thread: any.
  * See peer-protocol 6.1, 6.2; cli.md 1.6; test/unit/membership/join_test.c.

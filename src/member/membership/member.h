@@ -111,7 +111,7 @@ bool membership_is_removed(const struct membership *ms, uint64_t id);
 struct member *membership_add(struct membership *ms, struct member *m);
 /* Removes the member, if present, and records its ID as removed. */
 void membership_remove(struct membership *ms, uint64_t id);
-/* Records `id` as removed without changing the members. */
+/* Records `id`, which must not be a member (I2), as removed. */
 void membership_mark_removed(struct membership *ms, uint64_t id);
 /* Computes the ID of a new cluster: the first 8 bytes of a SHA-1 of the member IDs. */
 uint64_t membership_cluster_id(const struct membership *ms);

@@ -12,8 +12,8 @@
  *   request    1 first revision | 2 its sub-revision | 3 last revision
  *   response   1 member ID | 2 Raft index | 3 revision | 4 compaction | 5 hash
  *
- * Encoders append to `out`. Decoders return slices into the body, or ERR_MALFORMED for invalid
- * bytes or values. The caller limits the body size.
+ * Encoders append to `out`. Decoders return slices into the body, or ERR_MALFORMED or ERR_TRUNCATED
+ * for invalid bytes or values. The caller limits the body size.
  * Thread: any. See integrity/page_repair.h; test/fuzz/peer_body_fuzz.c.
  */
 #ifndef MEMBER_RECORD_BODY_H
@@ -21,7 +21,7 @@
 
 #include "base/buf.h"
 
-/* Encodes a request for the records from bucket key `from` to `to`. */
+/* Encodes a request for the records with bucket keys in [from, to). */
 void record_range_encode(struct buf *out, struct slice from, struct slice to);
 /* Decodes such a request. `from` must not be empty. */
 MUST_USE int record_range_decode(struct slice body, struct slice *from, struct slice *to);

@@ -3,7 +3,7 @@
  * Version rules for downgrades and for joining a cluster.
  *
  * A member with a version that the cluster does not support crashes etcd members or is stopped by
- * them. The leader's decision on the cluster version is in core/version.
+ * them. The leader's decision on the cluster version is in core/version.c.
  *
  * Thread: any. See peer-protocol 6.2, 6.4, 6.5; architecture.md, Levels;
  * test/unit/membership/version_test.c.
