@@ -4,8 +4,8 @@
  * majority.
  *
  * A pass reads the database in chunks of 1 MiB (mvcc/digest.h), at most four per second. For each
- * chunk, the member requests the digest from one voter after another until a majority is on one
- * side:
+ * chunk, the member requests the digest from one voter after another until a majority agrees with
+ * it or all have been asked:
  *
  *     a majority agrees, or all comparable peers do    next chunk
  *     a majority agrees on another digest              on_diverged
@@ -84,14 +84,18 @@ struct divergence_check {
     void (*on_ended)(void *arg);
 };
 
-/* Schedules the first pass. */
+/* Schedules the first pass, after pause_ms if that is set, otherwise after
+ * DIVERGENCE_CHECK_FIRST_MS. */
 void divergence_check_start(struct divergence_check *c);
-/* Starts a pass now, or directly after the running one. Call it after a repair. */
+/* Starts a pass after DIVERGENCE_CHECK_CHUNK_MS, or that long after the running one. Call it after
+ * a repair. */
 void divergence_check_soon(struct divergence_check *c);
 /* Stops the check. Calls on_ended(c->arg) once when its jobs have finished, possibly before
  * returning. `on_ended` may be NULL. */
 void divergence_check_stop(struct divergence_check *c, void (*on_ended)(void *arg));
-/* Handles a peer's request and completes `r`, now or later. `body` is borrowed for the call. */
+/* Handles a peer's request and completes `r`, now or later. `body` is borrowed for the call. Fails
+ * `r` with ERR_BUSY when stopped or at DIVERGENCE_CHECK_RESPONSES_MAX, and with ERR_RPC_DAMAGED on
+ * a diverged member. */
 void divergence_check_respond(struct divergence_check *c, struct slice body,
                               struct peer_request *r);
 

@@ -13,7 +13,7 @@
  * start resync the whole database (node/db_resync.h).
  *
  * Records contain client data, so the endpoint serves only members: over TLS with a verified
- * certificate, or as peer/endpoints.h allows.
+ * certificate, or as peer/access.h allows.
  *
  * The caller owns the struct. Zero it, set the input fields and call page_repair_start.
  *
@@ -72,8 +72,8 @@ struct page_repair {
 void page_repair_start(struct page_repair *p);
 /* Starts to write or remove the resync marker if the state of the database has changed. */
 void page_repair_update_marker(struct page_repair *p);
-/* Cancels the request in flight. Calls on_ended(arg) once when all jobs have finished, possibly
- * before returning. */
+/* Cancels the request in flight and updates the resync marker. Calls on_ended(arg) once when all
+ * jobs have finished, possibly before returning. */
 void page_repair_stop(struct page_repair *p, void (*on_ended)(void *arg), void *arg);
 /* Handles a peer's /cairn/records request and completes `r`, now or later. `body` is copied. Fails
  * `r` with ERR_BUSY when stopped or at PAGE_REPAIR_RESPONSES_MAX, and with ERR_TOO_LARGE above
