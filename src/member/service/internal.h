@@ -152,8 +152,8 @@ bool service_exceeds_share(const struct grpc_call *call, size_t used, size_t bou
 /* Returns true if authentication is on, no user has used the call's connection, and the connection
  * has other open streams. A single call is exempt, so that a new client can log in. */
 bool service_is_anonymous_burst(struct grpc_call *call);
-/* Returns true if the core's queue has reached CORE_FAIR_SHARE_THRESHOLD and this call may not use the reserve
- * above it. False if call is NULL. */
+/* Returns true if the core's queue has reached CORE_FAIR_SHARE_THRESHOLD and this call may not use
+ * the reserve above it. False if call is NULL. */
 bool service_exceeds_queue_share(const struct service *s, struct grpc_call *call);
 /* Submits a job to the worker pool. Its `done` callback must finish with service_job_end. The
  * service stays alive until then. */
