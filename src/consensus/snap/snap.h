@@ -10,7 +10,7 @@
  * Invariants:
  * P1  A file with a final name is complete and durable.
  * P2  Files with unrecognized names are never read, renamed or removed.
- * P3  ERR_IO, ERR_NOMEM and ERR_TOO_MANY_FILES never mark a file as broken.
+ * P3  A file is marked as broken only because of its content, never because it cannot be read.
  *
  * Functions that access the disk block and may return its error.
  * Thread: any except the main thread, for functions that access the disk.
@@ -52,9 +52,8 @@ MUST_USE int snap_save(struct env_disk *disk, const char *dir, struct slice data
  * SNAP_FILE_BYTES_MAX bytes, or an error of snap_decode(). */
 MUST_USE int snap_read(struct env_disk *disk, const char *path, struct snap_file *out);
 /* Loads the newest snapshot whose term and index match one of the `count` records in `wal_snaps`.
- * If `wal_snaps` is NULL, any snapshot matches. A file that is corrupt, or cannot be read for a
- * reason not listed in P3, is renamed to *.broken and skipped. Returns ERR_NOT_FOUND if there is no
- * usable snapshot. */
+ * If `wal_snaps` is NULL, any snapshot matches. A corrupt file is renamed to *.broken and skipped.
+ * Returns ERR_NOT_FOUND if there is no usable snapshot, or the error of a failed read. */
 MUST_USE int snap_load_newest(struct env_disk *disk, const char *dir,
                               const struct raft_snapshot_meta *wal_snaps, size_t count,
                               struct snap_file *out);
