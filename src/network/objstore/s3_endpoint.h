@@ -7,8 +7,8 @@
  *     ...&style=virtual                                        virtual-hosted style
  *     ...&sse=aws:kms&sse-kms-key-id=alias/backups             server-side encryption
  *
- * `sse` may also be AES256 or aws:kms:dsse. `style` applies only with an endpoint. AWS uses
- * virtual-hosted style unless the bucket name has a dot.
+ * `sse` may also be AES256 or aws:kms:dsse. Without an endpoint, AWS is addressed in
+ * virtual-hosted style unless `style` is path or the bucket name has a dot.
  *
  * Thread: any; the functions are pure.
  */
