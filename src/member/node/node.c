@@ -51,7 +51,7 @@ static void on_initial_check(void *arg, int err, const char *text)
     if (err != 0) {
         log_at_(LOG_FATAL, NULL, "checkInitialHashKV failed", LOG_STR("error", text));
         fail(n, err, text);
-    } else {
+    } else if (n->stage < NODE_DRAINING) { /* node_stop cancels the check only after the drain */
         serve(n);
     }
 }

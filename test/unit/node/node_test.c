@@ -432,6 +432,32 @@ static void stop_works_at_every_startup_step(void **state)
     }
 }
 
+/* The result of the check may arrive after the stop, in the same loop iteration. */
+static void stop_works_at_every_step_of_the_initial_check(void **state)
+{
+    (void)state;
+    bool has_served = false;
+    for (unsigned steps = 0; !has_served; steps++) {
+        struct world w;
+        assert_true(steps < 1000);
+        world_make(&w, 1);
+        w.has_initial_check = true;
+        open_node(&w, 0);
+        node_start(w.nodes[0].member);
+        assert_true(sim_run_until(w.sim, is_checking, &w.nodes[0], RUN_MS));
+        for (unsigned i = 0; i < steps; i++) {
+            if (!sim_step(w.sim)) {
+                (void)sim_advance_next(w.sim, UINT64_MAX);
+            }
+        }
+        has_served = w.nodes[0].served > 0;
+        stop_node(&w, &w.nodes[0]);
+        assert_int_equal(w.nodes[0].served, has_served);
+        assert_int_equal(w.nodes[0].failed, 0);
+        world_free(&w);
+    }
+}
+
 static void stop_completes_accepted_writes(void **state)
 {
     (void)state;
@@ -796,6 +822,7 @@ int main(void)
         cmocka_unit_test(invalid_configuration_fails_the_start),
         cmocka_unit_test(initial_corruption_check_precedes_serving),
         cmocka_unit_test(stop_works_at_every_startup_step),
+        cmocka_unit_test(stop_works_at_every_step_of_the_initial_check),
         cmocka_unit_test(stop_completes_accepted_writes),
         cmocka_unit_test(leadership_is_transferred_before_connections_close),
         cmocka_unit_test(removed_member_stops),
