@@ -36,6 +36,8 @@ void ctl_sleep(struct ctl *c, uint64_t ms)
     struct sleep_timer p = {.timer = {.fire = on_sleep_timer}, .c = c};
     exec->ops->timer_start(exec, &p.timer, ms);
     c->runner.run(c->runner.arg);
+    /* A signal handler may have stopped the loop before the timer fired. */
+    exec->ops->timer_stop(exec, &p.timer);
 }
 
 void ctl_flush(struct ctl *c)

@@ -3,3 +3,6 @@ foreach name : ['doctor', 'top', 'error_hints', 'txn', 'undo', 'watch_req']
       c_args: ['-DTEST_DATA="' + meson.project_source_root() / 'test/data' + '"'],
       include_directories: inc, dependencies: [ctl_pure_dep, cmocka_dep]), suite: 'unit')
 endforeach
+
+test('ctl_sleep', executable('ctl_sleep_test', 'sleep_test.c', '../net/fake_env.c',
+    include_directories: inc, dependencies: [ctl_dep, cmocka_dep]), suite: 'unit')
