@@ -21,6 +21,7 @@ struct grpc_local {
     struct grpc_conn conn; /* placeholder connection for all calls; only `server` is set */
     struct list pumps;     /* calls with work for the end of the loop iteration */
     bool is_deferred;
+    bool is_destroyed; /* the pending pump_all frees this object */
     size_t open;
     uint8_t *chunk; /* LOCAL_CHUNK_BYTES buffer for pulling sources */
 };
@@ -113,6 +114,10 @@ struct grpc_local *grpc_local_create(struct grpc_server *s)
 void grpc_local_destroy(struct grpc_local *l)
 {
     ensure(l->open == 0);
+    if (l->is_deferred) {
+        l->is_destroyed = true; /* a deferred call cannot be canceled */
+        return;
+    }
     mem_free(l->chunk);
     mem_free(l);
 }
@@ -452,7 +457,9 @@ static void source_fail(struct grpc_local_call *lc)
         if (lc->call.method->on_cancel != NULL) {
             lc->call.method->on_cancel(&lc->call, ERR_RPC_CONTEXT_CANCELED);
         }
-        grpc_call_mark_finished(&lc->call, GRPC_INTERNAL);
+        if (!lc->call.is_finished) { /* the service may have responded inside on_cancel */
+            grpc_call_mark_finished(&lc->call, GRPC_INTERNAL);
+        }
     }
     output_discard(lc);
     lc->code = GRPC_INTERNAL;
@@ -565,6 +572,10 @@ static void pump_all(void *arg)
     struct list batch;
     list_init(&batch);
     l->is_deferred = false;
+    if (l->is_destroyed) {
+        grpc_local_destroy(l);
+        return;
+    }
     list_splice_back(&batch, &l->pumps);
     for (struct list_node *n; (n = list_first(&batch)) != NULL;) {
         list_remove(n);

@@ -57,6 +57,9 @@ static void on_cancel(struct grpc_call *call, int err)
     if (s->held == call) {
         s->held = NULL;
     }
+    if (s->finishes_in_cancel) {
+        grpc_call_finish(call);
+    }
 }
 
 static void echo(struct grpc_call *call, struct slice msg)

@@ -18,6 +18,7 @@ struct svc {
     /* the most recent call that the service left open for the test to finish */
     struct grpc_call *held;
     int cancels, cancel_err;
+    bool finishes_in_cancel; /* on_cancel finishes the call */
     int writables;
     struct rcbuf *kept;
 };

@@ -229,6 +229,41 @@ static void failing_source_ends_the_call(void **state)
     teardown(&lb);
 }
 
+static void service_may_finish_when_its_source_fails(void **state)
+{
+    (void)state;
+    struct local_bed lb;
+    setup(&lb, 0);
+    lb.b.svc.finishes_in_cancel = true;
+    unary_call(&lb, "/t.S/Down", SLICE_LIT("x"));
+    the_source.src.ops = &pattern_ops;
+    the_source.fail_after = 2;
+    grpc_call_send_source(lb.b.svc.held, 100000, &the_source.src);
+    fake_env_settle(lb.b.f);
+    assert_int_equal(lb.b.svc.cancels, 1);
+    assert_int_equal(lb.c.ends, 1);
+    assert_int_equal(lb.c.code, GRPC_INTERNAL); /* the message is truncated */
+    teardown(&lb);
+}
+
+/* AddressSanitizer detects both a premature free and a leak. */
+static void destroy_is_safe_while_a_delivery_is_deferred(void **state)
+{
+    (void)state;
+    struct local_bed lb;
+    setup(&lb, 0);
+    open_call(&lb, "/t.S/Echo", 0);
+    grpc_local_start(lb.c.call);
+    grpc_local_send(lb.c.call, SLICE_LIT("x"));
+    grpc_local_cancel(lb.c.call);
+    assert_true(lb.b.f->deferred_count > 0);
+    grpc_local_destroy(lb.local);
+    lb.local = grpc_local_create(lb.b.server); /* for teardown */
+    fake_env_settle(lb.b.f);
+    assert_int_equal(lb.c.messages, 0);
+    teardown(&lb);
+}
+
 static void caller_can_cancel_at_any_stage(void **state)
 {
     (void)state;
@@ -399,6 +434,8 @@ int main(void)
         cmocka_unit_test(sources_respect_backpressure),
         cmocka_unit_test(blocked_sources_resume),
         cmocka_unit_test(failing_source_ends_the_call),
+        cmocka_unit_test(service_may_finish_when_its_source_fails),
+        cmocka_unit_test(destroy_is_safe_while_a_delivery_is_deferred),
         cmocka_unit_test(caller_can_cancel_at_any_stage),
         cmocka_unit_test(deadlines_end_calls),
         cmocka_unit_test(deadline_discards_queued_messages),
