@@ -66,7 +66,7 @@ void db_replace_close(struct db_replace *l);
  * marker as CORRUPT. */
 enum resync_marker {
     RESYNC_MARKER_NONE,
-    RESYNC_MARKER_CORRUPT, /* corrupt pages; without a replacement the rest is served */
+    RESYNC_MARKER_CORRUPT,  /* corrupt pages; without a replacement the rest is served */
     RESYNC_MARKER_DIVERGED, /* a majority holds other data; nothing is served until replaced */
 };
 /* Writes the marker durably, or removes it for RESYNC_MARKER_NONE. Returns the disk's error. A
