@@ -225,9 +225,7 @@ struct core_log_positions driver_entry_times(const struct driver *d, uint64_t in
 /* Counters and state for metrics and health conditions. */
 struct driver_stats {
     uint64_t wal_syncs;
-    uint64_t wal_sync_ns; /* unused, like commit_ns; always 0 */
     uint64_t commits;
-    uint64_t commit_ns;
     uint64_t wal_bytes;
     uint64_t moved_bytes;      /* moved by online defragmentation */
     uint64_t corrupt_pages;    /* corrupt page runs found, plus 1 if db.damaged exists at startup */
