@@ -252,7 +252,9 @@ def test_unwritable_file_drops_counts_and_reports(t):
     assert 'cannot write the audit log' in s.log() and not (t.dir / 'elsewhere').exists(), s.log()
     expect_condition(s, 'audit_log_failing')
     s.audit.unlink()
-    until('the file records the loss', lambda: s.audit.exists() and lines(s, lost=3))
+    # `doctor` causes an audit line of its own, which is lost too if it is written before the link is removed.
+    until('the file records the loss',
+          lambda: s.audit.exists() and lines(s, lost=metric(s, 'cairn_audit_lost_lines_total')))
     expect_cleared(s, 'audit_log_failing')
 
 
