@@ -129,9 +129,8 @@ MUTANTS = [
        '        .applied = schema_of(b)->consistent_index - (schema_of(b)->consistent_index > b->snap.index),\n'
        '        .snapshot')]),
     ('lease-expires-early', '* a new leader starts leases with a third of their TTL', 'leases-leader-changes',
-     [('src/store/lease/lessor.c', 'l->is_primary ? now_ms + extend_ms + (uint64_t)effective_ttl_s(lease) * MS_PER_S\n'
-                                   '                             : NEVER',
-       'l->is_primary ? now_ms + (uint64_t)effective_ttl_s(lease) * MS_PER_S / (extend_ms > 0 ? 3 : 1) : NEVER')]),
+     [('src/store/lease/lessor.c', 'l->promoted_ms + l->extend_ms + (uint64_t)effective_ttl_s(lease) * MS_PER_S;',
+       'l->promoted_ms + (uint64_t)effective_ttl_s(lease) * MS_PER_S / 3;')]),
     ('lease-not-renewed', '* a renewal is acknowledged but has no effect', 'leases-leader-changes',
      [('src/store/lease/lessor.c', 'lease->last_checkpoint_seq = 0;\n        lease_start(l, lease, now_ms, 0);',
        'expiry_schedule(l, lease, lease->expiry_ms);')]),
