@@ -52,7 +52,7 @@ struct metric_series *metrics_at(struct metrics *m, enum metric_id id);
  *
  * `values` has one string per label, in the order of metrics.def (sorted by label name). The
  * strings are copied, and invalid UTF-8 becomes U+FFFD. Clients control some values, so beyond
- * METRICS_SERIES_MAX series the result is a shared series that is not exported. */
+ * METRICS_SERIES_MAX series in one family the result is a shared series that is not exported. */
 struct metric_series *metrics_with(struct metrics *m, enum metric_id id, const char *const *values);
 
 /* Adds `delta` to a counter or gauge. */

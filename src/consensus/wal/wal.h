@@ -138,8 +138,9 @@ MUST_USE int wal_sync(struct wal *w);
  * needs no sync (storage-formats 3.6). */
 bool wal_needs_sync(const struct wal *w);
 /* Writes and syncs a snapshot record. Raises the saved commit index to `snap->index` if it is
- * lower. `snap->conf` must have a voter unless the index is 0. The backend and the `.snap` file
- * must already be durable (storage-formats 4.2). */
+ * lower, but only if a hard state with a term of at least `snap->term` was saved before.
+ * `snap->conf` must have a voter unless the index is 0. The backend and the `.snap` file must
+ * already be durable (storage-formats 4.2). */
 MUST_USE int wal_append_snapshot(struct wal *w, const struct raft_snapshot_meta *snap);
 /* Sets the encoding of future records, after the compatibility version has changed. */
 void wal_set_encoding(struct wal *w, enum raftpb_encoding encoding);

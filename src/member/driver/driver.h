@@ -49,11 +49,11 @@ struct driver_config {
     const char *name;
     const char *data_dir;
     const char *wal_dir; /* "" = <data_dir>/member/wal */
-    /* Used only at the first start. */
+    /* The next three are used only at the first start. */
     const char *initial_cluster; /* name=url,... */
     const char *initial_cluster_token;
     const char *advertise_peer_urls;   /* comma-separated */
-    const char *advertise_client_urls; /* comma-separated */
+    const char *advertise_client_urls; /* comma-separated; required at every start */
     /* With is_join and no WAL: the members from a peer's GET /members, and the cluster ID from its
      * response header (peer-protocol 6.2). Used only during driver_open. */
     const struct membership *existing;

@@ -242,8 +242,8 @@ void peer_set_version(struct peer *p, struct slice text);
 /* Dials the current URL. */
 MUST_USE int peer_client_open(struct peer *p, const struct net_http_client_events *events,
                               void *arg, struct net_http_client **out);
-/* Fills in the headers of every request under /raft (peer-protocol 2.3) and returns their
- * number. */
+/* Fills in the headers of stream, message and snapshot requests (peer-protocol 2.3) and returns
+ * their number. Probes do not send them. */
 size_t peer_request_headers(const struct peer *p, struct h1_header out[PEER_HEADERS_MAX]);
 
 /* ---- reports ---- */

@@ -3,8 +3,8 @@
  * Scatter-gather buffer that collects a connection's output for one vectored write.
  *
  * Small pieces are copied into blocks, where adjacent ones merge into one slice. Large pieces are
- * referenced, and their rcbuf is held until reset. All connections of an event loop use one
- * http_out in sequence, so an idle connection needs no output buffer.
+ * referenced, and their rcbuf is held until reset. All connections of a server use one http_out
+ * in sequence, so an idle one needs no output buffer. Each client has its own.
  *
  * Invariant: `bytes` is the total length of `parts`. The slices are valid until http_out_reset.
  * Thread: the event loop that owns the buffer.

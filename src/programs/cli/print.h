@@ -34,7 +34,7 @@ struct printer {
     bool is_value_only;  /* get --print-value-only */
     bool is_interactive; /* on a terminal under Cairn's names: use compact tables */
     /* Also interactive, and no format was requested: print a table instead of simple if
-     * possible. */
+     * possible, except for `endpoint health`. */
     bool is_default_format;
     struct buf *out;
     struct buf *err; /* stderr; used only by `endpoint health` */

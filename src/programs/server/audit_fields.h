@@ -21,7 +21,9 @@
 enum { AUDIT_TEXT_BYTES = 256 };
 
 /* Appends the fields of the request `msg`, such as `,"key":"/a"`. `service` is a full name such as
- * "etcdserverpb.KV". Returns true if the request is a write. Unknown methods count as writes. */
+ * "etcdserverpb.KV". Returns true if the request is a write. Methods of an unknown service count
+ * as writes. An unknown method of a known service gets that service's default, which may be a read
+ * (Lease and Maintenance, for example). */
 bool audit_put_fields(struct buf *out, const char *service, const char *method, struct slice msg);
 
 /* Appends a short replacement for `fields`, an output of audit_put_fields: its size and, for a Txn,
