@@ -63,14 +63,14 @@ static void op_text(const struct run *r, uint64_t op, struct buf *out)
     }
 }
 
-static void record_failure(struct run *r, const struct point *p, struct buf *reason)
+static void record_failure(struct run *r, const struct point *p, struct buf *error)
 {
     struct crash_report *report = r->report;
     if (report->failures++ == 0) {
         report->first_op = p->op;
         report->first_policy = p->policy;
         report->first_seed = p->seed;
-        snprintf(report->first_text, sizeof(report->first_text), "%s", buf_cstr(reason));
+        snprintf(report->first_text, sizeof(report->first_text), "%s", buf_cstr(error));
     }
     if (r->c->is_quiet || report->failures > CRASH_PRINT_MAX) {
         return;
@@ -83,7 +83,7 @@ static void record_failure(struct run *r, const struct point *p, struct buf *rea
         fprintf(stderr, ", again after %" PRIu64 " operations of the recovery", p->second_op);
     }
     fprintf(stderr, ":\n  %s\n  CRASH_OP=%" PRIu64 " CRASH_POLICY=%s CRASH_SEED=%" PRIu64 "\n",
-            buf_cstr(reason), p->op, policy_names[p->policy], p->seed);
+            buf_cstr(error), p->op, policy_names[p->policy], p->seed);
     buf_deinit(&at);
 }
 

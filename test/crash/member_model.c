@@ -138,13 +138,13 @@ static void state_text(const struct state *st, struct buf *out)
     buf_deinit(&value);
 }
 
-int model_check(const struct model *md, struct member_fixture *m, struct buf *reason)
+int model_check(const struct model *md, struct member_fixture *m, struct buf *error)
 {
     struct buf found = BUF_INIT, want = BUF_INIT;
     int64_t rev = 0;
     int err = mf_dump(m, &found, &rev);
     if (err != 0) {
-        buf_printf(reason, "cannot read: %s", err_text(err));
+        buf_printf(error, "cannot read: %s", err_text(err));
         buf_deinit(&found);
         return err;
     }
@@ -165,7 +165,7 @@ int model_check(const struct model *md, struct member_fixture *m, struct buf *re
     }
     if (!is_match) {
         buf_printf(
-            reason,
+            error,
             "revision %lld, compacted %lld, %zu bytes of pairs: not the state after any k of "
             "the requests, %zu acknowledged <= k <= %zu begun",
             (long long)rev, (long long)compact_rev, found.len, md->acked, md->begun);

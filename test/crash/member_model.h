@@ -40,7 +40,7 @@ int model_compact(struct model *md, struct member_fixture *m, int64_t rev, bool 
 /* Sends `count` concurrent puts to the keys <prefix>0, <prefix>1, ... */
 int model_burst(struct model *md, struct member_fixture *m, const char *prefix, size_t count);
 
-/* Compares a running member with the model. Returns 0, or an error with a message in `reason`. */
-int model_check(const struct model *md, struct member_fixture *m, struct buf *reason);
+/* Compares a running member with the model. Returns 0, or an error with a message in `error`. */
+int model_check(const struct model *md, struct member_fixture *m, struct buf *error);
 
 #endif

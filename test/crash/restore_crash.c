@@ -69,7 +69,7 @@ static int prepare(void *ctx, struct env_disk *disk)
     return err;
 }
 
-static int restore(struct env_disk *disk, struct buf *reason)
+static int restore(struct env_disk *disk, struct buf *error)
 {
     const struct restore_conf conf = {
         .disk = disk,
@@ -82,7 +82,7 @@ static int restore(struct env_disk *disk, struct buf *reason)
         .wal_dir = "",
         .is_skip_hash_check = true,
     };
-    return restore_snapshot(&conf, reason);
+    return restore_snapshot(&conf, error);
 }
 
 static int workload(void *arg, struct env_disk *disk)

@@ -51,7 +51,7 @@ static void ctx_destroy(void *ctx)
     mem_free(ctx);
 }
 
-static int stage(const struct restore_staging *b, struct buf *reason)
+static int stage(const struct restore_staging *b, struct buf *error)
 {
     char *file = NULL;
     struct restore_conf conf = {
@@ -62,14 +62,14 @@ static int stage(const struct restore_staging *b, struct buf *reason)
         .is_skip_hash_check = true,
         .moves_file = true,
     };
-    int err = restore_staging_begin(b, &file, reason);
+    int err = restore_staging_begin(b, &file, error);
     if (err != 0) {
         return err;
     }
     conf.file = file;
     err = env_write_file(b->disk, file, buf_slice(&database), 0600);
-    err = err == 0 ? restore_staging_build(b, &conf, reason) : err;
-    err = err == 0 ? restore_staging_write_plan(b, SLICE_LIT("plan"), reason) : err;
+    err = err == 0 ? restore_staging_build(b, &conf, error) : err;
+    err = err == 0 ? restore_staging_write_plan(b, SLICE_LIT("plan"), error) : err;
     mem_free(file);
     return err;
 }

@@ -54,7 +54,7 @@ static int mode_parse(struct auto_restore *ar)
     }
     ar->mode = RESTORE_MODE_RESTORE;
     if (ar->options.abandon > BACKUP_TIMELINES_MAX) {
-        buf_printf(ar->why, "--restore-abandon=%" PRIu64 " is not the number of a timeline",
+        buf_printf(ar->error, "--restore-abandon=%" PRIu64 " is not the number of a timeline",
                    ar->options.abandon);
         return ERR_INVALID;
     }
@@ -64,12 +64,12 @@ static int mode_parse(struct auto_restore *ar)
         ar->timeline = (uint32_t)timeline;
         text = colon + 1;
     }
-    struct buf why = BUF_INIT;
-    int err = backup_target_parse(text, &ar->target, &why);
+    struct buf error = BUF_INIT;
+    int err = backup_target_parse(text, &ar->target, &error);
     if (err != 0) {
-        buf_printf(ar->why, "--restore: %s; or ask, or none", buf_cstr(&why));
+        buf_printf(ar->error, "--restore: %s; or ask, or none", buf_cstr(&error));
     }
-    buf_deinit(&why);
+    buf_deinit(&error);
     return err;
 }
 
@@ -175,7 +175,7 @@ static enum restore_action startup_decide(struct auto_restore *ar)
         auto_restore_find_live_peer(ar, &s.live_peer);
     }
     s.restoring_url = restoring_peer(ar);
-    enum restore_action action = restore_startup_decide(&s, ar->why);
+    enum restore_action action = restore_startup_decide(&s, ar->error);
     buf_deinit(&detail);
     buf_deinit(&newest);
     buf_deinit(&urls);
@@ -213,12 +213,12 @@ static void on_progress(void *arg, size_t done, size_t count)
     }
 }
 
-static void waiting_report(struct auto_restore *ar, struct buf *reason)
+static void waiting_report(struct auto_restore *ar, struct buf *error)
 {
     buf_clear(&ar->status);
-    buf_append_slice(&ar->status, buf_slice(reason));
+    buf_append_slice(&ar->status, buf_slice(error));
     if (status_report(ar, "restored, waiting for ")) {
-        log_warn("restored, and waiting", LOG_STR("for", buf_cstr(reason)));
+        log_warn("restored, and waiting", LOG_STR("for", buf_cstr(error)));
     }
 }
 
@@ -255,17 +255,17 @@ static const struct backup_timeline_info *old_cluster_end(const struct auto_rest
 /* Checks whether the old cluster still uploads.  Returns true if `latest` is a newer point now. */
 static bool is_outdated(struct auto_restore *ar)
 {
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     uint64_t now = env_mono_ms(ar->env);
     if (ar->last_end_ms != 0 && now - ar->listed_ms < LIST_PERIOD_MS) {
         return false;
     }
-    if (auto_restore_list(ar, &why) != 0) {
+    if (auto_restore_list(ar, &error) != 0) {
         log_warn("the backup cannot be seen; the restore waits for it",
-                 LOG_STR("error", buf_cstr(&why)));
+                 LOG_STR("error", buf_cstr(&error)));
         ar->last_end_ms = ar->listed_ms = now;
     }
-    buf_deinit(&why);
+    buf_deinit(&error);
     const struct backup_timeline_info *e = old_cluster_end(ar);
     if (e == NULL) {
         /* The repository is probably unmounted. An empty directory does not show that the old
@@ -318,7 +318,7 @@ static struct restore_barrier barrier_of(const struct auto_restore *ar,
 }
 
 /* Returns 0, ERR_EXISTS if another restore has used the plan's revisions, or ERR_AGAIN. */
-static int reserve(struct auto_restore *ar, struct buf *reason)
+static int reserve(struct auto_restore *ar, struct buf *error)
 {
     const struct backup_reservation r = {(int64_t)ar->staged.start_revision,
                                          ar->staged.plan.cluster_id, ar->member->name,
@@ -326,48 +326,48 @@ static int reserve(struct auto_restore *ar, struct buf *reason)
     if (r.start_revision == 0) {
         return 0; /* staged by version 0.2.0, whose peers do not reserve either */
     }
-    buf_append_cstr(reason, "cannot record the restore in the repository: ");
-    int err = backup_reservation_claim(auto_restore_reservation_repo(ar), &r, reason);
+    buf_append_cstr(error, "cannot record the restore in the repository: ");
+    int err = backup_reservation_claim(auto_restore_reservation_repo(ar), &r, error);
     if (err != 0 && err != ERR_EXISTS && ar->options.start_revision == r.start_revision) {
         log_warn("the restore is not recorded in the repository; use a higher "
                  "ETCD_RESTORE_START_REVISION for the next restore",
-                 LOG_STR("error", buf_cstr(reason)));
+                 LOG_STR("error", buf_cstr(error)));
         return 0;
     }
     return err == 0 || err == ERR_EXISTS ? err : ERR_AGAIN;
 }
 
 /* Discards the staged member and refuses to start. The startup decision usually gives better advice
- * than `reason`. */
-static int refuse(struct auto_restore *ar, struct buf *reason)
+ * than `error`. */
+static int refuse(struct auto_restore *ar, struct buf *error)
 {
     auto_restore_discard(ar);
     if (startup_decide(ar) != RESTORE_ACTION_EXIT) {
-        buf_append_slice(ar->why, buf_slice(reason));
+        buf_append_slice(ar->error, buf_slice(error));
     }
     return ERR_EXISTS;
 }
 
 /* Restores again. Returns ERR_AGAIN when the new plan is staged. */
-static int rebuild(struct auto_restore *ar, struct buf *reason, struct backup_target target)
+static int rebuild(struct auto_restore *ar, struct buf *error, struct backup_target target)
 {
-    log_warn("restoring again", LOG_STR("reason", buf_cstr(reason)));
+    log_warn("restoring again", LOG_STR("reason", buf_cstr(error)));
     int err = auto_restore_stage(ar, target);
     return err == 0 ? ERR_AGAIN : err == ERR_AGAIN ? ERR_IO : err;
 }
 
 /* Plans differ although the settings are equal if the repository changed between two machines'
  * downloads.  The machine with the older view restores again. */
-static int reconcile(struct auto_restore *ar, const struct restore_barrier *r, struct buf *reason)
+static int reconcile(struct auto_restore *ar, const struct restore_barrier *r, struct buf *error)
 {
     if (!restore_barrier_is_split(r)) {
         return ERR_AGAIN;
     }
     if (ar->options.start_revision == 0 &&
         ar->min_start_revision > (int64_t)ar->staged.start_revision) {
-        buf_clear(reason);
-        buf_append_cstr(reason, "another restore has used the planned revisions");
-        return rebuild(ar, reason, ar->target);
+        buf_clear(error);
+        buf_append_cstr(error, "another restore has used the planned revisions");
+        return rebuild(ar, error, ar->target);
     }
     const struct restore_barrier_plan *newer = restore_barrier_newer_plan(r);
     if (!ar->options.is_clone || ar->target.kind != BACKUP_LATEST || newer == NULL) {
@@ -376,13 +376,13 @@ static int reconcile(struct auto_restore *ar, const struct restore_barrier *r, s
     /* `latest` of a running source keeps moving, so take the peer's revision.  If only users or
      * leases differ, a revision cannot select them, and `latest` is fetched again. */
     const struct backup_target pinned = {.kind = BACKUP_TO_REVISION, .at = newer->revision};
-    buf_clear(reason);
-    buf_append_cstr(reason, "another machine has restored a newer point");
-    return rebuild(ar, reason, newer->revision > r->plan.revision ? pinned : ar->target);
+    buf_clear(error);
+    buf_append_cstr(error, "another machine has restored a newer point");
+    return rebuild(ar, error, newer->revision > r->plan.revision ? pinned : ar->target);
 }
 
 /* One poll.  Returns 0 when the member may start, and ERR_AGAIN to keep waiting. */
-static int barrier_step(struct auto_restore *ar, struct buf *reason)
+static int barrier_step(struct auto_restore *ar, struct buf *error)
 {
     struct restore_barrier_peer peers[BARRIER_MEMBERS_MAX];
     /* A plan that is resumed without --restore has no target to rebuild from. */
@@ -390,27 +390,27 @@ static int barrier_step(struct auto_restore *ar, struct buf *reason)
     bool was_overtaken = is_outdated(ar);
     auto_restore_poll_peers(ar);
     const struct restore_barrier r = barrier_of(ar, peers);
-    enum restore_barrier_decision decision = restore_barrier_evaluate(&r, reason);
+    enum restore_barrier_decision decision = restore_barrier_evaluate(&r, error);
     if (decision == BARRIER_REFUSE) {
-        return refuse(ar, reason);
+        return refuse(ar, error);
     }
     if (decision == BARRIER_PROCEED) {
-        int err = reserve(ar, reason);
+        int err = reserve(ar, error);
         if (err == ERR_EXISTS) {
             int64_t above =
                 backup_bump_revision((int64_t)ar->staged.start_revision); /* listings may lag */
             ar->min_start_revision =
                 above > ar->min_start_revision ? above : ar->min_start_revision;
-            return can_rebuild ? rebuild(ar, reason, ar->target) : refuse(ar, reason);
+            return can_rebuild ? rebuild(ar, error, ar->target) : refuse(ar, error);
         }
         return err;
     }
     if (can_rebuild && was_overtaken) {
-        buf_clear(reason);
-        buf_append_cstr(reason, "the old cluster has written to the backup since");
-        return rebuild(ar, reason, ar->target);
+        buf_clear(error);
+        buf_append_cstr(error, "the old cluster has written to the backup since");
+        return rebuild(ar, error, ar->target);
     }
-    return can_rebuild ? reconcile(ar, &r, reason) : ERR_AGAIN;
+    return can_rebuild ? reconcile(ar, &r, error) : ERR_AGAIN;
 }
 
 static int barrier_wait(struct auto_restore *ar)
@@ -420,7 +420,7 @@ static int barrier_wait(struct auto_restore *ar)
     ar->reported_ms = 0;
     while ((err = barrier_step(ar, &reason)) == ERR_AGAIN) {
         if (ar->options.is_canceled != NULL && ar->options.is_canceled(ar->options.arg)) {
-            buf_append_cstr(ar->why, "the restore was canceled");
+            buf_append_cstr(ar->error, "the restore was canceled");
             err = ERR_CLOSED;
             break;
         }
@@ -463,7 +463,7 @@ static int restore(struct auto_restore *ar, struct auto_restore_result *out)
     err = err != 0 || ar->is_staged ? err : auto_restore_stage(ar, ar->target);
     err = err != 0 ? err : barrier_wait(ar);
     auto_restore_stop_listening(ar);
-    err = err != 0 ? err : restore_staging_install(&ar->options.staging, ar->why);
+    err = err != 0 ? err : restore_staging_install(&ar->options.staging, ar->error);
     if (err == 0) {
         success_report(ar);
         *out =
@@ -486,12 +486,12 @@ static int decide(struct auto_restore *ar, struct auto_restore_result *out)
     if (action == RESTORE_ACTION_EXIT) {
         return ERR_EXISTS;
     }
-    return action == RESTORE_ACTION_START ? restore_staging_clear(&ar->options.staging, ar->why)
+    return action == RESTORE_ACTION_START ? restore_staging_clear(&ar->options.staging, ar->error)
                                           : restore(ar, out);
 }
 
 int auto_restore_run(const struct auto_restore_options *options, struct auto_restore_result *out,
-                     struct buf *why)
+                     struct buf *error)
 {
     ensure(options->destination == NULL || options->is_clone);
     ensure(options->has_restore_from ? options->source.store != NULL : !options->is_clone);
@@ -500,7 +500,7 @@ int auto_restore_run(const struct auto_restore_options *options, struct auto_res
     ar->env = options->config->env;
     ar->member = &options->config->driver;
     ar->had_data_dir = env_exists(options->staging.disk, options->staging.data_dir);
-    ar->why = why;
+    ar->error = error;
     ar->fetch = ar->destination = options->source;
     ar->fetch.on_progress = on_progress;
     ar->fetch.arg = ar;
@@ -540,10 +540,11 @@ bool auto_restore_is_needed(const struct restore_staging *b)
     if (!has_data(b)) {
         return true;
     }
-    struct buf why = BUF_INIT;
-    if (restore_staging_clear(b, &why) != 0) {
-        log_warn("cannot remove the files of an earlier restore", LOG_STR("error", buf_cstr(&why)));
+    struct buf error = BUF_INIT;
+    if (restore_staging_clear(b, &error) != 0) {
+        log_warn("cannot remove the files of an earlier restore",
+                 LOG_STR("error", buf_cstr(&error)));
     }
-    buf_deinit(&why);
+    buf_deinit(&error);
     return false;
 }

@@ -67,12 +67,12 @@ bool auto_restore_is_needed(const struct restore_staging *b);
  *
  * Returns 0 if the member may start. Otherwise it must not: ERR_EXISTS for a refusal, ERR_CLOSED if
  * canceled, ERR_INVALID for a bad setting, an error of backup_timeline_choose or
- * backup_fetch_point, or the error of the repository, the disk or a listener. `why` describes the
+ * backup_fetch_point, or the error of the repository, the disk or a listener. `error` describes the
  * remedy. A failed download or build leaves nothing in the data directory.
  *
  * Thread: main, outside any callback. The call runs the event loop, and builds the directory on the
  * worker pool. */
 MUST_USE int auto_restore_run(const struct auto_restore_options *options,
-                              struct auto_restore_result *out, struct buf *why);
+                              struct auto_restore_result *out, struct buf *error);
 
 #endif

@@ -113,7 +113,7 @@ int auto_restore_listen(struct auto_restore *ar)
     int err = node_listen_early(ar->options.config, ar->net, &ar->peer_handler, ar->health_handlers,
                                 AUTO_RESTORE_HEALTH_HANDLERS, text);
     if (err != 0) {
-        buf_append_cstr(ar->why, text);
+        buf_append_cstr(ar->error, text);
     }
     return err;
 }

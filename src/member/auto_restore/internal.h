@@ -31,7 +31,7 @@ struct auto_restore {
     struct env *env;
     const struct driver_config *member;
     bool had_data_dir; /* before this start */
-    struct buf *why;   /* the reason for a failure */
+    struct buf *error; /* the reason for a failure */
 
     /* The parsed --restore. */
     enum restore_mode mode;
@@ -103,9 +103,9 @@ static inline struct backup_fetch *auto_restore_reservation_repo(struct auto_res
 
 /* stage.c */
 /* Lists the repositories, and updates timelines, min_start_revision and destination_timeline. */
-MUST_USE int auto_restore_list(struct auto_restore *ar, struct buf *why);
+MUST_USE int auto_restore_list(struct auto_restore *ar, struct buf *error);
 /* Downloads the target, stages the member and sets is_staged. On failure nothing stays staged, and
- * ar->why has the reason. */
+ * ar->error has the reason. */
 MUST_USE int auto_restore_stage(struct auto_restore *ar, struct backup_target target);
 /* Removes the staged directory, and the data directory if this start created it. */
 void auto_restore_discard(struct auto_restore *ar);

@@ -12,11 +12,11 @@
 /* ---- listing the repositories ---- */
 
 /* Raises *start_revision above the destination's timelines. */
-static int destination_list(struct auto_restore *ar, int64_t *start_revision, struct buf *why)
+static int destination_list(struct auto_restore *ar, int64_t *start_revision, struct buf *error)
 {
     struct backup_timeline_info *timelines;
     size_t count;
-    int err = backup_fetch_timelines(&ar->destination, &timelines, &count, why);
+    int err = backup_fetch_timelines(&ar->destination, &timelines, &count, error);
     if (err == 0) {
         int64_t above = backup_restored_start_revision(timelines, count, 0);
         *start_revision = above > *start_revision ? above : *start_revision;
@@ -26,20 +26,20 @@ static int destination_list(struct auto_restore *ar, int64_t *start_revision, st
     return err;
 }
 
-int auto_restore_list(struct auto_restore *ar, struct buf *why)
+int auto_restore_list(struct auto_restore *ar, struct buf *error)
 {
     struct backup_timeline_info *timelines = NULL;
     size_t count = 0;
     int64_t reserved = 0;
-    int err = backup_fetch_timelines(&ar->fetch, &timelines, &count, why);
-    err = err != 0 ? err : backup_reservation_highest(&ar->fetch, &reserved, why);
+    int err = backup_fetch_timelines(&ar->fetch, &timelines, &count, error);
+    err = err != 0 ? err : backup_reservation_highest(&ar->fetch, &reserved, error);
     int64_t start_revision = backup_restored_start_revision(timelines, count, reserved);
     if (err == 0 && ar->destination.store != NULL) {
-        err = backup_reservation_highest(&ar->destination, &reserved, why);
+        err = backup_reservation_highest(&ar->destination, &reserved, error);
         start_revision = backup_bump_revision(reserved) > start_revision
                              ? backup_bump_revision(reserved)
                              : start_revision;
-        err = err != 0 ? err : destination_list(ar, &start_revision, why);
+        err = err != 0 ? err : destination_list(ar, &start_revision, error);
     }
     if (err != 0) {
         mem_free(timelines);
@@ -68,7 +68,7 @@ struct stage_job {
     const struct restore_conf *conf;
     struct backup_origin origin;
     struct slice plan;
-    struct buf why;
+    struct buf error;
     int err;
     bool is_done;
 };
@@ -79,12 +79,12 @@ static void stage_run(struct env_job *job)
     const struct restore_staging *b = &m->ar->options.staging;
     char *staged_dir = restore_staging_data_dir(b);
     unsigned before = thread_role_set(THREAD_ALL); /* no other thread uses these files yet */
-    m->err = restore_staging_build(b, m->conf, &m->why);
+    m->err = restore_staging_build(b, m->conf, &m->error);
     if (m->err == 0 && (m->err = backup_origin_save(b->disk, staged_dir, &m->origin)) != 0) {
-        buf_printf(&m->why, "cannot write %s/member/" BACKUP_ORIGIN_NAME ": %s", staged_dir,
+        buf_printf(&m->error, "cannot write %s/member/" BACKUP_ORIGIN_NAME ": %s", staged_dir,
                    b->disk_error != NULL ? b->disk_error() : err_text(m->err));
     }
-    m->err = m->err != 0 ? m->err : restore_staging_write_plan(b, m->plan, &m->why);
+    m->err = m->err != 0 ? m->err : restore_staging_write_plan(b, m->plan, &m->error);
     (void)thread_role_set(before);
     mem_free(staged_dir);
 }
@@ -104,13 +104,13 @@ static int directory_build(struct auto_restore *ar, const struct restore_conf *c
                           .conf = conf,
                           .origin = *origin,
                           .plan = buf_slice(&ar->plan),
-                          .why = BUF_INIT};
+                          .error = BUF_INIT};
     ar->env->exec->ops->submit(ar->env->exec, ENV_THREAD_WORKER, &m.job);
     while (!m.is_done) {
         auto_restore_wait(ar);
     }
-    buf_append_slice(ar->why, buf_slice(&m.why));
-    buf_deinit(&m.why);
+    buf_append_slice(ar->error, buf_slice(&m.error));
+    buf_deinit(&m.error);
     return m.err;
 }
 
@@ -125,9 +125,9 @@ static int members_find(struct auto_restore *ar, const char *file, struct buf *o
     if (ar->options.has_restore_from) {
         buf_append_cstr(out, given);
     } else {
-        err = restore_members_read(ar->env->disk, file, out, ar->why);
+        err = restore_members_read(ar->env->disk, file, out, ar->error);
     }
-    return err != 0 ? err : restore_members_resolve(out, given, ar->options.without, ar->why);
+    return err != 0 ? err : restore_members_resolve(out, given, ar->options.without, ar->error);
 }
 
 static int cluster_derive(struct auto_restore *ar, const char *file, const struct backup_point *p,
@@ -140,10 +140,10 @@ static int cluster_derive(struct auto_restore *ar, const char *file, const struc
                                                   ar->member->name};
         int64_t start_revision =
             ar->options.start_revision != 0 ? ar->options.start_revision : ar->min_start_revision;
-        err = backup_restored_init(&spec, start_revision, out, ar->why);
+        err = backup_restored_init(&spec, start_revision, out, ar->error);
     }
     if (err == ERR_INVALID && !ar->options.has_restore_from) {
-        buf_printf(ar->why,
+        buf_printf(ar->error,
                    ". To rename or resize the cluster to the members of ETCD_INITIAL_CLUSTER, set "
                    "ETCD_RESTORE_FROM to the URL of the repository, %s",
                    ar->fetch.store->url);
@@ -173,7 +173,7 @@ static int plan_write(struct auto_restore *ar, const struct backup_point *p,
     restore_barrier_status_encode(&status, &ar->plan);
     int err = restore_barrier_status_decode(buf_slice(&ar->plan), &ar->staged);
     if (err != 0) {
-        buf_append_cstr(ar->why, "the restore settings are too long or contain a line break");
+        buf_append_cstr(ar->error, "the restore settings are too long or contain a line break");
     }
     return err;
 }
@@ -184,7 +184,7 @@ static int member_stage(struct auto_restore *ar, const char *file, const struct 
     uint64_t state_hash = 0;
     int err = cluster_derive(ar, file, p, &cluster);
     if (err == 0 && ar->options.is_clone) {
-        err = restore_state_hash(ar->env->disk, file, &state_hash, ar->why);
+        err = restore_state_hash(ar->env->disk, file, &state_hash, ar->error);
     }
     err = err != 0 ? err : plan_write(ar, p, &cluster, state_hash);
     if (err == 0) {
@@ -213,7 +213,7 @@ static int key_open(struct auto_restore *ar)
     struct buf text = BUF_INIT;
     int err = cms_key_load(ar->env->disk, ar->options.key_file, &ar->key, &text);
     if (err != 0) {
-        buf_printf(ar->why, "%s: %s", ar->fetch.key_setting, buf_cstr(&text));
+        buf_printf(ar->error, "%s: %s", ar->fetch.key_setting, buf_cstr(&text));
     }
     buf_deinit(&text);
     ar->fetch.key = ar->key;
@@ -227,7 +227,7 @@ static int destination_check(struct auto_restore *ar)
     if (ar->destination_timeline <= ar->options.abandon) {
         return 0;
     }
-    buf_printf(ar->why,
+    buf_printf(ar->error,
                "refusing to restore from %s: ETCD_BACKUP_TO, %s, already holds a backup, which may "
                "have newer data. To restore that one, remove ETCD_RESTORE_FROM and set "
                "ETCD_RESTORE=latest. To abandon it, set ETCD_RESTORE_ABANDON=%" PRIu32,
@@ -241,7 +241,7 @@ static int start_revision_check(struct auto_restore *ar)
     struct buf text = BUF_INIT;
     int err = 0;
     if (ar->options.start_revision != 0 && ar->options.start_revision < ar->min_start_revision) {
-        buf_printf(ar->why,
+        buf_printf(ar->error,
                    "ETCD_RESTORE_START_REVISION=%" PRId64 " is too low: clients may have seen such "
                    "revisions. Remove the setting, or use at least %" PRId64,
                    ar->options.start_revision, ar->min_start_revision);
@@ -250,7 +250,7 @@ static int start_revision_check(struct auto_restore *ar)
         err = backup_reservation_probe(auto_restore_reservation_repo(ar), random_u64(ar), &text);
         ar->is_writable = err == 0;
         if (err != 0) {
-            buf_printf(ar->why,
+            buf_printf(ar->error,
                        "cannot record the restore in the repository: %s. A later restore could "
                        "then reuse its revisions and cluster ID. Allow writing, or set the same "
                        "ETCD_RESTORE_START_REVISION on every machine: at least %" PRId64
@@ -274,7 +274,7 @@ static int reuse_check(struct auto_restore *ar, size_t from, const struct backup
     if (e == NULL) {
         return 0;
     }
-    buf_printf(ar->why,
+    buf_printf(ar->error,
                "refusing ETCD_RESTORE=%s (revision %" PRId64 " of timeline %" PRIu32
                "): timeline %" PRIu32 " %s and has moved on. To restore the newest data, set "
                "ETCD_RESTORE=latest. To go back to this point and abandon that timeline, also set "
@@ -297,21 +297,23 @@ static int point_fetch(struct auto_restore *ar, size_t from, struct backup_targe
     log_warn("this member has no data; restoring it from the backup",
              LOG_STR("store", ar->fetch.store->url), LOG_STR("asked", ar->options.restore),
              LOG_STR("newest", time), LOG_I64("newest-revision", ar->end_at_download.revision));
-    return backup_fetch_point(&ar->fetch, ar->timelines[from].timeline, target, file, out, ar->why);
+    return backup_fetch_point(&ar->fetch, ar->timelines[from].timeline, target, file, out,
+                              ar->error);
 }
 
 static int timeline_choose(struct auto_restore *ar, size_t *out)
 {
-    int err = backup_timeline_choose(ar->timelines, ar->timeline_count, ar->timeline, out, ar->why);
+    int err =
+        backup_timeline_choose(ar->timelines, ar->timeline_count, ar->timeline, out, ar->error);
     if (err != 0) {
-        buf_append_cstr(ar->why, "; --life 2 is ETCD_RESTORE=2:latest here");
+        buf_append_cstr(ar->error, "; --life 2 is ETCD_RESTORE=2:latest here");
         return err;
     }
     ar->end_at_download = ar->last_end = ar->timelines[*out];
     ar->last_end_ms = ar->listed_ms;
     /* The newest timeline is watched for a live cluster, even if the point lies in an ancestor. */
     return ar->timeline == 0 ? backup_timeline_for_target(ar->timelines, ar->timeline_count,
-                                                          ar->target, out, ar->why)
+                                                          ar->target, out, ar->error)
                              : 0;
 }
 
@@ -339,7 +341,7 @@ int auto_restore_stage(struct auto_restore *ar, struct backup_target target)
     err = err != 0 ? err : destination_check(ar);
     err = err != 0 ? err : timeline_choose(ar, &at);
     err = err != 0 ? err : start_revision_check(ar);
-    err = err != 0 ? err : restore_staging_begin(&ar->options.staging, &file, ar->why);
+    err = err != 0 ? err : restore_staging_begin(&ar->options.staging, &file, ar->error);
     err = err != 0 ? err : point_fetch(ar, at, target, file, &point);
     err = err != 0 ? err : reuse_check(ar, at, &point);
     err = err != 0 ? err : member_stage(ar, file, &point);

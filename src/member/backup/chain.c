@@ -193,19 +193,19 @@ static bool is_after(const struct backup_chain *c, const struct backup_chain_ent
 }
 
 static void gap_describe(const struct backup_chain *c, const struct backup_plan *p,
-                         const struct backup_chain_entry *e, struct buf *why)
+                         const struct backup_chain_entry *e, struct buf *error)
 {
     char name[BACKUP_NAME_BYTES];
     const struct backup_chain_entry *previous =
         e->has_previous ? backup_chain_find(c, &e->previous) : NULL;
     if (!e->is_valid || (previous != NULL && !previous->is_valid)) {
         backup_segment_name(&p->timeline, e->is_valid ? &e->previous : &e->name, name);
-        buf_printf(why, "the change log object %s cannot be used", name);
+        buf_printf(error, "the change log object %s cannot be used", name);
     } else if (e->has_previous) {
         backup_segment_name(&p->timeline, &e->previous, name);
-        buf_printf(why, "the change log has a gap: %s is missing or was replaced", name);
+        buf_printf(error, "the change log has a gap: %s is missing or was replaced", name);
     } else {
-        buf_printf(why, "the change log has a gap before revision %" PRId64, e->name.from + 1);
+        buf_printf(error, "the change log has a gap before revision %" PRId64, e->name.from + 1);
     }
 }
 
@@ -233,7 +233,7 @@ static const struct backup_chain_entry *obstacle_find(struct walk *w, const stru
 }
 
 int backup_chain_verify(struct backup_chain *c, const struct backup_plan *p,
-                        struct backup_chain_point *out, struct buf *why)
+                        struct backup_chain_point *out, struct buf *error)
 {
     struct walk w = {c, mem_zalloc(c->count + 1), mem_alloc_array(c->count + 1, sizeof(size_t))};
     successors_mark(c);
@@ -245,9 +245,9 @@ int backup_chain_verify(struct backup_chain *c, const struct backup_plan *p,
     }
     const struct backup_chain_entry *obstacle = obstacle_find(&w, p, tip, out);
     if (obstacle != NULL) {
-        gap_describe(c, p, obstacle, why);
+        gap_describe(c, p, obstacle, error);
     } else if (out->revision < p->revision) {
-        buf_printf(why, "the change log has a gap after revision %" PRId64, out->revision);
+        buf_printf(error, "the change log has a gap after revision %" PRId64, out->revision);
     }
     mem_free(w.status);
     mem_free(w.path);

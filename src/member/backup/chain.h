@@ -66,8 +66,8 @@ struct backup_chain_point {
 };
 
 /* Checks that `p`, whose segments have all been added, can be restored exactly. On ERR_NOT_FOUND,
- * `why` describes the gap and *out is the newest recovery point before it. */
+ * `error` describes the gap and *out is the newest recovery point before it. */
 MUST_USE int backup_chain_verify(struct backup_chain *c, const struct backup_plan *p,
-                                 struct backup_chain_point *out, struct buf *why);
+                                 struct backup_chain_point *out, struct buf *error);
 
 #endif

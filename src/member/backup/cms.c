@@ -97,13 +97,13 @@ static void object_replace(struct rcbuf **object, BIO *from)
     *object = now;
 }
 
-static int file_read(struct env_disk *disk, const char *file, struct buf *out, struct buf *why)
+static int file_read(struct env_disk *disk, const char *file, struct buf *out, struct buf *error)
 {
     int err = env_read_file(disk, file, CMS_FILE_BYTES_MAX, out);
     if (err == ERR_TOO_LARGE) {
-        buf_printf(why, "%s is too large for certificates or a key", file);
+        buf_printf(error, "%s is too large for certificates or a key", file);
     } else if (err != 0) {
-        buf_printf(why, "cannot read %s: %s", file, disk->ops->last_error_text(disk));
+        buf_printf(error, "cannot read %s: %s", file, disk->ops->last_error_text(disk));
     }
     return err;
 }
@@ -130,7 +130,8 @@ uint64_t cms_recipients_id(const struct cms_recipients *r)
     return id | 1;
 }
 
-static int certs_add(struct cms_recipients *r, const char *file, struct slice pem, struct buf *why)
+static int certs_add(struct cms_recipients *r, const char *file, struct slice pem,
+                     struct buf *error)
 {
     size_t before = r->count;
     BIO *in = bio_over(pem);
@@ -141,22 +142,22 @@ static int certs_add(struct cms_recipients *r, const char *file, struct slice pe
     BIO_free(in);
     ERR_clear_error(); /* the loop ends with a "no start line" error */
     if (r->count == CMS_READERS_MAX) {
-        buf_printf(why, "%s: more than %d certificates", file, CMS_READERS_MAX - 1);
+        buf_printf(error, "%s: more than %d certificates", file, CMS_READERS_MAX - 1);
         return ERR_LIMIT;
     }
     if (r->count == before) {
-        buf_printf(why, "%s holds no certificate in PEM", file);
+        buf_printf(error, "%s holds no certificate in PEM", file);
         return ERR_INVALID;
     }
     return 0;
 }
 
 static int file_add(struct cms_recipients *r, struct env_disk *disk, const char *file,
-                    struct buf *why)
+                    struct buf *error)
 {
     struct buf pem = BUF_INIT;
-    int err = file_read(disk, file, &pem, why);
-    err = err != 0 ? err : certs_add(r, file, buf_slice(&pem), why);
+    int err = file_read(disk, file, &pem, error);
+    err = err != 0 ? err : certs_add(r, file, buf_slice(&pem), error);
     if (err == 0 && memmem(pem.data, pem.len, "PRIVATE KEY-----", 16) != NULL) {
         log_warn("this file has the private key too: with it whoever breaks into this machine "
                  "reads all backups; leave only the certificate here",
@@ -170,7 +171,7 @@ static int file_add(struct cms_recipients *r, struct env_disk *disk, const char 
 }
 
 /* Reports an unusable certificate at startup instead of at the first upload. */
-static int recipients_check(const struct cms_recipients *r, struct buf *why)
+static int recipients_check(const struct cms_recipients *r, struct buf *error)
 {
     for (size_t i = 0; i < r->count; i++) {
         const struct cms_recipients one = {.certs = {r->certs[i]}, .count = 1};
@@ -180,7 +181,7 @@ static int recipients_check(const struct cms_recipients *r, struct buf *why)
         if (err != 0) {
             char name[SSL_TEXT_BYTES];
             (void)X509_NAME_oneline(X509_get_subject_name(r->certs[i]), name, sizeof(name));
-            buf_printf(why,
+            buf_printf(error,
                        "nothing can be encrypted to the certificate of %s: take one with an RSA "
                        "or an EC key",
                        name);
@@ -191,18 +192,18 @@ static int recipients_check(const struct cms_recipients *r, struct buf *why)
 }
 
 int cms_recipients_load(struct env_disk *disk, const char *files, struct cms_recipients **out,
-                        struct buf *why)
+                        struct buf *error)
 {
     struct cms_recipients *r = mem_zalloc(sizeof(*r));
     int err = 0;
     for (const char *at = files; err == 0 && at != NULL;) {
         const char *end = strchr(at, ',');
         char *file = end == NULL ? mem_strdup(at) : mem_strndup(at, (size_t)(end - at));
-        err = file_add(r, disk, file, why);
+        err = file_add(r, disk, file, error);
         mem_free(file);
         at = end == NULL ? NULL : end + 1;
     }
-    err = err != 0 ? err : recipients_check(r, why);
+    err = err != 0 ? err : recipients_check(r, error);
     if (err != 0) {
         cms_recipients_free(r);
         return err;
@@ -273,7 +274,7 @@ static int no_passphrase(char *out, int size, int is_writing, void *needs_passph
     return -1;
 }
 
-static EVP_PKEY *key_parse(const char *file, struct slice pem, struct buf *why)
+static EVP_PKEY *key_parse(const char *file, struct slice pem, struct buf *error)
 {
     bool needs_passphrase = false;
     BIO *in = bio_over(pem);
@@ -281,12 +282,12 @@ static EVP_PKEY *key_parse(const char *file, struct slice pem, struct buf *why)
     BIO_free(in);
     ERR_clear_error();
     if (key == NULL && needs_passphrase) {
-        buf_printf(why,
+        buf_printf(error,
                    "%s has a passphrase: take it off for this, with `openssl pkey -in %s -out "
                    "plain.pem`",
                    file, file);
     } else if (key == NULL) {
-        buf_printf(why, "%s holds no private key in PEM%s", file,
+        buf_printf(error, "%s holds no private key in PEM%s", file,
                    memmem(pem.data, pem.len, "CERTIFICATE-----", 16) != NULL
                        ? ": it is the certificate, and reading needs the key that belongs to it"
                        : "");
@@ -294,12 +295,12 @@ static EVP_PKEY *key_parse(const char *file, struct slice pem, struct buf *why)
     return key;
 }
 
-int cms_key_load(struct env_disk *disk, const char *file, struct cms_key **out, struct buf *why)
+int cms_key_load(struct env_disk *disk, const char *file, struct cms_key **out, struct buf *error)
 {
     struct buf pem = BUF_INIT;
     struct env_stat st;
-    int err = file_read(disk, file, &pem, why);
-    EVP_PKEY *key = err == 0 ? key_parse(file, buf_slice(&pem), why) : NULL;
+    int err = file_read(disk, file, &pem, error);
+    EVP_PKEY *key = err == 0 ? key_parse(file, buf_slice(&pem), error) : NULL;
     if (pem.len > 0) {
         OPENSSL_cleanse(pem.data, pem.len);
     }
@@ -490,13 +491,13 @@ int cms_seal_find(struct slice object, struct slice *out_seal)
 /* ---- decryption ---- */
 
 static int decrypt_with_key(const struct cms_key *k, CMS_ContentInfo *cms, struct rcbuf **object,
-                            struct buf *why)
+                            struct buf *error)
 {
     /* CMS_DEBUG_DECRYPT makes OpenSSL report a wrong key. It hides that by default to prevent
      * padding oracle attacks, but no attacker can query this code. */
     (void)CMS_decrypt(cms, NULL, NULL, NULL, NULL, CMS_DEBUG_DECRYPT);
     if (CMS_decrypt_set1_pkey(cms, k->key, NULL) != 1) {
-        buf_printf(why, "it is encrypted, and not to the key in %s", k->file);
+        buf_printf(error, "it is encrypted, and not to the key in %s", k->file);
         return ERR_ACCESS;
     }
     BIO *out = bio_empty();
@@ -504,13 +505,13 @@ static int decrypt_with_key(const struct cms_key *k, CMS_ContentInfo *cms, struc
     if (is_ok) {
         object_replace(object, out);
     } else {
-        buf_append_cstr(why, "it is damaged: what is encrypted there was changed");
+        buf_append_cstr(error, "it is damaged: what is encrypted there was changed");
     }
     BIO_free(out);
     return is_ok ? 0 : ERR_CORRUPT;
 }
 
-int cms_decrypt(const struct cms_key *k, struct rcbuf **object, struct buf *why)
+int cms_decrypt(const struct cms_key *k, struct rcbuf **object, struct buf *error)
 {
     struct slice in = rcbuf_slice(*object);
     struct envelope envelope;
@@ -518,24 +519,24 @@ int cms_decrypt(const struct cms_key *k, struct rcbuf **object, struct buf *why)
         return 0;
     }
     if (in.len > LIMIT_OBJECT_BYTES || !checksum_strip(&in)) {
-        buf_append_cstr(why, "it is damaged: it is not what was written there");
+        buf_append_cstr(error, "it is damaged: it is not what was written there");
         return ERR_CORRUPT;
     }
     if (!envelope_parse(in, &envelope)) {
-        buf_append_cstr(why, "it is damaged: neither plain nor encrypted as Cairn does it");
+        buf_append_cstr(error, "it is damaged: neither plain nor encrypted as Cairn does it");
         return ERR_CORRUPT;
     }
     if (k == NULL) {
-        buf_append_cstr(why, "it is encrypted");
+        buf_append_cstr(error, "it is encrypted");
         return ERR_ACCESS;
     }
     const unsigned char *at = in.data;
     CMS_ContentInfo *cms = d2i_CMS_ContentInfo(NULL, &at, (long)in.len);
     int err = ERR_CORRUPT;
     if (cms == NULL) {
-        buf_append_cstr(why, "it is damaged: it cannot be taken apart");
+        buf_append_cstr(error, "it is damaged: it cannot be taken apart");
     } else {
-        err = decrypt_with_key(k, cms, object, why);
+        err = decrypt_with_key(k, cms, object, error);
     }
     CMS_ContentInfo_free(cms);
     ERR_clear_error();

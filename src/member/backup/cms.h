@@ -11,7 +11,7 @@
  * and a 16-byte tag. Anyone who can write to the repository controls both lengths. Long nonces have
  * overflowed a buffer in OpenSSL (CVE-2025-15467), and short tags can be guessed.
  *
- * On error, the reason is appended to `why`.
+ * On error, the reason is appended to `error`.
  * Thread: any. Loading blocks on the disk. Encryption and decryption may run concurrently.
  * See docs/backup-format.md; test/unit/backup/cms_test.c, test/fuzz/backup_cms_fuzz.c.
  */
@@ -35,7 +35,7 @@ struct cms_recipients; /* the certificates that objects are encrypted to */
  * Errors: ERR_INVALID (no certificate, or an unsuitable key), ERR_LIMIT (CMS_READERS_MAX or more
  * certificates), ERR_TOO_LARGE (a file exceeds CMS_FILE_BYTES_MAX), or the disk's. */
 MUST_USE int cms_recipients_load(struct env_disk *disk, const char *files,
-                                 struct cms_recipients **out, struct buf *why);
+                                 struct cms_recipients **out, struct buf *error);
 /* Returns a hash of the set of public keys. It is 1 if `r` is NULL, and never 0. */
 uint64_t cms_recipients_id(const struct cms_recipients *r);
 /* Frees `r`, which may be NULL. */
@@ -63,12 +63,12 @@ struct cms_key;
 /* Loads a private key in PEM without a passphrase. Free *out with cms_key_free. Errors:
  * ERR_INVALID, ERR_TOO_LARGE (the file exceeds CMS_FILE_BYTES_MAX), or the disk's. */
 MUST_USE int cms_key_load(struct env_disk *disk, const char *file, struct cms_key **out,
-                          struct buf *why);
+                          struct buf *error);
 /* Frees `k`, which may be NULL. */
 void cms_key_free(struct cms_key *k);
 /* Replaces *object with its plaintext; the caller's reference moves to the new buffer. Does nothing
  * if the object is not encrypted. `k` may be NULL.
  * Errors: ERR_ACCESS (the object is intact, but the key is missing or wrong), ERR_CORRUPT. */
-MUST_USE int cms_decrypt(const struct cms_key *k, struct rcbuf **object, struct buf *why);
+MUST_USE int cms_decrypt(const struct cms_key *k, struct rcbuf **object, struct buf *error);
 
 #endif

@@ -84,18 +84,18 @@ static int tx_account(struct backup_builder *b, size_t bytes)
     return err != 0 ? err : tx_begin(b);
 }
 
-static int fail(struct backup_builder *b, int err, const char *what, struct buf *why)
+static int fail(struct backup_builder *b, int err, const char *what, struct buf *error)
 {
     char text[BOLT_ERROR_TEXT_BYTES];
     bolt_db_error(b->db, text, sizeof(text));
-    buf_printf(why, "%s: %s", what, text[0] != '\0' ? text : err_text(err));
+    buf_printf(error, "%s: %s", what, text[0] != '\0' ? text : err_text(err));
     return err;
 }
 
 /* ---- lifecycle ---- */
 
 int backup_builder_open(const struct backup_builder_options *o, struct backup_builder **out,
-                        struct buf *why)
+                        struct buf *error)
 {
     char text[BOLT_ERROR_TEXT_BYTES] = "";
     struct backup_builder *b = mem_zalloc(sizeof(*b));
@@ -111,7 +111,7 @@ int backup_builder_open(const struct backup_builder_options *o, struct backup_bu
                               .error_text_size = sizeof(text)};
     int err = bolt_db_open(&bo, &b->db);
     if (err != 0) {
-        buf_printf(why, "the image is no database: %s", text[0] != '\0' ? text : err_text(err));
+        buf_printf(error, "the image is no database: %s", text[0] != '\0' ? text : err_text(err));
         mem_free(b);
         return err;
     }
@@ -121,7 +121,7 @@ int backup_builder_open(const struct backup_builder_options *o, struct backup_bu
     err = tx_begin(b);
     err = err != 0 ? err : schema_tx_clear_alarms(b->tx);
     if (err != 0) {
-        (void)fail(b, err, "cannot change the image", why);
+        (void)fail(b, err, "cannot change the image", error);
         backup_builder_close(b);
         return err;
     }
@@ -278,14 +278,14 @@ static bool state_is_newer(const struct backup_builder *b, const struct backup_h
            (header->format < BACKUP_FORMAT_SEALED && time_s > b->state_time_s + 1);
 }
 
-int backup_builder_auth_version(struct backup_builder *b, uint64_t *out, struct buf *why)
+int backup_builder_auth_version(struct backup_builder *b, uint64_t *out, struct buf *error)
 {
     int err = backup_auth_version_read(b->tx, out);
-    return err == 0 ? 0 : fail(b, err, "cannot read the authentication state", why);
+    return err == 0 ? 0 : fail(b, err, "cannot read the authentication state", error);
 }
 
 int backup_builder_add(struct backup_builder *b, const struct backup_plan_segment *part,
-                       struct slice object, struct buf *why)
+                       struct slice object, struct buf *error)
 {
     struct backup_header header;
     struct slice content;
@@ -307,17 +307,17 @@ int backup_builder_add(struct backup_builder *b, const struct backup_plan_segmen
     err = err != 0 ? err : backup_segment_read(&header, content, &reader);
     err = err != 0 ? err : overlap_check(b);
     if (b->forked_at != 0) {
-        buf_printf(why,
+        buf_printf(error,
                    "it contradicts another object at revision %" PRId64
                    ": two different clusters wrote to this timeline",
                    b->forked_at);
         return err;
     }
     if (err == ERR_VERSION) {
-        buf_append_cstr(why, "it was made by a newer release of Cairn: take that one");
+        buf_append_cstr(error, "it was made by a newer release of Cairn: take that one");
         return err;
     }
-    return err == 0 ? 0 : fail(b, err, "cannot apply its changes", why);
+    return err == 0 ? 0 : fail(b, err, "cannot apply its changes", error);
 }
 
 /* ---- finishing ---- */
@@ -400,7 +400,7 @@ static int leases_and_auth_finish(struct backup_builder *b)
     return err != 0 || !b->o.overrides.no_auth ? err : schema_tx_put_auth_enabled(b->tx, false);
 }
 
-int backup_builder_finish(struct backup_builder *b, int64_t *out_last, struct buf *why)
+int backup_builder_finish(struct backup_builder *b, int64_t *out_last, struct buf *error)
 {
     int err = 0;
     if (b->has_replaced) {
@@ -414,7 +414,7 @@ int backup_builder_finish(struct backup_builder *b, int64_t *out_last, struct bu
         err = err != 0 ? err : committed;
     }
     if (err != 0) {
-        (void)fail(b, err, "cannot finish the database", why);
+        (void)fail(b, err, "cannot finish the database", error);
     }
     backup_builder_close(b);
     return err;

@@ -16,7 +16,7 @@
  * - Alarms are removed, because they refer to members of the old cluster.
  *
  * Call backup_builder_open, backup_builder_add for each segment in plan order, then
- * backup_builder_finish. On error the reason is appended to `why`, and the file is unusable.
+ * backup_builder_finish. On error the reason is appended to `error`, and the file is unusable.
  *
  * Memory: 16 MiB per transaction, a page cache, and a map of all keys in the change log.
  * Thread: any, one at a time. Blocks on the disk.
@@ -53,17 +53,18 @@ struct backup_builder_options {
 /* Opens the database at o->path. The options are copied, but o->disk must outlive the builder.
  * Returns 0 or an error of the database or disk. */
 MUST_USE int backup_builder_open(const struct backup_builder_options *o,
-                                 struct backup_builder **out, struct buf *why);
+                                 struct backup_builder **out, struct buf *error);
 /* Applies a verified, decrypted segment. Returns ERR_CORRUPT if it is invalid or contradicts an
  * earlier segment, ERR_VERSION if its format is too new, another error of backup_header_read or
  * backup_segment_read, or an error of the database or disk. */
 MUST_USE int backup_builder_add(struct backup_builder *b, const struct backup_plan_segment *part,
-                                struct slice object, struct buf *why);
+                                struct slice object, struct buf *error);
 /* Sets *out to the backup_auth_version of the users and roles that the file has now. */
-MUST_USE int backup_builder_auth_version(struct backup_builder *b, uint64_t *out, struct buf *why);
+MUST_USE int backup_builder_auth_version(struct backup_builder *b, uint64_t *out,
+                                         struct buf *error);
 /* Completes and commits the database, then frees `b`, also on error. Does not sync the file.
  * *out_last is the main revision of the newest remaining record. */
-MUST_USE int backup_builder_finish(struct backup_builder *b, int64_t *out_last, struct buf *why);
+MUST_USE int backup_builder_finish(struct backup_builder *b, int64_t *out_last, struct buf *error);
 /* Abandons the build and frees `b`. Call it instead of backup_builder_finish. */
 void backup_builder_close(struct backup_builder *b);
 

@@ -32,10 +32,10 @@ static void wait_for_call(struct backup_fetch *f)
     }
 }
 
-static int call_result(const struct backup_fetch *f, struct buf *why)
+static int call_result(const struct backup_fetch *f, struct buf *error)
 {
     if (f->call.err != 0) {
-        buf_append_cstr(why, f->call.error);
+        buf_append_cstr(error, f->call.error);
     }
     return f->call.err;
 }
@@ -75,7 +75,7 @@ static int get(struct backup_fetch *f, const char *name)
 
 /* Names the setting that would accept the object, if its checksum is good. */
 static void hint_add(const struct backup_fetch *f, const struct backup_trust *trust,
-                     const char *name, struct buf *why)
+                     const char *name, struct buf *error)
 {
     const struct backup_setting_names *n = f->setting_names;
     struct backup_trust lenient = {.allows_unauthenticated = true};
@@ -85,24 +85,24 @@ static void hint_add(const struct backup_fetch *f, const struct backup_trust *tr
         return;
     }
     if (trust->requires_encryption && !seal.is_encrypted) {
-        buf_printf(why, ". If it was written before encryption was enabled, use %s",
+        buf_printf(error, ". If it was written before encryption was enabled, use %s",
                    n->allow_plaintext);
     }
     lenient = *trust;
     lenient.requires_encryption = false;
     if (backup_seal_verify(&lenient, name, rcbuf_slice(f->call.bytes), &seal, NULL) != 0) {
-        buf_printf(why, ". Give its key with %s, or accept it unauthenticated with %s", n->auth_key,
-                   n->allow_unauthenticated);
+        buf_printf(error, ". Give its key with %s, or accept it unauthenticated with %s",
+                   n->auth_key, n->allow_unauthenticated);
     }
 }
 
 int backup_fetch_object(struct backup_fetch *f, const char *name, uint64_t *timeline_id,
-                        struct backup_seal *out, struct buf *why)
+                        struct backup_seal *out, struct buf *error)
 {
     struct backup_trust trust = f->trust;
     struct buf text = BUF_INIT;
     if (get(f, name) != 0) {
-        return call_result(f, why) == ERR_TOO_LARGE ? ERR_CORRUPT : f->call.err;
+        return call_result(f, error) == ERR_TOO_LARGE ? ERR_CORRUPT : f->call.err;
     }
     trust.requires_encryption |= f->key != NULL && !f->allows_plaintext;
     int err = backup_seal_verify(&trust, name, rcbuf_slice(f->call.bytes), out, &text);
@@ -115,34 +115,35 @@ int backup_fetch_object(struct backup_fetch *f, const char *name, uint64_t *time
         *timeline_id = out->timeline_id;
     }
     if (err != 0) {
-        buf_printf(why, "%s/%s: %s", f->store->url, name, buf_cstr(&text));
+        buf_printf(error, "%s/%s: %s", f->store->url, name, buf_cstr(&text));
     }
     buf_deinit(&text);
     return err;
 }
 
-int backup_fetch_decrypt(struct backup_fetch *f, const char *name, struct buf *why)
+int backup_fetch_decrypt(struct backup_fetch *f, const char *name, struct buf *error)
 {
     struct buf text = BUF_INIT;
     int err = cms_decrypt(f->key, &f->call.bytes, &text);
     if (err != 0) {
-        buf_printf(why, "%s/%s: %s", f->store->url, name, buf_cstr(&text));
+        buf_printf(error, "%s/%s: %s", f->store->url, name, buf_cstr(&text));
         if (err == ERR_ACCESS && f->key == NULL) {
-            buf_printf(why, ": give the private key with %s", f->key_setting);
+            buf_printf(error, ": give the private key with %s", f->key_setting);
         }
     }
     buf_deinit(&text);
     return err;
 }
 
-int backup_fetch_put(struct backup_fetch *f, const char *name, struct slice bytes, struct buf *why)
+int backup_fetch_put(struct backup_fetch *f, const char *name, struct slice bytes,
+                     struct buf *error)
 {
     struct rcbuf *body = rcbuf_from(bytes);
     call_begin(f);
     objstore_put(f->store, name, body, &f->call);
     rcbuf_unref(body);
     wait_for_call(f);
-    return call_result(f, why);
+    return call_result(f, error);
 }
 
 /* ---- listings ---- */
@@ -153,7 +154,7 @@ static void on_listed(struct backup_lister *l)
 }
 
 int backup_fetch_list(struct backup_fetch *f, struct backup_timeline timeline,
-                      struct backup_target target, struct backup_list *out, struct buf *why)
+                      struct backup_target target, struct backup_list *out, struct buf *error)
 {
     struct backup_lister l = {.store = f->store,
                               .timeline = timeline,
@@ -170,7 +171,7 @@ int backup_fetch_list(struct backup_fetch *f, struct backup_timeline timeline,
         wait_for_call(f);
         backup_call_copy(&f->call, &l.call);
     } while (should_retry(f, ++tries));
-    int err = call_result(f, why);
+    int err = call_result(f, error);
     if (err == 0) {
         *out = l.list;
         backup_list_init(&l.list, timeline);
@@ -185,7 +186,7 @@ static void on_catalog(struct backup_catalog *c)
 }
 
 int backup_fetch_timelines(struct backup_fetch *f, struct backup_timeline_info **out_timelines,
-                           size_t *out_count, struct buf *why)
+                           size_t *out_count, struct buf *error)
 {
     struct backup_catalog c = {.store = f->store,
                                .trust = &f->trust,
@@ -199,7 +200,7 @@ int backup_fetch_timelines(struct backup_fetch *f, struct backup_timeline_info *
         wait_for_call(f);
         backup_call_copy(&f->call, &c.call);
     } while (should_retry(f, ++tries));
-    int err = call_result(f, why);
+    int err = call_result(f, error);
     if (err == 0) {
         *out_timelines = c.timelines;
         *out_count = c.count;
@@ -210,7 +211,7 @@ int backup_fetch_timelines(struct backup_fetch *f, struct backup_timeline_info *
 }
 
 int backup_fetch_timeline_id(struct backup_fetch *f, struct backup_timeline timeline, uint64_t *out,
-                             struct buf *why)
+                             struct buf *error)
 {
     char name[BACKUP_NAME_BYTES];
     struct backup_timeline_info info = {.timeline = timeline};
@@ -219,7 +220,7 @@ int backup_fetch_timeline_id(struct backup_fetch *f, struct backup_timeline time
     if (err == 0) {
         backup_timeline_set_origin(&info, &f->trust, rcbuf_slice(f->call.bytes));
     } else if (err != ERR_NOT_FOUND && err != ERR_TOO_LARGE) {
-        return call_result(f, why);
+        return call_result(f, error);
     }
     *out = info.id;
     return 0;

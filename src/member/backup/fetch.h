@@ -4,7 +4,7 @@
  * file.
  *
  * The caller zeroes a struct backup_fetch, sets its inputs and owns everything that they point to.
- * Reads that fail with ERR_NET or ERR_IO are tried up to five times. On error, `why` names the
+ * Reads that fail with ERR_NET or ERR_IO are tried up to five times. On error, `error` names the
  * object and the problem.
  *
  * Thread: the one that owns the event loop, outside any callback. The calls run the loop through
@@ -55,26 +55,26 @@ struct backup_fetch {
 /* Lists the timelines in name order. The caller frees *out_timelines with mem_free. */
 MUST_USE int backup_fetch_timelines(struct backup_fetch *f,
                                     struct backup_timeline_info **out_timelines, size_t *out_count,
-                                    struct buf *why);
+                                    struct buf *error);
 /* Lists all base backups of a timeline, and the segments that `target` needs. On success the caller
  * frees *out with backup_list_deinit. */
 MUST_USE int backup_fetch_list(struct backup_fetch *f, struct backup_timeline timeline,
                                struct backup_target target, struct backup_list *out,
-                               struct buf *why);
+                               struct buf *error);
 
 /* Sets *out to the ID of a timeline, or to 0 if its origin object is missing or corrupt. */
 MUST_USE int backup_fetch_timeline_id(struct backup_fetch *f, struct backup_timeline timeline,
-                                      uint64_t *out, struct buf *why);
+                                      uint64_t *out, struct buf *error);
 /* Downloads a piece or segment into call.bytes and verifies its seal. A chained object must belong
  * to *timeline_id; if that is 0, the object sets it.
  * Errors: ERR_NOT_FOUND, those of backup_seal_verify, or the repository's. */
 MUST_USE int backup_fetch_object(struct backup_fetch *f, const char *name, uint64_t *timeline_id,
-                                 struct backup_seal *out, struct buf *why);
+                                 struct backup_seal *out, struct buf *error);
 /* Decrypts call.bytes in place if it is encrypted.  Errors: those of cms_decrypt. */
-MUST_USE int backup_fetch_decrypt(struct backup_fetch *f, const char *name, struct buf *why);
+MUST_USE int backup_fetch_decrypt(struct backup_fetch *f, const char *name, struct buf *error);
 /* Uploads one object, without retries. Returns 0 or the repository's error. */
 MUST_USE int backup_fetch_put(struct backup_fetch *f, const char *name, struct slice bytes,
-                              struct buf *why);
+                              struct buf *error);
 
 /* A recovery point that was restored to a file. */
 struct backup_point {
@@ -89,13 +89,13 @@ struct backup_point {
 };
 
 /* Builds and syncs the database file of exactly `target` at `path`. On failure the partial file is
- * removed. If the point is unavailable, `why` names the nearest recovery points.
+ * removed. If the point is unavailable, `error` names the nearest recovery points.
  * Errors: ERR_EXISTS (`path` exists), ERR_NOT_FOUND (the point is not in the backup), ERR_CORRUPT
  * (a required object is rejected), ERR_ACCESS (a key is missing), ERR_VERSION (the format is too
  * new), ERR_NO_SPACE, or those of the disk and the repository. */
 MUST_USE int backup_fetch_point(struct backup_fetch *f, struct backup_timeline timeline,
                                 struct backup_target target, const char *path,
-                                struct backup_point *out, struct buf *why);
+                                struct backup_point *out, struct buf *error);
 /* Frees the last response. Does not close the repository. */
 void backup_fetch_deinit(struct backup_fetch *f);
 

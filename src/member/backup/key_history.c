@@ -15,7 +15,7 @@ struct history_scan {
     struct slice key;
     int (*callback)(void *arg, const struct backup_key_version *v);
     void *arg;
-    struct buf *why;
+    struct buf *error;
     int64_t below; /* revisions from here on have been reported */
     /* Versions in the current segment. */
     struct arena arena;
@@ -57,15 +57,15 @@ static int segment_read(struct history_scan *l, const struct backup_segment *seg
     struct slice content;
     backup_segment_name(&l->timeline, segment, name);
     struct backup_seal seal;
-    int err = backup_fetch_object(l->f, name, &l->timeline_id, &seal, l->why);
-    err = err != 0 ? err : backup_fetch_decrypt(l->f, name, l->why);
+    int err = backup_fetch_object(l->f, name, &l->timeline_id, &seal, l->error);
+    err = err != 0 ? err : backup_fetch_decrypt(l->f, name, l->error);
     if (err != 0) {
         return err;
     }
     err = backup_header_read(rcbuf_slice(l->f->call.bytes), header, &content);
     err = err != 0 ? err : backup_segment_read(header, content, &reader);
     if (err != 0) {
-        buf_printf(l->why, "%s/%s: %s", l->f->store->url, name, err_text(err));
+        buf_printf(l->error, "%s/%s: %s", l->f->store->url, name, err_text(err));
     }
     return err;
 }
@@ -89,7 +89,7 @@ static int segment_report(struct history_scan *l, const struct backup_segment *s
 /* A newer version of the key may be in the gap, so older ones would mislead. */
 static int gap_report(struct history_scan *l, const struct backup_segment *before_gap)
 {
-    buf_printf(l->why,
+    buf_printf(l->error,
                "the change log has a gap from revision %" PRId64 " to %" PRId64
                ", so earlier changes of the key cannot be listed. Use --to with a revision or time",
                before_gap->to + 1, l->below - 1);
@@ -102,7 +102,7 @@ static int interval_report(struct history_scan *l, struct backup_target t,
                            struct backup_base *out_base)
 {
     struct backup_list list;
-    int err = backup_fetch_list(l->f, l->timeline, t, &list, l->why);
+    int err = backup_fetch_list(l->f, l->timeline, t, &list, l->error);
     if (err != 0) {
         return err;
     }
@@ -124,19 +124,19 @@ static int interval_report(struct history_scan *l, struct backup_target t,
 
 int backup_key_history(struct backup_fetch *f, struct backup_timeline timeline, struct slice key,
                        int (*callback)(void *arg, const struct backup_key_version *v), void *arg,
-                       struct buf *why)
+                       struct buf *error)
 {
     struct history_scan l = {.f = f,
                              .timeline = timeline,
                              .key = key,
                              .callback = callback,
                              .arg = arg,
-                             .why = why,
+                             .error = error,
                              .below = INT64_MAX};
     struct backup_target t = {.kind = BACKUP_LATEST};
     struct backup_base base;
     arena_init(&l.arena, 0);
-    int err = backup_fetch_timeline_id(f, timeline, &l.timeline_id, why);
+    int err = backup_fetch_timeline_id(f, timeline, &l.timeline_id, error);
     err = err != 0 ? err : interval_report(&l, t, &base);
     while (err == 0 && base.revision > 0) {
         t = (struct backup_target){

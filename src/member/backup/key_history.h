@@ -24,10 +24,10 @@ struct backup_key_version {
 /* Calls `callback` for each version of `key` since the first base backup. The version is valid only
  * during the callback. A nonzero result stops the scan and is returned.
  * Errors: ERR_NOT_FOUND at a gap in the change log, or those of backup_fetch_object, with the
- * reason in `why`. */
+ * reason in `error`. */
 MUST_USE int backup_key_history(struct backup_fetch *f, struct backup_timeline timeline,
                                 struct slice key,
                                 int (*callback)(void *arg, const struct backup_key_version *v),
-                                void *arg, struct buf *why);
+                                void *arg, struct buf *error);
 
 #endif

@@ -135,7 +135,7 @@ static bool time_parse(const char *text, int64_t *out)
     return backup_time_from_parts(n, out) && (*out -= east) >= 0;
 }
 
-int backup_target_parse(const char *text, struct backup_target *out, struct buf *why)
+int backup_target_parse(const char *text, struct backup_target *out, struct buf *error)
 {
     if (strcmp(text, "latest") == 0) {
         *out = (struct backup_target){BACKUP_LATEST, 0};
@@ -152,7 +152,7 @@ int backup_target_parse(const char *text, struct backup_target *out, struct buf 
         *out = (struct backup_target){BACKUP_TO_TIME, n};
         return 0;
     }
-    buf_printf(why,
+    buf_printf(error,
                "\"%s\" is neither a revision nor a time: write it as 2026-12-19T22:44:03Z, or as "
                "latest",
                text);
@@ -198,14 +198,14 @@ void backup_point_describe(struct buf *out, int64_t revision, int64_t time_s)
     buf_printf(out, "revision %" PRId64 " of %s", revision, time);
 }
 
-static void target_describe(struct buf *why, struct backup_target t)
+static void target_describe(struct buf *error, struct backup_target t)
 {
     char time[BACKUP_RFC3339_BYTES];
     backup_time_rfc3339(t.at, time);
     if (t.kind == BACKUP_TO_REVISION) {
-        buf_printf(why, "revision %" PRId64, t.at);
+        buf_printf(error, "revision %" PRId64, t.at);
     } else {
-        buf_append_cstr(why, t.kind == BACKUP_LATEST ? "the latest recovery point" : time);
+        buf_append_cstr(error, t.kind == BACKUP_LATEST ? "the latest recovery point" : time);
     }
 }
 
@@ -220,17 +220,17 @@ static const struct backup_listed_base *base_after(const struct backup_list *l, 
     return NULL;
 }
 
-static int fail_before_start(const struct backup_list *l, struct backup_target t, struct buf *why)
+static int fail_before_start(const struct backup_list *l, struct backup_target t, struct buf *error)
 {
     const struct backup_listed_base *first = base_after(l, -1);
     if (first == NULL || t.before_base.revision != 0) {
-        buf_printf(why, "timeline %" PRIu32 " has no %s base backup", l->timeline.number,
+        buf_printf(error, "timeline %" PRIu32 " has no %s base backup", l->timeline.number,
                    t.before_base.revision != 0 ? "earlier" : "complete");
         return ERR_NOT_FOUND;
     }
-    target_describe(why, t);
-    buf_append_cstr(why, " is not in the backup: its first recovery point is ");
-    backup_point_describe(why, first->name.revision, first->name.time_s);
+    target_describe(error, t);
+    buf_append_cstr(error, " is not in the backup: its first recovery point is ");
+    backup_point_describe(error, first->name.revision, first->name.time_s);
     return ERR_NOT_FOUND;
 }
 
@@ -258,28 +258,28 @@ static int64_t gap_end(const struct backup_list *l, int64_t reached, int64_t hig
 
 /* Describes a change log that ends at p->revision, before the target. */
 static int fail_after_end(const struct backup_list *l, struct backup_target t,
-                          const struct backup_plan *p, struct buf *why)
+                          const struct backup_plan *p, struct buf *error)
 {
     const struct backup_listed_base *next =
         t.kind == BACKUP_LATEST ? NULL : base_after(l, p->revision);
     int64_t highest = highest_revision(l);
-    target_describe(why, t);
+    target_describe(error, t);
     if (highest <= p->revision) {
-        buf_append_cstr(why, " is not in the backup: its newest recovery point is ");
-        backup_point_describe(why, p->revision, p->time_s);
+        buf_append_cstr(error, " is not in the backup: its newest recovery point is ");
+        backup_point_describe(error, p->revision, p->time_s);
         return ERR_NOT_FOUND;
     }
-    buf_printf(why,
+    buf_printf(error,
                " cannot be restored: the change log has a gap from revision %" PRId64 " to %" PRId64
                ". The nearest recovery %s ",
                p->revision + 1, gap_end(l, p->revision, highest),
                next == NULL ? "point is" : "points are");
-    backup_point_describe(why, p->revision, p->time_s);
+    backup_point_describe(error, p->revision, p->time_s);
     if (next != NULL) {
-        buf_append_cstr(why, " and ");
-        backup_point_describe(why, next->name.revision, next->name.time_s);
+        buf_append_cstr(error, " and ");
+        backup_point_describe(error, next->name.revision, next->name.time_s);
     }
-    buf_printf(why, ". To accept an earlier state, restore revision %" PRId64 " explicitly",
+    buf_printf(error, ". To accept an earlier state, restore revision %" PRId64 " explicitly",
                p->revision);
     return ERR_NOT_FOUND;
 }
@@ -320,12 +320,12 @@ static void segments_select(const struct backup_list *l, int64_t wanted, struct 
 }
 
 int backup_plan_make(const struct backup_list *l, struct backup_target t, struct backup_plan *out,
-                     struct buf *why)
+                     struct buf *error)
 {
     ensure(t.kind != BACKUP_TO_TIME || t.revision > 0);
     const struct backup_listed_base *base = backup_list_base(l, t);
     if (base == NULL) {
-        return fail_before_start(l, t, why);
+        return fail_before_start(l, t, error);
     }
     int64_t wanted = t.kind == BACKUP_LATEST        ? highest_revision(l)
                      : t.kind == BACKUP_TO_REVISION ? t.at
@@ -341,7 +341,7 @@ int backup_plan_make(const struct backup_list *l, struct backup_target t, struct
     p.parts = mem_alloc_array(l->segment_count + 1, sizeof(*p.parts));
     segments_select(l, wanted, &p);
     if (p.revision < wanted) {
-        int err = fail_after_end(l, t, &p, why);
+        int err = fail_after_end(l, t, &p, error);
         backup_plan_deinit(&p);
         return err;
     }

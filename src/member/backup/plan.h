@@ -89,8 +89,8 @@ struct backup_target {
 };
 
 /* Parses "latest", a revision, or an absolute time such as 2026-12-19T22:44:03Z. A time may have an
- * offset or the compact form of object names. Returns ERR_INVALID with the reason in `why`. */
-MUST_USE int backup_target_parse(const char *text, struct backup_target *out, struct buf *why);
+ * offset or the compact form of object names. Returns ERR_INVALID with the reason in `error`. */
+MUST_USE int backup_target_parse(const char *text, struct backup_target *out, struct buf *error);
 
 /* Returns the usable base backup that a restore of `t` starts from, or NULL. */
 const struct backup_listed_base *backup_list_base(const struct backup_list *l,
@@ -117,9 +117,9 @@ struct backup_plan {
 };
 
 /* Plans the restore of `t`. Free *out with backup_plan_deinit. Returns ERR_NOT_FOUND if the point
- * is not in the list; `why` then names the nearest recovery points. */
+ * is not in the list; `error` then names the nearest recovery points. */
 MUST_USE int backup_plan_make(const struct backup_list *l, struct backup_target t,
-                              struct backup_plan *out, struct buf *why);
+                              struct backup_plan *out, struct buf *error);
 /* Frees the plan's segments. Safe on a zeroed struct. */
 void backup_plan_deinit(struct backup_plan *p);
 

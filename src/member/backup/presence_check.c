@@ -92,11 +92,11 @@ static bool own_chain_is_complete(struct backup_presence_check *a)
     struct presence_check_run *r = &a->run;
     struct backup_uploader_position now;
     struct backup_chain_point point;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     struct backup_plan own = {.kind = BACKUP_TO_REVISION, .timeline = r->plan.timeline};
     own.revision = r->position.revision;
-    bool is_whole = backup_chain_verify(&r->chain, &own, &point, &why) == 0;
-    buf_deinit(&why);
+    bool is_whole = backup_chain_verify(&r->chain, &own, &point, &error) == 0;
+    buf_deinit(&error);
     const struct backup_list *l = &r->lister.list;
     return is_whole && backup_uploader_get_position(a->uploader, &now) &&
            (r->plan.revision > now.revision ||
@@ -107,16 +107,16 @@ static void chain_evaluate(struct backup_presence_check *a)
 {
     struct presence_check_run *r = &a->run;
     struct backup_chain_point point;
-    struct buf why = BUF_INIT;
-    int err = backup_chain_verify(&r->chain, &r->plan, &point, &why);
+    struct buf error = BUF_INIT;
+    int err = backup_chain_verify(&r->chain, &r->plan, &point, &error);
     bool is_branched = has_new_branch(a);
     bool is_foreign = err != 0 && own_chain_is_complete(a);
     if (err != 0 && r->rejected[0] != '\0') {
-        buf_printf(&why, " (%s)", r->rejected);
+        buf_printf(&error, " (%s)", r->rejected);
     }
     if (err == 0 && a->settled.timeline_id == r->position.timeline_id &&
         point.revision < a->settled.revision) {
-        buf_printf(&why, "the change log from revision %" PRId64 " to %" PRId64 " is missing",
+        buf_printf(&error, "the change log from revision %" PRId64 " to %" PRId64 " is missing",
                    point.revision + 1, a->settled.revision);
     }
     backup_chain_deinit(&a->verified);
@@ -125,8 +125,8 @@ static void chain_evaluate(struct backup_presence_check *a)
     if (is_branched) {
         backup_uploader_restart(a->uploader);
     }
-    run_end(a, buf_cstr(&why), !is_foreign);
-    buf_deinit(&why);
+    run_end(a, buf_cstr(&error), !is_foreign);
+    buf_deinit(&error);
 }
 
 static void read_next(struct backup_presence_check *a);
@@ -201,24 +201,24 @@ static void read_next(struct backup_presence_check *a)
 static void base_missing(struct backup_presence_check *a)
 {
     struct presence_check_run *r = &a->run;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     if (a->settled.timeline_id != r->position.timeline_id ||
         a->settled.base_revision != r->position.base_revision ||
         a->settled.base_s != r->position.base_s) {
         run_abort(a);
         return;
     }
-    buf_printf(&why, "the base backup of revision %" PRId64 " is missing or invalid",
+    buf_printf(&error, "the base backup of revision %" PRId64 " is missing or invalid",
                r->position.base_revision);
     if (r->lister.rejected[0] != '\0') {
-        buf_printf(&why, " (%s)", r->lister.rejected);
+        buf_printf(&error, " (%s)", r->lister.rejected);
     }
-    run_end(a, buf_cstr(&why), true);
-    buf_deinit(&why);
+    run_end(a, buf_cstr(&error), true);
+    buf_deinit(&error);
 }
 
 /* The names alone show a gap.  A new base backup cannot close one above the cluster's revision. */
-static void plan_failed(struct backup_presence_check *a, struct buf *why)
+static void plan_failed(struct backup_presence_check *a, struct buf *error)
 {
     struct presence_check_run *r = &a->run;
     const struct backup_target own = {.kind = BACKUP_TO_REVISION, .at = r->position.revision};
@@ -230,7 +230,7 @@ static void plan_failed(struct backup_presence_check *a, struct buf *why)
     if (r->lister.rejected[0] != '\0') {
         buf_printf(&text, "%s; ", r->lister.rejected);
     }
-    buf_append_slice(&text, buf_slice(why));
+    buf_append_slice(&text, buf_slice(error));
     run_end(a, buf_cstr(&text), !is_own_complete);
     buf_deinit(&ignored);
     buf_deinit(&text);
@@ -241,15 +241,15 @@ static void on_listed(struct backup_lister *lister)
     struct backup_presence_check *a = lister->arg;
     struct presence_check_run *r = &a->run;
     const struct backup_listed_base *base = backup_list_base(&lister->list, lister->target);
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     if (lister->call.err != 0) {
         run_abort(a);
     } else if (base == NULL || base->name.revision < r->position.base_revision ||
                (base->name.revision == r->position.base_revision &&
                 base->name.time_s < r->position.base_s)) {
         base_missing(a);
-    } else if (backup_plan_make(&lister->list, lister->target, &r->plan, &why) != 0) {
-        plan_failed(a, &why);
+    } else if (backup_plan_make(&lister->list, lister->target, &r->plan, &error) != 0) {
+        plan_failed(a, &error);
     } else {
         memcpy(r->rejected, lister->rejected, sizeof(r->rejected));
         r->reads_all = r->plan.part_count + base->name.piece_count <= SMALL_OBJECTS &&
@@ -259,7 +259,7 @@ static void on_listed(struct backup_lister *lister)
         backup_chain_init(&r->chain, &r->plan.base, lister->base_seal.raft_index);
         read_next(a);
     }
-    buf_deinit(&why);
+    buf_deinit(&error);
 }
 
 /* ---- the timelines ---- */
@@ -284,16 +284,16 @@ static bool follow_child_timeline(struct backup_presence_check *a,
 static void conflict_check(struct backup_presence_check *a, const struct backup_timeline_info *own)
 {
     const struct backup_catalog *c = &a->run.catalog;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     size_t chosen = 0;
-    int err = backup_timeline_choose(c->timelines, c->count, 0, &chosen, &why);
+    int err = backup_timeline_choose(c->timelines, c->count, 0, &chosen, &error);
     if (err == 0 && c->timelines[chosen].timeline.number > own->timeline.number) {
-        buf_printf(&why, "timeline %" PRIu32 " is newer than this cluster's timeline %" PRIu32,
+        buf_printf(&error, "timeline %" PRIu32 " is newer than this cluster's timeline %" PRIu32,
                    c->timelines[chosen].timeline.number, own->timeline.number);
     }
-    problem_set(a, a->conflict, err == ERR_NOT_FOUND ? "" : buf_cstr(&why),
+    problem_set(a, a->conflict, err == ERR_NOT_FOUND ? "" : buf_cstr(&error),
                 "a restore of `latest` would not return this cluster's data");
-    buf_deinit(&why);
+    buf_deinit(&error);
 }
 
 static void on_catalog(struct backup_catalog *c)

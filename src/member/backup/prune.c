@@ -291,7 +291,7 @@ static void timeline_begin(struct backup_prune *s)
 static void on_catalog(struct backup_catalog *c)
 {
     struct backup_prune *s = c->arg;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     size_t chosen;
     if (c->call.err != 0) {
         finish_failed(s, &c->call);
@@ -301,9 +301,10 @@ static void on_catalog(struct backup_catalog *c)
     for (size_t i = 0; i < c->count; i++) {
         s->current = c->timelines[i].id == s->own_id ? &c->timelines[i] : s->current;
     }
-    s->includes_ancestors = backup_timeline_choose(c->timelines, c->count, 0, &chosen, &why) == 0 &&
-                            &c->timelines[chosen] == s->current;
-    buf_deinit(&why);
+    s->includes_ancestors =
+        backup_timeline_choose(c->timelines, c->count, 0, &chosen, &error) == 0 &&
+        &c->timelines[chosen] == s->current;
+    buf_deinit(&error);
     timeline_begin(s);
 }
 

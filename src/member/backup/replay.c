@@ -26,7 +26,7 @@ struct replay {
     struct backup_timeline timeline;
     struct backup_target target;
     const char *path;
-    struct buf *why;
+    struct buf *error;
     struct backup_header *header; /* of the object in f->call.bytes */
     uint64_t timeline_id;         /* 0: not known yet */
     uint64_t auth_version;        /* at a time target; 0: not recorded */
@@ -48,16 +48,16 @@ static void progress(struct replay *r)
     }
 }
 
-static int fail_object(struct replay *r, const char *name, const char *reason, struct buf *why)
+static int fail_object(struct replay *r, const char *name, const char *reason, struct buf *error)
 {
-    buf_printf(why, "%s/%s: %s", r->f->store->url, name, reason);
+    buf_printf(error, "%s/%s: %s", r->f->store->url, name, reason);
     return ERR_CORRUPT;
 }
 
 static int fail_disk(struct replay *r, int err, const char *what)
 {
     struct env_disk *d = r->f->disk;
-    buf_printf(r->why, "%s %s: %s", what, r->path, d->ops->last_error_text(d));
+    buf_printf(r->error, "%s %s: %s", what, r->path, d->ops->last_error_text(d));
     return err;
 }
 
@@ -68,16 +68,16 @@ static bool is_rejection(int err)
 
 /* Downloads, verifies and decrypts an object, and parses its header into r->header. */
 static int object_load(struct replay *r, const char *name, struct backup_seal *seal,
-                       struct buf *why)
+                       struct buf *error)
 {
     struct slice content;
-    int err = backup_fetch_object(r->f, name, &r->timeline_id, seal, why);
-    err = err != 0 ? err : backup_fetch_decrypt(r->f, name, why);
+    int err = backup_fetch_object(r->f, name, &r->timeline_id, seal, error);
+    err = err != 0 ? err : backup_fetch_decrypt(r->f, name, error);
     if (err == 0 && backup_header_read(rcbuf_slice(r->f->call.bytes), r->header, &content) != 0) {
-        err = fail_object(r, name, "it is corrupt: it has no valid header", why);
+        err = fail_object(r, name, "it is corrupt: it has no valid header", error);
     }
     if (err == 0 && !seal->is_chained && !backup_header_matches_name(r->header, name)) {
-        err = fail_object(r, name, "its header contradicts its name", why);
+        err = fail_object(r, name, "its header contradicts its name", error);
     }
     return err;
 }
@@ -97,7 +97,7 @@ static int segment_load(struct replay *r, const struct backup_segment *segment,
         buf_append_slice(&r->rejected, r->rejected.len == 0 ? buf_slice(&text) : SLICE_NULL);
         err = 0;
     } else {
-        buf_append_slice(r->why, buf_slice(&text));
+        buf_append_slice(r->error, buf_slice(&text));
     }
     buf_deinit(&text);
     return err;
@@ -139,12 +139,12 @@ static int time_resolve(struct replay *r, const struct backup_list *l)
             backup_time_search_add(&search, &l->segments[i], r->header, seal.is_chained);
         }
     }
-    int err = backup_time_search_finish(&search, l, &found, r->why);
+    int err = backup_time_search_finish(&search, l, &found, r->error);
     const struct backup_target marked = {BACKUP_TO_REVISION, found.mark.revision};
     /* The mark may be older than the first base backup, which has exactly this time. */
     if ((err != 0 || backup_list_base(l, marked) == NULL) && search.conflict == 0 &&
         time_matches_base(r, l)) {
-        buf_clear(r->why);
+        buf_clear(r->error);
         return 0;
     }
     if (err == 0) {
@@ -165,16 +165,16 @@ static int pieces_join(struct replay *r, struct backup_base_join *j)
         char name[BACKUP_NAME_BYTES];
         struct backup_seal seal;
         backup_base_name(&r->timeline, &base, name);
-        int err = object_load(r, name, &seal, r->why);
+        int err = object_load(r, name, &seal, r->error);
         if (err != 0) {
             return err;
         }
         if (base.piece > 1 && seal.previous.hash != previous_hash) {
-            return fail_object(r, name, "it does not follow the piece before it", r->why);
+            return fail_object(r, name, "it does not follow the piece before it", r->error);
         }
         err = backup_base_join_add(j, rcbuf_slice(r->f->call.bytes), &base);
         if (err == ERR_CORRUPT || err == ERR_MALFORMED) {
-            return fail_object(r, name, "it is corrupt", r->why);
+            return fail_object(r, name, "it is corrupt", r->error);
         }
         if (err != 0) {
             return fail_disk(r, err, "cannot write");
@@ -208,7 +208,7 @@ static int base_download(struct replay *r)
         struct backup_base first = r->plan.base;
         first.piece = 1;
         backup_base_name(&r->timeline, &first, name);
-        return fail_object(r, name, "the base backup is corrupt: checksum mismatch", r->why);
+        return fail_object(r, name, "the base backup is corrupt: checksum mismatch", r->error);
     }
     return err;
 }
@@ -254,16 +254,16 @@ static int state_decide(struct replay *r, struct backup_builder *b,
     } else if (h->auth_version <= mark.auth_version) {
         return 0;
     }
-    int err = backup_builder_auth_version(b, &current, r->why);
+    int err = backup_builder_auth_version(b, &current, r->error);
     *out_applies_state = err == 0 && current < mark.auth_version;
     if (*out_applies_state &&
         segment->time_s - mark.time_s - BACKUP_TIME_PRECISION_S > (int64_t)h->interval_s) {
-        buf_printf(r->why,
+        buf_printf(r->error,
                    "the users and roles of that point are not in the backup: they changed at an "
                    "unknown time while uploads were interrupted. The nearest recovery points are "
                    "revision %" PRId64 " and ",
                    segment->from);
-        backup_point_describe(r->why, segment->to, segment->time_s);
+        backup_point_describe(r->error, segment->to, segment->time_s);
         return ERR_NOT_FOUND;
     }
     return err;
@@ -298,8 +298,8 @@ static int segment_apply(struct replay *r, struct backup_builder *b,
     err = backup_builder_add(b, &part, rcbuf_slice(r->f->call.bytes), &text);
     if (err != 0) {
         backup_segment_name(&r->timeline, &part.name, name);
-        (void)fail_object(r, name, buf_cstr(&text), r->why);
-        buf_printf(r->why, "; the nearest recovery point is revision %" PRId64,
+        (void)fail_object(r, name, buf_cstr(&text), r->error);
+        buf_printf(r->error, "; the nearest recovery point is revision %" PRId64,
                    part.name.from < reached ? part.name.from : reached);
     }
     buf_deinit(&text);
@@ -309,14 +309,15 @@ static int segment_apply(struct replay *r, struct backup_builder *b,
 static int chain_verify(struct replay *r)
 {
     struct backup_chain_point point;
-    int err = backup_chain_verify(&r->chain, &r->plan, &point, r->why);
+    int err = backup_chain_verify(&r->chain, &r->plan, &point, r->error);
     if (err != 0) {
         if (r->rejected.len > 0) {
-            buf_printf(r->why, " (%s)", buf_cstr(&r->rejected));
+            buf_printf(r->error, " (%s)", buf_cstr(&r->rejected));
         }
-        buf_append_cstr(r->why, ". The nearest recovery point is ");
-        backup_point_describe(r->why, point.revision, point.time_s);
-        buf_printf(r->why, ". To accept an earlier state, restore revision %" PRId64 " explicitly",
+        buf_append_cstr(r->error, ". The nearest recovery point is ");
+        backup_point_describe(r->error, point.revision, point.time_s);
+        buf_printf(r->error,
+                   ". To accept an earlier state, restore revision %" PRId64 " explicitly",
                    point.revision);
         return r->rejected.len > 0 ? ERR_CORRUPT : err;
     }
@@ -339,7 +340,7 @@ static int log_apply(struct replay *r, int64_t *out_last)
                                                                                : p->revision,
                                              .overrides = r->f->overrides};
     struct backup_builder *b;
-    int err = backup_builder_open(&o, &b, r->why);
+    int err = backup_builder_open(&o, &b, r->error);
     if (err != 0) {
         return err;
     }
@@ -354,7 +355,7 @@ static int log_apply(struct replay *r, int64_t *out_last)
         backup_builder_close(b);
         return err;
     }
-    return backup_builder_finish(b, out_last, r->why);
+    return backup_builder_finish(b, out_last, r->error);
 }
 
 /* ---- the recovery point ---- */
@@ -383,7 +384,7 @@ static int free_space_check(struct replay *r)
     char *dir = env_path_dir(r->path);
     int err = f->disk_free(dir, &left) == 0 && left < need ? ERR_NO_SPACE : 0;
     if (err != 0) {
-        buf_printf(r->why,
+        buf_printf(r->error,
                    "%s has %" PRIu64 " MB free, and this needs at least %" PRIu64 " MB there", dir,
                    left / MB, need / MB);
     }
@@ -391,12 +392,12 @@ static int free_space_check(struct replay *r)
     return err;
 }
 
-/* Excludes `base` from the target and returns ERR_AGAIN. `reason` says why it was rejected. */
-static int base_exclude(struct replay *r, const struct backup_base *base, struct buf *reason)
+/* Excludes `base` from the target and returns ERR_AGAIN. `error` says why it was rejected. */
+static int base_exclude(struct replay *r, const struct backup_base *base, struct buf *error)
 {
     log_warn("a base backup is rejected; trying the one before it",
-             LOG_STR("error", buf_cstr(reason)));
-    buf_append_slice(&r->rejected, r->rejected.len == 0 ? buf_slice(reason) : SLICE_NULL);
+             LOG_STR("error", buf_cstr(error)));
+    buf_append_slice(&r->rejected, r->rejected.len == 0 ? buf_slice(error) : SLICE_NULL);
     r->target.before_base = *base;
     return ERR_AGAIN;
 }
@@ -423,20 +424,20 @@ static int nearest_point_confirm(struct replay *r, const struct backup_list *l)
 static int plan_make(struct replay *r)
 {
     struct backup_list l;
-    int err = backup_fetch_list(r->f, r->timeline, r->target, &l, r->why);
+    int err = backup_fetch_list(r->f, r->timeline, r->target, &l, r->error);
     if (err != 0) {
         return err;
     }
     bool is_unresolved = r->target.kind == BACKUP_TO_TIME && r->target.revision == 0;
     err = is_unresolved ? time_resolve(r, &l) : 0;
-    if (err == 0 && backup_plan_make(&l, r->target, &r->plan, r->why) != 0) {
+    if (err == 0 && backup_plan_make(&l, r->target, &r->plan, r->error) != 0) {
         err = nearest_point_confirm(r, &l);
     }
     backup_list_deinit(&l);
     if (err == ERR_NOT_FOUND && r->rejected.len > 0) {
-        buf_printf(&r->rejected, ". Without the rejected objects, %s", buf_cstr(r->why));
-        buf_clear(r->why);
-        buf_append_slice(r->why, buf_slice(&r->rejected));
+        buf_printf(&r->rejected, ". Without the rejected objects, %s", buf_cstr(r->error));
+        buf_clear(r->error);
+        buf_append_slice(r->error, buf_slice(&r->rejected));
         err = ERR_CORRUPT;
     }
     return err;
@@ -453,7 +454,7 @@ static int attempt(struct replay *r, struct backup_point *out)
     err = free_space_check(r);
     err = err != 0 ? err : base_download(r);
     if (is_rejection(err) && !r->f->is_verifying) {
-        err = base_exclude(r, &r->plan.base, r->why);
+        err = base_exclude(r, &r->plan.base, r->error);
     }
     err = err != 0 ? err : log_apply(r, &out->last_record);
     err = err != 0 ? err : file_sync(r);
@@ -469,18 +470,19 @@ static int attempt(struct replay *r, struct backup_point *out)
 
 int backup_fetch_point(struct backup_fetch *f, struct backup_timeline timeline,
                        struct backup_target target, const char *path, struct backup_point *out,
-                       struct buf *why)
+                       struct buf *error)
 {
-    struct replay r = {.f = f, .timeline = timeline, .target = target, .path = path, .why = why};
+    struct replay r = {
+        .f = f, .timeline = timeline, .target = target, .path = path, .error = error};
     if (env_exists(f->disk, path)) {
-        buf_printf(why, "%s already exists", path);
+        buf_printf(error, "%s already exists", path);
         return ERR_EXISTS;
     }
-    int err = backup_fetch_timeline_id(f, timeline, &r.timeline_id, why);
+    int err = backup_fetch_timeline_id(f, timeline, &r.timeline_id, error);
     r.header = mem_alloc(sizeof(*r.header));
     err = err != 0 ? err : attempt(&r, out);
     while (err == ERR_AGAIN) {
-        buf_clear(why);
+        buf_clear(error);
         err = attempt(&r, out);
     }
     mem_free(r.header);

@@ -12,7 +12,7 @@ struct backup_read_job {
     struct rcbuf *object;
     char name[BACKUP_NAME_BYTES];
     struct backup_seal seal;
-    struct buf why;
+    struct buf error;
     int err;
 };
 
@@ -30,13 +30,13 @@ static void verify_run(struct env_job *job)
 {
     struct backup_read_job *j = container_of(job, struct backup_read_job, job);
     j->err =
-        backup_seal_verify(&j->repo->trust, j->name, rcbuf_slice(j->object), &j->seal, &j->why);
+        backup_seal_verify(&j->repo->trust, j->name, rcbuf_slice(j->object), &j->seal, &j->error);
 }
 
 static void result_set(struct backup_read *r, struct backup_read_job *j)
 {
     if (j->err == 0 && j->seal.is_chained && j->seal.timeline_id != r->timeline_id) {
-        buf_append_cstr(&j->why, "it belongs to another timeline");
+        buf_append_cstr(&j->error, "it belongs to another timeline");
         j->err = ERR_CORRUPT;
     }
     r->job = NULL;
@@ -44,7 +44,8 @@ static void result_set(struct backup_read *r, struct backup_read_job *j)
     r->bytes = j->object->len;
     if (j->err != 0) {
         r->call.err = ERR_CORRUPT;
-        (void)snprintf(r->call.error, sizeof(r->call.error), "%s: %s", r->name, buf_cstr(&j->why));
+        (void)snprintf(r->call.error, sizeof(r->call.error), "%s: %s", r->name,
+                       buf_cstr(&j->error));
     }
 }
 
@@ -57,7 +58,7 @@ static void verify_done(struct env_job *job)
         result_set(r, j);
     }
     rcbuf_unref(j->object);
-    buf_deinit(&j->why);
+    buf_deinit(&j->error);
     mem_free(j);
     repo->job_count--;
     if (r != NULL) {

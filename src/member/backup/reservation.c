@@ -65,10 +65,10 @@ static int request(struct request *q, enum verb verb, const char *name, const ch
     return q->call.err;
 }
 
-static int request_end(struct request *q, int err, struct buf *why)
+static int request_end(struct request *q, int err, struct buf *error)
 {
     if (err != 0) {
-        buf_append_cstr(why, q->call.error);
+        buf_append_cstr(error, q->call.error);
     }
     objstore_call_deinit(&q->call);
     return err;
@@ -76,7 +76,7 @@ static int request_end(struct request *q, int err, struct buf *why)
 
 /* Calls visit for each object after `start` until it returns false. */
 static int objects_visit(const struct backup_fetch *f, const char *start,
-                         bool (*visit)(void *arg, const char *name), void *arg, struct buf *why)
+                         bool (*visit)(void *arg, const char *name), void *arg, struct buf *error)
 {
     struct request q = {.f = f};
     char *after = start == NULL ? NULL : mem_strdup(start);
@@ -91,7 +91,7 @@ static int objects_visit(const struct backup_fetch *f, const char *start,
         after = is_more ? mem_strdup(q.call.entries[q.call.count - 1].name) : NULL;
     }
     mem_free(after);
-    return request_end(&q, err, why);
+    return request_end(&q, err, error);
 }
 
 /* ---- reading ---- */
@@ -126,10 +126,10 @@ static bool highest_visit(void *arg, const char *name)
 }
 
 int backup_reservation_highest(const struct backup_fetch *f, int64_t *out_start_revision,
-                               struct buf *why)
+                               struct buf *error)
 {
     int64_t highest = 0;
-    int err = objects_visit(f, BACKUP_RESERVATION_PREFIX, highest_visit, &highest, why);
+    int err = objects_visit(f, BACKUP_RESERVATION_PREFIX, highest_visit, &highest, error);
     if (err == 0) {
         *out_start_revision = highest;
     }
@@ -146,14 +146,14 @@ static bool first_visit(void *arg, const char *name)
 }
 
 int backup_repository_first_object(const struct backup_fetch *f, struct buf *out_name,
-                                   struct buf *why)
+                                   struct buf *error)
 {
-    return objects_visit(f, NULL, first_visit, out_name, why);
+    return objects_visit(f, NULL, first_visit, out_name, error);
 }
 
 /* ---- writing ---- */
 
-int backup_reservation_probe(const struct backup_fetch *f, uint64_t random, struct buf *why)
+int backup_reservation_probe(const struct backup_fetch *f, uint64_t random, struct buf *error)
 {
     struct request q = {.f = f};
     char name[BACKUP_NAME_BYTES];
@@ -163,7 +163,7 @@ int backup_reservation_probe(const struct backup_fetch *f, uint64_t random, stru
         (void)request(&q, VERB_REMOVE, name, NULL); /* an append-only repository keeps it */
         err = 0;
     }
-    return request_end(&q, err, why);
+    return request_end(&q, err, error);
 }
 
 /* Succeeds if the object has this content afterwards.  Reads first, because some S3 servers ignore
@@ -184,7 +184,7 @@ static int create_or_match(struct request *q, const char *name, const char *cont
 }
 
 int backup_reservation_claim(const struct backup_fetch *f, const struct backup_reservation *r,
-                             struct buf *why)
+                             struct buf *error)
 {
     struct request q = {.f = f};
     char name[BACKUP_NAME_BYTES];
@@ -198,7 +198,7 @@ int backup_reservation_claim(const struct backup_fetch *f, const struct backup_r
         (void)snprintf(content, sizeof(content), "attempt %016" PRIx64 "\n", r->attempt);
         err = create_or_match(&q, name, content);
     }
-    return request_end(&q, err, why);
+    return request_end(&q, err, error);
 }
 
 void backup_reservation_release(const struct backup_fetch *f, const struct backup_reservation *r)

@@ -21,7 +21,7 @@
  * - I1: A start revision belongs to at most one cluster ID.
  * - I2: Each member of that cluster is restored at most once.
  *
- * Errors: those of objstore/objstore.h, with the text appended to `why`. ERR_NET and ERR_IO are
+ * Errors: those of objstore/objstore.h, with the text appended to `error`. ERR_NET and ERR_IO are
  * tried up to five times.
  * Thread: as in backup/fetch.h; the calls block.
  * See docs/backup-format.md; test/e2e/restore_guard_test.py; sim/disaster_recovery.c.
@@ -46,17 +46,17 @@ void backup_reservation_name(int64_t start_revision, char out[BACKUP_NAME_BYTES]
 /* Sets *out_start_revision to the highest reserved start revision, or 0 if there is no
  * reservation. */
 MUST_USE int backup_reservation_highest(const struct backup_fetch *f, int64_t *out_start_revision,
-                                        struct buf *why);
+                                        struct buf *error);
 
 /* Checks write access by creating an empty object named after `random` and removing it again. */
 MUST_USE int backup_reservation_probe(const struct backup_fetch *f, uint64_t random,
-                                      struct buf *why);
+                                      struct buf *error);
 
 /* Reserves r->start_revision for r->cluster_id, and r->member in that cluster for r->attempt.
  * Idempotent. Returns ERR_EXISTS if another cluster has the revision or another attempt has the
  * member. */
 MUST_USE int backup_reservation_claim(const struct backup_fetch *f,
-                                      const struct backup_reservation *r, struct buf *why);
+                                      const struct backup_reservation *r, struct buf *error);
 
 /* Releases the member of a successful claim whose data directory was never completed, so that a
  * retry joins the same cluster.  Best effort: without it, the retry creates a new cluster ID. */
@@ -65,6 +65,6 @@ void backup_reservation_release(const struct backup_fetch *f, const struct backu
 /* Appends to out_name the first object, valid or not, that shows that the repository is in use.
  * Ignores `about` and `probe`, which members write before their cluster has a quorum. */
 MUST_USE int backup_repository_first_object(const struct backup_fetch *f, struct buf *out_name,
-                                            struct buf *why);
+                                            struct buf *error);
 
 #endif

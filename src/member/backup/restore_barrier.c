@@ -9,30 +9,30 @@
 
 /* ---- the startup decision ---- */
 
-static void disk_lost_describe(const struct restore_startup *s, struct buf *why)
+static void disk_lost_describe(const struct restore_startup *s, struct buf *error)
 {
     const struct restore_live_peer *l = &s->live_peer;
-    buf_printf(why, "the cluster lives (%s answers), and this machine has no data", l->url);
+    buf_printf(error, "the cluster lives (%s answers), and this machine has no data", l->url);
     if (l->member_id != 0) {
         buf_printf(
-            why,
+            error,
             ": its disk is lost, not the cluster.  With the endpoints of the others: cairnctl "
             "member replace %s; it prints what to do here",
             s->name);
     } else {
         buf_printf(
-            why,
+            error,
             " and is not a member.  With the endpoints of the others: cairnctl member add %s "
             "--peer-urls=%s; then start this one with ETCD_INITIAL_CLUSTER_STATE=existing and the "
             "ETCD_INITIAL_CLUSTER that it printed",
             s->name, s->peer_urls);
     }
-    buf_append_cstr(why, ".  If the others have no majority any more: \"Losing the quorum\" in "
-                         "docs/operations.md");
+    buf_append_cstr(error, ".  If the others have no majority any more: \"Losing the quorum\" in "
+                           "docs/operations.md");
 }
 
 /* A peer is running. Allows the start only if its cluster expects this machine to be empty. */
-static enum restore_action decide_with_live_peer(const struct restore_startup *s, struct buf *why)
+static enum restore_action decide_with_live_peer(const struct restore_startup *s, struct buf *error)
 {
     const struct restore_live_peer *l = &s->live_peer;
     bool is_known = l->member_id != 0;
@@ -44,7 +44,7 @@ static enum restore_action decide_with_live_peer(const struct restore_startup *s
     }
     if (is_bootstrapping) {
         buf_printf(
-            why,
+            error,
             "%s is starting a new, empty cluster, but this machine %s. To restore, stop that "
             "member, remove its data directory, and check its ETCD_RESTORE and its "
             "repository. To create a new cluster, start once with ETCD_RESTORE=none",
@@ -53,27 +53,27 @@ static enum restore_action decide_with_live_peer(const struct restore_startup *s
                                             : "does not see an empty backup repository");
         return RESTORE_ACTION_EXIT;
     }
-    disk_lost_describe(s, why);
+    disk_lost_describe(s, error);
     return RESTORE_ACTION_EXIT;
 }
 
 /* An unmounted file system looks like an empty repository, so emptiness proves nothing. */
-static enum restore_action decide_without_backup(const struct restore_startup *s, struct buf *why)
+static enum restore_action decide_without_backup(const struct restore_startup *s, struct buf *error)
 {
     if (s->repo_state == RESTORE_REPO_UNUSABLE) {
-        buf_printf(why,
+        buf_printf(error,
                    "this machine has no data, and %s has no usable recovery point although it is "
                    "not empty (it contains %s). Check the URL and the keys with `cairnutl backup "
                    "ls`. To create a new cluster anyway, start once with ETCD_RESTORE=none",
                    s->repo_url, s->repo_detail);
     } else if (s->mode == RESTORE_MODE_RESTORE) {
-        buf_printf(why,
+        buf_printf(error,
                    "this machine has no data and is set to restore a backup, but %s is empty. "
                    "Check that the file system is mounted and the URL is correct. To create a new "
                    "cluster, start once with ETCD_RESTORE=ask and without ETCD_RESTORE_FROM",
                    s->repo_url);
     } else if (s->restoring_url != NULL) {
-        buf_printf(why,
+        buf_printf(error,
                    "%s is restoring this cluster from a backup, but on this machine %s is empty. "
                    "Check that the file system is mounted, and set the same ETCD_RESTORE here",
                    s->restoring_url, s->repo_url);
@@ -83,18 +83,18 @@ static enum restore_action decide_without_backup(const struct restore_startup *s
     return RESTORE_ACTION_EXIT;
 }
 
-enum restore_action restore_startup_decide(const struct restore_startup *s, struct buf *why)
+enum restore_action restore_startup_decide(const struct restore_startup *s, struct buf *error)
 {
     if (s->mode == RESTORE_MODE_NONE) {
         return RESTORE_ACTION_START;
     }
     if (s->live_peer.url != NULL) {
         bool is_ordinary = s->mode == RESTORE_MODE_REFUSE && s->repo_state == RESTORE_REPO_EMPTY;
-        return is_ordinary ? RESTORE_ACTION_START : decide_with_live_peer(s, why);
+        return is_ordinary ? RESTORE_ACTION_START : decide_with_live_peer(s, error);
     }
     if (s->repo_state == RESTORE_REPO_UNREACHABLE) {
         buf_printf(
-            why,
+            error,
             "this machine has no data, nobody else answers, and whether there is a backup to "
             "restore cannot be seen: %s.  To begin a new cluster without looking: "
             "ETCD_RESTORE=none, for this one start",
@@ -102,11 +102,11 @@ enum restore_action restore_startup_decide(const struct restore_startup *s, stru
         return RESTORE_ACTION_EXIT;
     }
     if (s->repo_state != RESTORE_REPO_HAS_BACKUP) {
-        return decide_without_backup(s, why);
+        return decide_without_backup(s, error);
     }
     if (s->mode == RESTORE_MODE_REFUSE) {
         buf_printf(
-            why,
+            error,
             "this machine has no data, nobody else answers, and %s holds a backup up to %s.  "
             "To bring it back: ETCD_RESTORE=latest on every machine.  For a new cluster: "
             "another ETCD_BACKUP_TO",
@@ -118,16 +118,16 @@ enum restore_action restore_startup_decide(const struct restore_startup *s, stru
 
 /* ---- the barrier ---- */
 
-static void peer_describe(const struct restore_barrier_peer *o, struct buf *reason)
+static void peer_describe(const struct restore_barrier_peer *o, struct buf *error)
 {
-    buf_printf(reason, "%s%s (%s): ", reason->len > 0 ? "; " : "", o->name, o->url);
+    buf_printf(error, "%s%s (%s): ", error->len > 0 ? "; " : "", o->name, o->url);
 }
 
-static void point_describe(const struct restore_barrier_plan *p, struct buf *reason)
+static void point_describe(const struct restore_barrier_plan *p, struct buf *error)
 {
     char time[BACKUP_RFC3339_BYTES];
     backup_time_rfc3339(p->time_s, time);
-    buf_printf(reason, "revision %" PRId64 " of %s", p->revision, time);
+    buf_printf(error, "revision %" PRId64 " of %s", p->revision, time);
 }
 
 static bool is_same_point(const struct restore_barrier_plan *a,
@@ -144,29 +144,29 @@ static bool is_agreed(const struct restore_barrier *r, const struct restore_barr
 }
 
 static void wait_describe(const struct restore_barrier *r, const struct restore_barrier_peer *o,
-                          struct buf *reason)
+                          struct buf *error)
 {
-    peer_describe(o, reason);
+    peer_describe(o, error);
     if (o->state == BARRIER_PEER_UNREACHABLE) {
-        buf_printf(reason,
+        buf_printf(error,
                    "no answer; if that machine is lost for good: ETCD_RESTORE_WITHOUT=%s on the "
                    "others",
                    o->name);
     } else if (o->state == BARRIER_PEER_FORBIDDEN) {
-        buf_append_cstr(reason, "tells only members, and cannot see that this is one: with TLS "
-                                "ETCD_PEER_CLIENT_CERT_AUTH=true on all machines, without it "
-                                "ETCD_BACKUP_PLAIN_PEERS=true");
+        buf_append_cstr(error, "tells only members, and cannot see that this is one: with TLS "
+                               "ETCD_PEER_CLIENT_CERT_AUTH=true on all machines, without it "
+                               "ETCD_BACKUP_PLAIN_PEERS=true");
     } else if (o->plan.cluster_id == 0) {
-        buf_printf(reason, "still restores, %" PRIu64 " of %" PRIu64 " objects", o->objects_done,
+        buf_printf(error, "still restores, %" PRIu64 " of %" PRIu64 " objects", o->objects_done,
                    o->objects_total);
     } else if (!is_same_point(&o->plan, &r->plan)) {
-        buf_append_cstr(reason, "restores ");
-        point_describe(&o->plan, reason);
-        buf_append_cstr(reason, ", this machine ");
-        point_describe(&r->plan, reason);
-        buf_append_cstr(reason, "; ETCD_RESTORE must be the same on all");
+        buf_append_cstr(error, "restores ");
+        point_describe(&o->plan, error);
+        buf_append_cstr(error, ", this machine ");
+        point_describe(&r->plan, error);
+        buf_append_cstr(error, "; ETCD_RESTORE must be the same on all");
     } else {
-        buf_printf(reason,
+        buf_printf(error,
                    "restores a cluster of %.*s, this machine one of %.*s; ETCD_RESTORE_WITHOUT and "
                    "ETCD_INITIAL_CLUSTER must be the same on all",
                    (int)o->plan.members.len, (const char *)o->plan.members.data,
@@ -175,7 +175,7 @@ static void wait_describe(const struct restore_barrier *r, const struct restore_
 }
 
 enum restore_barrier_decision restore_barrier_evaluate(const struct restore_barrier *r,
-                                                       struct buf *reason)
+                                                       struct buf *error)
 {
     bool has_running_peer = false;
     for (size_t i = 0; i < r->count; i++) {
@@ -184,18 +184,18 @@ enum restore_barrier_decision restore_barrier_evaluate(const struct restore_barr
             continue;
         }
         if (o->plan.cluster_id != r->plan.cluster_id) {
-            buf_clear(reason);
-            peer_describe(o, reason);
-            buf_printf(reason,
+            buf_clear(error);
+            peer_describe(o, error);
+            buf_printf(error,
                        "lives in cluster %" PRIx64
                        ", which is not the restored one: not all of it was lost",
                        o->plan.cluster_id);
             return BARRIER_REFUSE;
         }
         if (o->has_seen_us_serve) {
-            buf_clear(reason);
-            peer_describe(o, reason);
-            buf_append_cstr(reason,
+            buf_clear(error);
+            peer_describe(o, error);
+            buf_append_cstr(error,
                             "has had this machine in the restored cluster: its disk was lost "
                             "again, and with it votes that it gave");
             return BARRIER_REFUSE;
@@ -207,16 +207,16 @@ enum restore_barrier_decision restore_barrier_evaluate(const struct restore_barr
     }
     for (size_t i = 0; i < r->count; i++) {
         if (!r->peers[i].is_excluded && !is_agreed(r, &r->peers[i])) {
-            wait_describe(r, &r->peers[i], reason);
+            wait_describe(r, &r->peers[i], error);
         }
     }
     if (r->quiet_ms < r->quiet_min_ms) {
-        buf_printf(reason,
+        buf_printf(error,
                    "%sthe old cluster may still write to the backup: %" PRIu64
                    " s more without anything new are needed",
-                   reason->len > 0 ? "; " : "", (r->quiet_min_ms - r->quiet_ms + 999) / 1000);
+                   error->len > 0 ? "; " : "", (r->quiet_min_ms - r->quiet_ms + 999) / 1000);
     }
-    return reason->len > 0 ? BARRIER_WAIT : BARRIER_PROCEED;
+    return error->len > 0 ? BARRIER_WAIT : BARRIER_PROCEED;
 }
 
 bool restore_barrier_is_outdated(const struct restore_barrier_plan *p,

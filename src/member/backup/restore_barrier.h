@@ -74,8 +74,8 @@ struct restore_startup {
 enum restore_action { RESTORE_ACTION_START, RESTORE_ACTION_RESTORE, RESTORE_ACTION_EXIT };
 
 /* Decides how a machine without data starts. For RESTORE_ACTION_EXIT, the problem and its remedy
- * are appended to `why`. */
-enum restore_action restore_startup_decide(const struct restore_startup *s, struct buf *why);
+ * are appended to `error`. */
+enum restore_action restore_startup_decide(const struct restore_startup *s, struct buf *error);
 
 /* ---- the barrier ---- */
 
@@ -119,10 +119,10 @@ struct restore_barrier {
 
 enum restore_barrier_decision { BARRIER_WAIT, BARRIER_PROCEED, BARRIER_REFUSE };
 
-/* Decides whether the staged member may start. `reason` must be empty. For BARRIER_WAIT and
+/* Decides whether the staged member may start. `error` must be empty. For BARRIER_WAIT and
  * BARRIER_REFUSE it receives the peers concerned and the remedy. */
 enum restore_barrier_decision restore_barrier_evaluate(const struct restore_barrier *r,
-                                                       struct buf *reason);
+                                                       struct buf *error);
 
 /* Returns true if a plan for `latest` must be rebuilt, because the old cluster has uploaded since
  * or the listing was incomplete. `end_at_download` and `end` describe the timeline before the

@@ -56,18 +56,19 @@ backup_restored_find_existing(const struct backup_timeline_info *timelines, size
 }
 
 int backup_restored_init(const struct backup_restored_spec *spec, int64_t start_revision,
-                         struct backup_restored_cluster *out, struct buf *why)
+                         struct backup_restored_cluster *out, struct buf *error)
 {
     const struct backup_point *point = spec->point;
     struct buf text = BUF_INIT;
     *out = (struct backup_restored_cluster){.start_revision = start_revision};
     if (point->last_record >= start_revision) {
-        buf_append_cstr(why, "the backup contains higher revisions than its object names show; it "
-                             "was not written by this cluster");
+        buf_append_cstr(error,
+                        "the backup contains higher revisions than its object names show; it "
+                        "was not written by this cluster");
         return ERR_CORRUPT;
     }
     if (start_revision > BACKUP_REV_MAX / 2) {
-        buf_printf(why,
+        buf_printf(error,
                    "the restored cluster would start at revision %" PRId64
                    ", which is too high. Check the repository for forged timelines and forged "
                    "\"" BACKUP_RESERVATION_PREFIX "\" objects",
@@ -82,7 +83,7 @@ int backup_restored_init(const struct backup_restored_spec *spec, int64_t start_
                                          .time_s = point->time_s};
     restore_barrier_id_seed(spec->from, point->revision, start_revision, &text);
     int err =
-        restore_new_cluster_init(spec->members, buf_cstr(&text), spec->name, &out->cluster, why);
+        restore_new_cluster_init(spec->members, buf_cstr(&text), spec->name, &out->cluster, error);
     buf_deinit(&text);
     return err;
 }
@@ -90,22 +91,22 @@ int backup_restored_init(const struct backup_restored_spec *spec, int64_t start_
 /* ---- reserving ---- */
 
 static int claim_for(const struct backup_fetch *f, const struct backup_restored_cluster *h,
-                     struct backup_reservation *claim, struct buf *why)
+                     struct backup_reservation *claim, struct buf *error)
 {
     claim->start_revision = h->start_revision;
     claim->cluster_id = h->cluster.cluster_id;
-    return backup_reservation_claim(f, claim, why);
+    return backup_reservation_claim(f, claim, error);
 }
 
 static int reserve_at(const struct backup_fetch *f, const struct backup_restored_spec *spec,
                       int64_t start, struct backup_reservation *claim,
-                      struct backup_restored_cluster *out, struct buf *why)
+                      struct backup_restored_cluster *out, struct buf *error)
 {
     struct buf text = BUF_INIT;
-    int err = backup_restored_init(spec, start, out, why);
+    int err = backup_restored_init(spec, start, out, error);
     int claim_err = err != 0 ? 0 : claim_for(f, out, claim, &text);
     if (claim_err == ERR_EXISTS) {
-        buf_printf(why, "--start-revision %" PRId64 " was used before: %s. Choose a higher one",
+        buf_printf(error, "--start-revision %" PRId64 " was used before: %s. Choose a higher one",
                    start, buf_cstr(&text));
         err = claim_err;
     } else if (claim_err != 0) {
@@ -119,7 +120,7 @@ static int reserve_at(const struct backup_fetch *f, const struct backup_restored
 
 static int reserve_from(const struct backup_fetch *f, const struct backup_restored_spec *spec,
                         int64_t start_revision, struct backup_reservation *claim,
-                        struct backup_restored_cluster *out, struct buf *why)
+                        struct backup_restored_cluster *out, struct buf *error)
 {
     struct buf text = BUF_INIT;
     int claim_err = ERR_EXISTS;
@@ -127,12 +128,12 @@ static int reserve_from(const struct backup_fetch *f, const struct backup_restor
     for (unsigned n = 0; err == 0 && claim_err == ERR_EXISTS && n < RESERVE_TRIES_MAX; n++) {
         backup_restored_deinit(out);
         buf_clear(&text);
-        err = backup_restored_init(spec, start_revision, out, why);
+        err = backup_restored_init(spec, start_revision, out, error);
         claim_err = err != 0 ? 0 : claim_for(f, out, claim, &text);
         start_revision = backup_bump_revision(start_revision);
     }
     if (claim_err != 0) {
-        buf_printf(why,
+        buf_printf(error,
                    "cannot record the restore in the repository: %s. A later restore could then "
                    "reuse its revisions and cluster ID. Allow writing, or pass the same "
                    "--start-revision on every machine: at least %" PRId64
@@ -146,23 +147,23 @@ static int reserve_from(const struct backup_fetch *f, const struct backup_restor
 
 int backup_restored_reserve(const struct backup_fetch *f, const struct backup_restored_spec *spec,
                             int64_t lowest, int64_t start, struct backup_reservation *claim,
-                            struct backup_restored_cluster *out, struct buf *why)
+                            struct backup_restored_cluster *out, struct buf *error)
 {
     int64_t reserved;
     *out = (struct backup_restored_cluster){0};
     claim->member = spec->name;
-    int err = backup_reservation_highest(f, &reserved, why);
+    int err = backup_reservation_highest(f, &reserved, error);
     if (err != 0) {
         return err;
     }
     int64_t unused = max_i64(lowest, backup_bump_revision(reserved));
     int64_t first = reserved >= lowest ? reserved : unused;
     if (start == 0) {
-        err = reserve_from(f, spec, first, claim, out, why);
+        err = reserve_from(f, spec, first, claim, out, error);
     } else if (start == first || start >= unused) {
-        err = reserve_at(f, spec, start, claim, out, why);
+        err = reserve_at(f, spec, start, claim, out, error);
     } else {
-        buf_printf(why,
+        buf_printf(error,
                    "--start-revision %" PRId64 " is too low: clients may have seen such "
                    "revisions. Use at least %" PRId64,
                    start, unused);

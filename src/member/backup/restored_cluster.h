@@ -54,7 +54,7 @@ backup_restored_find_existing(const struct backup_timeline_info *timelines, size
  * Errors: ERR_INVALID (spec->name is not a member), ERR_CORRUPT (the start revision is out of
  * range). */
 MUST_USE int backup_restored_init(const struct backup_restored_spec *spec, int64_t start_revision,
-                                  struct backup_restored_cluster *out, struct buf *why);
+                                  struct backup_restored_cluster *out, struct buf *error);
 
 /* Like backup_restored_init, but also reserves the start revision, for machines that cannot talk to
  * each other. Joins the newest reservation if it is for the same cluster and this member has not
@@ -70,7 +70,7 @@ MUST_USE int backup_restored_init(const struct backup_restored_spec *spec, int64
 MUST_USE int backup_restored_reserve(const struct backup_fetch *f,
                                      const struct backup_restored_spec *spec, int64_t lowest,
                                      int64_t start, struct backup_reservation *claim,
-                                     struct backup_restored_cluster *out, struct buf *why);
+                                     struct backup_restored_cluster *out, struct buf *error);
 /* Frees the strings of `h`. */
 void backup_restored_deinit(struct backup_restored_cluster *h);
 

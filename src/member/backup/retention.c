@@ -31,7 +31,7 @@ static bool count_parse(const char **at, char unit, uint32_t *out)
     return true;
 }
 
-int backup_retention_parse(const char *text, struct backup_retention *out, struct buf *why)
+int backup_retention_parse(const char *text, struct backup_retention *out, struct buf *error)
 {
     struct backup_retention k = {0};
     const char *at = text;
@@ -46,7 +46,7 @@ int backup_retention_parse(const char *text, struct backup_retention *out, struc
         (void)count_parse(&at, 'm', &k.months);
     }
     if (points == 0 || *at != '\0') {
-        buf_printf(why,
+        buf_printf(error,
                    "--backup-keep=%s does not say what to keep: 7d,30d,12w,12m is every point for "
                    "7 days, then an "
                    "image a day for 30 days, a week for 12 weeks, a month for 12 months; or all",

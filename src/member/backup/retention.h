@@ -30,9 +30,9 @@ struct backup_retention {
 };
 
 /* Parses a policy such as "7d,30d,12w,12m", or "all". Omitted counts after the first are 0. Returns
- * ERR_INVALID with an example in `why`. */
+ * ERR_INVALID with an example in `error`. */
 MUST_USE int backup_retention_parse(const char *text, struct backup_retention *out,
-                                    struct buf *why);
+                                    struct buf *error);
 
 /* Applies the policy to one timeline.
  *

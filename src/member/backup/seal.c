@@ -35,21 +35,21 @@ enum field {
 
 /* ---- keys ---- */
 
-static int key_add(struct backup_trust *t, const char *file, struct slice key, struct buf *why)
+static int key_add(struct backup_trust *t, const char *file, struct slice key, struct buf *error)
 {
     /* Editors and `echo` add a line end.  A binary key of minimum length may end in one. */
     while (key.len > BACKUP_AUTH_KEY_BYTES_MIN && isspace(key.data[key.len - 1])) {
         key.len--;
     }
     if (key.len < BACKUP_AUTH_KEY_BYTES_MIN) {
-        buf_printf(why,
+        buf_printf(error,
                    "the authentication key in %s has %zu bytes and needs at least %d. Create one "
                    "with `openssl rand -hex 32`",
                    file, key.len, BACKUP_AUTH_KEY_BYTES_MIN);
         return ERR_INVALID;
     }
     if (t->key_count == BACKUP_AUTH_KEYS_MAX) {
-        buf_printf(why, "cannot use %s: at most %d authentication keys are supported", file,
+        buf_printf(error, "cannot use %s: at most %d authentication keys are supported", file,
                    BACKUP_AUTH_KEYS_MAX);
         return ERR_INVALID;
     }
@@ -60,17 +60,17 @@ static int key_add(struct backup_trust *t, const char *file, struct slice key, s
 }
 
 static int key_load(struct backup_trust *t, struct env_disk *disk, const char *file,
-                    struct buf *why)
+                    struct buf *error)
 {
     struct buf key = BUF_INIT;
     struct env_stat st;
     int err = env_read_file(disk, file, KEY_FILE_BYTES_MAX, &key);
     if (err != 0) {
-        buf_printf(why, "cannot read the authentication key %s: %s", file,
+        buf_printf(error, "cannot read the authentication key %s: %s", file,
                    err == ERR_TOO_LARGE ? "the file is too large"
                                         : disk->ops->last_error_text(disk));
     } else {
-        err = key_add(t, file, buf_slice(&key), why);
+        err = key_add(t, file, buf_slice(&key), error);
     }
     if (err == 0 && disk->ops->stat(disk, file, &st) == 0 && (st.mode & MODE_OTHERS) != 0) {
         log_warn("all local users can access the backup authentication key; run chmod o-rwx on it",
@@ -84,14 +84,14 @@ static int key_load(struct backup_trust *t, struct env_disk *disk, const char *f
 }
 
 int backup_trust_load(struct backup_trust *trust, struct env_disk *disk, const char *files,
-                      struct buf *why)
+                      struct buf *error)
 {
     int err = 0;
     const char *at = files == NULL || files[0] == '\0' ? NULL : files;
     while (err == 0 && at != NULL) {
         const char *end = strchr(at, ',');
         char *file = end == NULL ? mem_strdup(at) : mem_strndup(at, (size_t)(end - at));
-        err = key_load(trust, disk, file, why);
+        err = key_load(trust, disk, file, error);
         mem_free(file);
         at = end == NULL ? NULL : end + 1;
     }
@@ -170,25 +170,26 @@ static bool tag_is_authentic(const struct backup_trust *t, struct slice tag)
     return false;
 }
 
-static int reject(struct buf *why, int err, const char *reason)
+static int reject(struct buf *error, int err, const char *reason)
 {
-    if (why != NULL) {
-        buf_append_cstr(why, reason);
+    if (error != NULL) {
+        buf_append_cstr(error, reason);
     }
     return err;
 }
 
 /* `tag` is empty for an object without a seal. */
-static int tag_authenticate(const struct backup_trust *t, struct slice tag, struct buf *why)
+static int tag_authenticate(const struct backup_trust *t, struct slice tag, struct buf *error)
 {
     bool has_hmac = tag.len == TAG_BYTES_MAX;
     if (t->allows_unauthenticated || tag_is_authentic(t, tag) || (t->key_count == 0 && !has_hmac)) {
         return 0;
     }
     if (t->key_count == 0) {
-        return reject(why, ERR_ACCESS, "it is authenticated, but no authentication key was given");
+        return reject(error, ERR_ACCESS,
+                      "it is authenticated, but no authentication key was given");
     }
-    return reject(why, ERR_CORRUPT,
+    return reject(error, ERR_CORRUPT,
                   has_hmac ? "authentication failed: it is forged, or was written with another key"
                            : "authentication failed: it is forged, or was written without a key");
 }
@@ -284,19 +285,19 @@ void backup_seal_attach(const struct backup_trust *trust, const char *name,
 /* ---- verification ---- */
 
 static int sealed_verify(const char *name, struct slice all, struct slice encoded,
-                         struct backup_seal *out, struct slice *out_tag, struct buf *why)
+                         struct backup_seal *out, struct slice *out_tag, struct buf *error)
 {
     uint8_t checksum[SHA256_BYTES];
     struct slice sealed_name;
     if (!seal_decode(encoded, out, &sealed_name, out_tag)) {
-        return reject(why, ERR_CORRUPT, "it is corrupt: its header is malformed");
+        return reject(error, ERR_CORRUPT, "it is corrupt: its header is malformed");
     }
     checksum_around(all, *out_tag, checksum);
     if (memcmp(checksum, out_tag->data, SHA256_BYTES) != 0) {
-        return reject(why, ERR_CORRUPT, "it is corrupt: checksum mismatch");
+        return reject(error, ERR_CORRUPT, "it is corrupt: checksum mismatch");
     }
     if (!slice_equal_cstr(sealed_name, name)) {
-        return reject(why, ERR_CORRUPT, "it was renamed or copied: its header has another name");
+        return reject(error, ERR_CORRUPT, "it was renamed or copied: its header has another name");
     }
     out->hash = link_hash(name, out, *out_tag);
     return 0;
@@ -311,35 +312,35 @@ static int discard(void *arg, struct slice bytes)
 
 /* A plaintext object of version 0.2.0 can be checked only by its header and zstd's checksum. */
 static int unchained_verify(const char *name, const struct backup_header *header,
-                            struct slice content, struct buf *why)
+                            struct slice content, struct buf *error)
 {
     if (header->format >= BACKUP_FORMAT_SEALED) {
-        return reject(why, ERR_CORRUPT, "it is corrupt: its header has no checksum");
+        return reject(error, ERR_CORRUPT, "it is corrupt: its header has no checksum");
     }
     if (!backup_header_matches_name(header, name)) {
-        return reject(why, ERR_CORRUPT,
+        return reject(error, ERR_CORRUPT,
                       "it was renamed or copied: its header contradicts its name");
     }
     if (backup_unpack(header, content, discard, NULL) != 0) {
-        return reject(why, ERR_CORRUPT, "it is corrupt: it cannot be decompressed");
+        return reject(error, ERR_CORRUPT, "it is corrupt: it cannot be decompressed");
     }
     return 0;
 }
 
 static int plaintext_verify(const char *name, struct slice object, struct backup_seal *out,
-                            struct slice *out_tag, struct buf *why)
+                            struct slice *out_tag, struct buf *error)
 {
     struct backup_header *header = mem_alloc(sizeof(*header));
     struct slice content;
     int err = backup_header_read(object, header, &content);
     if (err == ERR_VERSION) {
-        (void)reject(why, err, "it was written by a newer release of Cairn; use that release");
+        (void)reject(error, err, "it was written by a newer release of Cairn; use that release");
     } else if (err != 0) {
-        err = reject(why, ERR_CORRUPT, "it is corrupt: it has no valid header");
+        err = reject(error, ERR_CORRUPT, "it is corrupt: it has no valid header");
     } else if (header->seal.len > 0) {
-        err = sealed_verify(name, object, header->seal, out, out_tag, why);
+        err = sealed_verify(name, object, header->seal, out, out_tag, error);
     } else {
-        err = unchained_verify(name, header, content, why);
+        err = unchained_verify(name, header, content, error);
         out->raft_index = header->index;
     }
     mem_free(header);
@@ -347,28 +348,28 @@ static int plaintext_verify(const char *name, struct slice object, struct backup
 }
 
 static int encrypted_verify(const char *name, struct slice object, struct backup_seal *out,
-                            struct slice *out_tag, struct buf *why)
+                            struct slice *out_tag, struct buf *error)
 {
     struct slice encoded;
     if (cms_seal_find(object, &encoded) != 0) {
-        return reject(why, ERR_CORRUPT, "it is corrupt: checksum mismatch");
+        return reject(error, ERR_CORRUPT, "it is corrupt: checksum mismatch");
     }
     object.len -= CMS_CHECKSUM_BYTES;
-    return encoded.len == 0 ? 0 : sealed_verify(name, object, encoded, out, out_tag, why);
+    return encoded.len == 0 ? 0 : sealed_verify(name, object, encoded, out, out_tag, error);
 }
 
 int backup_seal_verify(const struct backup_trust *trust, const char *name, struct slice object,
-                       struct backup_seal *out, struct buf *why)
+                       struct backup_seal *out, struct buf *error)
 {
     struct backup_seal seal = {0};
     struct slice tag = SLICE_NULL;
     bool is_encrypted = cms_is_encrypted(object);
-    int err = is_encrypted ? encrypted_verify(name, object, &seal, &tag, why)
-                           : plaintext_verify(name, object, &seal, &tag, why);
+    int err = is_encrypted ? encrypted_verify(name, object, &seal, &tag, error)
+                           : plaintext_verify(name, object, &seal, &tag, error);
     if (err == 0 && trust->requires_encryption && !is_encrypted) {
-        err = reject(why, ERR_CORRUPT, "it is plaintext, but this backup is encrypted");
+        err = reject(error, ERR_CORRUPT, "it is plaintext, but this backup is encrypted");
     }
-    err = err != 0 ? err : tag_authenticate(trust, tag, why);
+    err = err != 0 ? err : tag_authenticate(trust, tag, error);
     if (err == 0) {
         seal.is_encrypted = is_encrypted;
         *out = seal;

@@ -34,9 +34,9 @@ struct backup_trust {
 /* Loads authentication keys into `trust`.  `files` is a comma-separated list with one key per file;
  * NULL or "" loads none.  Blocks on the disk.
  * Errors: ERR_INVALID (key too short, too many files), ERR_TOO_LARGE (a file exceeds 4 KiB) or the
- * disk's; `why` names the file. */
+ * disk's; `error` names the file. */
 MUST_USE int backup_trust_load(struct backup_trust *trust, struct env_disk *disk, const char *files,
-                               struct buf *why);
+                               struct buf *error);
 
 /* Identifies the signing key to other members without revealing it.  0: there is no key. */
 uint64_t backup_trust_key_id(const struct backup_trust *trust);
@@ -78,14 +78,14 @@ void backup_seal_attach(const struct backup_trust *trust, const char *name,
 
 /* Verifies a piece or segment as it is stored under `name`. Needs no decryption key. Hashes the
  * whole object, so a serving member must not call it on the main thread. On failure the reason is
- * appended to `why`, which may be NULL.
+ * appended to `error`, which may be NULL.
  *
  * Errors:
  * - ERR_CORRUPT: corrupt, renamed, not authentic, or plaintext where encryption is required.
  * - ERR_ACCESS: it has an HMAC, and `trust` has neither a key nor allows_unauthenticated.
  * - ERR_VERSION: written in a newer format. */
 MUST_USE int backup_seal_verify(const struct backup_trust *trust, const char *name,
-                                struct slice object, struct backup_seal *out, struct buf *why);
+                                struct slice object, struct backup_seal *out, struct buf *error);
 
 /* ---- small JSON objects: origins and verification results ---- */
 

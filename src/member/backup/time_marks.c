@@ -208,7 +208,7 @@ static bool neighbors_are_usable(const struct backup_time_search *s, const struc
 
 /* Completes the neighbors for an error message with the base backups. */
 static void neighbors_describe(const struct backup_time_search *s, const struct backup_list *l,
-                               struct buf *why)
+                               struct buf *error)
 {
     struct backup_mark before = s->before.mark;
     struct backup_mark after = s->after.mark;
@@ -225,28 +225,28 @@ static void neighbors_describe(const struct backup_time_search *s, const struct 
         }
     }
     if (before.revision == 0 && after.revision == 0) {
-        buf_append_cstr(why, "this timeline has no recovery point");
+        buf_append_cstr(error, "this timeline has no recovery point");
         return;
     }
-    buf_append_cstr(why, before.revision == 0  ? "its first recovery point is "
-                         : after.revision == 0 ? "its newest recovery point by time is "
-                                               : "the nearest recovery points are ");
+    buf_append_cstr(error, before.revision == 0  ? "its first recovery point is "
+                           : after.revision == 0 ? "its newest recovery point by time is "
+                                                 : "the nearest recovery points are ");
     if (before.revision != 0) {
-        backup_point_describe(why, before.revision, before.time_s);
-        buf_append_cstr(why, after.revision != 0 ? " and " : "");
+        backup_point_describe(error, before.revision, before.time_s);
+        buf_append_cstr(error, after.revision != 0 ? " and " : "");
     }
     if (after.revision != 0) {
-        backup_point_describe(why, after.revision, after.time_s);
+        backup_point_describe(error, after.revision, after.time_s);
     }
 }
 
 int backup_time_search_finish(const struct backup_time_search *s, const struct backup_list *l,
-                              struct backup_located_mark *out, struct buf *why)
+                              struct backup_located_mark *out, struct buf *error)
 {
     char time[BACKUP_RFC3339_BYTES];
     backup_time_rfc3339(s->time_s, time);
     if (s->conflict != 0) {
-        buf_printf(why,
+        buf_printf(error,
                    "%s is ambiguous because a clock was wrong: both revision %" PRId64
                    " and revision %" PRId64 " are recorded for it. Restore by revision",
                    time, s->bracket.mark.revision, s->conflict);
@@ -260,10 +260,10 @@ int backup_time_search_finish(const struct backup_time_search *s, const struct b
         if (!is_outvoted(s, l, out->mark.revision)) {
             return 0;
         }
-        buf_printf(why, "a clock went backward around %s; ", time);
+        buf_printf(error, "a clock went backward around %s; ", time);
     }
-    buf_printf(why, "the backup does not record the state at %s: ", time);
-    neighbors_describe(s, l, why);
-    buf_append_cstr(why, ". Restore by revision");
+    buf_printf(error, "the backup does not record the state at %s: ", time);
+    neighbors_describe(s, l, error);
+    buf_append_cstr(error, ". Restore by revision");
     return ERR_NOT_FOUND;
 }

@@ -85,9 +85,9 @@ bool backup_time_is_near(const struct backup_list *l, size_t i, int64_t time_s);
 void backup_time_search_add(struct backup_time_search *s, const struct backup_segment *object,
                             const struct backup_header *header, bool is_chained);
 /* Returns the mark that gives the revision at time_s.  `l` lists the whole timeline.
- * ERR_NOT_FOUND: the marks do not determine it; `why` shows the neighbors. */
+ * ERR_NOT_FOUND: the marks do not determine it; `error` shows the neighbors. */
 MUST_USE int backup_time_search_finish(const struct backup_time_search *s,
                                        const struct backup_list *l, struct backup_located_mark *out,
-                                       struct buf *why);
+                                       struct buf *error);
 
 #endif

@@ -113,29 +113,29 @@ static bool was_written_after(const struct backup_timeline_info *other,
 }
 
 static void timelines_describe(const struct backup_timeline_info *timelines, size_t count,
-                               struct buf *why)
+                               struct buf *error)
 {
     for (size_t i = 0; i < count; i++) {
         if (timelines[i].revision > 0) {
-            buf_printf(why, "; --life %" PRIu32 " ends at ", timelines[i].timeline.number);
-            backup_point_describe(why, timelines[i].revision, timelines[i].time_s);
+            buf_printf(error, "; --life %" PRIu32 " ends at ", timelines[i].timeline.number);
+            backup_point_describe(error, timelines[i].revision, timelines[i].time_s);
         }
     }
 }
 
-/* Returns true, with the reason in `why`, if `newest` is not a safe default because of `other`. */
+/* Returns true, with the reason in `error`, if `newest` is not a safe default because of `other`. */
 static bool is_conflicting(const struct backup_timeline_info *timelines, size_t count,
                            const struct backup_timeline_info *other,
-                           const struct backup_timeline_info *newest, struct buf *why)
+                           const struct backup_timeline_info *newest, struct buf *error)
 {
     if (other->timeline.number == newest->timeline.number ||
         root_of(timelines, count, other) != root_of(timelines, count, newest)) {
-        buf_printf(why, "timelines %" PRIu32 " and %" PRIu32 " are unrelated",
+        buf_printf(error, "timelines %" PRIu32 " and %" PRIu32 " are unrelated",
                    other->timeline.number, newest->timeline.number);
         return true;
     }
     if (was_written_after(other, newest)) {
-        buf_printf(why,
+        buf_printf(error,
                    "timeline %" PRIu32 " was written after timeline %" PRIu32
                    " began, as in a restore drill",
                    other->timeline.number, newest->timeline.number);
@@ -145,7 +145,7 @@ static bool is_conflicting(const struct backup_timeline_info *timelines, size_t 
 }
 
 int backup_timeline_choose(const struct backup_timeline_info *timelines, size_t count,
-                           uint32_t number, size_t *out, struct buf *why)
+                           uint32_t number, size_t *out, struct buf *error)
 {
     size_t newest = count;
     size_t matches = 0;
@@ -156,13 +156,13 @@ int backup_timeline_choose(const struct backup_timeline_info *timelines, size_t 
         }
     }
     if (newest == count) {
-        buf_append_cstr(why, number == 0 ? "this repository has no recovery point yet"
-                                         : "that timeline has no recovery point here");
-        timelines_describe(timelines, count, why);
+        buf_append_cstr(error, number == 0 ? "this repository has no recovery point yet"
+                                           : "that timeline has no recovery point here");
+        timelines_describe(timelines, count, error);
         return ERR_NOT_FOUND;
     }
     if (number != 0 && matches > 1) {
-        buf_printf(why,
+        buf_printf(error,
                    "two clusters created timeline %" PRIu32 " at the same time. Copy the directory "
                    "of the one that you need into an empty repository",
                    number);
@@ -170,9 +170,9 @@ int backup_timeline_choose(const struct backup_timeline_info *timelines, size_t 
     }
     for (size_t i = 0; number == 0 && i < newest; i++) {
         if (timelines[i].revision > 0 &&
-            is_conflicting(timelines, count, &timelines[i], &timelines[newest], why)) {
-            buf_append_cstr(why, ", so there is no default. Choose a timeline");
-            timelines_describe(timelines, count, why);
+            is_conflicting(timelines, count, &timelines[i], &timelines[newest], error)) {
+            buf_append_cstr(error, ", so there is no default. Choose a timeline");
+            timelines_describe(timelines, count, error);
             return ERR_INVALID;
         }
     }
@@ -204,7 +204,7 @@ static bool is_claimed_twice(const struct backup_timeline_info *child,
 }
 
 int backup_timeline_for_target(const struct backup_timeline_info *timelines, size_t count,
-                               struct backup_target target, size_t *chosen, struct buf *why)
+                               struct backup_target target, size_t *chosen, struct buf *error)
 {
     const struct backup_timeline_info *info = &timelines[*chosen];
     for (const struct backup_timeline_info *child = info, *parent;
@@ -213,20 +213,20 @@ int backup_timeline_for_target(const struct backup_timeline_info *timelines, siz
             continue; /* it has no data; its own parent may */
         }
         if (is_claimed_twice(child, parent, target)) {
-            buf_printf(why,
+            buf_printf(error,
                        "timelines %" PRIu32 " and %" PRIu32
                        " both cover that time, because a clock was wrong. Choose a timeline",
                        parent->timeline.number, child->timeline.number);
-            timelines_describe(timelines, count, why);
+            timelines_describe(timelines, count, error);
             return ERR_INVALID;
         }
         if (target.kind == BACKUP_TO_TIME && target.at > parent->time_s &&
             target.at < child->first_time_s) {
-            buf_printf(why, "that time is between two timelines: timeline %" PRIu32 " ends at ",
+            buf_printf(error, "that time is between two timelines: timeline %" PRIu32 " ends at ",
                        parent->timeline.number);
-            backup_point_describe(why, parent->revision, parent->time_s);
-            buf_printf(why, ", and timeline %" PRIu32 " begins at ", child->timeline.number);
-            backup_point_describe(why, child->first_revision, child->first_time_s);
+            backup_point_describe(error, parent->revision, parent->time_s);
+            buf_printf(error, ", and timeline %" PRIu32 " begins at ", child->timeline.number);
+            backup_point_describe(error, child->first_revision, child->first_time_s);
             return ERR_NOT_FOUND;
         }
         if (!belongs_to_parent(child, parent, target)) {

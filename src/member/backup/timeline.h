@@ -53,16 +53,16 @@ bool backup_timeline_descends(const struct backup_timeline_info *timelines, size
 
 /* Sets *out to the index of timeline `number`, or of the default timeline if `number` is 0.
  * `timelines` is in name order.
- * Errors: ERR_NOT_FOUND (no such timeline with data), ERR_INVALID (the choice is ambiguous). `why`
+ * Errors: ERR_NOT_FOUND (no such timeline with data), ERR_INVALID (the choice is ambiguous). `error`
  * lists the timelines. */
 MUST_USE int backup_timeline_choose(const struct backup_timeline_info *timelines, size_t count,
-                                    uint32_t number, size_t *out, struct buf *why);
+                                    uint32_t number, size_t *out, struct buf *error);
 /* Moves *chosen to an ancestor if `target` lies before the start of that timeline.
  * ERR_NOT_FOUND: the time is between a timeline and its parent.
  * ERR_INVALID: a clock was wrong, and a timeline and its parent both claim the time. */
 MUST_USE int backup_timeline_for_target(const struct backup_timeline_info *timelines, size_t count,
                                         struct backup_target target, size_t *chosen,
-                                        struct buf *why);
+                                        struct buf *error);
 
 /* Returns the start revision of a restored cluster: the second multiple of 1,000,000,000 above
  * `highest`. The margin covers revisions that clients saw but that were never uploaded. Source:

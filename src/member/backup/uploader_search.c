@@ -433,16 +433,16 @@ static void base_adopt(struct backup_uploader *s)
     const struct backup_target head = {.kind = BACKUP_TO_REVISION, .at = s->rev};
     const struct backup_listed_base *base = backup_list_base(&l->list, l->target);
     struct backup_plan p;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     s->has_base = base != NULL && has_same_recipients(s, &l->base_seal) &&
                   has_same_recipients(s, &s->search.head);
     if (s->has_base && base->name.revision < s->rev) {
-        s->has_base = backup_plan_make(&l->list, head, &p, &why) == 0;
+        s->has_base = backup_plan_make(&l->list, head, &p, &error) == 0;
         if (s->has_base) {
             backup_plan_deinit(&p);
         }
     }
-    buf_deinit(&why);
+    buf_deinit(&error);
     s->gapless_from = s->has_base ? base->name.revision : s->rev;
     s->base_s = base == NULL ? 0 : base->name.time_s;
     s->base_rev = base == NULL ? 0 : base->name.revision;

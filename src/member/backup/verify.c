@@ -15,7 +15,7 @@ struct verifier {
     struct backup_timeline timeline;
     const char *path;
     struct backup_verify_result *out;
-    struct buf *why;
+    struct buf *error;
     uint64_t timeline_id;
     uint64_t base_index;
     bool is_base_encrypted;
@@ -34,9 +34,9 @@ static bool is_corruption(int err)
 static int object_read(struct verifier *c, const char *name, struct backup_seal *seal,
                        bool *out_is_opaque)
 {
-    int err = backup_fetch_object(c->f, name, &c->timeline_id, seal, c->why);
+    int err = backup_fetch_object(c->f, name, &c->timeline_id, seal, c->error);
     *out_is_opaque = err == 0 && seal->is_encrypted && c->f->key == NULL;
-    return err != 0 || *out_is_opaque ? err : backup_fetch_decrypt(c->f, name, c->why);
+    return err != 0 || *out_is_opaque ? err : backup_fetch_decrypt(c->f, name, c->error);
 }
 
 static void progress(struct verifier *c, size_t done, size_t count)
@@ -63,7 +63,7 @@ static int segment_parse(struct verifier *c, const char *name, struct backup_hea
     int err = backup_header_read(rcbuf_slice(c->f->call.bytes), header, &content);
     err = err != 0 ? err : backup_segment_read(header, content, &reader);
     if (err != 0) {
-        buf_printf(c->why, "%s/%s: %s", c->f->store->url, name, err_text(err));
+        buf_printf(c->error, "%s/%s: %s", c->f->store->url, name, err_text(err));
     }
     return err;
 }
@@ -79,8 +79,8 @@ static int segment_read(struct verifier *c, const struct backup_plan *p,
     backup_segment_name(&c->timeline, segment, name);
     int err = object_read(c, name, &seal, &is_opaque);
     if (err == 0 && c->is_base_encrypted && !seal.is_encrypted && !c->f->allows_plaintext) {
-        buf_printf(c->why, "%s/%s: it is plaintext, but this backup is encrypted", c->f->store->url,
-                   name);
+        buf_printf(c->error, "%s/%s: it is plaintext, but this backup is encrypted",
+                   c->f->store->url, name);
         err = ERR_CORRUPT;
     }
     c->is_opaque = c->is_opaque || (is_opaque && !backup_segment_precedes(segment, &p->base));
@@ -88,12 +88,12 @@ static int segment_read(struct verifier *c, const struct backup_plan *p,
     const struct backup_chain_entry entry = backup_chain_entry_of(segment, err == 0 ? &seal : NULL);
     backup_chain_add(chain, &entry);
     if ((is_corruption(err) || err == ERR_ACCESS) && backup_segment_precedes(segment, &p->base)) {
-        buf_clear(c->why); /* no recovery point from this base backup on needs it */
+        buf_clear(c->error); /* no recovery point from this base backup on needs it */
         header->quorum_hash = (struct backup_quorum_hash){0};
         return 0;
     }
     if (is_corruption(err)) {
-        buf_printf(c->why, "; the nearest recovery point is revision %" PRId64, chain->revision);
+        buf_printf(c->error, "; the nearest recovery point is revision %" PRId64, chain->revision);
     }
     return err;
 }
@@ -117,8 +117,8 @@ static int log_read(struct verifier *c, const struct backup_plan *p)
             progress(c, i + 1, p->part_count);
         }
     }
-    if (err == 0 && (err = backup_chain_verify(&chain, p, &point, c->why)) != 0) {
-        buf_printf(c->why, "; the nearest recovery point is revision %" PRId64, point.revision);
+    if (err == 0 && (err = backup_chain_verify(&chain, p, &point, c->error)) != 0) {
+        buf_printf(c->error, "; the nearest recovery point is revision %" PRId64, point.revision);
     }
     backup_chain_deinit(&chain);
     mem_free(header);
@@ -149,9 +149,9 @@ static int pieces_read(struct verifier *c, const struct backup_plan *p, uint32_t
 
 static void on_problem(void *arg, const char *text)
 {
-    struct buf *why = arg;
-    if (why->len == 0) {
-        buf_printf(why, "the database that was built is damaged: %s", text);
+    struct buf *error = arg;
+    if (error->len == 0) {
+        buf_printf(error, "the database that was built is damaged: %s", text);
     }
 }
 
@@ -160,8 +160,8 @@ static int file_compare(struct verifier *c, struct bolt_tx *tx)
     const struct backup_quorum_hash *p = &c->out->quorum_hash;
     struct mvcc_hash_value actual = {0};
     int64_t newest;
-    int err = bolt_check(tx, on_problem, c->why);
-    if (err != 0 || c->why->len > 0) {
+    int err = bolt_check(tx, on_problem, c->error);
+    if (err != 0 || c->error->len > 0) {
         return err != 0 ? err : ERR_CORRUPT;
     }
     err = mvcc_hash_file(tx, p->revision, p->compact_revision, &actual, &newest);
@@ -170,7 +170,7 @@ static int file_compare(struct verifier *c, struct bolt_tx *tx)
         return ERR_RPC_COMPACTED;
     }
     if (err == 0 && actual.hash != p->hash) {
-        buf_printf(c->why,
+        buf_printf(c->error,
                    "revision %" PRId64 " out of the backup has the hash %" PRIu32
                    ", and a majority of the members had %" PRIu32,
                    p->revision, actual.hash, p->hash);
@@ -185,14 +185,14 @@ static int file_check(struct verifier *c)
     struct bolt_tx *tx;
     int err = bolt_open_readonly(c->f->disk, c->path, text, &tx);
     if (err != 0) {
-        buf_printf(c->why, "cannot open the database that was built: %s",
+        buf_printf(c->error, "cannot open the database that was built: %s",
                    text[0] != '\0' ? text : err_text(err));
         return err;
     }
     err = file_compare(c, tx);
     bolt_close_readonly(tx);
-    if (err != 0 && c->why->len == 0) {
-        buf_printf(c->why, "cannot read the database that was built: %s", err_text(err));
+    if (err != 0 && c->error->len == 0) {
+        buf_printf(c->error, "cannot read the database that was built: %s", err_text(err));
     }
     return err;
 }
@@ -204,7 +204,7 @@ static int restore_and_compare(struct verifier *c, const struct backup_base *bef
     struct backup_point point;
     c->f->is_verifying = c->f->has_history = true;
     c->f->history_from = c->out->quorum_hash.compact_revision;
-    int err = backup_fetch_point(c->f, c->timeline, t, c->path, &point, c->why);
+    int err = backup_fetch_point(c->f, c->timeline, t, c->path, &point, c->error);
     c->f->is_verifying = c->f->has_history = false;
     if (err == 0) {
         err = file_check(c);
@@ -217,11 +217,11 @@ static int restore_and_compare(struct verifier *c, const struct backup_base *bef
 
 /* Describes an incomplete newest base backup. Pieces are uploaded in order, so either the upload is
  * in progress or pieces were deleted. */
-static void incomplete_describe(const struct backup_list *l, struct buf *why)
+static void incomplete_describe(const struct backup_list *l, struct buf *error)
 {
     const struct backup_base *last = l->base_count == 0 ? NULL : &l->bases[l->base_count - 1].name;
     if (last != NULL && last->piece < last->piece_count) {
-        buf_printf(why,
+        buf_printf(error,
                    "the newest image, of revision %" PRId64 ", has %" PRIu32 " of %" PRIu32
                    " pieces: a member is writing it, or somebody removed the others; then members "
                    "that back up begin another one within ten minutes",
@@ -235,7 +235,7 @@ static int plan_find(struct verifier *c, const struct backup_target *t, struct b
 {
     struct backup_list l;
     struct buf incomplete = BUF_INIT;
-    int err = backup_fetch_list(c->f, c->timeline, *t, &l, c->why);
+    int err = backup_fetch_list(c->f, c->timeline, *t, &l, c->error);
     if (err != 0) {
         return err;
     }
@@ -243,15 +243,15 @@ static int plan_find(struct verifier *c, const struct backup_target *t, struct b
     if (is_first) {
         incomplete_describe(&l, &incomplete);
     }
-    err = backup_plan_make(&l, *t, p, c->why);
+    err = backup_plan_make(&l, *t, p, c->error);
     if (err != 0 && is_first && backup_list_base(&l, *t) != NULL) {
         err = ERR_CORRUPT;
     } else if (err != 0) {
-        buf_clear(c->why);
-        buf_append_cstr(c->why, incomplete.len > 0
-                                    ? buf_cstr(&incomplete)
-                                    : "there is nothing to compare with yet: members write "
-                                      "a proof behind each new image");
+        buf_clear(c->error);
+        buf_append_cstr(c->error, incomplete.len > 0
+                                      ? buf_cstr(&incomplete)
+                                      : "there is nothing to compare with yet: members write "
+                                        "a proof behind each new image");
         err = ERR_END;
     } else if (is_first) {
         c->out->revision = p->revision;
@@ -285,8 +285,8 @@ static int base_verify(struct verifier *c, struct backup_target *t)
     /* The newest base backup passed. An older one only serves to find a quorum hash. */
     if (t->before_base.revision != 0 && c->out->quorum_hash.revision == 0 &&
         (is_corruption(err) || err == ERR_ACCESS)) {
-        buf_clear(c->why);
-        buf_append_cstr(c->why, "the newest base backup has no hash to compare with yet");
+        buf_clear(c->error);
+        buf_append_cstr(c->error, "the newest base backup has no hash to compare with yet");
         err = ERR_END;
     }
     if (err == ERR_AGAIN || err == ERR_RPC_COMPACTED) {
@@ -299,17 +299,17 @@ static int base_verify(struct verifier *c, struct backup_target *t)
 }
 
 int backup_verify(struct backup_fetch *f, struct backup_timeline timeline, const char *path,
-                  struct backup_verify_result *out, struct buf *why)
+                  struct backup_verify_result *out, struct buf *error)
 {
     struct backup_target t = {.kind = BACKUP_LATEST};
-    struct verifier c = {.f = f, .timeline = timeline, .path = path, .out = out, .why = why};
+    struct verifier c = {.f = f, .timeline = timeline, .path = path, .out = out, .error = error};
     *out = (struct backup_verify_result){0};
-    int err = backup_fetch_timeline_id(f, timeline, &c.timeline_id, why);
+    int err = backup_fetch_timeline_id(f, timeline, &c.timeline_id, error);
     if (err != 0) {
         return err;
     }
     while ((err = base_verify(&c, &t)) == ERR_AGAIN) {
-        buf_clear(why);
+        buf_clear(error);
     }
     if (err == ERR_END) {
         return ERR_NOT_FOUND;
@@ -319,7 +319,7 @@ int backup_verify(struct backup_fetch *f, struct backup_timeline timeline, const
 }
 
 int backup_verify_publish(struct backup_fetch *f, struct backup_timeline timeline,
-                          const struct backup_verify_result *v, int64_t now_s, struct buf *why)
+                          const struct backup_verify_result *v, int64_t now_s, struct buf *error)
 {
     char name[BACKUP_NAME_BYTES];
     const struct backup_verify_record r = {
@@ -330,7 +330,7 @@ int backup_verify_publish(struct backup_fetch *f, struct backup_timeline timelin
     struct buf json = BUF_INIT;
     buf_append_cstr(&json, "{\"format\":1");
     backup_seal_json(&f->trust, name, &json);
-    int err = backup_fetch_put(f, name, buf_slice(&json), why);
+    int err = backup_fetch_put(f, name, buf_slice(&json), error);
     buf_deinit(&json);
     return err;
 }

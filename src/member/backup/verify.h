@@ -28,16 +28,16 @@ struct backup_verify_result {
 /* Verifies `timeline`. A temporary database is created at `path`, which must not exist, and removed
  * again.
  *
- * Returns 0 if there is a result in *out. For BACKUP_DIFFERS, `why` describes the corruption.
+ * Returns 0 if there is a result in *out. For BACKUP_DIFFERS, `error` describes the corruption.
  * Returns ERR_NOT_FOUND if there is no base backup or quorum hash yet. Any other error means that
  * verification could not run. */
 MUST_USE int backup_verify(struct backup_fetch *f, struct backup_timeline timeline,
-                           const char *path, struct backup_verify_result *out, struct buf *why);
+                           const char *path, struct backup_verify_result *out, struct buf *error);
 /* Records the result in the repository, where the members read it. The object's name holds the
  * outcome. `now_s` is used if the repository does not report its time. Returns 0 or the
  * repository's error. */
 MUST_USE int backup_verify_publish(struct backup_fetch *f, struct backup_timeline timeline,
                                    const struct backup_verify_result *v, int64_t now_s,
-                                   struct buf *why);
+                                   struct buf *error);
 
 #endif

@@ -313,13 +313,13 @@ int initial_cluster_members(const struct initial_cluster *ic, const char *token,
 }
 
 /* Returns the local member with the peer URLs of `theirs`, or NULL with the last resolver error in
- * `reason`. */
+ * `error`. */
 static const struct member *match_one(const struct membership *local, const struct member *theirs,
-                                      const struct url_resolver *resolver, struct buf *reason)
+                                      const struct url_resolver *resolver, struct buf *error)
 {
     for (size_t i = 0; i < local->count; i++) {
-        buf_clear(reason);
-        if (urls_equal(&theirs->peer_urls, &local->members[i].peer_urls, resolver, reason) == 0) {
+        buf_clear(error);
+        if (urls_equal(&theirs->peer_urls, &local->members[i].peer_urls, resolver, error) == 0) {
             return &local->members[i];
         }
     }

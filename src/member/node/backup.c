@@ -156,7 +156,7 @@ void node_backup_init(struct node_backup *b, struct objstore *to, uint64_t inter
 /* Invalid certificates fail the startup, so that a mistake never results in an unencrypted
  * backup. */
 static int load_recipients(struct node_backup *b, const struct objstore_options *o,
-                           struct buf *reason)
+                           struct buf *error)
 {
     if (b->encrypt_to == NULL || b->encrypt_to[0] == '\0') {
         log_warn("the backup is not encrypted: whoever can read the store reads every key, Secrets "
@@ -167,7 +167,7 @@ static int load_recipients(struct node_backup *b, const struct objstore_options 
     struct buf text = BUF_INIT;
     int err = cms_recipients_load(o->env->disk, b->encrypt_to, &b->recipients, &text);
     if (err != 0) {
-        buf_printf(reason, "--backup-encrypt-to: %s", buf_cstr(&text));
+        buf_printf(error, "--backup-encrypt-to: %s", buf_cstr(&text));
     }
     buf_deinit(&text);
     return err;

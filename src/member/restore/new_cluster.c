@@ -39,19 +39,19 @@ static int members_text(struct bolt_tx *tx, struct buf *out)
 }
 
 int restore_members_read(struct env_disk *disk, const char *file, struct buf *out,
-                         struct buf *reason)
+                         struct buf *error)
 {
     char text[BOLT_ERROR_TEXT_BYTES] = "";
     struct bolt_tx *tx;
     int err = bolt_open_readonly(disk, file, text, &tx);
     if (err != 0) {
-        buf_printf(reason, "cannot open %s: %s", file, text[0] != '\0' ? text : err_text(err));
+        buf_printf(error, "cannot open %s: %s", file, text[0] != '\0' ? text : err_text(err));
         return err;
     }
     err = members_text(tx, out);
     bolt_close_readonly(tx);
     if (err != 0 || out->len == 0) {
-        buf_append_cstr(reason, "the backup does not say who was in the cluster");
+        buf_append_cstr(error, "the backup does not say who was in the cluster");
         return ERR_INVALID;
     }
     return 0;
@@ -67,15 +67,15 @@ static bool is_same_names(const struct initial_cluster *a, const struct initial_
 }
 
 static int exclude_members(const struct initial_cluster *ic, const char *excluded, struct buf *out,
-                           struct buf *reason)
+                           struct buf *error)
 {
     struct strv names = {0};
     int err = 0;
     strv_split(&names, excluded, ',');
     for (size_t i = 0; excluded[0] != '\0' && i < names.count; i++) {
         if (initial_cluster_find(ic, names.items[i]) == NULL) {
-            buf_printf(reason, "no member is called \"%s\"; the members are ", names.items[i]);
-            initial_cluster_format(reason, ic);
+            buf_printf(error, "no member is called \"%s\"; the members are ", names.items[i]);
+            initial_cluster_format(error, ic);
             err = ERR_INVALID;
             break;
         }
@@ -91,20 +91,19 @@ static int exclude_members(const struct initial_cluster *ic, const char *exclude
 }
 
 int restore_members_resolve(struct buf *members, const char *initial_cluster, const char *excluded,
-                            struct buf *reason)
+                            struct buf *error)
 {
     struct initial_cluster stored = {0};
     struct initial_cluster configured = {0};
     struct buf ignored_error = BUF_INIT;
     struct buf out = BUF_INIT;
-    int err = initial_cluster_parse(buf_cstr(members), &stored, reason);
+    int err = initial_cluster_parse(buf_cstr(members), &stored, error);
     bool use_configured =
         err == 0 && initial_cluster[0] != '\0' &&
         initial_cluster_parse(initial_cluster, &configured, &ignored_error) == 0 &&
         is_same_names(&configured, &stored);
-    err = err != 0
-              ? err
-              : exclude_members(use_configured ? &configured : &stored, excluded, &out, reason);
+    err = err != 0 ? err
+                   : exclude_members(use_configured ? &configured : &stored, excluded, &out, error);
     if (err == 0) {
         buf_clear(members);
         buf_append_slice(members, buf_slice(&out));
@@ -128,7 +127,7 @@ static int row_hash(void *arg, struct slice key, struct slice value)
     return 0;
 }
 
-int restore_state_hash(struct env_disk *disk, const char *file, uint64_t *out, struct buf *reason)
+int restore_state_hash(struct env_disk *disk, const char *file, uint64_t *out, struct buf *error)
 {
     static const enum schema_bucket buckets[] = {SCHEMA_AUTH, SCHEMA_AUTH_USERS, SCHEMA_AUTH_ROLES,
                                                  SCHEMA_LEASE, SCHEMA_CLUSTER};
@@ -142,7 +141,7 @@ int restore_state_hash(struct env_disk *disk, const char *file, uint64_t *out, s
         bolt_close_readonly(tx);
     }
     if (err != 0) {
-        buf_printf(reason, "cannot read users and leases from %s: %s", file, err_text(err));
+        buf_printf(error, "cannot read users and leases from %s: %s", file, err_text(err));
         return err;
     }
     *out = hash | 1;
@@ -166,7 +165,7 @@ static void derive_token(const char *point, struct slice members, struct buf *ou
 }
 
 int restore_new_cluster_init(struct slice members, const char *point, const char *name,
-                             struct restore_new_cluster *out, struct buf *reason)
+                             struct restore_new_cluster *out, struct buf *error)
 {
     struct initial_cluster ic = {0};
     struct membership ms;
@@ -174,17 +173,17 @@ int restore_new_cluster_init(struct slice members, const char *point, const char
     membership_init(&ms);
     buf_append_slice(&out->members, members);
     derive_token(point, members, &out->token);
-    int err = initial_cluster_parse(buf_cstr(&out->members), &ic, reason);
+    int err = initial_cluster_parse(buf_cstr(&out->members), &ic, error);
     const struct initial_member *own = err == 0 ? initial_cluster_find(&ic, name) : NULL;
     if (err == 0 && own == NULL) {
-        buf_printf(reason, "no member is called %s; the members are %s", name,
+        buf_printf(error, "no member is called %s; the members are %s", name,
                    buf_cstr(&out->members));
         err = ERR_INVALID;
     }
     for (size_t i = 0; err == 0 && i < own->urls.count; i++) {
         buf_printf(&out->urls, "%s%s", i > 0 ? "," : "", own->urls.items[i]);
     }
-    err = err != 0 ? err : initial_cluster_members(&ic, buf_cstr(&out->token), &ms, reason);
+    err = err != 0 ? err : initial_cluster_members(&ic, buf_cstr(&out->token), &ms, error);
     out->cluster_id = err == 0 ? membership_cluster_id(&ms) : 0;
     membership_deinit(&ms);
     initial_cluster_deinit(&ic);

@@ -14,7 +14,7 @@
 struct dir_reader {
     const struct offline_member_dirs *dirs;
     struct offline_member *out;
-    struct buf *reason;
+    struct buf *error;
     char *snap_dir;
     char *db_path;
     char *wal_dir;
@@ -34,23 +34,23 @@ static int check_data_dir(struct dir_reader *r)
     const char *dir = r->dirs->data_dir;
     struct env_stat st;
     if (disk->ops->stat(disk, dir, &st) != 0) {
-        buf_printf(r->reason, "cannot read %s: %s", dir, disk->ops->last_error_text(disk));
+        buf_printf(r->error, "cannot read %s: %s", dir, disk->ops->last_error_text(disk));
         return ERR_NOT_FOUND;
     }
     int err = disk->ops->stat(disk, r->db_path, &st);
     if (err == ERR_ACCESS) {
-        buf_printf(r->reason, "cannot read %s: %s", r->db_path, disk->ops->last_error_text(disk));
+        buf_printf(r->error, "cannot read %s: %s", r->db_path, disk->ops->last_error_text(disk));
         return err;
     }
     if (err != 0) {
         char *inner = env_path_join(dir, "snap/db");
-        buf_printf(r->reason, "%s is no data directory of a member: there is no %s%s", dir,
+        buf_printf(r->error, "%s is no data directory of a member: there is no %s%s", dir,
                    r->db_path, env_exists(disk, inner) ? "; give the directory above it" : "");
         mem_free(inner);
         return ERR_INVALID;
     }
     if (snap_is_placeholder(disk, r->db_path)) {
-        buf_printf(r->reason, "a `snapshot restore` into %s has not come to its end", dir);
+        buf_printf(r->error, "a `snapshot restore` into %s has not come to its end", dir);
         return ERR_INVALID;
     }
     return 0;
@@ -64,9 +64,9 @@ static int db_open_readonly(struct dir_reader *r, const char *path, struct bolt_
     struct env_disk *disk = r->dirs->disk;
     int err = bolt_open_readonly(disk, path, text, out);
     if (err == ERR_LOCKED) {
-        buf_printf(r->reason, "a member runs on %s: stop it first", r->dirs->data_dir);
+        buf_printf(r->error, "a member runs on %s: stop it first", r->dirs->data_dir);
     } else if (err != 0) {
-        buf_printf(r->reason, "cannot read the database %s: %s", path,
+        buf_printf(r->error, "cannot read the database %s: %s", path,
                    text[0] != '\0' ? text : err_text(err));
     }
     return err;
@@ -87,7 +87,7 @@ static int db_read(struct dir_reader *r, struct bolt_tx *tx, const char *path)
         s->revision =
             s->revision > boot.scheduled_compact_rev ? s->revision : boot.scheduled_compact_rev;
     } else {
-        buf_printf(r->reason, "cannot read the database %s: %s", path, err_text(err));
+        buf_printf(r->error, "cannot read the database %s: %s", path, err_text(err));
     }
     schema_boot_deinit(&boot);
     return err;
@@ -112,7 +112,7 @@ static int read_received_snapshot(struct dir_reader *r)
 
 static int report_wal_error(struct dir_reader *r, int err, const char *text)
 {
-    buf_printf(r->reason, "cannot read the log in %s: %s", r->wal_dir,
+    buf_printf(r->error, "cannot read the log in %s: %s", r->wal_dir,
                text[0] != '\0' ? text : err_text(err));
     return err;
 }
@@ -123,7 +123,7 @@ static int snapshot_find(struct dir_reader *r)
     const struct wal_options o = {.disk = r->dirs->disk, .dir = r->wal_dir, .detail = &detail};
     if (!wal_exists(o.disk, o.dir)) {
         buf_printf(
-            r->reason,
+            r->error,
             "there is no log in %s: name its directory by --wal-dir; if it is lost, what the "
             "database holds by itself can be had by `snapshot restore --skip-hash-check %s`",
             r->wal_dir, r->db_path);
@@ -209,7 +209,7 @@ static int read_all(struct dir_reader *r)
         (void)disk->ops->list(disk, r->wal_dir, on_segment, r);
     }
     if (err == 0 && s->last.index < s->index) {
-        buf_printf(r->reason,
+        buf_printf(r->error,
                    "the database holds entry %" PRIu64 ", but the log in %s ends at %" PRIu64
                    ": files of the log are missing",
                    s->index, r->wal_dir, s->last.index);
@@ -219,9 +219,9 @@ static int read_all(struct dir_reader *r)
 }
 
 int offline_member_open(const struct offline_member_dirs *dirs, struct offline_member *out,
-                        struct buf *reason)
+                        struct buf *error)
 {
-    struct dir_reader r = {.dirs = dirs, .out = out, .reason = reason};
+    struct dir_reader r = {.dirs = dirs, .out = out, .error = error};
     *out = (struct offline_member){.lock = NULL};
     membership_init(&out->members);
     r.snap_dir = data_dir_path(dirs->data_dir, DATA_DIR_SNAP);

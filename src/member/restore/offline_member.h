@@ -33,11 +33,11 @@ struct offline_member {
     struct bolt_tx *lock;
 };
 
-/* Reads the directory into `out`. Returns 0, or ERR_* with a message appended to `reason`;
+/* Reads the directory into `out`. Returns 0, or ERR_* with a message appended to `error`;
  * ERR_LOCKED means that a member is running on it. Call offline_member_close even after a
  * failure. */
 MUST_USE int offline_member_open(const struct offline_member_dirs *dirs, struct offline_member *out,
-                                 struct buf *reason);
+                                 struct buf *error);
 /* Unlocks the database and frees `s`'s contents. */
 void offline_member_close(struct offline_member *s);
 /* Returns the member's name, or "" if the database does not list it. */

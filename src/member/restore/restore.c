@@ -34,7 +34,7 @@ enum { TERM = 1 }; /* of a new cluster's initial entries and snapshot */
 
 struct restore {
     const struct restore_conf *conf;
-    struct buf *reason;
+    struct buf *error;
     struct restore_target_dir dir;
     struct membership members;
     uint64_t cluster_id;
@@ -46,12 +46,12 @@ struct restore {
 
 static int fail_os(struct restore *r, int err, const char *op, const char *path)
 {
-    return restore_target_dir_fail(&r->dir, r->reason, err, op, path);
+    return restore_target_dir_fail(&r->dir, r->error, err, op, path);
 }
 
 static int fail_err(struct restore *r, int err, const char *what)
 {
-    buf_printf(r->reason, "%s: %s", what, err_text(err));
+    buf_printf(r->error, "%s: %s", what, err_text(err));
     return err;
 }
 
@@ -65,14 +65,14 @@ static int read_cluster(struct restore *r)
     struct strv urls = {0};
     struct initial_cluster ic = {0};
     strv_split(&given, conf->initial_advertise_peer_urls, ',');
-    int err = urls_check(&given, &urls, r->reason);
-    err = err != 0 ? err : initial_cluster_parse(conf->initial_cluster, &ic, r->reason);
+    int err = urls_check(&given, &urls, r->error);
+    err = err != 0 ? err : initial_cluster_parse(conf->initial_cluster, &ic, r->error);
     err = err != 0
               ? err
-              : initial_cluster_verify_bootstrap(&ic, conf->name, &urls, false, NULL, r->reason);
+              : initial_cluster_verify_bootstrap(&ic, conf->name, &urls, false, NULL, r->error);
     err = err != 0
               ? err
-              : initial_cluster_members(&ic, conf->initial_cluster_token, &r->members, r->reason);
+              : initial_cluster_members(&ic, conf->initial_cluster_token, &r->members, r->error);
     for (size_t i = 0; err == 0 && i < r->members.count; i++) {
         if (strcmp(r->members.members[i].name, conf->name) == 0) {
             r->local_id = r->members.members[i].id;
@@ -111,7 +111,7 @@ static int copy_open(struct copy *c)
     }
     err = c->from->ops->size(c->from, &size);
     if (err == 0 && size < SHA256_BYTES) {
-        buf_printf(r->reason, "seek %s: invalid argument", r->conf->file);
+        buf_printf(r->error, "seek %s: invalid argument", r->conf->file);
         return ERR_INVALID;
     }
     c->has_hash = err == 0 && size % SECTOR_BYTES == SHA256_BYTES;
@@ -122,7 +122,7 @@ static int copy_open(struct copy *c)
         return fail_os(r, err, "read", r->conf->file);
     }
     c->size = c->has_hash ? size - SHA256_BYTES : size;
-    err = r->conf->moves_file ? 0 : restore_target_dir_reserve(&r->dir, r->reason);
+    err = r->conf->moves_file ? 0 : restore_target_dir_reserve(&r->dir, r->error);
     if (err != 0) {
         return err;
     }
@@ -168,21 +168,21 @@ static void append_hash(struct buf *out, const uint8_t *sum)
 
 static int copy_check(struct copy *c)
 {
-    struct buf *reason = c->r->reason;
+    struct buf *error = c->r->error;
     if (c->r->conf->is_skip_hash_check) {
         return 0;
     }
     if (!c->has_hash) {
-        buf_append_cstr(reason, "snapshot missing hash but --skip-hash-check=false");
+        buf_append_cstr(error, "snapshot missing hash but --skip-hash-check=false");
         return ERR_CHECKSUM;
     }
     if (memcmp(c->want, c->got, SHA256_BYTES) == 0) {
         return 0;
     }
-    buf_append_cstr(reason, "expected sha256 ");
-    append_hash(reason, c->want);
-    buf_append_cstr(reason, ", got ");
-    append_hash(reason, c->got);
+    buf_append_cstr(error, "expected sha256 ");
+    append_hash(error, c->want);
+    buf_append_cstr(error, ", got ");
+    append_hash(error, c->got);
     return ERR_CHECKSUM;
 }
 
@@ -209,7 +209,7 @@ static int move_or_copy_db(struct restore *r)
 {
     struct env_disk *disk = r->conf->disk;
     if (r->conf->moves_file) {
-        int err = restore_target_dir_reserve(&r->dir, r->reason);
+        int err = restore_target_dir_reserve(&r->dir, r->error);
         if (err != 0 || disk->ops->rename(disk, r->conf->file, r->dir.tmp_db_path) == 0) {
             return err;
         }
@@ -229,7 +229,7 @@ static int bump_revision(struct restore *r, struct bolt_tx *tx)
         return fail_err(r, err, "cannot find the latest revision");
     }
     if (__builtin_add_overflow(latest, r->conf->bump_revision, &bumped)) {
-        buf_append_cstr(r->reason, "--bump-revision is too large");
+        buf_append_cstr(r->error, "--bump-revision is too large");
         return ERR_TOO_LARGE;
     }
     log_info("bumping latest revision", LOG_I64("latest-revision", latest),
@@ -306,8 +306,7 @@ static int change_db(struct restore *r, struct bolt_tx *tx)
 
 static int fail_db(struct restore *r, int err, const char *detail)
 {
-    buf_printf(r->reason, "failed to open database: %s",
-               detail[0] != '\0' ? detail : err_text(err));
+    buf_printf(r->error, "failed to open database: %s", detail[0] != '\0' ? detail : err_text(err));
     return err;
 }
 
@@ -377,7 +376,7 @@ static int write_wal(struct restore *r)
     }
     member_bootstrap_deinit(&b);
     if (err != 0) {
-        buf_printf(r->reason, "cannot write the log: %s",
+        buf_printf(r->error, "cannot write the log: %s",
                    detail.text[0] != '\0' ? detail.text : err_text(err));
     }
     return err;
@@ -392,19 +391,19 @@ static void log_restore(const struct restore *r, const char *msg)
              LOG_U64("initial-memory-map-size", r->conf->map_size));
 }
 
-int restore_snapshot(const struct restore_conf *conf, struct buf *reason)
+int restore_snapshot(const struct restore_conf *conf, struct buf *error)
 {
-    struct restore r = {.conf = conf, .reason = reason};
+    struct restore r = {.conf = conf, .error = error};
     restore_target_dir_init(&r.dir, conf);
     membership_init(&r.members);
     int err = read_cluster(&r);
-    err = err != 0 ? err : restore_target_dir_check(&r.dir, reason);
+    err = err != 0 ? err : restore_target_dir_check(&r.dir, error);
     if (err == 0) {
         log_restore(&r, "restoring snapshot");
         err = move_or_copy_db(&r);
         err = err != 0 ? err : write_db(&r);
         err = err != 0 ? err : write_wal(&r);
-        err = err != 0 ? err : restore_target_dir_finish(&r.dir, reason);
+        err = err != 0 ? err : restore_target_dir_finish(&r.dir, error);
         if (err == 0) {
             log_restore(&r, "restored snapshot");
         } else {

@@ -32,8 +32,8 @@ struct restore_conf {
 };
 
 /* Restores conf->file into the data directory, which must be missing or empty. `conf` is borrowed
- * for the call. On failure, appends a message to `reason`, removes what it created and returns
+ * for the call. On failure, appends a message to `error`, removes what it created and returns
  * ERR_*. Safe against a crash at any point (target_dir.h). Thread: any; blocks on the disk. */
-MUST_USE int restore_snapshot(const struct restore_conf *conf, struct buf *reason);
+MUST_USE int restore_snapshot(const struct restore_conf *conf, struct buf *error);
 
 #endif

@@ -44,10 +44,10 @@ static void paths_deinit(struct paths *p)
     }
 }
 
-static int fail(const struct restore_staging *b, struct buf *reason, int err, const char *what,
+static int fail(const struct restore_staging *b, struct buf *error, int err, const char *what,
                 const char *path)
 {
-    buf_printf(reason, "cannot %s %s: %s", what, path,
+    buf_printf(error, "cannot %s %s: %s", what, path,
                b->disk_error != NULL ? b->disk_error() : err_text(err));
     return err;
 }
@@ -68,32 +68,32 @@ bool restore_staging_is_ready(const struct restore_staging *b, struct buf *plan)
 static int check_entry_name(void *arg, const char *name)
 {
     static const char *const known[] = {"plan", "point.db", "made"};
-    struct buf *reason = arg;
+    struct buf *error = arg;
     for (size_t i = 0; i < ARRAY_LEN(known); i++) {
         /* the prefix match also accepts plan.tmp */
         if (strncmp(name, known[i], strlen(known[i])) == 0) {
             return 0;
         }
     }
-    buf_printf(reason, "%s is in %s, where a restore keeps its files: move it away", name,
+    buf_printf(error, "%s is in %s, where a restore keeps its files: move it away", name,
                RESTORE_STAGING_DIR);
     return ERR_EXISTS;
 }
 
-int restore_staging_clear(const struct restore_staging *b, struct buf *reason)
+int restore_staging_clear(const struct restore_staging *b, struct buf *error)
 {
     struct paths p;
     struct env_disk *disk = b->disk;
     paths_init(&p, b);
     int err = 0;
     if (env_exists(disk, p.top)) {
-        err = disk->ops->list(disk, p.top, check_entry_name, reason);
+        err = disk->ops->list(disk, p.top, check_entry_name, error);
         if (err == 0) {
             /* Remove the plan durably first (I1). */
             err = env_remove_all(disk, p.plan);
             err = err == 0 ? disk->ops->sync_dir(disk, p.top) : err;
             err = err == 0 ? env_remove_all(disk, p.top) : err;
-            err = err == 0 ? 0 : fail(b, reason, err, "remove", p.top);
+            err = err == 0 ? 0 : fail(b, error, err, "remove", p.top);
         }
     }
     paths_deinit(&p);
@@ -105,7 +105,7 @@ int restore_staging_clear(const struct restore_staging *b, struct buf *reason)
 /* Removes `member` if it holds only empty directories. Fails for a mount point, which a rename
  * cannot replace. */
 static int remove_empty_member_dir(const struct restore_staging *b, const char *member,
-                                   struct buf *reason)
+                                   struct buf *error)
 {
     struct env_disk *disk = b->disk;
     static const char *const below[] = {"snap", "wal"};
@@ -118,23 +118,23 @@ static int remove_empty_member_dir(const struct restore_staging *b, const char *
     if (err == 0 || err == ERR_NOT_FOUND) {
         return 0;
     }
-    err = fail(b, reason, err, "put a restored member in place of", member);
-    buf_append_cstr(reason, "; if a volume is mounted there: cairnutl backup restore, by hand");
+    err = fail(b, error, err, "put a restored member in place of", member);
+    buf_append_cstr(error, "; if a volume is mounted there: cairnutl backup restore, by hand");
     return err;
 }
 
-int restore_staging_begin(const struct restore_staging *b, char **out_file, struct buf *reason)
+int restore_staging_begin(const struct restore_staging *b, char **out_file, struct buf *error)
 {
     struct paths p;
-    int err = restore_staging_clear(b, reason);
+    int err = restore_staging_clear(b, error);
     if (err != 0) {
         return err;
     }
     paths_init(&p, b);
-    err = remove_empty_member_dir(b, p.member, reason); /* fail before gigabytes are downloaded */
+    err = remove_empty_member_dir(b, p.member, error); /* fail before gigabytes are downloaded */
     if (err == 0) {
         err = env_mkdir_all(b->disk, p.top, DIR_MODE);
-        err = err == 0 ? 0 : fail(b, reason, err, "make", p.top);
+        err = err == 0 ? 0 : fail(b, error, err, "make", p.top);
     }
     *out_file = err == 0 ? mem_strdup(p.point) : NULL;
     paths_deinit(&p);
@@ -142,7 +142,7 @@ int restore_staging_begin(const struct restore_staging *b, char **out_file, stru
 }
 
 int restore_staging_build(const struct restore_staging *b, const struct restore_conf *conf,
-                          struct buf *reason)
+                          struct buf *error)
 {
     struct restore_conf c = *conf;
     char *staged_dir = restore_staging_data_dir(b);
@@ -150,7 +150,7 @@ int restore_staging_build(const struct restore_staging *b, const struct restore_
     c.disk_error = b->disk_error;
     c.data_dir = staged_dir;
     c.wal_dir = "";
-    int err = restore_snapshot(&c, reason);
+    int err = restore_snapshot(&c, error);
     if (err == 0) {
         (void)b->disk->ops->unlink(b->disk, c.file);
     }
@@ -164,12 +164,12 @@ char *restore_staging_data_dir(const struct restore_staging *b)
 }
 
 int restore_staging_write_plan(const struct restore_staging *b, struct slice plan,
-                               struct buf *reason)
+                               struct buf *error)
 {
     struct paths p;
     paths_init(&p, b);
     int err = env_write_file(b->disk, p.plan, plan, FILE_MODE);
-    err = err == 0 ? 0 : fail(b, reason, err, "write", p.plan);
+    err = err == 0 ? 0 : fail(b, error, err, "write", p.plan);
     paths_deinit(&p);
     return err;
 }
@@ -215,7 +215,7 @@ static int wal_copy(const struct restore_staging *b, const char *name, const str
 
 /* Moves the WAL to its own directory. The copy is durable before the staged WAL is removed, and the
  * removal is synced so that a stale WAL cannot reappear. */
-static int wal_move(const struct restore_staging *b, const struct paths *p, struct buf *reason)
+static int wal_move(const struct restore_staging *b, const struct paths *p, struct buf *error)
 {
     struct strv names = {0};
     if (b->wal_dir[0] == '\0' || !env_exists(b->disk, p->new_wal)) {
@@ -230,22 +230,22 @@ static int wal_move(const struct restore_staging *b, const struct paths *p, stru
     err = err == 0 ? env_sync_parent(b->disk, b->wal_dir) : err;
     err = err == 0 ? env_remove_all(b->disk, p->new_wal) : err;
     err = err == 0 ? b->disk->ops->sync_dir(b->disk, p->new_member) : err;
-    return err == 0 ? 0 : fail(b, reason, err, "write the log to", b->wal_dir);
+    return err == 0 ? 0 : fail(b, error, err, "write the log to", b->wal_dir);
 }
 
-int restore_staging_install(const struct restore_staging *b, struct buf *reason)
+int restore_staging_install(const struct restore_staging *b, struct buf *error)
 {
     struct paths p;
     struct env_disk *disk = b->disk;
     paths_init(&p, b);
-    int err = wal_move(b, &p, reason);
-    err = err != 0 ? err : remove_empty_member_dir(b, p.member, reason);
+    int err = wal_move(b, &p, error);
+    err = err != 0 ? err : remove_empty_member_dir(b, p.member, error);
     if (err == 0) {
         err = disk->ops->rename(disk, p.new_member, p.member);
         err = err == 0 ? disk->ops->sync_dir(disk, p.staged) : err;
         err = err == 0 ? env_sync_parent(disk, p.member) : err;
-        err = err == 0 ? 0 : fail(b, reason, err, "put the restored member in its place", p.member);
+        err = err == 0 ? 0 : fail(b, error, err, "put the restored member in its place", p.member);
     }
     paths_deinit(&p);
-    return err == 0 ? restore_staging_clear(b, reason) : err;
+    return err == 0 ? restore_staging_clear(b, error) : err;
 }

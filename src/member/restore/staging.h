@@ -20,7 +20,7 @@
  * Ownership: the struct borrows its strings. member.new is not removed if it contains other names
  * than those above.
  * Thread: any, one at a time; all functions block on the disk.
- * Errors: ERR_*, with a message appended to `reason`.
+ * Errors: ERR_*, with a message appended to `error`.
  * See test/crash/staging_crash.c.
  */
 #ifndef RESTORE_STAGING_H
@@ -42,25 +42,25 @@ struct restore_staging {
 bool restore_staging_is_ready(const struct restore_staging *b, struct buf *plan);
 /* Removes what an interrupted or finished restore left. Succeeds if there is nothing. Returns
  * ERR_EXISTS if the directory contains foreign files. */
-MUST_USE int restore_staging_clear(const struct restore_staging *b, struct buf *reason);
+MUST_USE int restore_staging_clear(const struct restore_staging *b, struct buf *error);
 /* Creates an empty staging directory and removes an empty `member` directory. Fails if `member` has
  * files or is a mount point. Sets *out_file to the path to which the caller must write the
  * database; the caller frees it. */
 MUST_USE int restore_staging_begin(const struct restore_staging *b, char **out_file,
-                                   struct buf *reason);
+                                   struct buf *error);
 /* Runs restore_snapshot into the staging directory and then removes conf->file. The disk and
  * directories in `conf` are ignored. May take minutes. */
 MUST_USE int restore_staging_build(const struct restore_staging *b, const struct restore_conf *conf,
-                                   struct buf *reason);
+                                   struct buf *error);
 /* Returns the path of the staged data directory. The caller frees it. */
 char *restore_staging_data_dir(const struct restore_staging *b);
 /* Writes the caller's plan, at most RESTORE_PLAN_BYTES_MAX, which marks the member as ready. Call
  * it after all other changes to the staged directory. */
 MUST_USE int restore_staging_write_plan(const struct restore_staging *b, struct slice plan,
-                                        struct buf *reason);
+                                        struct buf *error);
 /* Moves the staged member into the data directory. After a crash or an error, call it again if
  * restore_staging_is_ready is still true. Otherwise the member is in place, and only
  * restore_staging_clear remains to be called. */
-MUST_USE int restore_staging_install(const struct restore_staging *b, struct buf *reason);
+MUST_USE int restore_staging_install(const struct restore_staging *b, struct buf *error);
 
 #endif

@@ -11,10 +11,10 @@
 
 enum { DIR_MODE = 0700 };
 
-int restore_target_dir_fail(const struct restore_target_dir *p, struct buf *reason, int err,
+int restore_target_dir_fail(const struct restore_target_dir *p, struct buf *error, int err,
                             const char *op, const char *path)
 {
-    buf_printf(reason, "%s %s: %s", op, path,
+    buf_printf(error, "%s %s: %s", op, path,
                p->disk_error != NULL ? p->disk_error() : err_text(err));
     return err;
 }
@@ -166,24 +166,24 @@ static void leftovers_remove(struct restore_target_dir *p)
     p->created_len = 0;
 }
 
-int restore_target_dir_check(struct restore_target_dir *p, struct buf *reason)
+int restore_target_dir_check(struct restore_target_dir *p, struct buf *error)
 {
     leftovers_remove(p);
     if (check_empty(p->disk, p->data_dir, LEVEL_DATA) != 0) {
-        buf_append_cstr(reason, "data-dir ");
-        gocompat_quote(reason, slice_cstr(p->data_dir));
-        buf_append_cstr(reason, " not empty or could not be read");
+        buf_append_cstr(error, "data-dir ");
+        gocompat_quote(error, slice_cstr(p->data_dir));
+        buf_append_cstr(error, " not empty or could not be read");
         if (snap_is_placeholder(p->disk, p->db_path)) {
-            buf_append_cstr(reason, ": a restore into it has not come to its end; if none is "
-                                    "running any more, remove what is in it and in the wal-dir, "
-                                    "and restore again");
+            buf_append_cstr(error, ": a restore into it has not come to its end; if none is "
+                                   "running any more, remove what is in it and in the wal-dir, "
+                                   "and restore again");
         }
         return ERR_NOT_EMPTY;
     }
     if (check_empty(p->disk, p->wal_dir, LEVEL_LAST) != 0) {
-        buf_append_cstr(reason, "wal-dir ");
-        gocompat_quote(reason, slice_cstr(p->wal_dir));
-        buf_append_cstr(reason, " exists");
+        buf_append_cstr(error, "wal-dir ");
+        gocompat_quote(error, slice_cstr(p->wal_dir));
+        buf_append_cstr(error, " exists");
         return ERR_EXISTS;
     }
     return 0;
@@ -203,7 +203,7 @@ static int tmp_tree_create(struct env_disk *disk, const struct tmp_tree *a)
     return err == 0 ? env_sync_parent(disk, a->db_path) : err;
 }
 
-int restore_target_dir_reserve(struct restore_target_dir *p, struct buf *reason)
+int restore_target_dir_reserve(struct restore_target_dir *p, struct buf *error)
 {
     struct tmp_tree a;
     struct env_disk *disk = p->disk;
@@ -212,11 +212,11 @@ int restore_target_dir_reserve(struct restore_target_dir *p, struct buf *reason)
     int err = tmp_tree_create(disk, &a);
     err = err == 0 ? disk->ops->rename(disk, a.tmp, a.top) : err;
     if (err != 0) {
-        err = restore_target_dir_fail(p, reason, err, "create", a.db_path);
+        err = restore_target_dir_fail(p, error, err, "create", a.db_path);
         tmp_tree_remove(disk, &a);
         p->created_len = 0;
     } else if ((err = env_sync_parent(disk, a.top)) != 0) {
-        err = restore_target_dir_fail(p, reason, err, "fsync", a.top); /* the caller rolls back */
+        err = restore_target_dir_fail(p, error, err, "fsync", a.top); /* the caller rolls back */
     }
     tmp_tree_deinit(&a);
     return err;
@@ -234,17 +234,17 @@ void restore_target_dir_wal_created(struct restore_target_dir *p)
     p->has_wal = true;
 }
 
-int restore_target_dir_finish(struct restore_target_dir *p, struct buf *reason)
+int restore_target_dir_finish(struct restore_target_dir *p, struct buf *error)
 {
     int err = p->disk->ops->rename(p->disk, p->tmp_db_path, p->db_path);
     if (err != 0) {
-        return restore_target_dir_fail(p, reason, err, "rename", p->tmp_db_path);
+        return restore_target_dir_fail(p, error, err, "rename", p->tmp_db_path);
     }
     p->created_len = 0; /* the restore is complete and must not be rolled back */
     p->wal_created_len = 0;
     p->has_wal = false;
     err = env_sync_parent(p->disk, p->db_path);
-    return err == 0 ? 0 : restore_target_dir_fail(p, reason, err, "fsync", p->snap_dir);
+    return err == 0 ? 0 : restore_target_dir_fail(p, error, err, "fsync", p->snap_dir);
 }
 
 static void unlink_and_free(struct env_disk *disk, char *path)

@@ -17,7 +17,7 @@
  * Only files and directories that the restore created are ever removed.
  *
  * Thread: any; all functions block on the disk.
- * Errors: ERR_*, with a message appended to `reason`.
+ * Errors: ERR_*, with a message appended to `error`.
  * See test/crash/restore_crash.c.
  */
 #ifndef RESTORE_TARGET_DIR_H
@@ -47,21 +47,21 @@ void restore_target_dir_deinit(struct restore_target_dir *p);
 /* Checks that the data and WAL directories are missing, or contain only empty directories with the
  * expected names and lost+found. First removes the temporary tree of an interrupted reserve.
  * Returns 0, ERR_NOT_EMPTY (data directory) or ERR_EXISTS (WAL directory). */
-MUST_USE int restore_target_dir_check(struct restore_target_dir *p, struct buf *reason);
+MUST_USE int restore_target_dir_check(struct restore_target_dir *p, struct buf *error);
 /* Creates the reservation file and its missing parent directories. */
-MUST_USE int restore_target_dir_reserve(struct restore_target_dir *p, struct buf *reason);
+MUST_USE int restore_target_dir_reserve(struct restore_target_dir *p, struct buf *error);
 /* Call before wal_create, so that a rollback can remove the WAL directory. */
 void restore_target_dir_wal_begin(struct restore_target_dir *p);
 /* Call after wal_create succeeded, so that a rollback removes the segment. */
 void restore_target_dir_wal_created(struct restore_target_dir *p);
 /* Replaces the reservation with the database at tmp_db_path. All files must be durable. */
-MUST_USE int restore_target_dir_finish(struct restore_target_dir *p, struct buf *reason);
+MUST_USE int restore_target_dir_finish(struct restore_target_dir *p, struct buf *error);
 /* Removes everything that the restore created, including the .snap file of `term` and `index`. Does
  * nothing once finish has renamed the database. */
 void restore_target_dir_rollback(struct restore_target_dir *p, raft_term term, raft_index index);
 
-/* Appends "op path: cause" to `reason` and returns `err`. */
-int restore_target_dir_fail(const struct restore_target_dir *p, struct buf *reason, int err,
+/* Appends "op path: cause" to `error` and returns `err`. */
+int restore_target_dir_fail(const struct restore_target_dir *p, struct buf *error, int err,
                             const char *op, const char *path);
 
 #endif

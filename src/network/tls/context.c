@@ -334,11 +334,11 @@ static bool is_known_bad(struct tls_context *c, const uint8_t digest[SHA256_BYTE
     return is_known;
 }
 
-static int reject_unreadable(struct tls_context *c, int err, const struct buf *reason)
+static int reject_unreadable(struct tls_context *c, int err, const struct buf *error)
 {
     uint8_t digest[SHA256_BYTES];
     struct sha256 *s = sha256_create();
-    sha256_update(s, reason->data, reason->len);
+    sha256_update(s, error->data, error->len);
     sha256_finish(s, digest);
     return is_known_bad(c, digest) ? 0 : err;
 }
@@ -346,13 +346,13 @@ static int reject_unreadable(struct tls_context *c, int err, const struct buf *r
 /* Applies the files if they have changed. Rejected contents are retried each time, because the peer
  * that blocked them may have disconnected. */
 static int apply_files(struct tls_context *c, const struct tls_files *files, bool *out_changed,
-                       struct buf *reason)
+                       struct buf *error)
 {
     uint8_t digest[SHA256_BYTES];
     int err = 0;
     digest_of(files, digest);
     if (memcmp(digest, c->current_digest, SHA256_BYTES) != 0) {
-        err = replace_state(c, files, reason);
+        err = replace_state(c, files, error);
         if (err != 0) {
             return is_known_bad(c, digest) ? 0 : err;
         }
@@ -392,11 +392,11 @@ int tls_context_reload(struct tls_context *c, bool is_explicit, bool *out_change
     return err;
 }
 
-bool tls_context_is_reload_rejected(struct tls_context *c, struct buf *out_reason)
+bool tls_context_is_reload_rejected(struct tls_context *c, struct buf *error)
 {
     lock(c);
     bool is_rejected = c->reload_error.len > 0;
-    buf_append_slice(out_reason, buf_slice(&c->reload_error));
+    buf_append_slice(error, buf_slice(&c->reload_error));
     unlock(c);
     return is_rejected;
 }

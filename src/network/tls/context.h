@@ -87,8 +87,8 @@ bool tls_context_admits(struct tls_context *c, struct tls_context *other);
  * once unless `is_explicit`; repeats return 0 with no change. */
 MUST_USE int tls_context_reload(struct tls_context *c, bool is_explicit, bool *out_changed,
                                 struct buf *error);
-/* Returns true, and appends the reason to `out_reason`, if the latest reload rejected the files. */
-bool tls_context_is_reload_rejected(struct tls_context *c, struct buf *out_reason);
+/* Returns true, and appends the reason to `error`, if the latest reload rejected the files. */
+bool tls_context_is_reload_rejected(struct tls_context *c, struct buf *error);
 
 /* Loads the system's CAs now. Otherwise the first handshake that needs them does so, once per
  * process as in Go. This takes about 60 ms. */

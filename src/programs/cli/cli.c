@@ -7,7 +7,7 @@
 
 enum { NAME_BYTES_MAX = 64 };
 
-static void append_error_line(struct cli_ctx *ctx, struct buf *reason);
+static void append_error_line(struct cli_ctx *ctx, struct buf *error);
 static bool run_help(struct cli_ctx *ctx, int *out_rc);
 
 void cli_init(struct cli_ctx *ctx, const struct cli_app *app)
@@ -163,23 +163,23 @@ size_t cli_distance(struct slice typed, struct slice name)
 }
 
 /* Appends the suggestion for a command name from another tool. Returns false if there is none. */
-static bool suggest_from_table(const struct cli_app *app, struct slice typed, struct buf *reason)
+static bool suggest_from_table(const struct cli_app *app, struct slice typed, struct buf *error)
 {
     for (const struct cli_suggestion *w = app->suggestions; w != NULL && w->typed != NULL; w++) {
         if (slice_equal_cstr(typed, w->typed)) {
-            buf_append_cstr(reason, "\n\nDid you mean this?\n\t");
-            cli_expand(app, reason, w->replacement);
-            buf_append_byte(reason, '\n');
+            buf_append_cstr(error, "\n\nDid you mean this?\n\t");
+            cli_expand(app, error, w->replacement);
+            buf_append_byte(error, '\n');
             return true;
         }
     }
     return false;
 }
 
-static void suggest(const struct cli_app *app, struct slice typed, struct buf *reason)
+static void suggest(const struct cli_app *app, struct slice typed, struct buf *error)
 {
     bool is_first = true;
-    if (suggest_from_table(app, typed, reason)) {
+    if (suggest_from_table(app, typed, error)) {
         return;
     }
     for (const struct cli_cmd *c = cli_sub_first(app, app->root); c != NULL;
@@ -192,14 +192,14 @@ static void suggest(const struct cli_app *app, struct slice typed, struct buf *r
             (!is_prefix && edit_distance(typed, name) > CLI_SUGGEST_DISTANCE_MAX)) {
             continue;
         }
-        buf_append_cstr(reason, is_first ? "\n\nDid you mean this?\n" : "");
-        buf_printf(reason, "\t%.*s\n", (int)len, c->use);
+        buf_append_cstr(error, is_first ? "\n\nDid you mean this?\n" : "");
+        buf_printf(error, "\t%.*s\n", (int)len, c->use);
         is_first = false;
     }
 }
 
 int cli_find(struct cli_ctx *ctx, const struct slice *args, size_t count, struct slice *rest,
-             size_t *rest_count, struct buf *reason)
+             size_t *rest_count, struct buf *error)
 {
     memcpy(rest, args, count * sizeof(*args));
     for (;;) {
@@ -211,11 +211,11 @@ int cli_find(struct cli_ctx *ctx, const struct slice *args, size_t count, struct
             if (at == count || ctx->depth > 1 || cmd->subs == NULL) {
                 return 0;
             }
-            buf_append_cstr(reason, "unknown command ");
-            gocompat_quote(reason, rest[at]);
-            buf_append_cstr(reason, " for ");
-            gocompat_quote(reason, slice_cstr(ctx->app->name));
-            suggest(ctx->app, rest[at], reason);
+            buf_append_cstr(error, "unknown command ");
+            gocompat_quote(error, rest[at]);
+            buf_append_cstr(error, " for ");
+            gocompat_quote(error, slice_cstr(ctx->app->name));
+            suggest(ctx->app, rest[at], error);
             return ERR_NOT_FOUND;
         }
         memmove(rest + at, rest + at + 1, (count - at - 1) * sizeof(*rest));
@@ -226,7 +226,7 @@ int cli_find(struct cli_ctx *ctx, const struct slice *args, size_t count, struct
 
 /* ---- parsing and validation ---- */
 
-static int check_args(const struct cli_ctx *ctx, struct buf *reason)
+static int check_args(const struct cli_ctx *ctx, struct buf *error)
 {
     static const char *const shells[] = {"bash", "zsh", "fish", "powershell"};
     const struct cli_cmd *cmd = cli_cmd_of(ctx);
@@ -234,7 +234,7 @@ static int check_args(const struct cli_ctx *ctx, struct buf *reason)
         return 0;
     }
     if (ctx->arg_count != 1) {
-        buf_printf(reason, "accepts 1 arg(s), received %zu", ctx->arg_count);
+        buf_printf(error, "accepts 1 arg(s), received %zu", ctx->arg_count);
         return ERR_INVALID;
     }
     for (size_t i = 0; i < ARRAY_LEN(shells); i++) {
@@ -244,43 +244,43 @@ static int check_args(const struct cli_ctx *ctx, struct buf *reason)
     }
     struct buf path = BUF_INIT;
     cli_path_text(ctx, ctx->depth, &path);
-    buf_append_cstr(reason, "invalid argument ");
-    gocompat_quote(reason, ctx->args[0]);
-    buf_append_cstr(reason, " for ");
-    gocompat_quote(reason, buf_slice(&path));
+    buf_append_cstr(error, "invalid argument ");
+    gocompat_quote(error, ctx->args[0]);
+    buf_append_cstr(error, " for ");
+    gocompat_quote(error, buf_slice(&path));
     buf_deinit(&path);
     return ERR_INVALID;
 }
 
 /* Rejects an unknown subcommand such as `backup lst`, except under etcd's names: etcd's tools print
  * the parent's help and exit with 0. */
-static int check_sub(const struct cli_ctx *ctx, struct buf *reason)
+static int check_sub(const struct cli_ctx *ctx, struct buf *error)
 {
     const struct cli_cmd *cmd = cli_cmd_of(ctx);
     if (ctx->app->is_etcd || cmd->subs == NULL || cmd->run != NULL || cmd->is_help ||
         ctx->arg_count == 0 || cli_bool(ctx, "help")) {
         return 0;
     }
-    buf_append_cstr(reason, "unknown command ");
-    gocompat_quote(reason, ctx->args[0]);
-    buf_append_cstr(reason, " for \"");
-    cli_path_text(ctx, ctx->depth, reason);
-    buf_append_byte(reason, '"');
+    buf_append_cstr(error, "unknown command ");
+    gocompat_quote(error, ctx->args[0]);
+    buf_append_cstr(error, " for \"");
+    cli_path_text(ctx, ctx->depth, error);
+    buf_append_byte(error, '"');
     return ERR_INVALID;
 }
 
-static int check_required(const struct cli_ctx *ctx, struct buf *reason)
+static int check_required(const struct cli_ctx *ctx, struct buf *error)
 {
     size_t missing = 0;
     for (size_t i = 0; i < ctx->value_count; i++) {
         const struct cli_value *v = &ctx->values[i];
         if (v->flag->is_required && !v->is_changed) {
-            buf_append_cstr(reason, missing++ == 0 ? "required flag(s) " : ", ");
-            gocompat_quote(reason, slice_cstr(v->flag->name));
+            buf_append_cstr(error, missing++ == 0 ? "required flag(s) " : ", ");
+            gocompat_quote(error, slice_cstr(v->flag->name));
         }
     }
     if (missing > 0) {
-        buf_append_cstr(reason, " not set");
+        buf_append_cstr(error, " not set");
     }
     return missing > 0 ? ERR_INVALID : 0;
 }
@@ -309,7 +309,7 @@ static void update_nearest_flag(void *arg, const struct cli_flag *f, bool is_inh
     }
 }
 
-static void append_usage_after_error(struct cli_ctx *ctx, struct buf *reason)
+static void append_usage_after_error(struct cli_ctx *ctx, struct buf *error)
 {
     const struct cli_cmd *cmd = cli_cmd_of(ctx);
     /* a command group lists its subcommands */
@@ -317,7 +317,7 @@ static void append_usage_after_error(struct cli_ctx *ctx, struct buf *reason)
         cli_usage(ctx, &ctx->err);
         buf_append_byte(&ctx->err, '\n');
         if (ctx->app->is_error_repeated) {
-            append_error_line(ctx, reason);
+            append_error_line(ctx, error);
         }
         return;
     }
@@ -371,11 +371,11 @@ bool cli_parse(struct cli_ctx *ctx, const struct slice *args, size_t count, int 
     return is_run;
 }
 
-static void append_error_line(struct cli_ctx *ctx, struct buf *reason)
+static void append_error_line(struct cli_ctx *ctx, struct buf *error)
 {
     if (!ctx->app->root->is_silenced) {
         buf_append_cstr(&ctx->err, "Error: ");
-        buf_append_slice(&ctx->err, buf_slice(reason));
+        buf_append_slice(&ctx->err, buf_slice(error));
         buf_append_byte(&ctx->err, '\n');
     }
 }

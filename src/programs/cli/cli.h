@@ -172,10 +172,10 @@ bool cli_is_changed(const struct cli_ctx *ctx, const char *name);
 char *cli_cstr(struct cli_ctx *ctx, struct slice s);
 
 /* Parses `text` into `v` and marks it as changed. `v` may keep pointing into `text`. On
- * ERR_INVALID, appends Go's message to `reason`. Returns ERR_LIMIT above CLI_STRINGS_MAX list
+ * ERR_INVALID, appends Go's message to `error`. Returns ERR_LIMIT above CLI_STRINGS_MAX list
  * elements. */
 MUST_USE int cli_value_set(struct cli_ctx *ctx, struct cli_value *v, struct slice text,
-                           struct buf *reason);
+                           struct buf *error);
 /* Appends the value as Go's %v prints it. */
 void cli_value_format(const struct cli_value *v, struct buf *out);
 

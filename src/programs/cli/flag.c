@@ -93,14 +93,14 @@ bool cli_default_text(const struct cli_flag *f, struct buf *out)
 /* ---- values ---- */
 
 /* Consumes the next CSV field of `*s`, up to the comma. Quoting follows RFC 4180, as in pflag. */
-static int csv_next(struct slice *s, struct arena *arena, struct slice *field, struct buf *reason)
+static int csv_next(struct slice *s, struct arena *arena, struct slice *field, struct buf *error)
 {
     if (s->len == 0 || s->data[0] != '"') {
         const uint8_t *comma = s->len == 0 ? NULL : memchr(s->data, ',', s->len);
         size_t n = comma == NULL ? s->len : (size_t)(comma - s->data);
         const uint8_t *quote = n == 0 ? NULL : memchr(s->data, '"', n);
         if (quote != NULL) {
-            buf_printf(reason, "parse error on line 1, column %zu: bare \" in non-quoted field",
+            buf_printf(error, "parse error on line 1, column %zu: bare \" in non-quoted field",
                        (size_t)(quote - s->data) + 1);
             return ERR_INVALID;
         }
@@ -116,7 +116,7 @@ static int csv_next(struct slice *s, struct arena *arena, struct slice *field, s
         to[len++] = s->data[i++];
     }
     if (i >= s->len || (i + 1 < s->len && s->data[i + 1] != ',')) {
-        buf_printf(reason,
+        buf_printf(error,
                    "parse error on line 1, column %zu: extraneous or missing \" in "
                    "quoted-field",
                    i + 1);
@@ -128,7 +128,7 @@ static int csv_next(struct slice *s, struct arena *arena, struct slice *field, s
 }
 
 static int strings_set(struct cli_ctx *ctx, struct cli_value *v, struct slice text,
-                       struct buf *reason)
+                       struct buf *error)
 {
     size_t kept = v->is_changed ? v->list_count : 0;
     struct slice *list = arena_alloc(&ctx->arena, CLI_STRINGS_MAX * sizeof(*list));
@@ -139,10 +139,10 @@ static int strings_set(struct cli_ctx *ctx, struct cli_value *v, struct slice te
     bool is_more = text.len > 0;
     while (is_more) {
         if (count == CLI_STRINGS_MAX) {
-            buf_append_cstr(reason, "too many values");
+            buf_append_cstr(error, "too many values");
             return ERR_LIMIT;
         }
-        int err = csv_next(&text, &ctx->arena, &list[count], reason);
+        int err = csv_next(&text, &ctx->arena, &list[count], error);
         if (err != 0) {
             return err;
         }
@@ -155,28 +155,28 @@ static int strings_set(struct cli_ctx *ctx, struct cli_value *v, struct slice te
     return 0;
 }
 
-int cli_value_set(struct cli_ctx *ctx, struct cli_value *v, struct slice text, struct buf *reason)
+int cli_value_set(struct cli_ctx *ctx, struct cli_value *v, struct slice text, struct buf *error)
 {
     uint64_t u = 0;
     int err = 0;
     switch (v->flag->type) {
-    case CLI_BOOL: err = text_parse_bool(text, &v->bool_value, reason); break;
+    case CLI_BOOL: err = text_parse_bool(text, &v->bool_value, error); break;
     case CLI_STRING: v->text = text; break;
     case CLI_INT:
-    case CLI_INT64: err = text_parse_i64(text, 0, &v->number, reason); break;
+    case CLI_INT64: err = text_parse_i64(text, 0, &v->number, error); break;
     case CLI_UINT32:
     case CLI_UINT64:
-        err = text_parse_u64(text, 0, &u, reason);
+        err = text_parse_u64(text, 0, &u, error);
         if (err == 0 && v->flag->type == CLI_UINT32 && u > UINT32_MAX) {
-            buf_append_cstr(reason, "strconv.ParseUint: parsing ");
-            gocompat_quote(reason, text);
-            buf_append_cstr(reason, ": value out of range");
+            buf_append_cstr(error, "strconv.ParseUint: parsing ");
+            gocompat_quote(error, text);
+            buf_append_cstr(error, ": value out of range");
             err = ERR_INVALID;
         }
         v->number = err == 0 ? (int64_t)u : v->number;
         break;
-    case CLI_DURATION: err = text_parse_duration(text, &v->number, reason); break;
-    case CLI_STRINGS: err = strings_set(ctx, v, text, reason); break;
+    case CLI_DURATION: err = text_parse_duration(text, &v->number, error); break;
+    case CLI_STRINGS: err = strings_set(ctx, v, text, error); break;
     }
     if (err == 0) {
         v->is_changed = true;
@@ -275,7 +275,7 @@ char *cli_cstr(struct cli_ctx *ctx, struct slice s)
 /* ---- parsing ---- */
 
 static int set_from_arg(struct cli_ctx *ctx, const struct cli_flag *f, struct slice text,
-                        struct buf *reason)
+                        struct buf *error)
 {
     struct buf cause = BUF_INIT;
     struct buf name = BUF_INIT;
@@ -285,12 +285,12 @@ static int set_from_arg(struct cli_ctx *ctx, const struct cli_flag *f, struct sl
             buf_printf(&name, "-%c, ", f->shorthand);
         }
         buf_printf(&name, "--%s", f->name);
-        buf_append_cstr(reason, "invalid argument ");
-        gocompat_quote(reason, text);
-        buf_append_cstr(reason, " for ");
-        gocompat_quote(reason, buf_slice(&name));
-        buf_append_cstr(reason, " flag: ");
-        buf_append_slice(reason, buf_slice(&cause));
+        buf_append_cstr(error, "invalid argument ");
+        gocompat_quote(error, text);
+        buf_append_cstr(error, " for ");
+        gocompat_quote(error, buf_slice(&name));
+        buf_append_cstr(error, " flag: ");
+        buf_append_slice(error, buf_slice(&cause));
     }
     buf_deinit(&cause);
     buf_deinit(&name);
@@ -300,14 +300,14 @@ static int set_from_arg(struct cli_ctx *ctx, const struct cli_flag *f, struct sl
 /* Parses args[*at], which is "--name" or "--name=value". Advances `*at` to the last argument
  * used. */
 static int parse_long(struct cli_ctx *ctx, const struct slice *args, size_t count, size_t *at,
-                      struct buf *reason)
+                      struct buf *error)
 {
     struct slice name = slice_skip(args[*at], 2);
     const uint8_t *equals = memchr(name.data, '=', name.len);
     struct slice value = SLICE_NULL;
     if (name.data[0] == '-' || name.data[0] == '=') {
-        buf_append_cstr(reason, "bad flag syntax: ");
-        buf_append_slice(reason, args[*at]);
+        buf_append_cstr(error, "bad flag syntax: ");
+        buf_append_slice(error, args[*at]);
         return ERR_INVALID;
     }
     if (equals != NULL) {
@@ -317,34 +317,34 @@ static int parse_long(struct cli_ctx *ctx, const struct slice *args, size_t coun
     const struct cli_flag *f = cli_flag_find(ctx->path, ctx->depth, name);
     if (f == NULL) {
         ctx->unknown_flag = name;
-        buf_append_cstr(reason, "unknown flag: --");
-        buf_append_slice(reason, name);
+        buf_append_cstr(error, "unknown flag: --");
+        buf_append_slice(error, name);
         return ERR_INVALID;
     }
     if (equals == NULL && cli_flag_is_boolean(f)) {
         value = SLICE_LIT("true");
     } else if (equals == NULL) {
         if (*at + 1 >= count) {
-            buf_printf(reason, "flag needs an argument: --%s", f->name);
+            buf_printf(error, "flag needs an argument: --%s", f->name);
             return ERR_INVALID;
         }
         value = args[++*at];
     }
-    return set_from_arg(ctx, f, value, reason);
+    return set_from_arg(ctx, f, value, error);
 }
 
-static int short_error(struct buf *reason, const char *what, char c, struct slice rest)
+static int short_error(struct buf *error, const char *what, char c, struct slice rest)
 {
-    buf_printf(reason, "%s: ", what);
-    text_quote_rune(reason, (uint8_t)c);
-    buf_append_cstr(reason, " in -");
-    buf_append_slice(reason, rest);
+    buf_printf(error, "%s: ", what);
+    text_quote_rune(error, (uint8_t)c);
+    buf_append_cstr(error, " in -");
+    buf_append_slice(error, rest);
     return ERR_INVALID;
 }
 
 /* Parses args[*at], which is a group of shorthands such as "-abc". */
 static int parse_short(struct cli_ctx *ctx, const struct slice *args, size_t count, size_t *at,
-                       struct buf *reason)
+                       struct buf *error)
 {
     struct slice rest = slice_skip(args[*at], 1);
     while (rest.len > 0) {
@@ -353,7 +353,7 @@ static int parse_short(struct cli_ctx *ctx, const struct slice *args, size_t cou
         struct slice value;
         size_t used = rest.len;
         if (f == NULL) {
-            return short_error(reason, "unknown shorthand flag", c, rest);
+            return short_error(error, "unknown shorthand flag", c, rest);
         }
         if (rest.len > 2 && rest.data[1] == '=') {
             value = slice_skip(rest, 2);
@@ -365,9 +365,9 @@ static int parse_short(struct cli_ctx *ctx, const struct slice *args, size_t cou
         } else if (*at + 1 < count) {
             value = args[++*at];
         } else {
-            return short_error(reason, "flag needs an argument", c, rest);
+            return short_error(error, "flag needs an argument", c, rest);
         }
-        int err = set_from_arg(ctx, f, value, reason);
+        int err = set_from_arg(ctx, f, value, error);
         if (err != 0) {
             return err;
         }
@@ -376,8 +376,7 @@ static int parse_short(struct cli_ctx *ctx, const struct slice *args, size_t cou
     return 0;
 }
 
-int cli_values_parse(struct cli_ctx *ctx, const struct slice *args, size_t count,
-                     struct buf *reason)
+int cli_values_parse(struct cli_ctx *ctx, const struct slice *args, size_t count, struct buf *error)
 {
     ctx->args = arena_alloc(&ctx->arena, (count + 1) * sizeof(*ctx->args));
     ctx->arg_count = 0;
@@ -387,9 +386,9 @@ int cli_values_parse(struct cli_ctx *ctx, const struct slice *args, size_t count
         if (args[i].len < 2 || args[i].data[0] != '-') {
             ctx->args[ctx->arg_count++] = args[i];
         } else if (args[i].data[1] != '-') {
-            err = parse_short(ctx, args, count, &i, reason);
+            err = parse_short(ctx, args, count, &i, error);
         } else if (args[i].len > 2) {
-            err = parse_long(ctx, args, count, &i, reason);
+            err = parse_long(ctx, args, count, &i, error);
         } else {
             ctx->args_before_dash = ctx->arg_count;
             memcpy(ctx->args + ctx->arg_count, args + i + 1, (count - i - 1) * sizeof(*args));

@@ -25,9 +25,9 @@ const struct cli_flag *cli_flag_find_short(const struct cli_cmd *const *path, si
 
 /* Fills `ctx->values` with the defaults of the command's flags. */
 void cli_values_init(struct cli_ctx *ctx);
-/* Parses flags and positional arguments. On failure, appends the message to `reason`. */
+/* Parses flags and positional arguments. On failure, appends the message to `error`. */
 MUST_USE int cli_values_parse(struct cli_ctx *ctx, const struct slice *args, size_t count,
-                              struct buf *reason);
+                              struct buf *error);
 
 /* Returns the first subcommand of `cmd` that exists under this program name, or NULL. */
 const struct cli_cmd *cli_sub_first(const struct cli_app *app, const struct cli_cmd *cmd);
@@ -37,9 +37,9 @@ const struct cli_cmd *cli_sub_next(const struct cli_app *app, const struct cli_c
 const struct cli_cmd *cli_sub_find(const struct cli_app *app, const struct cli_cmd *cmd,
                                    struct slice name);
 /* Resolves the command in `args` into `ctx->path`. Copies the other arguments to `rest`, which must
- * hold `count` elements. On ERR_NOT_FOUND, appends the message to `reason`. */
+ * hold `count` elements. On ERR_NOT_FOUND, appends the message to `error`. */
 MUST_USE int cli_find(struct cli_ctx *ctx, const struct slice *args, size_t count,
-                      struct slice *rest, size_t *rest_count, struct buf *reason);
+                      struct slice *rest, size_t *rest_count, struct buf *error);
 /* Returns true if help prints `brief` before `detail`. That applies to Cairn-only commands; the
  * others keep etcd's layout. */
 bool cli_help_starts_with_brief(const struct cli_cmd *const *path, size_t depth);

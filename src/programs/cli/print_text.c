@@ -54,41 +54,41 @@ size_t text_width(struct slice s)
     return width;
 }
 
-int text_parse_i64(struct slice s, int base, int64_t *out, struct buf *reason)
+int text_parse_i64(struct slice s, int base, int64_t *out, struct buf *error)
 {
     int err = gocompat_parse_int(s, base, 64, out);
     if (err != 0) {
-        gocompat_num_error(reason, "ParseInt", s, err);
+        gocompat_num_error(error, "ParseInt", s, err);
         return ERR_INVALID;
     }
     return 0;
 }
 
-int text_parse_u64(struct slice s, int base, uint64_t *out, struct buf *reason)
+int text_parse_u64(struct slice s, int base, uint64_t *out, struct buf *error)
 {
     int err = gocompat_parse_uint(s, base, 64, out);
     if (err != 0) {
-        gocompat_num_error(reason, "ParseUint", s, err);
+        gocompat_num_error(error, "ParseUint", s, err);
         return ERR_INVALID;
     }
     return 0;
 }
 
-int text_parse_bool(struct slice s, bool *out, struct buf *reason)
+int text_parse_bool(struct slice s, bool *out, struct buf *error)
 {
     int err = gocompat_parse_bool(s, out);
     if (err != 0) {
-        gocompat_num_error(reason, "ParseBool", s, err);
+        gocompat_num_error(error, "ParseBool", s, err);
         return ERR_INVALID;
     }
     return 0;
 }
 
-int text_parse_duration(struct slice s, int64_t *out_ns, struct buf *reason)
+int text_parse_duration(struct slice s, int64_t *out_ns, struct buf *error)
 {
     int err = gocompat_parse_duration(s, out_ns);
     if (err != 0) {
-        gocompat_duration_error(reason, s);
+        gocompat_duration_error(error, s);
         return ERR_INVALID;
     }
     return 0;

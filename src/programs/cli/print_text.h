@@ -28,14 +28,14 @@ size_t text_rune(struct slice s, uint32_t *out_rune, bool *out_ok);
 size_t text_width(struct slice s);
 
 /* Parses like Go's strconv.ParseInt; `base` 0 detects a prefix. This and the following parsers
- * return ERR_INVALID and append Go's message to `reason`, such as `strconv.ParseInt: parsing "x":
+ * return ERR_INVALID and append Go's message to `error`, such as `strconv.ParseInt: parsing "x":
  * invalid syntax`. */
-MUST_USE int text_parse_i64(struct slice s, int base, int64_t *out, struct buf *reason);
+MUST_USE int text_parse_i64(struct slice s, int base, int64_t *out, struct buf *error);
 /* Parses like Go's strconv.ParseUint. */
-MUST_USE int text_parse_u64(struct slice s, int base, uint64_t *out, struct buf *reason);
+MUST_USE int text_parse_u64(struct slice s, int base, uint64_t *out, struct buf *error);
 /* Parses like Go's strconv.ParseBool. */
-MUST_USE int text_parse_bool(struct slice s, bool *out, struct buf *reason);
+MUST_USE int text_parse_bool(struct slice s, bool *out, struct buf *error);
 /* Parses like Go's time.ParseDuration, into nanoseconds. */
-MUST_USE int text_parse_duration(struct slice s, int64_t *out_ns, struct buf *reason);
+MUST_USE int text_parse_duration(struct slice s, int64_t *out_ns, struct buf *error);
 
 #endif

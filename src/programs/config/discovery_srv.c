@@ -57,15 +57,15 @@ static const char *own_url(const struct srv_lookup *s, const char *address)
     return url;
 }
 
-/* Adds the record's name=URL pair to *found, or stores in *reason why it is unusable. */
+/* Adds the record's name=URL pair to *found, or stores in *error why it is unusable. */
 static void add_record(struct srv_lookup *s, const struct os_srv *srv, struct strv *found,
-                       struct buf *reason)
+                       struct buf *error)
 {
     struct buf host = BUF_INIT, address = BUF_INIT, pair = BUF_INIT;
     buf_printf(&host, "%s:%u", srv->target, srv->port);
     if (os_resolve(buf_cstr(&host), &address) != 0) {
-        buf_clear(reason);
-        os_lookup_error(buf_cstr(&host), reason);
+        buf_clear(error);
+        os_lookup_error(buf_cstr(&host), error);
     } else {
         const char *own = own_url(s, buf_cstr(&address));
         const char *name = flag_text(s->config->flags, FLAG_ID_NAME);
@@ -79,8 +79,8 @@ static void add_record(struct srv_lookup *s, const struct os_srv *srv, struct st
                    srv->port);
         bool is_secure = strcmp(s->scheme, "https") == 0;
         if (own != NULL && url_is_secure(own) != is_secure) {
-            buf_clear(reason);
-            buf_printf(reason,
+            buf_clear(error);
+            buf_printf(error,
                        "bootstrap at %s from DNS for %s has scheme mismatch with expected peer %s",
                        buf_cstr(&pair) + url_at, s->service, own);
         } else {

@@ -70,31 +70,31 @@ static const struct gate *find_gate(struct slice name)
 }
 
 /* Like etcd, checks the syntax of the whole list before the names. */
-int gates_check(const char *list, struct buf *reason)
+int gates_check(const char *list, struct buf *error)
 {
     struct slice name, text;
     bool has_value, value;
     for (const char *p = list; next_item(&p, &name, &text, &has_value);) {
         int err = has_value ? gocompat_parse_bool(text, &value) : ERR_INVALID;
         if (!has_value) {
-            buf_append_cstr(reason, "missing bool value for ");
-            buf_append_slice(reason, name);
+            buf_append_cstr(error, "missing bool value for ");
+            buf_append_slice(error, name);
             return ERR_INVALID;
         }
         if (err != 0) {
-            buf_append_cstr(reason, "invalid value of ");
-            buf_append_slice(reason, name);
-            buf_append_byte(reason, '=');
-            buf_append_slice(reason, text);
-            buf_append_cstr(reason, ", err: ");
-            gocompat_num_error(reason, "ParseBool", text, err);
+            buf_append_cstr(error, "invalid value of ");
+            buf_append_slice(error, name);
+            buf_append_byte(error, '=');
+            buf_append_slice(error, text);
+            buf_append_cstr(error, ", err: ");
+            gocompat_num_error(error, "ParseBool", text, err);
             return ERR_INVALID;
         }
     }
     for (const char *p = list; next_item(&p, &name, &text, &has_value);) {
         if (find_gate(name) == NULL) {
-            buf_append_cstr(reason, "unrecognized feature gate: ");
-            buf_append_slice(reason, name);
+            buf_append_cstr(error, "unrecognized feature gate: ");
+            buf_append_slice(error, name);
             return ERR_INVALID;
         }
     }

@@ -53,7 +53,7 @@ bool flag_is_extension(enum flag_id id)
 
 /* ---- values ---- */
 
-static int parse_choice(const struct flag_spec *s, const char *text, struct buf *reason)
+static int parse_choice(const struct flag_spec *s, const char *text, struct buf *error)
 {
     const char *p = s->choices;
     for (;;) {
@@ -63,10 +63,10 @@ static int parse_choice(const struct flag_spec *s, const char *text, struct buf 
             return 0;
         }
         if (end == NULL) {
-            buf_append_cstr(reason, "invalid value");
+            buf_append_cstr(error, "invalid value");
             if (s == &specs[FLAG_ID_V2_DEPRECATION]) {
-                buf_append_byte(reason, ' ');
-                gocompat_quote(reason, slice_cstr(text));
+                buf_append_byte(error, ' ');
+                gocompat_quote(error, slice_cstr(text));
             }
             return ERR_INVALID;
         }
@@ -74,14 +74,14 @@ static int parse_choice(const struct flag_spec *s, const char *text, struct buf 
     }
 }
 
-static int number_error(int err, struct buf *reason)
+static int number_error(int err, struct buf *error)
 {
-    buf_append_cstr(reason, err == ERR_TOO_LARGE ? "value out of range" : "parse error");
+    buf_append_cstr(error, err == ERR_TOO_LARGE ? "value out of range" : "parse error");
     return ERR_INVALID;
 }
 
 static int parse_number(const struct flag_spec *s, const char *text, int64_t *out,
-                        struct buf *reason)
+                        struct buf *error)
 {
     struct slice t = slice_cstr(text);
     uint64_t u = 0;
@@ -100,7 +100,7 @@ static int parse_number(const struct flag_spec *s, const char *text, int64_t *ou
     case FLAG_UINT32:
         err = gocompat_parse_uint(t, 0, 32, &u);
         if (err != 0) {
-            gocompat_num_error(reason, "ParseUint", t, err);
+            gocompat_num_error(error, "ParseUint", t, err);
             return ERR_INVALID;
         }
         *out = (int64_t)u;
@@ -114,7 +114,7 @@ static int parse_number(const struct flag_spec *s, const char *text, int64_t *ou
     case FLAG_UNIQUE:
     case FLAG_GATES: break;
     }
-    return err == 0 ? 0 : number_error(err, reason);
+    return err == 0 ? 0 : number_error(err, error);
 }
 
 static void append_unique(struct buf *out, const char *text)
@@ -132,22 +132,22 @@ static void append_unique(struct buf *out, const char *text)
     strv_deinit(&once);
 }
 
-/* Appends the canonical text of a value to `out`, or the cause of its rejection to `reason`. */
+/* Appends the canonical text of a value to `out`, or the cause of its rejection to `error`. */
 static int parse_text(const struct flag_spec *s, const char *text, enum flag_source source,
-                      struct buf *out, struct buf *reason)
+                      struct buf *out, struct buf *error)
 {
     if (s->type == FLAG_CHOICE) {
         buf_append_cstr(out, text);
-        return parse_choice(s, text, reason);
+        return parse_choice(s, text, error);
     }
     if (s->type == FLAG_GATES) {
         buf_append_cstr(out, text);
-        return gates_check(text, reason);
+        return gates_check(text, error);
     }
     if ((s->type == FLAG_URLS && text[0] != 0) ||
         (s->type == FLAG_ORIGINS && strcmp(text, "*") != 0)) {
         struct strv urls = {0};
-        int err = urls_parse_list(text, &urls, reason);
+        int err = urls_parse_list(text, &urls, error);
         if (err == 0) {
             strv_join(out, &urls, ",");
             strv_deinit(&urls);
@@ -163,7 +163,7 @@ static int parse_text(const struct flag_spec *s, const char *text, enum flag_sou
 }
 
 int flag_set(struct flags *f, enum flag_id id, const char *text, enum flag_source source,
-             struct buf *reason)
+             struct buf *error)
 {
     const struct flag_spec *s = flag_spec(id);
     struct flag_value *v = &f->values[id];
@@ -173,9 +173,9 @@ int flag_set(struct flags *f, enum flag_id id, const char *text, enum flag_sourc
         v->source = source; /* as in etcd, the flag counts as given but keeps its value */
         return 0;
     }
-    int err = parse_text(s, text, source, &canonical, reason);
+    int err = parse_text(s, text, source, &canonical, error);
     if (err == 0) {
-        err = parse_number(s, text, &number, reason);
+        err = parse_number(s, text, &number, error);
     }
     if (err == 0) {
         if (s->type == FLAG_GATES && v->text[0] != 0) {
@@ -329,13 +329,13 @@ static bool find_flag_ref(const char *name, size_t len, struct flag_ref *out)
 }
 
 static int set_by_ref(struct flags *f, const struct flag_ref *n, const char *text,
-                      enum flag_source source, struct buf *reason)
+                      enum flag_source source, struct buf *error)
 {
     if (n->is_alias) {
-        return flag_deprecated_set(f, n->alias, text, source, reason);
+        return flag_deprecated_set(f, n->alias, text, source, error);
     }
     f->is_set_by_current_name[n->id] = true;
-    return flag_set(f, n->id, text, source, reason);
+    return flag_set(f, n->id, text, source, error);
 }
 
 static int set_from_command(struct flags *f, const struct flag_ref *n, const char *text,

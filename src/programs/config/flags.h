@@ -9,7 +9,7 @@
  *
  * Ownership: struct flags owns its strings.
  * Thread: any, at startup.
- * Errors: ERR_INVALID unless stated otherwise, with etcd's message appended to `error` or `reason`.
+ * Errors: ERR_INVALID unless stated otherwise, with etcd's message appended to `error`.
  * See cli.md 1.1-1.5; test/unit/config/flags_test.c.
  */
 #ifndef CONFIG_FLAGS_H
@@ -121,9 +121,9 @@ MUST_USE int flags_apply_file(struct flags *f, struct slice content, struct buf 
 
 /* Parses and sets one value. Feature gates are appended to the current list, and an empty URL list
  * keeps the current value. On failure, appends the cause ("parse error", "invalid value", ...) to
- * `reason`. */
+ * `error`. */
 MUST_USE int flag_set(struct flags *f, enum flag_id id, const char *text, enum flag_source source,
-                      struct buf *reason);
+                      struct buf *error);
 /* Returns the value as text. It is valid until the flag is set again. */
 const char *flag_text(const struct flags *f, enum flag_id id);
 /* Returns the value of a BOOL flag. */
@@ -154,7 +154,7 @@ enum flag_id flag_deprecated_id(size_t alias);
 bool flag_deprecated_is_bool(size_t alias);
 /* Like flag_set, through an alias. */
 MUST_USE int flag_deprecated_set(struct flags *f, size_t alias, const char *text,
-                                 enum flag_source source, struct buf *reason);
+                                 enum flag_source source, struct buf *error);
 /* Rejects a setting that was given by both its alias and its current name, with the message of etcd
  * 3.6. */
 MUST_USE int flags_deprecated_check(const struct flags *f, struct buf *error);
@@ -169,7 +169,7 @@ void flags_help(struct buf *out);
 void flags_man(struct slice commands, struct buf *out);
 
 /* Validates a list of feature gates (cli.md 1.5). */
-MUST_USE int gates_check(const char *list, struct buf *reason);
+MUST_USE int gates_check(const char *list, struct buf *error);
 /* Returns the state of gate `name` in a validated list. If the list does not name it, AllAlpha or
  * AllBeta applies, and then its default. */
 bool gate_is_on(const char *list, const char *name);

@@ -91,7 +91,7 @@ bool flag_deprecated_is_bool(size_t alias)
 }
 
 int flag_deprecated_set(struct flags *f, size_t alias, const char *text, enum flag_source source,
-                        struct buf *reason)
+                        struct buf *error)
 {
     const struct deprecated_flag *o = &deprecated_flags[alias];
     struct buf gate = BUF_INIT;
@@ -102,10 +102,10 @@ int flag_deprecated_set(struct flags *f, size_t alias, const char *text, enum fl
         buf_printf(&gate, "%s=%s", o->gate, value ? "true" : "false");
     }
     if (err != 0) {
-        buf_append_cstr(reason, "parse error");
+        buf_append_cstr(error, "parse error");
         err = ERR_INVALID;
     } else {
-        err = flag_set(f, o->id, o->gate != NULL ? buf_cstr(&gate) : text, source, reason);
+        err = flag_set(f, o->id, o->gate != NULL ? buf_cstr(&gate) : text, source, error);
     }
     if (err == 0) {
         f->alias_uses[alias]++;

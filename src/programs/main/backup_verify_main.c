@@ -79,7 +79,7 @@ static bool limit_memory(void)
     return true;
 }
 
-static void log_result(const struct backup_verify_result *v, struct buf *reason)
+static void log_result(const struct backup_verify_result *v, struct buf *error)
 {
     if (v->outcome == BACKUP_EQUAL) {
         log_info("the backup was restored on trial: it is what a majority of the members had",
@@ -91,30 +91,30 @@ static void log_result(const struct backup_verify_result *v, struct buf *reason)
                  LOG_I64("revision", v->revision));
     } else {
         log_error("the backup is damaged; a new image follows, from which points are good again",
-                  LOG_STR("error", buf_cstr(reason)));
+                  LOG_STR("error", buf_cstr(error)));
     }
 }
 
-static int verify_and_report(struct child *c, struct buf *reason)
+static int verify_and_report(struct child *c, struct buf *error)
 {
     struct backup_verify_result v;
     int64_t now_s = c->env->clock->ops->wall_ns(c->env->clock) / 1000000000;
     uint64_t id;
-    int err = backup_verify(&c->fetch, c->timeline, c->file, &v, reason);
-    err = err != 0 ? err : backup_fetch_timeline_id(&c->fetch, c->timeline, &id, reason);
+    int err = backup_verify(&c->fetch, c->timeline, c->file, &v, error);
+    err = err != 0 ? err : backup_fetch_timeline_id(&c->fetch, c->timeline, &id, error);
     if (err != 0) {
         return err;
     }
     if (id != c->timeline_id) {
-        buf_clear(reason); /* another repository was mounted; the uploader reports that */
+        buf_clear(error); /* another repository was mounted; the uploader reports that */
         return 0;
     }
-    log_result(&v, reason);
-    buf_clear(reason);
-    return backup_verify_publish(&c->fetch, c->timeline, &v, now_s, reason);
+    log_result(&v, error);
+    buf_clear(error);
+    return backup_verify_publish(&c->fetch, c->timeline, &v, now_s, error);
 }
 
-static int run(struct child *c, struct buf *reason)
+static int run(struct child *c, struct buf *error)
 {
     const struct objstore_options o = {
         .env = c->env,
@@ -124,10 +124,9 @@ static int run(struct child *c, struct buf *reason)
         .get_env = os_getenv,
     };
     struct backup_trust *trust = &c->fetch.trust;
-    int err =
-        backup_trust_load(trust, c->env->disk, os_getenv("ETCD_BACKUP_AUTH_KEY_FILE"), reason);
+    int err = backup_trust_load(trust, c->env->disk, os_getenv("ETCD_BACKUP_AUTH_KEY_FILE"), error);
     trust->allows_unauthenticated = trust->key_count == 0; /* the member reports a missing key */
-    err = err != 0 ? err : objstore_open(&o, &c->fetch.store, reason);
+    err = err != 0 ? err : objstore_open(&o, &c->fetch.store, error);
     if (err != 0) {
         return err;
     }
@@ -136,7 +135,7 @@ static int run(struct child *c, struct buf *reason)
     c->fetch.wait = os_wait(c->env);
     c->fetch.on_progress = on_progress;
     c->fetch.arg = c;
-    err = verify_and_report(c, reason);
+    err = verify_and_report(c, error);
     backup_fetch_deinit(&c->fetch);
     objstore_close(c->fetch.store);
     return err;

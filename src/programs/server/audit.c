@@ -484,7 +484,7 @@ static void on_tick(struct env_timer *t)
     env->exec->ops->timer_start(env->exec, &a->timer, TICK_MS);
 }
 
-int server_audit_open(struct server_audit *a, const struct server_config *config, struct buf *text)
+int server_audit_open(struct server_audit *a, const struct server_config *config, struct buf *error)
 {
     *a = (struct server_audit){
         .has_reads = config->audit_reads,
@@ -501,10 +501,10 @@ int server_audit_open(struct server_audit *a, const struct server_config *config
                                            .files_max = config->audit_files_max,
                                            .queue_bytes_max = QUEUE_BYTES,
                                            .format_lost = put_lost};
-    int err = os_async_log_open(&o, &a->file, text);
-    if (err == 0 && text->len > 0) {
+    int err = os_async_log_open(&o, &a->file, error);
+    if (err == 0 && error->len > 0) {
         log_warn("the audit log cannot be written yet; what is missing will be counted in it",
-                 LOG_STR("path", config->audit_log), LOG_STR("error", buf_cstr(text)));
+                 LOG_STR("path", config->audit_log), LOG_STR("error", buf_cstr(error)));
     }
     return err;
 }

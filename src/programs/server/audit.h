@@ -54,7 +54,7 @@ struct server_audit {
 /* Opens the file.  Returns ERR_INVALID, with the reason appended to text, if the path can never be
  * written (a link, a directory, another user's file).  A full or slow disk is only logged. */
 MUST_USE int server_audit_open(struct server_audit *a, const struct server_config *config,
-                               struct buf *text);
+                               struct buf *error);
 /* Starts to observe applied entries.  Call it once the member is open, before it serves. */
 void server_audit_start(struct server *s);
 /* Writes the remaining records and closes the file. Call it after the last call has ended. */

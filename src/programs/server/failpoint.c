@@ -254,29 +254,29 @@ static int arm_or_log(void *arg, struct slice name, struct slice terms)
     return 0; /* as in gofail, the other failpoints are still armed */
 }
 
-static int arm_initial(struct failpoint_server *s, const char *armed, struct buf *text)
+static int arm_initial(struct failpoint_server *s, const char *armed, struct buf *error)
 {
     struct slice bad = SLICE_NULL;
     int err = os_failpoints_each(slice_cstr(armed), arm_or_log, s, &bad);
     if (err != 0) {
-        buf_append_cstr(text, "GOFAIL_FAILPOINTS: bad failpoint ");
-        gocompat_quote(text, bad);
+        buf_append_cstr(error, "GOFAIL_FAILPOINTS: bad failpoint ");
+        gocompat_quote(error, bad);
     }
     return err;
 }
 
-static int serve(struct failpoint_server *s, struct buf *text)
+static int serve(struct failpoint_server *s, struct buf *error)
 {
     const struct os_thread_options o = {
         .name = "cairn-fail", .setup = thread_setup, .teardown = thread_teardown, .arg = s};
     int err = os_thread_start(&o, &s->thread);
     if (err != 0) {
-        buf_printf(text, "GOFAIL_HTTP: listen %s: %s", s->addr, os_last_error_text_go());
+        buf_printf(error, "GOFAIL_HTTP: listen %s: %s", s->addr, os_last_error_text_go());
     }
     return err;
 }
 
-int failpoint_open(struct env *env, struct failpoint_server **out, struct buf *text)
+int failpoint_open(struct env *env, struct failpoint_server **out, struct buf *error)
 {
     const char *armed = os_getenv("GOFAIL_FAILPOINTS");
     const char *addr = os_getenv("GOFAIL_HTTP");
@@ -291,9 +291,9 @@ int failpoint_open(struct env *env, struct failpoint_server **out, struct buf *t
     struct failpoint_server *s = mem_zalloc(sizeof(*s));
     s->points = os_failpoints_create(load_le64(seed));
     s->addr = addr;
-    int err = has_armed ? arm_initial(s, armed, text) : 0;
+    int err = has_armed ? arm_initial(s, armed, error) : 0;
     if (err == 0 && has_port) {
-        err = serve(s, text);
+        err = serve(s, error);
     }
     if (err != 0) {
         failpoint_close(s);

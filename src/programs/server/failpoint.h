@@ -24,9 +24,9 @@ struct failpoint_server;
 /* Arms the initial failpoints and starts the HTTP server. Sets `*out` to NULL if neither variable
  * is set. An initial failpoint with an unknown name or invalid terms is only logged.
  *
- * Returns ERR_INVALID or a listen error, with the reason appended to `text`. The program must then
+ * Returns ERR_INVALID or a listen error, with the reason appended to `error`. The program must then
  * exit, or a test would pass without its faults. */
-MUST_USE int failpoint_open(struct env *env, struct failpoint_server **out, struct buf *text);
+MUST_USE int failpoint_open(struct env *env, struct failpoint_server **out, struct buf *error);
 /* Stops the HTTP server and frees `s`, which may be NULL. */
 void failpoint_close(struct failpoint_server *s);
 

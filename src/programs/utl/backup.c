@@ -65,7 +65,7 @@ const struct cli_flag utl_backup_restore_flags[] = {
 static int cmd_open(struct backup_cmd *c, struct cli_ctx *ctx, size_t url_arg_index)
 {
     struct utl *u = ctx->user;
-    *c = (struct backup_cmd){.env = u->env, .ctx = ctx, .out = &u->out, .why = &u->fail.text};
+    *c = (struct backup_cmd){.env = u->env, .ctx = ctx, .out = &u->out, .error = &u->fail.text};
     return backup_cmd_open(c, url_arg_index);
 }
 
@@ -81,15 +81,15 @@ static void print_point(struct buf *out, const char *what, int64_t revision, int
 static void print_newest(struct buf *out, const struct backup_list *l)
 {
     struct backup_plan plan;
-    struct buf why = BUF_INIT;
-    if (backup_plan_make(l, (struct backup_target){.kind = BACKUP_LATEST}, &plan, &why) == 0) {
+    struct buf error = BUF_INIT;
+    if (backup_plan_make(l, (struct backup_target){.kind = BACKUP_LATEST}, &plan, &error) == 0) {
         print_point(out, "newest", plan.revision, plan.time_s);
         backup_plan_deinit(&plan);
     } else {
-        buf_printf(out, "  %s", buf_cstr(&why));
+        buf_printf(out, "  %s", buf_cstr(&error));
     }
     buf_append_byte(out, '\n');
-    buf_deinit(&why);
+    buf_deinit(&error);
 }
 
 static int print_timeline(struct backup_cmd *c, const struct backup_timeline_info *info)
@@ -98,7 +98,7 @@ static int print_timeline(struct backup_cmd *c, const struct backup_timeline_inf
     struct backup_list l;
     char name[BACKUP_NAME_BYTES];
     int err = backup_fetch_list(&c->fetch, info->timeline,
-                                (struct backup_target){.kind = BACKUP_LATEST}, &l, c->why);
+                                (struct backup_target){.kind = BACKUP_LATEST}, &l, c->error);
     if (err != 0) {
         return err;
     }
@@ -181,7 +181,7 @@ int utl_run_backup_log(struct cli_ctx *ctx)
     err = err != 0 ? err : backup_cmd_choose_timeline(&l.c);
     err = err != 0 ? err
                    : backup_key_history(&l.c.fetch, l.c.timelines[l.c.chosen].timeline,
-                                        ctx->args[0], on_version, &l, l.c.why);
+                                        ctx->args[0], on_version, &l, l.c.error);
     if (err == 0) {
         buf_append_cstr(l.c.out, l.remaining < cli_number(ctx, "limit")
                                      ? "nothing else was written to it since the first image\n"
@@ -204,7 +204,7 @@ int utl_run_backup_get(struct cli_ctx *ctx)
     int err = cmd_open(&c, ctx, 1);
     c.fetch.overrides.no_auth = cli_bool(ctx, "without-auth");
     err = err != 0 ? err : backup_cmd_fetch_point(&c, path, &point);
-    err = err != 0 ? err : utl_db_append_checksum(c.env, path, c.why);
+    err = err != 0 ? err : utl_db_append_checksum(c.env, path, c.error);
     if (err == 0) {
         backup_cmd_print_point(&c, &point, path);
     }
@@ -240,9 +240,9 @@ static int verify_report(struct backup_cmd *c, const struct backup_verify_result
                    "is encrypted: with --backup-key it is compared with what the members had\n",
                    v->revision);
     } else {
-        buf_append_cstr(c->why, err == 0 ? "; a member that backs up learns of it within ten "
-                                           "minutes and sends a new image"
-                                         : "");
+        buf_append_cstr(c->error, err == 0 ? "; a member that backs up learns of it within ten "
+                                             "minutes and sends a new image"
+                                           : "");
     }
     return v->outcome == BACKUP_DIFFERS ? ERR_CORRUPT : 0;
 }
@@ -253,7 +253,7 @@ static int check_choose(struct backup_cmd *c)
 {
     int err = backup_cmd_choose_timeline(c);
     if (err == ERR_NOT_FOUND && c->timeline_count == 1) {
-        buf_clear(c->why);
+        buf_clear(c->error);
         c->chosen = 0;
         err = 0;
     }
@@ -267,7 +267,8 @@ int utl_run_backup_check(struct cli_ctx *ctx)
     const char *file = cli_cstr(ctx, cli_text(ctx, "file"));
     int err = cmd_open(&c, ctx, 0);
     err = err != 0 ? err : check_choose(&c);
-    err = err != 0 ? err : backup_verify(&c.fetch, c.timelines[c.chosen].timeline, file, &v, c.why);
+    err =
+        err != 0 ? err : backup_verify(&c.fetch, c.timelines[c.chosen].timeline, file, &v, c.error);
     err = err != 0 ? err : verify_report(&c, &v);
     return backup_cmd_close(&c, err);
 }
@@ -278,12 +279,12 @@ static int members_find(struct backup_cmd *c, const char *path, struct buf *out)
 {
     struct slice given = cli_text(c->ctx, "initial-cluster");
     buf_append_slice(out, given);
-    int err = given.len > 0 ? 0 : restore_members_read(c->env->disk, path, out, c->why);
+    int err = given.len > 0 ? 0 : restore_members_read(c->env->disk, path, out, c->error);
     if (err != 0) {
-        buf_append_cstr(c->why, ": give --initial-cluster");
+        buf_append_cstr(c->error, ": give --initial-cluster");
         return err;
     }
-    return restore_members_resolve(out, "", "", c->why);
+    return restore_members_resolve(out, "", "", c->error);
 }
 
 static int cluster_reserve(struct backup_cmd *c, const char *file, const struct backup_point *p,
@@ -298,7 +299,7 @@ static int cluster_reserve(struct backup_cmd *c, const char *file, const struct 
         c->env->rand->ops->fill(c->env->rand, &claim->attempt, sizeof(claim->attempt));
         err = backup_restored_reserve(
             &c->fetch, &spec, backup_restored_start_revision(c->timelines, c->timeline_count, 0),
-            cli_number(c->ctx, "start-revision"), claim, out, c->why);
+            cli_number(c->ctx, "start-revision"), claim, out, c->error);
     }
     buf_deinit(&members);
     return err;
@@ -319,7 +320,7 @@ static int directory_create(struct backup_cmd *c, const char *file, const char *
     conf.disk_error = os_last_error_text_go;
     conf.data_dir = dir;
     conf.wal_dir = cli_cstr(c->ctx, cli_text(c->ctx, "wal-dir"));
-    err = restore_snapshot(&conf, c->why);
+    err = restore_snapshot(&conf, c->error);
     if (err == 0) {
         if (backup_origin_save(disk, dir, &cluster.origin) != 0) {
             log_warn("cannot write member/origin: the new backup will not say what it was made of",
@@ -349,7 +350,7 @@ static int directory_check(struct backup_cmd *c, const char *dir, const char *na
                                       .wal_dir = cli_cstr(c->ctx, cli_text(c->ctx, "wal-dir"))};
     struct restore_target_dir target;
     restore_target_dir_init(&target, &conf);
-    int err = restore_target_dir_check(&target, c->why);
+    int err = restore_target_dir_check(&target, c->error);
     restore_target_dir_deinit(&target);
     return err;
 }

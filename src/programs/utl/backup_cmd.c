@@ -71,7 +71,7 @@ static bool seconds_parse(struct slice text, int64_t *out_s)
     return is_duration;
 }
 
-int backup_cmd_resolve_time(struct env *env, struct cli_ctx *ctx, struct buf *why)
+int backup_cmd_resolve_time(struct env *env, struct cli_ctx *ctx, struct buf *error)
 {
     struct cli_value *to = cli_value_find(ctx, "to");
     int64_t now_s = env->clock->ops->wall_ns(env->clock) / 1000000000;
@@ -81,7 +81,7 @@ int backup_cmd_resolve_time(struct env *env, struct cli_ctx *ctx, struct buf *wh
         return 0;
     }
     if (!seconds_parse(slice_skip(to->text, 1), &ago_s) || ago_s > now_s) {
-        buf_printf(why, "--to %s is not a relative time: write it as -90s, -10m, -1h30m or -2d",
+        buf_printf(error, "--to %s is not a relative time: write it as -90s, -10m, -1h30m or -2d",
                    cli_cstr(ctx, to->text));
         return ERR_INVALID;
     }
@@ -110,7 +110,7 @@ static int trust_load(struct backup_cmd *c)
     c->fetch.allows_plaintext = cli_bool(c->ctx, "allow-plaintext");
     c->fetch.trust.allows_unauthenticated = cli_bool(c->ctx, "allow-unauthenticated");
     return backup_trust_load(&c->fetch.trust, c->env->disk,
-                             files[0] != '\0' ? files : setting("BACKUP_AUTH_KEY_FILE"), c->why);
+                             files[0] != '\0' ? files : setting("BACKUP_AUTH_KEY_FILE"), c->error);
 }
 
 int backup_cmd_open(struct backup_cmd *c, size_t url_arg_index)
@@ -123,16 +123,16 @@ int backup_cmd_open(struct backup_cmd *c, size_t url_arg_index)
         .get_env = os_getenv,
     };
     if (o.url == NULL || o.url[0] == '\0') {
-        buf_append_cstr(c->why,
+        buf_append_cstr(c->error,
                         "say where the backup is: file:///... or s3://..., or by ETCD_BACKUP_TO");
         return ERR_INVALID;
     }
-    int err = backup_cmd_resolve_time(c->env, c->ctx, c->why);
-    err = err != 0 ? err : objstore_open(&o, &c->fetch.store, c->why);
+    int err = backup_cmd_resolve_time(c->env, c->ctx, c->error);
+    err = err != 0 ? err : objstore_open(&o, &c->fetch.store, c->error);
     err = err != 0 ? err : trust_load(c);
     const char *key = key_file_of(c->ctx);
     if (err == 0 && key[0] != '\0') {
-        err = cms_key_load(c->env->disk, key, &c->key, c->why);
+        err = cms_key_load(c->env->disk, key, &c->key, c->error);
     }
     if (err != 0) {
         return err;
@@ -144,30 +144,30 @@ int backup_cmd_open(struct backup_cmd *c, size_t url_arg_index)
     c->fetch.on_progress = on_progress;
     c->fetch.disk_free = os_disk_free;
     c->fetch.arg = c;
-    return backup_fetch_timelines(&c->fetch, &c->timelines, &c->timeline_count, c->why);
+    return backup_fetch_timelines(&c->fetch, &c->timelines, &c->timeline_count, c->error);
 }
 
 int backup_cmd_choose_timeline(struct backup_cmd *c)
 {
     uint32_t number = (uint32_t)cli_number(c->ctx, "life");
-    return backup_timeline_choose(c->timelines, c->timeline_count, number, &c->chosen, c->why);
+    return backup_timeline_choose(c->timelines, c->timeline_count, number, &c->chosen, c->error);
 }
 
 int backup_cmd_fetch_point(struct backup_cmd *c, const char *path, struct backup_point *out)
 {
     struct backup_target target;
-    int err = backup_target_parse(cli_cstr(c->ctx, cli_text(c->ctx, "to")), &target, c->why);
+    int err = backup_target_parse(cli_cstr(c->ctx, cli_text(c->ctx, "to")), &target, c->error);
     if (err != 0) {
-        buf_append_cstr(c->why, ", or as a relative time such as -10m");
+        buf_append_cstr(c->error, ", or as a relative time such as -10m");
     }
     err = err != 0 ? err : backup_cmd_choose_timeline(c);
     if (err == 0 && cli_number(c->ctx, "life") == 0) {
-        err =
-            backup_timeline_for_target(c->timelines, c->timeline_count, target, &c->chosen, c->why);
+        err = backup_timeline_for_target(c->timelines, c->timeline_count, target, &c->chosen,
+                                         c->error);
     }
     return err != 0 ? err
                     : backup_fetch_point(&c->fetch, c->timelines[c->chosen].timeline, target, path,
-                                         out, c->why);
+                                         out, c->error);
 }
 
 void backup_cmd_print_point(struct backup_cmd *c, const struct backup_point *p, const char *where)

@@ -8,7 +8,7 @@
  * timeline.
  *
  * The caller zeroes a struct backup_cmd and sets env, ctx, out and why. It calls backup_cmd_close
- * at the end, even if backup_cmd_open failed. On error the reason is appended to `why`.
+ * at the end, even if backup_cmd_open failed. On error the reason is appended to `error`.
  *
  * Thread: main. The calls block and run the event loop of `env`.
  */
@@ -34,7 +34,7 @@ struct backup_cmd {
     struct env *env;
     struct cli_ctx *ctx;
     struct buf *out;
-    struct buf *why;
+    struct buf *error;
     struct backup_fetch fetch;
     struct backup_timeline_info *timelines;
     size_t timeline_count;
@@ -49,7 +49,7 @@ bool backup_cmd_has_url_variable(void);
 /* Replaces a relative --to ("-10m", "-1h30m", "-2d") with an absolute time by this machine's
  * clock, and logs the result. backup_cmd_open also calls it. Returns ERR_INVALID if it is not a
  * duration. */
-MUST_USE int backup_cmd_resolve_time(struct env *env, struct cli_ctx *ctx, struct buf *why);
+MUST_USE int backup_cmd_resolve_time(struct env *env, struct cli_ctx *ctx, struct buf *error);
 /* Opens the repository, loads the keys and lists the timelines. The URL is the positional argument
  * `url_arg_index`, if present. Returns ERR_INVALID if there is no URL, or the error of a key file
  * or the repository. */

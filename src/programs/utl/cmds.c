@@ -104,17 +104,17 @@ static int fail_locked(struct utl *u, const char *path)
 int utl_run_defrag(struct cli_ctx *ctx)
 {
     struct utl *u = utl_of(ctx);
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     const char *dir = cli_cstr(ctx, cli_text(ctx, "data-dir"));
-    int err = utl_defrag(u->env, dir, timeout_ms(ctx), &why);
+    int err = utl_defrag(u->env, dir, timeout_ms(ctx), &error);
     int rc = 0;
     if (err == ERR_TIMED_OUT) {
         rc = fail_locked(u, dir);
     } else if (err != 0) {
         rc = cli_fail(&u->fail, CLI_RC_ERROR, "Failed to defragment etcd data[%s] (%s)", dir,
-                      buf_cstr(&why));
+                      buf_cstr(&error));
     }
-    buf_deinit(&why);
+    buf_deinit(&error);
     return rc;
 }
 

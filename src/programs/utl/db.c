@@ -49,7 +49,7 @@ static const char *open_error_text(int err)
 }
 
 int utl_db_open(struct env *env, const char *path, bool is_read_only, uint64_t lock_timeout_ms,
-                struct bolt_db **out, struct buf *reason)
+                struct bolt_db **out, struct buf *error)
 {
     char detail[BOLT_ERROR_TEXT_BYTES] = "";
     struct env_stat st;
@@ -62,7 +62,7 @@ int utl_db_open(struct env *env, const char *path, bool is_read_only, uint64_t l
                                 .error_text = detail,
                                 .error_text_size = sizeof(detail)};
     if (env->disk->ops->stat(env->disk, path, &st) != 0) {
-        buf_printf(reason, "stat %s: %s", path, os_last_error_text_go());
+        buf_printf(error, "stat %s: %s", path, os_last_error_text_go());
         return ERR_NOT_FOUND;
     }
     int err = bolt_db_open(&opts, out);
@@ -71,9 +71,9 @@ int utl_db_open(struct env *env, const char *path, bool is_read_only, uint64_t l
     }
     const char *text = open_error_text(err);
     if (text == NULL) {
-        buf_printf(reason, "open %s: %s", path, os_last_error_text_go());
+        buf_printf(error, "open %s: %s", path, os_last_error_text_go());
     } else {
-        buf_append_cstr(reason, text);
+        buf_append_cstr(error, text);
     }
     if (detail[0] != '\0') {
         log_warn("cannot open the database file", LOG_STR("path", path), LOG_STR("error", detail));
@@ -103,7 +103,7 @@ static int checksum_append(struct env_file *f)
     return err != 0 ? err : f->ops->sync(f);
 }
 
-int utl_db_append_checksum(struct env *env, const char *path, struct buf *reason)
+int utl_db_append_checksum(struct env *env, const char *path, struct buf *error)
 {
     struct env_disk *d = env->disk;
     struct env_file *f;
@@ -113,7 +113,7 @@ int utl_db_append_checksum(struct env *env, const char *path, struct buf *reason
         f->ops->close(f);
     }
     if (err != 0) {
-        buf_printf(reason, "cannot write %s: %s", path, os_last_error_text_go());
+        buf_printf(error, "cannot write %s: %s", path, os_last_error_text_go());
         (void)d->ops->unlink(d, path);
     }
     return err;
@@ -134,16 +134,16 @@ static void on_problem(void *arg, const char *text)
     }
 }
 
-static int check(struct bolt_tx *tx, struct buf *reason)
+static int check(struct bolt_tx *tx, struct buf *error)
 {
     struct problems p = {.text = BUF_INIT};
     int err = bolt_check(tx, on_problem, &p);
     if (p.count > 0) {
-        buf_printf(reason, "snapshot file integrity check failed. %zu errors found.", p.count);
-        buf_append_slice(reason, buf_slice(&p.text));
+        buf_printf(error, "snapshot file integrity check failed. %zu errors found.", p.count);
+        buf_append_slice(error, buf_slice(&p.text));
         err = ERR_CORRUPT;
     } else if (err != 0) {
-        buf_append_cstr(reason, err_text(err));
+        buf_append_cstr(error, err_text(err));
     }
     buf_deinit(&p.text);
     return err;
@@ -168,20 +168,20 @@ static int storage_version(struct bolt_tx *tx, char *out, size_t size)
     return err == ERR_NOT_FOUND ? 0 : err;
 }
 
-static int status_of(struct bolt_tx *tx, struct utl_status *out, struct buf *reason)
+static int status_of(struct bolt_tx *tx, struct utl_status *out, struct buf *error)
 {
     struct mvcc_file_status st;
-    int err = check(tx, reason);
+    int err = check(tx, error);
     if (err != 0) {
         return err;
     }
     err = mvcc_file_status(tx, &st);
     err = err != 0 ? err : storage_version(tx, out->version, sizeof(out->version));
     if (err != 0) {
-        buf_append_cstr(reason, "error during bucket key iteration: ");
+        buf_append_cstr(error, "error during bucket key iteration: ");
         char text[BOLT_ERROR_TEXT_BYTES];
         bolt_tx_error(tx, text, sizeof(text));
-        buf_append_cstr(reason, text[0] != '\0' ? text : err_text(err));
+        buf_append_cstr(error, text[0] != '\0' ? text : err_text(err));
         return err;
     }
     out->hash = st.hash;
@@ -192,20 +192,20 @@ static int status_of(struct bolt_tx *tx, struct utl_status *out, struct buf *rea
     return 0;
 }
 
-int utl_status(struct env *env, const char *path, struct utl_status *out, struct buf *reason)
+int utl_status(struct env *env, const char *path, struct utl_status *out, struct buf *error)
 {
     struct bolt_db *db;
     struct bolt_tx *tx;
-    int err = utl_db_open(env, path, true, 0, &db, reason);
+    int err = utl_db_open(env, path, true, 0, &db, error);
     if (err != 0) {
         return err;
     }
     err = bolt_tx_begin(db, false, &tx);
     if (err == 0) {
-        err = status_of(tx, out, reason);
+        err = status_of(tx, out, error);
         bolt_tx_rollback(tx);
     } else {
-        buf_append_cstr(reason, err_text(err));
+        buf_append_cstr(error, err_text(err));
     }
     bolt_db_close(db);
     return err;
@@ -224,13 +224,13 @@ static const char *hash_error_text(int err)
 }
 
 int utl_hashkv(struct env *env, const char *path, int64_t rev, uint64_t lock_timeout_ms,
-               struct print_db_hashkv *out, struct buf *reason)
+               struct print_db_hashkv *out, struct buf *error)
 {
     struct bolt_db *db;
     struct bolt_tx *tx;
     struct mvcc_hash_value h;
     int64_t current;
-    int err = utl_db_open(env, path, true, lock_timeout_ms, &db, reason);
+    int err = utl_db_open(env, path, true, lock_timeout_ms, &db, error);
     if (err != 0) {
         return err;
     }
@@ -240,7 +240,7 @@ int utl_hashkv(struct env *env, const char *path, int64_t rev, uint64_t lock_tim
         bolt_tx_rollback(tx);
     }
     if (err != 0) {
-        buf_append_cstr(reason, hash_error_text(err));
+        buf_append_cstr(error, hash_error_text(err));
     } else {
         *out = (struct print_db_hashkv){
             .hash = h.hash, .hash_revision = h.rev, .compact_revision = h.compact_rev};

@@ -94,7 +94,7 @@ static int rename_durably(struct env_disk *disk, const char *tmp, const char *pa
     return err;
 }
 
-static int defrag_db(struct env *env, struct bolt_db *db, const char *path, struct buf *reason)
+static int defrag_db(struct env *env, struct bolt_db *db, const char *path, struct buf *error)
 {
     struct bolt_stats before;
     struct bolt_stats after;
@@ -107,7 +107,7 @@ static int defrag_db(struct env *env, struct bolt_db *db, const char *path, stru
     if (err != 0) {
         char text[BOLT_ERROR_TEXT_BYTES];
         bolt_db_error(db, text, sizeof(text));
-        buf_append_cstr(reason, text[0] != '\0' ? text : err_text(err));
+        buf_append_cstr(error, text[0] != '\0' ? text : err_text(err));
         (void)env->disk->ops->unlink(env->disk, tmp);
     } else {
         log_finished(path, &before, &after, env->clock->ops->mono_ns(env->clock) - start);
@@ -116,13 +116,13 @@ static int defrag_db(struct env *env, struct bolt_db *db, const char *path, stru
     return err;
 }
 
-int utl_defrag(struct env *env, const char *data_dir, uint64_t lock_timeout_ms, struct buf *reason)
+int utl_defrag(struct env *env, const char *data_dir, uint64_t lock_timeout_ms, struct buf *error)
 {
     char *path = data_dir_path(data_dir, DATA_DIR_DB);
     struct bolt_db *db;
-    int err = utl_db_open(env, path, false, lock_timeout_ms, &db, reason);
+    int err = utl_db_open(env, path, false, lock_timeout_ms, &db, error);
     if (err == 0) {
-        err = defrag_db(env, db, path, reason);
+        err = defrag_db(env, db, path, error);
         bolt_db_close(db);
     }
     mem_free(path);

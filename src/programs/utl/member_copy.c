@@ -13,7 +13,7 @@ enum { DIR_MODE = 0700, FILE_MODE = 0600, PROGRESS_MS = 2000 };
 
 struct member_copy {
     struct env *env;
-    struct buf *reason;
+    struct buf *error;
     struct strv from; /* source paths; `to` has the destination at the same index */
     struct strv to;
     const char *from_dir; /* the directory being listed */
@@ -27,7 +27,7 @@ struct member_copy {
 
 static int fail(struct member_copy *c, int err, const char *what, const char *path)
 {
-    buf_printf(c->reason, "cannot %s %s: %s", what, path, os_last_error_text_go());
+    buf_printf(c->error, "cannot %s %s: %s", what, path, os_last_error_text_go());
     return err;
 }
 
@@ -75,7 +75,7 @@ static int directory_add(struct member_copy *c, const char *from, const char *to
         return fail(c, err, "make", to);
     }
     err = disk->ops->list(disk, from, on_name, c);
-    return err != 0 && c->reason->len == 0 ? fail(c, err, "read", from) : err;
+    return err != 0 && c->error->len == 0 ? fail(c, err, "read", from) : err;
 }
 
 /* ---- copying ---- */
@@ -89,11 +89,11 @@ static int free_space_check(struct member_copy *c, const char *path)
         return 0; /* if the free space is unknown, a write fails later */
     }
     char *dir = env_path_dir(path);
-    buf_append_cstr(c->reason, "a copy of the member's files needs ");
-    gocompat_size(c->reason, needed);
-    buf_printf(c->reason, " in %s, and ", dir);
-    gocompat_size(c->reason, free_bytes);
-    buf_append_cstr(c->reason, " are free there: name a file on another disk");
+    buf_append_cstr(c->error, "a copy of the member's files needs ");
+    gocompat_size(c->error, needed);
+    buf_printf(c->error, " in %s, and ", dir);
+    gocompat_size(c->error, free_bytes);
+    buf_append_cstr(c->error, " are free there: name a file on another disk");
     mem_free(dir);
     return ERR_NO_SPACE;
 }
@@ -139,14 +139,14 @@ static int file_copy(struct member_copy *c, const char *from_path, const char *t
         to->ops->close(to);
     }
     from->ops->close(from);
-    return err != 0 && c->reason->len == 0 ? fail(c, err, "write", to_path) : err;
+    return err != 0 && c->error->len == 0 ? fail(c, err, "write", to_path) : err;
 }
 
 int utl_member_copy(struct env *env, const struct offline_member_dirs *from, const char *to,
-                    uint64_t extra_bytes, struct buf *reason)
+                    uint64_t extra_bytes, struct buf *error)
 {
     struct member_copy c = {.env = env,
-                            .reason = reason,
+                            .error = error,
                             .extra_bytes = extra_bytes,
                             .progress_log_ms = env_mono_ms(env)};
     char *snap = data_dir_path(from->data_dir, DATA_DIR_SNAP);

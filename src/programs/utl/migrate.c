@@ -17,18 +17,18 @@
 #include "schema/schema.h"
 #include "wal/wal.h"
 
-int utl_migrate_target(struct slice text, struct semver *out, struct buf *reason)
+int utl_migrate_target(struct slice text, struct semver *out, struct buf *error)
 {
     const uint8_t *dot = text.len == 0 ? NULL : memchr(text.data, '.', text.len);
     size_t at = dot == NULL ? 0 : (size_t)(dot - text.data);
     if (dot == NULL || memchr(dot + 1, '.', text.len - at - 1) != NULL) {
-        buf_append_cstr(reason, "wrong target version format, expected \"X.Y\", got ");
-        gocompat_quote(reason, text);
+        buf_append_cstr(error, "wrong target version format, expected \"X.Y\", got ");
+        gocompat_quote(error, text);
         return ERR_MALFORMED;
     }
     for (size_t i = 0; i < text.len; i++) {
         if (text.data[i] == '-' || text.data[i] == '+') {
-            buf_printf(reason, "failed to parse target version: %.*s is not in dotted-tri format",
+            buf_printf(error, "failed to parse target version: %.*s is not in dotted-tri format",
                        (int)i, (const char *)text.data);
             return ERR_MALFORMED;
         }
@@ -38,14 +38,14 @@ int utl_migrate_target(struct slice text, struct semver *out, struct buf *reason
     for (size_t i = 0; i < 2; i++) {
         int err = gocompat_parse_int(parts[i], 10, 32, &numbers[i]);
         if (err != 0) {
-            buf_append_cstr(reason, "failed to parse target version: ");
-            gocompat_num_error(reason, "ParseInt", parts[i], err);
+            buf_append_cstr(error, "failed to parse target version: ");
+            gocompat_num_error(error, "ParseInt", parts[i], err);
             return err;
         }
     }
     *out = (struct semver){(uint32_t)numbers[0], (uint32_t)numbers[1], 0};
     if (semver_compare(*out, (struct semver){3, COMPAT_3_5, 0}) < 0) {
-        buf_printf(reason, "target version \"%u.%u\" not supported. Minimal \"3.5\"", out->major,
+        buf_printf(error, "target version \"%u.%u\" not supported. Minimal \"3.5\"", out->major,
                    out->minor);
         return ERR_VERSION;
     }
@@ -69,19 +69,19 @@ static struct semver entries_min_version(const struct wal_contents *c)
 }
 
 static int read_entries(const struct wal_options *o, struct raft_entry_id at,
-                        struct semver *out_min, struct buf *reason)
+                        struct semver *out_min, struct buf *error)
 {
     struct wal *w;
     struct wal_contents contents;
     int err = wal_open(o, at, false, &w);
     if (err != 0) {
-        buf_printf(reason, "failed to open wal: %s", o->detail->text);
+        buf_printf(error, "failed to open wal: %s", o->detail->text);
         return err;
     }
     wal_contents_init(&contents);
     err = wal_read_all(w, &contents);
     if (err != 0) {
-        buf_printf(reason, "failed to read wal: %s", wal_error(w));
+        buf_printf(error, "failed to read wal: %s", wal_error(w));
     } else {
         *out_min = entries_min_version(&contents);
     }
@@ -91,7 +91,7 @@ static int read_entries(const struct wal_options *o, struct raft_entry_id at,
 }
 
 static int wal_min_version(struct env *env, const char *data_dir, struct semver *out_min,
-                           struct buf *reason)
+                           struct buf *error)
 {
     struct wal_error_text detail = {""};
     char *dir = data_dir_path(data_dir, DATA_DIR_DEFAULT_WAL);
@@ -99,10 +99,10 @@ static int wal_min_version(struct env *env, const char *data_dir, struct semver 
     struct raft_snapshot_meta snap;
     int err = wal_newest_snapshot(&o, &snap);
     if (err != 0) {
-        buf_printf(reason, "failed to get the lastest snapshot: %s", detail.text);
+        buf_printf(error, "failed to get the lastest snapshot: %s", detail.text);
     } else {
         struct raft_entry_id at = {.term = snap.term, .index = snap.index};
-        err = read_entries(&o, at, out_min, reason);
+        err = read_entries(&o, at, out_min, error);
     }
     mem_free(dir);
     return err;
@@ -117,19 +117,19 @@ static void format_minor(struct semver v, char out[SEMVER_TEXT_MAX])
 }
 
 static void step_error_describe(int err, struct semver from, struct semver to,
-                                struct semver wal_min, struct buf *reason)
+                                struct semver wal_min, struct buf *error)
 {
     char a[SEMVER_TEXT_MAX], b[SEMVER_TEXT_MAX];
     if (err == ERR_AGAIN) {
         semver_format(to, a);
         semver_format(wal_min, b);
-        buf_printf(reason,
+        buf_printf(error,
                    "cannot downgrade storage, WAL contains newer entries, as the target version "
                    "(%s) is lower than the version (%s) detected from WAL logs",
                    a, b);
     } else if (from.major != to.major) {
-        buf_append_cstr(reason, "cannot create migration plan: changing major storage version is "
-                                "not supported");
+        buf_append_cstr(error, "cannot create migration plan: changing major storage version is "
+                               "not supported");
     } else {
         /* Name the first unsupported version on the path. */
         bool is_up = semver_compare(from, to) < 0;
@@ -137,19 +137,19 @@ static void step_error_describe(int err, struct semver from, struct semver to,
                      : from.minor > COMPAT_LATEST ? from.minor + 1
                                                   : COMPAT_LATEST + 1;
         semver_format((struct semver){from.major, from.minor, 0}, a);
-        buf_printf(reason, "cannot create migration plan: version \"%s\" is not supported", a);
+        buf_printf(error, "cannot create migration plan: version \"%s\" is not supported", a);
     }
 }
 
 static int steps_apply(struct bolt_tx *tx, struct semver from, struct semver to,
-                       struct semver wal_min, struct buf *reason)
+                       struct semver wal_min, struct buf *error)
 {
     char text[SEMVER_TEXT_MAX];
     for (;;) {
         struct compat_storage_step step;
         int err = compat_storage_next(from, to, wal_min, &step);
         if (err != 0) {
-            step_error_describe(err, from, to, wal_min, reason);
+            step_error_describe(err, from, to, wal_min, error);
             return err;
         }
         if (step.action == COMPAT_STORAGE_KEEP) {
@@ -158,7 +158,7 @@ static int steps_apply(struct bolt_tx *tx, struct semver from, struct semver to,
         bool has_key = step.action == COMPAT_STORAGE_SET;
         err = schema_tx_put_storage_version(tx, has_key ? step.version : (struct semver){0, 0, 0});
         if (err != 0) {
-            buf_append_cstr(reason, err_text(err));
+            buf_append_cstr(error, err_text(err));
             return err;
         }
         from = step.version;
@@ -168,15 +168,15 @@ static int steps_apply(struct bolt_tx *tx, struct semver from, struct semver to,
 }
 
 /* Sets the version regardless of the database and the WAL. */
-static int version_force(struct bolt_tx *tx, struct semver to, struct buf *reason)
+static int version_force(struct bolt_tx *tx, struct semver to, struct buf *error)
 {
     char text[SEMVER_TEXT_MAX];
-    log_info("normal migrate failed, trying with force", LOG_STR("error", buf_cstr(reason)));
-    buf_clear(reason);
+    log_info("normal migrate failed, trying with force", LOG_STR("error", buf_cstr(error)));
+    buf_clear(error);
     bool has_key = to.major > 3 || to.minor >= COMPAT_3_6;
     int err = schema_tx_put_storage_version(tx, has_key ? to : (struct semver){0, 0, 0});
     if (err != 0) {
-        buf_append_cstr(reason, err_text(err));
+        buf_append_cstr(error, err_text(err));
     } else if (has_key) {
         format_minor(to, text);
         log_warn("forcefully set storage version", LOG_STR("storage-version", text));
@@ -186,7 +186,7 @@ static int version_force(struct bolt_tx *tx, struct semver to, struct buf *reaso
     return err;
 }
 
-static int migrate(const struct utl_migrate_conf *conf, struct bolt_tx *tx, struct buf *reason)
+static int migrate(const struct utl_migrate_conf *conf, struct bolt_tx *tx, struct buf *error)
 {
     char text[SEMVER_TEXT_MAX];
     struct schema_boot boot;
@@ -194,14 +194,14 @@ static int migrate(const struct utl_migrate_conf *conf, struct bolt_tx *tx, stru
     int err = schema_boot_load(tx, &boot);
     struct semver from = boot.storage_version;
     if (err != 0) {
-        buf_printf(reason, "cannot read the bucket %s: %s", boot.failed_bucket, err_text(err));
+        buf_printf(error, "cannot read the bucket %s: %s", boot.failed_bucket, err_text(err));
     }
     schema_boot_deinit(&boot);
     if (err != 0) {
         return err;
     }
     if (semver_is_none(from)) {
-        buf_append_cstr(reason, "missing term information");
+        buf_append_cstr(error, "missing term information");
         return ERR_NOT_FOUND;
     }
     if (semver_compare(from, conf->target) == 0) {
@@ -209,31 +209,31 @@ static int migrate(const struct utl_migrate_conf *conf, struct bolt_tx *tx, stru
         log_info("storage version up-to-date", LOG_STR("storage-version", text));
         return 0;
     }
-    err = wal_min_version(conf->env, conf->data_dir, &wal_min, reason);
+    err = wal_min_version(conf->env, conf->data_dir, &wal_min, error);
     if (err != 0) {
         return err;
     }
-    err = steps_apply(tx, from, conf->target, wal_min, reason);
-    return err != 0 && conf->is_forced ? version_force(tx, conf->target, reason) : err;
+    err = steps_apply(tx, from, conf->target, wal_min, error);
+    return err != 0 && conf->is_forced ? version_force(tx, conf->target, error) : err;
 }
 
-int utl_migrate(const struct utl_migrate_conf *conf, struct buf *reason)
+int utl_migrate(const struct utl_migrate_conf *conf, struct buf *error)
 {
     char *path = data_dir_path(conf->data_dir, DATA_DIR_DB);
     struct bolt_db *db;
     struct bolt_tx *tx;
-    int err = utl_db_open(conf->env, path, false, conf->lock_timeout_ms, &db, reason);
+    int err = utl_db_open(conf->env, path, false, conf->lock_timeout_ms, &db, error);
     mem_free(path);
     if (err != 0) {
         return err;
     }
     err = bolt_tx_begin(db, true, &tx);
     if (err != 0) {
-        buf_append_cstr(reason, err_text(err));
-    } else if ((err = migrate(conf, tx, reason)) != 0) {
+        buf_append_cstr(error, err_text(err));
+    } else if ((err = migrate(conf, tx, error)) != 0) {
         bolt_tx_rollback(tx);
     } else if ((err = bolt_tx_commit_twice(tx)) != 0) {
-        buf_append_cstr(reason, err_text(err));
+        buf_append_cstr(error, err_text(err));
     }
     bolt_db_close(db);
     return err;

@@ -194,7 +194,7 @@ static int directory_create(struct mount *m)
     };
     if (err == 0) {
         log_level_set(LOG_WARN); /* a temporary member's info messages are only noise */
-        err = restore_snapshot(&conf, m->cmd.why);
+        err = restore_snapshot(&conf, m->cmd.error);
         (void)m->cmd.env->disk->ops->unlink(m->cmd.env->disk, file);
     }
     mem_free(file);
@@ -219,7 +219,7 @@ static int socket_choose(struct mount *m)
         }
     }
     if (m->url == NULL) {
-        buf_printf(m->cmd.why,
+        buf_printf(m->cmd.error,
                    "%s cannot be the address of a socket: give a shorter, simpler --dir", path);
     }
     buf_deinit(&url);
@@ -247,19 +247,19 @@ static int address_check(struct mount *m)
     struct buf normalized = BUF_INIT;
     buf_append_cstr(&url, "http://");
     buf_append_slice(&url, cli_text(m->cmd.ctx, "listen"));
-    int err = url_check(buf_slice(&url), &normalized, m->cmd.why);
+    int err = url_check(buf_slice(&url), &normalized, m->cmd.error);
     m->url = mem_strdup(buf_cstr(&normalized));
     buf_deinit(&url);
     buf_deinit(&normalized);
     if (err != 0) {
-        buf_append_cstr(m->cmd.why, ": --listen wants an address and a port, as 127.0.0.1:12379");
+        buf_append_cstr(m->cmd.error, ": --listen wants an address and a port, as 127.0.0.1:12379");
         return err;
     }
     hosts_allow(m);
     configure(m);
     err = node_probe_ports(&m->config, m->error_text);
     if (err != 0) {
-        buf_printf(m->cmd.why, "cannot listen at %s: %s", m->url, os_last_error_text_go());
+        buf_printf(m->cmd.error, "cannot listen at %s: %s", m->url, os_last_error_text_go());
     }
     os_loop_run_for(m->cmd.env, 1); /* the test socket closes in the next loop iteration */
     if (err == 0) {
@@ -278,7 +278,7 @@ static int run(struct mount *m)
     bool is_tcp = cli_text(ctx, "listen").len > 0;
     int err = is_tcp ? address_check(m) : 0;
     err = err != 0 ? err : backup_cmd_open(&m->cmd, 0);
-    err = err != 0 ? err : tmpdir_open(&m->copy, m->cmd.env, dir, m->cmd.why);
+    err = err != 0 ? err : tmpdir_open(&m->copy, m->cmd.env, dir, m->cmd.error);
     err = err != 0 || is_tcp ? err : socket_choose(m);
     if (err == 0) {
         m->data_dir = tmpdir_path(&m->copy, "data");
@@ -293,7 +293,7 @@ static int run(struct mount *m)
 int utl_run_backup_mount(struct cli_ctx *ctx)
 {
     struct utl *u = ctx->user;
-    struct mount m = {.cmd = {.ctx = ctx, .out = &u->out, .why = &u->fail.text}};
+    struct mount m = {.cmd = {.ctx = ctx, .out = &u->out, .error = &u->fail.text}};
     /* a member needs an env with its own threads */
     if (os_env_create(NULL, &m.cmd.env) != 0) {
         return cli_fail(&u->fail, CLI_RC_ERROR, "cannot start the event loop");

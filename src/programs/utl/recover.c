@@ -39,7 +39,7 @@ const struct cli_flag utl_recover_flags[] = {
 
 struct recover {
     struct utl *u;
-    struct buf *why;
+    struct buf *error;
     struct offline_member_dirs paths;
     struct offline_member member;
     const char *file; /* the snapshot to write; NULL: only inspect */
@@ -201,7 +201,7 @@ static int put_command(struct recover *r, struct slice members, const char *name
     const struct offline_member *s = &r->member;
     buf_printf(&point, "recovered %" PRIx64 " %" PRIu64 " %" PRIu64, s->ids.cluster_id,
                s->last.term, s->last.index);
-    int err = restore_new_cluster_init(members, buf_cstr(&point), name, &next, r->why);
+    int err = restore_new_cluster_init(members, buf_cstr(&point), name, &next, r->error);
     buf_deinit(&point);
     if (err != 0) {
         return err;
@@ -226,10 +226,10 @@ static int put_commands(struct recover *r, struct buf *out)
 {
     struct initial_cluster ic = {0};
     struct buf members = BUF_INIT;
-    int err = restore_members_read(r->u->env->disk, r->file, &members, r->why);
+    int err = restore_members_read(r->u->env->disk, r->file, &members, r->error);
     /* sorts by name */
-    err = err != 0 ? err : restore_members_resolve(&members, "", "", r->why);
-    err = err != 0 ? err : initial_cluster_parse(buf_cstr(&members), &ic, r->why);
+    err = err != 0 ? err : restore_members_resolve(&members, "", "", r->error);
+    err = err != 0 ? err : initial_cluster_parse(buf_cstr(&members), &ic, r->error);
     for (size_t i = 0; err == 0 && i < ic.count; i++) {
         struct buf command = BUF_INIT;
         const char *name = ic.items[i].name;
@@ -321,7 +321,7 @@ static int wal_apply(struct recover *r, const char *dir)
     int err = wal_replay_run(&conf, &r->replayed, text);
     log_level_set(LOG_INFO);
     if (err != 0) {
-        buf_printf(r->why, "cannot bring the log into the database (of a copy in %s): %s", dir,
+        buf_printf(r->error, "cannot bring the log into the database (of a copy in %s): %s", dir,
                    text[0] != '\0' ? text : err_text(err));
     }
     return err;
@@ -332,12 +332,12 @@ static int snapshot_create(struct recover *r, const char *dir)
 {
     struct env_disk *disk = r->u->env->disk;
     char *db = data_dir_path(dir, DATA_DIR_DB);
-    int err = utl_db_append_checksum(r->u->env, db, r->why);
+    int err = utl_db_append_checksum(r->u->env, db, r->error);
     if (err == 0) {
         err = disk->ops->rename(disk, db, r->file);
         err = err == 0 ? env_sync_parent_of_copy(disk, r->file) : err;
         if (err != 0) {
-            buf_printf(r->why, "cannot write %s: %s", r->file, os_last_error_text_go());
+            buf_printf(r->error, "cannot write %s: %s", r->file, os_last_error_text_go());
         }
     }
     mem_free(db);
@@ -359,13 +359,13 @@ static int output_path_check(struct recover *r)
     struct env_disk *disk = r->u->env->disk;
     if (is_inside(r->file, r->paths.data_dir)) {
         buf_printf(
-            r->why,
+            r->error,
             "%s is in the data directory, where nothing is to be changed: name another place",
             r->file);
         return ERR_INVALID;
     }
     if (env_exists(disk, r->file)) {
-        buf_printf(r->why, "%s is there already: name another file, or move it away", r->file);
+        buf_printf(r->error, "%s is there already: name another file, or move it away", r->file);
         return ERR_EXISTS;
     }
     return 0;
@@ -380,7 +380,7 @@ static int leftover_remove(struct recover *r, const char *dir, const struct strv
             char *path = env_path_join(dir, leftovers->items[i]);
             err = env_remove_all(r->u->env->disk, path);
             if (err != 0) {
-                buf_printf(r->why, "cannot remove %s: %s", path, os_last_error_text_go());
+                buf_printf(r->error, "cannot remove %s: %s", path, os_last_error_text_go());
             }
             mem_free(path);
         }
@@ -397,10 +397,10 @@ static int lock_acquire(struct recover *r, const char *dir, struct env_file **ou
     mem_free(lock_path);
     if (err != 0) {
         *out = NULL;
-        buf_printf(r->why, "cannot write into %s: %s", dir, os_last_error_text_go());
+        buf_printf(r->error, "cannot write into %s: %s", dir, os_last_error_text_go());
     } else if ((*out)->ops->lock(*out, ENV_LOCK_OFD) == ERR_LOCKED) {
         err = ERR_LOCKED;
-        buf_printf(r->why, "another `recover` is writing %s", r->file);
+        buf_printf(r->error, "another `recover` is writing %s", r->file);
     }
     return err;
 }
@@ -417,13 +417,13 @@ static int work_dir_acquire(struct recover *r, const char *dir, struct env_file 
         err = env_list_names(disk, dir, &leftovers);
         bool is_ours = err == 0 && (leftovers.count == 0 || strv_contains(&leftovers, LOCK_NAME));
         if (!is_ours) {
-            buf_printf(r->why,
+            buf_printf(r->error,
                        "%s is there, and not from a `recover`: move it away, or name another file",
                        dir);
             err = ERR_EXISTS;
         }
     } else if (err != 0) {
-        buf_printf(r->why, "cannot make %s: %s", dir, os_last_error_text_go());
+        buf_printf(r->error, "cannot make %s: %s", dir, os_last_error_text_go());
     }
     err = err != 0 ? err : lock_acquire(r, dir, out);
     err = err != 0 ? err : leftover_remove(r, dir, &leftovers);
@@ -439,7 +439,7 @@ static int recover(struct recover *r)
     int err = output_path_check(r);
     err = err != 0 ? err : work_dir_acquire(r, buf_cstr(&dir), &lock_file);
     if (err == 0) {
-        err = utl_member_copy(r->u->env, &r->paths, buf_cstr(&dir), r->member.log_bytes, r->why);
+        err = utl_member_copy(r->u->env, &r->paths, buf_cstr(&dir), r->member.log_bytes, r->error);
         err = err != 0 ? err : wal_apply(r, buf_cstr(&dir));
         err = err != 0 ? err : snapshot_create(r, buf_cstr(&dir));
         if (env_remove_all(r->u->env->disk, buf_cstr(&dir)) != 0) {
@@ -470,7 +470,7 @@ static int settings_read(struct recover *r, struct cli_ctx *ctx)
         return cli_fail(&u->fail, CLI_RC_BAD_FEATURE, "unsupported output format");
     }
     if (p.format != PRINT_SIMPLE && p.format != PRINT_JSON) {
-        print_unsupported(&p, r->why);
+        print_unsupported(&p, r->error);
         return CLI_RC_BAD_FEATURE;
     }
     r->is_json = p.format == PRINT_JSON;
@@ -484,12 +484,12 @@ static int settings_read(struct recover *r, struct cli_ctx *ctx)
 int utl_run_recover(struct cli_ctx *ctx)
 {
     struct utl *u = ctx->user;
-    struct recover r = {.u = u, .why = &u->fail.text, .progress_log_ms = env_mono_ms(u->env)};
+    struct recover r = {.u = u, .error = &u->fail.text, .progress_log_ms = env_mono_ms(u->env)};
     int rc = settings_read(&r, ctx);
     if (rc != 0) {
         return rc;
     }
-    int err = offline_member_open(&r.paths, &r.member, r.why);
+    int err = offline_member_open(&r.paths, &r.member, r.error);
     if (err == 0 && r.file != NULL) {
         err = recover(&r);
         err = err != 0 ? err : show_result(&r);

@@ -96,19 +96,19 @@ static void warn_if_kubernetes(const struct restore_conf *conf)
     }
 }
 
-int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, struct buf *reason)
+int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, struct buf *error)
 {
     uint64_t bump_by = (uint64_t)cli_number(ctx, "bump-revision");
     bool is_mark_compacted = cli_bool(ctx, "mark-compacted");
     if (ctx->arg_count != 1) {
-        buf_append_cstr(reason, "snapshot restore requires exactly one argument");
+        buf_append_cstr(error, "snapshot restore requires exactly one argument");
         return CLI_RC_BAD_ARGS;
     }
     if ((bump_by > 0) != is_mark_compacted) {
-        buf_append_cstr(reason, is_etcd_name
-                                    ? "--mark-compacted required if --revision-bump > 0"
-                                    : "--bump-revision and --mark-compacted go together: give both "
-                                      "when somebody watches, as Kubernetes does, else none");
+        buf_append_cstr(error, is_etcd_name
+                                   ? "--mark-compacted required if --revision-bump > 0"
+                                   : "--bump-revision and --mark-compacted go together: give both "
+                                     "when somebody watches, as Kubernetes does, else none");
         return CLI_RC_BAD_ARGS;
     }
     struct restore_conf conf = {
@@ -126,9 +126,9 @@ int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, str
         .is_mark_compacted = is_mark_compacted,
         .is_skip_hash_check = cli_bool(ctx, "skip-hash-check"),
     };
-    int err = restore_snapshot(&conf, reason);
+    int err = restore_snapshot(&conf, error);
     if (err == ERR_NOT_EMPTY && !is_etcd_name) {
-        buf_append_cstr(reason, "\n  What is restored gets a directory of its own: --data-dir=NEW");
+        buf_append_cstr(error, "\n  What is restored gets a directory of its own: --data-dir=NEW");
     }
     if (err != 0) {
         return CLI_RC_ERROR;

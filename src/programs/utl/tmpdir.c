@@ -31,14 +31,14 @@ static int lock_acquire(struct tmpdir *s, const char *path)
     return err;
 }
 
-int tmpdir_open(struct tmpdir *s, struct env *env, const char *dir, struct buf *why)
+int tmpdir_open(struct tmpdir *s, struct env *env, const char *dir, struct buf *error)
 {
     struct env_disk *disk = env->disk;
     *s = (struct tmpdir){.env = env, .dir = dir, .copy = env_path_join(dir, "copy")};
     char *lock_path = env_path_join(dir, LOCK_NAME);
     int err = disk->ops->mkdir(disk, dir, DIR_MODE);
     if (err == ERR_EXISTS && !env_exists(disk, lock_path)) {
-        buf_printf(why,
+        buf_printf(error,
                    "%s is there already, and not from a command that was killed: give another "
                    "folder with --dir",
                    dir);
@@ -48,9 +48,9 @@ int tmpdir_open(struct tmpdir *s, struct env *env, const char *dir, struct buf *
         err = err != 0 ? err : env_remove_all(disk, s->copy);
         err = err != 0 ? err : disk->ops->mkdir(disk, s->copy, DIR_MODE);
         if (err == ERR_LOCKED) {
-            buf_printf(why, "another command works in %s: give another folder with --dir", dir);
+            buf_printf(error, "another command works in %s: give another folder with --dir", dir);
         } else if (err != 0) {
-            buf_printf(why, "cannot make %s: %s", dir, disk->ops->last_error_text(disk));
+            buf_printf(error, "cannot make %s: %s", dir, disk->ops->last_error_text(disk));
         }
     }
     mem_free(lock_path);

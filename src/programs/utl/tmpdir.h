@@ -30,7 +30,7 @@ struct tmpdir {
  * `s`, and `s` must not move.
  * Errors: ERR_EXISTS (`dir` exists without a lock file), ERR_LOCKED (another command uses it), or
  * the disk's. */
-MUST_USE int tmpdir_open(struct tmpdir *s, struct env *env, const char *dir, struct buf *why);
+MUST_USE int tmpdir_open(struct tmpdir *s, struct env *env, const char *dir, struct buf *error);
 /* Returns the path of `name` in the directory. The caller frees it with mem_free. */
 char *tmpdir_path(const struct tmpdir *s, const char *name);
 /* Removes the working copy, and the directory unless it contains other files. Safe after a failed

@@ -4,7 +4,7 @@
  * hashkv and migrate. cairnutl is built from these, and cairnctl uses the two snapshot commands
  * that etcdctl 3.5 had.
  *
- * On error, a function returns ERR_* and appends the text that follows "Error: " to `reason`. Log
+ * On error, a function returns ERR_* and appends the text that follows "Error: " to `error`. Log
  * lines go through base/log. `lock_timeout_ms` limits the wait for the database's file lock (0: no
  * limit); when it expires, the result is ERR_TIMED_OUT.
  *
@@ -28,7 +28,7 @@ extern const struct cli_flag utl_restore_flags[];
  * `is_etcd_name` is true if the program runs under one of etcd's names and must print etcd's
  * texts. */
 MUST_USE int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name,
-                             struct buf *reason);
+                             struct buf *error);
 
 struct utl_status {
     uint32_t hash;
@@ -42,16 +42,16 @@ struct utl_status {
 /* Checks the structure of a snapshot or database file and summarizes it. Waits for the file lock
  * without a limit. Returns ERR_CORRUPT if the check fails. */
 MUST_USE int utl_status(struct env *env, const char *path, struct utl_status *out,
-                        struct buf *reason);
+                        struct buf *error);
 
 /* Computes HashKV of a database file at `rev` (0: the newest). Returns ERR_RPC_COMPACTED or
  * ERR_RPC_FUTURE_REV for a revision that the file does not have. */
 MUST_USE int utl_hashkv(struct env *env, const char *path, int64_t rev, uint64_t lock_timeout_ms,
-                        struct print_db_hashkv *out, struct buf *reason);
+                        struct print_db_hashkv *out, struct buf *error);
 
 /* Rewrites member/snap/db of a stopped member without its free pages. */
 MUST_USE int utl_defrag(struct env *env, const char *data_dir, uint64_t lock_timeout_ms,
-                        struct buf *reason);
+                        struct buf *error);
 
 struct utl_migrate_conf {
     struct env *env;
@@ -63,23 +63,23 @@ struct utl_migrate_conf {
 
 /* Parses --target-version, such as "3.6". Fails if it is malformed, and with ERR_VERSION if it is
  * below 3.5. */
-MUST_USE int utl_migrate_target(struct slice text, struct semver *out, struct buf *reason);
+MUST_USE int utl_migrate_target(struct slice text, struct semver *out, struct buf *error);
 /* Changes the storage version of a stopped member to conf->target. A downgrade fails if the WAL has
  * entries that the target cannot read, unless is_forced is set. */
-MUST_USE int utl_migrate(const struct utl_migrate_conf *conf, struct buf *reason);
+MUST_USE int utl_migrate(const struct utl_migrate_conf *conf, struct buf *error);
 
 /* Opens an existing database file, with bbolt's error texts. The caller closes *out with
  * bolt_db_close. */
 MUST_USE int utl_db_open(struct env *env, const char *path, bool is_read_only,
-                         uint64_t lock_timeout_ms, struct bolt_db **out, struct buf *reason);
+                         uint64_t lock_timeout_ms, struct bolt_db **out, struct buf *error);
 /* Turns a database file into a snapshot: appends its SHA-256 and syncs it. On failure the file is
  * removed. */
-MUST_USE int utl_db_append_checksum(struct env *env, const char *path, struct buf *reason);
+MUST_USE int utl_db_append_checksum(struct env *env, const char *path, struct buf *error);
 
 /* Copies the files that a stopped member needs to start into the data directory `to`, with the WAL
  * inside it. Uses reflinks where the file system supports them. Otherwise returns ERR_NO_SPACE
  * unless the files and `extra_bytes` fit. */
 MUST_USE int utl_member_copy(struct env *env, const struct offline_member_dirs *from,
-                             const char *to, uint64_t extra_bytes, struct buf *reason);
+                             const char *to, uint64_t extra_bytes, struct buf *error);
 
 #endif

@@ -59,12 +59,12 @@ static struct env_disk *disk_of(struct fixture *b)
 static struct cms_recipients *readers(struct fixture *b, const char *files)
 {
     struct cms_recipients *r;
-    struct buf why = BUF_INIT;
-    int err = cms_recipients_load(disk_of(b), files, &r, &why);
+    struct buf error = BUF_INIT;
+    int err = cms_recipients_load(disk_of(b), files, &r, &error);
     if (err != 0) {
-        fail_msg("%s: %s", files, buf_cstr(&why));
+        fail_msg("%s: %s", files, buf_cstr(&error));
     }
-    buf_deinit(&why);
+    buf_deinit(&error);
     return r;
 }
 
@@ -73,19 +73,19 @@ static int try_decrypt(struct fixture *b, const char *file, const struct rcbuf *
                        struct slice want)
 {
     struct cms_key *key = NULL;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     struct rcbuf *copy = rcbuf_from(rcbuf_slice(object));
     if (file[0] != '\0') {
-        assert_int_equal(cms_key_load(disk_of(b), file, &key, &why), 0);
+        assert_int_equal(cms_key_load(disk_of(b), file, &key, &error), 0);
     }
-    int err = cms_decrypt(key, &copy, &why);
-    assert_true((err == 0) == (why.len == 0));
+    int err = cms_decrypt(key, &copy, &error);
+    assert_true((err == 0) == (error.len == 0));
     if (err == 0) {
         assert_true(slice_equal(rcbuf_slice(copy), want));
     }
     assert_true(ERR_peek_error() == 0);
     rcbuf_unref(copy);
-    buf_deinit(&why);
+    buf_deinit(&error);
     cms_key_free(key);
     return err;
 }
@@ -281,13 +281,13 @@ static void invalid_key_files_have_clear_errors(void **state)
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct cms_key *k;
         struct cms_recipients *r;
-        struct buf why = BUF_INIT;
-        int err = rows[i].is_key ? cms_key_load(disk_of(&b), rows[i].file, &k, &why)
-                                 : cms_recipients_load(disk_of(&b), rows[i].file, &r, &why);
-        if (err == 0 || strstr(buf_cstr(&why), rows[i].want) == NULL) {
-            fail_msg("%s: %s", rows[i].file, buf_cstr(&why));
+        struct buf error = BUF_INIT;
+        int err = rows[i].is_key ? cms_key_load(disk_of(&b), rows[i].file, &k, &error)
+                                 : cms_recipients_load(disk_of(&b), rows[i].file, &r, &error);
+        if (err == 0 || strstr(buf_cstr(&error), rows[i].want) == NULL) {
+            fail_msg("%s: %s", rows[i].file, buf_cstr(&error));
         }
-        buf_deinit(&why);
+        buf_deinit(&error);
     }
     fixture_deinit(&b);
 }

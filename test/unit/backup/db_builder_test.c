@@ -475,7 +475,7 @@ static void check_built(struct world *w, struct env_disk *disk, int64_t rev, boo
 static void build_plan(struct world *w, const struct backup_plan *p, const struct buf *users)
 {
     int64_t rev = p->revision;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     const struct buf *last_users = NULL;
     struct sim_disk *build_disk = sim_disk_create();
     struct env_disk *disk = sim_disk_env(build_disk);
@@ -486,30 +486,30 @@ static void build_plan(struct world *w, const struct backup_plan *p, const struc
     o.overrides.no_leases = o.overrides.no_auth = users == NULL && random_below(w, 2) == 0;
     struct backup_builder *b;
     int64_t last;
-    assert_int_equal(backup_builder_open(&o, &b, &why), 0);
+    assert_int_equal(backup_builder_open(&o, &b, &error), 0);
     for (size_t i = 0; i < p->part_count; i++) {
         char name[BACKUP_NAME_BYTES];
         backup_segment_name(TIMELINE, &p->parts[i].name, name);
         const struct object *part = object_find(w, name);
-        assert_int_equal(backup_builder_add(b, &p->parts[i], rcbuf_slice(part->bytes), &why), 0);
+        assert_int_equal(backup_builder_add(b, &p->parts[i], rcbuf_slice(part->bytes), &error), 0);
         last_users = &part->users;
     }
-    assert_int_equal(backup_builder_finish(b, &last, &why), 0);
+    assert_int_equal(backup_builder_finish(b, &last, &error), 0);
     assert_true(last <= rev);
     check_built(w, disk, rev, o.overrides.no_leases, users != NULL ? users : last_users);
     w->points++;
     sim_disk_destroy(build_disk);
-    buf_deinit(&why);
+    buf_deinit(&error);
 }
 
 static void build_at(struct world *w, const struct backup_list *l, int64_t rev)
 {
     struct backup_plan p;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     struct backup_target t = {BACKUP_TO_REVISION, rev};
-    if (backup_plan_make(l, t, &p, &why) != 0) {
+    if (backup_plan_make(l, t, &p, &error) != 0) {
         assert_true(rev < l->bases[0].name.revision || w->gaps > 0 || rev > w->uploaded);
-        buf_deinit(&why);
+        buf_deinit(&error);
         return;
     }
     build_plan(w, &p, NULL);
@@ -568,7 +568,7 @@ static void newer_users_win_with_two_uploaders(void **state)
     struct world *w = mem_zalloc(sizeof(*w));
     struct backup_list l;
     struct backup_plan p;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     const struct backup_target latest = {.kind = BACKUP_LATEST};
     world_open(w, 1);
     schema_put_user(w->backend, SLICE_LIT("ann"), SLICE_LIT("old"));
@@ -587,7 +587,7 @@ static void newer_users_win_with_two_uploaders(void **state)
     segment_make(w, &late);
     backend_view_unpin(late.view);
     list_all(w, &l);
-    assert_int_equal(backup_plan_make(&l, latest, &p, &why), 0);
+    assert_int_equal(backup_plan_make(&l, latest, &p, &error), 0);
     assert_int_equal(p.part_count, 2);
     struct buf want = BUF_INIT;
     buf_append_cstr(&want, "annnew");

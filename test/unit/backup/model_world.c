@@ -145,7 +145,7 @@ static void unmarked_add(struct model_world *w, int64_t begin_ms)
 
 static void uploader_start(struct model_world *w, struct model_uploader *u)
 {
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     *u = (struct model_uploader){.is_running = true};
     u->backup.trust = w->trust;
     u->backup.data_dir = w->member.config.data_dir;
@@ -153,7 +153,8 @@ static void uploader_start(struct model_world *w, struct model_uploader *u)
     u->backup.base_age_s = w->seed % 2 == 0 ? 100 : 0;
     if (w->key != NULL) {
         assert_int_equal(
-            cms_recipients_load(&w->certs.fs->disk, "backup.crt", &u->backup.recipients, &why), 0);
+            cms_recipients_load(&w->certs.fs->disk, "backup.crt", &u->backup.recipients, &error),
+            0);
     }
     node_backup_init(&u->backup, sim_bucket_open(w->bucket, &w->member.env, false),
                      MODEL_INTERVAL_S * 1000, w->member.driver);
@@ -418,7 +419,7 @@ static size_t state_find(const struct model_world *w, const struct model_state *
 static void directory_make(struct model_world *w, const struct backup_timeline_info *ends,
                            size_t count, struct backup_timeline from, const struct backup_point *p)
 {
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     uint64_t how = random_below(w, 3);
     int64_t first_revision = backup_bump_above_timelines(ends, count);
     if (how != 0) {
@@ -437,8 +438,8 @@ static void directory_make(struct model_world *w, const struct backup_timeline_i
         .is_mark_compacted = how == 2,
         .is_skip_hash_check = true,
         .moves_file = true};
-    if (restore_snapshot(&conf, &why) != 0) {
-        fail_msg("%s", buf_cstr(&why));
+    if (restore_snapshot(&conf, &error) != 0) {
+        fail_msg("%s", buf_cstr(&error));
     }
     const struct backup_origin origin = {.parent = from,
                                          .parent_id = p->timeline_id,
@@ -454,7 +455,7 @@ static void restore(struct model_world *w)
     struct backup_timeline_info *ends;
     struct backup_point p;
     struct model_state file;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     size_t count;
     model_wait_ms(w, SETTLE_MS);
     int64_t begin_ms = model_now_ms(w);
@@ -466,11 +467,11 @@ static void restore(struct model_world *w)
     old_disk_drop(w);
     disk_replace(w, sim_disk_create());
     f.disk = sim_disk_env(w->disk);
-    assert_int_equal(backup_fetch_timelines(&f, &ends, &count, &why), 0);
-    if (random_below(w, 2) == 0 || backup_fetch_point(&f, timeline, t, "point", &p, &why) != 0) {
+    assert_int_equal(backup_fetch_timelines(&f, &ends, &count, &error), 0);
+    if (random_below(w, 2) == 0 || backup_fetch_point(&f, timeline, t, "point", &p, &error) != 0) {
         t.kind = BACKUP_LATEST;
-        if (backup_fetch_point(&f, timeline, t, "point", &p, &why) != 0) {
-            fail_msg("seed %llu: %s", (unsigned long long)w->seed, buf_cstr(&why));
+        if (backup_fetch_point(&f, timeline, t, "point", &p, &error) != 0) {
+            fail_msg("seed %llu: %s", (unsigned long long)w->seed, buf_cstr(&error));
         }
     }
     model_file_read(f.disk, "point", &file);
@@ -481,7 +482,7 @@ static void restore(struct model_world *w)
     assert_int_equal(current(w)->keys, file.keys);
     resume(w, begin_ms);
     mem_free(ends);
-    buf_deinit(&why);
+    buf_deinit(&error);
     backup_fetch_deinit(&f);
 }
 
@@ -489,7 +490,7 @@ static void restore(struct model_world *w)
 
 static void keys_make(struct model_world *w)
 {
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     struct cert cert;
     certs_env_make(&w->certs);
     if (random_below(w, 2) == 0) {
@@ -500,7 +501,7 @@ static void keys_make(struct model_world *w)
         cert_make(&cert, &(struct certs_spec){.cn = "backup"}, NULL);
         certs_env_put(&w->certs, "backup", &cert, NULL);
         cert_free(&cert);
-        assert_int_equal(cms_key_load(&w->certs.fs->disk, "backup.key", &w->key, &why), 0);
+        assert_int_equal(cms_key_load(&w->certs.fs->disk, "backup.key", &w->key, &error), 0);
     }
 }
 

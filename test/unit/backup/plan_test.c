@@ -165,8 +165,8 @@ static void times_are_parsed(void **state)
                                         "1970-01-01T01:01:05+01:00"};
     for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
         struct backup_target t;
-        struct buf why = BUF_INIT;
-        assert_int_equal(backup_target_parse(texts[i], &t, &why), 0);
+        struct buf error = BUF_INIT;
+        assert_int_equal(backup_target_parse(texts[i], &t, &error), 0);
         assert_true(t.kind == BACKUP_TO_TIME && t.at == 65);
     }
 }
@@ -249,14 +249,14 @@ static void timelines_are_ordered_by_ancestry(void **state)
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct backup_timeline_info ends[3];
         size_t at;
-        struct buf why = BUF_INIT;
+        struct buf error = BUF_INIT;
         ends_make(cases[i].timelines, ends);
-        int err = backup_timeline_choose(ends, 3, cases[i].wanted, &at, &why);
+        int err = backup_timeline_choose(ends, 3, cases[i].wanted, &at, &error);
         int got = err == ERR_NOT_FOUND ? NONE : err != 0 ? AMBIGUOUS : (int)at;
-        if (got != cases[i].got || (err == 0) != (why.len == 0)) {
-            fail_msg("%s: %d %s", cases[i].what, got, buf_cstr(&why));
+        if (got != cases[i].got || (err == 0) != (error.len == 0)) {
+            fail_msg("%s: %d %s", cases[i].what, got, buf_cstr(&error));
         }
-        buf_deinit(&why);
+        buf_deinit(&error);
     }
 }
 
@@ -276,25 +276,25 @@ static void earlier_targets_are_found_in_the_parent(void **state)
         {{BACKUP_TO_REVISION, 9}, 1}, /* both timelines used this number */
     };
     struct backup_timeline_info ends[3];
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     size_t at;
     ends_make(timelines, ends);
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         at = 1;
-        assert_int_equal(backup_timeline_for_target(ends, 3, cases[i].target, &at, &why), 0);
+        assert_int_equal(backup_timeline_for_target(ends, 3, cases[i].target, &at, &error), 0);
         assert_int_equal(at, cases[i].got);
     }
     at = 1;
-    assert_int_equal(
-        backup_timeline_for_target(ends, 3, (struct backup_target){BACKUP_TO_TIME, 150}, &at, &why),
-        ERR_NOT_FOUND);
-    assert_non_null(strstr(buf_cstr(&why), "ends at revision 10"));
+    assert_int_equal(backup_timeline_for_target(
+                         ends, 3, (struct backup_target){BACKUP_TO_TIME, 150}, &at, &error),
+                     ERR_NOT_FOUND);
+    assert_non_null(strstr(buf_cstr(&error), "ends at revision 10"));
     ends[1].first_time_s = 80; /* the child started with a slow clock */
     at = 1;
-    assert_int_equal(
-        backup_timeline_for_target(ends, 3, (struct backup_target){BACKUP_TO_TIME, 90}, &at, &why),
-        ERR_INVALID);
-    buf_deinit(&why);
+    assert_int_equal(backup_timeline_for_target(ends, 3, (struct backup_target){BACKUP_TO_TIME, 90},
+                                                &at, &error),
+                     ERR_INVALID);
+    buf_deinit(&error);
 }
 
 static void revision_bump_exceeds_all_timelines(void **state)

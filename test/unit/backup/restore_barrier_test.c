@@ -164,7 +164,7 @@ static void startup_decisions_match_the_table(void **state)
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(startup_rows); i++) {
         const struct startup_row *row = &startup_rows[i];
-        struct buf why = BUF_INIT;
+        struct buf error = BUF_INIT;
         const struct restore_startup s = {.mode = row->setting,
                                           .repo_state = row->store,
                                           .repo_url = "file:///b",
@@ -175,13 +175,13 @@ static void startup_decisions_match_the_table(void **state)
                                           .is_existing = row->is_existing,
                                           .name = "m1",
                                           .peer_urls = "http://m1:2380"};
-        enum restore_action action = restore_startup_decide(&s, &why);
+        enum restore_action action = restore_startup_decide(&s, &error);
         bool has_message =
-            row->why == NULL ? why.len == 0 : strstr(buf_cstr(&why), row->why) != NULL;
+            row->why == NULL ? error.len == 0 : strstr(buf_cstr(&error), row->why) != NULL;
         if (action != row->action || !has_message) {
-            fail_msg("%s: %d, %s", row->what, (int)action, buf_cstr(&why));
+            fail_msg("%s: %d, %s", row->what, (int)action, buf_cstr(&error));
         }
-        buf_deinit(&why);
+        buf_deinit(&error);
     }
 }
 
@@ -461,7 +461,7 @@ static void restart(struct machine *m)
 
 static void startup_step(struct world *w, size_t i)
 {
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     struct restore_startup s = {.mode = RESTORE_MODE_RESTORE,
                                 .repo_state = RESTORE_REPO_HAS_BACKUP,
                                 .repo_url = "",
@@ -477,12 +477,12 @@ static void startup_step(struct world *w, size_t i)
                                                      o.has_seen_us_serve || o.plan.cluster_id == 1};
         }
     }
-    if (restore_startup_decide(&s, &why) == RESTORE_ACTION_RESTORE) {
+    if (restore_startup_decide(&s, &error) == RESTORE_ACTION_RESTORE) {
         w->machines[i].disk = DISK_WAITS;
         w->machines[i].plan = w->newest;
         restart(&w->machines[i]);
     }
-    buf_deinit(&why);
+    buf_deinit(&error);
 }
 
 static void barrier_step(struct world *w, size_t i)

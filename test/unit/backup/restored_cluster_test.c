@@ -113,14 +113,14 @@ static int restore(struct fixture *b, unsigned machine, int64_t revision, int64_
     const struct backup_point point = {.revision = revision, .last_record = revision};
     const struct backup_restored_spec spec = {{1, 7}, &point, SLICE_LIT(MEMBERS), names[machine]};
     struct backup_restored_cluster cluster;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     b->reservation = (struct backup_reservation){.attempt = ++b->attempts};
     int err =
-        backup_restored_reserve(&b->fetch, &spec, 2 * G, start, &b->reservation, &cluster, &why);
-    assert_true((err == 0) == (why.len == 0));
+        backup_restored_reserve(&b->fetch, &spec, 2 * G, start, &b->reservation, &cluster, &error);
+    assert_true((err == 0) == (error.len == 0));
     assert_true(err != 0 || cluster.start_revision == b->reservation.start_revision);
     backup_restored_deinit(&cluster);
-    buf_deinit(&why);
+    buf_deinit(&error);
     return err;
 }
 
@@ -197,19 +197,20 @@ static void listings_use_the_timeout_of_the_fetch(void **state)
     const struct backup_target latest = {.kind = BACKUP_LATEST};
     struct backup_timeline_info *timelines;
     struct backup_list list;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     struct fixture b;
     size_t count;
     int64_t highest;
     fixture_open(&b, 1);
     sim_bucket_faults_set(b.bucket, &slow);
-    assert_int_equal(backup_reservation_highest(&b.fetch, &highest, &why), 0);
+    assert_int_equal(backup_reservation_highest(&b.fetch, &highest, &error), 0);
     b.fetch.call.timeout_ms = 1000;
-    assert_int_equal(backup_reservation_highest(&b.fetch, &highest, &why), ERR_NET);
-    assert_int_equal(backup_fetch_timelines(&b.fetch, &timelines, &count, &why), ERR_NET);
+    assert_int_equal(backup_reservation_highest(&b.fetch, &highest, &error), ERR_NET);
+    assert_int_equal(backup_fetch_timelines(&b.fetch, &timelines, &count, &error), ERR_NET);
     assert_int_equal(
-        backup_fetch_list(&b.fetch, (struct backup_timeline){1, 7}, latest, &list, &why), ERR_NET);
-    buf_deinit(&why);
+        backup_fetch_list(&b.fetch, (struct backup_timeline){1, 7}, latest, &list, &error),
+        ERR_NET);
+    buf_deinit(&error);
     fixture_close(&b);
 }
 

@@ -33,20 +33,20 @@ static void policy_is_parsed(void **state)
                                       "7d,,1w", "7days",  "999999d"};
     (void)state;
     struct backup_retention k;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     for (size_t i = 0; i < ARRAY_LEN(good); i++) {
-        assert_int_equal(backup_retention_parse(good[i].text, &k, &why), 0);
+        assert_int_equal(backup_retention_parse(good[i].text, &k, &error), 0);
         assert_int_equal(k.points_s, good[i].want.points_s);
         assert_int_equal(k.days, good[i].want.days);
         assert_int_equal(k.weeks, good[i].want.weeks);
         assert_int_equal(k.months, good[i].want.months);
     }
     for (size_t i = 0; i < ARRAY_LEN(bad); i++) {
-        if (backup_retention_parse(bad[i], &k, &why) != ERR_INVALID) {
+        if (backup_retention_parse(bad[i], &k, &error) != ERR_INVALID) {
             fail_msg("%s", bad[i]);
         }
     }
-    buf_deinit(&why);
+    buf_deinit(&error);
 }
 
 static void base_add(struct backup_list *l, int64_t rev, int64_t time_s, uint32_t pieces,
@@ -66,10 +66,10 @@ static void daily_weekly_and_monthly_backups_are_kept(void **state)
     (void)state;
     struct backup_list l;
     struct backup_retention k;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     bool expired[YEAR_DAYS];
     int64_t log_to;
-    assert_int_equal(backup_retention_parse("7d,30d,12w,12m", &k, &why), 0);
+    assert_int_equal(backup_retention_parse("7d,30d,12w,12m", &k, &error), 0);
     backup_list_init(&l, timeline_name);
     for (int i = 0; i < YEAR_DAYS; i++) {
         base_add(&l, i + 1, noon_s - (int64_t)(YEAR_DAYS - 1 - i) * DAY_S, 2, 2);
@@ -96,7 +96,7 @@ static void daily_weekly_and_monthly_backups_are_kept(void **state)
     assert_int_equal(log_to, 0);
     assert_null(memchr(expired, true, sizeof(expired)));
     backup_list_deinit(&l);
-    buf_deinit(&why);
+    buf_deinit(&error);
 }
 
 static void incomplete_base_backups_do_not_count(void **state)

@@ -31,7 +31,7 @@ static struct cms_key *private_key;
 static int setup(void **state)
 {
     (void)state;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     struct cert ec;
     struct cert rsa;
     certs_env_make(&certs);
@@ -40,8 +40,8 @@ static int setup(void **state)
     certs_env_put(&certs, "backup", &ec, &rsa);
     cert_free(&ec);
     cert_free(&rsa);
-    return cms_recipients_load(&certs.fs->disk, "backup.crt", &readers, &why) != 0 ||
-           cms_key_load(&certs.fs->disk, "backup.key", &private_key, &why) != 0;
+    return cms_recipients_load(&certs.fs->disk, "backup.crt", &readers, &error) != 0 ||
+           cms_key_load(&certs.fs->disk, "backup.key", &private_key, &error) != 0;
 }
 
 static int teardown(void **state)
@@ -82,12 +82,12 @@ static void a_sealed_object_is_still_readable(void **state)
         struct rcbuf *object = object_make(&old_key, is_encrypted);
         struct backup_seal seal;
         struct slice content;
-        struct buf why = BUF_INIT;
-        assert_int_equal(backup_seal_verify(&old_key, NAME, rcbuf_slice(object), &seal, &why), 0);
+        struct buf error = BUF_INIT;
+        assert_int_equal(backup_seal_verify(&old_key, NAME, rcbuf_slice(object), &seal, &error), 0);
         assert_true(seal.is_chained && seal.is_encrypted == is_encrypted && seal.timeline_id == 5);
         assert_string_equal(seal.previous.name, OTHER);
         assert_true(seal.previous.hash == 6 && seal.hash == 9);
-        assert_int_equal(cms_decrypt(private_key, &object, &why), 0);
+        assert_int_equal(cms_decrypt(private_key, &object, &error), 0);
         assert_int_equal(backup_header_read(rcbuf_slice(object), &head, &content), 0);
         assert_int_equal(head.raw_bytes, strlen("content"));
         rcbuf_unref(object);
@@ -150,20 +150,20 @@ static void key_files_are_checked(void **state)
     (void)state;
     struct env_disk *disk = &certs.fs->disk;
     struct backup_trust trust = {0};
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     assert_int_equal(
         env_write_file(disk, "a", SLICE_LIT("0123456789abcdef0123456789abcdef\n"), 0600), 0);
     assert_int_equal(env_write_file(disk, "b", SLICE_LIT("0123456789abcdef0123456789abcdef"), 0600),
                      0);
     assert_int_equal(env_write_file(disk, "short", SLICE_LIT("secret\n"), 0600), 0);
-    assert_int_equal(backup_trust_load(&trust, disk, "a,b", &why), 0);
+    assert_int_equal(backup_trust_load(&trust, disk, "a,b", &error), 0);
     assert_int_equal(trust.key_count, 2);
     assert_memory_equal(trust.keys[0], trust.keys[1], SHA256_BYTES);
-    assert_int_equal(backup_trust_load(&trust, disk, "short", &why), ERR_INVALID);
-    assert_int_equal(backup_trust_load(&trust, disk, "missing", &why), ERR_NOT_FOUND);
-    assert_int_equal(backup_trust_load(&trust, disk, "a,a,a,a,a,a,a", &why), ERR_INVALID);
-    assert_null(strstr(buf_cstr(&why), "secret"));
-    buf_deinit(&why);
+    assert_int_equal(backup_trust_load(&trust, disk, "short", &error), ERR_INVALID);
+    assert_int_equal(backup_trust_load(&trust, disk, "missing", &error), ERR_NOT_FOUND);
+    assert_int_equal(backup_trust_load(&trust, disk, "a,a,a,a,a,a,a", &error), ERR_INVALID);
+    assert_null(strstr(buf_cstr(&error), "secret"));
+    buf_deinit(&error);
 }
 
 int main(void)

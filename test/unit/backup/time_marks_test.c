@@ -89,7 +89,7 @@ static void times_resolve_or_are_rejected(void **state)
         struct backup_list list = {.segments = logs};
         struct backup_time_search search = {.time_s = r->time_s};
         struct backup_located_mark found;
-        struct buf why = BUF_INIT;
+        struct buf error = BUF_INIT;
         for (; r->objects[list.segment_count] != NULL; list.segment_count++) {
             object_parse(r->objects[list.segment_count], &logs[list.segment_count], &head);
         }
@@ -99,12 +99,13 @@ static void times_resolve_or_are_rejected(void **state)
                 backup_time_search_add(&search, &logs[i], &head, r->objects[i][0] != '~');
             }
         }
-        int err = backup_time_search_finish(&search, &list, &found, &why);
+        int err = backup_time_search_finish(&search, &list, &found, &error);
         if ((err == 0 ? found.mark.revision : REJECTED) != r->revision) {
-            fail_msg("%s: %d %s", r->what, err == 0 ? (int)found.mark.revision : 0, buf_cstr(&why));
+            fail_msg("%s: %d %s", r->what, err == 0 ? (int)found.mark.revision : 0,
+                     buf_cstr(&error));
         }
-        assert_true(err == 0 || strstr(buf_cstr(&why), "revision") != NULL);
-        buf_deinit(&why);
+        assert_true(err == 0 || strstr(buf_cstr(&error), "revision") != NULL);
+        buf_deinit(&error);
     }
 }
 

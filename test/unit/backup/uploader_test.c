@@ -210,18 +210,18 @@ static bool check_point(struct world *w, struct backup_fetch *f, struct backup_t
 {
     struct sim_disk *restore_disk = sim_disk_create();
     struct backup_point p;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     f->disk = sim_disk_env(restore_disk);
-    int err = backup_fetch_point(f, timeline, target, "point", &p, &why);
+    int err = backup_fetch_point(f, timeline, target, "point", &p, &error);
     if (err == 0) {
         assert_true(target.kind != BACKUP_TO_REVISION || p.revision == target.at);
         check_file(w, f->disk, p.revision);
         *out_rev = p.revision;
         w->points++;
     } else if (err != ERR_NOT_FOUND) {
-        fail_msg("%s", buf_cstr(&why));
+        fail_msg("%s", buf_cstr(&error));
     }
-    buf_deinit(&why);
+    buf_deinit(&error);
     sim_disk_destroy(restore_disk);
     return err == 0;
 }
@@ -231,13 +231,13 @@ static void check_all(struct world *w)
     struct backup_fetch f = {.store = w->reliable_store, .wait = {wait_run, wait_stop, NULL, w}};
     struct backup_timeline_info *ends = NULL;
     size_t count = 0;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     int64_t got;
-    assert_int_equal(backup_fetch_timelines(&f, &ends, &count, &why), 0);
+    assert_int_equal(backup_fetch_timelines(&f, &ends, &count, &error), 0);
     size_t newest;
     /* The timelines form one chain. A new one begins only if a compaction removed the proof of
      * continuity. */
-    assert_int_equal(backup_timeline_choose(ends, count, 0, &newest, &why), 0);
+    assert_int_equal(backup_timeline_choose(ends, count, 0, &newest, &error), 0);
     assert_true(count == 1 || (w->has_compacted && !w->never_restarts));
     bool has_newest = check_point(w, &f, ends[newest].timeline, (struct backup_target){0}, &got);
     assert_true(has_newest && got == w->rev);
@@ -245,11 +245,11 @@ static void check_all(struct world *w)
         struct backup_target t = {.kind = BACKUP_TO_REVISION,
                                   .at = 1 + (int64_t)random_below(w, (uint64_t)w->rev)};
         size_t at = newest;
-        assert_int_equal(backup_timeline_for_target(ends, count, t, &at, &why), 0);
+        assert_int_equal(backup_timeline_for_target(ends, count, t, &at, &error), 0);
         (void)check_point(w, &f, ends[at].timeline, t, &got);
     }
     mem_free(ends);
-    buf_deinit(&why);
+    buf_deinit(&error);
     backup_fetch_deinit(&f);
 }
 
@@ -368,7 +368,7 @@ static void check_rollback(uint64_t seed, int more)
     struct backup_timeline_info *ends = NULL;
     size_t count = 0;
     int64_t got;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     write_random(w);
     settle(w, 0);
     backup_end(w);
@@ -393,7 +393,7 @@ static void check_rollback(uint64_t seed, int more)
     state_record(w);
     backup_begin(w);
     settle(w, 5000);
-    assert_int_equal(backup_fetch_timelines(&f, &ends, &count, &why), 0);
+    assert_int_equal(backup_fetch_timelines(&f, &ends, &count, &error), 0);
     assert_int_equal(count, 2);
     check_end(w, &ends[0], 1, first);
     check_end(w, &ends[1], 2, w->rev);

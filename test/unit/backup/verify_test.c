@@ -122,33 +122,33 @@ static struct backup_timeline timeline_of(struct world *w)
     return (struct backup_timeline){1, core_cluster_id(driver_core(w->m.driver))};
 }
 
-static int verify(struct world *w, struct backup_verify_result *out, struct buf *why)
+static int verify(struct world *w, struct backup_verify_result *out, struct buf *error)
 {
-    return backup_verify(&w->fetch, timeline_of(w), "trial", out, why);
+    return backup_verify(&w->fetch, timeline_of(w), "trial", out, error);
 }
 
 static void assert_verified(struct world *w)
 {
     struct backup_verify_result v;
-    struct buf why = BUF_INIT;
-    int err = verify(w, &v, &why);
+    struct buf error = BUF_INIT;
+    int err = verify(w, &v, &error);
     if (err != 0 || v.outcome != BACKUP_EQUAL) {
-        fail_msg("%s: %s", err_text(err), buf_cstr(&why));
+        fail_msg("%s: %s", err_text(err), buf_cstr(&error));
     }
     assert_true(v.quorum_hash.revision > 1);
-    buf_deinit(&why);
+    buf_deinit(&error);
     assert_false(env_exists(w->fetch.disk, "trial"));
 }
 
 static void assert_differs(struct world *w, const char *want)
 {
     struct backup_verify_result v;
-    struct buf why = BUF_INIT;
-    assert_int_equal(verify(w, &v, &why), 0);
-    if (v.outcome != BACKUP_DIFFERS || strstr(buf_cstr(&why), want) == NULL) {
-        fail_msg("%d %s", v.outcome, buf_cstr(&why));
+    struct buf error = BUF_INIT;
+    assert_int_equal(verify(w, &v, &error), 0);
+    if (v.outcome != BACKUP_DIFFERS || strstr(buf_cstr(&error), want) == NULL) {
+        fail_msg("%d %s", v.outcome, buf_cstr(&error));
     }
-    buf_deinit(&why);
+    buf_deinit(&error);
     assert_false(env_exists(w->fetch.disk, "trial"));
 }
 
@@ -321,18 +321,18 @@ static void missing_object_is_reported(void **state)
     names_list(w, "image", &bases);
     name_remove(w, bases.all[0]);
     struct backup_verify_result v;
-    struct buf why = BUF_INIT;
-    assert_int_equal(verify(w, &v, &why), ERR_NOT_FOUND);
-    buf_deinit(&why);
+    struct buf error = BUF_INIT;
+    assert_int_equal(verify(w, &v, &error), ERR_NOT_FOUND);
+    buf_deinit(&error);
     names_free(&logs);
     names_free(&bases);
     world_close(w);
 }
 
-static int restore_latest(struct world *w, struct backup_point *out, struct buf *why)
+static int restore_latest(struct world *w, struct backup_point *out, struct buf *error)
 {
     const struct backup_target latest = {.kind = BACKUP_LATEST};
-    int err = backup_fetch_point(&w->fetch, timeline_of(w), latest, "point", out, why);
+    int err = backup_fetch_point(&w->fetch, timeline_of(w), latest, "point", out, error);
     assert_int_equal(env_exists(w->fetch.disk, "point"), err == 0);
     if (err == 0) {
         assert_int_equal(w->fetch.disk->ops->unlink(w->fetch.disk, "point"), 0);
@@ -349,7 +349,7 @@ static void restore_skips_a_corrupt_base_backup(void **state)
     const struct sim_bucket_faults corrupting = {.corrupted = 1000};
     struct backup_point p;
     struct backup_uploader_position claim;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     write_some(w, 10);
     mf_wait_ms(&w->m, 2 * IDLE_MS);
     backup_uploader_force_base(w->backup.uploader);
@@ -363,15 +363,15 @@ static void restore_skips_a_corrupt_base_backup(void **state)
     assert_false(is_same_base_backup(bases.all[0], bases.all[bases.count - 1]));
     names_free(&bases);
     w->fetch.is_verifying = true;
-    assert_int_not_equal(restore_latest(w, &p, &why), 0);
+    assert_int_not_equal(restore_latest(w, &p, &error), 0);
     w->fetch.is_verifying = false;
-    buf_clear(&why);
-    if (restore_latest(w, &p, &why) != 0) {
-        fail_msg("%s", buf_cstr(&why));
+    buf_clear(&error);
+    if (restore_latest(w, &p, &error) != 0) {
+        fail_msg("%s", buf_cstr(&error));
     }
     assert_true(backup_uploader_get_position(w->backup.uploader, &claim) &&
                 p.revision == claim.revision);
-    buf_deinit(&why);
+    buf_deinit(&error);
     world_close(w);
 }
 
@@ -402,7 +402,7 @@ static void restore_retries_lost_responses(void **state)
     struct world *w = world_open(8);
     const struct sim_bucket_faults bad = {.lost = 200, .latency_max_ms = 10};
     struct backup_point p;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     for (int i = 0; i < 10; i++) {
         write_some(w, 3);
         mf_wait_ms(&w->m, INTERVAL_MS);
@@ -410,14 +410,14 @@ static void restore_retries_lost_responses(void **state)
     struct objstore *reliable = w->fetch.store;
     w->fetch.store = sim_bucket_open(w->bucket, w->m.sim, false);
     sim_bucket_faults_set(w->bucket, &bad);
-    while (restore_latest(w, &p, &why) != 0) { /* listings are not retried */
-        assert_null(strstr(buf_cstr(&why), ".zst"));
-        buf_clear(&why);
+    while (restore_latest(w, &p, &error) != 0) { /* listings are not retried */
+        assert_null(strstr(buf_cstr(&error), ".zst"));
+        buf_clear(&error);
     }
     sim_bucket_faults_set(w->bucket, &(struct sim_bucket_faults){0});
     objstore_close(w->fetch.store);
     w->fetch.store = reliable;
-    buf_deinit(&why);
+    buf_deinit(&error);
     world_close(w);
 }
 
@@ -433,16 +433,16 @@ static void restore_rejects_a_disk_that_is_too_small(void **state)
     (void)state;
     struct world *w = world_open(7);
     struct backup_point p;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     write_some(w, 10);
     mf_wait_ms(&w->m, 2 * IDLE_MS);
     w->fetch.disk_free = report_1_mb_free;
-    assert_int_equal(restore_latest(w, &p, &why), ERR_NO_SPACE);
-    assert_non_null(strstr(buf_cstr(&why), "has 1 MB free"));
+    assert_int_equal(restore_latest(w, &p, &error), ERR_NO_SPACE);
+    assert_non_null(strstr(buf_cstr(&error), "has 1 MB free"));
     w->fetch.disk_free = NULL;
-    buf_clear(&why);
-    assert_int_equal(restore_latest(w, &p, &why), 0);
-    buf_deinit(&why);
+    buf_clear(&error);
+    assert_int_equal(restore_latest(w, &p, &error), 0);
+    buf_deinit(&error);
     world_close(w);
 }
 
@@ -470,10 +470,10 @@ static void deleted_objects_trigger_a_new_base_backup(void **state)
         assert_true(after.count > 0);
         assert_false(is_same_base_backup(after.all[after.count - 1], before.all[0]));
         struct backup_point p;
-        struct buf why = BUF_INIT;
+        struct buf error = BUF_INIT;
         write_some(w, 3);
         mf_wait_ms(&w->m, IDLE_MS);
-        assert_int_equal(restore_latest(w, &p, &why), 0);
+        assert_int_equal(restore_latest(w, &p, &error), 0);
         struct backup_uploader_position claim;
         assert_true(backup_uploader_get_position(w->backup.uploader, &claim) &&
                     p.revision == claim.revision);

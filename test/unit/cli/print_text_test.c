@@ -49,19 +49,19 @@ static void writes_hex(void **state)
 static void parse_errors_match_go(void **state)
 {
     (void)state;
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     int64_t n = 7;
     bool b = true;
-    assert_int_equal(text_parse_i64(slice_cstr("zz"), 16, &n, &why), ERR_INVALID);
-    assert_string_equal(buf_cstr(&why), "strconv.ParseInt: parsing \"zz\": invalid syntax");
+    assert_int_equal(text_parse_i64(slice_cstr("zz"), 16, &n, &error), ERR_INVALID);
+    assert_string_equal(buf_cstr(&error), "strconv.ParseInt: parsing \"zz\": invalid syntax");
     assert_int_equal(n, 7);
-    buf_clear(&why);
-    assert_int_equal(text_parse_bool(slice_cstr("maybe"), &b, &why), ERR_INVALID);
-    assert_string_equal(buf_cstr(&why), "strconv.ParseBool: parsing \"maybe\": invalid syntax");
-    buf_clear(&why);
-    assert_int_equal(text_parse_duration(slice_cstr("5"), &n, &why), ERR_INVALID);
-    assert_string_equal(buf_cstr(&why), "time: missing unit in duration \"5\"");
-    buf_deinit(&why);
+    buf_clear(&error);
+    assert_int_equal(text_parse_bool(slice_cstr("maybe"), &b, &error), ERR_INVALID);
+    assert_string_equal(buf_cstr(&error), "strconv.ParseBool: parsing \"maybe\": invalid syntax");
+    buf_clear(&error);
+    assert_int_equal(text_parse_duration(slice_cstr("5"), &n, &error), ERR_INVALID);
+    assert_string_equal(buf_cstr(&error), "time: missing unit in duration \"5\"");
+    buf_deinit(&error);
 }
 
 int main(void)

@@ -40,10 +40,10 @@ static void start(unsigned count, bool is_small)
 {
     cf_init(&f, count, 17);
     for (unsigned i = 0; i < count; i++) {
-        struct buf why = BUF_INIT;
+        struct buf error = BUF_INIT;
         const struct auth_tokens_options o = {.spec = "simple"};
-        assert_int_equal(auth_tokens_create(&o, &why, &tokens[i]), 0);
-        buf_deinit(&why);
+        assert_int_equal(auth_tokens_create(&o, &error, &tokens[i]), 0);
+        buf_deinit(&error);
         f.members[i].config.tokens = tokens[i];
         if (is_small) {
             f.members[i].config.snapshot_count = 20;

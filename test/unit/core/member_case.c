@@ -56,11 +56,11 @@ void expect_get(const char *key, int64_t rev, const char *want)
 
 void verify_member(void)
 {
-    struct buf why = BUF_INIT;
-    if (mf_verify(&m, &why) != 0) {
-        fail_msg("%s", buf_cstr(&why));
+    struct buf error = BUF_INIT;
+    if (mf_verify(&m, &error) != 0) {
+        fail_msg("%s", buf_cstr(&error));
     }
-    buf_deinit(&why);
+    buf_deinit(&error);
 }
 
 /* ---- asynchronous requests ---- */

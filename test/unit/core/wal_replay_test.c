@@ -33,21 +33,21 @@ static void start(unsigned count, uint64_t seed)
     cf_start_all(&f);
 }
 
-static int inspect(struct sim_disk *disk, struct offline_member *out, struct buf *why)
+static int inspect(struct sim_disk *disk, struct offline_member *out, struct buf *error)
 {
     const struct offline_member_dirs place = {sim_disk_env(disk), "d", ""};
-    return offline_member_open(&place, out, why);
+    return offline_member_open(&place, out, error);
 }
 
 static void inspect_ok(struct sim_disk *disk, struct offline_member *out)
 {
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     uint64_t changes = sim_disk_op_count(disk);
-    if (inspect(disk, out, &why) != 0) {
-        fail_msg("%s", buf_cstr(&why));
+    if (inspect(disk, out, &error) != 0) {
+        fail_msg("%s", buf_cstr(&error));
     }
     assert_int_equal(sim_disk_op_count(disk), changes);
-    buf_deinit(&why);
+    buf_deinit(&error);
 }
 
 /* ---- WAL replay ---- */
@@ -236,13 +236,13 @@ static void acknowledged_writes_are_kept(void **state)
 static void expect_open_error(struct sim_disk *disk, int want, const char *text)
 {
     struct offline_member s;
-    struct buf why = BUF_INIT;
-    assert_int_equal(inspect(disk, &s, &why), want);
-    if (strstr(buf_cstr(&why), text) == NULL) {
-        fail_msg("\"%s\" is not in: %s", text, buf_cstr(&why));
+    struct buf error = BUF_INIT;
+    assert_int_equal(inspect(disk, &s, &error), want);
+    if (strstr(buf_cstr(&error), text) == NULL) {
+        fail_msg("\"%s\" is not in: %s", text, buf_cstr(&error));
     }
     offline_member_close(&s);
-    buf_deinit(&why);
+    buf_deinit(&error);
 }
 
 static void unusable_data_directory_is_rejected(void **state)

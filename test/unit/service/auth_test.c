@@ -22,10 +22,10 @@ static struct auth_tokens *tokens;
 
 static void store_make(void)
 {
-    struct buf why = BUF_INIT;
+    struct buf error = BUF_INIT;
     const struct auth_tokens_options to = {.spec = "simple"};
-    assert_int_equal(auth_tokens_create(&to, &why, &tokens), 0);
-    buf_deinit(&why);
+    assert_int_equal(auth_tokens_create(&to, &error, &tokens), 0);
+    buf_deinit(&error);
     disk = sim_disk_create();
     struct backend_options bo = {
         .disk = sim_disk_env(disk),
