@@ -44,7 +44,7 @@ static int file_open(struct ctl_recovery_point *s, struct backup_cmd *b)
         s->reader = err == 0 ? s->reader : NULL;
     }
     if (err != 0) {
-        buf_printf(b->why, "cannot read what the backup gave: %s",
+        buf_printf(b->error, "cannot read what the backup gave: %s",
                    text[0] != '\0' ? text : err_text(err));
     }
     return err;
@@ -64,10 +64,10 @@ static int find_deletion(struct ctl_recovery_point *s, struct backup_cmd *b, str
     struct backup_key_version v;
     char time[BACKUP_RFC3339_BYTES];
     int err = backup_key_history(&b->fetch, b->timelines[b->chosen].timeline, key, on_version, &v,
-                                 b->why);
+                                 b->error);
     if (err == 0) {
-        gocompat_quote(b->why, key);
-        buf_append_cstr(b->why,
+        gocompat_quote(b->error, key);
+        buf_append_cstr(b->error,
                         " was never deleted, as far as the backup goes back in this timeline");
         return ERR_NOT_FOUND;
     }
@@ -89,17 +89,17 @@ static int find_version_before_deletion(struct ctl_recovery_point *s, struct bac
         struct mvcc_offline_record r;
         int err = mvcc_offline_get(s->reader, key, s->revision, &r);
         if (err != 0) {
-            gocompat_quote(b->why, key);
-            buf_printf(b->why, err == ERR_NOT_FOUND
-                                   ? " was being deleted in each version that the backup has"
-                                   : ": cannot read what the backup gave");
+            gocompat_quote(b->error, key);
+            buf_printf(b->error, err == ERR_NOT_FOUND
+                                     ? " was being deleted in each version that the backup has"
+                                     : ": cannot read what the backup gave");
             return err;
         }
         enum kube_state state = kube_state_of(r.kv.value);
         int64_t written = r.kv.mod_revision;
         mvcc_offline_release(&r);
         if (state == KUBE_ENCRYPTED) {
-            buf_append_cstr(b->why,
+            buf_append_cstr(b->error,
                             "the values are encrypted by Kubernetes, so nobody can see here when "
                             "its deletion began: look at `cairnutl backup log`, and give --to a "
                             "revision before that");
@@ -122,7 +122,7 @@ static int open_before_delete(struct ctl_recovery_point *s, struct backup_cmd *b
         struct backup_point point;
         const struct backup_target t = {.kind = BACKUP_TO_REVISION, .at = s->revision};
         err = backup_fetch_point(&b->fetch, b->timelines[b->chosen].timeline, t, s->file, &point,
-                                 b->why);
+                                 b->error);
         err = err != 0 ? err : file_open(s, b);
         err = err != 0 ? err : find_version_before_deletion(s, b, key);
         if (err != ERR_AGAIN) {
@@ -139,7 +139,7 @@ int ctl_recovery_point_open(struct ctl_recovery_point *s, struct backup_cmd *b, 
 {
     struct backup_point point;
     *s = (struct ctl_recovery_point){0};
-    int err = tmpdir_open(&s->dir, b->env, dir, b->why);
+    int err = tmpdir_open(&s->dir, b->env, dir, b->error);
     if (err != 0) {
         return err;
     }

@@ -259,7 +259,7 @@ static int compare_and_apply(struct undo *u)
 static int undo_run(struct undo *u)
 {
     struct ctl *c = u->c;
-    struct backup_cmd b = {.env = c->env, .ctx = c->cli, .out = &c->out, .why = &c->fail.text};
+    struct backup_cmd b = {.env = c->env, .ctx = c->cli, .out = &c->out, .error = &c->fail.text};
     struct client *client;
     if (c->cli->arg_count > 1) {
         return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "one argument is taken: the URL of the backup");
