@@ -14,14 +14,14 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / 'lib')]
 from cairn_test import ROOT, Test  # noqa: E402
 from well_behaved_client import percentile_ms  # noqa: E402
-from swarm import HOW, AbuseRun, cluster_of, quiet, random_kinds  # noqa: E402
+from swarm import AUTH_MODES, AbuseRun, cluster_of, measure_baseline, random_kinds  # noqa: E402
 
 PROGRESS_INTERVAL_S = 30
 
 
-def print_progress(c, innocent, began, at):
+def print_progress(c, client, began, at):
     """Prints statistics for the requests from index `at` on. Returns the index for the next call."""
-    times = innocent.times[at:]
+    times = client.times[at:]
     sizes = ' '.join(f'{m.memory_mib():.0f}' for m in c.members)
     print(f'{time.monotonic() - began:5.0f} s: {len(times)} requests, p50 {percentile_ms(times, 0.5):.1f}, p99 {percentile_ms(times, 0.99):.1f}, '
           f'max {percentile_ms(times, 1):.1f} ms; member memory {sizes} MiB', flush=True)
@@ -35,21 +35,21 @@ def main():
     ap.add_argument('--seed', type=int, default=1)
     ap.add_argument('--clients', type=int, default=50)
     ap.add_argument('--members', type=int, default=3)
-    ap.add_argument('--how', choices=HOW, default='plain')
+    ap.add_argument('--how', choices=AUTH_MODES, default='plain')
     args = ap.parse_args()
     t = Test((ROOT / args.build).resolve(), 'swarm')
     is_good = False
     try:
         c = cluster_of(t, args.members, args.how)
-        print(f'alone: p99 {quiet(c, 5).p99_ms:.1f} ms')
+        print(f'baseline: p99 {measure_baseline(c, 5).p99_ms:.1f} ms')
         began, at = time.monotonic(), 0
         with AbuseRun(c, random_kinds(args.clients, args.seed), args.seed) as b:
-            while time.monotonic() - began < args.minutes * 60 and not b.innocent.wrong:
+            while time.monotonic() - began < args.minutes * 60 and not b.well_behaved.wrong:
                 time.sleep(min(PROGRESS_INTERVAL_S, args.minutes * 60))
-                at = print_progress(c, b.innocent, began, at)
+                at = print_progress(c, b.well_behaved, began, at)
         is_good = True
-        print(f'{len(b.innocent.times)} requests, no errors; p50 {b.innocent.p50_ms:.1f}, p99 {b.innocent.p99_ms:.1f}, '
-              f'max {b.innocent.max_ms:.1f} ms; the leader did not change')
+        print(f'{len(b.well_behaved.times)} requests, no errors; p50 {b.well_behaved.p50_ms:.1f}, '
+              f'p99 {b.well_behaved.p99_ms:.1f}, max {b.well_behaved.max_ms:.1f} ms; the leader did not change')
     finally:
         if not is_good:
             print(f'the logs are in {t.dir}')

@@ -205,7 +205,7 @@ def test_abandoned_lock_is_not_logged_as_acquired(t):
     waiter.call(field(1, b'lock'), '/v3lockpb.Lock/Lock')
     until('the second client waits', lambda: s.json('get', 'lock', '--prefix')['count'] == 2)
     waiter.s.close()
-    until('its line', lambda: len(lines(s, op='Lock/Lock')) == 2)
+    until('the audit line', lambda: len(lines(s, op='Lock/Lock')) == 2)
     assert [(x['result'], x['revision']) for x in lines(s, op='Lock/Lock')] == [('OK', 2), ('Canceled', 3)], lines(s)
 
 
@@ -324,7 +324,7 @@ def test_large_txn_that_is_accepted_after_its_arrival(t):
     stream = anonymous.start(KV + 'Txn', txn_of(success=[op_put(b'late', b'v' * 100_000)]))
     follower.process.send_signal(signal.SIGCONT)
     anonymous.finish(stream)
-    until('its line', lambda: lines(follower, result='OK', revision=2, then=[{'put': 'late'}]))
+    until('the audit line', lambda: lines(follower, result='OK', revision=2, then=[{'put': 'late'}]))
 
 
 if __name__ == '__main__':

@@ -61,10 +61,10 @@ def with_token(token):
     return '--auth-jwt-token', token
 
 
-def wait_for(what, cond):
+def wait_for(description, cond):
     end = time.monotonic() + HANG_S
     while not cond():
-        assert time.monotonic() < end, f'hangs: {what}'
+        assert time.monotonic() < end, f'timed out waiting for: {description}'
         time.sleep(0.1)
 
 
@@ -122,13 +122,13 @@ def test_key_permissions(t):
 def test_txn_permissions_cover_both_branches(t):
     s = server(t).start()
     populate(s.ctl)
-    for text, is_good in ((b'mod("a") > "0"\n\nget a\nput b 1\n\nput b 2\n\n', True),
-                          (b'mod("c") > "0"\n\nget a\n\n\n', False),
-                          (b'mod("a") > "0"\n\nget a\n\nget c\n\n', False),   # the branch that is not taken
-                          (b'mod("a") > "0"\n\nput p1 x\n\n\n', False),
-                          (b'mod("x") > "0"\n\nget p1\n\ndel a\n\n', True)):
+    for text, is_allowed in ((b'mod("a") > "0"\n\nget a\nput b 1\n\nput b 2\n\n', True),
+                             (b'mod("c") > "0"\n\nget a\n\n\n', False),
+                             (b'mod("a") > "0"\n\nget a\n\nget c\n\n', False),   # the branch that is not taken
+                             (b'mod("a") > "0"\n\nput p1 x\n\n\n', False),
+                             (b'mod("x") > "0"\n\nget p1\n\ndel a\n\n', True)):
         out, err, rc = s.ctl(*ALICE, 'txn', ok=False, input=text.decode())
-        assert (rc == 0) == is_good and (is_good or DENIED in err), (text, out, err)
+        assert (rc == 0) == is_allowed and (is_allowed or DENIED in err), (text, out, err)
 
 
 def test_lease_permissions(t):
@@ -137,19 +137,19 @@ def test_lease_permissions(t):
 
     def grant():
         return s.ctl(*ALICE, 'lease', 'grant', '1000')[0].split()[1]
-    mine, roots = grant(), grant()
-    s.ctl(*ALICE, 'put', 'a', 'v', f'--lease={mine}')
-    s.ctl(*ROOT, 'put', 'c', 'v', f'--lease={roots}')
-    expect_error(s.ctl, DENIED, *ALICE, 'put', 'b', 'v', f'--lease={roots}')
-    expect_error(s.ctl, DENIED, *ALICE, 'lease', 'revoke', roots)
-    expect_error(s.ctl, DENIED, *ALICE, 'lease', 'timetolive', roots, '--keys')
-    assert 'remaining' in s.ctl(*ALICE, 'lease', 'timetolive', roots)[0]
-    assert 'attached keys([a])' in s.ctl(*ALICE, 'lease', 'timetolive', mine, '--keys')[0]
+    alice_lease, root_lease = grant(), grant()
+    s.ctl(*ALICE, 'put', 'a', 'v', f'--lease={alice_lease}')
+    s.ctl(*ROOT, 'put', 'c', 'v', f'--lease={root_lease}')
+    expect_error(s.ctl, DENIED, *ALICE, 'put', 'b', 'v', f'--lease={root_lease}')
+    expect_error(s.ctl, DENIED, *ALICE, 'lease', 'revoke', root_lease)
+    expect_error(s.ctl, DENIED, *ALICE, 'lease', 'timetolive', root_lease, '--keys')
+    assert 'remaining' in s.ctl(*ALICE, 'lease', 'timetolive', root_lease)[0]
+    assert 'attached keys([a])' in s.ctl(*ALICE, 'lease', 'timetolive', alice_lease, '--keys')[0]
     expect_error(s.ctl, DENIED, *ALICE, 'lease', 'list')
     expect_error(s.ctl, EMPTY, 'lease', 'grant', '5')
-    s.ctl(*ALICE, 'lease', 'revoke', mine)
+    s.ctl(*ALICE, 'lease', 'revoke', alice_lease)
     assert s.ctl(*ALICE, 'get', 'a')[0] == ''
-    s.ctl(*ROOT, 'lease', 'revoke', roots)
+    s.ctl(*ROOT, 'lease', 'revoke', root_lease)
 
 
 def test_watch_permissions(t):
@@ -216,10 +216,10 @@ def test_token_invalidation_and_expiry(t):
     expect_error(s.ctl, BAD_TOKEN, *with_token(bob), 'get', 'a')
     alice = login(s.client_port, 'alice', 'new')
 
-    def is_over():
+    def has_expired():
         time.sleep(4)  # unused for longer than the TTL and a tick
         return s.ctl(*with_token(alice), 'get', 'a', ok=False)[2] != 0
-    wait_for('the token ends', is_over)
+    wait_for('the token expires', has_expired)
     expect_error(s.ctl, BAD_TOKEN, *with_token(alice), 'get', 'a')
 
 
@@ -233,9 +233,9 @@ def test_no_password(t):
     s.ctl(*ROOT, 'user', 'add', 'long:' + 'x' * 72)
 
 
-def sign(folder, cn, subject=None):
-    d = str(folder)
-    (folder / 'x.ext').write_text('basicConstraints=CA:FALSE\nextendedKeyUsage=clientAuth\n')
+def sign(directory, cn, subject=None):
+    d = str(directory)
+    (directory / 'x.ext').write_text('basicConstraints=CA:FALSE\nextendedKeyUsage=clientAuth\n')
     for cmd in (['ecparam', '-name', 'prime256v1', '-genkey', '-noout', '-out', f'{d}/{cn}.key'],
                 ['req', '-new', '-key', f'{d}/{cn}.key', '-subj', subject or f'/CN={cn}', '-out', f'{d}/x.csr'],
                 ['x509', '-req', '-in', f'{d}/x.csr', '-CA', f'{d}/ca.crt', '-CAkey', f'{d}/ca.key',
@@ -286,10 +286,10 @@ def test_certificate_while_users_change(t):
         d = str(c.certs)
         return t.run([str(t.bin('cairnctl')), '--endpoints', c.members[0].url, '--cacert', f'{d}/ca.crt', '--cert',
                       f'{d}/{cn}.crt', '--key', f'{d}/{cn}.key', *args])
-    is_over = threading.Event()
+    done = threading.Event()
 
     def change(name):
-        while not is_over.is_set():
+        while not done.is_set():
             run('root', 'role', 'add', name)
             run('root', 'role', 'delete', name)
 
@@ -299,7 +299,7 @@ def test_certificate_while_users_change(t):
             for i in range(150):
                 run('alice', 'put', 'a', str(i))
         finally:
-            is_over.set()
+            done.set()
         for f in changes:
             f.result()
 
@@ -348,14 +348,14 @@ def test_auth_state_is_replicated(t):
 def test_auth_state_survives_restart(t):
     s = server(t).start()
     populate(s.ctl)
-    for how in s.stop, s.kill:
+    for shut_down in s.stop, s.kill:
         token = login(s.client_port, 'alice', 'apw')
-        how()
+        shut_down()
         s.start(wait=False)
         s.wait_listening()
-        wait_for('it answers', lambda: s.ctl('get', 'a', ok=False)[1].find(EMPTY) >= 0)
+        wait_for('the server responds', lambda: s.ctl('get', 'a', ok=False)[1].find(EMPTY) >= 0)
         assert s.ctl(*ALICE, 'get', 'a')[0] == 'a\nv\n'
-        if how == s.stop:  # after a kill, replaying the log entry recreates the token
+        if shut_down == s.stop:  # after a kill, replaying the log entry recreates the token
             expect_error(s.ctl, BAD_TOKEN, *with_token(token), 'get', 'a')
         assert 'AuthRevision: 10' in s.ctl(*ROOT, 'auth', 'status')[0], s.ctl(*ROOT, 'auth', 'status')[0]
 
@@ -413,7 +413,7 @@ def test_snapshot(t):
            'restored', '--initial-cluster', f'restored={peer}', '--initial-advertise-peer-urls', peer])
     n.start(wait=False)
     n.wait_listening()
-    wait_for('it answers', lambda: n.ctl('get', 'a', ok=False)[1].find(EMPTY) >= 0)
+    wait_for('the server responds', lambda: n.ctl('get', 'a', ok=False)[1].find(EMPTY) >= 0)
     assert n.ctl(*ALICE, 'get', 'a')[0] == 'a\nv\n'
     expect_error(n.ctl, DENIED, *ALICE, 'get', 'c')
 

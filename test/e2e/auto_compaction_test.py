@@ -14,9 +14,9 @@ def lines(log, text):
     return [line for line in map(json.loads, log.splitlines()) if text in line['msg']]
 
 
-def wait_for(what):
+def wait_for(condition):
     end = time.monotonic() + HANG_S
-    while not what():
+    while not condition():
         assert time.monotonic() < end, 'timed out'
         time.sleep(0.1)
 

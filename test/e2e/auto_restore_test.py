@@ -47,7 +47,7 @@ def failed_start_log(m):
     return m.log()
 
 
-def page(m, path):
+def https_get(m, path):
     """Sends a GET request over TLS with a client certificate. Returns (status, body)."""
     certs = m.cluster.certs
     tls = ssl.create_default_context(cafile=certs / 'ca.crt')
@@ -65,7 +65,7 @@ def test_restore_after_losing_all_disks(t):
     w.start()
     while len(w.acked) < 50:
         time.sleep(0.05)
-    sure = len(w.acked)
+    min_keys = len(w.acked)
     wait_for_revision(t, url, w.acked[-1][1])
     m1, m2, m3 = c.members
     for m in c.members:
@@ -80,8 +80,8 @@ def test_restore_after_losing_all_disks(t):
     m1.start()
     wait_for(m1, 'm3 (https://127.0.0.1:')
     assert 'ETCD_RESTORE_WITHOUT=m3' in m1.log()
-    assert page(m1, '/livez')[0] == 200
-    status, text = page(m1, '/readyz')
+    assert https_get(m1, '/livez')[0] == 200
+    status, text = https_get(m1, '/readyz')
     assert status == 503 and 'm3' in text, text
     err = c.ctl('member', 'list', members=[m1], ok=False)[1]  # the waiting member also responds to gRPC
     assert 'comes back from the backup' in err, err
@@ -91,7 +91,7 @@ def test_restore_after_losing_all_disks(t):
     c.wait()
     assert m1.log().count('restoring it from the backup') == 1, m1.log()[-3000:]
     got = [int(base64.b64decode(kv['value'])) for kv in c.json('get', 'n/', '--prefix').get('kvs', [])]
-    assert got == list(range(1, len(got) + 1)) and len(got) >= sure, (len(got), sure)
+    assert got == list(range(1, len(got) + 1)) and len(got) >= min_keys, (len(got), min_keys)
     assert len(got) == len([a for a in w.acked if a[1] <= rev]), (len(got), rev)
     c.assert_equal()
     # A watch from a revision before the restore fails as compacted.
@@ -184,7 +184,7 @@ def test_users_are_restored(t):
     lose([m])
     m.env = {'ETCD_RESTORE': 'latest'}
     m.start()
-    until('it serves, and wants a name', lambda: 'user name is empty' in c.ctl('get', 'a', ok=False)[1])
+    until('the cluster serves and requires authentication', lambda: 'user name is empty' in c.ctl('get', 'a', ok=False)[1])
     assert c.ctl('--user', 'root:secret', 'get', 'a', '--print-value-only')[0].strip() == '1'
     m.stop()
 
@@ -204,7 +204,7 @@ def test_no_restore_while_the_cluster_runs(t):
     added = c.ctl(*advice[1].split(), members=rest)[0]
     m.initial = ('existing', re.search(r'ETCD_INITIAL_CLUSTER="(\S+)"', added)[1])
     m.start()
-    until('it has its vote', lambda: c.ctl('member', 'promote', 'm3', members=rest, ok=False)[2] == 0)
+    until('the learner is promoted', lambda: c.ctl('member', 'promote', 'm3', members=rest, ok=False)[2] == 0)
     c.wait()
     c.assert_equal()
 

@@ -37,18 +37,18 @@ def test_only_the_key_reads_it(t):
     rsa, rsa_key = key_pair(t, 'safe', ['rsa:2048'])
     ec, ec_key = key_pair(t, 'office', ['ec', '-pkeyopt', 'ec_paramgen_curve:P-256'])
     _, other_key = key_pair(t, 'other', ['rsa:2048'])
-    store = t.dir / 'store'
-    store.mkdir()
-    url = f'file://{store}'
+    repository = t.dir / 'store'
+    repository.mkdir()
+    url = f'file://{repository}'
     s = t.server(args=['--backup-to', url, '--backup-interval', '1s', '--backup-encrypt-to', f'{rsa},{ec}']).start()
     assert 'is not encrypted' not in s.log()
     # first a base backup, then the change log
     wait_for_revision(t, url, s.json('put', 'first', SECRET)['header']['revision'])
     wait_for_revision(t, url, s.json('put', 'secret', SECRET)['header']['revision'])  # ls needs no key
     s.stop()
-    assert SECRET.encode() not in (store / 'about').read_bytes()
+    assert SECRET.encode() not in (repository / 'about').read_bytes()
     # unencrypted, because members read them
-    objects = [f for f in store.rglob('*') if f.is_file() and f.name not in ('about', 'origin', 'probe')]
+    objects = [f for f in repository.rglob('*') if f.is_file() and f.name not in ('about', 'origin', 'probe')]
     for f in objects:
         b = f.read_bytes()
         assert b[:1] == b'\x30' and SECRET.encode() not in b, f
@@ -61,10 +61,10 @@ def test_only_the_key_reads_it(t):
                        (('--key', t.dir / 'missing'), 'No such file')):
         _, err, rc = utl(t, 'get', t.dir / 'none.db', url, *args, ok=False)
         assert rc != 0 and want in err, err
-    image = sorted(next(store.glob('*/image/*')).iterdir())
-    t.run([str(t.bin('etcdutl')), 'snapshot', 'status', str(decrypt_with_openssl(t, rsa_key, image))])
-    assert SECRET.encode() in b''.join(decrypt_with_openssl(t, ec_key, [f]).read_bytes() for f in store.glob('*/log/*'))
-    last = max(store.glob('*/log/*'))
+    base_backup = sorted(next(repository.glob('*/image/*')).iterdir())
+    t.run([str(t.bin('etcdutl')), 'snapshot', 'status', str(decrypt_with_openssl(t, rsa_key, base_backup))])
+    assert SECRET.encode() in b''.join(decrypt_with_openssl(t, ec_key, [f]).read_bytes() for f in repository.glob('*/log/*'))
+    last = max(repository.glob('*/log/*'))
     b = bytearray(last.read_bytes())
     b[-40] ^= 4  # corrupt the content; the start of the object holds the key copy of the other recipient
     last.write_bytes(b)
@@ -74,9 +74,9 @@ def test_only_the_key_reads_it(t):
 
 def test_restored_with_the_key(t):
     crt, key = key_pair(t, 'safe', ['rsa:2048'])
-    store = t.dir / 'store'
-    store.mkdir()
-    url = f'file://{store}'
+    repository = t.dir / 'store'
+    repository.mkdir()
+    url = f'file://{repository}'
     s = t.server(args=['--backup-to', url, '--backup-interval', '1s', '--backup-encrypt-to', crt], name='m1').start()
     wait_for_revision(t, url, s.json('put', 'a', 'b')['header']['revision'])
     s.stop()

@@ -249,7 +249,7 @@ def test_times_inside_an_outage_and_a_pause(t):
     paused.process.send_signal(signal.SIGCONT)
     c.wait()
     put(c, 'd')
-    away = path.rename(t.dir / 'away')
+    moved = path.rename(t.dir / 'away')
     c.ctl('put', 'e', 'value')
     c.ctl('user', 'add', 'before', '--no-password')
     in_outage = quiet_second()
@@ -257,7 +257,7 @@ def test_times_inside_an_outage_and_a_pause(t):
     uploader(c).kill()  # its time marks are lost with it
     alive = [m for m in c.members if m.is_running()]
     c.wait(alive)
-    away.rename(path)
+    moved.rename(path)
     until('the backup catches up', lambda: c.ctl('backup', 'wait', members=alive, ok=False)[2] == 0, 120)
     assert keys(restored(t, url, '--to', in_pause)) == ['a', 'b']
     r = restored(t, url, '--to', in_outage)

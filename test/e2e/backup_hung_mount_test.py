@@ -16,27 +16,27 @@ from cairn_test import Skip, main  # noqa: E402
 CLONE_NEWNS, MS_REC, MS_PRIVATE, MNT_DETACH = 0x20000, 0x4000, 0x40000, 2
 
 
-def mount_hung_file_system(folder):
+def mount_hung_file_system(directory):
     """Returns the FUSE descriptor. Accesses block while it is open and fail after it is closed."""
     libc = ctypes.CDLL(None, use_errno=True)
-    folder.mkdir()
+    directory.mkdir()
     try:
         if libc.unshare(CLONE_NEWNS) != 0 or libc.mount(None, b'/', None, MS_REC | MS_PRIVATE, None) != 0:
-            raise OSError('no name space of our own')
+            raise OSError('cannot create a mount namespace')
         fd = os.open('/dev/fuse', os.O_RDWR)
         options = f'fd={fd},rootmode=40000,user_id=0,group_id=0'.encode()
-        if libc.mount(b'dead', str(folder).encode(), b'fuse', 0, options) != 0:
+        if libc.mount(b'dead', str(directory).encode(), b'fuse', 0, options) != 0:
             raise OSError('no FUSE')
     except OSError as e:
-        raise Skip(f'a share that hangs needs root and FUSE: {e}')
+        raise Skip(f'a hung file system needs root and FUSE: {e}')
     return fd
 
 
 def test_a_hung_repository_does_not_block_the_member(t):
-    share = t.dir / 'share'
-    fd = mount_hung_file_system(share)
+    mount_point = t.dir / 'share'
+    fd = mount_hung_file_system(mount_point)
     try:
-        s = t.server(args=['--backup-to', f'file://{share}', '--backup-interval', '1s'])
+        s = t.server(args=['--backup-to', f'file://{mount_point}', '--backup-interval', '1s'])
         s.env = {'ETCD_RESTORE': 'none'}  # only the first start checks the repository
         s.start()
         for i in range(10):
@@ -54,7 +54,7 @@ def test_a_hung_repository_does_not_block_the_member(t):
         assert s.log().count('closed etcd server') == 2, s.log()[-3000:]
     finally:
         os.close(fd)
-        ctypes.CDLL(None).umount2(str(share).encode(), MNT_DETACH)
+        ctypes.CDLL(None).umount2(str(mount_point).encode(), MNT_DETACH)
 
 
 if __name__ == '__main__':

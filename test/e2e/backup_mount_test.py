@@ -49,8 +49,8 @@ class Mount:
     def value(self, key, *args):
         return self.ctl('get', key, '--print-value-only', *args)[0].strip()
 
-    def end(self, how=signal.SIGINT):
-        self.process.send_signal(how)
+    def end(self, signo=signal.SIGINT):
+        self.process.send_signal(signo)
         return self.process.wait(HANG_S)
 
 

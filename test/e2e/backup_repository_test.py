@@ -32,17 +32,17 @@ def test_members_with_different_uids(t):
     if os.getuid() != 0 or not shutil.which('setpriv'):
         raise Skip('needs root and setpriv')
     c, url = cluster(t, interval_s=1)
-    store = t.dir / 'store'
+    repository = t.dir / 'store'
     t.dir.chmod(0o755)
-    os.chown(store, 0, GROUP)
-    store.chmod(0o775)  # no setgid bit
+    os.chown(repository, 0, GROUP)
+    repository.chmod(0o775)  # no setgid bit
     binary = shutil.copy(t.bin('cairn'), t.dir)
     for uid, m in enumerate(c.members, GROUP + 1):
         m.data_dir.mkdir(mode=0o700)
         os.chown(m.data_dir, uid, uid)
         m.binary, m.prefix = binary, ['setpriv', f'--reuid={uid}', f'--regid={uid}', f'--groups={GROUP}']
     c.start()
-    uploader = until('a good status', lambda: (r := c.ctl('backup', 'status', '-w', 'json', ok=False))[2] == 0 and
+    uploader = until('a healthy status', lambda: (r := c.ctl('backup', 'status', '-w', 'json', ok=False))[2] == 0 and
                      json.loads(r[0])['shipper'])
     rest = [m for m in c.members if m.name != uploader]
     next(m for m in c.members if m.name == uploader).stop()
@@ -50,7 +50,7 @@ def test_members_with_different_uids(t):
     rest[0].ctl('backup', 'wait', timeout=HANG_S)
     for m in rest:
         m.stop()
-    files = [(f, f.stat()) for f in store.rglob('*') if not f.name.startswith('.')]
+    files = [(f, f.stat()) for f in repository.rglob('*') if not f.name.startswith('.')]
     assert len({s.st_uid for f, s in files if f.parent.name == 'log'}) > 1
     for f, s in files:
         assert (s.st_gid, stat.S_IMODE(s.st_mode)) == (GROUP, 0o770 if f.is_dir() else 0o660), (f, s)
@@ -75,11 +75,12 @@ def test_links_inside_are_not_followed(t):
     s.ctl('put', 'a', '1')
     s.ctl('backup', 'wait')
     s.stop()
-    store, outside = t.dir / 'store', t.dir / 'outside'
-    (store / 'stray').symlink_to('/etc')
-    (store / 'loop').symlink_to('loop')
+    repository, outside = t.dir / 'store', t.dir / 'outside'
+    (repository / 'stray').symlink_to('/etc')
+    (repository / 'loop').symlink_to('loop')
     utl(t, 'get', 'good.db', url)
-    for i, moved in enumerate([min(store.glob('0*/image/*/*')), next(store.glob('0*')), next(store.glob('0*/log'))]):
+    for i, moved in enumerate([min(repository.glob('0*/image/*/*')), next(repository.glob('0*')),
+                               next(repository.glob('0*/log'))]):
         moved.rename(outside)
         moved.symlink_to(outside)
         _, err, rc = utl(t, 'get', f'{i}.db', url, ok=False)
@@ -90,7 +91,7 @@ def test_links_inside_are_not_followed(t):
     before = sorted(outside.iterdir())
     s.start()
     s.ctl('put', 'a', '2')
-    until('it is reported', lambda: 'symbolic link' in s.ctl('backup', 'status', ok=False)[0])
+    until('the symbolic link is reported', lambda: 'symbolic link' in s.ctl('backup', 'status', ok=False)[0])
     assert sorted(outside.iterdir()) == before
 
 

@@ -44,12 +44,12 @@ def outputs(m):
 
 
 def expect_everywhere(members, names):
-    def agree(m):
+    def outputs_agree(m):
         texts, found = outputs(m)
         return texts[0] == texts[1] == texts[2] and found[0] == found[1] == names
     for m in members:
         try:
-            until(f'{m.name} reports {names}', lambda m=m: agree(m))
+            until(f'{m.name} reports {names}', lambda m=m: outputs_agree(m))
         except AssertionError as e:
             raise AssertionError(f'{e}: {outputs(m)}') from None
         assert (status(m)[0] == 0) == (not names)
@@ -88,7 +88,7 @@ def test_the_first_change_log_failure_is_logged_at_once(t):
     s.start()
     s.ctl('backup', 'wait')
     s3.reject = lambda h, body: h.command == 'PUT' and '/log/' in h.path and (403, b'<Error><Code>Nope</Code></Error>')
-    until('a finding', lambda: ('log-failing', 'default') in problems(s))
+    until('log-failing is reported', lambda: ('log-failing', 'default') in problems(s))
     assert re.search('backup upload is failing.*403 Nope', s.log()), s.log()[-2000:]
     assert status(s)[1]['base_backup'] == 'ok'
 
@@ -105,12 +105,12 @@ def test_one_member_has_a_mistyped_path(t):
     expect_everywhere(c.members, {'no-access'})
     assert problems(c.members[0]) == {('no-access', 'm3')}
     (t.dir / 'storetypo').mkdir()  # the wrong fix
-    until('another repository', lambda: problems(c.members[0]) == {('other-repository', 'm3')})
+    until('other-repository is reported', lambda: problems(c.members[0]) == {('other-repository', 'm3')})
     m3.stop()
     m3.args = ['--backup-to', '']
     m3.start()
     c.wait()
-    until('no repository', lambda: problems(m3) == {('not-configured', 'm3')})
+    until('not-configured is reported', lambda: problems(m3) == {('not-configured', 'm3')})
 
 
 def test_the_share_is_unmounted(t):
@@ -121,8 +121,8 @@ def test_the_share_is_unmounted(t):
     m.ctl('backup', 'wait')
     (t.dir / 'store').rename(t.dir / 'unmounted')
     (t.dir / 'store').mkdir()
-    until('it is logged', lambda: status(m) and 'repository was replaced or emptied' in m.log(), secs=30)
-    until('a good status', lambda: status(m)[0] == 0)
+    until('the replaced repository is logged', lambda: status(m) and 'repository was replaced or emptied' in m.log(), secs=30)
+    until('a healthy status', lambda: status(m)[0] == 0)
     m.ctl('backup', 'get', 'point.db', url)
 
 
@@ -136,7 +136,7 @@ def test_one_member_can_read_but_not_write(t):
     idle = next(m for m in c.members if m.name != status(m)[1]['shipper'])
     s3.reject = lambda h, body: h.command == 'PUT' and f'={idle.name}/' in h.headers['Authorization'] and (403, b'')
     # sooner than the periodic check
-    until('it is reported', lambda: problems(c.members[0]) == {('no-access', idle.name)}, secs=30)
+    until('no-access is reported', lambda: problems(c.members[0]) == {('no-access', idle.name)}, secs=30)
 
 
 def test_verified_under_steady_writes(t):
@@ -183,7 +183,7 @@ def test_members_that_do_not_share_their_status(t):
     other.stop()
     other.args += ['--backup-to', f'{url}typo']
     other.start()
-    until('it is reported', lambda: problems(follower) == {('no-access', other.name)})
+    until('no-access is reported', lambda: problems(follower) == {('no-access', other.name)})
 
 
 def test_wait_does_not_wait_for_the_interval(t):
@@ -199,18 +199,18 @@ def test_wait_does_not_wait_for_the_interval(t):
 def check_mixed(t, other):
     """m1 runs the binary `other`. It is the first endpoint in the list, and is also queried alone."""
     if not other.exists():
-        raise Skip(f'{other} is not there')
-    store = t.dir / 'store'
-    store.mkdir()
+        raise Skip(f'{other} does not exist')
+    repository = t.dir / 'store'
+    repository.mkdir()
     c = Cluster(t, binary=[other, None, None])
     for m in c.members[other.name == 'etcd':]:
-        m.args = ['--backup-to', f'file://{store}', '--backup-interval', '1s']
+        m.args = ['--backup-to', f'file://{repository}', '--backup-interval', '1s']
     c.start()
     for members in (c.members, c.members, c.members, c.members[:1]):
         revision = c.json('put', 'a', '1')['header']['revision']
         c.ctl('backup', 'wait', members=members)
-        assert newest(t, f'file://{store}')[0][0] == revision
-        until('a good status', lambda members=members: c.ctl('backup', 'status', members=members, ok=False)[2] == 0)
+        assert newest(t, f'file://{repository}')[0][0] == revision
+        until('a healthy status', lambda members=members: c.ctl('backup', 'status', members=members, ok=False)[2] == 0)
 
 
 def test_etcd_among_the_endpoints(t):

@@ -62,9 +62,9 @@ class Writer(threading.Thread):
 
 
 def cluster(t, interval_s=INTERVAL_S, **kw):
-    store = t.dir / 'store'
-    store.mkdir()
-    url = f'file://{store}'
+    repository = t.dir / 'store'
+    repository.mkdir()
+    url = f'file://{repository}'
     c = Cluster(t, args=['--backup-to', url, '--backup-interval', f'{interval_s}s'], **kw)
     return c, url
 
@@ -79,12 +79,12 @@ def newest(t, url):
             for at, rev in NEWEST.findall(utl(t, 'ls', url)[0])]
 
 
-def wait_for_revision(t, url, rev, life=0):
+def wait_for_revision(t, url, rev, timeline=0):
     end = time.monotonic() + HANG_S
     while time.monotonic() < end:
         points = newest(t, url)
-        if len(points) > life and points[life][0] >= rev:
-            return points[life]
+        if len(points) > timeline and points[timeline][0] >= rev:
+            return points[timeline]
         time.sleep(0.2)
     raise AssertionError(f'revision {rev} never reached the repository: {utl(t, "ls", url)[0]}')
 
@@ -112,7 +112,7 @@ def test_restore_after_losing_all_members(t):
     while len(w.acked) < 100:
         time.sleep(0.05)
     wait_for_revision(t, url, w.acked[-1][1])  # uploads are running; the failure may now happen at any time
-    sure = len(w.acked)
+    min_keys = len(w.acked)
     wait_for_revision(t, url, w.acked[-1][1])
     for m in c.members:
         m.kill()
@@ -128,7 +128,7 @@ def test_restore_after_losing_all_members(t):
     restore_all(c, url)
     c.start()
     got = numbers(c)
-    assert got == list(range(1, len(got) + 1)) and len(got) >= sure, (len(got), sure)
+    assert got == list(range(1, len(got) + 1)) and len(got) >= min_keys, (len(got), min_keys)
     assert len(got) == len(w.acked) - len(lost), (len(got), len(w.acked), len(lost))
     c.assert_equal()
     # The new revisions are above all that a client has seen, and a request for an old one fails as compacted.
@@ -136,7 +136,7 @@ def test_restore_after_losing_all_members(t):
     assert 'compacted' in c.ctl('get', 'n/', '--prefix', f'--rev={rev}', ok=False)[1]
     # The restored cluster starts a new timeline. The old one is unchanged.
     put = c.json('put', 'after', 'it')['header']['revision']
-    wait_for_revision(t, url, put, life=1)
+    wait_for_revision(t, url, put, timeline=1)
     assert newest(t, url)[0][0] == rev
 
 
@@ -184,13 +184,13 @@ def test_backup_continues_after_a_leader_failure(t):
 
 
 def test_shutdown_uploads_the_last_writes(t):
-    store = t.dir / 'store'
-    store.mkdir()
-    s = t.server(args=['--backup-to', f'file://{store}', '--backup-interval', '1h']).start()
-    wait_for_revision(t, f'file://{store}', 1)
+    repository = t.dir / 'store'
+    repository.mkdir()
+    s = t.server(args=['--backup-to', f'file://{repository}', '--backup-interval', '1h']).start()
+    wait_for_revision(t, f'file://{repository}', 1)
     rev = s.json('put', 'a', '1')['header']['revision']
     s.stop()
-    assert newest(t, f'file://{store}')[0][0] == rev
+    assert newest(t, f'file://{repository}')[0][0] == rev
 
 
 def test_missing_repository(t):
@@ -206,8 +206,8 @@ def test_missing_repository(t):
     assert f'{t.dir}/missing' in s.log(), s.log()[-2000:]
     (t.dir / 'missing').mkdir()
     wait_for_revision(t, f'file://{t.dir}/missing', 2)
-    page = s.get('/metrics')[1]
-    assert re.search(r'cairn_backup_is_shipping\{store="file://\S+"\} 1\n', page), page[:2000]
+    metrics = s.get('/metrics')[1]
+    assert re.search(r'cairn_backup_is_shipping\{store="file://\S+"\} 1\n', metrics), metrics[:2000]
     s.stop()
     s = t.server(name='bad', args=['--backup-to', 'nowhere'])
     s.start(wait=False)
@@ -216,8 +216,8 @@ def test_missing_repository(t):
 
 def test_etcdutl_has_no_backup_command(t):
     """Under the name etcdutl, the program offers only etcdutl's commands."""
-    helped = {name: t.run([t.bin(name), '--help'])[0] for name in ('cairnutl', 'etcdutl')}
-    assert '  backup ' in helped['cairnutl'] and '  backup ' not in helped['etcdutl'], helped
+    help_texts = {name: t.run([t.bin(name), '--help'])[0] for name in ('cairnutl', 'etcdutl')}
+    assert '  backup ' in help_texts['cairnutl'] and '  backup ' not in help_texts['etcdutl'], help_texts
     _, err, rc = t.run([t.bin('etcdutl'), 'backup', 'ls'], ok=False)
     assert rc != 0 and 'unknown command "backup"' in err, (rc, err)
 

@@ -17,7 +17,7 @@ from backup_mount_test import start_with_backup  # noqa: E402
 from backup_test import utl, wait_for_revision  # noqa: E402
 from cairn_test import HANG_S, free_port, main, until  # noqa: E402
 
-SUM = re.compile(r'(\d+) to add, (\d+) to change back, (?:(\d+) to delete, )?(\d+) the same')
+SUMMARY = re.compile(r'(\d+) to add, (\d+) to change back, (?:(\d+) to delete, )?(\d+) the same')
 
 
 def put(s, key, value):
@@ -38,12 +38,12 @@ def state(s, prefix=''):
 
 
 def summary_counts(out):
-    return [int(n or 0) for n in SUM.search(out).groups()]
+    return [int(n or 0) for n in SUMMARY.search(out).groups()]
 
 
-def kube_object(name, ending=False):
+def kube_object(name, terminating=False):
     """Returns a custom resource as kube-apiserver stores it."""
-    meta = {'name': name, **({'deletionTimestamp': '2026-12-19T22:44:03Z'} if ending else {})}
+    meta = {'name': name, **({'deletionTimestamp': '2026-12-19T22:44:03Z'} if terminating else {})}
     return json.dumps({'kind': 'Thing', 'metadata': meta}, separators=(',', ':'))
 
 
@@ -78,13 +78,13 @@ def test_undelete_a_namespace(t):
     assert log.count('being deleted') == 2 and 'gone' in log, log
     # Undelete a single key, then a key whose value is encrypted.
     s.ctl('del', ns)
-    sealed = put(s, 'sealed', 'k8s:enc:aescbc:v1:key1:xyz')
+    encrypted = put(s, 'sealed', 'k8s:enc:aescbc:v1:key1:xyz')
     s.ctl('del', 'sealed')
     wait_for_revision(t, url, put(s, 'later', '2'))
     assert '1 done' in s.ctl('backup', 'undelete', url, '--before-delete', ns, '--apply')[0]
     err = s.ctl('backup', 'undelete', url, '--before-delete', 'sealed', ok=False)
     assert err[2] != 0 and 'encrypted by Kubernetes' in err[1], err
-    assert '1 done' in s.ctl('backup', 'undelete', url, '--to', str(sealed), '--prefix', 'sealed', '--apply')[0]
+    assert '1 done' in s.ctl('backup', 'undelete', url, '--to', str(encrypted), '--prefix', 'sealed', '--apply')[0]
     assert not (t.dir / 'backup-undo.tmp').exists()
 
 
@@ -119,9 +119,9 @@ def test_interrupted_rollback_can_be_repeated(t):
     for _ in range(2):
         p = subprocess.Popen([t.bin('cairnctl'), '--endpoints', s.endpoint, *args], cwd=t.dir, stdout=subprocess.DEVNULL)
         t.processes.append(p)
-        here = s.json('get', 'k', '--prefix', '--limit', '1').get('count', 0)
-        until('some are back', lambda: p.poll() is not None or
-              s.json('get', 'k', '--prefix', '--limit', '1').get('count', 0) > here)
+        count_before = s.json('get', 'k', '--prefix', '--limit', '1').get('count', 0)
+        until('some keys are restored', lambda: p.poll() is not None or
+              s.json('get', 'k', '--prefix', '--limit', '1').get('count', 0) > count_before)
         p.send_signal(signal.SIGKILL)
         p.wait(HANG_S)
     s.ctl(*args)

@@ -21,11 +21,11 @@ def links(t, size):
     """Creates a repository and one symbolic link to it per member, so that access can be removed individually.
     Returns its URL.
     """
-    store = t.dir / 'store'
-    store.mkdir()
+    repository = t.dir / 'store'
+    repository.mkdir()
     for i in range(size):
-        (t.dir / f'mount{i + 1}').symlink_to(store)
-    return f'file://{store}'
+        (t.dir / f'mount{i + 1}').symlink_to(repository)
+    return f'file://{repository}'
 
 
 def cluster(t, is_tls=False):
@@ -44,13 +44,13 @@ def uploader(c, members=None):
     """Waits until all members name the same uploader, and returns it."""
     members = members or c.members
 
-    def agreed():
+    def agreed_uploader():
         names = set()
         for m in members:
             out = status(c, [m])[0]
             names.add((re.findall(r'by (m\d)', out) or [''])[0])
         return names.pop() if len(names) == 1 else None
-    name = until('all members name the same uploader', agreed)
+    name = until('all members name the same uploader', agreed_uploader)
     return next(m for m in c.members if m.name == name)
 
 
@@ -114,9 +114,9 @@ def test_repository_that_is_not_shared(t):
 
 
 def test_restore_while_the_old_cluster_runs(t):
-    store = t.dir / 'store'
-    store.mkdir()
-    url = f'file://{store}'
+    repository = t.dir / 'store'
+    repository.mkdir()
+    url = f'file://{repository}'
     args = ['--backup-to', url, '--backup-interval', '1s']
     old = t.server(name='m1', args=args).start()
     wait_for_revision(t, url, old.json('put', 'a', '1')['header']['revision'])
@@ -125,8 +125,8 @@ def test_restore_while_the_old_cluster_runs(t):
         f'm1=http://127.0.0.1:{new.peer_port}')
     new.name = 'm1'
     new.start()
-    until('the new one has an origin', lambda: list(store.glob('0002-*/origin')))
-    assert '"parent":"0001-' in next(store.glob('0002-*/origin')).read_text()
+    until('the new timeline has an origin', lambda: list(repository.glob('0002-*/origin')))
+    assert '"parent":"0001-' in next(repository.glob('0002-*/origin')).read_text()
     old.stop()
     old.start()
     until('the old cluster detects the restore', lambda: 'this cluster was restored elsewhere' in old.log())
@@ -145,7 +145,7 @@ def test_status_without_a_backup(t):
     out, err, rc = s.ctl('backup', 'status', ok=False)
     assert rc == 1 and 'nothing is uploaded yet' in out, (out, err, rc)
     (t.dir / 'missing').mkdir()
-    until('a good status', lambda: s.ctl('backup', 'status', ok=False)[2] == 0)
+    until('a healthy status', lambda: s.ctl('backup', 'status', ok=False)[2] == 0)
     s.stop()
     shutil.rmtree(t.dir / 'missing')
 

@@ -16,10 +16,10 @@ from backup_test import cluster, utl, wait_for_revision  # noqa: E402
 from cairn_test import HANG_S, main  # noqa: E402
 
 
-def wait_for(what, describe, times=1):
+def wait_for(condition, describe, times=1):
     end = time.monotonic() + times * HANG_S
     while time.monotonic() < end:
-        if found := what():
+        if found := condition():
             return found
         time.sleep(0.2)
     raise AssertionError(describe())
@@ -37,10 +37,10 @@ def metric(c, name):
 
 def test_automatic_verification_and_corrupt_segment(t):
     c, url = cluster(t)
-    store = pathlib.Path(url[len('file://'):])
+    repository = pathlib.Path(url[len('file://'):])
     c.start()
     c.ctl('put', 'a', '1')
-    result = wait_for(lambda: list(store.glob('*/check/*')), lambda: logs(c), 2)
+    result = wait_for(lambda: list(repository.glob('*/check/*')), lambda: logs(c), 2)
     assert [r.name.split('-')[-1] for r in result] == ['equal'], result
     assert b'"seal"' in result[0].read_bytes()
     wait_for(lambda: metric(c, 'cairn_backup_checked_timestamp_seconds') > 0, lambda: logs(c), 2)
@@ -52,23 +52,23 @@ def test_automatic_verification_and_corrupt_segment(t):
         m.stop()
     out, _, _ = utl(t, 'check', url)
     assert 'is what a majority of the members had' in out and f'up to revision {rev}' in out, out
-    changed = next(f for f in sorted(store.glob('*/log/*')) if int(f.name.split('-')[0]) == rev)
+    changed = next(f for f in sorted(repository.glob('*/log/*')) if int(f.name.split('-')[0]) == rev)
     b = bytearray(changed.read_bytes())
     b[-9] ^= 1
     changed.write_bytes(b)
     _, err, rc = utl(t, 'check', url, ok=False)
     assert rc == 1 and changed.name in err, err
-    assert list(store.glob('*/check/*-differs'))
+    assert list(repository.glob('*/check/*-differs'))
 
 
 def test_without_the_key_only_checksums_are_verified(t):
     crt, key = key_pair(t, 'safe', ['rsa:2048'])
-    store = t.dir / 'store'
-    store.mkdir()
-    url = f'file://{store}'
+    repository = t.dir / 'store'
+    repository.mkdir()
+    url = f'file://{repository}'
     s = t.server(args=['--backup-to', url, '--backup-interval', '1s', '--backup-encrypt-to', crt]).start()
     s.ctl('put', 'a', '1')
-    found = wait_for(lambda: list(store.glob('*/check/*')), s.log, 2)
+    found = wait_for(lambda: list(repository.glob('*/check/*')), s.log, 2)
     assert found[0].name.endswith('-intact'), found
     assert 'only `cairnctl backup check --backup-key` can say' in s.log()
     wait_for(lambda: re.search(r'^cairn_backup_intact_timestamp_seconds{store="\S+"} [1-9]', s.get('/metrics')[1], re.M),
@@ -78,7 +78,7 @@ def test_without_the_key_only_checksums_are_verified(t):
     s.stop()
     assert 'are there and unchanged' in utl(t, 'check', url)[0]
     assert 'is what a majority of the members had' in utl(t, 'check', url, '--key', key)[0]
-    last = max(store.glob('*/log/*'))
+    last = max(repository.glob('*/log/*'))
     b = bytearray(last.read_bytes())
     b[len(b) // 2] ^= 4
     last.write_bytes(b)
@@ -88,14 +88,14 @@ def test_without_the_key_only_checksums_are_verified(t):
 
 def test_a_removed_base_backup_is_replaced(t):
     c, url = cluster(t, size=1)
-    store = pathlib.Path(url[len('file://'):])
+    repository = pathlib.Path(url[len('file://'):])
     c.start()
     rev = c.json('put', 'a', '1')['header']['revision']
     wait_for_revision(t, url, rev)
-    first = list(store.glob('*/image/*'))
+    first = list(repository.glob('*/image/*'))
     for f in first:
         shutil.rmtree(f)
-    new = wait_for(lambda: [f for f in store.glob('*/image/*') if f not in first], lambda: logs(c), 4)
+    new = wait_for(lambda: [f for f in repository.glob('*/image/*') if f not in first], lambda: logs(c), 4)
     assert 'is missing or invalid' in logs(c)
     assert new
     wait_for_revision(t, url, c.json('put', 'a', '2')['header']['revision'])

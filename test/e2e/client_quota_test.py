@@ -164,8 +164,8 @@ def test_the_unit_allows_all_connections(t):
     if t.run(['prlimit', f'--nofile={fds}:{fds}', 'true'], ok=False)[2] != 0:
         raise Skip('the limit of open files cannot be raised here')
     s = limited(t, fds)
-    most = re.search(r'LIMIT_CONNECTIONS (\d+)', limits).group(1)
-    assert f'"client-connections-max":{most}' in s.log()
+    max_connections = re.search(r'LIMIT_CONNECTIONS (\d+)', limits).group(1)
+    assert f'"client-connections-max":{max_connections}' in s.log()
 
 
 main(globals())

@@ -18,10 +18,10 @@ def test_large_values_with_concurrent_readers(t):
     s = t.server(args=['--backend-batch-interval', '1h']).start()
     for _ in range(VALUES):
         s.ctl('put', 'k', input='x' * VALUE)
-    is_over = threading.Event()
+    done = threading.Event()
 
     def read():
-        while not is_over.is_set():
+        while not done.is_set():
             s.get('/health')
             time.sleep(0.005)
     reader = threading.Thread(target=read)
@@ -29,7 +29,7 @@ def test_large_values_with_concurrent_readers(t):
     try:
         s.ctl('--command-timeout', f'{HANG_S}s', 'compact', str(VALUES), '--physical')
     finally:
-        is_over.set()
+        done.set()
         reader.join()
 
 

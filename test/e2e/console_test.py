@@ -22,7 +22,7 @@ MARKUP = '<script>window.hacked = 1</script><img src=x onerror="window.hacked = 
 PHONE = (390, 844)
 
 
-def page(s, path='/console', **headers):
+def fetch(s, path='/console', **headers):
     return request(s.client_port, 'GET', path, headers=list(headers.items()))
 
 
@@ -37,10 +37,10 @@ def put(s, key, value):
     return post(s, 'kv/put', {'key': b64[0], 'value': b64[1]})
 
 
-def open_console(t, s, where=''):
+def open_console(t, s, fragment=''):
     b = Browser(t)
     b.dark(False)
-    b.open(f'{s.url}/console{where}')
+    b.open(f'{s.url}/console{fragment}')
     b.wait('document.documentElement.dataset.theme')
     return b
 
@@ -49,7 +49,7 @@ def open_console(t, s, where=''):
 
 def test_headers(t):
     s = t.server().start()
-    a = page(s)
+    a = fetch(s)
     policy = a.header('Content-Security-Policy')
     assert a.status == 200 and a.header('Content-Type') == 'text/html; charset=utf-8', a
     for part in ("default-src 'none'", "script-src 'self'", "frame-ancestors 'none'", "base-uri 'none'",
@@ -57,8 +57,8 @@ def test_headers(t):
         assert part in policy.split('; '), policy
     assert 'unsafe' not in policy and '*' not in policy, policy
     assert a.header('Set-Cookie') is None and a.header('Access-Control-Allow-Origin') is None, a
-    assert page(s, '/console/main.js').header('Content-Type').startswith('text/javascript')
-    assert page(s, '/console/nothing').status == 404 and page(s, '/consoles').status == 404
+    assert fetch(s, '/console/main.js').header('Content-Type').startswith('text/javascript')
+    assert fetch(s, '/console/nothing').status == 404 and fetch(s, '/consoles').status == 404
     assert request(s.client_port, 'POST', '/console').status == 405
 
 
@@ -67,12 +67,12 @@ def test_foreign_host_and_origin_are_rejected(t):
     s = t.server().start()
     for host, status in ((f'localhost:{s.client_port}', 200), (f'[::1]:{s.client_port}', 200),
                          ('evil.example', 421), (f'127.0.0.1.evil.example:{s.client_port}', 421), ('', 421)):
-        a = page(s, Host=host)
+        a = fetch(s, Host=host)
         assert a.status == status, (host, a)
-    assert page(s, Origin=s.url).status == 200
-    assert page(s, Origin='http://evil.example').status == 403
+    assert fetch(s, Origin=s.url).status == 200
+    assert fetch(s, Origin='http://evil.example').status == 403
     s = t.server(name='named', args=['--host-whitelist', 'store.example,127.0.0.1']).start()
-    assert page(s, Host='store.example').status == 200 and page(s, Host='other.example').status == 421
+    assert fetch(s, Host='store.example').status == 200 and fetch(s, Host='other.example').status == 421
 
 
 def test_flags_that_enable_the_console(t):
@@ -80,16 +80,16 @@ def test_flags_that_enable_the_console(t):
             ('etcd', 'etcd', [], 404), ('asked', 'etcd', ['--console=read'], 200), ('off', 'cairn', ['--console=off'], 404),
             ('gateway', 'cairn', ['--enable-grpc-gateway=false'], 404)):
         s = t.server(name=name, binary=t.bin(binary), args=args).start()
-        assert page(s).status == status, name
+        assert fetch(s).status == status, name
         if status == 200:
-            until('the log says where', lambda s=s: f'"url":"{s.url}/console"' in s.log())
+            until('the console URL is logged', lambda s=s: f'"url":"{s.url}/console"' in s.log())
     for name, args, status in (('open', [], 404), ('read', ['--console', 'read'], 200)):
         s = t.server(name=name)
         s.args = ['--listen-client-urls', f'http://0.0.0.0:{s.client_port}', *args]
-        assert page(s.start()).status == status, name
-    assert page(s, '/console/about').json['writes'] is False
+        assert fetch(s.start()).status == status, name
+    assert fetch(s, '/console/about').json['writes'] is False
     s = t.server(name='write', args=['--console', 'write']).start()
-    assert page(s, '/console/about').json['writes'] is True
+    assert fetch(s, '/console/about').json['writes'] is True
 
 
 # ---- content ----

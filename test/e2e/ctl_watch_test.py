@@ -18,11 +18,11 @@ from cairn_test import HANG_S, Skip, main, until  # noqa: E402
 class Command:
     """A long-running command whose output is read line by line."""
 
-    def __init__(self, t, server, *words, ctl='cairnctl', env=None):
+    def __init__(self, t, server, *args, ctl='cairnctl', env=None):
         e = {k: v for k, v in os.environ.items() if not k.startswith(('ETCD_', 'ETCDCTL_'))}
         e['ETCDCTL_API'] = '3'
         e.update(env or {})
-        self.p = subprocess.Popen([str(t.bin(ctl)), '--endpoints', server.endpoint, *words], env=e, cwd=t.dir,
+        self.p = subprocess.Popen([str(t.bin(ctl)), '--endpoints', server.endpoint, *args], env=e, cwd=t.dir,
                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         t.processes.append(self.p)
         self.lines, self.errors = [], b''
@@ -46,7 +46,7 @@ class Command:
         end = time.monotonic() + HANG_S
         while len(self.lines) < len(lines) and time.monotonic() < end:
             time.sleep(0.01)
-        assert self.lines[:len(lines)] == list(lines), f'{self.lines} for {lines}'
+        assert self.lines[:len(lines)] == list(lines), f'got {self.lines}, expected {lines}'
         del self.lines[:len(lines)]
 
     def line(self):
@@ -182,12 +182,12 @@ def test_lock(t):
         assert rc == 7 and lines[0].startswith('mine name/'), (rc, lines)
         assert err.endswith('Error: exit status 7\n'), err
         assert s.ctl('get', 'name', '--prefix')[0] == ''
-    held = Command(t, s, 'lock', 'gone', '--ttl', '2')
-    held.line()
+    holder = Command(t, s, 'lock', 'gone', '--ttl', '2')
+    holder.line()
     for lease in s.ctl('lease', 'list')[0].split('\n')[1:]:
         if lease:
             s.ctl('lease', 'revoke', lease, ok=False)
-    rc, _, err = held.end()
+    rc, _, err = holder.end()
     assert rc == 1 and err.endswith('Error: session expired\n'), err
 
 
@@ -213,15 +213,15 @@ def test_elect(t):
         assert seen.end(signal.SIGTERM)[0] == 0
 
 
-def await_text(server, text, *words):
+def await_text(server, text, *args):
     end = time.monotonic() + HANG_S
     got = None
     while time.monotonic() < end:
-        got = server.ctl(*words)[0]
+        got = server.ctl(*args)[0]
         if got == text:
             return
         time.sleep(0.05)
-    raise AssertionError(f'{got!r} for {text!r}')
+    raise AssertionError(f'got {got!r}, expected {text!r}')
 
 
 def test_make_mirror(t):
@@ -250,27 +250,27 @@ def test_make_mirror_key_mapping(t):
     src, dst = t.server(name='src').start(), t.server(name='dst').start()
     src.ctl('put', 'app/old', 'x')
     begin = src.json('put', 'app/key', 'copied')['header']['revision']
-    dst.ctl('put', 'key', 'of a stranger')
-    dst.ctl('put', 'other/key', 'of a stranger')
-    ways = [([], 'app/key'), (['--prefix=app/'], 'app/key'), (['--prefix=app/', '--dest-prefix=to/'], 'to/key'),
-            (['--dest-prefix=all/'], 'all/app/key'), (['--no-dest-prefix'], 'app/key')]
+    dst.ctl('put', 'key', 'unrelated')
+    dst.ctl('put', 'other/key', 'unrelated')
+    cases = [([], 'app/key'), (['--prefix=app/'], 'app/key'), (['--prefix=app/', '--dest-prefix=to/'], 'to/key'),
+             (['--dest-prefix=all/'], 'all/app/key'), (['--no-dest-prefix'], 'app/key')]
     for rev in ([], ['--rev=1'], [f'--rev={begin}']):
-        for flags, arrives in ways:
+        for flags, dest_key in cases:
             c = Command(t, src, 'make-mirror', dst.endpoint, *flags, *rev)
-            await_text(dst, f'{arrives}\ncopied\n', 'get', arrives)
-            old = arrives[:-3] + 'old'
+            await_text(dst, f'{dest_key}\ncopied\n', 'get', dest_key)
+            old = dest_key[:-3] + 'old'
             if rev == [f'--rev={begin}']:
                 assert not dst.ctl('get', old)[0], (flags, rev)
             else:  # keys are copied one at a time, in key order
                 await_text(dst, f'{old}\nx\n', 'get', old)
             c.end(signal.SIGTERM)
-            for name in (arrives, old):
+            for name in (dest_key, old):
                 dst.ctl('del', name)
-            assert dst.ctl('get', '', '--from-key')[0] == 'key\nof a stranger\nother/key\nof a stranger\n', (flags, rev)
+            assert dst.ctl('get', '', '--from-key')[0] == 'key\nunrelated\nother/key\nunrelated\n', (flags, rev)
         c = Command(t, src, 'make-mirror', dst.endpoint, '--prefix=app/', '--no-dest-prefix', *rev)
         await_text(dst, 'key\ncopied\n', 'get', 'key')
         c.end(signal.SIGTERM)
-        dst.ctl('put', 'key', 'of a stranger')
+        dst.ctl('put', 'key', 'unrelated')
         dst.ctl('del', 'old')
 
 

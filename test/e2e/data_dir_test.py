@@ -33,24 +33,24 @@ def first_start(t, link, args):
     """If the link target contains unrelated files, startup fails and leaves them untouched. Once it is empty, it
     holds the WAL.
     """
-    place = t.dir / 'place'
-    (place / 'lost+found').mkdir(parents=True)
-    (place / 'photos').mkdir()
-    (place / 'photos' / 'one').write_text('dear')
-    (place / 'inside').symlink_to(t.dir / 'elsewhere')
+    directory = t.dir / 'place'
+    (directory / 'lost+found').mkdir(parents=True)
+    (directory / 'photos').mkdir()
+    (directory / 'photos' / 'one').write_text('dear')
+    (directory / 'inside').symlink_to(t.dir / 'elsewhere')
     (t.dir / 'elsewhere').mkdir()
     (t.dir / 'elsewhere' / 'two').write_text('dear')
     link.parent.mkdir(parents=True, exist_ok=True)
-    link.symlink_to(place)
+    link.symlink_to(directory)
     s = t.server(args=args)
     log = failed_start_log(s)
     assert 'inside' in log and 'not touched' in log, log[-2000:]
-    assert (place / 'photos' / 'one').read_text() == 'dear'
+    assert (directory / 'photos' / 'one').read_text() == 'dear'
     assert (t.dir / 'elsewhere' / 'two').read_text() == 'dear'
-    (place / 'inside').unlink()
-    shutil.rmtree(place / 'photos')
+    (directory / 'inside').unlink()
+    shutil.rmtree(directory / 'photos')
     start_and_restart(s)
-    assert link.is_symlink() and list(place.glob('*.wal')) and (place / 'lost+found').is_dir()
+    assert link.is_symlink() and list(directory.glob('*.wal')) and (directory / 'lost+found').is_dir()
 
 
 def test_wal_dir_is_a_link(t):
@@ -61,11 +61,11 @@ def test_member_wal_is_a_link(t):
     first_start(t, t.dir / 'default.etcd' / 'member' / 'wal', [])
 
 
-def in_a_volume(t, place, command):
-    """Wraps the command so that it runs with a private tmpfs mounted at `place`."""
-    place.mkdir(parents=True)
+def with_tmpfs(t, directory, command):
+    """Wraps the command so that it runs with a private tmpfs mounted at `directory`."""
+    directory.mkdir(parents=True)
     script = 'mount -t tmpfs none "$0" && mkdir "$0/lost+found" && exec "$@"'
-    return ['unshare', '-m', 'sh', '-c', script, str(place), *map(str, command)]
+    return ['unshare', '-m', 'sh', '-c', script, str(directory), *map(str, command)]
 
 
 def test_a_volume_for_the_log(t):
@@ -73,7 +73,7 @@ def test_a_volume_for_the_log(t):
         raise Skip('no mount namespaces here')
     for n, args in (('a', []), ('b', ['--wal-dir', str(t.dir / 'b')])):
         s = t.server(name=n, args=args)
-        command = in_a_volume(t, t.dir / n if args else s.data_dir / 'member' / 'wal', s.command())
+        command = with_tmpfs(t, t.dir / n if args else s.data_dir / 'member' / 'wal', s.command())
         s.command = lambda command=command: command
         s.start()
         s.ctl('put', 'k', 'v')
@@ -82,8 +82,8 @@ def test_a_volume_for_the_log(t):
         r = t.dir / f'restored-{n}'
         wal = t.dir / f'wal-{n}' if args else r / 'member' / 'wal'
         more = ['--wal-dir', str(wal)] if args else []
-        out = t.run(in_a_volume(t, wal, ['sh', '-c', '"$@" && ls "$0"', wal, t.bin('cairnutl'), 'snapshot', 'restore',
-                                         t.dir / 'b.db', '--data-dir', r, *more]))[0]
+        out = t.run(with_tmpfs(t, wal, ['sh', '-c', '"$@" && ls "$0"', wal, t.bin('cairnutl'), 'snapshot', 'restore',
+                                        t.dir / 'b.db', '--data-dir', r, *more]))[0]
         assert '0000000000000000-0000000000000000.wal' in out and 'lost+found' in out, out
 
 
@@ -108,7 +108,7 @@ def test_linked_wal_segments_are_not_recycled(t):
     theirs = {name: (t.dir / name).read_bytes() for name in ('hard', 'moved')}
     with next_segment().open('rb') as ours:  # keep it open so that its inode number is not reused
         next_segment()
-        until('the oldest segment as the spare',
+        until('the oldest segment is recycled',
               lambda: any(os.path.samestat(p.stat(), os.fstat(ours.fileno())) for p in wal.glob('[01].tmp')))
     next_segment()
     s.ctl('put', 'k', 'in a segment that was used before')
@@ -129,7 +129,7 @@ def test_a_restore_that_was_killed(t):
     p = subprocess.Popen(command, cwd=t.dir, stderr=subprocess.DEVNULL)
     t.processes.append(p)
     while not s.data_dir.exists():
-        assert p.poll() is None, 'the restore has ended'
+        assert p.poll() is None, 'the restore exited too early'
     p.kill()
     p.wait(HANG_S)
     assert 'restore again' in failed_start_log(s)

@@ -24,9 +24,9 @@ def fill(t, c, prefix):
            '--prefix', prefix, '--keys', str(KEYS), '--count', str(KEYS)])
 
 
-def stopped(t, **how):
+def stopped(t, **kw):
     """Starts and fills a cluster, then kills one member. Returns (cluster, that member)."""
-    c = Cluster(t, **how).start()
+    c = Cluster(t, **kw).start()
     fill(t, c, 'before/')
     c.assert_equal()
     c.members[0].kill()
@@ -50,33 +50,33 @@ def expect_resync(c, m):
     c.assert_equal()
     other = c.members[1]
     other.kill()
-    until('a write', lambda: c.ctl('put', 'with', 'it', members=[m], ok=False)[2] == 0)
+    until('a write succeeds', lambda: c.ctl('put', 'with', 'it', members=[m], ok=False)[2] == 0)
     other.start()
     c.wait()
 
 
 def post(m, path, number, headers):
     """Sends a POST request to the peer port. Returns the HTTP status."""
-    asking = http.client.HTTPConnection('127.0.0.1', m.peer_port, timeout=HANG_S)
-    asking.request('POST', path, b'\x08' + number_varint(number), headers)
-    return asking.getresponse().status
+    connection = http.client.HTTPConnection('127.0.0.1', m.peer_port, timeout=HANG_S)
+    connection.request('POST', path, b'\x08' + number_varint(number), headers)
+    return connection.getresponse().status
 
 
-def expect_exit(m, why, meanwhile=lambda: None):
+def expect_exit(m, message, while_running=lambda: None):
     before = db(m).read_bytes()
     m.start()
-    meanwhile()
-    assert m.process.wait(HANG_S) == 1 and why in m.log() and str(db(m)) in m.log().splitlines()[-1], m.log()[-3000:]
+    while_running()
+    assert m.process.wait(HANG_S) == 1 and message in m.log() and str(db(m)) in m.log().splitlines()[-1], m.log()[-3000:]
     assert db(m).read_bytes() == before and REPAIRED not in m.log()
 
 
 def test_each_kind_of_corruption(t):
     c, m = stopped(t, is_tls=True, args=['--snapshot-count', '500'])
-    ways = [lambda: wipe(db(m), [records(m, False)]), lambda: wipe(db(m), [records(m, True)]), lambda: wipe(db(m), [0, 1]),
-            lambda: db(m).write_bytes(db(m).read_bytes()[:5 * PAGE]), db(m).unlink]
+    corruptions = [lambda: wipe(db(m), [records(m, False)]), lambda: wipe(db(m), [records(m, True)]), lambda: wipe(db(m), [0, 1]),
+                   lambda: db(m).write_bytes(db(m).read_bytes()[:5 * PAGE]), db(m).unlink]
     damaged = None
-    for i, spoil in enumerate(ways):
-        spoil()
+    for i, corrupt in enumerate(corruptions):
+        corrupt()
         damaged = db(m).read_bytes() if db(m).exists() else damaged
         if i % 2 == 0:  # otherwise its WAL is as long as that of the others
             fill(t, c, f'meanwhile/{i}/')
@@ -85,7 +85,7 @@ def test_each_kind_of_corruption(t):
         m.kill()
     m.start()
     c.wait().assert_equal()
-    assert m.log().count(REPAIRED) == len(ways) and 'member replace' not in m.log() and 'remove this member' not in m.log()
+    assert m.log().count(REPAIRED) == len(corruptions) and 'member replace' not in m.log() and 'remove this member' not in m.log()
     assert 'Replace the disk' in c.ctl('doctor', ok=False)[0]
 
 
@@ -112,17 +112,17 @@ def test_two_at_once(t):
 def test_unreadable_meta_pages_need_a_quorum(t):
     """Only this member and the one that is down have the last write, and this member's WAL might have lost it."""
     c = Cluster(t).start()
-    m, away, behind = c.members
-    behind.kill()
-    until('a write', lambda: c.ctl('put', 'last', 'write', members=[m], ok=False)[2] == 0)
+    m, offline, lagging = c.members
+    lagging.kill()
+    until('a write succeeds', lambda: c.ctl('put', 'last', 'write', members=[m], ok=False)[2] == 0)
     m.kill()
-    away.kill()
-    behind.start()
+    offline.kill()
+    lagging.start()
     wipe(db(m), [0, 1])
     expect_exit(m, '--repair-without-quorum')
     m.args = ['--repair-without-quorum']
     m.start()
-    assert c.wait([m, behind]).ctl('get', 'last', members=[behind])[0] == 'last\nwrite\n'
+    assert c.wait([m, lagging]).ctl('get', 'last', members=[lagging])[0] == 'last\nwrite\n'
 
 
 def test_a_running_member_rejects_a_database(t):
@@ -131,7 +131,7 @@ def test_a_running_member_rejects_a_database(t):
     donor, target = [m for m in c.members if m is not leader]
     header = c.status([target])[target.url]['header']
     assert post(donor, '/cairn/database', header['member_id'], {'X-Etcd-Cluster-Id': f'{header["cluster_id"]:x}'}) == 200
-    until('it was refused', lambda: 'failed to send database snapshot' in donor.log())
+    until('the snapshot is rejected', lambda: 'failed to send database snapshot' in donor.log())
     assert 'changed leader' not in target.log() and not list(target.data_dir.glob('member/snap/*.snap.db'))
 
 
@@ -141,10 +141,10 @@ def test_no_peer_is_reachable(t):
         other.kill()
     wipe(db(m), [0, 1])
 
-    def says_nothing_of_leases():
-        until('it waits', lambda: 'are asked for theirs' in m.log())
+    def expect_leases_unavailable():
+        until('the member waits for a peer database', lambda: 'are asked for theirs' in m.log())
         assert post(m, '/leases', 5, {}) == 503  # 404 would tell a forwarded renewal that the lease is gone
-    expect_exit(m, 'no other member has called', says_nothing_of_leases)
+    expect_exit(m, 'no other member has called', expect_leases_unavailable)
     assert 'start it again when the other members run' in m.log().splitlines()[-1]
 
 

@@ -195,10 +195,10 @@ def test_revision_bump_with_cairnutl(t):
 
 
 def test_revision_bump_with_etcdutl(t):
-    given = os.environ.get('CAIRN_REFERENCE')
-    if not given:
+    reference = os.environ.get('CAIRN_REFERENCE')
+    if not reference:
         raise Skip('CAIRN_REFERENCE names no etcdutl 3.6')
-    check_revision_bump(t, pathlib.Path(given) / 'etcd-3.6/bin/etcdutl')
+    check_revision_bump(t, pathlib.Path(reference) / 'etcd-3.6/bin/etcdutl')
 
 
 def test_old_members_cannot_join(t):
@@ -212,7 +212,7 @@ def test_old_members_cannot_join(t):
     for m in c.members[:2]:
         shutil.rmtree(m.data_dir)
         t.run([str(t.bin('etcdutl')), 'snapshot', 'restore', str(t.dir / 'b.db'), '--name', m.name,
-               '--initial-cluster', c.initial_cluster(), '--initial-cluster-token', 'new life',
+               '--initial-cluster', c.initial_cluster(), '--initial-cluster-token', 'new token',
                '--initial-advertise-peer-urls', m.peer_url, '--data-dir', str(m.data_dir)])
     for m in c.members:
         m.start()  # m3 with the old directory

@@ -119,8 +119,8 @@ def test_startup_errors(t):
                 f'scheme mismatch with expected peer http:{url}\n' + QUERY.format('etcd-server')
                 + MISSING.format('etcd-server'))
     name_server()
-    gone = 'lookup m9.test.example on 127.0.0.1:53: no such host'
-    start_fails(member(t, 'm9'), f'{begin}{gone}\n{gone}')
+    lookup_error = 'lookup m9.test.example on 127.0.0.1:53: no such host'
+    start_fails(member(t, 'm9'), f'{begin}{lookup_error}\n{lookup_error}')
 
 
 def test_service_suffix_and_search_domain(t):

@@ -85,34 +85,34 @@ def test_concurrent_registrations_exceed_the_size(t):
     while sum(s.process.poll() is None for s in servers) > 2:
         assert time.monotonic() < end
         time.sleep(0.05)
-    inside = [s for s in servers if s.process.poll() is None]
-    for s in inside:
+    joined = [s for s in servers if s.process.poll() is None]
+    for s in joined:
         s.wait_ready()
-        assert sorted(members_of(s)) == sorted(o.name for o in inside)
-    assert {fails(s) for s in servers if s not in inside} == {
+        assert sorted(members_of(s)) == sorted(o.name for o in joined)
+    assert {fails(s) for s in servers if s not in joined} == {
         'failed to join discovery cluster (discovery: cluster is full)'}
 
 
 def test_tokens_that_cannot_be_used(t):
     d = service(t, letters='x', zero=0, url=1, shared=2)
     d.ctl('put', f'{REGISTRY}/url/members/1', 'a=bogus://b')
-    for token, why in [('none', 'discovery: size key not found'), ('letters', 'discovery: size key is bad'),
-                       ('zero', 'discovery: size key is bad'), ('url', 'discovery: cluster is full')]:
-        assert fails(member(t, token, token, d.url)) == f'failed to join discovery cluster ({why})'
+    for token, message in [('none', 'discovery: size key not found'), ('letters', 'discovery: size key is bad'),
+                           ('zero', 'discovery: size key is bad'), ('url', 'discovery: cluster is full')]:
+        assert fails(member(t, token, token, d.url)) == f'failed to join discovery cluster ({message})'
     d.ctl('put', f'{REGISTRY}/shared/members/1', 'a=bogus://b')
     s = member(t, 'shared', 'shared', d.url)
     assert fails(s) == 'failed to join discovery cluster (discovery: invalid peer URL)'
     peer = f'http://127.0.0.1:{s.peer_port}'
     assert rows(s, 'discovery failed to join cluster')[0]['cluster'] == f'a=bogus://b,shared={peer}'
-    for args, why in [(['--initial-cluster-state', 'existing'],
-                       'discovery URL should not be set when joining existing initial cluster'),
-                      (['--discovery-key', 'k'], 'failed to join discovery cluster '
-                       '(KeyFile and CertFile must both be present[key: k, cert: ])'),
-                      (['--discovery-cacert', 'nowhere'],
-                       'failed to join discovery cluster (open nowhere: no such file or directory)'),
-                      (['--discovery-endpoints', f'{d.url},'],
-                       '--discovery-endpoints must not contain empty endpoints')]:
-        assert fails(member(t, 'flags', 'none', d.url, *args)) == why
+    for args, message in [(['--initial-cluster-state', 'existing'],
+                           'discovery URL should not be set when joining existing initial cluster'),
+                          (['--discovery-key', 'k'], 'failed to join discovery cluster '
+                           '(KeyFile and CertFile must both be present[key: k, cert: ])'),
+                          (['--discovery-cacert', 'nowhere'],
+                           'failed to join discovery cluster (open nowhere: no such file or directory)'),
+                          (['--discovery-endpoints', f'{d.url},'],
+                           '--discovery-endpoints must not contain empty endpoints')]:
+        assert fails(member(t, 'flags', 'none', d.url, *args)) == message
 
 
 def test_two_members_of_one_name(t):

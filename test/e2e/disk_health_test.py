@@ -17,7 +17,7 @@ from cairn_test import HANG_S, Skip, free_port, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from conditions import expect_condition  # noqa: E402
 
-BEGINS, ENDS = 'the disk stands still', 'the disk goes on'
+STALL_BEGAN, STALL_ENDED = 'the disk stands still', 'the disk goes on'
 
 
 def with_failpoints(server):
@@ -34,29 +34,29 @@ def arm(server, point, terms):
 def test_idle_member_reports_a_disk_stall(t):
     s = with_failpoints(t.server()).start()
     s.ctl('put', 'a', '1')
-    quiet = {page: s.get(page) for page in ('/livez?verbose', '/readyz?verbose')}
-    assert all(status == 200 and 'disk' not in body for status, body in quiet.values()), quiet
+    baseline = {path: s.get(path) for path in ('/livez?verbose', '/readyz?verbose')}
+    assert all(status == 200 and 'disk' not in body for status, body in baseline.values()), baseline
     assert 'cairn_disk' not in s.get('/metrics')[1]
     arm(s, 'raftBeforeSave', '1*sleep("20s")')  # no client writes; the member probes the disk itself
-    until('a bad health page', lambda: s.get('/health')[0] == 503)
+    until('/health returns 503', lambda: s.get('/health')[0] == 503)
     assert s.get('/health') == (503, '{"health":"false","reason":"DISK STALLED"}\n')
     expect_condition(s, 'disk_stalled')
-    for page in ('/readyz', '/readyz?verbose'):
-        status, body = s.get(page)
+    for path in ('/readyz', '/readyz?verbose'):
+        status, body = s.get(path)
         assert status == 503 and '[-]disk failed: cairn: the disk of this member is stalled: no write has' in body, body
         assert '[+]serializable_read ok\n' in body, body
     assert s.get('/readyz?exclude=disk&exclude=linearizable_read') == (200, 'ok\n')
     for liveness in ('/livez', '/health?exclude=NOSPACE&serializable=true'):  # a restart would not help
         assert s.get(liveness)[0] == 200, liveness
     assert 'cairn_disk_stalled_seconds{data_dir=' in s.get('/metrics')[1]
-    assert BEGINS in s.log() and ENDS not in s.log()
-    until('a good health page', lambda: s.get('/health')[0] == 200)
-    assert s.log().count(BEGINS) >= 2  # the warning repeats during the stall
-    assert ENDS in s.log()
+    assert STALL_BEGAN in s.log() and STALL_ENDED not in s.log()
+    until('/health returns 200', lambda: s.get('/health')[0] == 200)
+    assert s.log().count(STALL_BEGAN) >= 2  # the warning repeats during the stall
+    assert STALL_ENDED in s.log()
     s.ctl('put', 'a', '2')
     # The order of the lines is random in etcd.
-    for page, (status, body) in quiet.items():
-        assert s.get(page) == (status, body), page
+    for path, (status, body) in baseline.items():
+        assert s.get(path) == (status, body), path
     assert [line for line in s.get('/metrics')[1].splitlines() if line.startswith('cairn_disk')][0].endswith(' 0')
 
 
@@ -70,35 +70,35 @@ def test_stalled_idle_leader_transfers_leadership(t):
     others = [m for m in c.members if m is not leader]
     until('another leader', lambda: any('etcd_server_is_leader 1' in m.get('/metrics')[1] for m in others))
     others[0].ctl('put', 'a', '1')
-    until('the end of the stall', lambda: ENDS in leader.log())
+    until('the end of the stall', lambda: STALL_ENDED in leader.log())
     until('the value', lambda: leader.ctl('get', 'a', '--print-value-only', '--consistency', 's')[0] == '1\n')
 
 
 def test_cpu_starvation_is_reported(t):
     """The process is paused most of the time. It still responds but reports that it is not ready."""
     s = t.server().start()
-    starves, is_over = 'this member starves', threading.Event()
+    warning, done = 'this member starves', threading.Event()
 
-    def take():
-        while not is_over.is_set():
+    def starve():
+        while not done.is_set():
             s.process.send_signal(signal.SIGSTOP)
             time.sleep(0.6)
             s.process.send_signal(signal.SIGCONT)
             time.sleep(0.05)
 
-    thief = threading.Thread(target=take)
-    thief.start()
+    starver = threading.Thread(target=starve)
+    starver.start()
     try:
-        until('the warning', lambda: starves in s.log())
+        until('the warning', lambda: warning in s.log())
         expect_condition(s, 'cpu_starved', ctl=lambda *a, **kw: s.ctl(*a, '--command-timeout', '30s', **kw))
         status, body = s.get('/readyz')
-        assert status == 503 and f'[-]work failed: cairn: {starves}' in body, body
+        assert status == 503 and f'[-]work failed: cairn: {warning}' in body, body
         out, err, rc = s.ctl('endpoint', 'health', '--command-timeout', '30s', ok=False)
-        assert rc != 0 and starves in out + err, (out, err)
+        assert rc != 0 and warning in out + err, (out, err)
         assert s.get('/livez') == (200, 'ok\n')  # a restart would not give it more CPU
     finally:
-        is_over.set()
-        thief.join()
+        done.set()
+        starver.join()
     until('readiness', lambda: s.get('/readyz') == (200, 'ok\n'))
     s.ctl('endpoint', 'health')
 

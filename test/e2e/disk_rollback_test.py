@@ -69,21 +69,21 @@ def test_majority_rollback_is_detected(t):
     """
     c = cluster(t)
     last = c.members[2]
-    back = c.members[:2]
+    rolled_back = c.members[:2]
     before = term_of(c, c.members)
     for m in c.members:
         m.kill()
-    for m in back:
+    for m in rolled_back:
         roll_back_disk(m)
     for _ in range(ELECTIONS_MAX):  # the conflict is detectable only in a term that the first history never reached
-        for m in back:
+        for m in rolled_back:
             m.start()
-        c.wait(back)
-        if term_of(c, back) > before:
+        c.wait(rolled_back)
+        if term_of(c, rolled_back) > before:
             break
-        for m in back:
+        for m in rolled_back:
             m.kill()
-    c.ctl('put', 'k0', 'second history', members=back)
+    c.ctl('put', 'k0', 'second history', members=rolled_back)
     last.start()
     while last.is_running():
         r = c.ctl('get', 'k1', '--command-timeout', '1s', members=[last], ok=False)
@@ -91,7 +91,7 @@ def test_majority_rollback_is_detected(t):
         time.sleep(0.05)
     log = failed_exit_log(last)
     assert 'A disk from the past' in log and 'two histories' in log, log[-2000:]
-    c.ctl('put', 'k1', 'second history', members=back)
+    c.ctl('put', 'k1', 'second history', members=rolled_back)
     # After a restart, the member detects the conflict again.
     last.start()
     failed_exit_log(last)

@@ -63,7 +63,7 @@ def test_a_diverged_member_stops_serving_until_it_is_resynced(t):
     assert watch.stdout.readline() == b'PUT\n'
 
     late.start()
-    until('it stops serving', lambda: REJECTED in get(m))
+    until('the member stops serving', lambda: REJECTED in get(m))
     expect_condition(m, 'data_diverged')
     assert REJECTED in c.ctl('snapshot', 'save', str(t.dir / 'saved.db'), ctl='etcdctl', members=[m], ok=False)[1]
     c.wait([witness, late]).ctl('del', 'k', members=[witness])
@@ -77,7 +77,7 @@ def test_a_diverged_member_stops_serving_until_it_is_resynced(t):
     m.kill()
     m.args = ['--repair=false']
     m.start()
-    until('it runs, and still serves nothing', lambda: REJECTED in get(m))
+    until('the restarted member still rejects reads', lambda: REJECTED in get(m))
     m.kill()
     m.args = []
     m.start()
@@ -90,24 +90,24 @@ def test_disputed_data_is_not_copied(t):
     c = Cluster(t, args=['--snapshot-count', '10', '--snapshot-catchup-entries', '1']).start()
     c.ctl('put', 'k', VALUE)
     c.assert_equal()
-    wrong, right, late = c.members
+    diverged, correct, late = c.members
     late.stop()
-    wrong.stop()
-    forge(db(wrong), VALUE.encode())
-    wrong.start()
-    c.wait([wrong, right])
+    diverged.stop()
+    forge(db(diverged), VALUE.encode())
+    diverged.start()
+    c.wait([diverged, correct])
     for i in range(40):
-        c.ctl('put', f'x{i}', '1', members=[right])
-    for m in (wrong, right):
+        c.ctl('put', f'x{i}', '1', members=[correct])
+    for m in (diverged, correct):
         expect_condition(m, 'data_disputed')
     late.start(wait=False)
-    until('the refusal', lambda: 'not sending a snapshot' in wrong.log() + right.log())
-    assert 'sending database snapshot' not in wrong.log() + right.log()
+    until('the snapshot is withheld', lambda: 'not sending a snapshot' in diverged.log() + correct.log())
+    assert 'sending database snapshot' not in diverged.log() + correct.log()
 
-    wrong.stop()  # the recovery procedure in operations.md
-    right.stop()
-    right.start(wait=False)
-    c.wait([right, late]).assert_equal([right, late])
+    diverged.stop()  # the recovery procedure in operations.md
+    correct.stop()
+    correct.start(wait=False)
+    c.wait([correct, late]).assert_equal([correct, late])
     assert base64.b64encode(VALUE.encode()).decode() in get(late)
 
 
@@ -115,21 +115,22 @@ def test_a_diverged_member_does_not_dispute_a_correct_one(t):
     c = Cluster(t).start()
     c.ctl('put', 'k', VALUE)
     c.assert_equal()
-    wrong, right, absent = c.members
-    wrong.stop()
-    forge(db(wrong), VALUE.encode())
-    wrong.start()
-    until('it stops serving', lambda: REJECTED in get(wrong))
+    diverged, correct, absent = c.members
+    diverged.stop()
+    forge(db(diverged), VALUE.encode())
+    diverged.start()
+    until('the member stops serving', lambda: REJECTED in get(diverged))
     absent.stop()
-    right.stop()
-    right.args = ['--log-level=debug']
-    right.start()
-    c.wait([right])
-    until('a comparison', lambda: 'no peer can be compared' in right.log() or 'data_disputed' in active_conditions(right))
-    assert 'data_disputed' not in active_conditions(right)
-    wrong.stop()
-    wrong.start()  # resyncs from the only other member that runs
-    c.wait([wrong, right]).assert_equal([wrong, right])
+    correct.stop()
+    correct.args = ['--log-level=debug']
+    correct.start()
+    c.wait([correct])
+    until('a divergence check',
+          lambda: 'no peer can be compared' in correct.log() or 'data_disputed' in active_conditions(correct))
+    assert 'data_disputed' not in active_conditions(correct)
+    diverged.stop()
+    diverged.start()  # resyncs from the only other member that runs
+    c.wait([diverged, correct]).assert_equal([diverged, correct])
 
 
 def test_removing_the_wrong_member_ends_a_dispute(t):
@@ -138,20 +139,21 @@ def test_removing_the_wrong_member_ends_a_dispute(t):
     for i in range(40):
         c.ctl('put', f'x{i}', '1')
     c.assert_equal()
-    wrong, right = c.members
-    wrong_id = c.status([wrong])[wrong.url]['header']['member_id']
-    wrong.stop()
-    forge(db(wrong), VALUE.encode())
-    wrong.start()
-    expect_condition(right, 'data_disputed')
+    diverged, correct = c.members
+    diverged_id = c.status([diverged])[diverged.url]['header']['member_id']
+    diverged.stop()
+    forge(db(diverged), VALUE.encode())
+    diverged.start()
+    expect_condition(correct, 'data_disputed')
     # The replacement is added before the next comparison, so that one does not find a single member.
-    until('the removal', lambda: c.ctl('member', 'remove', f'{wrong_id:x}', members=[right], ok=False)[2] == 0)
-    wrong.kill()
-    shutil.rmtree(wrong.data_dir)
-    until('the addition', lambda: c.ctl('member', 'add', wrong.name, '--peer-urls', wrong.peer_url, members=[right], ok=False)[2] == 0)
-    wrong.initial = ('existing', c.initial_cluster())
-    wrong.start()
-    expect_cleared(right, 'data_disputed')
+    until('the removal', lambda: c.ctl('member', 'remove', f'{diverged_id:x}', members=[correct], ok=False)[2] == 0)
+    diverged.kill()
+    shutil.rmtree(diverged.data_dir)
+    until('the addition', lambda: c.ctl('member', 'add', diverged.name, '--peer-urls', diverged.peer_url,
+                                        members=[correct], ok=False)[2] == 0)
+    diverged.initial = ('existing', c.initial_cluster())
+    diverged.start()
+    expect_cleared(correct, 'data_disputed')
     c.wait().assert_equal()
 
 
@@ -170,7 +172,7 @@ def test_divergence_is_recorded_on_a_full_disk(t):
     command = ['unshare', '-m', 'sh', '-c', script, str(directory), *m.command()]
     m.command = lambda: command
     m.start()
-    until('the note', pathlib.Path(f'/proc/{m.process.pid}/root{directory}/repair-wanted').exists)
+    until('the repair-wanted file', pathlib.Path(f'/proc/{m.process.pid}/root{directory}/repair-wanted').exists)
 
 
 def test_a_new_member_ignores_an_old_repair_note(t):
@@ -185,8 +187,8 @@ def test_a_new_member_ignores_an_old_repair_note(t):
 def test_a_leader_with_a_corrupt_wal_does_not_block_a_follower(t):
     c = Cluster(t).start()
     leader = c.leader()
-    behind, other = [m for m in c.members if m is not leader]
-    behind.stop()
+    lagging, other = [m for m in c.members if m is not leader]
+    lagging.stop()
     c.ctl('put', 'k', VALUE, members=[leader])
     for i in range(LOG_MIB + 4):  # the first entries leave the leader's memory
         c.ctl('put', 'large', members=[leader], input='v' * (1 << 20))
@@ -195,24 +197,24 @@ def test_a_leader_with_a_corrupt_wal_does_not_block_a_follower(t):
             if (at := f.read().find(VALUE.encode())) >= 0:
                 f.seek(at)
                 f.write(b'garbage')
-    behind.start()
-    c.wait([behind]).assert_equal()
+    lagging.start()
+    c.wait([lagging]).assert_equal()
     expect_condition(leader, 'wal_corrupt')
-    until('another member leads', lambda: c.leader() is not leader)
+    until('another member is the leader', lambda: c.leader() is not leader)
 
 
 def test_a_leader_with_an_unread_corrupt_page_does_not_block_a_follower(t):
     c = Cluster(t, args=['--snapshot-count', '10', '--snapshot-catchup-entries', '1']).start()
     leader = c.leader()
-    behind, other = [m for m in c.members if m is not leader]
-    behind.stop()
+    lagging, other = [m for m in c.members if m is not leader]
+    lagging.stop()
     for i in range(40):
         c.ctl('put', f'k{i}', members=[leader], input='v' * 200_000)
     c.assert_equal([leader, other])
     leaves = [r for r in bolt_file.runs(db(leader).read_bytes()) if r.bucket == b'key' and not r.is_branch]
     bolt_file.wipe(db(leader), [leaves[-1].page + 1])  # the oldest one has left the cache
-    behind.start()
-    c.wait([behind]).assert_equal([behind, other])
+    lagging.start()
+    c.wait([lagging]).assert_equal([lagging, other])
     assert 'does not return the database' in leader.log() and leader.log().count('sending database snapshot') <= 8
 
 

@@ -36,7 +36,7 @@ int clock_gettime(clockid_t id, struct timespec *ts)
 def clock_ahead(t, seconds):
     """Returns the environment for a process whose wall clock is `seconds` ahead."""
     if shutil.which('cc') is None:
-        raise Skip('no compiler for the wrong clock')
+        raise Skip('no compiler to build the clock skew library')
     lib = t.dir / 'clock.so'
     if not lib.exists():
         t.run(['cc', '-shared', '-fPIC', '-o', str(lib), '-x', 'c', '-'], input=CLOCK)
@@ -139,18 +139,18 @@ def test_lagging_and_dead_members(t):
         m.env = {'GOFAIL_HTTP': f'127.0.0.1:{m.points}'}
     c.start()
     leader = c.leader()
-    deaf, other = (m for m in c.members if m is not leader)
-    assert failpoint_request(deaf.points, 'PUT', '/raftDropHeartbeat', 'return')[0] == 204
+    lagging, other = (m for m in c.members if m is not leader)
+    assert failpoint_request(lagging.points, 'PUT', '/raftDropHeartbeat', 'return')[0] == 204
     load = t.build / 'test' / 'bench' / 'cairn_load'
     t.run([str(load), '--endpoints', leader.endpoint, '--op', 'put', '--count', '1500'])
     rc, found, _ = doctor(c)
-    assert found.pop(('lag', deaf.name)) == 'warning' and rc >= 1, found
-    assert {member for _, member in found} <= {deaf.name}, found
-    assert failpoint_request(deaf.points, 'DELETE', '/raftDropHeartbeat')[0] == 204
-    c.wait([deaf])
-    deaf.kill()
+    assert found.pop(('lag', lagging.name)) == 'warning' and rc >= 1, found
+    assert {member for _, member in found} <= {lagging.name}, found
+    assert failpoint_request(lagging.points, 'DELETE', '/raftDropHeartbeat')[0] == 204
+    c.wait([lagging])
+    lagging.kill()
     rc, found, report = doctor(c)
-    assert (rc, found) == (1, {('member', deaf.name): 'warning'}), report
+    assert (rc, found) == (1, {('member', lagging.name): 'warning'}), report
     assert 'nothing listens there' in report['findings'][0]['what'], report
     other.kill()
     until('the leader steps down', lambda: c.status([leader])[leader.url].get('leader', 0) == 0)
@@ -212,9 +212,9 @@ def test_unstarted_members_and_learners(t):
     assert (rc, found) == (1, {('unstarted', ''): 'warning'}), report
     other.initial = ('existing', re.search(r'ETCD_INITIAL_CLUSTER="(\S+)"', added)[1])
     other.start()
-    until('it is a learner', lambda: doctor(c, members=[first])[1] == {('learner', 'm2'): 'note'})
+    until('m2 is a learner', lambda: doctor(c, members=[first])[1] == {('learner', 'm2'): 'note'})
     c.ctl('member', 'promote', 'm2', members=[first])
-    until('it votes', lambda: doctor(c, members=[first])[1] == {('voters', None): 'note'})
+    until('m2 is a voter', lambda: doctor(c, members=[first])[1] == {('voters', None): 'note'})
 
 
 def test_downgrade_and_mixed_versions(t):
@@ -226,7 +226,7 @@ def test_downgrade_and_mixed_versions(t):
         return
     old = pathlib.Path(os.environ['CAIRN_REFERENCE']) / 'etcd-3.6/bin/etcd'
     c = Cluster(t.part('mixed'), binary=[None, None, old]).start()
-    rc, found, report = until('the cluster has its version', lambda: (r := doctor(c))[1] and r)
+    rc, found, report = until('the cluster version is set', lambda: (r := doctor(c))[1] and r)
     assert rc == 1 and found[('version', 'm3')] == 'warning', report
 
 

@@ -83,13 +83,13 @@ def one(number, value):
     return field(number, value % (1 << 64) if isinstance(value, int) else value)
 
 
-def random_body(rng, parts, odds):
+def random_body(rng, parts, probability):
     out = b''
     for number, values in parts.items():
         if isinstance(values, Message):
             for _ in range(rng.choice((0, 1, 1, 2, 3))):
-                out += field(number, random_body(rng, values.parts, odds))
-        elif rng.random() < odds:
+                out += field(number, random_body(rng, values.parts, probability))
+        elif rng.random() < probability:
             out += one(number, rng.choice(values))
     return out
 
@@ -128,7 +128,7 @@ def send_edge_values(server, rng):
     client = Client(server.client_port)
     for path, parts in RPCS:
         codes = send(client, path, bodies(rng, parts))
-        assert 12 not in codes or path.endswith('RangeStream'), f'{path} is not there'
+        assert 12 not in codes or path.endswith('RangeStream'), f'{path} does not exist'
     client.close()
 
 
@@ -153,7 +153,7 @@ def test_edge_values_in_watches(t):
     """Watches from every edge revision, before and after a compaction."""
     s = t.server().start()
     pid, rng = s.process.pid, random.Random(SEED)
-    for turn in range(2):
+    for round_ in range(2):
         for i in range(5):
             s.ctl('put', 'a', str(i))
         s.ctl('del', 'a')
@@ -166,7 +166,7 @@ def test_edge_values_in_watches(t):
         s.ctl('put', 'a', 'x')
         assert_alive(s, pid)
         client.close()
-        if turn == 0:
+        if round_ == 0:
             s.ctl('compaction', '4')
     assert_alive(s, pid)
 

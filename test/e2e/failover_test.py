@@ -26,7 +26,7 @@ def faults(t, has_network):
         ops, silence, returns = failover.run(c, net)
         failover.check(c, ops)
     for name, seconds in silence.items():
-        print(f'{name}: no write for {seconds[0]:.2f} s, its own writes {returns[name][0]:.2f} s after the end')
+        print(f'{name}: no write for {seconds[0]:.2f} s, member writable {returns[name][0]:.2f} s after the fault')
 
 
 def test_kill_pause_and_partition(t):
@@ -39,12 +39,12 @@ def test_kill_pause_and_partition(t):
 
 def test_no_write_fails_during_shutdown_or_leader_transfer(t):
     c = Cluster(t).start()
-    for what in (failover.restart, failover.transfer_leadership):
-        ops, failed = failover.writes_during(c, what)
-        assert not failed, f'{len(failed)} of {len(ops)} writes failed at a {what.__name__}: {failed[:3]}'
+    for action in (failover.restart, failover.transfer_leadership):
+        ops, failed = failover.writes_during(c, action)
+        assert not failed, f'{len(failed)} of {len(ops)} writes failed during {action.__name__}: {failed[:3]}'
         failover.check(c, ops, 'w/')
         c.ctl('del', 'w/', '--prefix')
-        print(f'{what.__name__}: {len(ops)} writes, the slowest {max(o.ret - o.call for o in ops) * 1000:.0f} ms')
+        print(f'{action.__name__}: {len(ops)} writes, the slowest {max(o.ret - o.call for o in ops) * 1000:.0f} ms')
 
 
 def test_a_dead_leader_is_replaced_before_the_election_timeout(t):
@@ -77,7 +77,7 @@ def test_require_leader_watches_survive_a_killed_leader(t):
 
 def full_disk(t, of_leader):
     c, m, seconds = failover.full_disk(t, of_leader)
-    print(f'full disk: no write for {seconds:.2f} s; {m.name} {"ended and was started again" if c.had_ended else "lived"}')
+    print(f'full disk: no write for {seconds:.2f} s; {m.name} {"exited and was restarted" if c.had_ended else "kept running"}')
 
 
 def test_full_disk_of_the_leader(t):
@@ -145,7 +145,7 @@ def errors_between(ops, begin, end):
 
 def print_errors(errors):
     for text, seconds in errors.items():
-        print(f'{len(seconds)} refused after {min(seconds):.1f}-{max(seconds):.1f} s: {text}')
+        print(f'{len(seconds)} rejected after {min(seconds):.1f}-{max(seconds):.1f} s: {text}')
 
 
 def two_down(t, keep_leader):
@@ -200,13 +200,13 @@ def run_in_parallel(t, parts):
     failures = []
 
     def one(name, part):
-        own = Test(t.build, name)
+        subtest = Test(t.build, name)
         try:
-            part(own)
+            part(subtest)
         except Exception:
             failures.append(f'{name}:\n{traceback.format_exc()}')
         finally:
-            own.close(keep=False)
+            subtest.close(keep=False)
     threads = [threading.Thread(target=one, args=part) for part in parts.items()]
     for thread in threads:
         thread.start()
@@ -216,8 +216,8 @@ def run_in_parallel(t, parts):
 
 
 def test_without_quorum_or_leader(t):
-    run_in_parallel(t, {'follower-left': lambda own: two_down(own, keep_leader=False),
-                 'leader-left': lambda own: two_down(own, keep_leader=True),
+    run_in_parallel(t, {'follower-left': lambda subtest: two_down(subtest, keep_leader=False),
+                 'leader-left': lambda subtest: two_down(subtest, keep_leader=True),
                  'forwarded': forwarded})
 
 

@@ -182,12 +182,12 @@ def test_follower_recovers_from_dropped_heartbeats(t):
         m.env = {'GOFAIL_HTTP': f'127.0.0.1:{m.points}'}
     c.start()
     leader = c.leader()
-    deaf = next(m for m in c.members if m is not leader)
-    assert failpoint_request(deaf.points, 'PUT', '/raftDropHeartbeat', 'return')[0] == 204
+    follower = next(m for m in c.members if m is not leader)
+    assert failpoint_request(follower.points, 'PUT', '/raftDropHeartbeat', 'return')[0] == 204
     for i in range(20):
         c.ctl('put', f'k{i}', 'v', members=[leader])
-    assert failpoint_request(deaf.points, 'DELETE', '/raftDropHeartbeat')[0] == 204
-    c.wait([deaf])
+    assert failpoint_request(follower.points, 'DELETE', '/raftDropHeartbeat')[0] == 204
+    c.wait([follower])
     c.assert_equal()
 
 

@@ -43,17 +43,17 @@ class Greedy:
     def __init__(self, member, path, body):
         self.peer = h2.Peer(('127.0.0.1', member.client_port))
         self.peer.s.settimeout(HANG_S * 5)  # 128 sorts are slow on a busy machine
-        self.path, self.body, self.answer, self.count, self.is_over = path, body, None, 0, False
+        self.path, self.body, self.answer, self.count, self.is_stopped = path, body, None, 0, False
         self.thread = threading.Thread(target=self.run, daemon=True)
         self.thread.start()
 
     def run(self):
-        while not self.is_over:
+        while not self.is_stopped:
             self.answer = self.peer.request(self.path, self.body)
             self.count += 1
 
     def end(self):
-        self.is_over = True
+        self.is_stopped = True
         self.thread.join()
         self.peer.close()
         assert self.count > 0
@@ -87,10 +87,10 @@ def test_lists_and_transactions(t):
     rev = c.json('get', 'mine')['header']['revision']
     c.ctl('put', 'many/x', 'none')
     by_value = many + b'\x18\x01' + b'\x28\x02\x30\x04'   # limit 1, DESCEND, VALUE
-    past = many + b'\x20' + h2.number_varint(rev) + b'\x48\x01'  # revision, count_only
+    historical = many + b'\x20' + h2.number_varint(rev) + b'\x48\x01'  # revision, count_only
     compare = field(1, b'\x08\x03\x10\x02' + field(3, b'many/') + b'\x30\x00' + field(64, b'many0'))  # mod != 0
-    greedy = [Greedy(leader, RANGE, by_value), Greedy(leader, RANGE, by_value), Greedy(leader, RANGE, past),
-              Greedy(leader, TXN, compare * 127 + field(2, field(1, past))),
+    greedy = [Greedy(leader, RANGE, by_value), Greedy(leader, RANGE, by_value), Greedy(leader, RANGE, historical),
+              Greedy(leader, TXN, compare * 127 + field(2, field(1, historical))),
               Greedy(leader, TXN, field(2, field(1, by_value)) * 128)]
     assert_small_requests_succeed(c)
     answers = [g.end() for g in greedy]

@@ -21,8 +21,8 @@ def lines(log, text):
 
 def test_metric(t):
     s = t.server(args=['--feature-gates=AllAlpha=true,LeaseCheckpoint=false,LeaseCheckpointPersist=false']).start()
-    page = s.get('/metrics')[1]
-    rows = dict(re.findall(r'^etcd_server_feature_enabled\{name="(\w+)",stage="\w+"\} (\d)$', page, re.M))
+    metrics = s.get('/metrics')[1]
+    rows = dict(re.findall(r'^etcd_server_feature_enabled\{name="(\w+)",stage="\w+"\} (\d)$', metrics, re.M))
     assert len(rows) == 11, rows
     off = sorted(name for name, value in rows.items() if value == '0')
     assert off == ['AllBeta', 'LeaseCheckpoint', 'LeaseCheckpointPersist'], rows

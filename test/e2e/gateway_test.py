@@ -38,18 +38,18 @@ def mask_ids(a, s):
     return text
 
 
-def until(what):
+def until(condition):
     end = time.monotonic() + HANG_S
     while time.monotonic() < end:
-        if what():
+        if condition():
             return
         time.sleep(0.02)
     raise AssertionError('timed out')
 
 
 def metric(s, name):
-    page = request(s.client_port, 'GET', '/metrics').text
-    m = re.search(rf'^{re.escape(name)} (\S+)$', page, re.M)
+    metrics = request(s.client_port, 'GET', '/metrics').text
+    m = re.search(rf'^{re.escape(name)} (\S+)$', metrics, re.M)
     return float(m.group(1)) if m else None
 
 
@@ -105,7 +105,7 @@ def test_keepalive_connection(t):
     s = t.server().start()
     r = Request(s.client_port, 'POST', '/v3/kv/range', b'{"key":"Zm9v"}')
     for i in range(50):
-        assert r.whole().status == (200 if i % 2 == 0 else 400)
+        assert r.read_response().status == (200 if i % 2 == 0 else 400)
         r.answer = None
         body = b'{' if i % 2 == 0 else b'{"key":"Zm9v"}'
         r.socket.sendall(b'POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nContent-Length: '
@@ -169,9 +169,9 @@ def test_keepalive_and_snapshot(t):
     post(s.client_port, '/v3/kv/put', {'key': 'eA==', 'value': b64(bytes(range(256)) * 4096)})
     r = Request(s.client_port, 'POST', '/v3/maintenance/snapshot', b'{}')
     parts = [json.loads(x)['result'] for x in r.lines()]
-    whole = b''.join(base64.b64decode(x['blob']) for x in parts)
-    assert hashlib.sha256(whole[:-32]).digest() == whole[-32:] and len(whole) > MB
-    assert bytes(range(256)) * 4 in whole
+    snapshot = b''.join(base64.b64decode(x['blob']) for x in parts)
+    assert hashlib.sha256(snapshot[:-32]).digest() == snapshot[-32:] and len(snapshot) > MB
+    assert bytes(range(256)) * 4 in snapshot
 
 
 def test_deadline(t):
@@ -205,7 +205,7 @@ def test_slow_reader(t):
     assert post(s.client_port, '/v3/kv/range', KEY).status == 200  # other clients are not delayed
     for r in slow[1:]:
         r.close()
-    kvs = slow[0].whole().json['kvs']
+    kvs = slow[0].read_response().json['kvs']
     assert len(kvs) == 24 and all(kv['value'] == value for kv in kvs)
     watch = Request(s.client_port, 'POST', '/v3/watch',
                     b'{"create_request":{"key":"aw==","range_end":"bA==","start_revision":1}}',
@@ -299,8 +299,8 @@ def test_http_endpoints(t):
             ('//version', 307, '<a href="/version">Temporary Redirect</a>.\n\n')):
         a = request(s.client_port, 'GET', path)
         assert (a.status, a.text) == (status, text), (path, a)
-    page = request(s.client_port, 'GET', '/debug/vars').json
-    assert page['raft.status']['raftState'] == 'StateLeader' and page['cmdline'][0].endswith('cairn')
+    debug_vars = request(s.client_port, 'GET', '/debug/vars').json
+    assert debug_vars['raft.status']['raftState'] == 'StateLeader' and debug_vars['cmdline'][0].endswith('cairn')
     assert request(s.client_port, 'POST', '/debug/vars').status == 405
 
 

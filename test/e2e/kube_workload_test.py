@@ -46,7 +46,7 @@ def expect_status(code_and_details, fn):
     except Status as e:
         assert (e.code, e.details) == code_and_details, e
         return
-    raise AssertionError(f'no error; wanted {code_and_details}')
+    raise AssertionError(f'no error; expected {code_and_details}')
 
 
 class Scenario:
@@ -94,7 +94,7 @@ class Scenario:
             s.create(MAPS + b'ns/%d' % i)
         return f'{len(s.now)} objects of 1-10 KiB'
 
-    def page(self):
+    def paged_list(self):
         """Row 3: a paginated list with concurrent updates."""
         s, key, pages, rev, seen = self.store, PODS, 0, 0, []
         total = len(s.sorted(PODS))
@@ -114,7 +114,7 @@ class Scenario:
             for i in range(10):
                 s.update(pod(pages * 10 + i))
             s.delete(pod(OBJECTS - pages))
-        assert seen == s.sorted(PODS, frozen), 'the pages are not the state of the first one'
+        assert seen == s.sorted(PODS, frozen), 'the pages do not match the state at the first page'
         for i in range(1, pages):
             s.create(pod(OBJECTS - i))
         return f'{pages} pages of {PAGE} at revision {rev}'
@@ -150,7 +150,7 @@ class Scenario:
 
     def updates(self):
         """Rows 5 and 6: update transactions, half of them stale, with a progress request after each batch."""
-        s, asked = self.store, 0
+        s, progress_requests = self.store, 0
         w = WatchStream(self.ports[0])
         w.create(b'/registry/none/', prefix_end(b'/registry/none/'), progress=True)
         assert w.read().created
@@ -162,13 +162,13 @@ class Scenario:
                 s.update_stale(key)
             if i % 20 == 19:
                 self.progress(w, s.rev)
-                asked += 1
+                progress_requests += 1
         for i in range(20):
             s.delete_stale(pod(i))
             s.delete(pod(i))
             s.create(pod(i))
         w.close()
-        return f'{STALE_TXNS} updates, half stale; {asked} progress requests'
+        return f'{STALE_TXNS} updates, half stale; {progress_requests} progress requests'
 
     def progress(self, w, rev):
         """Requests progress until a response with watch ID -1 has reached `rev`."""
@@ -240,20 +240,20 @@ class Scenario:
 
     def disturbed(self, fn, name):
         """Row 10: writes continue while `fn` injects a fault."""
-        s, over, error = self.store, threading.Event(), []
+        s, done, error = self.store, threading.Event(), []
 
         def disturb():
             try:
                 fn()
             except BaseException as e:
                 error.append(e)
-            over.set()
+            done.set()
         before, lost = s.rev, self.api.lost
         thread = threading.Thread(target=disturb)
         thread.start()
         i = after = 0
         while after < WRITES_AFTER or i % 7:
-            after += over.is_set()
+            after += done.is_set()
             key = pod(s.rnd.randrange(OBJECTS))
             if i % 7 == 5:
                 s.delete(key)
@@ -264,8 +264,8 @@ class Scenario:
         thread.join()
         if error:
             raise error[0]
-        return f'{name}: {s.rev - before} revisions meanwhile, {self.api.lost - lost} answers lost, ' \
-               f'{s.resolved} found done'
+        return f'{name}: {s.rev - before} concurrent revisions, {self.api.lost - lost} responses lost, ' \
+               f'{s.resolved} found applied'
 
     def end(self):
         s = self.store
@@ -312,7 +312,7 @@ class Compactor(threading.Thread):
 def replay(c, disturbances):
     c.row('1 status', c.status)
     c.row('2 create', c.create)
-    c.row('3 paged list', c.page)
+    c.row('3 paged list', c.paged_list)
     c.row('7.2 shapes', c.shapes)
     c.row('4 watches from the list', c.watch_from_list)
     c.row('5, 6 updates and progress', c.updates)

@@ -19,18 +19,18 @@ DELETE = '/etcdserverpb.KV/DeleteRange'
 COUNT = MANY + field(7, 1) + field(9, 1)  # serializable, count_only
 
 
-def counts_until(endpoint, is_over):
-    """Polls one member until `is_over` is set. Returns the set of (revision, count) pairs seen."""
+def counts_until(endpoint, done):
+    """Polls one member until `done` is set. Returns the set of (revision, count) pairs seen."""
     p, seen = endpoint.peer(), set()
-    while not is_over.is_set():
+    while not done.is_set():
         f = dict(fields(p.request(RANGE, COUNT)))
         seen.add((dict(fields(f[1]))[3], f.get(4, 0)))
     p.close()
     return seen
 
 
-def readers(endpoints, is_over, seen):
-    return [threading.Thread(target=lambda w=w: seen.append(counts_until(w, is_over)), daemon=True) for w in endpoints]
+def readers(endpoints, done, seen):
+    return [threading.Thread(target=lambda w=w: seen.append(counts_until(w, done)), daemon=True) for w in endpoints]
 
 
 def test_large_delete_is_atomic(t):
@@ -44,9 +44,9 @@ def test_large_delete_is_atomic(t):
     other = WatchStream(c.endpoints[1].port)
     other.create(key=b'other')
     assert watch.read().created and other.read().created
-    is_over, seen = threading.Event(), []
+    done, seen = threading.Event(), []
     with AbuseRun(c, [], 1):
-        threads = readers(c.endpoints, is_over, seen)
+        threads = readers(c.endpoints, done, seen)
         for r in threads:
             r.start()
         p = c.endpoints[0].peer()
@@ -54,14 +54,14 @@ def test_large_delete_is_atomic(t):
         answer = dict(fields(p.request(TXN, deletes)))
         rev = dict(fields(answer[1]))[3]
         assert dict(fields(p.request(DELETE, MANY))).get(2, 0) == 0
-        until('all members have applied it', lambda: min(s['header']['revision'] for s in c.status().values()) >= rev)
+        until('all members have applied the delete', lambda: min(s['header']['revision'] for s in c.status().values()) >= rev)
         time.sleep(0.2)
-        is_over.set()
+        done.set()
         for r in threads:
             r.join()
-    for of_member in seen:
-        assert {n for _, n in of_member} <= {0, KEYS}, sorted(of_member)
-        assert all((n == 0) == (at >= rev) for at, n in of_member), (rev, sorted(of_member))
+    for member_counts in seen:
+        assert {n for _, n in member_counts} <= {0, KEYS}, sorted(member_counts)
+        assert all((n == 0) == (at >= rev) for at, n in member_counts), (rev, sorted(member_counts))
     response = watch.read()
     assert len(response.events) == KEYS and {e['kv']['mod'] for e in response.events} == {rev}
     assert other.read().events[0]['kv']['mod'] == rev

@@ -19,10 +19,10 @@ from h2client import field  # noqa: E402
 CTLS = ('cairnctl', 'debian-etcdctl')
 
 
-def wait_for(what):
+def wait_for(condition):
     end = time.monotonic() + HANG_S
-    while not what():
-        assert time.monotonic() < end, what
+    while not condition():
+        assert time.monotonic() < end, condition
         time.sleep(0.1)
 
 
@@ -137,10 +137,11 @@ def test_very_many_keys(t):
     count = 20_000
     c = Cluster(t).start()
     lease, _ = grant(c.ctl, 3000)
-    under = field(3, int(lease, 16))
+    lease_field = field(3, int(lease, 16))
     p = h2.Peer(('127.0.0.1', c.leader().client_port))
     for at in range(0, count, 125):
-        p.request(TXN, b''.join(field(2, field(2, put(b'%07d' % (i * 7919 % count), b'') + under)) for i in range(at, at + 125)))
+        p.request(TXN, b''.join(field(2, field(2, put(b'%07d' % (i * 7919 % count), b'') + lease_field))
+                                for i in range(at, at + 125)))
     p.close()
     for m in c.members:
         got = json.loads(c.ctl('lease', 'timetolive', lease, '--keys', '-w', 'json', members=[m])[0])

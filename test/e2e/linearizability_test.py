@@ -83,46 +83,46 @@ def older_reads(ops, o):
     return [p for p in gets if 0 < p.seen_version < newest]
 
 
-PLANTS = 8  # positions tried for each kind of anomaly
+INJECTIONS = 8  # positions tried for each kind of anomaly
 
 
-def stale_spots(ops):
+def stale_read_candidates(ops):
     """Returns the indexes of the reads for which older_reads is not empty. Calling it for each read would be too
     slow.
     """
-    told, oldest = {}, {}
+    reads_by_key, oldest = {}, {}
     for o in ops:
         if o.kind == 'get' and o.outcome == 'ok':
-            told.setdefault(o.key, []).append((o.ret, o.seen_version))
+            reads_by_key.setdefault(o.key, []).append((o.ret, o.seen_version))
             if o.seen_version > 0:
                 oldest[o.key] = min(o.seen_version, oldest.get(o.key, o.seen_version))
     newest = {}
-    for key, answers in told.items():
-        answers.sort()
-        newest[key] = [0, *itertools.accumulate((version for _, version in answers), max)]
+    for key, reads in reads_by_key.items():
+        reads.sort()
+        newest[key] = [0, *itertools.accumulate((version for _, version in reads), max)]
 
-    def is_spot(o):
-        before = bisect.bisect_left(told[o.key], (o.call,))
+    def is_candidate(o):
+        before = bisect.bisect_left(reads_by_key[o.key], (o.call,))
         return o.key in oldest and oldest[o.key] < newest[o.key][before]
 
-    return [i for i, o in enumerate(ops) if o.kind == 'get' and o.outcome == 'ok' and o.seen_version > 2 and is_spot(o)]
+    return [i for i, o in enumerate(ops) if o.kind == 'get' and o.outcome == 'ok' and o.seen_version > 2 and is_candidate(o)]
 
 
-def planted(ops, what, seed):
+def with_anomaly(ops, anomaly, seed):
     """Returns a copy of the history with one injected anomaly, or None if there is no suitable position."""
     ops, rng = list(ops), random.Random(seed)
-    spots = stale_spots(ops) if what == 'stale' else [
+    candidates = stale_read_candidates(ops) if anomaly == 'stale' else [
         i for i, o in enumerate(ops) if o.kind == 'get' and o.outcome == 'ok' and o.seen_version > 2]
-    if not spots:
+    if not candidates:
         return None
-    at = rng.choice(spots)
+    at = rng.choice(candidates)
     o = ops[at]
-    if what == 'stale':
+    if anomaly == 'stale':
         older = older_reads(ops, o)[0]
         ops[at] = o._replace(seen=older.seen, seen_version=older.seen_version)
     else:
         # As if an earlier write had been lost or applied twice.
-        step = -1 if what == 'lost' else 1
+        step = -1 if anomaly == 'lost' else 1
         for i, p in enumerate(ops):
             if p.kind != 'put' and p.key == o.key and p.seen_version >= o.seen_version:
                 ops[i] = p._replace(seen_version=p.seen_version + step)
@@ -150,9 +150,9 @@ def one_round(t, seed, is_tls):
         c.assert_equal()
         failover.check_logs(c)
     known = sum(o.outcome != 'unknown' for o in ops)
-    print(f'seed {seed}{" tls" if is_tls else ""}: {len(ops)} operations, {len(ops) - known} without an answer, '
+    print(f'seed {seed}{" tls" if is_tls else ""}: {len(ops)} operations, {len(ops) - known} without a response, '
           f'{snapshots} snapshots; faults: {", ".join(f"{f} {m}" for _, f, m in nemesis.injected)}', flush=True)
-    assert known > 100, f'{known} answers of {len(ops)}'
+    assert known > 100, f'only {known} of {len(ops)} operations got a response'
     history.check_revisions(ops)
     fault = linearizability.check(ops)
     assert fault is None, f'seed {seed}, {nemesis.injected}\n{fault}'
@@ -165,9 +165,10 @@ def histories(t, is_tls):
         ops = one_round(t, SETTINGS['seed'] + i, is_tls)
     # Verify that the checker detects anomalies in a history of this size. It cannot at every position, because a write
     # without a response can explain one extra version.
-    for what in ('stale', 'lost', 'doubled'):
-        faulty = (planted(ops, what, seed) for seed in range(PLANTS))
-        assert any(f is not None and linearizability.check(f) is not None for f in faulty), f'a planted fault was not seen: {what}'
+    for anomaly in ('stale', 'lost', 'doubled'):
+        faulty = (with_anomaly(ops, anomaly, seed) for seed in range(INJECTIONS))
+        assert any(f is not None and linearizability.check(f) is not None for f in faulty), \
+            f'an injected anomaly was not detected: {anomaly}'
 
 
 def test_histories_are_linearizable(t):

@@ -17,9 +17,9 @@ from watch_stream import fields  # noqa: E402
 UNKNOWN, DEADLINE_EXCEEDED = 2, 4
 
 
-def wait_for(what):
+def wait_for(condition):
     end = time.monotonic() + HANG_S
-    while not what():
+    while not condition():
         assert time.monotonic() < end, 'timed out'
         time.sleep(0.05)
 
@@ -50,8 +50,8 @@ def test_lock_alone(t):
     again = g.lock(port, 'a', lease).answer()  # the holder acquires it again immediately
     assert g.lock_key(again) == key and g.header(again) == g.header(first), (again, first)
     rev = g.header(first)['rev']
-    gone = g.unlock(port, key)
-    assert g.header(gone)['rev'] == rev + 1 and dict(fields(gone)).keys() == {1}
+    unlocked = g.unlock(port, key)
+    assert g.header(unlocked)['rev'] == rev + 1 and dict(fields(unlocked)).keys() == {1}
     assert g.header(g.unlock(port, key))['rev'] == rev + 1  # unlocking a missing key changes nothing
     own = g.lock_key(g.lock(port, 'a').answer())  # the server grants a lease
     id = own.split('/')[1]

@@ -103,7 +103,7 @@ def test_each_file_fault_on_an_idle_member(t):
 def test_truncated_database(t):
     s = t.server().start()
     os.truncate(database(s), 0)
-    until('the detection', lambda: LOST in s.log())
+    until('the loss is detected', lambda: LOST in s.log())
     expect_rejected(s, 'put', 'b', '1')
 
 
@@ -116,7 +116,7 @@ def test_removal_under_load(t):
     until('some load', lambda: s.log().count('saved snapshot to disk') >= 2)
     acknowledged = s.json('put', 'last', '1')['header']['revision']
     t.run(['rm', '-rf', str(s.data_dir)], ok=False)
-    until('the detection', lambda: LOST in s.log())
+    until('the loss is detected', lambda: LOST in s.log())
     load.kill()
     assert restored(t, s).json('get', 'last')['kvs'][0]['mod_revision'] == acknowledged
     assert s.stop() == -signal.SIGTERM
@@ -157,12 +157,12 @@ def test_the_last_copy_is_not_outvoted(t):
         m.kill()
     for m in c.members:
         shutil.rmtree(m.data_dir)
-    until('the detection', lambda: LOST in last.log())
+    until('the loss is detected', lambda: LOST in last.log())
     for m in recreated:
         m.start(wait=False)
     c.wait(recreated).ctl('put', 'a', '2', members=recreated)
     # Their first comparison starts later than the fenced member's would.
-    until('a comparison', lambda: all('stored data matches' in m.log() for m in recreated))
+    until('a divergence check', lambda: all('stored data matches' in m.log() for m in recreated))
     assert restored(t, last).ctl('get', 'a')[0] == 'a\n1\n'
     assert not last.data_dir.exists()
 
@@ -171,7 +171,7 @@ def test_another_member_in_the_same_directory(t):
     old = t.server().start()
     until('the next segment', lambda: (old.data_dir / 'member/wal/0.tmp').exists())
     shutil.rmtree(old.data_dir)
-    until('the detection', lambda: LOST in old.log())
+    until('the loss is detected', lambda: LOST in old.log())
     new = t.server().start()
     until('the next segment', lambda: (new.data_dir / 'member/wal/0.tmp').exists())
     before = set(new.data_dir.rglob('*'))
@@ -187,7 +187,7 @@ def test_snapshot_with_a_password(t):
     s.ctl('user', 'add', 'guest:g')
     s.ctl('auth', 'enable')
     shutil.rmtree(s.data_dir)
-    until('the detection', lambda: LOST in s.log())
+    until('the loss is detected', lambda: LOST in s.log())
     for flags in ([], ['--user=root:wrong'], ['--user=guest:g']):
         assert s.ctl(*flags, 'snapshot', 'save', str(t.dir / 'stolen.db'), ok=False)[2] != 0
     assert not (t.dir / 'stolen.db').exists()
@@ -235,14 +235,14 @@ def test_cairnctl_with_all_endpoints(t):
     c = Cluster(t).start()
     stale, *others = c.members
     shutil.rmtree(stale.data_dir)
-    until('the detection', lambda: LOST in stale.log())
+    until('the loss is detected', lambda: LOST in stale.log())
     until('a leader', lambda: others[0].ctl('--command-timeout=1s', 'put', 'a', '0', ok=False)[2] == 0)
     for i in range(20):
         c.ctl('put', 'a', str(i))
     revision = c.json('get', 'a')['kvs'][0]['mod_revision']
     for m in others:
         shutil.rmtree(m.data_dir)
-    until('the detection', lambda: all(LOST in m.log() for m in others))
+    until('the loss is detected', lambda: all(LOST in m.log() for m in others))
     assert LOST in c.ctl('--command-timeout=30s', 'put', 'b', '1', ok=False)[1]
     saved = str(t.dir / 'saved.db')
     c.ctl('snapshot', 'save', saved)

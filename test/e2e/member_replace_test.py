@@ -31,7 +31,7 @@ def start_replacement(c, m, variables):
     m.initial = (variables['ETCD_INITIAL_CLUSTER_STATE'], variables['ETCD_INITIAL_CLUSTER'])
     m.start()
     # The promotion waits until the new member has the data.
-    until('m3 is known by its name', lambda: f', {m.name}, ' in c.ctl('member', 'list', members=c.members[:2])[0])
+    until('m3 has published its name', lambda: f', {m.name}, ' in c.ctl('member', 'list', members=c.members[:2])[0])
     assert 'promoted in cluster' in c.ctl('member', 'promote', m.name, members=c.members[:2])[0]
     c.wait()
     members = c.json('member', 'list')['members']

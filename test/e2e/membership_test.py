@@ -39,7 +39,7 @@ def test_no_learners(t):
 
 def test_member_commands(t):
     s = t.server(name='n1').start()
-    own, rest = ids(s)[0]
+    own_id, rest = ids(s)[0]
     peer = f'http://127.0.0.1:{s.peer_port}'
     assert rest == f'started, n1, {peer}, {s.url}, false', rest
     cluster = '%x' % s.json('member', 'list')['header']['cluster_id']
@@ -67,12 +67,12 @@ def test_member_commands(t):
     assert out == f'Member {new:>16} removed from cluster {cluster:>16}\n', out
     expect_error(s, 'etcdserver: member not found', 'member', 'remove', new)
     expect_error(s, 'etcdserver: re-configuration failed due to not enough started members',
-            'member', 'remove', own)
+            'member', 'remove', own_id)
     expect_error(s, 'etcdserver: bad leader transferee', 'move-leader', '99')
-    assert s.ctl('move-leader', own)[0] == f'{own} leads already\n'
+    assert s.ctl('move-leader', own_id)[0] == f'{own_id} leads already\n'
     s.stop()
     s.start()
-    assert [i for i, _ in ids(s)] == [own]
+    assert [i for i, _ in ids(s)] == [own_id]
 
 
 def test_members_in_json(t):
@@ -109,10 +109,10 @@ def test_strict_reconfig_check(t):
     assert rc == 1 and re.search('deadline exceeded|timed out', err), (rc, err)
 
 
-def wait_for(what):
+def wait_for(condition):
     end = time.monotonic() + HANG_S
-    while not what():
-        assert time.monotonic() < end, what
+    while not condition():
+        assert time.monotonic() < end, condition
         time.sleep(0.05)
 
 
@@ -155,9 +155,9 @@ def test_downgrade_and_upgrade(t):
     s.stop()
     s.start()
     assert versions(s) == ('3.6', '3.6', '3.6')
-    own = ids(s)[0][0]
+    own_id = ids(s)[0][0]
     out = s.ctl('upgrade', 'finish')[0]
-    assert out == f'Member {own:>16} raised to 3.7\nCluster version is now 3.7\n', out
+    assert out == f'Member {own_id:>16} raised to 3.7\nCluster version is now 3.7\n', out
     s.stop()
     s.start()
     assert s.ctl('endpoint', 'status')[0].split(', ')[2].startswith('3.7.')
@@ -225,13 +225,13 @@ def test_force_new_cluster(t):
     """A member that has permanently lost its quorum restarts as a single-member cluster with all data."""
     s = t.server(name='n1').start()
     s.ctl('put', 'a', 'b')
-    own = ids(s)[0][0]
+    own_id = ids(s)[0][0]
     s.ctl('member', 'add', 'n2', '--peer-urls=http://127.0.0.1:1')
     assert s.ctl('--command-timeout=1s', 'put', 'c', 'd', ok=False)[2] == 1
     s.kill()
     s.args = ['--force-new-cluster']
     s.start()
-    assert [i for i, _ in ids(s)] == [own]
+    assert [i for i, _ in ids(s)] == [own_id]
     assert s.ctl('get', 'a')[0] == 'a\nb\n'
     s.ctl('put', 'e', 'f')
     s.stop()
@@ -260,8 +260,8 @@ def test_early_clients(t):
         s.args = ['--initial-cluster', cluster]
     members[0].start(wait=False)
     wait_for(lambda: 'now serving peer/client/metrics' in members[0].log())
-    patience = [f'--command-timeout={HANG_S}s', f'--dial-timeout={HANG_S}s']
-    early = subprocess.Popen([t.bin('cairnctl'), '--endpoints', members[0].endpoint, *patience, 'put', 'a', 'b'],
+    timeouts = [f'--command-timeout={HANG_S}s', f'--dial-timeout={HANG_S}s']
+    early = subprocess.Popen([t.bin('cairnctl'), '--endpoints', members[0].endpoint, *timeouts, 'put', 'a', 'b'],
                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     t.processes.append(early)
     time.sleep(0.3)
@@ -274,32 +274,32 @@ def test_early_clients(t):
 
 def leader_of(members):
     lines = [s.ctl('endpoint', 'status')[0].split(', ') for s in members]
-    leads = [i for i, line in enumerate(lines) if line[8] == 'true']
-    return leads[0] if len(leads) == 1 else None
+    leader_rows = [i for i, line in enumerate(lines) if line[8] == 'true']
+    return leader_rows[0] if len(leader_rows) == 1 else None
 
 
 def test_learner_lifecycle(t):
     """A learner joins, is promoted through a follower, becomes leader, and is removed."""
     members, cluster = start_three(t)
     wait_for(lambda: leader_of(members) is not None)
-    lead = members[leader_of(members)]
-    follower = next(s for s in members if s is not lead)
+    leader = members[leader_of(members)]
+    follower = next(s for s in members if s is not leader)
     n4 = t.server(name='n4')
     peer = f'http://127.0.0.1:{n4.peer_port}'
     wait_for(lambda: follower.ctl('member', 'add', 'n4', '--learner', f'--peer-urls={peer}', ok=False)[2] == 0)
     n4.args = ['--initial-cluster', f'{cluster},n4={peer}', '--initial-cluster-state', 'existing']
     n4.start(wait=False)
-    new = next(i for i, rest in ids(lead) if peer in rest)
-    wait_for(lambda: [new, f'started, n4, {peer}, {n4.url}, true'] in ids(lead))
+    new = next(i for i, rest in ids(leader) if peer in rest)
+    wait_for(lambda: [new, f'started, n4, {peer}, {n4.url}, true'] in ids(leader))
     expect_error(n4, 'etcdserver: rpc not supported for learner', 'member', 'list')
     expect_error(n4, 'etcdserver: rpc not supported for learner', 'get', 'a')
     assert n4.ctl('get', 'a', '--consistency=s')[2] == 0
-    expect_error(lead, 'etcdserver: bad leader transferee', 'move-leader', new)
+    expect_error(leader, 'etcdserver: bad leader transferee', 'move-leader', new)
     expect_error(follower, f'no leader endpoint given at [{follower.endpoint}]', 'move-leader', new, rc=128)
     expect_error(follower, 'etcdserver: member not found', 'member', 'promote', '99')
     wait_for(lambda: follower.ctl('member', 'promote', new, ok=False)[2] == 0)
     expect_error(follower, 'etcdserver: can only promote a learner member', 'member', 'promote', new)
-    out = lead.ctl('move-leader', new)[0]
+    out = leader.ctl('move-leader', new)[0]
     assert out.endswith(f' to {new}\n'), out
     wait_for(lambda: leader_of([*members, n4]) == 3)
     follower.ctl('member', 'remove', new)
@@ -317,12 +317,12 @@ def test_invalid_joins_are_rejected(t):
     assert n4.process.wait(HANG_S) == 1
     assert 'member count is unequal' in n4.log() and '"msg":"discovery failed"' in n4.log(), n4.log()
     members[0].stop()
-    again = t.server(name='n1', data_dir=t.dir / 'again.etcd')
-    again.peer_port = members[0].peer_port
-    again.args = ['--initial-cluster', cluster]
-    again.start(wait=False)
-    assert again.process.wait(HANG_S) == 1
-    assert re.search(r'member [0-9a-f]+ has already been bootstrapped', again.log()), again.log()
+    duplicate = t.server(name='n1', data_dir=t.dir / 'again.etcd')
+    duplicate.peer_port = members[0].peer_port
+    duplicate.args = ['--initial-cluster', cluster]
+    duplicate.start(wait=False)
+    assert duplicate.process.wait(HANG_S) == 1
+    assert re.search(r'member [0-9a-f]+ has already been bootstrapped', duplicate.log()), duplicate.log()
 
 
 def test_corruption_checks(t):
@@ -339,7 +339,7 @@ def test_corruption_checks(t):
     members[0].ctl('put', 'k3', 'x')  # for the compacted revision itself, members return a cached hash
     bad = members[(leader_of(members) + 1) % 3]
     good = next(s for s in members if s is not bad)
-    own = '%x' % bad.json('endpoint', 'status')[0]['Status']['header']['member_id']
+    own_id = '%x' % bad.json('endpoint', 'status')[0]['Status']['header']['member_id']
     bad.stop()
     bad.start()
     assert 'initial corruption checking passed; no corruption' in bad.log()
@@ -360,11 +360,11 @@ def test_corruption_checks(t):
     db.write_bytes(content)
     bad.start(wait=False)
     assert bad.process.wait(HANG_S) == 1
-    assert f'{own} found data inconsistency with peers' in bad.log()
+    assert f'{own_id} found data inconsistency with peers' in bad.log()
     bad.args[-3] = '--feature-gates=CompactHashCheck=true'
     bad.start(wait=False)
     wait_for(lambda: 'CORRUPT' in good.ctl('alarm', 'list')[0])
-    assert good.ctl('alarm', 'list')[0] == f'memberID:{int(own, 16)} alarm:CORRUPT\n'
+    assert good.ctl('alarm', 'list')[0] == f'memberID:{int(own_id, 16)} alarm:CORRUPT\n'
     expect_error(good, 'etcdserver: corrupt cluster', 'put', 'a', 'b')
     assert good.ctl('get', 'k')[0] == f'k\n{value}\n'
 

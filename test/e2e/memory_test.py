@@ -23,7 +23,7 @@ def test_a_burst_of_large_lists(t):
         writer.request('/etcdserverpb.KV/Put', field(1, b'large/%d' % i) + field(2, bytes(VALUE)))
     before = s.memory_mib()
     readers = [h2.Peer(('127.0.0.1', s.client_port)) for _ in range(100)]
-    most = 0
+    peak = 0
     for p in readers:
         p.send(h2.settings((4, 2**31 - 1)) + h2.frame(h2.WINDOW, 0, 0, (2**31 - 1 - 65535).to_bytes(4, 'big')))
         p.call(field(1, b'large/') + field(2, b'large0'))
@@ -31,13 +31,13 @@ def test_a_burst_of_large_lists(t):
         got = 0
         while i % 2 == 0 and got < KEYS * VALUE:
             got += len(p.s.recv(1 << 20))
-        most = max(most, s.memory_mib())
+        peak = max(peak, s.memory_mib())
         if i % 20 == 0:
             s.ctl('put', 'mine', str(i))
     for p in [writer, *readers]:
         p.close()
-    print(f'  {before:.0f} MiB, at most {most:.0f}')
-    until('memory goes back', lambda: s.memory_mib() < before + 24)
+    print(f'  {before:.0f} MiB, peak {peak:.0f}')
+    until('memory is released', lambda: s.memory_mib() < before + 24)
     print(f'  then {s.memory_mib():.0f}')
 
 

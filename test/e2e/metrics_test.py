@@ -64,13 +64,13 @@ def test_values_are_plausible(t):
         s.ctl('put', f'k{i}', 'v')
     s.ctl('del', 'k1')
     s.ctl('put', 'k', 'v', '--lease=77', ok=False)  # an unknown lease fails at apply time
-    page = s.get('/metrics')[1]
+    metrics = s.get('/metrics')[1]
 
     def applied(op, is_ok):
         m = re.search(f'^etcd_server_apply_duration_seconds_count{{op="{op}",success="{is_ok}",version="v3"}} (.*)$',
-                      page, re.M)
+                      metrics, re.M)
         return m and int(m.group(1))
-    assert (applied('Put', 'true'), applied('DeleteRange', 'true'), applied('Put', 'false')) == (20, 1, 1), page
+    assert (applied('Put', 'true'), applied('DeleteRange', 'true'), applied('Put', 'false')) == (20, 1, 1), metrics
     assert applied('ClusterMemberAttrSet', 'true') == 1 and applied('ClusterVersionSet', 'true') == 1
     now = samples(s)
     one = {name: values[0] for name, values in now.items()}

@@ -36,8 +36,8 @@ def program(t, name):
 
 def queries():
     """Returns (panel title, expression) for each dashboard query."""
-    board = json.loads(DASHBOARD.read_text())
-    return [(p['title'], target['expr']) for p in board['panels'] for target in p.get('targets', [])]
+    dashboard = json.loads(DASHBOARD.read_text())
+    return [(p['title'], target['expr']) for p in dashboard['panels'] for target in p.get('targets', [])]
 
 
 def put(member, key):
@@ -55,8 +55,8 @@ def eventful_cluster(t):
     put(c.leader(), 'a')
     urllib.request.urlopen(urllib.request.Request(f'http://127.0.0.1:{points}/raftBeforeSave', method='PUT',
                                                   data=b'1*sleep("8s")'), timeout=HANG_S).close()
-    until('a disk that hangs', lambda: 'cairn_disk_stalled_seconds{' in hung.get('/metrics')[1])
-    until('a disk that goes on', lambda: re.search(r'^cairn_disk_stalled_seconds\{.*\} 0$', hung.get('/metrics')[1], re.M))
+    until('the disk stall is reported', lambda: 'cairn_disk_stalled_seconds{' in hung.get('/metrics')[1])
+    until('the disk stall ends', lambda: re.search(r'^cairn_disk_stalled_seconds\{.*\} 0$', hung.get('/metrics')[1], re.M))
     urllib.request.urlopen(urllib.request.Request(f'{hung.url}/v3/maintenance/alarm', method='POST', data=json.dumps(
         {'action': 'ACTIVATE', 'memberID': '1', 'alarm': 'NOSPACE'}).encode()), timeout=HANG_S).close()
     until('an alarm', lambda: all('etcd_debugging_server_alarms{' in m.get('/metrics')[1] for m in c.members))
@@ -80,10 +80,10 @@ def test_every_metric_is_exported(t):
     c = eventful_cluster(t)
     expressions = re.findall(r'expr: (?:>-\n)?(.*?)\n +(?:for|labels):', RULES.read_text(), re.S)
     assert len(expressions) == RULES.read_text().count('- alert:')
-    named = {m for e in expressions + [e for _, e in queries()] for m in METRIC.findall(e)}
-    assert len(named) > 30, named
+    referenced = {m for e in expressions + [e for _, e in queries()] for m in METRIC.findall(e)}
+    assert len(referenced) > 30, referenced
     exported = {name for m in c.members for name in re.findall(r'^(\w+)(?:\{.*\})? \S+$', m.get('/metrics')[1], re.M)}
-    assert named - exported == CORRUPTION_METRICS, named - exported
+    assert referenced - exported == CORRUPTION_METRICS, referenced - exported
 
 
 def start_prometheus(t, members):
@@ -100,7 +100,7 @@ def start_prometheus(t, members):
             [program(t, 'prometheus'), f'--config.file={t.dir}/prometheus.yml', f'--storage.tsdb.path={t.dir}/tsdb',
              f'--web.listen-address=127.0.0.1:{port}'], stdout=log, stderr=log, cwd=t.dir))
 
-    def ask(path, **args):
+    def prometheus_get(path, **args):
         try:
             with urllib.request.urlopen(f'http://127.0.0.1:{port}/api/v1/{path}?{urllib.parse.urlencode(args)}',
                                         timeout=HANG_S) as r:
@@ -112,14 +112,14 @@ def start_prometheus(t, members):
             return None
         except urllib.error.URLError:
             return None
-    return ask
+    return prometheus_get
 
 
 def test_dashboard(t):
     """Variables are substituted as Grafana does. NaN (0 / 0) counts as no data."""
     program(t, 'prometheus')
     c = eventful_cluster(t)
-    ask = start_prometheus(t, c.members)
+    prometheus_get = start_prometheus(t, c.members)
     watch = subprocess.Popen([str(t.bin('cairnctl')), '--endpoints', c.members[1].url, 'watch', '--prefix', ''],
                              stdout=subprocess.DEVNULL)
     t.processes.append(watch)
@@ -128,7 +128,7 @@ def test_dashboard(t):
         for variable, value in [('$__rate_interval', '10s'), ('$job', 'cairn')]:
             expression = expression.replace(variable, value)
         assert '$' not in expression, expression
-        found = ask('query', query=expression)
+        found = prometheus_get('query', query=expression)
         return found and any(r['value'][1] != 'NaN' for r in found['result'])
     left = queries()
     assert len(left) > 25
@@ -138,25 +138,26 @@ def test_dashboard(t):
         for m in c.members:
             put(m, m.name)
         left = [(title, e) for title, e in left if not has_data(e)]
-    rules = until('rules', lambda: [r for g in (ask('rules') or {'groups': []})['groups'] for r in g['rules']])
-    until('all rules looked at', lambda: all(r['health'] != 'unknown' for g in ask('rules')['groups'] for r in g['rules']))
-    bad = [r['name'] for g in ask('rules')['groups'] for r in g['rules'] if r['health'] != 'ok']
+    rules = until('rules', lambda: [r for g in (prometheus_get('rules') or {'groups': []})['groups'] for r in g['rules']])
+    until('all rules are evaluated',
+          lambda: all(r['health'] != 'unknown' for g in prometheus_get('rules')['groups'] for r in g['rules']))
+    bad = [r['name'] for g in prometheus_get('rules')['groups'] for r in g['rules'] if r['health'] != 'ok']
     assert rules and not bad, bad
 
 
 def test_dashboard_structure(t):
     """Checks the fields that Grafana needs to open the dashboard. Grafana itself is not available to the tests."""
-    board = json.loads(DASHBOARD.read_text())
-    assert board['title'] and board['uid'] and board['schemaVersion'] >= 36 and board['time']['from']
-    ids = [p['id'] for p in board['panels']]
+    dashboard = json.loads(DASHBOARD.read_text())
+    assert dashboard['title'] and dashboard['uid'] and dashboard['schemaVersion'] >= 36 and dashboard['time']['from']
+    ids = [p['id'] for p in dashboard['panels']]
     assert len(ids) == len(set(ids))
-    names = {v['name'] for v in board['templating']['list']}
-    taken = set()
-    for p in board['panels']:
+    names = {v['name'] for v in dashboard['templating']['list']}
+    occupied = set()
+    for p in dashboard['panels']:
         g = p['gridPos']
         cells = {(x, y) for x in range(g['x'], g['x'] + g['w']) for y in range(g['y'], g['y'] + g['h'])}
-        assert g['x'] + g['w'] <= 24 and not cells & taken, p['title']
-        taken |= cells
+        assert g['x'] + g['w'] <= 24 and not cells & occupied, p['title']
+        occupied |= cells
         assert p['type'] in ('row', 'stat', 'timeseries') and p['title'], p
         if p['type'] != 'row':
             assert p['targets'] and p['datasource']['uid'] == '${datasource}', p['title']

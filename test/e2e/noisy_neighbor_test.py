@@ -13,30 +13,30 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 from abuse import KINDS  # noqa: E402
 from cairn_test import main, until  # noqa: E402
-from swarm import HOW, AbuseRun, cluster_of, quiet, random_kinds  # noqa: E402
+from swarm import AUTH_MODES, AbuseRun, cluster_of, measure_baseline, random_kinds  # noqa: E402
 
-SETUPS = [(size, how) for size in (1, 3) for how in HOW]
+SETUPS = [(size, auth_mode) for size in (1, 3) for auth_mode in AUTH_MODES]
 ALL_SECS = float(os.environ.get('BESIDE_SECS', 0))
 SHORT_SECS, SWARM_SECS = 1.5, 6
 
 
 def measure_each_kind(c, title):
-    base = quiet(c, 3)
-    print(f'{title}: alone p99 {base.p99_ms:.1f} ms')
+    base = measure_baseline(c, 3)
+    print(f'{title}: baseline p99 {base.p99_ms:.1f} ms')
     for kind in KINDS:
         with AbuseRun(c, [kind], 1) as b:
             time.sleep(ALL_SECS)
-        i = b.innocent
-        print(f'  {kind:13} p50 {i.p50_ms:7.1f}  p99 {i.p99_ms:7.1f} ({i.p99_ms / base.p99_ms:.1f}x)  most {i.max_ms:7.1f} ms, '
+        i = b.well_behaved
+        print(f'  {kind:13} p50 {i.p50_ms:7.1f}  p99 {i.p99_ms:7.1f} ({i.p99_ms / base.p99_ms:.1f}x)  max {i.max_ms:7.1f} ms, '
               f'{c.members[0].memory_mib():.0f} MiB', flush=True)
 
 
 def test_each_kind_in_each_setup(t):
     kinds = list(KINDS)
-    for at, (size, how) in enumerate(SETUPS):
-        c = cluster_of(t.part(f'{how}-{size}'), size, how)
+    for at, (size, auth_mode) in enumerate(SETUPS):
+        c = cluster_of(t.part(f'{auth_mode}-{size}'), size, auth_mode)
         if ALL_SECS:
-            measure_each_kind(c, f'{how}, {size} members')
+            measure_each_kind(c, f'{auth_mode}, {size} members')
         else:
             with AbuseRun(c, kinds[at::len(SETUPS)], at):
                 time.sleep(SHORT_SECS)

@@ -22,7 +22,7 @@ REQUESTS = int(os.environ.get('NONINTERFERENCE_REQUESTS', 1500))
 SEED = int(os.environ.get('NONINTERFERENCE_SEED', 1))
 SECRETS = [b's/%c' % c for c in b'abcdefgh']
 KEYS = SECRETS + [b'p/big', b'p/1', b'p/2', b's/', b's/n000100', b'\0', b'']
-ENDS = [b'', b'', b's0', b's/d', b'p0', b'\0']
+RANGE_ENDS = [b'', b'', b's0', b's/d', b'p0', b'\0']
 BIG = b'x' * (1 << 20)
 MAINTENANCE, LEASE, ELECTION = '/etcdserverpb.Maintenance/', '/etcdserverpb.Lease/', '/v3electionpb.Election/'
 OTHER_METHODS = [KV + 'RangeStream', KV + 'Compact', '/v3lockpb.Lock/Lock', '/v3lockpb.Lock/Unlock',
@@ -53,7 +53,7 @@ def prepare(server, secrets, many):
 
 
 def random_op(rng, depth):
-    key, end = rng.choice(KEYS), rng.choice(ENDS)
+    key, end = rng.choice(KEYS), rng.choice(RANGE_ENDS)
     kind = rng.randrange(4 if depth < 2 else 3)
     if kind == 0:
         return op_range(key, end, (3, rng.choice([0, 0, 1])), (rng.choice([7, 8, 9]), rng.randrange(2)))
@@ -69,7 +69,7 @@ def random_branch(rng, depth):
 
 
 def random_txn(rng, depth=0):
-    compares = [compare(rng.choice(KEYS), rng.choice(ENDS), rng.randrange(5), rng.randrange(4))
+    compares = [compare(rng.choice(KEYS), rng.choice(RANGE_ENDS), rng.randrange(5), rng.randrange(4))
                 for _ in range(rng.randrange(3))]
     return txn(compares, random_branch(rng, depth), random_branch(rng, depth))
 
@@ -103,9 +103,10 @@ def test_random_requests(t):
     rng, outcomes = random.Random(SEED), set()
     for i in range(REQUESTS):
         path, body = random_request(rng)
-        who = rng.randrange(len(callers))
-        first, second = (without_ids(c.outcome(path, body)) for c in callers[who])
-        assert first == second, f'request {i}, caller {who}, {path} {body[:200]}: {str(first)[:300]} != {str(second)[:300]}'
+        caller_index = rng.randrange(len(callers))
+        first, second = (without_ids(c.outcome(path, body)) for c in callers[caller_index])
+        assert first == second, \
+            f'request {i}, caller {caller_index}, {path} {body[:200]}: {str(first)[:300]} != {str(second)[:300]}'
         outcomes.add(first[1] if isinstance(first, tuple) else 'OK')
     print(f'{REQUESTS} requests, {len(outcomes)} distinct outcomes, no difference')
     for text in ('OK', 'etcdserver: user name is empty', 'etcdserver: permission denied', 'etcdserver: invalid auth token'):

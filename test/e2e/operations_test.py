@@ -38,8 +38,8 @@ def version():
 
 
 def test_every_section_is_known(t):
-    there = {b.section for b in operations.read()}
-    assert there == set(SECTIONS), f'sections with commands: {sorted(there)}, known: {sorted(SECTIONS)}'
+    documented = {b.section for b in operations.read()}
+    assert documented == set(SECTIONS), f'sections with commands: {sorted(documented)}, known: {sorted(SECTIONS)}'
     for test in set(SECTIONS.values()) - {'every test', 'interop'}:
         assert test in globals(), test
 
@@ -51,8 +51,8 @@ def test_day_to_day(t):
     r.run(save)
     r.run(move)
     assert 'before.db' in r.admin('ls')[0]
-    look, = r.section('Day to day', 1)
-    out = r.run(look)
+    status, = r.section('Day to day', 1)
+    out = r.run(status)
     assert out.count('is healthy') == 3 and out.count('│ started │') == 3, out
     costs, = r.section('Who costs what', 1)
     assert r.run(costs).strip() != ''
@@ -73,7 +73,7 @@ def test_day_to_day(t):
     r.run(space)
     end = time.monotonic() + operations.HANG_S
     while r.admin('cairnctl alarm list')[0].strip() != '':
-        assert time.monotonic() < end, 'the alarm stays'
+        assert time.monotonic() < end, 'the alarm was not cleared'
         time.sleep(0.5)
     r.admin('cairnctl put small 1')
     r.assert_equal()
@@ -96,40 +96,41 @@ def test_authentication(t):
 def test_renewing_certificates(t):
     r = Run(t)
     r.start_all()
-    renew, put, shown, both, trust, new, put_new, restart, forget, trust_new = r.section('Renewing certificates', 10)
+    renew, put, show_serial, bundle_cas, trust, new, put_new, restart, admin_trust_new, trust_new = \
+        r.section('Renewing certificates', 10)
 
     def serial_of(name):
         return r.admin(f'openssl x509 -noout -serial -in pki/{name}.crt')[0].strip()
 
-    def wait_shown(serial):
+    def wait_for_serial(serial):
         end, seen = time.monotonic() + operations.HANG_S, ''
         while serial not in seen:
-            assert time.monotonic() < end, f'{serial} is not shown, but: {seen}'
+            assert time.monotonic() < end, f'{serial} is not in the output: {seen}'
             time.sleep(0.3)
             try:
-                seen = r.run(shown)
+                seen = r.run(show_serial)
             except Failed as e:  # s_client may exit with an error after its handshake
                 seen = str(e)
 
     old = serial_of('m1')
-    wait_shown(old)
+    wait_for_serial(old)
     starts = [r.site[m].log().count('"starting an etcd server"') for m in r.members]
     r.run(renew)
     r.run(put, on=r.members)
     assert serial_of('m1') != old
-    wait_shown(serial_of('m1'))
+    wait_for_serial(serial_of('m1'))
     r.wait_healthy()
-    r.run(both)
+    r.run(bundle_cas)
     r.run(trust)
     r.run(new)
     r.run(put_new, on=r.members)
-    wait_shown(serial_of('m1'))
+    wait_for_serial(serial_of('m1'))
     r.wait_healthy()
     assert starts == [r.site[m].log().count('"starting an etcd server"') for m in r.members], 'a member was restarted'
     for name in r.members:
         r.run(restart, on=[name])
         r.wait_healthy()
-    r.run(forget)
+    r.run(admin_trust_new)
     r.run(trust_new)
     r.wait_healthy()
     # The old CA is no longer trusted.
@@ -137,7 +138,7 @@ def test_renewing_certificates(t):
             '-extfile client.ext -out late.crt')
     end = time.monotonic() + operations.HANG_S
     while r.admin('ETCDCTL_CERT=pki/late.crt cairnctl get x', ok=False)[2] == 0:
-        assert time.monotonic() < end, 'the old authority is still trusted'
+        assert time.monotonic() < end, 'the old CA is still trusted'
         time.sleep(0.3)
     r.admin('cairnctl put after 1')
     r.assert_equal()
@@ -176,7 +177,7 @@ def test_membership_changes(t):
     end = time.monotonic() + operations.HANG_S
     while r.at('m4', 'grep -q "State:.Z" /proc/$(systemctl show -P MainPID cairn)/status || '
                '[ ! -d /proc/$(systemctl show -P MainPID cairn) ]', ok=False)[2] != 0:
-        assert time.monotonic() < end, 'the removed member does not stop'
+        assert time.monotonic() < end, 'the removed member did not stop'
         time.sleep(0.2)
     certificate, put, update, restart = r.section("Change a member's peer address", 4)
     r.at('m3', 'ip addr add 10.0.0.33/24 dev eth0')
@@ -244,7 +245,7 @@ def test_losing_the_quorum(t):
 def test_recovery_from_a_surviving_disk(t):
     r = Run(t)
     r.start_all()
-    look, recover, aside, start = r.section('Quorum lost, disks there', 4)
+    inspect, recover, move_aside, start = r.section('Quorum lost, disks there', 4)
     r.admin('for i in $(seq 20); do cairnctl put /registry/pod-$i $i; done')
     r.assert_equal()
     before = r.admin('cairnctl get /registry/ --prefix')[0]
@@ -252,9 +253,9 @@ def test_recovery_from_a_surviving_disk(t):
         r.site[name].kill()
     for name in ('m2', 'm3'):
         r.at(name, 'rm -rf /var/lib/cairn/default')
-    assert 'last entry ' in r.run(look)
+    assert 'last entry ' in r.run(inspect)
     printed = r.run(recover)
-    r.run(aside)
+    r.run(move_aside)
     for name in r.members:
         r.at(name, printed.split(f'\non {name}:\n')[1].splitlines()[0])
     r.run(start)
@@ -343,7 +344,7 @@ cat > /etc/kubernetes/manifests/etcd.yaml <<'EOF'
     r.at('m1', f'setsid {command} > /var/log/pod.log 2>&1 < /dev/null &')
     probe = ('import urllib.request as u; '
              'print(*(u.urlopen(f"http://127.0.0.1:2381/{p}").status for p in ("livez", "readyz")))')
-    until('the probes are content', lambda: r.at('m1', f"python3 -c '{probe}'", ok=False)[0] == '200 200\n')
+    until('the probes succeed', lambda: r.at('m1', f"python3 -c '{probe}'", ok=False)[0] == '200 200\n')
     r.admin('export ETCDCTL_ENDPOINTS=https://10.0.0.1:2379; cairnctl put a 1; cairnctl get a')
 
 
@@ -365,16 +366,16 @@ def test_backup_and_restore(t):
     assert r.admin('cairnctl get /registry/ --prefix')[0] == before
     now = int(r.admin('cairnctl get x -w json')[0].split('"revision":')[1].split(',')[0])
     assert now > revision + 900_000_000, (revision, now)
-    fence = r.admin(f'cairnctl get /registry/ --prefix --rev {revision}', ok=False)
-    assert fence[2] != 0 and 'compacted' in fence[1], fence
+    old_read = r.admin(f'cairnctl get /registry/ --prefix --rev {revision}', ok=False)
+    assert old_read[2] != 0 and 'compacted' in old_read[1], old_read
     r.assert_equal()
 
 
 def test_continuous_backup(t):
     r = Run(t)
     r.start_all()
-    folder, settings, look, ask, revive, undelete = r.section('A backup that runs by itself', 6)
-    r.run(folder)
+    make_directory, settings, backup_ls, backup_wait, auto_restore, undelete = r.section('A backup that runs by itself', 6)
+    r.run(make_directory)
     r.run(settings)
     for name in r.members:
         r.at(name, 'systemctl restart cairn')
@@ -384,19 +385,19 @@ def test_continuous_backup(t):
     before = r.admin('cairnctl get /registry/ --prefix')[0]
     revision = int(r.admin('cairnctl get x -w json')[0].split('"revision":')[1].split(',')[0])
     end = time.monotonic() + operations.HANG_S
-    while f'revision {revision}\n' not in r.run(look):
-        assert time.monotonic() < end, r.run(look)
+    while f'revision {revision}\n' not in r.run(backup_ls):
+        assert time.monotonic() < end, r.run(backup_ls)
         time.sleep(0.5)
-    assert 'in the backup' in r.run(ask)
+    assert 'in the backup' in r.run(backup_wait)
     r.admin(f"""{namespace} '{{"metadata":{{"deletionTimestamp":"2026-12-19T22:44:03Z"}}}}'
                 cairnctl del /registry/pods/prod/ --prefix; cairnctl del /registry/namespaces/prod; cairnctl backup wait""")
     assert '21 done' in r.run(undelete)
     assert r.admin('cairnctl get /registry/ --prefix')[0] == before
-    r.run(ask)
+    r.run(backup_wait)
     for name in r.members:
         r.site[name].kill()
         r.at(name, 'rm -rf /var/lib/cairn/default')
-    r.site.everywhere(lambda m: r.run(revive, on=[m.name]), r.members)
+    r.site.everywhere(lambda m: r.run(auto_restore, on=[m.name]), r.members)
     r.wait_healthy()
     assert r.admin('cairnctl get /registry/ --prefix')[0] == before
     now = int(r.admin('cairnctl get x -w json')[0].split('"revision":')[1].split(',')[0])

@@ -54,19 +54,19 @@ def corrupt(path, rng):
     rng.shuffle(runs)
     runs.sort(key=has_records)
     assert len(runs) > FLIPS + WRITES and {b'lease', None} <= {r.bucket for r in runs[:WRITES]}, len(runs)
-    ways = [(lose, tear, misplace)[i % 3] for i in range(WRITES)] + [flip] * FLIPS
+    corruptions = [(lose, tear, misplace)[i % 3] for i in range(WRITES)] + [flip] * FLIPS
     corrupted = {}
     with open(path, 'r+b') as f:
-        for run, way in zip(runs, ways):
-            other = rng.choice(runs[len(ways):])
+        for run, corruption in zip(runs, corruptions):
+            other = rng.choice(runs[len(corruptions):])
             was = data[run.page * PAGE:(run.page + run.pages) * PAGE]
-            corrupted[run] = way(was, data[other.page * PAGE:(other.page + 1) * PAGE], rng)
+            corrupted[run] = corruption(was, data[other.page * PAGE:(other.page + 1) * PAGE], rng)
             os.pwrite(f.fileno(), corrupted[run], run.page * PAGE)
     return corrupted
 
 
-def metric(page, name):
-    return sum(float(line.split()[-1]) for line in page.get('/metrics')[1].splitlines() if line.startswith(name))
+def metric(http, name):
+    return sum(float(line.split()[-1]) for line in http.get('/metrics')[1].splitlines() if line.startswith(name))
 
 
 def is_intact(t, path, corrupted):
@@ -82,12 +82,12 @@ def filled(t, *args):
     `args`.
     """
     c = Cluster(t, is_tls=True)
-    m, page = c.members[0], Server(t)
-    m.args = ['--listen-metrics-urls', page.url, *args]
+    m, http = c.members[0], Server(t)
+    m.args = ['--listen-metrics-urls', http.url, *args]
     c.start()
     t.run([str(t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', m.endpoint, *c.flags()[:-2], '--op', 'fill',
            '--keys', str(KEYS), '--value', str(VALUE), '--batch', '10', '--count', str(KEYS // 10), '--streams', '2'])
-    return c, m, page
+    return c, m, http
 
 
 def oldest_leaves(path):
@@ -97,7 +97,7 @@ def oldest_leaves(path):
 
 
 def test_all_corrupt_pages_are_repaired(t):
-    c, m, page = filled(t)
+    c, m, http = filled(t)
     for _ in range(LEASES):  # too many for an inline bucket
         c.ctl('lease', 'grant', '3600')
     healthy = c.assert_equal()  # also ensures that all data is on disk
@@ -107,25 +107,25 @@ def test_all_corrupt_pages_are_repaired(t):
 
     def is_served():
         out, _, rc = c.ctl('--command-timeout', f'{HANG_S}s', 'get', '', '--prefix', '--consistency', 's', members=[m], ok=False)
-        assert rc != 0 or out == want, 'it served corrupt data'
+        assert rc != 0 or out == want, 'the member served corrupt data'
         return rc == 0
     until('all keys are served', is_served, 5 * HANG_S)
-    until('the file is whole', lambda: is_intact(t, path, corrupted), 5 * HANG_S)
+    until('the file is intact', lambda: is_intact(t, path, corrupted), 5 * HANG_S)
     assert is_served()
     # Other pages may be rewritten from memory, together with a leaf below them, before they are ever read.
-    found, leaves = metric(page, DAMAGED), sum(has_records(r) for r in corrupted)
+    found, leaves = metric(http, DAMAGED), sum(has_records(r) for r in corrupted)
     assert leaves <= found <= len(corrupted), (leaves, found)
     assert f'{path}: page ' in m.log()
-    print(f'{len(corrupted)} runs were corrupted, {leaves} of them leaves with records; {found:.0f} were reported')
+    print(f'{len(corrupted)} extents were corrupted, {leaves} of them leaves with records; {found:.0f} were reported')
     assert c.assert_equal() == healthy
     m.kill()
     m.start()  # startup reads the whole file and would fail on corruption
     c.wait()
-    assert is_served() and metric(page, DAMAGED) == 0
+    assert is_served() and metric(http, DAMAGED) == 0
 
 
 def test_all_leaves_of_a_branch_are_repaired_while_idle(t):
-    c, m, page = filled(t)
+    c, m, http = filled(t)
     healthy = c.assert_equal()
     path, saved = m.data_dir / 'member/snap/db', t.dir / 'saved.db'
     leaves = oldest_leaves(path)
@@ -133,32 +133,32 @@ def test_all_leaves_of_a_branch_are_repaired_while_idle(t):
     # the member has not detected the corruption yet
     _, err, rc = c.ctl('snapshot', 'save', str(saved), members=[m], ok=False)
     if rc == 0:  # the first attempt found the corruption, and the retry came after the repair
-        assert metric(page, DAMAGED) == len(leaves) and metric(page, LOST) == 0, err
+        assert metric(http, DAMAGED) == len(leaves) and metric(http, LOST) == 0, err
         t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(saved)])
         saved.unlink()
     else:
         assert 'damaged its database' in err and not list(t.dir.glob('saved.db*')), err
     c.ctl('endpoint', 'hashkv', members=[m], ok=False)
-    until('all pages are repaired', lambda: metric(page, DAMAGED) == len(leaves) and metric(page, LOST) == 0, HANG_S)
-    until('it can be saved', lambda: c.ctl('snapshot', 'save', str(saved), members=[m], ok=False)[2] == 0, HANG_S)
+    until('all pages are repaired', lambda: metric(http, DAMAGED) == len(leaves) and metric(http, LOST) == 0, HANG_S)
+    until('a snapshot can be saved', lambda: c.ctl('snapshot', 'save', str(saved), members=[m], ok=False)[2] == 0, HANG_S)
     t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(saved)])
     assert c.assert_equal() == healthy
 
 
 def test_a_list_waits_for_the_repair(t):
-    c, m, page = filled(t)
+    c, m, http = filled(t)
     c.assert_equal()
     everything = ('--command-timeout', f'{HANG_S}s', 'get', '', '--prefix', '--consistency', 's')
     want = c.ctl(*everything, members=c.members[1:])[0]
     path = m.data_dir / 'member/snap/db'
     wipe(path, [r.page for r in oldest_leaves(path)[:3]])
     assert c.ctl(*everything, members=[m])[0] == want
-    assert metric(page, DAMAGED) == 3
+    assert metric(http, DAMAGED) == 3
 
 
-def without_a_branch(t, *args):
+def with_corrupt_branch(t, *args):
     """Restarts the first member with a corrupt branch page, which no peer can supply."""
-    c, m, page = filled(t, '--index-file-mb', '1', *args)
+    c, m, http = filled(t, '--index-file-mb', '1', *args)
     c.assert_equal()
     until('an index file', lambda: any(p.name != 'index-tmp' for p in (m.data_dir / 'member/cairn').glob('index-*')), HANG_S)
     c.ctl('put', 'a', 'commit names it')
@@ -166,33 +166,34 @@ def without_a_branch(t, *args):
     path = m.data_dir / 'member/snap/db'
     wipe(path, [oldest_leaves(path)[0].parent])
     m.start()
-    return c, m, page
+    return c, m, http
 
 
 def test_a_corrupt_leader_transfers_leadership_when_a_snapshot_is_needed(t):
-    c, m, page = without_a_branch(t, '--snapshot-count', '10', '--snapshot-catchup-entries', '1')
-    behind, rest = c.members[2], c.members[:2]
-    until('it knows', lambda: 'does not return the database' in m.log())
-    behind.stop()
-    own = until('its id', lambda: c.status([m]).get(m.url))['header']['member_id']
-    until('it leads', lambda: c.ctl('move-leader', f'{own:x}', members=rest, ok=False)[2] == 0 or c.leader() is m)
+    c, m, http = with_corrupt_branch(t, '--snapshot-count', '10', '--snapshot-catchup-entries', '1')
+    lagging, rest = c.members[2], c.members[:2]
+    until('the member detects the corruption', lambda: 'does not return the database' in m.log())
+    lagging.stop()
+    member_id = until('the member ID', lambda: c.status([m]).get(m.url))['header']['member_id']
+    until('the member is the leader',
+          lambda: c.ctl('move-leader', f'{member_id:x}', members=rest, ok=False)[2] == 0 or c.leader() is m)
     for i in range(50):
         c.ctl('put', 'a', str(i), members=rest)
-    behind.start()
-    c.wait([behind])
+    lagging.start()
+    c.wait([lagging])
     assert 'the database of this leader is damaged' in m.log()
 
 
 def test_unrepairable_page_is_reported_and_fixed_by_a_restart(t):
-    c, m, page = without_a_branch(t)
+    c, m, http = with_corrupt_branch(t)
     saved = t.dir / 'saved.db'
-    until('it gives up', lambda: 'restart this member' in m.log(), 2 * HANG_S)
-    status, text = page.get('/readyz')[:2]
-    assert status == 503 and 'restart this one' in text and page.get('/livez')[0] == 200 and metric(page, LOST) == 1, text
+    until('the member reports that repair failed', lambda: 'restart this member' in m.log(), 2 * HANG_S)
+    status, text = http.get('/readyz')[:2]
+    assert status == 503 and 'restart this one' in text and http.get('/livez')[0] == 200 and metric(http, LOST) == 1, text
     assert 'damaged its database' in ''.join(c.ctl('endpoint', 'health', members=[m], ok=False)[:2])
-    for_m = {'page': page, 'ctl': lambda *a, **kw: c.ctl(*a, members=[m], **kw)}
-    expect_condition(m, 'corrupt_pages_unrepaired', **for_m)
-    expect_condition(m, 'corrupt_pages_found', **for_m)
+    member_args = {'http': http, 'ctl': lambda *a, **kw: c.ctl(*a, members=[m], **kw)}
+    expect_condition(m, 'corrupt_pages_unrepaired', **member_args)
+    expect_condition(m, 'corrupt_pages_found', **member_args)
     assert 'has lost 1 place(s)' in c.ctl('doctor', ok=False)[0]
     _, err, rc = c.ctl('snapshot', 'save', str(saved), ctl='etcdctl', members=[m], ok=False)
     assert rc != 0 and 'ask another member' in err and not saved.exists(), err
@@ -201,7 +202,7 @@ def test_unrepairable_page_is_reported_and_fixed_by_a_restart(t):
     m.kill()
     m.start()
     c.wait().assert_equal()
-    assert page.get('/readyz')[0] == 200 and not (m.data_dir / 'member/cairn/repair-wanted').exists()
+    assert http.get('/readyz')[0] == 200 and not (m.data_dir / 'member/cairn/repair-wanted').exists()
 
 
 if __name__ == '__main__':

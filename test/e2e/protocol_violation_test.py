@@ -240,11 +240,11 @@ def test_malformed_grpc_messages(t):
         'a flag that does not exist': h2.message(RANGE_A, compressed=7),
         'no message': b'',
     }
-    for what, body in bodies.items():
+    for description, body in bodies.items():
         sid = p.open()
         p.send(F(h2.DATA, h2.END_STREAM, sid, body))
         f = p.until(lambda k, fl, st, pl: st == sid and (k == h2.RST or (k == h2.HEADERS and fl & 1)))
-        assert f is not None, what
+        assert f is not None, description
         p.alive()
     for path in ('/', '/etcdserverpb.KV/', '/etcdserverpb.KV/Nothing', '/nobody/Range', '/' + '*' * 5000):
         sid = p.call(RANGE_A, path=path)
@@ -427,9 +427,9 @@ def test_idle_connections(t):
         c.sendall(h2.PREFACE + h2.settings())
         conns.append(c)
     assert_serving(s)
-    each = (rss_kib(s) - before) * 1024 // want
-    print(f'  {each} bytes an idle connection')
-    assert each < 32 * 1024, each
+    bytes_each = (rss_kib(s) - before) * 1024 // want
+    print(f'  {bytes_each} bytes per idle connection')
+    assert bytes_each < 32 * 1024, bytes_each
     for c in conns[::97]:  # the connections still work
         c.sendall(F(h2.PING, 0, 0, b'12345678'))
         assert c.recv(100)
@@ -457,13 +457,13 @@ def test_list_never_read(t):
         p.answer(sid)
     p.close()
     before = rss_kib(s)
-    lazy = []
+    non_readers = []
     for _ in range(20):
         q = h2.Peer(address(s), hello=False, receive_buffer=4096)
         q.send(h2.settings((4, 0x7fffffff)) + F(h2.WINDOW, 0, 0, struct.pack('>I', 0x7fff0000)))
         for _ in range(5):
             q.call(b'\x0a\x04big/\x12\x04big0')
-        lazy.append(q)
+        non_readers.append(q)
 
     errors = []
 
@@ -486,7 +486,7 @@ def test_list_never_read(t):
     q.send(h2.settings((4, 0x7fffffff)) + F(h2.WINDOW, 0, 0, struct.pack('>I', 0x7fff0000)))
     _, body = q.answer(q.call(b'\x0a\x04big/\x12\x04big0'))
     assert len(body) > mib << 20
-    for c in lazy:
+    for c in non_readers:
         c.close()
     assert_serving(s)
 

@@ -25,10 +25,10 @@ from watch_stream import WatchStream, short  # noqa: E402
 READY = {'gateway': 'ready to proxy client requests', 'grpc-proxy': 'started gRPC proxy'}
 
 
-def until(what):
+def until(condition):
     end = time.monotonic() + HANG_S
     while time.monotonic() < end:
-        got = what()
+        got = condition()
         if got:
             return got
         time.sleep(0.02)
@@ -224,9 +224,9 @@ def test_member_list_returns_proxies(t):
 
 def test_http_endpoints(t):
     s = t.server().start()
-    pages = free_port()
-    p = Proxy(t, 'grpc-proxy', s.endpoint, '--metrics-addr', f'http://127.0.0.1:{pages}')
-    for port in (p.port, pages):
+    metrics_port = free_port()
+    p = Proxy(t, 'grpc-proxy', s.endpoint, '--metrics-addr', f'http://127.0.0.1:{metrics_port}')
+    for port in (p.port, metrics_port):
         assert 'etcd_server_version{server_version=' in request(port, 'GET', '/metrics').text
         assert request(port, 'GET', '/health').text == '{"health":"true","reason":""}'
         assert request(port, 'GET', '/proxy/health').text == '{"health":"true","reason":""}'
@@ -258,8 +258,8 @@ def test_namespace(t):
 
 
 def watchers(s):
-    page = request(s.client_port, 'GET', '/metrics').text
-    return int(float(re.search(r'^etcd_debugging_mvcc_watcher_total (\S+)$', page, re.M).group(1)))
+    metrics = request(s.client_port, 'GET', '/metrics').text
+    return int(float(re.search(r'^etcd_debugging_mvcc_watcher_total (\S+)$', metrics, re.M).group(1)))
 
 
 def test_watches_are_shared(t):
@@ -278,8 +278,8 @@ def test_watches_are_shared(t):
             got += [short(e) for e in w.read().events]
         assert got == (['PUT k=1@3'] if i % 2 else ['PUT k=0@2', 'PUT k=1@3']), got
     until(lambda: watchers(s) == 1)  # the cluster sees one coalesced watch
-    page = request(p.port, 'GET', '/proxy/metrics').text
-    assert 'etcd_grpc_proxy_watchers_coalescing_total 49\n' in page
+    metrics = request(p.port, 'GET', '/proxy/metrics').text
+    assert 'etcd_grpc_proxy_watchers_coalescing_total 49\n' in metrics
     for w in streams:
         w.close()
     until(lambda: watchers(s) == 0)
@@ -335,9 +335,9 @@ def test_tls(t):
                    f'{t.dir}/nameless.key -subj /O=proxy -out {t.dir}/n.csr && openssl x509 -req -in {t.dir}/n.csr -CA '
                    f'{certs}/ca.crt -CAkey {certs}/ca.key -CAcreateserial -days 30 -out {t.dir}/nameless.crt',
                    shell=True, check=True, capture_output=True)
-    towards_clients = ['--cert-file', f'{certs}/server.crt', '--key-file', f'{certs}/server.key', '--trusted-ca-file',
-                       f'{certs}/ca.crt']
-    p = Proxy(t, 'grpc-proxy', c.members[0].url, *nameless, *towards_clients, scheme='https://')
+    client_tls_flags = ['--cert-file', f'{certs}/server.crt', '--key-file', f'{certs}/server.key', '--trusted-ca-file',
+                        f'{certs}/ca.crt']
+    p = Proxy(t, 'grpc-proxy', c.members[0].url, *nameless, *client_tls_flags, scheme='https://')
     flags = ['--cacert', f'{certs}/ca.crt', '--cert', f'{certs}/client.crt', '--key', f'{certs}/client.key']
     p.ctl('put', 'a', 'b', flags=flags)
     assert p.ctl('get', 'a', flags=flags)[0] == 'a\nb\n'

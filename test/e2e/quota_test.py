@@ -23,7 +23,7 @@ def fill(s, first=0):
         if rc != 0:
             assert 'database space exceeded' in err, err
             return i
-    raise AssertionError('nothing was refused')
+    raise AssertionError('no write was rejected')
 
 
 def test_recovers_without_an_operator(t):

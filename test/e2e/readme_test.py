@@ -14,7 +14,7 @@ from cairn_test import HANG_S, ROOT, Skip, main  # noqa: E402
 README = (ROOT / 'README.md').read_text()
 GET_GREETING = 'build/bin/cairnctl get greeting -w json'
 # Substitutes for `make run` in a second shell, for Ctrl-C in that shell, and for the user waiting for startup.
-RUNS, ENDS = 'build/bin/cairn &', 'kill -INT $!; wait'
+START_SERVER, STOP_SERVER = 'build/bin/cairn &', 'kill -INT $!; wait'
 IS_UP = 'until build/bin/cairnctl endpoint health; do sleep 0.1; done'
 
 
@@ -42,7 +42,7 @@ def shell(t, typed):
         out, _ = p.communicate(timeout=HANG_S)
     log = (t.dir / 'log').read_text()
     if p.returncode == 99 or 'unshare' in log:
-        raise Skip(f'no network of its own here: {log.strip()}')
+        raise Skip(f'cannot create a network namespace: {log.strip()}')
     results = re.findall(r'(.*?)@@ (\d+)\n', out, re.S)
     assert len(results) == len(typed), f'{out}\n{log[-2000:]}'
     return [(text, int(rc)) for text, rc in results]
@@ -55,11 +55,11 @@ def test_session(t):
     for line, below in blocks:
         if 'snapshot restore' in line:
             # This write follows the backup, so the restored member must not have it.
-            typed += [['build/bin/cairnctl put greeting later', []], [GET_GREETING, []], [ENDS, []]]
+            typed += [['build/bin/cairnctl put greeting later', []], [GET_GREETING, []], [STOP_SERVER, []]]
         typed.append([line, below])
         if line.endswith('&'):
             typed.append([IS_UP, []])
-    typed = [[RUNS, []], [IS_UP, []], *typed, [GET_GREETING, []]]
+    typed = [[START_SERVER, []], [IS_UP, []], *typed, [GET_GREETING, []]]
     results = shell(t, [line for line, _ in typed])
     for (line, below), (text, rc) in zip(typed, results):
         assert rc == 0, f'{line}: {rc}\n{text}'

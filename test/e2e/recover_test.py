@@ -21,15 +21,15 @@ def test_recover_from_the_surviving_disk(t):
     assert 'of the cluster ' in out and 'm1, m2, m3' in out and 'Nothing was changed' in out, out
     assert 'disks of 2 of the 3 members' in out and 'highest term' in out, out
     assert f'\n  cairnutl recover {survivor.data_dir} recovered.db\n' in out, out
-    seen, made = recover(t, survivor.data_dir, t.dir / 'recovered.db')
+    seen, report = recover(t, survivor.data_dir, t.dir / 'recovered.db')
     assert seen['name'] == survivor.name and sorted(m['name'] for m in seen['members']) == ['m1', 'm2', 'm3'], seen
     assert seen['index'] > seen['committed'] and 'last_write' in seen, seen
-    assert (made['certain_revision'], made['revision']) == (revision, revision + 1), (made, revision)
+    assert (report['certain_revision'], report['revision']) == (revision, revision + 1), (report, revision)
     text = utl(t, 'recover', survivor.data_dir, 'again.db')[0]
     assert f'certain    up to revision {revision}:' in text and 'possible   what is behind it' in text, text
-    for r in made['restore']:
+    for r in report['restore']:
         assert f"on {r['name']}:\n  {r['command']}\n".replace(str(t.dir / 'recovered.db'), 'again.db') in text, text
-    restore(t, c, made)
+    restore(t, c, report)
 
 
 def test_learners_added_after_the_last_backend_commit(t):
@@ -43,10 +43,11 @@ def test_learners_added_after_the_last_backend_commit(t):
     for name in 'one', 'two':
         learner = t.server(name=name, args=[*args])
         add = ('member', 'add', name, '--learner', f'--peer-urls=http://127.0.0.1:{learner.peer_port}')
-        added = until('it may be added', lambda add=add: s.ctl(*add, ok=False)[0])
+        added = until('the learner is added', lambda add=add: s.ctl(*add, ok=False)[0])
         learner.args += ['--initial-cluster-state', 'existing', '--initial-cluster', added.split('ETCD_INITIAL_CLUSTER="')[1].split('"')[0]]
         learner.start(wait=False)
-        until('it has published its name', lambda name=name: name in [m.get('name') for m in s.json('member', 'list')['members']])
+        until('the learner has published its name',
+              lambda name=name: name in [m.get('name') for m in s.json('member', 'list')['members']])
     revision = s.json('put', 'last', 'word')['header']['revision']
     s.kill()
     db.write_bytes(before)
@@ -63,10 +64,10 @@ def test_separate_wal_dir(t):
     assert rc == 1 and 'name its directory by --wal-dir' in err, err
     assert 'just start it' in utl(t, 'recover', s.data_dir, '--wal-dir', t.dir / 'log')[0]
     log = files_of(t.dir / 'log')
-    _, made = recover(t, s.data_dir, t.dir / 'x.db', '--wal-dir', t.dir / 'log')
+    _, report = recover(t, s.data_dir, t.dir / 'x.db', '--wal-dir', t.dir / 'log')
     assert files_of(t.dir / 'log') == log
-    assert made['certain_revision'] == made['revision'] == 6, made
-    assert '--wal-dir' in made['restore'][0]['command']
+    assert report['certain_revision'] == report['revision'] == 6, report
+    assert '--wal-dir' in report['restore'][0]['command']
 
 
 def expect_error(t, rc, text, *args):
@@ -102,10 +103,10 @@ def test_invalid_input(t):
     assert rc == 1 and 'unknown command "recover" for "etcdutl"' in err, err
     assert 'recover' not in utl(t, '--help', program='etcdutl')[0]
     # A corrupt database and a corrupt WAL.
-    for name, place in (('db', 'snap/db'), ('wal', 'wal/0000000000000000-0000000000000000.wal')):
+    for name, path in (('db', 'snap/db'), ('wal', 'wal/0000000000000000-0000000000000000.wal')):
         bad = t.dir / f'bad-{name}'
         shutil.copytree(s.data_dir, bad)
-        with open(bad / 'member' / place, 'r+b') as f:
+        with open(bad / 'member' / path, 'r+b') as f:
             for at in (300, 4096 + 300) if name == 'wal' else (20, 4096 + 20):
                 f.seek(at)
                 f.write(b'\xff' * 8)
@@ -121,12 +122,12 @@ def test_interrupted_recover(t):
     left = t.dir / 'x.db.part'
     shutil.copytree(s.data_dir, left)
     (left / 'member' / 'snap' / 'db').write_bytes(b'half')
-    with open(left / 'recovering', 'w') as mark:
-        fcntl.lockf(mark, fcntl.LOCK_EX)
+    with open(left / 'recovering', 'w') as marker:
+        fcntl.lockf(marker, fcntl.LOCK_EX)
         expect_error(t, 1, 'another `recover` is writing', s.data_dir, t.dir / 'x.db')
     assert (left / 'member' / 'snap' / 'db').read_bytes() == b'half'
-    _, made = recover(t, s.data_dir, t.dir / 'x.db')
-    assert made['revision'] == 2 and not left.exists(), made
+    _, report = recover(t, s.data_dir, t.dir / 'x.db')
+    assert report['revision'] == 2 and not left.exists(), report
 
 
 def test_a_full_disk(t):

@@ -27,7 +27,7 @@ def test_unauthorized_requests_never_reach_the_log(t):
     first.add_user(b'nobody')
     first.enable_auth()
     port = cluster.members[0].client_port
-    root, nobody = user(port, b'root'), user(port, b'nobody')
+    root, unprivileged = user(port, b'root'), user(port, b'nobody')
     requests = [
         (KV + 'Put', message((1, b'k'), (2, b'x' * 1_000_000))),
         (KV + 'DeleteRange', message((1, b'k'), (2, b'l'), (3, 1))),
@@ -40,7 +40,7 @@ def test_unauthorized_requests_never_reach_the_log(t):
     ]
     before = root.log_position()
     for member in cluster.members:
-        anonymous, denied = Caller(member.client_port), Caller(member.client_port, nobody.headers[0][1])
+        anonymous, denied = Caller(member.client_port), Caller(member.client_port, unprivileged.headers[0][1])
         for path, body in requests:
             assert anonymous.outcome(path, body) == ANONYMOUS, path
             assert denied.outcome(path, body) == DENIED, path
@@ -56,13 +56,14 @@ def test_the_work_of_a_txn_is_limited_in_every_branch(t):
     c.fill(b'k', 20_000)
     c.put(b'v', b'1')
     before = c.log_position()
-    walks = [op_txn(txn([compare(b'k', b'l')])), op_range(b'k', b'l', (4, 2), (9, 1)), op_range(b'k', b'l', (3, 1), (10, 1 << 40))]
-    for op in walks:
+    scans = [op_txn(txn([compare(b'k', b'l')])), op_range(b'k', b'l', (4, 2), (9, 1)),
+             op_range(b'k', b'l', (3, 1), (10, 1 << 40))]
+    for op in scans:
         for first in (compare(b'v', target=VALUE), compare(b'missing')):
             code, text = c.outcome(KV + 'Txn', txn([first], tree(op, 40, 40), [op_put(b'a', b'b')]))
             assert code == 8 and 'so many keys' in text, (code, str(text)[:200])
     assert c.log_position() == before
-    assert c.outcome(KV + 'Txn', txn([compare(b'v', target=VALUE)], walks))[0] == 0
+    assert c.outcome(KV + 'Txn', txn([compare(b'v', target=VALUE)], scans))[0] == 0
 
 
 def test_a_long_query_is_parsed_once(t):
@@ -70,7 +71,7 @@ def test_a_long_query_is_parsed_once(t):
     port = free_port()
     t.server(args=[f'--listen-metrics-urls=http://127.0.0.1:{port}']).start()
     r = Request(port, 'GET', '/livez')
-    r.whole()
+    r.read_response()
     r.socket.sendall(b'GET /readyz?' + b'a&' * 400_000 + b'verbose HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n')
     r.socket.settimeout(HANG_S)
     assert b'[+]linearizable_read ok' in r.socket.makefile('rb').read()
@@ -136,7 +137,7 @@ def test_health_checks_cannot_fill_the_request_queue(t):
     waiting = [Request(member.client_port, 'GET', '/readyz/linearizable_read') for _ in range(3)]
     other.process.send_signal(signal.SIGCONT)
     for r in waiting:
-        assert r.whole().status == 200
+        assert r.read_response().status == 200
 
 
 def open_calls(member, path):
@@ -190,15 +191,15 @@ def test_concurrent_scrapes_share_one_rendering(t):
     """The page counts the scrapes before it, so pages with the same count come from the same rendering."""
     server = t.server().start()
 
-    def count_in_page_after(heads):
+    def count_in_scrape_after(head_requests):
         request = b' /metrics HTTP/1.1\r\nHost: x\r\n'
         with socket.create_connection(('127.0.0.1', server.client_port), HANG_S) as s:
-            s.sendall((b'HEAD' + request + b'\r\n') * heads + b'GET' + request + b'Connection: close\r\n\r\n')
+            s.sendall((b'HEAD' + request + b'\r\n') * head_requests + b'GET' + request + b'Connection: close\r\n\r\n')
             name = b'promhttp_metric_handler_requests_total{code="200"}'
             return [int(line.split()[1]) for line in s.makefile('rb') if line.startswith(name)]
 
-    assert count_in_page_after(20) == [0]
-    assert count_in_page_after(0) == [21]
+    assert count_in_scrape_after(20) == [0]
+    assert count_in_scrape_after(0) == [21]
 
 
 def test_one_connection_cannot_fill_the_login_queue(t):

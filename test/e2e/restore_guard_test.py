@@ -144,26 +144,26 @@ def test_a_point_that_was_restored_before(t):
     wait_for_revision(t, url, revision)
     first = newest(t, url)[0][1]
     until('the backup covers a later time', lambda: newest(t, url)[0][1] >= first + 6)
-    when = re.findall(r'newest +(\S+)', utl(t, 'ls', url)[0])[0]
+    timestamp = re.findall(r'newest +(\S+)', utl(t, 'ls', url)[0])[0]
     until('the time is inside the backup', lambda: newest(t, url)[0][1] >= first + 9)
     lose([m])
-    start(c, ETCD_RESTORE=f'1:{when}')
-    wait_for_revision(t, url, put(c, 'a', '2'), life=1)
+    start(c, ETCD_RESTORE=f'1:{timestamp}')
+    wait_for_revision(t, url, put(c, 'a', '2'), timeline=1)
     lose([m])
-    for point in (f'1:{when}', f'1:{revision}', '1:latest'):
+    for point in (f'1:{timestamp}', f'1:{revision}', '1:latest'):
         log = failed_start_log(m, ETCD_RESTORE=point)
         assert 'timeline 2 was already restored from it' in log and 'ETCD_RESTORE_ABANDON=2' in log, log
-    for point in (when, str(revision)):
+    for point in (timestamp, str(revision)):
         failed_start_log(m, ETCD_RESTORE=point)
     origin, = (t.dir / 'store').glob('0002-*/origin')
     origin.rename(t.dir / 'origin')
-    failed_start_log(m, ETCD_RESTORE=f'1:{when}')
+    failed_start_log(m, ETCD_RESTORE=f'1:{timestamp}')
     (t.dir / 'origin').rename(origin)
-    settings = {'ETCD_RESTORE': f'1:{when}', 'ETCD_RESTORE_ABANDON': '2'}
+    settings = {'ETCD_RESTORE': f'1:{timestamp}', 'ETCD_RESTORE_ABANDON': '2'}
     start(c, **settings)
     assert re.search(rf'restored\W+revision\W+{revision}\W.*age-seconds', m.log()), m.log()[-3000:]
     assert get(c, 'a') == '1'
-    wait_for_revision(t, url, put(c, 'a', '3'), life=2)
+    wait_for_revision(t, url, put(c, 'a', '3'), timeline=2)
     lose([m])
     assert 'timeline 3' in failed_start_log(m, **settings)  # the confirmation is valid once
 
@@ -175,10 +175,10 @@ def test_a_drill_does_not_block_the_real_restore(t):
     drill = Cluster(t.part('drill'), size=1, args=c.args)
     utl(t, 'restore', url, '--name', 'm1', '--data-dir', drill.members[0].data_dir, '--initial-cluster', drill.initial_cluster())
     drill.start()
-    wait_for_revision(t, url, put(drill, 'a', 'drill'), life=1)
+    wait_for_revision(t, url, put(drill, 'a', 'drill'), timeline=1)
     lose(drill.members)
     drill_end = newest(t, url)[1][1]
-    until('production outlives the drill', lambda: newest(t, url)[0][1] > drill_end + 1)
+    until('production has a recovery point after the drill', lambda: newest(t, url)[0][1] > drill_end + 1)
     wait_for_revision(t, url, put(c, 'a', '2'))
     lose(c.members)
     failed_start_log(c.members[0], ETCD_RESTORE='latest')
@@ -198,13 +198,14 @@ def test_the_old_cluster_uploads_to_a_later_timeline(t):
     lose([old])
     (t.dir / 'copy').rename(old.data_dir)  # rolled back, so it starts timeline 2
     c.start()
-    wait_for_revision(t, url, 2, life=1)
+    wait_for_revision(t, url, 2, timeline=1)
     new = Cluster(t.part('new'), size=1, args=c.args)
     m = new.members[0]
     m.env = {'ETCD_RESTORE': '1:latest', 'ETCD_RESTORE_ABANDON': '2'}
     m.start()
     # The third message comes after 20 s, and the quiet period is 8 s.
-    until('it waits or starts', lambda: m.log().count('the old cluster may still write') >= 3 or 'ready to serve' in m.log())
+    until('the member waits or starts',
+          lambda: m.log().count('the old cluster may still write') >= 3 or 'ready to serve' in m.log())
     assert 'ready to serve' not in m.log()
     old.kill()
     new.wait()
@@ -249,7 +250,7 @@ def test_lost_again_during_the_first_base_backup(t):
     c, url, _ = lost_cluster(t)
     start(c, ETCD_RESTORE='latest')
     first = identity(c)
-    wait_for_revision(t, url, first[1], life=1)
+    wait_for_revision(t, url, first[1], timeline=1)
     lose(c.members)
     for path in [*(t.dir / 'store').glob('0002-*/*')]:
         if path.is_dir():
@@ -360,7 +361,7 @@ def test_rename_and_shrink_in_place(t):
     assert 'set ETCD_RESTORE_FROM' in failed_start_log(m, ETCD_RESTORE='latest')
     start(c, ETCD_RESTORE_FROM=url + '/')
     assert get(c, 'a') == '1' and [m['name'] for m in c.json('member', 'list')['members']] == ['renamed']
-    wait_for_revision(t, url, put(c, 'a', '2'), life=1)
+    wait_for_revision(t, url, put(c, 'a', '2'), timeline=1)
 
 
 # ---- snapshot restore ----

@@ -77,16 +77,16 @@ def test_large_responses(t):
     """Responses are complete even if they exceed LIMIT_RESPONSE_BUFFER_BYTES (128 MiB)."""
     s = t.server().start()
     count, size, wait = 140, 1_000_000, '--command-timeout=60s'
-    for way in ('del', 'txn', 'sorted'):
+    for variant in ('del', 'txn', 'sorted'):
         for i in range(count):
             s.ctl('put', f'big/{i:03}', input='x' * size)
-        if way == 'del':
+        if variant == 'del':
             out = s.ctl('del', 'big/', '--prefix', '--prev-kv', wait)[0]
-        elif way == 'txn':
+        elif variant == 'txn':
             out = s.ctl('txn', input='\nget big/ --prefix\ndel big/ --prefix\n\n\n')[0]
         else:
             out = s.ctl('get', 'big/', '--prefix', '--sort-by=VALUE', wait)[0]
-        assert out.count('big/') == count and len(out) > count * size, (way, len(out), out[:100])
+        assert out.count('big/') == count and len(out) > count * size, (variant, len(out), out[:100])
     assert s.json('get', 'big/', '--prefix', '--keys-only')['count'] == count
 
 

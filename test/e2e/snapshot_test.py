@@ -30,9 +30,9 @@ class FailingRelay:
                 return
             up = socket.create_connection(('127.0.0.1', self.to))
             for a, b, counts in ((down, up, False), (up, down, True)):
-                threading.Thread(target=self.carry, args=(a, b, counts), daemon=True).start()
+                threading.Thread(target=self.forward, args=(a, b, counts), daemon=True).start()
 
-    def carry(self, a, b, counts):
+    def forward(self, a, b, counts):
         try:
             while data := a.recv(4096):
                 if counts:
@@ -89,14 +89,14 @@ def test_endpoint_selection(t):
     leader = c.leader()
     followers = [m for m in c.members if m is not leader]
     for ctl in ('etcdctl', 'cairnctl'):
-        taken, out, _, _ = save(c, [leader.url, *(m.url for m in followers)], ctl=ctl)
-        assert taken == [followers[0].url] and out.startswith('Snapshot saved at '), (taken, out)
+        chosen, out, _, _ = save(c, [leader.url, *(m.url for m in followers)], ctl=ctl)
+        assert chosen == [followers[0].url] and out.startswith('Snapshot saved at '), (chosen, out)
     # A single endpoint is used whatever its role, and no selection is logged.
     assert save(c, [leader.url])[0] == []
     # Only the leader is reachable, and then no member at all.
     dead = f'http://127.0.0.1:{free_port()}'
-    taken, _, err, _ = save(c, [dead, leader.url])
-    assert taken == [leader.url] and f'endpoint does not answer","endpoint":"{dead}"' in err, err
+    chosen, _, err, _ = save(c, [dead, leader.url])
+    assert chosen == [leader.url] and f'endpoint does not answer","endpoint":"{dead}"' in err, err
     _, out, err, rc = save(c, [dead, dead], ok=False)
     assert (out, rc) == ('', 5) and f'Error: none of these endpoints answers: [{dead} {dead}]\n' in err, err
     # A learner may lag, so it is used only as a last resort.
@@ -120,9 +120,9 @@ def test_failover_to_the_next_endpoint(t):
     leader = c.leader()
     first, second = [m for m in c.members if m is not leader]
     cut = FailingRelay(first, 300_000)
-    way = f'http://127.0.0.1:{cut.port}'
-    taken, _, err, _ = save(c, [way, leader.url, second.url])
-    assert taken == [way, second.url] and 'the next endpoint is asked, from the start' in err, err
+    relay_url = f'http://127.0.0.1:{cut.port}'
+    chosen, _, err, _ = save(c, [relay_url, leader.url, second.url])
+    assert chosen == [relay_url, second.url] and 'the next endpoint is asked, from the start' in err, err
     cut = FailingRelay(first, 300_000)
     _, out, err, rc = save(c, [f'http://127.0.0.1:{cut.port}', f'http://127.0.0.1:{free_port()}'], ok=False)
     assert (out, rc) == ('', 5) and 'Error: could not write snapshot: ' in err, err

@@ -27,8 +27,8 @@ EOF
 """
 
 
-def show(m, what):
-    return m.sh(f'systemctl show -P {what} cairn')[0].strip()
+def show(m, prop):
+    return m.sh(f'systemctl show -P {prop} cairn')[0].strip()
 
 
 def test_unit(t):
@@ -41,7 +41,7 @@ def test_unit(t):
     def ctl(text, ok=True):
         return m1.sh(f'ETCDCTL_ENDPOINTS=http://10.0.0.1:2379 cairnctl {text}', ok=ok)
 
-    until('both serve', lambda: ctl('endpoint health --cluster', ok=False)[2] == 0)
+    until('both members are healthy', lambda: ctl('endpoint health --cluster', ok=False)[2] == 0)
     until('the status names the leader', lambda: show(m1, 'StatusText').startswith(('leads', 'follows m2')))
 
     pid = show(m1, 'MainPID')
@@ -50,14 +50,14 @@ def test_unit(t):
     until('the reload is logged', lambda: '"signal":"hangup"' in m1.log())
     assert show(m1, 'MainPID') == pid
     m1.sh(f'kill -9 {pid}')
-    until('systemd restarts it', lambda: show(m1, 'MainPID') not in ('0', pid))
-    until('both serve', lambda: ctl('endpoint health --cluster', ok=False)[2] == 0)
+    until('systemd restarts the member', lambda: show(m1, 'MainPID') not in ('0', pid))
+    until('both members are healthy', lambda: ctl('endpoint health --cluster', ok=False)[2] == 0)
 
     # A removed member stops, and starting it again does not cause a restart loop.
-    until('it may be removed', lambda: ctl('member remove m2', ok=False)[2] == 0)
-    until('it has ended', lambda: show(m2, 'ActiveState') in ENDED)
+    until('the member is removed', lambda: ctl('member remove m2', ok=False)[2] == 0)
+    until('the member has exited', lambda: show(m2, 'ActiveState') in ENDED)
     m2.sh('systemctl start cairn', ok=False)
-    until('it has ended again', lambda: show(m2, 'ActiveState') in ENDED)
+    until('the member has exited again', lambda: show(m2, 'ActiveState') in ENDED)
     time.sleep(3)  # longer than RestartSec
     assert show(m2, 'ActiveState') in ENDED and show(m2, 'NRestarts') == '0', m2.log()[-3000:]
 

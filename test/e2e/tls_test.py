@@ -553,7 +553,7 @@ def start_three(t, c, *args):
     return members
 
 
-def all_have(members, key, value):
+def assert_all_have(members, key, value):
     for m in members:
         assert m.tool('get', key)[0] == f'{key}\n{value}\n'
 
@@ -565,7 +565,7 @@ def test_peer_certificate_rotation(t):
     c = certs_of(t)
     members = start_three(t, c)
     members[0].tool('put', 'k', '0')
-    all_have(members, 'k', '0')
+    assert_all_have(members, 'k', '0')
     stop, errors = threading.Event(), []
     urls = ','.join(m.url for m in members)
 
@@ -598,11 +598,11 @@ def test_peer_certificate_rotation(t):
     for m in members:
         assert not m.lines('rejected connection on peer endpoint'), m.log()[-2000:]
     members[0].tool('put', 'k', '1', url=urls)
-    all_have(members, 'k', '1')
+    assert_all_have(members, 'k', '1')
     members[1].stop()
     members[1].start()
     members[0].tool('put', 'k', '2', url=urls)
-    all_have(members, 'k', '2')
+    assert_all_have(members, 'k', '2')
 
 
 def test_peers_named_by_dns(t):
@@ -611,7 +611,7 @@ def test_peers_named_by_dns(t):
     members = start_three(t, c, '--peer-client-cert-file', c.path('named.crt'), '--peer-client-key-file',
                     c.path('named.key'), '--peer-cert-allowed-hostname', 'localhost')
     members[0].tool('put', 'k', 'v')
-    all_have(members, 'k', 'v')
+    assert_all_have(members, 'k', 'v')
 
 
 def test_a_rejected_peer_certificate_is_explained_to_the_dialer(t):
@@ -692,11 +692,11 @@ def test_public_library(t):
         raise Skip('no C compiler')
     c = certs_of(t)
     (t.dir / 'lib.c').write_text(LIBRARY)
-    where = t.build / 'src' / 'programs' / 'client'
-    if b'libasan' in (where / 'libcairnclient.so').read_bytes():
+    library_dir = t.build / 'src' / 'programs' / 'client'
+    if b'libasan' in (library_dir / 'libcairnclient.so').read_bytes():
         raise Skip('the library is built for a sanitizer')
     t.run(['cc', str(t.dir / 'lib.c'), '-I', str(pathlib.Path(__file__).resolve().parents[2] / 'include'),
-           '-L', str(where), '-lcairnclient', f'-Wl,-rpath,{where}', '-o', str(t.dir / 'lib')])
+           '-L', str(library_dir), '-lcairnclient', f'-Wl,-rpath,{library_dir}', '-o', str(t.dir / 'lib')])
     s = TlsServer(t, c).start()
 
     def put(*args):
@@ -711,7 +711,7 @@ def test_public_library(t):
     assert put(s.url, files[0]).startswith('4 '), put(s.url, files[0])
 
 
-STARTS = (
+INVALID_STARTS = (
     ([], 'discovery failed',
      'TLS key/cert (--cert-file, --key-file) must be provided for client url {url} with HTTPS scheme'),
     (['--cert-file', '{server.crt}'], 'listener failed',
@@ -746,7 +746,7 @@ def test_invalid_tls_settings_fail_startup(t):
             text = text.replace('{' + n + '}', path)
         return text.replace('{url}', url)
 
-    for i, (flags, msg, error) in enumerate(STARTS):
+    for i, (flags, msg, error) in enumerate(INVALID_STARTS):
         s = TlsServer(t, c, name=f's{i}')
         s.binary = str(t.bin('etcd'))
         pair = ['--cert-file', c.path('server.crt'), '--key-file', c.path('server.key')]

@@ -72,24 +72,24 @@ def test_usage_errors_give_hints(t):
             ('cairnutl', ['restore', 'x'], 1, 'unknown command "restore"', 'cairnutl snapshot restore FILE')):
         out, err, code = t.run([str(t.bin(program)), *args], ok=False)
         assert code == rc and out == '' and error in err and advice in err and err.count('\n') < 9, (args, err)
-    for word in ('version', '-v'):
-        assert t.run([str(t.bin('cairn')), word])[0].startswith('etcd Version: ')
+    for arg in ('version', '-v'):
+        assert t.run([str(t.bin('cairn')), arg])[0].startswith('etcd Version: ')
 
 
 def test_new_disk_in_an_old_cluster(t):
     """The member's votes and log entries were lost with the old disk, so it cannot rejoin with the same ID."""
     c = Cluster(t).start()
-    gone = c.members[2]
-    gone.kill()
-    gone.data_dir.rename(t.dir / 'old')
-    gone.initial = ('existing', c.initial_cluster())
-    end = startup_error(gone)
+    lost = c.members[2]
+    lost.kill()
+    lost.data_dir.rename(t.dir / 'old')
+    lost.initial = ('existing', c.initial_cluster())
+    end = startup_error(lost)
     assert end['msg'].startswith('this disk is new'), end
     assert 'has already been bootstrapped' in end['error'], end
     command, = end['next'].split('`')[1::2]
     assert 'ETCD_NAME="m3"' in c.ctl(*command.split()[1:], members=c.members[:2])[0]
-    gone.start()
-    until('it has its vote', lambda: c.ctl('member', 'promote', 'm3', members=c.members[:2], ok=False)[2] == 0)
+    lost.start()
+    until('the learner is promoted', lambda: c.ctl('member', 'promote', 'm3', members=c.members[:2], ok=False)[2] == 0)
     c.wait()
 
 
@@ -114,7 +114,7 @@ def test_waits_for_quorum(t):
     notification = ''
     while not notification.startswith(('STATUS=leads', 'STATUS=follows m')) or 'catches up' in notification:
         notification = status.recv(4096).decode()
-    leader = until('the leader by name', lambda: [x for x in lines(c.members[0].log()) if 'leader' in x])[-1]
+    leader = until('a log line names the leader', lambda: [x for x in lines(c.members[0].log()) if 'leader' in x])[-1]
     assert leader['leader'] in ('m1', 'm2', 'm3'), leader
     assert any(' elected leader ' in x['msg'] and x['logger'] == 'raft' for x in lines(c.members[0].log()) if 'logger' in x)
 
@@ -168,8 +168,9 @@ def test_tools_at_a_terminal(t):
         return text
 
     assert 'ctrl-D' in output_of('put', 'a', typed=b'typed\n\x04') and s.ctl('get', 'a')[0] == 'a\ntyped\n\n'
-    for words in (['member', 'list'], ['endpoint', 'status'], ['endpoint', 'hashkv']):
-        assert '│' in output_of(*words) and '│' not in output_of(*words, '-w', 'simple') + output_of(*words, tool='etcdctl'), words
+    for command in (['member', 'list'], ['endpoint', 'status'], ['endpoint', 'hashkv']):
+        assert '│' in output_of(*command) and \
+            '│' not in output_of(*command, '-w', 'simple') + output_of(*command, tool='etcdctl'), command
     assert 'no such key' in output_of('get', 'none') and 'no such keys' in output_of('get', 'none', '--prefix')
     assert output_of('get', 'none', tool='etcdctl') == ''
     assert 'one of simple, table' in output_of('get', 'a', '-w', 'tabel', rc=4) and 'user add root' in output_of('auth', 'enable', rc=1)

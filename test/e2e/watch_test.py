@@ -18,9 +18,9 @@ from watch_stream import WatchStream, short  # noqa: E402
 def servers(t, *args):
     """Yields a new Cairn server and then, if available, a new etcd."""
     yield t.server(name='cairn', args=args).start()
-    given = os.environ.get('CAIRN_REFERENCE')
-    if given:
-        yield t.server(name='etcd', args=args, binary=pathlib.Path(given) / 'etcd-3.7/bin/etcd').start()
+    reference = os.environ.get('CAIRN_REFERENCE')
+    if reference:
+        yield t.server(name='etcd', args=args, binary=pathlib.Path(reference) / 'etcd-3.7/bin/etcd').start()
 
 
 def expect(w, *texts):
@@ -248,10 +248,10 @@ def test_etcdctl_3_4(t):
 
 
 def test_etcdctl_3_7(t):
-    given = os.environ.get('CAIRN_REFERENCE')
-    if not given:
+    reference = os.environ.get('CAIRN_REFERENCE')
+    if not reference:
         raise Skip('CAIRN_REFERENCE is not set')
-    etcdctl(t, str(pathlib.Path(given) / 'etcd-3.7/bin/etcdctl'))
+    etcdctl(t, str(pathlib.Path(reference) / 'etcd-3.7/bin/etcdctl'))
 
 
 def test_many_watches_on_one_stream(t):
@@ -332,7 +332,7 @@ def test_snapshot_install(t):
     assert events(w, 1) == ['PUT k=last@82 (was 79@81)']
     w.close()
     if 'applied snapshot' not in slept.log():
-        raise Skip('the member caught up from what its sockets held, without a snapshot')
+        raise Skip('the member caught up from its socket buffers, without a snapshot')
 
 
 if __name__ == '__main__':

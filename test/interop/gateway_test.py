@@ -155,7 +155,7 @@ def comparable_stream(s, path, body, headers, until):
     try:
         head = r.head()
         if head.header('Content-Length') is not None:
-            return comparable_response(r.whole(), s)
+            return comparable_response(r.read_response(), s)
         lines = read_lines(r, s, until)
     finally:
         r.close()

@@ -91,9 +91,9 @@ def hold(peers, secs):
         time.sleep(RETRY_S)
 
 
-def open_connections(endpoint, rng, most, **kw):
-    """Opens between 1 and `most` connections."""
-    return [endpoint.peer(**kw) for _ in range(rng.randint(1, most))]
+def open_connections(endpoint, rng, max_count, **kw):
+    """Opens between 1 and `max_count` connections."""
+    return [endpoint.peer(**kw) for _ in range(rng.randint(1, max_count))]
 
 
 # ---- kinds of client ----
@@ -237,7 +237,7 @@ def metrics_scrapes(endpoint, rng):
         return [p]
     c = endpoint.raw_socket()
     c.settimeout(2)
-    threading.Thread(target=h2.swallow, args=(c,), daemon=True).start()
+    threading.Thread(target=h2.discard_input, args=(c,), daemon=True).start()
     c.sendall(b'GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n' * rng.choice((10, 5000)))
     time.sleep(rng.uniform(0.5, 3))
     return [c]

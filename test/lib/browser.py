@@ -72,7 +72,7 @@ class Browser:
         """Returns the next DevTools message and records errors."""
         while b'\0' not in self.rest:
             piece = os.read(self.answer, 1 << 16)
-            assert piece, 'the browser has ended'
+            assert piece, 'the browser exited'
             self.rest += piece
         line, self.rest = self.rest.split(b'\0', 1)
         message = json.loads(line)
@@ -112,22 +112,22 @@ class Browser:
             time.sleep(0.05)
         raise AssertionError(f'never: {script}\n{self.text()}\n{self.console_errors}')
 
-    def wait_text(self, text, where='body'):
-        """Waits until the element with the selector `where` contains the text."""
-        return self.wait(f'document.querySelector({json.dumps(where)}).innerText.includes({json.dumps(text)})')
+    def wait_text(self, text, selector='body'):
+        """Waits until the element with the selector `selector` contains the text."""
+        return self.wait(f'document.querySelector({json.dumps(selector)}).innerText.includes({json.dumps(text)})')
 
-    def text(self, where='body'):
+    def text(self, selector='body'):
         """Returns the visible text of the element."""
-        return self.run(f'document.querySelector({json.dumps(where)}).innerText')
+        return self.run(f'document.querySelector({json.dumps(selector)}).innerText')
 
-    def click(self, where):
+    def click(self, selector):
         """Waits for the element and clicks it."""
-        self.wait(f'document.querySelector({json.dumps(where)})')
-        self.run(f'document.querySelector({json.dumps(where)}).click()')
+        self.wait(f'document.querySelector({json.dumps(selector)})')
+        self.run(f'document.querySelector({json.dumps(selector)}).click()')
 
-    def click_text(self, text, where='button'):
+    def click_text(self, text, selector='button'):
         """Waits for the first matching element with exactly this text and clicks it."""
-        find = f'[...document.querySelectorAll({json.dumps(where)})].find((e) => e.innerText.trim() === {json.dumps(text)})'
+        find = f'[...document.querySelectorAll({json.dumps(selector)})].find((e) => e.innerText.trim() === {json.dumps(text)})'
         self.wait(find)
         self.run(f'{find}.click()')
 
@@ -143,8 +143,8 @@ class Browser:
         self.call('Input.dispatchKeyEvent', type='keyDown', key=key, windowsVirtualKeyCode=code, **more)
         self.call('Input.dispatchKeyEvent', type='keyUp', key=key, windowsVirtualKeyCode=code)
 
-    def screenshot(self, path, is_whole=False):
+    def screenshot(self, path, is_full_page=False):
         """Saves a PNG of the viewport, or of the whole page."""
-        data = self.call('Page.captureScreenshot', format='png', captureBeyondViewport=is_whole)['data']
+        data = self.call('Page.captureScreenshot', format='png', captureBeyondViewport=is_full_page)['data']
         with open(path, 'wb') as f:
             f.write(base64.b64decode(data))

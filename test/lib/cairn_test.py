@@ -29,7 +29,7 @@ class Skip(Exception):
 
 
 PORTS = range(15000, 32000)  # below the kernel's ephemeral port range
-_kept = []  # abstract Unix sockets that reserve ports until this process exits
+_reservations = []  # abstract Unix sockets that reserve ports until this process exits
 
 
 def free_port():
@@ -38,27 +38,29 @@ def free_port():
     Test scripts run in parallel, and a stopped member must get its ports back when it restarts.
     """
     for port in random.sample(PORTS, len(PORTS)):
-        mark = socket.socket(socket.AF_UNIX)
+        reservation = socket.socket(socket.AF_UNIX)
         try:
-            mark.bind(f'\0cairn-test-port-{port}')
+            reservation.bind(f'\0cairn-test-port-{port}')
             with socket.socket() as s:
                 s.bind(('127.0.0.1', port))
         except OSError:
-            mark.close()
+            reservation.close()
             continue
-        _kept.append(mark)
+        _reservations.append(reservation)
         return port
     raise AssertionError('no free port')
 
 
-def until(what, probe, secs=HANG_S):
-    """Polls probe() until it returns a truthy value, and returns that value. Fails with `what` after `secs` seconds."""
+def until(description, probe, secs=HANG_S):
+    """Polls probe() until it returns a truthy value, and returns that value. Fails with `description` after
+    `secs` seconds.
+    """
     end = time.monotonic() + secs
     while time.monotonic() < end:
         if got := probe():
             return got
         time.sleep(0.1)
-    raise AssertionError(f'timed out waiting for: {what}')
+    raise AssertionError(f'timed out waiting for: {description}')
 
 
 class Server:
@@ -108,7 +110,7 @@ class Server:
         end = time.monotonic() + HANG_S
         while time.monotonic() < end:
             if self.process.poll() is not None:
-                raise AssertionError(f'{self.binary} ended with {self.process.returncode}:\n'
+                raise AssertionError(f'{self.binary} exited with {self.process.returncode}:\n'
                                      + self.log()[-3000:])
             try:
                 if 'true' in self.get('/health', timeout=2)[1]:
@@ -159,9 +161,9 @@ class Server:
         except urllib.error.HTTPError as e:
             return e.code, e.read().decode()
 
-    def ctl(self, *args, ctl='cairnctl', **how):
+    def ctl(self, *args, ctl='cairnctl', **kw):
         """Runs the tool `ctl` against this server. Keyword arguments and result are those of Test.run."""
-        return self.t.run([str(self.t.bin(ctl)), '--endpoints', self.endpoint, *args], **how)
+        return self.t.run([str(self.t.bin(ctl)), '--endpoints', self.endpoint, *args], **kw)
 
     def json(self, *args, ctl='cairnctl'):
         """Runs the tool with `-w json` and returns the parsed output."""

@@ -98,7 +98,7 @@ class Cluster:
         r = None
         while time.monotonic() < end:
             for m in members:
-                assert m.is_running(), f'{m.name} ended with {m.process.poll()}:\n' + m.log()[-3000:]
+                assert m.is_running(), f'{m.name} exited with {m.process.poll()}:\n' + m.log()[-3000:]
             r = self.ctl('endpoint', 'health', members=members, ok=False)
             if r[2] == 0:
                 return self
@@ -151,14 +151,14 @@ class Cluster:
         out = []
         for m in members:
             # A compaction revision is answered from a cache that a restart clears. Revision 0 never is.
-            ask = 0 if wants_stored else rev
+            request_rev = 0 if wants_stored else rev
             for _ in range(300):
-                r = self.ctl('endpoint', 'hashkv', f'--rev={ask}', '-w', 'json', ctl=ctl, members=[m], ok=False)
-                at = ask or (json.loads(r[0])[0]['HashKV']['header']['revision'] if r[2] == 0 else 0)
+                r = self.ctl('endpoint', 'hashkv', f'--rev={request_rev}', '-w', 'json', ctl=ctl, members=[m], ok=False)
+                at = request_rev or (json.loads(r[0])[0]['HashKV']['header']['revision'] if r[2] == 0 else 0)
                 if r[2] == 0 and at == rev:
                     break
                 if at > rev:
-                    ask = rev
+                    request_rev = rev
                 else:
                     time.sleep(0.1)
             assert r[2] == 0 and at == rev, r

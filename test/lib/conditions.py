@@ -27,27 +27,27 @@ def read_table():
 TABLE = read_table()
 
 
-def active_conditions(page):
-    """Returns the names of the conditions that /metrics shows as active. `page` is any object with Server.get."""
-    return set(re.findall(r'^cairn_condition\{.*condition="(\w+)".*\} 1$', page.get('/metrics')[1], re.M))
+def active_conditions(http):
+    """Returns the names of the conditions that /metrics shows as active. `http` is any object with Server.get."""
+    return set(re.findall(r'^cairn_condition\{.*condition="(\w+)".*\} 1$', http.get('/metrics')[1], re.M))
 
 
-def expect_condition(server, name, page=None, ctl=None, secs=HANG_S):
+def expect_condition(server, name, http=None, ctl=None, secs=HANG_S):
     """Waits for the condition and checks every health output. Returns the findings of `doctor` that report it.
 
-    `page` and `ctl` replace server.get and server.ctl if the member needs TLS.
+    `http` and `ctl` replace server.get and server.ctl if the member needs TLS.
     """
-    page, ctl, row = page or server, ctl or server.ctl, TABLE[name]
-    active = until(f'condition {name}', lambda: (now := active_conditions(page)) & {name} and now, secs)
+    http, ctl, row = http or server, ctl or server.ctl, TABLE[name]
+    active = until(f'condition {name}', lambda: (now := active_conditions(http)) & {name} and now, secs)
     # A busy machine can add a stalled disk or a starved CPU at any moment.
     probes = {probe for other in active for probe in TABLE[other]['probes']}
     is_busy = re.compile('stalled|STALLED|starves').search
 
-    assert (page.get('/livez')[0] == 503) == ('livez' in probes), page.get('/livez')
-    status, body = page.get('/readyz?exclude=linearizable_read')
+    assert (http.get('/livez')[0] == 503) == ('livez' in probes), http.get('/livez')
+    status, body = http.get('/readyz?exclude=linearizable_read')
     assert (status == 503) == ('readyz' in probes) or is_busy(body), (status, body)
     assert 'readyz' not in row['probes'] or f'[-]{row["check"]} failed' in body, body
-    status, body = page.get('/health')
+    status, body = http.get('/health')
     assert (status == 503) == ('health' in probes) or is_busy(body), (status, body)
     assert 'health' not in row['probes'] or json.loads(body)['reason'] in {TABLE[c].get('reason') for c in active}, body
     errors = json.loads(ctl('endpoint', 'status', '-w', 'json')[0])[0]['Status'].get('errors', [])
@@ -60,6 +60,6 @@ def expect_condition(server, name, page=None, ctl=None, secs=HANG_S):
     return findings
 
 
-def expect_cleared(page, name):
+def expect_cleared(http, name):
     """Waits until the condition is no longer active."""
-    until(f'the end of {name}', lambda: name not in active_conditions(page))
+    until(f'{name} is cleared', lambda: name not in active_conditions(http))

@@ -43,7 +43,7 @@ def wait_for_writes_at(c, m):
         if r[2] == 0:
             return time.monotonic() - begin
         time.sleep(0.05)
-    raise AssertionError(f'{m.name} does not come back: {r}\n{m.log()[-3000:]}')
+    raise AssertionError(f'{m.name} did not recover: {r}\n{m.log()[-3000:]}')
 
 
 def restart(c, m):
@@ -59,12 +59,12 @@ def transfer_leadership(c, m):
     c.ctl('move-leader', f'{c.status([to])[to.url]["header"]["member_id"]:x}', members=[m])
 
 
-def writes_during(c, what, rounds=1, writers=30):
-    """Calls what(cluster, leader) while writers use all endpoints. Returns (operations, failed operations)."""
+def writes_during(c, action, rounds=1, writers=30):
+    """Calls action(cluster, leader) while writers use all endpoints. Returns (operations, failed operations)."""
     clients = history.Clients(c, ['writers', 'w/', writers], timeout_ms=10000)
     wait_for_writes(clients, 0)
     for _ in range(rounds):
-        what(c, c.leader())
+        action(c, c.leader())
         wait_for_writes(clients, time.monotonic())
     ops = clients.stop()
     return ops, [o for o in ops if o.outcome != 'ok']
@@ -124,8 +124,8 @@ def faults(network):
     kinds = [('kill -9', lambda m: m.kill(), lambda m: m.start()), ('SIGSTOP', stop, resume)]
     if network is not None:
         kinds.append(('cut', network.cut, network.heal))
-    return [(f'{name} of {who}', who == 'the leader', begin, end)
-            for name, begin, end in kinds for who in ('the leader', 'a follower')]
+    return [(f'{name} of {role}', role == 'the leader', begin, end)
+            for name, begin, end in kinds for role in ('the leader', 'a follower')]
 
 
 def pick(c, of_leader):
@@ -149,14 +149,14 @@ def run(c, network, rounds=1, hold_s=HOLD_S):
         begin(m)
         wait_for_writes(clients, time.monotonic())
         time.sleep(max(0, start + hold_s - time.monotonic()))
-        over = time.monotonic()
+        ended_at = time.monotonic()
         end(m)
         returns.setdefault(name, []).append(wait_for_writes_at(c, m))
-        spans.append((name, start, over))
+        spans.append((name, start, ended_at))
     ops = clients.stop()
     silence = {}
-    for name, start, over in spans:
-        silence.setdefault(name, []).append(history.longest_silence(ops, start, over))
+    for name, start, ended_at in spans:
+        silence.setdefault(name, []).append(history.longest_silence(ops, start, ended_at))
     return ops, silence, returns
 
 
@@ -216,7 +216,7 @@ def make_leader(c, m, wanted):
         to = m if wanted else next(o for o in c.members if o is not m)
         ident = c.status([to])[to.url]['header']['member_id']
         c.ctl('move-leader', f'{ident:x}', members=[leader], ok=False)
-    raise AssertionError('leadership does not move')
+    raise AssertionError('leadership was not transferred')
 
 
 def exhaust_disk(c, m, filler, count=40):
@@ -249,7 +249,7 @@ def full_disk(t, of_leader, binary=None):
         begin = time.monotonic()
         c.had_ended = exhaust_disk(c, m, disk / 'filler')
         wait_for_writes(clients, time.monotonic())
-        over = time.monotonic()
+        ended_at = time.monotonic()
         (disk / 'filler').unlink()
         if not m.is_running():
             m.start()
@@ -259,4 +259,4 @@ def full_disk(t, of_leader, binary=None):
         check(c, ops)
         for member in c.members:
             member.kill()
-    return c, m, history.longest_silence(ops, begin, over)
+    return c, m, history.longest_silence(ops, begin, ended_at)

@@ -27,7 +27,7 @@ class Call:
         self.process.stdin.close()
         self.bytes = b''
 
-    def _more(self, end):
+    def _read_more(self, end):
         with selectors.DefaultSelector() as s:
             s.register(self.process.stdout, selectors.EVENT_READ)
             if not s.select(max(0, end - time.monotonic())):
@@ -42,15 +42,15 @@ class Call:
             if length is not None and len(self.bytes) >= 5 + length:
                 out, self.bytes = self.bytes[5:5 + length], self.bytes[5 + length:]
                 return out
-            got = self._more(end)
-            assert got is not None, 'no answer'
+            got = self._read_more(end)
+            assert got is not None, 'no response'
             if got == b'':
                 return None
             self.bytes += got
 
     def is_waiting(self, secs=0.3):
         """Returns True if nothing has arrived and nothing arrives within `secs` seconds."""
-        return self.bytes == b'' and self._more(time.monotonic() + secs) is None
+        return self.bytes == b'' and self._read_more(time.monotonic() + secs) is None
 
     def status(self, hang=HANG_S):
         """Waits for the end of the call. Returns (gRPC code, message)."""

@@ -60,10 +60,10 @@ def integer(data, at, bits):
 
 def text(data, at):
     """Decodes an HPACK string literal. Returns (bytes, next offset)."""
-    is_coded = data[at] & 128
+    is_huffman = data[at] & 128
     length, at = integer(data, at, 7)
     raw = data[at:at + length]
-    return (huffman(raw) if is_coded else raw), at + length
+    return (huffman(raw) if is_huffman else raw), at + length
 
 
 def literals(block):
@@ -129,9 +129,9 @@ class Client:
         except OSError as e:
             raise ConnectionLost(str(e)) from e
         self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.next_id, self.streams, self.given = 1, {}, 0
+        self.next_id, self.streams, self.unreturned_bytes = 1, {}, 0
         self.buffer = bytearray()
-        self.is_gone = False
+        self.is_closed = False
         self.send(PREFACE + frame(SETTINGS, 0, 0, struct.pack('>HIHI', 1, 0, 4, window)) +
                   frame(WINDOW, 0, 0, struct.pack('>I', WINDOW_BYTES - 65535)))
 
@@ -139,7 +139,7 @@ class Client:
         try:
             self.sock.sendall(data)
         except OSError as e:
-            self.is_gone = True
+            self.is_closed = True
             raise ConnectionLost(str(e)) from e
 
     def open(self, path, body=None, end=True, headers=()):
@@ -163,10 +163,10 @@ class Client:
         try:
             got = self.sock.recv(READ_BYTES)
         except OSError as e:
-            self.is_gone = True
+            self.is_closed = True
             raise ConnectionLost(str(e)) from e
         if not got:
-            self.is_gone = True
+            self.is_closed = True
             raise ConnectionLost('the connection was closed')
         self.buffer += got
         at = 0
@@ -174,18 +174,18 @@ class Client:
             length = int.from_bytes(self.buffer[at:at + 3], 'big')
             if len(self.buffer) - at < 9 + length:
                 break
-            self.take(self.buffer[at + 3], self.buffer[at + 4], int.from_bytes(self.buffer[at + 5:at + 9], 'big'),
-                      self.buffer[at + 9:at + 9 + length])
+            self.handle_frame(self.buffer[at + 3], self.buffer[at + 4], int.from_bytes(self.buffer[at + 5:at + 9], 'big'),
+                              self.buffer[at + 9:at + 9 + length])
             at += 9 + length
         del self.buffer[:at]
 
-    def take(self, kind, flags, number, payload):
+    def handle_frame(self, kind, flags, number, payload):
         if kind == SETTINGS and not flags & ACK:
             self.send(frame(SETTINGS, ACK, 0))
         elif kind == PING and not flags & ACK:
             self.send(frame(PING, ACK, 0, bytes(payload)))
         elif kind == GOAWAY:
-            self.is_gone = True
+            self.is_closed = True
         stream = self.streams.get(number)
         if stream is None:
             return
@@ -201,10 +201,10 @@ class Client:
             stream.status = stream.status or (2, 'ended without a status')
 
     def return_window(self, number, count):
-        self.given += count
-        if self.given > WINDOW_BYTES // 4:
-            self.send(frame(WINDOW, 0, 0, struct.pack('>I', self.given)))
-            self.given = 0
+        self.unreturned_bytes += count
+        if self.unreturned_bytes > WINDOW_BYTES // 4:
+            self.send(frame(WINDOW, 0, 0, struct.pack('>I', self.unreturned_bytes)))
+            self.unreturned_bytes = 0
 
     def grow(self, number, count):
         """Increases the flow control window of a stream by `count` bytes."""
@@ -231,5 +231,5 @@ class Client:
         return self.finish(self.open(path, body, headers=headers))[0]
 
     def close(self):
-        self.is_gone = True
+        self.is_closed = True
         self.sock.close()

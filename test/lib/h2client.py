@@ -73,7 +73,7 @@ class Client:
         """Sends a WINDOW_UPDATE of `by` bytes."""
         self.frame(WINDOW, 0, stream, struct.pack('>I', by))
 
-    def _take(self, n):
+    def _read_exactly(self, n):
         while len(self.buffer) < n:
             got = self.sock.recv(65536)
             if not got:
@@ -84,10 +84,10 @@ class Client:
 
     def read_frame(self):
         """Returns the next (type, flags, stream, payload). Acknowledges SETTINGS and PING."""
-        head = self._take(9)
+        head = self._read_exactly(9)
         length = int.from_bytes(head[:3], 'big')
         kind, flags, stream = head[3], head[4], int.from_bytes(head[5:9], 'big')
-        payload = self._take(length)
+        payload = self._read_exactly(length)
         if kind == SETTINGS and not flags & ACK:
             self.frame(SETTINGS, ACK, 0, b'')
         elif kind == PING and not flags & ACK:
@@ -107,13 +107,13 @@ class Client:
 
     def drain(self, stream, consume=True):
         """Reads the stream to its end, replenishing its window if `consume` is set. Returns the DATA bytes received."""
-        given = 0
+        returned = 0
         while stream not in self.ended:
             self.read_frame()
             got = self.data_bytes.get(stream, 0)
-            if consume and got - given > 16384:
-                self.grow(stream, got - given)
-                given = got
+            if consume and got - returned > 16384:
+                self.grow(stream, got - returned)
+                returned = got
         return self.data_bytes.get(stream, 0)
 
     def close(self):

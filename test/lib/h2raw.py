@@ -61,7 +61,7 @@ def settings(*pairs):
     return frame(SETTINGS, 0, 0, b''.join(struct.pack('>HI', k, v) for k, v in pairs))
 
 
-def swallow(s):
+def discard_input(s):
     """Discards all input from the socket until it is closed."""
     try:
         while s.recv(1 << 20):
@@ -186,7 +186,7 @@ class Peer:
     def drain(self):
         """Discards all further input in a background thread. Returns self."""
         def run():
-            swallow(self.s)
+            discard_input(self.s)
             self.is_closed_by_server = True
         self.s.settimeout(None)
         threading.Thread(target=run, daemon=True).start()
@@ -201,7 +201,7 @@ class Peer:
             f = self.read()
             if f is None or want(*f):
                 return f
-        raise AssertionError('nothing of what was waited for came')
+        raise AssertionError('the expected frame did not arrive')
 
     def ends(self, *codes):
         """Asserts that the server closes the connection, and that a GOAWAY, if any, has one of these codes."""
@@ -227,11 +227,11 @@ class Peer:
         """Asserts that a PING is acknowledged, which shows that the server has read all earlier frames."""
         self.send(frame(PING, 0, 0, b'are you?'))
         f = self.until(lambda k, fl, st, p: k == GOAWAY or (k == PING and fl & ACK and p == b'are you?'))
-        assert f is not None and f[0] == PING, f'the connection was ended: {f}'
+        assert f is not None and f[0] == PING, f'the server ended the connection: {f}'
 
     def answer(self, sid):
         """Reads the stream to its end. Returns (concatenated header blocks, body). Fails on a reset."""
-        heads, body = b'', bytearray()
+        header_block, body = b'', bytearray()
         while True:
             f = self.read()
             assert f is not None, 'the connection was closed'
@@ -239,11 +239,11 @@ class Peer:
             if st != sid:
                 continue
             assert kind != RST, 'reset with ' + str(int.from_bytes(payload, 'big'))
-            heads += payload if kind in (HEADERS, CONT) else b''
+            header_block += payload if kind in (HEADERS, CONT) else b''
             if kind == DATA:
                 body += payload
             if kind in (DATA, HEADERS) and flags & END_STREAM:
-                return heads, bytes(body)
+                return header_block, bytes(body)
 
     def close(self):
         self.s.close()

@@ -22,9 +22,9 @@ def parse(text):
 
 
 class Clients:
-    """A running history program. `what` is its workload, such as ['stream', prefix, ...] or ['mix', prefix, ...]."""
+    """A running history program. `workload` is a list such as ['stream', prefix, ...] or ['mix', prefix, ...]."""
 
-    def __init__(self, cluster, what, timeout_ms=3000, members=None, name='history'):
+    def __init__(self, cluster, workload, timeout_ms=3000, members=None, name='history'):
         t = cluster.t
         self.path = t.dir / f'{name}.txt'
         endpoints = ','.join(m.url for m in members or cluster.members)
@@ -33,7 +33,7 @@ class Clients:
         if cluster.certs:
             cmd += ['--certs', str(cluster.certs)]
         with open(self.path, 'wb') as out:
-            self.process = subprocess.Popen(cmd + [str(w) for w in what], stdout=out)
+            self.process = subprocess.Popen(cmd + [str(w) for w in workload], stdout=out)
         t.processes.append(self.process)
 
     def stop(self):
@@ -60,9 +60,9 @@ def check_revisions(ops):
         while at < len(done) and done[at].ret < o.call:
             newest = max(newest, done[at].revision)
             at += 1
-        assert o.revision >= newest, f'the revision went back to {o.revision} from {newest}: {o}'
+        assert o.revision >= newest, f'the revision decreased to {o.revision} from {newest}: {o}'
     writes = [o.revision for o in done if o.kind != 'get' and o.outcome == 'ok']
-    assert len(writes) == len(set(writes)), 'two writes have one revision'
+    assert len(writes) == len(set(writes)), 'two writes have the same revision'
 
 
 def check_stored(ops, kvs):

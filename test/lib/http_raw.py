@@ -44,8 +44,8 @@ class Request:
             self.socket = context.wrap_socket(self.socket, server_hostname='localhost')
         self.method, self.chunked = method, chunked
         fields = [('Host', f'{host}:{port}'), *headers]
-        given = {k.lower() for k, _ in headers}
-        if 'host' in given:
+        header_names = {k.lower() for k, _ in headers}
+        if 'host' in header_names:
             fields.pop(0)
         if chunked:
             fields.append(('Transfer-Encoding', 'chunked'))
@@ -73,15 +73,15 @@ class Request:
         self.data += piece
         return bool(piece)
 
-    def until(self, mark):
-        while mark not in self.data:
-            assert self.fill(), f'the connection ended: {self.data!r}'
-        out, self.data = self.data.split(mark, 1)
+    def until(self, delimiter):
+        while delimiter not in self.data:
+            assert self.fill(), f'the connection was closed: {self.data!r}'
+        out, self.data = self.data.split(delimiter, 1)
         return out
 
     def exactly(self, n):
         while len(self.data) < n:
-            assert self.fill(), f'the connection ended: {self.data[:200]!r}'
+            assert self.fill(), f'the connection was closed: {self.data[:200]!r}'
         out, self.data = self.data[:n], self.data[n:]
         return out
 
@@ -119,7 +119,7 @@ class Request:
                 return
             rest += piece
 
-    def whole(self):
+    def read_response(self):
         """Reads and returns the complete Response."""
         a = self.head()
         length = a.header('Content-Length')
@@ -147,7 +147,7 @@ def request(port, method, path, body=b'', headers=(), **kw):
     """Sends one request on a new connection and returns the Response."""
     r = Request(port, method, path, body, headers, **kw)
     try:
-        return r.whole()
+        return r.read_response()
     finally:
         r.close()
 

@@ -129,7 +129,7 @@ class Api:
                 self.client = grpc_client.Client(ports[self.at % len(ports)])
             except ConnectionLost:
                 self.at += 1
-                assert time.monotonic() < end, 'no member answers'
+                assert time.monotonic() < end, 'no member responds'
                 time.sleep(0.02)
         return self.client
 
@@ -225,7 +225,7 @@ class Store:
             assert len(r.responses) == 1 and r.responses[0][0] == 2, r.responses
             self.note(r.rev, key, Kv(key, r.rev, r.rev, 1, value, lease))
             return
-        assert was_lost and not r.responses, f'{key} was not there'
+        assert was_lost and not r.responses, f'{key} did not exist'
         got = self.api.range(key).kvs[0]
         assert got.value == value, got
         self.resolved += 1

@@ -96,7 +96,7 @@ class Watch:
         events = [v for n, v in f if n == 11]
         if not events:
             if not one.get(3):
-                assert rev >= self.bookmark, 'a bookmark went back'
+                assert rev >= self.bookmark, 'the bookmark revision decreased'
                 self.counts['progress' if ident == -1 else 'bookmarks'] += 1
                 self.synced_rev = self.bookmark = max(rev, self.bookmark)
                 self.next_rev = max(self.next_rev, rev + 1)
@@ -104,7 +104,7 @@ class Watch:
         revs = []
         for data in events:
             mod, text = event_line(data)
-            assert mod >= self.next_rev, f'watch {self.number}: revision {mod}, wanted from {self.next_rev} on'
+            assert mod >= self.next_rev, f'watch {self.number}: revision {mod}, expected at least {self.next_rev}'
             assert not revs or mod >= revs[-1], 'out of order'
             revs.append(mod)
             self.out.write(text + '\n')
@@ -134,32 +134,32 @@ class Follower:
     """
 
     def __init__(self, watches, pipe):
-        self.pipe, self.made = pipe, [Watch(*w) for w in watches]
-        self.wanted, self.is_over = None, False
+        self.pipe, self.watches = pipe, [Watch(*w) for w in watches]
+        self.wanted, self.is_done = None, False
         self.sel = selectors.DefaultSelector()
         self.sel.register(pipe, selectors.EVENT_READ, None)
 
     def run(self):
-        while not self.is_over:
-            for w in self.made:
+        while not self.is_done:
+            for w in self.watches:
                 if w.client is None and w.connect():
                     self.sel.register(w.client.sock, selectors.EVENT_READ, w)
             for key, _ in self.sel.select(0.05):
                 if key.data is None:
                     self.wanted = self.pipe.recv()
-                    self.is_over = self.wanted is None
+                    self.is_done = self.wanted is None
                 else:
-                    self.tried(key.data, Watch.read)
-            for w in self.made:
-                self.tried(w, Watch.request)
-            if self.wanted is not None and all(w.synced_rev >= self.wanted for w in self.made):
+                    self.call_or_drop(key.data, Watch.read)
+            for w in self.watches:
+                self.call_or_drop(w, Watch.request)
+            if self.wanted is not None and all(w.synced_rev >= self.wanted for w in self.watches):
                 self.wanted = None
                 self.pipe.send(True)
-        for w in self.made:
+        for w in self.watches:
             w.out.close()
-        return [w.counts for w in self.made]
+        return [w.counts for w in self.watches]
 
-    def tried(self, w, fn):
+    def call_or_drop(self, w, fn):
         try:
             fn(w)
         except ConnectionLost:
@@ -175,24 +175,24 @@ class Watches:
 
     def start(self, specs, ports):
         """Starts a process with one watch per (key, end, start revision) in `specs`."""
-        mine = []
+        group = []
         for key, end, rev in specs:
             number = len(self.specs)
             path = self.t.dir / f'watch-{number}.txt'
             self.specs.append((key, end, rev, path))
-            mine.append((number, key, end, rev, ports, path))
+            group.append((number, key, end, rev, ports, path))
         ours, theirs = multiprocessing.Pipe()
-        p = multiprocessing.Process(target=run, args=(mine, theirs), daemon=True)
+        p = multiprocessing.Process(target=run, args=(group, theirs), daemon=True)
         p.start()
         self.groups.append((p, ours))
 
-    def request(self, what):
-        """Sends `what` to every process and returns their replies."""
+    def request(self, message):
+        """Sends `message` to every process and returns their replies."""
         for _, pipe in self.groups:
-            pipe.send(what)
+            pipe.send(message)
         answers = []
         for _, pipe in self.groups:
-            assert pipe.poll(HANG_S * 5), 'watches do not get there'
+            assert pipe.poll(HANG_S * 5), 'the watches did not reach the revision'
             answers.append(pipe.recv())
             assert not isinstance(answers[-1], str), answers[-1]
         return answers

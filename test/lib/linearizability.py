@@ -95,5 +95,5 @@ def check(ops, steps_max=STEPS_MAX):
         s = Search(own, steps_max)
         if not s.run():
             lines = '\n'.join(str(tuple(o)) for o in s.ops)
-            return f'{key}: no order fits ({s.longest} of {bin(s.needed).count("1")} do)\n{lines}'
+            return f'{key}: not linearizable (at most {s.longest} of {bin(s.needed).count("1")} operations fit)\n{lines}'
     return None

@@ -9,11 +9,11 @@ def login(port, name, password):
     c = Client(port, timeout=HANG_S)
     try:
         stream = c.call('/etcdserverpb.Auth/Authenticate', field(1, name.encode()) + field(2, password.encode()))
-        data, is_over = b'', False
-        while not is_over:
+        data, has_ended = b'', False
+        while not has_ended:
             kind, flags, at, payload = c.read_frame()
             data += payload if at == stream and kind == DATA else b''
-            is_over = at == stream and flags & END_STREAM
+            has_ended = at == stream and flags & END_STREAM
         return dict(fields(data[5:]))[2].decode()
     finally:
         c.close()

@@ -8,14 +8,14 @@ import signal
 from cairn_test import until
 
 KEYS = 30
-LATE = 'late'
+UNACKED_KEY = 'late'
 
 
-def files_of(folder):
+def files_of(directory):
     """Returns {relative path: (mode, size, SHA-256)} for every file below the directory."""
-    return {str(p.relative_to(folder)): (p.stat().st_mode, p.stat().st_size,
-                                         hashlib.sha256(p.read_bytes()).hexdigest())
-            for p in sorted(folder.rglob('*')) if p.is_file()}
+    return {str(p.relative_to(directory)): (p.stat().st_mode, p.stat().st_size,
+                                            hashlib.sha256(p.read_bytes()).hexdigest())
+            for p in sorted(directory.rglob('*')) if p.is_file()}
 
 
 def lose(cluster):
@@ -29,11 +29,11 @@ def lose(cluster):
     revision = cluster.json('get', 'k0')['header']['revision']
     leader = cluster.leader()
     # All members know that the last write is committed.
-    until('all have applied it', lambda: len({s['raftAppliedIndex'] for s in cluster.status().values()}) == 1)
+    until('all members have the same applied index', lambda: len({s['raftAppliedIndex'] for s in cluster.status().values()}) == 1)
     others = [m for m in cluster.members if m is not leader]
     for m in others:
         m.process.send_signal(signal.SIGSTOP)
-    assert cluster.ctl('put', LATE, 'x', '--command-timeout=1s', members=[leader], ok=False)[2] != 0
+    assert cluster.ctl('put', UNACKED_KEY, 'x', '--command-timeout=1s', members=[leader], ok=False)[2] != 0
     for m in cluster.members:
         m.kill()
     for m in others:
@@ -52,19 +52,19 @@ def recover(t, data_dir, file, *flags):
     """
     before = files_of(data_dir)
     seen = json.loads(utl(t, 'recover', data_dir, *flags, '-w', 'json')[0])
-    made = json.loads(utl(t, 'recover', data_dir, file, *flags, '-w', 'json')[0])
+    report = json.loads(utl(t, 'recover', data_dir, file, *flags, '-w', 'json')[0])
     assert files_of(data_dir) == before
     assert not file.with_name(f'{file.name}.part').exists()
-    return seen, made
+    return seen, report
 
 
-def restore(t, cluster, made, program='cairnutl'):
+def restore(t, cluster, report, program='cairnutl'):
     """Runs the printed restore commands, with a separate directory per member because all share one machine.
 
     Checks that the new cluster serves all keys, including the unacknowledged one.
     """
-    assert [r['name'] for r in made['restore']] == [m.name for m in cluster.members]
-    for m, r in zip(cluster.members, made['restore']):
+    assert [r['name'] for r in report['restore']] == [m.name for m in cluster.members]
+    for m, r in zip(cluster.members, report['restore']):
         command = shlex.split(r['command'])
         assert command[0] == 'cairnutl'
         m.data_dir = t.dir / f'new-{m.name}'
@@ -73,7 +73,7 @@ def restore(t, cluster, made, program='cairnutl'):
     cluster.start()
     for i in range(KEYS):
         assert cluster.ctl('get', f'k{i}')[0] == f'k{i}\nv{i}\n'
-    assert cluster.ctl('get', LATE)[0] == f'{LATE}\nx\n'
+    assert cluster.ctl('get', UNACKED_KEY)[0] == f'{UNACKED_KEY}\nx\n'
     assert cluster.json('get', 'k0')['header']['revision'] > 1_000_000_000
     cluster.ctl('put', 'after', '1')
     cluster.assert_equal()

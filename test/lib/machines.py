@@ -94,7 +94,7 @@ def group_root():
     for line in pathlib.Path('/proc/self/mounts').read_text().splitlines():
         if line.split()[2] == 'cgroup2':
             return pathlib.Path(line.split()[1])
-    raise Skip('no control groups of version 2 here')
+    raise Skip('cgroup v2 is not available')
 
 
 class Machine:
@@ -131,7 +131,8 @@ class Machine:
 
     def remove_cgroup(self):
         for path, _, _ in os.walk(self.group, topdown=False):
-            until('its processes have ended', lambda p=path: 'populated 0' in pathlib.Path(p, 'cgroup.events').read_text())
+            until('the processes of the machine have exited',
+                  lambda p=path: 'populated 0' in pathlib.Path(p, 'cgroup.events').read_text())
             os.rmdir(path)
 
     def enter(self, *more):

@@ -44,9 +44,9 @@ def enter():
 def redirect_resolver():
     """Points /etc/resolv.conf at 127.0.0.1. Raises Skip unless enter() succeeded."""
     if OUTSIDE not in os.environ:
-        raise Skip('a name server of its own needs root, util-linux, iproute2 and namespaces')
+        raise Skip('a private name server needs root, util-linux, iproute2 and namespaces')
     inside, outside = namespaces().split(), os.environ[OUTSIDE].split()
-    assert all(a != b for a, b in zip(inside, outside)), 'not in namespaces of its own'
+    assert all(a != b for a, b in zip(inside, outside)), 'not running in private namespaces'
     subprocess.run(['ip', 'link', 'set', 'lo', 'up'], check=True)
     with tempfile.NamedTemporaryFile('w') as f:
         f.write(RESOLV_CONF)
@@ -102,7 +102,7 @@ class NameServer:
 
     def answer(self, packet, size_max):
         """Returns the response packet, truncated if it exceeds `size_max` bytes."""
-        name, kind, asked = parse_question(packet)
+        name, kind, question = parse_question(packet)
         self.queries.append((name, TYPES.get(kind, str(kind))))
         known = {n for n, _ in self.records}
         values = self.records.get((name, TYPES.get(kind)), [])
@@ -110,6 +110,6 @@ class NameServer:
         body = b''.join(b'\xc0\x0c' + struct.pack('>HHIH', kind, 1, 60, len(d)) + d
                         for d in (data(kind, v) for v in values))
         flags, count = 0x8180 | code, len(values)
-        if 12 + len(asked) + len(body) > size_max:
+        if 12 + len(question) + len(body) > size_max:
             flags, count, body = flags | 0x0200, 0, b''  # TC bit: the client retries over TCP
-        return packet[:2] + struct.pack('>HHHHH', flags, 1, count, 0, 0) + asked + body
+        return packet[:2] + struct.pack('>HHHHH', flags, 1, count, 0, 0) + question + body

@@ -49,7 +49,7 @@ class Network:
 
     def __enter__(self):
         if ip('netns', 'add', f'cairn-{self.id}-try', ok=False).returncode != 0:
-            raise Skip('this kernel or container gives no network namespaces')
+            raise Skip('this kernel or container does not support network namespaces')
         ip('netns', 'del', f'cairn-{self.id}-try')
         try:
             self.make()
@@ -61,7 +61,7 @@ class Network:
     def make(self):
         for side, bridge in self.bridges.items():
             if ip('link', 'add', bridge, 'type', 'bridge', ok=False).returncode != 0:
-                raise Skip('this kernel or container gives no bridges')
+                raise Skip('this kernel or container does not support bridges')
             ip('addr', 'add', host(side, 254) + '/24', 'dev', bridge)
             ip('link', 'set', bridge, 'up')
         for number, m in enumerate(self.cluster.members, 1):

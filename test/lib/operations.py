@@ -35,7 +35,7 @@ def read(path=PAGE):
             mark = None
         elif mark is not None:
             lines.append(line)
-    assert mark is None, f'{section}: a block without an end'
+    assert mark is None, f'{section}: unterminated code block'
     return blocks
 
 
@@ -68,12 +68,12 @@ def configured(t, install):
     The layer is built once per run. Otherwise each machine would configure the tree, which dominates the test time.
     """
     if install not in _configured:
-        folder = tempfile.TemporaryDirectory(prefix='cairn-configured-')
+        directory = tempfile.TemporaryDirectory(prefix='cairn-configured-')
         for name in ('up', 'work'):
-            (pathlib.Path(folder.name) / name).mkdir()
-        env = dict(os.environ, REPO=str(ROOT), LAYER=folder.name, INSTALL=install, BUILD=t.build.name)
+            (pathlib.Path(directory.name) / name).mkdir()
+        env = dict(os.environ, REPO=str(ROOT), LAYER=directory.name, INSTALL=install, BUILD=t.build.name)
         r = subprocess.run(['unshare', '--mount', 'sh', '-ec', CONFIGURE], env=env, capture_output=True, timeout=HANG_S * 3)
-        _configured[install] = folder if r.returncode == 0 else None
+        _configured[install] = directory if r.returncode == 0 else None
     layer = _configured[install]
     return f'{layer.name}/up' if layer else None
 
@@ -85,17 +85,17 @@ class Run:
 
     def __init__(self, t, names=MEMBERS, install='PREFIX=/usr', **site):
         self.t = t
-        self.page = read()
+        self.blocks = read()
         self.site = Site(t, names, over_repo=configured(t, install) if os.getuid() == 0 else None, **site)
         self.members = list(names)
-        self.prelude = next(b for b in self.page if b.section == 'Operations').text
+        self.prelude = next(b for b in self.blocks if b.section == 'Operations').text
 
     def section(self, title, count):
         """Returns the blocks of the section, and asserts their number so that the test notices changes to the
         document.
         """
-        blocks = [b for b in self.page if b.section == title]
-        assert len(blocks) == count, f'"{title}" has {len(blocks)} blocks, the test knows {count}: {blocks}'
+        blocks = [b for b in self.blocks if b.section == title]
+        assert len(blocks) == count, f'"{title}" has {len(blocks)} blocks, the test expects {count}: {blocks}'
         return blocks
 
     def at(self, name, text, ok=True, cwd='/srv'):

@@ -6,7 +6,7 @@ import subprocess
 from cairn_test import HANG_S, Skip
 
 APT = 'DEBIAN_FRONTEND=noninteractive apt-get -qq -o Dpkg::Use-Pty=0'
-LAY = '''
+MOUNT_SCRIPT = '''
 set -e
 mount --make-rprivate /
 mount -t tmpfs cairn-test "$1"
@@ -28,7 +28,7 @@ class Root:
     def __init__(self, t):
         self.root = t.dir / 'mnt' / 'root'
         (t.dir / 'mnt').mkdir()
-        self.holder = subprocess.Popen(['unshare', '--mount', 'sh', '-c', LAY, 'sh', str(t.dir / 'mnt')],
+        self.holder = subprocess.Popen(['unshare', '--mount', 'sh', '-c', MOUNT_SCRIPT, 'sh', str(t.dir / 'mnt')],
                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         t.processes.append(self.holder)
         output = self.holder.stdout.readline().strip()

@@ -9,22 +9,22 @@ from cluster import Cluster
 from well_behaved_client import WellBehavedClient
 from endpoint import Endpoint, enable_auth
 
-HOW = ('plain', 'users', 'certificates')
+AUTH_MODES = ('plain', 'users', 'certificates')
 KEYS = 10_000
 
 
-def cluster_of(t, size, how, keys=KEYS, **kw):
-    """Starts a cluster with the authentication mode `how` and fills it. Its `endpoints` list starts with the
+def cluster_of(t, size, auth_mode, keys=KEYS, **kw):
+    """Starts a cluster with the authentication mode `auth_mode` and fills it. Its `endpoints` list starts with the
     leader's.
     """
-    c = Cluster(t, size, is_tls=how == 'certificates', **kw).start()
+    c = Cluster(t, size, is_tls=auth_mode == 'certificates', **kw).start()
     leader = c.leader()
-    if how == 'users':
+    if auth_mode == 'users':
         enable_auth(c.ctl)
         flags = c.flags
         c.flags = lambda members=None: [*flags(members), '--user', 'root:root']
         c.wait()  # until all members have enabled authentication
-    c.endpoints = [Endpoint(m.client_port, certs=c.certs, user='root' if how == 'users' else '')
+    c.endpoints = [Endpoint(m.client_port, certs=c.certs, user='root' if auth_mode == 'users' else '')
               for m in sorted(c.members, key=lambda m: m is not leader)]
     fill(c.endpoints[0], keys)
     return c
@@ -44,22 +44,22 @@ class AbuseRun:
         rng = random.Random(seed)
         self.c, self.term, self.leader = c, terms(c), c.leader()
         self.abuse = Abuse([(k, c.endpoints[0] if i % 2 == 0 else rng.choice(c.endpoints), f'{seed}/{i}') for i, k in enumerate(kinds)])
-        self.innocent = WellBehavedClient(c.endpoints[0])
+        self.well_behaved = WellBehavedClient(c.endpoints[0])
 
     def __enter__(self):
         self.abuse.__enter__()
-        self.innocent.__enter__()
+        self.well_behaved.__enter__()
         return self
 
     def __exit__(self, kind, *_):
-        self.innocent.__exit__()
+        self.well_behaved.__exit__()
         self.abuse.__exit__()
         if kind is None:
             self.verify()
 
     def verify(self):
-        assert not self.innocent.wrong, self.innocent.wrong
-        assert self.innocent.times, 'no request was sent'
+        assert not self.well_behaved.wrong, self.well_behaved.wrong
+        assert self.well_behaved.times, 'no request was sent'
         now = terms(self.c)
         assert now == self.term and self.c.leader() is self.leader, f'the leader has changed: term {self.term}, now {now}'
 
@@ -72,7 +72,7 @@ def random_kinds(count, seed):
     return kinds
 
 
-def quiet(c, secs):
+def measure_baseline(c, secs):
     """Runs the well-behaved client alone for `secs` seconds, as a baseline, and returns it."""
     with WellBehavedClient(c.endpoints[0]) as i:
         time.sleep(secs)

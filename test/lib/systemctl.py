@@ -60,7 +60,7 @@ def environment(s):
         path = pathlib.Path(name.lstrip('-'))
         if not path.exists():
             if not name.startswith('-'):
-                raise Failed(f'{path} is not there')
+                raise Failed(f'{path} does not exist')
             continue
         for line in path.read_text().splitlines():
             if line.strip() and not line.startswith(('#', ';')):
@@ -102,7 +102,7 @@ def wait_ready(notify, process, log):
         except socket.timeout:
             pass
         if process.poll() is not None:
-            raise Failed(f'ended with {process.returncode}:\n{log.read_text(errors="replace")[-3000:]}')
+            raise Failed(f'exited with {process.returncode}:\n{log.read_text(errors="replace")[-3000:]}')
     raise Failed(f'did not become ready:\n{log.read_text(errors="replace")[-3000:]}')
 
 
@@ -139,7 +139,7 @@ def stop(path):
     end = time.monotonic() + HANG_S
     while running(path) is not None:
         if time.monotonic() > end:
-            raise Failed(f'{path.name} does not stop')
+            raise Failed(f'{path.name} did not stop')
         time.sleep(0.02)
 
 

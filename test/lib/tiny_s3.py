@@ -27,8 +27,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         prefix, after = query.get('prefix', ''), query.get('start-after', '')
         names = sorted(n for n in list(self.server.objects) if n.startswith(prefix) and n > after)
         if 'delimiter' in query:
-            folders = sorted({prefix + n[len(prefix):].split('/')[0] + '/' for n in names if '/' in n[len(prefix):]})
-            rows = [f'<CommonPrefixes><Prefix>{f}</Prefix></CommonPrefixes>' for f in folders]
+            common_prefixes = sorted({prefix + n[len(prefix):].split('/')[0] + '/' for n in names if '/' in n[len(prefix):]})
+            rows = [f'<CommonPrefixes><Prefix>{f}</Prefix></CommonPrefixes>' for f in common_prefixes]
         else:
             rows = [f'<Contents><Key>{n}</Key><Size>{len(self.server.objects[n])}</Size></Contents>' for n in names]
         return f'<ListBucketResult><IsTruncated>false</IsTruncated>{"".join(rows)}</ListBucketResult>'.encode()

@@ -27,7 +27,7 @@ class WellBehavedClient:
 
     def __init__(self, endpoint):
         self.endpoint, self.key = endpoint, b'mine/%d' % random.getrandbits(40)
-        self.times, self.wrong, self.is_over = [], [], False
+        self.times, self.wrong, self.is_stopped = [], [], False
         self.threads = [threading.Thread(target=self.guard, args=(fn,), daemon=True) for fn in (self.request, self.renew)]
 
     def guard(self, fn):
@@ -39,13 +39,13 @@ class WellBehavedClient:
     def request(self):
         p = self.endpoint.peer()
         due = time.monotonic()
-        while not self.is_over:
+        while not self.is_stopped:
             value = b'%d' % len(self.times)
             for path, body in ((PUT, put(self.key, value)), (RANGE, field(1, self.key))):
                 began = time.monotonic()
                 answer = p.request(path, body)
                 self.times.append(time.monotonic() - began)
-            assert field(5, value) in answer, f'{value} was put, {answer} came'
+            assert field(5, value) in answer, f'put {value}, but read {answer}'
             due = max(due + PACE_S, time.monotonic())
             time.sleep(max(0, due - time.monotonic()))
         p.close()
@@ -54,12 +54,12 @@ class WellBehavedClient:
         lease, p = random.getrandbits(62) + 1, self.endpoint.peer()
         p.request(GRANT, field(1, TTL_S) + field(2, lease))
         sid = p.open(path=KEEPALIVE)
-        while not self.is_over:
+        while not self.is_stopped:
             p.send(h2.frame(h2.DATA, 0, sid, h2.message(field(1, lease))))
             f = p.until(lambda kind, flags, st, payload: st == sid and kind in (h2.DATA, h2.RST) or flags & h2.END_STREAM)
             assert f is not None and f[0] == h2.DATA and f[3].endswith(field(3, TTL_S)), f'lost its lease: {f}'
             for _ in range(int(TTL_S / 3 / PACE_S)):
-                if not self.is_over:
+                if not self.is_stopped:
                     time.sleep(PACE_S)
         p.close()
 
@@ -69,7 +69,7 @@ class WellBehavedClient:
         return self
 
     def __exit__(self, *_):
-        self.is_over = True
+        self.is_stopped = True
         for t in self.threads:
             t.join()
 

@@ -21,17 +21,17 @@ from overlay_root import Root  # noqa: E402
 
 BUILD_S = HANG_S * 15
 PROGRAMS = ('cairn', 'cairnctl', 'cairnutl')
-made = {}  # the static programs built in this run, by name
+built_programs = {}  # the static programs built in this run, by name
 
 
-def copy_sources(folder):
+def copy_sources(directory):
     """Copies the source tree, without build output, into the directory."""
     names = subprocess.run(['git', 'ls-files', '-z', '-c', '-o', '--exclude-standard'], cwd=ROOT, capture_output=True,
                            check=True).stdout.decode().split('\0')
     for name in filter(None, names):
         if (ROOT / name).exists():
-            (folder / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy2(ROOT / name, folder / name, follow_symlinks=False)
+            (directory / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy2(ROOT / name, directory / name, follow_symlinks=False)
 
 
 def built(t, name):
@@ -114,8 +114,8 @@ def test_dist_and_image(t):
     tree = next(d for d in one.glob('cairn-*') if d.is_dir())
     for program in PROGRAMS:
         headers = t.run(['readelf', '-lW', str(tree / program)])[0]
-        assert 'INTERP' not in headers, f'{program} wants a loader'
-        made[program] = (tree / program).read_bytes()
+        assert 'INTERP' not in headers, f'{program} is not statically linked'
+        built_programs[program] = (tree / program).read_bytes()
     parts = {c['name'] for c in json.loads((tree / 'sbom.cdx.json').read_text())['components']}
     assert {'glibc', 'openssl', 'libuv1', 'zlib'} <= parts, parts
     run_image(t, images[0])
@@ -127,11 +127,11 @@ def on_debian(t, release):
     root.install('debootstrap')
     output, rc = root.run(f'debootstrap --variant=minbase {release} /srv/debian', ok=False)
     if rc != 0:
-        raise Skip(f'no root of {release} can be had here: {output.strip().splitlines()[-1]}')
-    if not made:
+        raise Skip(f'cannot create a root file system for {release}: {output.strip().splitlines()[-1]}')
+    if not built_programs:
         tree = next(d for d in built(t, 'one').glob('cairn-*') if d.is_dir())
-        made.update({program: (tree / program).read_bytes() for program in PROGRAMS})
-    for program, data in made.items():
+        built_programs.update({program: (tree / program).read_bytes() for program in PROGRAMS})
+    for program, data in built_programs.items():
         root.write(f'/srv/debian/opt/{program}', data)
     output, _ = root.run(f"chroot /srv/debian sh -c '. /etc/os-release; echo $VERSION_CODENAME; cd /opt; {smoke_script()}'")
     assert output.startswith(f'{release}\n') and 'a\nb\n' in output, output
@@ -149,7 +149,7 @@ def test_arm64(t):
     """Cross-compiles for arm64 and runs a member and a client under qemu."""
     root = Root(t)
     if os.uname().machine != 'x86_64' or root.run(f'cd {ROOT} && tools/deps.sh arm64', ok=False)[1] != 0:
-        raise Skip('no compiler, qemu or libraries for arm64 can be had here')
+        raise Skip('cannot install the compiler, qemu or libraries for arm64')
     root.run(f'cd {ROOT} && tools/dist.sh /tmp/arm arm64', timeout=BUILD_S)
     output = root.run(f'''cd /tmp/arm && sha256sum -c SHA256SUMS && cd cairn-*-linux-arm64 || exit 1
 readelf -h cairn | grep AArch64 && ! readelf -lW cairn | grep INTERP || exit 1

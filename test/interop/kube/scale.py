@@ -26,7 +26,7 @@ from bench import cpu_of  # noqa: E402
 from cairn_test import HANG_S, Skip, Test  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from control_plane import ApiServer, ControllerManager, Kubelets  # noqa: E402
-from auto_restore_test import page  # noqa: E402
+from auto_restore_test import https_get  # noqa: E402
 
 DEPLOYMENTS = '/apis/apps/v1/namespaces/default/deployments'
 DEPLOYMENT_COUNT = 20
@@ -137,7 +137,7 @@ def measure(t, name, binary, pods):
     ControllerManager(apis[0])
     Kubelets(apis)
     asked = HistogramDelta([lambda api=api: api.ok('GET', '/metrics') for api in apis], 'etcd_request_duration_seconds', 'operation')
-    members = [lambda m=m: page(m, '/metrics')[1] for m in c.members]
+    members = [lambda m=m: https_get(m, '/metrics')[1] for m in c.members]
     served = HistogramDelta(members, 'etcd_server_request_duration_seconds', 'type')
     stages = HistogramDelta(members, STAGES, 'stage')
     begin, cpu = time.monotonic(), cpu_of(c)
