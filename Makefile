@@ -103,7 +103,7 @@ corruption: all
 ## sim-asan  check that simulator seeds run cleanly and give the same traces under ASan and UBSan
 sim-asan: all
 	@[ -f build-asan/build.ninja ] || meson setup build-asan -Db_sanitize=address,undefined -Db_lundef=false --buildtype=debugoptimized
-	@ninja -C build-asan -j $(JOBS) sim/simulator && tools/sim_same.py --build $(BUILD)
+	@ninja -C build-asan -j $(JOBS) sim/simulator && tools/sim_determinism.py --build $(BUILD)
 
 ## check    check formatting, layering, function length, READMEs, references and unused functions; run clang-tidy
 check:
@@ -140,7 +140,7 @@ size: all whole
 ## drill    disaster recovery drill: measure data loss (RPO) and recovery time (RTO) (ARGS="--runs 50 --jobs 10", --mib 2048)
 drill: all
 	@tools/deps.sh build cluster
-	@python3 test/bench/drill.py --build $(BUILD) $(ARGS)
+	@python3 test/bench/recovery_drill.py --build $(BUILD) $(ARGS)
 
 ## backup-model  check 12,000 restores from tampered repositories against the full history (ARGS="WORLDS FIRST_SEED")
 backup-model: $(BUILD)/build.ninja
@@ -150,7 +150,7 @@ backup-model: $(BUILD)/build.ninja
 ## swarm    measure a well-behaved client's latency among abusive clients (ARGS="--minutes 10 --seed 7 --how certificates")
 swarm: all
 	@tools/deps.sh build cluster
-	@python3 test/bench/swarm.py --build $(BUILD) $(ARGS)
+	@python3 test/bench/abuse_soak.py --build $(BUILD) $(ARGS)
 
 ## failover  compare with etcd how clients are affected when the leader is killed, partitioned, stopped or moved (ARGS="--runs 50")
 failover: all

@@ -11,7 +11,7 @@ bucket_dep = declare_dependency(link_with: bucket_lib, dependencies: [sim_dep, o
 # The simulator, which runs complete members in that environment.
 if get_option('tests')
   simulator_sources = files('admin_request.c', 'auth_client.c', 'auth_model.c', 'snapshot_client.c', 'client.c', 'failover.c', 'faults.c', 'greedy_client.c', 'compat_version.c', 'main.c',
-    'member.c', 'model.c', 'op.c', 'op_auth.c', 'options.c', 'range_sort.c', 'db_checker.c', 'disk_rollback.c', 'authz.c', 'quota_admin.c', 'quorum_loss.c', 'db_resync.c', 'restore.c', 'disaster_recovery.c', 'restore_process.c', 'corruption.c', 'run.c', 'scenario.c', 'backup_checker.c', 'task.c', 'backup_faults.c', 'slots.c', 'shutdown_checker.c',
+    'member.c', 'model.c', 'op.c', 'op_auth.c', 'options.c', 'range_sort.c', 'db_checker.c', 'disk_rollback.c', 'authz.c', 'nospace_operator.c', 'quorum_loss.c', 'db_resync.c', 'restore.c', 'disaster_recovery.c', 'restore_process.c', 'corruption.c', 'run.c', 'scenario.c', 'backup_checker.c', 'task.c', 'backup_faults.c', 'member_lifecycle.c', 'shutdown_checker.c',
     'trace.c', 'state_checker.c', 'state_checker_auth.c', 'watch_client.c')
   simulator = executable('simulator', simulator_sources, include_directories: inc,
     dependencies: [sim_dep, bucket_dep, auto_restore_dep, restore_dep, threads_dep])

@@ -259,7 +259,7 @@ struct run_lease {
     bool is_revoked;   /* a client requested its revocation */
 };
 
-/* Next action of the simulated operator (quota_admin.c). */
+/* Next action of the simulated operator (nospace_operator.c). */
 enum run_quota_stage {
     QUOTA_MONITORING,
     QUOTA_COMPACT,
@@ -437,7 +437,7 @@ PRINTF_LIKE(2, 3) void trace(struct run *r, const char *fmt, ...);
 /* Counts a step and adds its time and host to the trace hash. */
 void trace_step(struct run *r);
 
-/* ---- slots.c ---- */
+/* ---- member_lifecycle.c ---- */
 /* Takes a free slot and creates its host. Returns NULL if all slots are in use. */
 struct run_slot *slot_add(struct run *r);
 /* Starts the member, which must not be running. A startup error fails the run unless injected
@@ -636,7 +636,7 @@ void compat_version_change(struct run *r);
  * downgrade by restarting a member, or cancels an impossible one. */
 bool compat_version_is_settled(struct run *r);
 
-/* ---- quota_admin.c ---- */
+/* ---- nospace_operator.c ---- */
 /* Returns a quota in bytes that is small, but at least three times the live data. */
 int64_t quota_for(const struct run_options *o);
 /* Performs the operator's next action if it is due. Called by the supervisor. */

@@ -11,7 +11,7 @@ sources=$out/sources
 version=$(sed -n "s/^project('cairn'.* version: '\([^']*\)'.*/\1/p" meson.build)
 # The package version includes the Debian release, so that a system upgrade installs the package built for it.
 release=$(. /etc/os-release && echo "${VERSION_ID:-0}")
-CAIRN_COMMIT=$(tools/commit.sh)
+CAIRN_COMMIT=$(tools/git_commit_id.sh)
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || stat -c %Y meson.build)}
 export CAIRN_COMMIT SOURCE_DATE_EPOCH
 

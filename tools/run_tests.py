@@ -135,8 +135,8 @@ def asan_part(count, build):
         count.fail('asan build\n' + text[-3000:])
         return
     meson_part(count, 'build-asan', ['unit'])
-    code, text = run([sys.executable, 'tools/sim_same.py', '--build', build], HANG_S['asan'])
-    count_one(count, 'sim_same', code == 0, text)
+    code, text = run([sys.executable, 'tools/sim_determinism.py', '--build', build], HANG_S['asan'])
+    count_one(count, 'sim_determinism', code == 0, text)
 
 
 def fuzz_part(count):
@@ -153,7 +153,7 @@ def fuzz_part(count):
 def interop_part(count, build):
     """Runs the interop tests that work with Debian's etcd packages. `make interop` runs the rest."""
     folder = ROOT / 'test' / 'interop'
-    for script, args in [('smoke.py', []), ('side_by_side_test.py', ['--quick', '--quiet'])]:
+    for script, args in [('debian_etcd_handover.py', []), ('side_by_side_test.py', ['--quick', '--quiet'])]:
         code, text = run([sys.executable, str(folder / script), '--build', build, *args],
                          HANG_S['interop'])
         if code == 77:

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Measures startup time and memory with large stores: `make size`, `make size ARGS="--sizes 1M,10M --etcd ''"`.
 
-For each size, cairn_fill_db fills a data directory, and a member runs the operations of size_operations.py on it.
+For each size, cairn_fill_db fills a data directory, and a member runs the operations of large_store_operations.py on it.
 Then the programs start on that directory: cold (with the files evicted from the page cache), warm, after kill -9,
 and after etcd has run on it. Each row shows the time until the first linearizable read, the bytes read from the
 disk, the bytes requested, the CPU time and the memory per key. The time depends on the disk and its other users; the
@@ -24,7 +24,7 @@ sys.path.insert(0, str(HERE.parent / 'lib'))
 sys.path.insert(0, str(HERE.parent / 'interop'))
 import h2client  # noqa: E402
 import reference  # noqa: E402
-import size_operations  # noqa: E402
+import large_store_operations  # noqa: E402
 from bench import cpu_s  # noqa: E402
 from cairn_test import ROOT, Test, free_port  # noqa: E402
 
@@ -37,7 +37,7 @@ FILL_S = INDEX_S = 7200  # timeouts for writing the largest database and its ind
 PUTS = 20000
 SECS_MAX, BYTES_PER_KEY_MAX = 2, 50  # targets for ten million keys
 
-# These decide when a new index file is due. They must match state_machine/index.c.
+# These decide when a new index file is due. They must match state_machine/index_file.c.
 INDEX_KEY_BYTES, INDEX_BYTES_MIN, INDEX_RECORD_BYTES = 32, 128 * MIB, 256
 VALUE_MAX, RECORD_BYTES = 700, 70  # largest value of a put; record overhead in bytes
 
@@ -99,7 +99,7 @@ def warm(server):
 
 def resource_usage(pid):
     """Returns (bytes read from the disk, bytes requested, CPU seconds)."""
-    io = size_operations.io_of(pid)
+    io = large_store_operations.io_of(pid)
     return io['read_bytes'], io['rchar'], cpu_s(pid)
 
 
@@ -168,7 +168,7 @@ class Run:
             if time.monotonic() > end:
                 raise SystemExit(f'no index file:\n{server.log()[-2000:]}')
             time.sleep(0.2)
-        size_operations.Work(self, server, drop_cache).all()
+        large_store_operations.Work(self, server, drop_cache).all()
         self.load(server, '--op', 'put', '--count', PUTS)
         server.stop()
         return first
@@ -179,13 +179,13 @@ class Run:
         """
         server = self.server()
         start(server)
-        size_operations.Work(self, server, drop_cache).compact()
+        large_store_operations.Work(self, server, drop_cache).compact()
         files = self.index_files()
         due = max(self.size.keys * INDEX_KEY_BYTES, INDEX_BYTES_MIN)
         each = max(min(self.size.value, VALUE_MAX) + RECORD_BYTES, INDEX_RECORD_BYTES)
         self.load(server, '--op', 'put', '--keys', self.size.keys, '--count', due * 98 // 100 // each)
         server.stop()
-        assert self.index_files() <= files, 'the next index file was written: state_machine/index.c has other bounds'
+        assert self.index_files() <= files, 'the next index file was written: state_machine/index_file.c has other bounds'
 
     def row(self, name, state, server, got):
         secs, disk, requested, cpu = got

@@ -39,7 +39,7 @@ test('crash-staging-unknown-group', staging_crash, args: 'no-such-group', suite:
 # Mutation tests: the affected sources, compiled again with a deliberate bug.
 foreach mutant : ['SEAL_PAST_DURABLE', 'META_FIRST']
   mutant_exe = executable('member_crash_' + mutant.to_lower(), member_crash_sources,
-    '../../src/store/backend/backend.c', '../../src/store/backend/batch.c', '../../src/store/backend/deferred.c', '../../src/store/backend/rev.c',
+    '../../src/store/backend/backend.c', '../../src/store/backend/batch.c', '../../src/store/backend/deferred_removals.c', '../../src/store/backend/revision_key.c',
     '../../src/store/backend/online_defrag.c', '../../src/store/backend/write_buffer.c', '../../src/store/backend/view.c',
     '../../src/member/core/apply.c', '../../src/member/state_machine/commit.c', '../../src/store/bolt/commit.c',
     include_directories: crash_test_inc, c_args: '-DCAIRN_MUTANT_' + mutant,

@@ -54,7 +54,7 @@ def unpack(t):
 
 def test_verification_matches_current_go(t):
     generate_certs(t)
-    test = t.build.joinpath('test', 'unit', 'tls', 'tls_verdict_test')
+    test = t.build.joinpath('test', 'unit', 'tls', 'tls_go_compat_test')
     out = t.run([str(test)], ok=False, env={'TLS_VERDICTS': str(t.dir)})
     assert out[2] == 0, out[0] + out[1]
 

@@ -144,7 +144,7 @@ def migrate(t, version):
 
 
 def test_migration_3_4(t):
-    raise Skip("Debian's etcd 3.4 cannot be in a cluster with 3.5 or newer; smoke.py covers its data directory")
+    raise Skip("Debian's etcd 3.4 cannot be in a cluster with 3.5 or newer; debian_etcd_handover.py covers its data directory")
 
 
 def test_migration_3_5(t):

@@ -39,7 +39,7 @@ def python(t):
 
 
 class Store:
-    """A moto server, accessed with Cairn's S3 client through object_shell."""
+    """A moto server, accessed with Cairn's S3 client through objstore_shell."""
 
     def __init__(self, t, *tls):
         self.t, self.port, self.credentials = t, free_port(), t.dir / 'credentials'
@@ -54,7 +54,7 @@ class Store:
 
     def request(self, *lines, bucket='backups', credentials=None, ca=''):
         url = f's3://{bucket}/prod?endpoint={self.scheme}://127.0.0.1:{self.port}'
-        shell = self.t.build / 'test' / 'interop' / 'object_shell'
+        shell = self.t.build / 'test' / 'interop' / 'objstore_shell'
         r = subprocess.run([str(shell), url, str(credentials or self.credentials), *([ca] if ca else [])],
                            input='\n'.join(lines) + '\n', capture_output=True, text=True, timeout=5 * HANG_S)
         assert r.returncode == 0, r

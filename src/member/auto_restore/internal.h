@@ -110,7 +110,7 @@ MUST_USE int auto_restore_stage(struct auto_restore *ar, struct backup_target ta
 /* Removes the staged directory, and the data directory if this start created it. */
 void auto_restore_discard(struct auto_restore *ar);
 
-/* poll.c */
+/* poll_peers.c */
 /* Polls every machine that --initial-cluster or the plan names, and waits for all responses. */
 void auto_restore_poll_peers(struct auto_restore *ar);
 /* Returns a running peer in *out, preferring one that has this machine as a member. out->url is

@@ -280,7 +280,7 @@ struct core {
     struct core_reads reads;             /* read.c */
     struct core_maintenance maintenance; /* maintenance.c */
     struct core_leases leases;           /* lease.c */
-    struct core_transfers transfers;     /* transfer.c */
+    struct core_transfers transfers;     /* move_leader.c */
     struct core_sends sends;             /* snapshot_send.c */
     struct core_integrity integrity;     /* integrity.c */
     struct core_install install;         /* snapshot.c */
@@ -548,7 +548,7 @@ void core_lease_renew(struct core *c, struct core_request *r);
 /* Renews the lease without further waiting. */
 void core_lease_renew_now(struct core *c, struct core_request *r);
 
-/* ---- reconfig.c, transfer.c ---- */
+/* ---- reconfig.c, move_leader.c ---- */
 
 /* Handles CORE_CONF_CHANGE. */
 void core_conf_request(struct core *c, struct core_request *r);

@@ -12,7 +12,7 @@
  * After the transfer, the member lingers for LINGER_TICKS. It forwards proposals from peers that do
  * not know the new leader yet.
  *
- * A member whose data files are lost is fenced (driver/file_check.c). It goes straight to
+ * A member whose data files are lost is fenced (driver/data_dir_monitor.c). It goes straight to
  * is_stopping, leaves Raft and commits what it has applied to the open database file. It then
  * serves views of that file for `snapshot save` until it is stopped.
  *

@@ -59,7 +59,7 @@ struct commit_job {
     uint64_t retry_ms;    /* nonzero: the batch waits until then, and no job is running */
 };
 
-/* The periodic check of the data files (file_check.c). */
+/* The periodic check of the data files (data_dir_monitor.c). */
 struct files_job {
     struct env_job job;
     struct env_timer timer;
@@ -248,7 +248,7 @@ void driver_stages_reply(struct driver *d, const struct core_request *r);
 void driver_stages_replied(struct driver *d);
 /* Frees the measurement state. */
 void driver_stages_end(struct driver *d);
-/* file_check.c */
+/* data_dir_monitor.c */
 /* Starts the timer of the file check. */
 void driver_files_start(struct driver *d);
 /* Stops the timer of the file check. */

@@ -265,7 +265,7 @@ static void log_done(struct env_job *job)
     if (l->lost_err != 0) {
         driver_fence(d, "the active WAL segment", d->wal_dir, l->lost_err);
     } else if (l->save != NULL && l->append_err == 0 && l->save_err == ERR_NOT_FOUND) {
-        /* before file_check.c has noticed */
+        /* before data_dir_monitor.c has noticed */
         driver_fence(d, "a data file", d->snap_dir, l->save_err);
     }
     l->is_running = false;

@@ -96,7 +96,7 @@ static void handle_version(void *arg, struct net_http_req *req)
 static void handle_metrics(void *arg, struct net_http_req *req)
 {
     struct httpapi *api = arg;
-    struct buf *out = net_page_cache_get(&api->metrics_cache, driver_env(api->o.driver));
+    struct buf *out = net_response_cache_get(&api->metrics_cache, driver_env(api->o.driver));
     static const char *const ok[] = {"200"};
     metrics_set(api->o.metrics, METRIC_PROMHTTP_METRIC_HANDLER_REQUESTS_IN_FLIGHT, 1);
     if (out->len == 0) {
@@ -201,7 +201,7 @@ void httpapi_destroy(struct httpapi *api)
     if (api->gateway != NULL) {
         httpapi_gateway_destroy(api->gateway);
     }
-    net_page_cache_deinit(&api->metrics_cache);
+    net_response_cache_deinit(&api->metrics_cache);
     mem_free(api->origins);
     mem_free(api);
 }

@@ -5,7 +5,7 @@
 #ifndef HTTPAPI_INTERNAL_H
 #define HTTPAPI_INTERNAL_H
 
-#include "net/page_cache.h"
+#include "net/response_cache.h"
 #include "httpapi/gateway.h"
 #include "httpapi/httpapi.h"
 
@@ -33,7 +33,7 @@ struct httpapi {
     size_t handler_count;
     struct net_http_handler metrics_handlers[HTTPAPI_HANDLERS_MAX];
     size_t metrics_handler_count;
-    struct net_page_cache metrics_cache;
+    struct net_response_cache metrics_cache;
     struct httpapi_probe serializable_probe, linearizable_probe;
 };
 

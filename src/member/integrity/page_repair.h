@@ -17,7 +17,7 @@
  *
  * The caller owns the struct. Zero it, set the input fields and call page_repair_start.
  *
- * Thread: main. See bolt/missing_pages.c; test/unit/node/node_test.c.
+ * Thread: main. See bolt/leaf_repair.c; test/unit/node/node_test.c.
  */
 #ifndef INTEGRITY_PAGE_REPAIR_H
 #define INTEGRITY_PAGE_REPAIR_H

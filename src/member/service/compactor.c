@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Automatic compaction. The leader proposes a compaction whenever retention.c reports that one is
+ * Automatic compaction. The leader proposes a compaction whenever compaction_schedule.c reports that one is
  * due.
  */
 #include "base/log.h"
 #include "service/internal.h"
-#include "service/retention.h"
+#include "service/compaction_schedule.h"
 
 struct compactor {
     struct service *service;
-    struct retention retention;
+    struct compaction_schedule schedule;
     struct env_timer timer;
     struct core_proposal proposal;
     struct buf body;
@@ -32,14 +32,14 @@ static void begin_round(struct compactor *c)
 {
     struct env_exec *exec = env_of(c)->exec;
     exec->ops->timer_start(exec, &c->timer,
-                           retention_wait(&c->retention, core_rev(c->service->core)));
+                           compaction_schedule_wait(&c->schedule, core_rev(c->service->core)));
 }
 
 /* ---- etcd's log messages ---- */
 
 static bool is_periodic(const struct compactor *c)
 {
-    return c->retention.mode == SERVICE_COMPACT_PERIODIC;
+    return c->schedule.mode == SERVICE_COMPACT_PERIODIC;
 }
 
 static void log_starting(const struct compactor *c)
@@ -77,7 +77,8 @@ static void log_failed(const struct compactor *c, int err)
     } else {
         log_warn("failed auto revision compaction", LOG_I64("revision", c->rev),
                  LOG_I64("revision-compaction-retention", keep),
-                 LOG_NS("retry-interval", RETENTION_REVISION_MS * UINT64_C(1000000)), LOG_ERR(err));
+                 LOG_NS("retry-interval", COMPACTION_REVISION_INTERVAL_MS * UINT64_C(1000000)),
+                 LOG_ERR(err));
     }
 }
 
@@ -88,7 +89,7 @@ static void on_reply(struct core_request *r)
     struct compactor *c = container_of(r, struct compactor, proposal.req);
     if (r->err == 0 || r->err == ERR_RPC_COMPACTED) {
         log_completed(c, env_of(c)->clock->ops->mono_ns(env_of(c)->clock) - c->started_ns);
-        retention_done(&c->retention, now_ms(c), c->rev);
+        compaction_schedule_done(&c->schedule, now_ms(c), c->rev);
     } else {
         log_failed(c, r->err);
     }
@@ -117,8 +118,8 @@ static void on_timer(struct env_timer *t)
     struct core_status st;
     core_status(c->service->core, &st);
     bool is_leader = st.leader == core_member_id(c->service->core);
-    if (retention_is_due(&c->retention, now_ms(c), core_rev(c->service->core), is_leader,
-                         &c->rev)) {
+    if (compaction_schedule_is_due(&c->schedule, now_ms(c), core_rev(c->service->core), is_leader,
+                                   &c->rev)) {
         compact(c);
     } else {
         begin_round(c);
@@ -142,7 +143,8 @@ void compactor_start(struct service *s)
 {
     struct compactor *c = s->compactor;
     if (c != NULL) {
-        retention_init(&c->retention, s->o.compaction, s->o.compaction_retention, now_ms(c));
+        compaction_schedule_init(&c->schedule, s->o.compaction, s->o.compaction_retention,
+                                 now_ms(c));
         begin_round(c);
     }
 }
@@ -160,7 +162,7 @@ void compactor_stop(struct service *s)
 void compactor_destroy(struct service *s)
 {
     if (s->compactor != NULL) {
-        retention_deinit(&s->compactor->retention);
+        compaction_schedule_deinit(&s->compactor->schedule);
         buf_deinit(&s->compactor->body);
         mem_free(s->compactor);
         s->compactor = NULL;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * v3lockpb.Lock and v3electionpb.Election (client-api 2.7): the method table, Unlock, Proclaim,
- * Resign and Leader. Lock and Campaign are in lock.c, and Observe is in observe.c.
+ * Resign and Leader. Lock and Campaign are in lock.c, and Observe is in election_observe.c.
  */
 #include "service/election_req.h"
 #include "service/session.h"

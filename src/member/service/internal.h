@@ -179,7 +179,7 @@ void service_reject_at_version(enum compat_version level, struct grpc_call *call
 /* Fails the call with etcd's error for a message that cannot be decoded. */
 COLD void service_reject_malformed(struct grpc_call *call, int err);
 
-/* ---- caller identity (auth_info.c) ---- */
+/* ---- caller identity (authenticate.c) ---- */
 
 enum service_access {
     SERVICE_ANY_USER, /* any authenticated user */
@@ -257,7 +257,7 @@ void conditions_register(struct service *s, struct grpc_server *server);
 void top_register(struct service *s, struct grpc_server *server);
 
 /* Appends up to `max` of the largest key prefixes (mvcc_largest_prefixes) as a repeated field. The
- * format is Prefix in space.c, and TopSize in api/. */
+ * format is Prefix in quota.c, and TopSize in api/. */
 void service_append_prefixes(const struct service *s, struct buf *out, uint32_t field, size_t max);
 /* Appends the members as a repeated field. */
 void service_append_members(struct buf *out, uint32_t field, const struct membership *ms);
@@ -352,7 +352,7 @@ void compactor_stop(struct service *s);
 void compactor_destroy(struct service *s);
 /* Returns a new lease ID chosen by the server (lease.c). */
 int64_t service_new_lease_id(struct service *s);
-/* on_reply of Range (range.c). */
+/* on_reply of Range (range_response.c). */
 void range_respond(struct service_call *sc);
 /* on_reply of RangeStream. */
 void range_stream_respond(struct service_call *sc);

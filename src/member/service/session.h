@@ -165,7 +165,7 @@ void session_require_leader(struct session *session);
 void lock_on_message(struct grpc_call *call, struct slice msg);
 /* Handles Election.Campaign (lock.c). */
 void campaign_on_message(struct grpc_call *call, struct slice msg);
-/* Handles Election.Observe (observe.c). */
+/* Handles Election.Observe (election_observe.c). */
 void observe_on_message(struct grpc_call *call, struct slice msg);
 
 #endif

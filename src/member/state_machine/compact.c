@@ -4,7 +4,7 @@
  *
  * etcd caches a hash for each compaction, which covers the records before their removal and which
  * clients get as HashKV of the compaction revision. That hash is computed first, over a view; as in
- * etcd, it reads the whole database. Next, a new index file is written if one is needed (index.c).
+ * etcd, it reads the whole database. Next, a new index file is written if one is needed (index_file.c).
  * Finally the records are removed in small slices.
  *
  *     NONE -> COLLECTING (keys) -> WAITING (for a commit) -> RUNNING (worker) -> NONE

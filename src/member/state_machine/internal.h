@@ -51,7 +51,7 @@ struct state_machine_compaction {
     uint64_t position;
 };
 
-/* A job for a worker thread: write part of an index file, or delete old ones (index.c). */
+/* A job for a worker thread: write part of an index file, or delete old ones (index_file.c). */
 struct state_machine_index_job {
     struct env_disk *disk;
     char *dir;
@@ -87,7 +87,7 @@ struct state_machine {
     struct state_machine_queue queue;           /* apply.c */
     struct state_machine_commit commit;         /* commit.c */
     struct state_machine_compaction compaction; /* compact.c */
-    struct state_machine_index index;           /* index.c */
+    struct state_machine_index index;           /* index_file.c */
 };
 
 /* Initializes an empty queue. */

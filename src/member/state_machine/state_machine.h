@@ -185,7 +185,7 @@ void state_machine_compact_skip_hash(struct state_machine *m);
 /* Completes the hash job. `err` is the worker's result. */
 void state_machine_compact_hash_done(struct state_machine *m, int err);
 
-/* ---- key index file (index.c) ---- */
+/* ---- key index file (index_file.c) ---- */
 
 struct state_machine_index_job;
 

@@ -218,7 +218,7 @@ void h2_stream_make_ready(struct h2_stream *st);
 /* Returns the stream's send window in bytes. It can be negative. */
 int64_t h2_stream_send_window(const struct h2_stream *st);
 
-/* ---- h2_frames.c: encoding frames into `control` ---- */
+/* ---- h2_encode.c: encoding frames into `control` ---- */
 
 /* Writes a frame header to `out`. */
 void h2_put_frame_header(uint8_t out[H2_FRAME_HEADER_BYTES], size_t len, unsigned type,

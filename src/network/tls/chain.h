@@ -8,7 +8,7 @@
  * intermediate.
  *
  * Thread: any.
- * See README.md for the exceptions and the differences from Go; test/unit/tls/verdict_test.c.
+ * See README.md for the exceptions and the differences from Go; test/unit/tls/go_compat_test.c.
  */
 #ifndef TLS_CHAIN_H
 #define TLS_CHAIN_H

@@ -225,7 +225,7 @@ static void render_own_metrics(const struct proxy_http *p, struct buf *out)
 static void on_proxy_metrics(void *arg, struct net_http_req *req)
 {
     struct proxy_http *p = arg;
-    struct buf *body = net_page_cache_get(&p->own_metrics, p->cluster->env);
+    struct buf *body = net_response_cache_get(&p->own_metrics, p->cluster->env);
     if (body->len == 0) {
         render_own_metrics(p, body);
     }

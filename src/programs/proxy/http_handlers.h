@@ -18,7 +18,7 @@
 #include "proxy/cluster.h"
 #include "proxy/watch.h"
 #include "net/http.h"
-#include "net/page_cache.h"
+#include "net/response_cache.h"
 
 enum { PROXY_HTTP_HANDLERS = 5, PROXY_HTTP_HEALTH_MS = 1000, PROXY_HTTP_METRICS_MS = 5000 };
 /* concurrent /metrics requests; each opens a connection to a member */
@@ -31,7 +31,7 @@ struct proxy_http {
     const struct proxy_watches *watches;
     size_t next; /* round-robin position for /metrics */
     size_t fetch_count;
-    struct net_page_cache own_metrics;
+    struct net_response_cache own_metrics;
     struct net_http_handler handlers[PROXY_HTTP_HANDLERS];
 };
 

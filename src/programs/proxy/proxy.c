@@ -109,7 +109,7 @@ void proxy_stop(struct proxy *p, void (*on_stopped)(void *arg), void *arg)
 void proxy_destroy(struct proxy *p)
 {
     net_server_destroy(p->net);
-    net_page_cache_deinit(&p->http.own_metrics);
+    net_response_cache_deinit(&p->http.own_metrics);
     relays_deinit(&p->relays);
     if (p->http.self != NULL) {
         client_destroy(p->http.self);

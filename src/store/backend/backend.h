@@ -294,7 +294,7 @@ enum bolt_freelist_state backend_freelist_state(const struct backend *b);
 /* See bolt_page_repair. */
 MUST_USE int backend_page_repair(struct backend *b, const struct bolt_missing_page *missing,
                                  const struct bolt_item *items, size_t count);
-/* Returns true while a compaction is blocked by a corrupt page (deferred.c). */
+/* Returns true while a compaction is blocked by a corrupt page (deferred_removals.c). */
 bool backend_has_deferred_removals(const struct backend *b);
 /* Returns the high-water mark times the page size (etcd's dbSize). */
 uint64_t backend_size_bytes(const struct backend *b);

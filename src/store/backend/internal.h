@@ -102,7 +102,7 @@ struct index_refs {
     uint64_t commits;  /* commits that wrote `current` */
 };
 
-/* Removals that wait for the repair of a corrupt page (deferred.c). */
+/* Removals that wait for the repair of a corrupt page (deferred_removals.c). */
 struct deferred {
     struct backend_rev *revs; /* in the order in which they were requested */
     size_t count;

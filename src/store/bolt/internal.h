@@ -104,7 +104,7 @@ static inline void bucket_root_set(struct bolt_bucket *b, struct page_ref root)
 }
 
 /* Returns true if the page should stay resident in the cache. Peers can repair only leaves of the
- * record bucket (missing_pages.c). Offline tools have no peers and set no record bucket. */
+ * record bucket (leaf_repair.c). Offline tools have no peers and set no record bucket. */
 static inline bool db_keeps_resident(const struct bolt_db *db, const uint8_t *page,
                                      bool is_record_bucket)
 {

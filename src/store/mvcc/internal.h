@@ -95,7 +95,7 @@ static inline int64_t store_read_rev(const struct mvcc_store *s)
     return s->steps.is_suspended ? s->current_rev : store_index_rev(s);
 }
 
-/* ---- values.c ---- */
+/* ---- value_set.c ---- */
 
 struct value_ref {
     struct slice bytes;
@@ -175,7 +175,7 @@ void txn_succeeded_append(struct buf *body, bool succeeded);
  * false if the response would be too large. */
 bool txn_op_begin(struct buf *body, enum wire_op_kind kind, int64_t rev, uint64_t body_bytes);
 
-/* ---- plan.c ---- */
+/* ---- range_plan.c ---- */
 
 /* Like mvcc_plan_begin, as of `now`, which the caller has pinned. */
 MUST_USE int plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
@@ -190,7 +190,7 @@ void plan_load(struct mvcc_plan *plan, uint64_t want);
 MUST_USE int plan_prefetch(struct mvcc_store *s, const struct wire_range_req *req, uint64_t extra,
                            struct mvcc_values *v);
 
-/* ---- plan_sort.c ---- */
+/* ---- range_sort.c ---- */
 
 /* Adds a match. Returns ERR_RPC_RESPONSE_TOO_LARGE if the values to load exceed the limit. */
 MUST_USE int plan_rows_add(struct mvcc_plan *plan, const struct keyview *key,
@@ -208,7 +208,7 @@ void plan_rows_destroy(struct mvcc_plan *plan);
 /* Prefetches the records that the rows need. */
 MUST_USE int plan_rows_prefetch(const struct mvcc_plan *plan, struct mvcc_values *v);
 
-/* ---- plan_send.c ---- */
+/* ---- range_serialize.c ---- */
 
 /* Appends to items[]. */
 void plan_items_add(struct mvcc_plan *plan, struct mvcc_item item);

@@ -321,7 +321,7 @@ struct mvcc_plan {
     bool is_descending;
     bool keys_only;     /* items are sent from kv_bytes instead of their records */
     bool strips_values; /* keys_only, sorted by VALUE */
-    bool keeps_lease;   /* keys_only returns the lease (3.5, 3.6); see plan_sort.c */
+    bool keeps_lease;   /* keys_only returns the lease (3.5, 3.6); see range_sort.c */
     bool count_only;
     bool is_open_end;
     bool is_count_known;

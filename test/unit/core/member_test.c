@@ -16,7 +16,7 @@
 #include "base/log.h"
 #include "core/components.h"
 #include "lease/lessor.h"
-#include "member_case.h"
+#include "single_member_fixture.h"
 
 static void put_many(unsigned count, const char *value)
 {

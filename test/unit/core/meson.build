@@ -1,7 +1,7 @@
 core_test_inc = [inc, include_directories('../../lib')]
 core_test_deps = [driver_dep, sim_dep, cmocka_dep]
-foreach name, more : {'member': ['member_case.c'], 'proposal_queue': ['member_case.c'],
-    'quota': ['member_case.c'], 'request': ['member_case.c'], 'soak': []}
+foreach name, more : {'member': ['single_member_fixture.c'], 'proposal_queue': ['single_member_fixture.c'],
+    'quota': ['single_member_fixture.c'], 'request': ['single_member_fixture.c'], 'soak': []}
   test('core_' + name, executable('core_' + name + '_test', name + '_test.c', more,
     '../../lib/member_fixture.c', include_directories: core_test_inc,
     dependencies: [node_dep, core_test_deps]), suite: 'unit', timeout: 300)

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "member_case.h"
+#include "single_member_fixture.h"
 
 enum { LARGE = 1 << 20, BACKLOG = 100, GREEDY = 1, OTHER = 2, THIRD = 3 };
 

@@ -14,7 +14,7 @@
 #include <cmocka.h>
 
 #include "base/log.h"
-#include "member_case.h"
+#include "single_member_fixture.h"
 
 enum { QUOTA = 1 << 20, VALUE = 4000 };
 

@@ -13,7 +13,7 @@
 
 #include "apply/apply.h"
 #include "base/limits.h"
-#include "member_case.h"
+#include "single_member_fixture.h"
 
 enum { TXN_OPS = 100, STOP_MS = 10000 };
 

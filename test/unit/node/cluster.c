@@ -346,7 +346,7 @@ void cluster_compact(struct cluster *c)
     (void)propose(c, WIRE_INTERNAL_COMPACTION, &body);
 }
 
-/* Produces the response body as service/range does. */
+/* Produces the response body as service/range_response does. */
 static int plan_read(struct test_node *n, struct mvcc_plan *plan, struct buf *out)
 {
     enum { PIECE_BYTES = 1 << 18 };

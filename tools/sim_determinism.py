@@ -4,7 +4,7 @@
 A sanitizer report also fails the check. Different traces mean that a run depends on memory contents or on an
 unspecified order.
 
-usage: tools/sim_same.py --build build --asan build-asan
+usage: tools/sim_determinism.py --build build --asan build-asan
 """
 import argparse
 import os

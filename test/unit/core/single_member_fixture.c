@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Shared fixture of the single-member core tests. See member_case.h.
+ * Shared fixture of the single-member core tests. See single_member_fixture.h.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "apply/apply.h"
-#include "member_case.h"
+#include "single_member_fixture.h"
 
 enum { WAIT_MS = 60000 };
 

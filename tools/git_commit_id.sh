@@ -1,6 +1,6 @@
 #!/bin/sh
 # Prints the commit of this source tree, for --version.
-# usage: tools/commit.sh [COMMIT]      (COMMIT is printed as is, without running git)
+# usage: tools/git_commit_id.sh [COMMIT]      (COMMIT is printed as is, without running git)
 #
 # Prints nothing if the tree is not a git checkout, for example an unpacked tar file, even inside another repository.
 cd "$(dirname "$0")/.." || exit 1

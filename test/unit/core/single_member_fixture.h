@@ -5,8 +5,8 @@
  * Failures are reported through cmocka. Single-threaded. `disk` and `m` are valid from setup to
  * teardown.
  */
-#ifndef MEMBER_CASE_H
-#define MEMBER_CASE_H
+#ifndef SINGLE_MEMBER_FIXTURE_H
+#define SINGLE_MEMBER_FIXTURE_H
 
 #include "member_fixture.h"
 

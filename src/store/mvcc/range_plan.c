@@ -10,7 +10,7 @@
  * - LAZY (key order): the scan keeps the first refill_items items and only counts the rest, which
  *   are reloaded when needed. At the newest revision, without filters and within the limit, the
  *   tree's totals replace the scan.
- * - SORTED: all matches become rows (plan_sort.c).
+ * - SORTED: all matches become rows (range_sort.c).
  *
  * Invariants:
  * - P1: the plan pins its revision, so reloading finds exactly the items that were counted.

@@ -2,7 +2,7 @@
  *
  * Command interpreter for the object store client, used by s3_test.py.
  *
- * Usage: object_shell URL [CREDENTIALS [CA]]
+ * Usage: objstore_shell URL [CREDENTIALS [CA]]
  *
  * Reads one command per line from standard input and prints one result line for each:
  *
