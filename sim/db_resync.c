@@ -6,7 +6,7 @@
  * Its next start is checked like any other: it must have the cluster's state, its term and vote,
  * and every entry that it acknowledged. Without faults the resync must succeed.
  */
-#include "node/db_resync.h"
+#include "node/node.h"
 
 #include "base/thread_role.h"
 #include "sim/disk.h"

@@ -34,7 +34,7 @@ struct sim_member_events {
 struct sim_member_config {
     struct sim_host *host;
     struct driver_config driver; /* as in node_config */
-    uint64_t corrupt_check_ms;   /* as in service_options */
+    uint64_t corrupt_check_ms;   /* as in node_config */
     uint64_t compact_hash_check_ms;
     struct sim_bucket *bucket; /* backup repository, or NULL */
     uint32_t backup_piece_bytes;

@@ -10,7 +10,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "driver/quota_file.h"
-#include "driver/db_replace.h"
+#include "driver/resync_marker.h"
 #include "driver/v2_check.h"
 #include "env/data_dir.h"
 #include "membership/bootstrap.h"
@@ -46,7 +46,7 @@ PRINTF_LIKE(3, 4) static int boot_fail(struct boot *b, int err, const char *fmt,
 }
 
 /* Maps corruption in the database file to ERR_DATABASE, which a resync can fix
- * (driver/db_replace.h). */
+ * (integrity/db_replace.h). */
 static int map_database_error(int err)
 {
     bool is_corruption = err == ERR_CORRUPT || err == ERR_CHECKSUM || err == ERR_TRUNCATED ||

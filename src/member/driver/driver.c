@@ -13,7 +13,7 @@
 #include "base/log.h"
 #include "core/components.h"
 #include "driver/boot.h"
-#include "driver/db_replace.h"
+#include "driver/resync_marker.h"
 #include "driver/internal.h"
 #include "snap/snap.h"
 
@@ -366,7 +366,7 @@ int driver_open(const struct driver_config *config, struct driver **out, char *t
     driver_compaction_opened(d);
     driver_defrag_opened(d);
     driver_scrub_opened(d);
-    d->stats.corrupt_pages += db_replace_has_old_file(d->env->disk, config->data_dir);
+    d->stats.corrupt_pages += resync_has_old_file(d->env->disk, config->data_dir);
     d->tick.fire = on_tick;
     d->wake.fire = on_wake;
     d->lazy_flush.fire = driver_wal_lazy_flush;

@@ -8,7 +8,7 @@
 #include "base/thread_role.h"
 #include "base/log.h"
 #include "core/db_access.h"
-#include "driver/db_replace.h"
+#include "driver/resync_marker.h"
 #include "membership/record_body.h"
 #include "peer/endpoints.h"
 #include "schema/schema.h"

@@ -10,7 +10,7 @@
  * A round covers at most PAGE_REPAIR_LEAVES_MAX leaves, with one request at a time. If it repairs
  * nothing, the next one starts after PAGE_REPAIR_RETRY_MS. Peers cannot repair a branch page, or a
  * range that a compaction has changed on all of them. For those cases, a marker makes the next
- * start resync the whole database (node/db_resync.h).
+ * start resync the whole database (integrity/db_resync.h).
  *
  * Records contain client data, so the endpoint serves only members: over TLS with a verified
  * certificate, or as peer/access.h allows.
@@ -22,7 +22,8 @@
 #ifndef INTEGRITY_PAGE_REPAIR_H
 #define INTEGRITY_PAGE_REPAIR_H
 
-#include "driver/db_replace.h"
+#include "driver/driver.h"
+#include "driver/resync_marker.h"
 #include "net/http_request.h"
 
 struct peer_request;

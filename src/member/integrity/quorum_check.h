@@ -26,7 +26,7 @@
 #include "backup/presence_check.h"
 #include "backup/uploader.h"
 #include "driver/driver.h"
-#include "membership/corrupt_check.h"
+#include "integrity/corrupt_check.h"
 #include "service/service.h"
 
 enum {

@@ -1,5 +1,5 @@
 member_lib = static_library('cairn_member',
-  files('bootstrap.c', 'corrupt_check.c', 'initial_cluster.c', 'join.c', 'member.c', 'membership.c', 'peer_body.c', 'record_body.c', 'v2store.c', 'version.c'),
+  files('bootstrap.c', 'initial_cluster.c', 'join.c', 'member.c', 'membership.c', 'peer_body.c', 'record_body.c', 'v2store.c', 'version.c'),
   include_directories: inc, dependencies: [base_dep, wal_dep, schema_dep, wire_dep])
 membership_dep = declare_dependency(link_with: member_lib, include_directories: inc,
   dependencies: [base_dep, wal_dep, schema_dep, wire_dep])

@@ -7,6 +7,7 @@
 
 #include "node/node.h"
 #include "node/backup.h"
+#include "integrity/corruption_checker.h"
 #include "integrity/divergence_check.h"
 #include "integrity/page_repair.h"
 #include "net/http_request.h"
@@ -38,6 +39,7 @@ struct node {
     bool is_repair_ended;
     bool is_divergence_ended;
     struct node_backup backup;
+    struct corruption_checker *checker;
     struct page_repair page_repair;
     struct divergence_check divergence;
 
@@ -69,10 +71,6 @@ void node_listeners_log(const struct node *n);
 
 /* Sets the driver's transport callbacks. Their argument must be the node. */
 void node_hooks_set(struct driver_config *dc);
-/* Returns the transport settings that follow from the configuration alone. */
-struct peer_config node_peer_config(const struct node_config *c);
-/* Creates the server for the peer port. */
-struct net_server *node_peer_server_create(const struct node_config *c);
 /* Creates the transport and the peer server. The driver must be open. */
 void node_peers_open(struct node *n);
 /* Closes all peer connections, and later calls on_ended(node) once. */

@@ -26,6 +26,7 @@ static void serve(struct node *n)
 {
     advance(n, NODE_SERVING);
     node_listeners_pause(n, false);
+    corruption_checker_start(n->checker);
     service_start(n->parts.service);
     for (size_t i = 0; i < n->config.client_urls.count + n->config.client_http_urls.count; i++) {
         log_info("ready to serve client requests");
@@ -61,7 +62,7 @@ static void on_ready(void *arg)
     struct node *n = arg;
     if (n->config.has_initial_corrupt_check) {
         advance(n, NODE_CHECKING);
-        service_check_initial(n->parts.service, on_initial_check, n);
+        corruption_checker_run_initial(n->checker, on_initial_check, n);
     } else {
         serve(n);
     }
@@ -164,6 +165,7 @@ static void on_fenced(void *arg)
     if (n->stage < NODE_DRAINING) {
         node_backup_prepare_stop(&n->backup);
         node_listeners_pause(n, false);
+        corruption_checker_stop(n->checker);
         service_fence(n->parts.service);
         /* The others may be recreated empty, and their majority must not block `snapshot save`. */
         divergence_check_stop(&n->divergence, NULL);
@@ -200,6 +202,7 @@ static void on_clients_closed(void *arg)
 static void on_clients_notified(void *arg)
 {
     struct node *n = arg;
+    corruption_checker_stop(n->checker);
     service_stop(n->parts.service);
     driver_stop(n->parts.driver);
     net_server_stop(n->parts.net, CLIENT_GRACE_MS, on_clients_closed, n);
@@ -251,6 +254,18 @@ static bool on_backup_status(void *arg, uint64_t requests, struct buf *out)
 {
     struct node *n = arg;
     return node_backup_status(&n->backup, requests, out);
+}
+
+static void make_checker(struct node *n)
+{
+    const struct corruption_checker_options o = {
+        .driver = n->parts.driver,
+        .peers = &n->peer_client,
+        .request_timeout_ms = n->config.service.request_timeout_ms,
+        .corrupt_check_ms = n->config.corrupt_check_ms,
+        .compact_hash_check_ms = n->config.compact_hash_check_ms,
+    };
+    n->checker = corruption_checker_create(&o);
 }
 
 static void make_service(struct node *n)
@@ -400,6 +415,7 @@ int node_open(const struct node_config *config, struct node **out, char text[DRI
                                               .pause_ms = config->divergence_pause_ms,
                                               .on_diverged = on_diverged,
                                               .arg = n};
+    make_checker(n);
     make_service(n);
     make_rpc(n);
     err = open_backup(n, text);
@@ -421,6 +437,7 @@ void node_close(struct node *n)
     node_backup_close(&n->backup);
     driver_close(n->parts.driver);
     auth_tokens_destroy(n->parts.tokens);
+    corruption_checker_destroy(n->checker);
     service_destroy(n->parts.service);
     metrics_destroy(n->parts.metrics);
     mem_free(n);

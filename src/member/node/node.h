@@ -35,6 +35,7 @@
 #include "driver/driver.h"
 #include "httpapi/httpapi.h"
 #include "base/strv.h"
+#include "integrity/db_resync.h"
 #include "metrics/metrics.h"
 #include "objstore/objstore.h"
 #include "net/server.h"
@@ -114,8 +115,10 @@ struct node_config {
     uint64_t peer_read_ms; /* timeout of peer connections; at least 5 s */
     uint64_t peer_write_ms;
     bool has_initial_corrupt_check;
+    uint64_t corrupt_check_ms; /* see corruption_checker_options, also for the next field */
+    uint64_t compact_hash_check_ms;
     uint64_t divergence_pause_ms; /* between divergence checks; 0 = default */
-    bool repairs_without_quorum;  /* waives R4 of driver/db_replace.h */
+    bool repairs_without_quorum;  /* waives R4 of integrity/db_replace.h */
     bool has_json_gateway;
     bool has_pprof;
     enum httpapi_console_mode console;
@@ -167,6 +170,11 @@ MUST_USE int node_probe_ports(const struct node_config *config, char text[DRIVER
 MUST_USE int node_listen_early(const struct node_config *config, struct net_server *net,
                                const struct net_http_handler *peer_handler,
                                const struct net_http_handler *checks, size_t check_count,
+                               char text[DRIVER_TEXT_BYTES]);
+
+/* Replaces a corrupt database with another member's, before node_open. `config` must outlive the
+ * resync. Results and errors are those of db_resync_start. */
+MUST_USE int node_resync_start(const struct node_config *config, db_resync_fn on_ended, void *arg,
                                char text[DRIVER_TEXT_BYTES]);
 
 /* Opens the data directory and creates all components. Blocks. Returns 0, an error of driver_open,

@@ -296,7 +296,7 @@ static void cancel_request(void *arg, void *handle)
 
 /* ---- lifecycle ---- */
 
-struct peer_config node_peer_config(const struct node_config *c)
+static struct peer_config peer_config_of(const struct node_config *c)
 {
     return (struct peer_config){
         .env = c->env,
@@ -309,12 +309,30 @@ struct peer_config node_peer_config(const struct node_config *c)
     };
 }
 
-struct net_server *node_peer_server_create(const struct node_config *c)
+static struct net_server_options server_options_of(const struct node_config *c)
 {
-    const struct net_server_options o = {.env = c->env,
-                                         .header_timeout_ms = HEADER_TIMEOUT_MS,
-                                         .quota.connections_max = c->peer_connections_max};
-    return net_server_create(&o);
+    return (struct net_server_options){.env = c->env,
+                                       .header_timeout_ms = HEADER_TIMEOUT_MS,
+                                       .quota.connections_max = c->peer_connections_max};
+}
+
+static int listen_for_resync(const void *config, struct net_server *net,
+                             const struct peer_transport *transport, char *text)
+{
+    return node_listen_peers(config, net, transport, text);
+}
+
+int node_resync_start(const struct node_config *config, db_resync_fn on_ended, void *arg,
+                      char text[DRIVER_TEXT_BYTES])
+{
+    struct db_resync_options o = {.driver = config->driver,
+                                  .peer = peer_config_of(config),
+                                  .server = server_options_of(config),
+                                  .repairs_without_quorum = config->repairs_without_quorum,
+                                  .listen = listen_for_resync,
+                                  .listen_arg = config};
+    o.driver.env = config->env;
+    return db_resync_start(&o, on_ended, arg, text);
 }
 
 void node_peers_open(struct node *n)
@@ -323,7 +341,8 @@ void node_peers_open(struct node *n)
     struct core *core = driver_core(n->parts.driver);
     static const struct strv none = {NULL, 0};
     const struct strv *urls = own_urls(n);
-    struct peer_config pc = node_peer_config(c);
+    const struct net_server_options so = server_options_of(c);
+    struct peer_config pc = peer_config_of(c);
     pc.local_id = core_member_id(core);
     pc.cluster_id = core_cluster_id(core);
     pc.compat = driver_compat_version(n->parts.driver);
@@ -337,7 +356,7 @@ void node_peers_open(struct node *n)
     n->pool = net_conn_pool_create(c->env);
     n->peer_client =
         (struct service_peers){.send = send_request, .cancel = cancel_request, .arg = n};
-    n->peer_server = node_peer_server_create(c);
+    n->peer_server = net_server_create(&so);
     peer_members_set(n->parts.transport, core_members(core));
 }
 

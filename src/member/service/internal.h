@@ -13,7 +13,7 @@
 #include "apply/apply.h"
 #include "base/arena.h"
 #include "core/db_access.h"
-#include "membership/corrupt_check.h"
+#include "membership/peer_body.h"
 #include "service/service.h"
 #include "usage/key.h"
 #include "usage/usage.h"
@@ -92,7 +92,6 @@ struct service {
     struct lease_lists *lease_lists;
     struct logins *logins;
     struct token_waits *token_waits;
-    struct corruption_checker *checker;
     struct watches *watches;
     struct sessions *sessions;
     struct list health_watches; /* Health.Watch streams for the service name "" */
@@ -316,15 +315,6 @@ void user_add_on_message(struct grpc_call *call, struct slice msg);
 void change_password_on_message(struct grpc_call *call, struct slice msg);
 /* on_cancel of the three methods above. */
 void login_on_cancel(struct grpc_call *call, int err);
-/* corruption_checker.c */
-/* Creates s->checker. */
-void corruption_checker_create(struct service *s);
-/* Frees the corruption checker. */
-void corruption_checker_destroy(struct service *s);
-/* Starts the timers of the periodic checks. */
-void corruption_checker_start(struct service *s);
-/* Stops the timers and cancels the peer requests. */
-void corruption_checker_stop(struct service *s);
 
 /* Frees the pooled calls. */
 void calls_destroy(struct service *s);

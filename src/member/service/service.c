@@ -18,7 +18,6 @@ struct service *service_create(const struct service_options *opts)
     list_init(&s->health_watches);
     logins_create(s);
     token_waits_create(s);
-    corruption_checker_create(s);
     require_leader_init(s);
     watches_create(s);
     lease_lists_create(s);
@@ -35,7 +34,6 @@ void service_destroy(struct service *s)
     sessions_destroy(s);
     watches_destroy(s);
     lease_lists_destroy(s);
-    corruption_checker_destroy(s);
     logins_destroy(s);
     token_waits_destroy(s);
     calls_destroy(s);
@@ -64,14 +62,12 @@ void service_register(struct service *s, struct grpc_server *server)
 
 void service_start(struct service *s)
 {
-    corruption_checker_start(s);
     compactor_start(s);
     logins_start(s);
 }
 
 void service_stop(struct service *s)
 {
-    corruption_checker_stop(s);
     promotions_stop(s);
     lease_forwards_stop(s);
     require_leader_stop(s);

@@ -68,12 +68,9 @@ struct service_options {
     uint32_t txn_ops_max;
     const struct service_peers *peers; /* NULL if there are no peers */
     uint64_t request_timeout_ms;       /* the request timeout, T in client-api 2.0.4 */
-    uint64_t corrupt_check_ms;         /* --corrupt-check-time; 0 disables the check */
     uint64_t election_ms;       /* interval at which `hasleader` streams check for a leader */
     uint64_t watch_progress_ms; /* --watch-progress-notify-interval */
-    /* --compact-hash-check-time; 0 if the feature gate is off */
-    uint64_t compact_hash_check_ms;
-    bool stops_on_defrag; /* Health reports NOT_SERVING during defragmentation */
+    bool stops_on_defrag;       /* Health reports NOT_SERVING during defragmentation */
     enum service_compaction compaction;
     int64_t compaction_retention; /* positive */
     bool client_cert_auth;        /* --client-cert-auth: the common name is the user */
@@ -108,8 +105,7 @@ void service_register(struct service *s, struct grpc_server *server);
  * version is unknown, `client-api-version` is not UTF-8, or a required leader is missing
  * (client-api 2.0.1, 2). */
 bool service_admit(void *arg, struct grpc_call *call, struct slice msg);
-/* Starts the periodic corruption checks, automatic compaction and token expiry. Call it from
- * on_ready. */
+/* Starts automatic compaction and token expiry. Call it from on_ready. */
 void service_start(struct service *s);
 /* Stops background work, cancels requests to peers, and ends watch, lock and election streams. Call
  * it before driver_stop. */
@@ -126,12 +122,6 @@ void service_drain(struct service *s, void (*on_ended)(void *arg), void *arg);
 /* Ends the open watch, lock and election streams of a member that has diverged
  * (core_is_diverged). */
 void service_on_diverged(struct service *s);
-/* Runs the initial corruption check (gate InitialCorruptCheck). Call it once, before serving
- * clients. on_done later receives 0, ERR_CORRUPT, or the error that prevented the check. On
- * failure, `text` is the startup error message. on_done is not called if service_stop or
- * service_fence comes first. */
-void service_check_initial(struct service *s, void (*on_done)(void *arg, int err, const char *text),
-                           void *arg);
 
 /* ---- peer HTTP endpoints (peer-protocol 2.13); on_done runs once, possibly at once ---- */
 

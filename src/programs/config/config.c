@@ -686,14 +686,14 @@ static void build_checks(const struct flags *f, struct node_config *m)
     m->service.stops_on_defrag = gate_is_on(gates, "StopGRPCServiceOnDefrag");
     m->driver.lease_checkpoints = gate_is_on(gates, "LeaseCheckpoint");
     m->driver.lease_checkpoints_persist = gate_is_on(gates, "LeaseCheckpointPersist");
-    m->service.corrupt_check_ms = flag_ms(f, FLAG_ID_CORRUPT_CHECK_TIME);
+    m->corrupt_check_ms = flag_ms(f, FLAG_ID_CORRUPT_CHECK_TIME);
     m->service.watch_progress_ms = watch_progress_ms(f);
     m->tokens.spec = flag_text(f, FLAG_ID_AUTH_TOKEN);
     m->tokens.ttl_s = flag_uint(f, FLAG_ID_AUTH_TOKEN_TTL);
     m->service.bcrypt_cost = bcrypt_cost(f);
     m->service.client_cert_auth = flag_bool(f, FLAG_ID_CLIENT_CERT_AUTH);
     if (gate_is_on(gates, "CompactHashCheck")) {
-        m->service.compact_hash_check_ms = flag_ms(f, FLAG_ID_COMPACT_HASH_CHECK_TIME);
+        m->compact_hash_check_ms = flag_ms(f, FLAG_ID_COMPACT_HASH_CHECK_TIME);
         m->driver.compact_hash_check = true;
     }
     build_retention(f, &m->service);

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The startup step that replaces a corrupt database with another member's (node/db_resync.h), and
+ * The startup step that replaces a corrupt database with another member's (integrity/db_resync.h), and
  * its log messages.
  */
 #include <stdio.h>
 #include <string.h>
 
 #include "env/data_dir.h"
-#include "node/db_resync.h"
+#include "node/node.h"
 #include "base/log.h"
-#include "driver/db_replace.h"
+#include "driver/resync_marker.h"
 #include "os/os.h"
 #include "server/run.h"
 

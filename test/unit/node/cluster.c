@@ -4,13 +4,13 @@
 #include <stdio.h>
 
 #include "core/components.h"
-#include "node/db_resync.h"
+#include "node/node.h"
 #include "auth/password.h"
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/limits.h"
 #include "base/prng.h"
-#include "driver/db_replace.h"
+#include "driver/resync_marker.h"
 
 enum { KEY_BYTES = 16 };
 

@@ -42,9 +42,7 @@ int service_fixture_setup(void **state)
     service_fixture_options = (struct service_options){.peers = &fake_peers,
                                                        .request_bytes_max = 1572864,
                                                        .txn_ops_max = 128,
-                                                       .request_timeout_ms = 7000,
-                                                       .corrupt_check_ms = 1000,
-                                                       .compact_hash_check_ms = 60000};
+                                                       .request_timeout_ms = 7000};
     fx.service = service_create(&service_fixture_options);
     service_register(fx.service, fx.grpc.server);
     return 0;

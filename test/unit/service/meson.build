@@ -1,5 +1,5 @@
 # The fakes precede the real core's library in the link, so they override its functions.
-foreach name : ['cluster', 'kv', 'lease', 'lock', 'maintenance', 'corruption_checker', 'compaction_schedule']
+foreach name : ['cluster', 'kv', 'lease', 'lock', 'maintenance', 'peer_handlers', 'compaction_schedule']
   test('service_' + name, executable('service_' + name + '_test', name + '_test.c', 'fixture.c', 'fake_core.c',
     '../grpc/bed.c', '../net/fake_env.c',
     include_directories: inc, dependencies: [service_dep, cmocka_dep]), suite: 'unit')

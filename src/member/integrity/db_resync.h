@@ -8,32 +8,45 @@
  * connects. The peer sends its database like a snapshot, and it is verified completely before it is
  * used.
  *
- *     open the WAL -> listen -> request -> receive, verify -> close the port -> driver/db_replace.h
+ *     open the WAL -> listen -> request -> receive, verify -> close the port -> integrity/db_replace.h
  *
  * Raft does not run meanwhile, so the member neither votes nor acknowledges entries.
  *
  * The resync gives up after DB_RESYNC_WAIT_MS or five election timeouts, whichever is longer,
  * without a transfer, and requests at most DB_RESYNC_TRANSFERS_MAX transfers. After a failure, the
- * database is unchanged or as R2 of driver/db_replace.h describes.
+ * database is unchanged or as R2 of integrity/db_replace.h describes.
  *
  * Thread: main. See docs/operations.md, "A disk that damages"; sim/corruption.c;
  * test/e2e/db_resync_test.py.
  */
-#ifndef NODE_DB_RESYNC_H
-#define NODE_DB_RESYNC_H
+#ifndef INTEGRITY_DB_RESYNC_H
+#define INTEGRITY_DB_RESYNC_H
 
-#include "node/node.h"
+#include "driver/driver.h"
+#include "net/server.h"
+#include "peer/peer.h"
 
 enum { DB_RESYNC_WAIT_MS = 10000, DB_RESYNC_TRANSFERS_MAX = 4 };
 
+struct db_resync_options {
+    struct driver_config driver;      /* the directories, env and election_ms */
+    struct peer_config peer;          /* the resync sets the IDs, URLs, directory and callbacks */
+    struct net_server_options server; /* of the peer port */
+    bool repairs_without_quorum;      /* waives R4 of integrity/db_replace.h */
+    /* Binds the peer URLs on `net`, with the transport's handlers. Describes an error in `text`. */
+    int (*listen)(const void *arg, struct net_server *net, const struct peer_transport *transport,
+                  char *text);
+    const void *listen_arg;
+};
+
 /* Completion callback. With `err` 0, the member can be opened. ERR_TIMED_OUT means that no database
  * arrived. Other errors come from db_replace_install. `text` is borrowed. */
-typedef void (*node_resync_fn)(void *arg, int err, const char *text);
+typedef void (*db_resync_fn)(void *arg, int err, const char *text);
 
-/* Starts a resync, which frees itself when it ends. `config` must outlive it. Returns 0 if on_ended
+/* Starts a resync, which frees itself when it ends. What `o` points to must outlive it. Returns 0 if on_ended
  * will be called later. Otherwise returns an error of db_replace_open or of listening, described in
  * `text`. */
-MUST_USE int node_resync_start(const struct node_config *config, node_resync_fn on_ended, void *arg,
-                               char text[DRIVER_TEXT_BYTES]);
+MUST_USE int db_resync_start(const struct db_resync_options *o, db_resync_fn on_ended, void *arg,
+                             char text[DRIVER_TEXT_BYTES]);
 
 #endif

@@ -1,20 +1,13 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * Runs the corruption checks that membership/corrupt_check directs (peer-protocol 6.9).
- *
- * It gets the local hash from the core and the other members' hashes from their peer ports, and it
- * raises alarms through the Raft log.
- *
- *     timer -> begin -> [LOCAL | PEERS | READ]* -> done -> alarms -> timer
- *
- * One check runs at a time, and a check that becomes due meanwhile runs next. At most
- * CORRUPT_PEERS_MAX peer requests are in flight, each limited by the request timeout.
- */
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "integrity/corruption_checker.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/log.h"
-#include "service/internal.h"
+#include "core/db_access.h"
+#include "integrity/corrupt_check.h"
+#include "wire/kv.h"
 
 enum checker_timer { CHECKER_PERIODIC, CHECKER_COMPACT, CHECKER_TIMERS };
 
@@ -30,7 +23,8 @@ struct alarm_request {
 };
 
 struct corruption_checker {
-    struct service *service;
+    struct corruption_checker_options o;
+    struct core *core;
     struct corrupt_check check;
     union {
         struct core_request req;
@@ -53,13 +47,12 @@ static void begin_due(struct corruption_checker *c);
 
 static struct env_exec *exec_of(const struct corruption_checker *c)
 {
-    return driver_env(c->service->driver)->exec;
+    return driver_env(c->o.driver)->exec;
 }
 
 static uint64_t period_ms(const struct corruption_checker *c, enum checker_timer which)
 {
-    return which == CHECKER_PERIODIC ? c->service->o.corrupt_check_ms
-                                     : c->service->o.compact_hash_check_ms;
+    return which == CHECKER_PERIODIC ? c->o.corrupt_check_ms : c->o.compact_hash_check_ms;
 }
 
 /* ---- alarms ---- */
@@ -75,7 +68,7 @@ static void on_alarm(struct core_request *r)
 }
 
 /* AlarmRequest{1: ACTIVATE, 2: member, 3: CORRUPT} */
-static void raise_alarm(struct service *s, uint64_t member_id)
+static void raise_alarm(struct corruption_checker *c, uint64_t member_id)
 {
     struct alarm_request *a = mem_zalloc(sizeof(*a));
     wire_append_u64(&a->body, 1, 1);
@@ -85,7 +78,7 @@ static void raise_alarm(struct service *s, uint64_t member_id)
     a->proposal.which = WIRE_INTERNAL_ALARM;
     a->proposal.body = buf_slice(&a->body);
     a->proposal.req.on_reply = on_alarm;
-    driver_submit(s->driver, &a->proposal.req);
+    driver_submit(c->o.driver, &a->proposal.req);
 }
 
 /* ---- steps of a check ---- */
@@ -120,7 +113,7 @@ static void submit_to_core(struct corruption_checker *c, enum core_kind kind)
     core_request_init(&c->req, kind);
     c->req.on_reply = on_core_reply;
     c->is_in_core = true;
-    driver_submit(c->service->driver, &c->req);
+    driver_submit(c->o.driver, &c->req);
 }
 
 static void on_peer_reply(void *user, const struct service_peer_response *r)
@@ -131,8 +124,7 @@ static void on_peer_reply(void *user, const struct service_peer_response *r)
     slot->handle = NULL;
     int err = r->err != 0 ? r->err : member_hash_response_parse(r->status, r->body, &h);
     if (err != 0 && err != ERR_AGAIN) { /* ERR_AGAIN: the peer has no comparable hash yet */
-        log_warn("failed hash kv request",
-                 LOG_HEX("local-member-id", core_member_id(c->service->core)),
+        log_warn("failed hash kv request", LOG_HEX("local-member-id", core_member_id(c->core)),
                  LOG_HEX("remote-peer-id", slot->id), LOG_ERR(err));
     }
     corrupt_on_peer(&c->check, slot->id, err, &h);
@@ -143,8 +135,8 @@ static void on_peer_reply(void *user, const struct service_peer_response *r)
 static bool request_peer_hash(struct corruption_checker *c, struct peer_request *slot,
                               struct slice body)
 {
-    const struct service_peers *peers = c->service->o.peers;
-    const struct member *to = membership_find(core_members(c->service->core), slot->id);
+    const struct service_peers *peers = c->o.peers;
+    const struct member *to = membership_find(core_members(c->core), slot->id);
     if (peers == NULL || to == NULL) {
         return false;
     }
@@ -153,7 +145,7 @@ static bool request_peer_hash(struct corruption_checker *c, struct peer_request 
         .method = "GET",
         .path = "/members/hashkv",
         .body = body,
-        .timeout_ms = c->service->o.request_timeout_ms,
+        .timeout_ms = c->o.request_timeout_ms,
         .accepts_any_status = true,
     };
     slot->handle = peers->send(peers->arg, &q, on_peer_reply, slot);
@@ -191,7 +183,7 @@ static void check_end(struct corruption_checker *c)
         c->checked_rev = v->checked_rev;
     }
     for (size_t i = 0; i < v->alarm_count; i++) {
-        raise_alarm(c->service, v->alarms[i]);
+        raise_alarm(c, v->alarms[i]);
     }
     if (c->check.kind == CORRUPT_INITIAL) {
         char text[128] = "";
@@ -233,29 +225,28 @@ static void step(struct corruption_checker *c)
 
 static void check_begin(struct corruption_checker *c, enum corrupt_kind kind)
 {
-    struct service *s = c->service;
     c->is_busy = true;
     memset(c->requests, 0, sizeof(c->requests));
-    corrupt_begin(&c->check, kind, core_member_id(s->core), core_members(s->core));
+    corrupt_begin(&c->check, kind, core_member_id(c->core), core_members(c->core));
     if (kind == CORRUPT_COMPACT) {
         struct mvcc_hash_value cached[MVCC_HASHES_MAX];
         struct member_hash hashes[MVCC_HASHES_MAX];
-        size_t count = core_compaction_hashes(s->core, cached);
+        size_t count = core_compaction_hashes(c->core, cached);
         for (size_t i = 0; i < count; i++) {
             hashes[i] = member_hash_of(&cached[i], 0);
         }
-        log_info("starting compact hash check", LOG_HEX("local-member-id", core_member_id(s->core)),
-                 LOG_NS("timeout", s->o.request_timeout_ms * 1000000));
+        log_info("starting compact hash check", LOG_HEX("local-member-id", core_member_id(c->core)),
+                 LOG_NS("timeout", c->o.request_timeout_ms * 1000000));
         corrupt_set_hashes(&c->check, hashes, count, c->checked_rev);
     }
     step(c);
 }
 
-static bool is_leader(const struct service *s)
+static bool is_leader(const struct corruption_checker *c)
 {
     struct core_status st;
-    core_status(s->core, &st);
-    return st.leader == core_member_id(s->core);
+    core_status(c->core, &st);
+    return st.leader == core_member_id(c->core);
 }
 
 static void arm(struct corruption_checker *c, enum checker_timer which)
@@ -272,7 +263,7 @@ static void begin_due(struct corruption_checker *c)
     for (int i = 0; i < CHECKER_TIMERS && !c->is_busy && !c->is_stopped; i++) {
         bool is_due = c->is_due[i];
         c->is_due[i] = false;
-        if (is_due && is_leader(c->service)) {
+        if (is_due && is_leader(c)) {
             check_begin(c, kinds[i]);
         }
     }
@@ -297,56 +288,54 @@ static void on_compact(struct env_timer *t)
 
 /* ---- lifecycle ---- */
 
-void corruption_checker_create(struct service *s)
+struct corruption_checker *corruption_checker_create(const struct corruption_checker_options *o)
 {
     struct corruption_checker *c = mem_zalloc(sizeof(*c));
-    c->service = s;
+    c->o = *o;
+    c->core = driver_core(o->driver);
     c->timers[CHECKER_PERIODIC].fire = on_periodic;
     c->timers[CHECKER_COMPACT].fire = on_compact;
-    s->checker = c;
+    return c;
 }
 
-void corruption_checker_destroy(struct service *s)
+void corruption_checker_destroy(struct corruption_checker *c)
 {
-    mem_free(s->checker);
-    s->checker = NULL;
+    mem_free(c);
 }
 
-void corruption_checker_start(struct service *s)
+void corruption_checker_start(struct corruption_checker *c)
 {
-    struct corruption_checker *c = s->checker;
-    if (s->o.corrupt_check_ms > 0) {
-        log_info("enabled corruption checking", LOG_HEX("local-member-id", core_member_id(s->core)),
-                 LOG_NS("interval", s->o.corrupt_check_ms * 1000000));
+    if (c->o.corrupt_check_ms > 0) {
+        log_info("enabled corruption checking", LOG_HEX("local-member-id", core_member_id(c->core)),
+                 LOG_NS("interval", c->o.corrupt_check_ms * 1000000));
     }
     arm(c, CHECKER_PERIODIC);
     arm(c, CHECKER_COMPACT);
 }
 
-void corruption_checker_stop(struct service *s)
+void corruption_checker_stop(struct corruption_checker *c)
 {
-    struct corruption_checker *c = s->checker;
     c->is_stopped = true;
     for (int i = 0; i < CHECKER_TIMERS; i++) {
         exec_of(c)->ops->timer_stop(exec_of(c), &c->timers[i]);
     }
     for (size_t i = 0; i < CORRUPT_PEERS_MAX; i++) {
         if (c->requests[i].handle != NULL) {
-            s->o.peers->cancel(s->o.peers->arg, c->requests[i].handle);
+            c->o.peers->cancel(c->o.peers->arg, c->requests[i].handle);
             c->requests[i].handle = NULL;
         }
     }
 }
 
-void service_check_initial(struct service *s, void (*on_done)(void *arg, int err, const char *text),
-                           void *arg)
+void corruption_checker_run_initial(struct corruption_checker *c,
+                                    void (*on_done)(void *arg, int err, const char *text),
+                                    void *arg)
 {
-    struct corruption_checker *c = s->checker;
     ensure(!c->is_busy);
     c->on_initial = on_done;
     c->initial_arg = arg;
     log_info("starting initial corruption check",
-             LOG_HEX("local-member-id", core_member_id(s->core)),
-             LOG_NS("timeout", s->o.request_timeout_ms * 1000000));
+             LOG_HEX("local-member-id", core_member_id(c->core)),
+             LOG_NS("timeout", c->o.request_timeout_ms * 1000000));
     check_begin(c, CORRUPT_INITIAL);
 }

@@ -2,15 +2,15 @@
  *
  * Fetches another member's database before startup. db_resync.h describes the design.
  */
-#include "node/db_resync.h"
+#include "integrity/db_resync.h"
 
 #include <stdio.h>
 
-#include "node/internal.h"
 #include "base/bytes.h"
 #include "base/limits.h"
 #include "base/log.h"
-#include "driver/db_replace.h"
+#include "integrity/db_replace.h"
+#include "net/http_request.h"
 #include "wire/kv.h"
 
 #define WITHOUT_QUORUM                                                                             \
@@ -30,7 +30,7 @@ enum {
 };
 
 struct resync {
-    const struct node_config *config;
+    struct db_resync_options options;
     struct env *env;
     struct db_replace replace;
     struct peer_transport *transport;
@@ -52,7 +52,7 @@ struct resync {
     /* The result. */
     int err;
     char text[DRIVER_TEXT_BYTES]; /* the reason for the failure so far */
-    node_resync_fn on_ended;
+    db_resync_fn on_ended;
     void *arg;
 };
 
@@ -169,7 +169,7 @@ static const struct peer_events events = {
 
 static bool needs_quorum(const struct resync *r)
 {
-    return !r->replace.is_wal_confirmed && !r->config->repairs_without_quorum;
+    return !r->replace.is_wal_confirmed && !r->options.repairs_without_quorum;
 }
 
 static void record_rejection(struct resync *r, const struct net_response *a)
@@ -233,7 +233,7 @@ static void request_next(struct resync *r)
     wire_append_u64(&body, 3, needs_quorum(r));
     const struct net_request q = {
         .env = r->env,
-        .tls = r->config->peer_dial_tls,
+        .tls = r->options.peer.tls,
         .urls = peer_urls(r->transport, r->peer_id),
         .method = "POST",
         .path = "/cairn/database",
@@ -273,8 +273,7 @@ static void on_timer(struct env_timer *t)
 static int port_open(struct resync *r, char *text)
 {
     static const struct strv none = {NULL, 0};
-    const struct node_config *c = r->config;
-    struct peer_config pc = node_peer_config(c);
+    struct peer_config pc = r->options.peer;
     pc.local_id = r->replace.ids.node_id;
     pc.cluster_id = r->replace.ids.cluster_id;
     pc.compat = compat_fixed(COMPAT_LATEST);
@@ -284,23 +283,21 @@ static int port_open(struct resync *r, char *text)
     pc.events = &events;
     pc.arg = r;
     r->transport = peer_transport_create(&pc);
-    r->net = node_peer_server_create(c);
-    return node_listen_peers(c, r->net, r->transport, text);
+    r->net = net_server_create(&r->options.server);
+    return r->options.listen(r->options.listen_arg, r->net, r->transport, text);
 }
 
-int node_resync_start(const struct node_config *config, node_resync_fn on_ended, void *arg,
-                      char text[DRIVER_TEXT_BYTES])
+int db_resync_start(const struct db_resync_options *o, db_resync_fn on_ended, void *arg,
+                    char text[DRIVER_TEXT_BYTES])
 {
-    struct driver_config dc = config->driver;
     struct resync *r = mem_zalloc(sizeof(*r));
-    dc.env = config->env;
-    int err = db_replace_open(&dc, &r->replace, text);
+    int err = db_replace_open(&o->driver, &r->replace, text);
     if (err != 0) {
         mem_free(r);
         return err;
     }
-    r->config = config;
-    r->env = config->env;
+    r->options = *o;
+    r->env = o->driver.env;
     r->on_ended = on_ended;
     r->arg = arg;
     err = port_open(r, text);
@@ -309,7 +306,7 @@ int node_resync_start(const struct node_config *config, node_resync_fn on_ended,
         return err;
     }
     (void)snprintf(r->text, sizeof(r->text), "no other member has called");
-    r->wait_ms = u64_max(DB_RESYNC_WAIT_MS, WAIT_ELECTIONS * (uint64_t)dc.election_ms);
+    r->wait_ms = u64_max(DB_RESYNC_WAIT_MS, WAIT_ELECTIONS * (uint64_t)o->driver.election_ms);
     r->deadline_ms = env_mono_ms(r->env) + r->wait_ms;
     r->timer.fire = on_timer;
     r->env->exec->ops->timer_start(r->env->exec, &r->timer, POLL_MS);

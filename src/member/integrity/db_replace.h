@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Replaces a corrupt database with a copy from another member, and keeps the intact WAL. This is
- * the disk half of a database resync; node/db_resync.h is the network half.
+ * the disk half of a database resync; integrity/db_resync.h is the network half.
  *
  * A member's votes and acknowledgments are in its WAL. Its database is only the result of committed
  * entries, which the other members have too. Any of them may send it, not only the leader.
@@ -9,9 +9,6 @@
  * The copy is recorded like a snapshot from the leader: the `.snap` file, the term, the WAL's
  * snapshot record, and only then the database file. Later WAL entries are kept, so no acknowledged
  * entry is lost. The corrupt file is kept as member/cairn/db.damaged until the next resync.
- *
- * A running member that finds corruption writes a resync marker, because the next start may read
- * too little of the file to notice.
  *
  * Invariants:
  * - R1 The WAL is locked from open to close.
@@ -25,8 +22,8 @@
  * Thread: one at a time, while no member runs on the directory. All functions block. See
  * storage-formats 4.4; sim/corruption.c; test/e2e/db_resync_test.py.
  */
-#ifndef DRIVER_DB_REPLACE_H
-#define DRIVER_DB_REPLACE_H
+#ifndef INTEGRITY_DB_REPLACE_H
+#define INTEGRITY_DB_REPLACE_H
 
 #include "driver/driver.h"
 #include "wal/wal.h"
@@ -61,21 +58,5 @@ MUST_USE int db_replace_install(struct db_replace *l, const struct raft_message 
                                 struct slice v2_json);
 /* Closes the WAL and frees the contents of `l`. */
 void db_replace_close(struct db_replace *l);
-
-/* Why the next start must replace the database, although it may open. Version 0.2.0 reads any
- * marker as CORRUPT. */
-enum resync_marker {
-    RESYNC_MARKER_NONE,
-    RESYNC_MARKER_CORRUPT,  /* corrupt pages; without a replacement the rest is served */
-    RESYNC_MARKER_DIVERGED, /* a majority holds other data; nothing is served until replaced */
-};
-/* Writes the marker durably, or removes it for RESYNC_MARKER_NONE. Returns the disk's error. A
- * running member may call it. */
-MUST_USE int resync_marker_set(struct env_disk *disk, const char *data_dir,
-                               enum resync_marker marker);
-/* Returns the marker in `data_dir`. An empty or unreadable file counts as DIVERGED. */
-enum resync_marker resync_marker_get(struct env_disk *disk, const char *data_dir);
-/* Returns true if the corrupt file of an earlier resync still exists. */
-bool db_replace_has_old_file(struct env_disk *disk, const char *data_dir);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "membership/corrupt_check.h"
+#include "integrity/corrupt_check.h"
 
 #include <inttypes.h>
 

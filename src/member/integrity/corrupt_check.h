@@ -18,10 +18,10 @@
  *
  * Invariant: each peer is awaited once per round. Duplicate responses and unknown IDs are ignored.
  * Ownership: the caller owns the struct; it needs no cleanup. Thread: any.
- * See peer-protocol 6.9; test/unit/membership/corrupt_check_test.c.
+ * See peer-protocol 6.9; test/unit/integrity/corrupt_check_test.c.
  */
-#ifndef MEMBERSHIP_CORRUPT_CHECK_H
-#define MEMBERSHIP_CORRUPT_CHECK_H
+#ifndef INTEGRITY_CORRUPT_CHECK_H
+#define INTEGRITY_CORRUPT_CHECK_H
 
 #include "membership/peer_body.h"
 

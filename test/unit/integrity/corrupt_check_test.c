@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "membership/corrupt_check.h"
+#include "integrity/corrupt_check.h"
 
 enum { SELF = 1 };
 
