@@ -15,7 +15,7 @@
  */
 #include <inttypes.h>
 
-#include "node/backup.h"
+#include "backup/agent_internal.h"
 #include "backup/verify.h"
 #include "backup/reservation.h"
 #include "schema/schema.h"

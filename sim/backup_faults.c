@@ -14,7 +14,7 @@
 #include <inttypes.h>
 
 #include "core/components.h"
-#include "node/backup.h"
+#include "backup/agent_internal.h"
 #include "sim/bucket.h"
 #include "sim/run.h"
 
@@ -33,7 +33,7 @@ enum {
 };
 #define TEN_DAYS_MS INT64_C(864000000)
 
-static const struct node_backup *backup_of(const struct run_slot *s)
+static const struct backup_agent *backup_of(const struct run_slot *s)
 {
     return s->is_used && s->member != NULL ? s->member->parts->backup : NULL;
 }
@@ -42,7 +42,7 @@ static struct run_slot *uploader(struct run *r)
 {
     struct backup_uploader_stats st;
     for (unsigned i = 0; i < r->slot_count; i++) {
-        const struct node_backup *b = backup_of(&r->slots[i]);
+        const struct backup_agent *b = backup_of(&r->slots[i]);
         if (b != NULL && &r->slots[i] != r->failed_uploader) {
             backup_uploader_stats(b->uploader, &st);
             if (st.is_uploading && st.has_point) {
@@ -84,7 +84,7 @@ static void write_and_expect(struct run *r, uint64_t ms, const char *when)
 static bool has_no_backoff(struct run *r)
 {
     for (unsigned i = 0; i < r->slot_count; i++) {
-        const struct node_backup *b = backup_of(&r->slots[i]);
+        const struct backup_agent *b = backup_of(&r->slots[i]);
         if (b != NULL && (b->probe.is_failing || !b->probe.has_listed ||
                           env_mono_ms(b->probe.env) < b->election.holdoff_until_ms)) {
             return false;
@@ -184,7 +184,7 @@ static uint64_t pruned_objects(const struct run *r)
 {
     uint64_t n = 0;
     for (unsigned i = 0; i < r->slot_count; i++) {
-        const struct node_backup *b = backup_of(&r->slots[i]);
+        const struct backup_agent *b = backup_of(&r->slots[i]);
         n += b != NULL ? b->prune.removed : 0;
     }
     return n;

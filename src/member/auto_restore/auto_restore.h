@@ -5,7 +5,7 @@
  *
  * After a disaster all machines start empty, in any order, without an operator. On every other day
  * the same settings must do no harm. Call auto_restore_is_needed before opening the member, and
- * auto_restore_run if it returns true. The decisions are in backup/restore_barrier.h, and the
+ * auto_restore_run if it returns true. The decisions are in auto_restore/restore_barrier.h, and the
  * staging directory is in restore/staging.h.
  *
  * Invariants:

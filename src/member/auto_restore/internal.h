@@ -6,7 +6,7 @@
 #define AUTO_RESTORE_INTERNAL_H
 
 #include "auto_restore/auto_restore.h"
-#include "backup/restore_barrier.h"
+#include "auto_restore/restore_barrier.h"
 #include "net/http_request.h"
 #include "net/server.h"
 #include "peer/access.h"

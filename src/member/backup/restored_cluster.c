@@ -3,7 +3,6 @@
 
 #include <inttypes.h>
 
-#include "backup/restore_barrier.h"
 #include "base/err.h"
 #include "base/log.h"
 
@@ -55,6 +54,15 @@ backup_restored_find_existing(const struct backup_timeline_info *timelines, size
     return found;
 }
 
+/* Appends the text from which the restored cluster's IDs are derived. */
+static void id_seed(struct backup_timeline timeline, int64_t revision, int64_t start_revision,
+                    struct buf *out)
+{
+    char name[BACKUP_NAME_BYTES];
+    backup_timeline_name(&timeline, name);
+    buf_printf(out, "%s %" PRId64 " %" PRId64, name, revision, start_revision);
+}
+
 int backup_restored_init(const struct backup_restored_spec *spec, int64_t start_revision,
                          struct backup_restored_cluster *out, struct buf *error)
 {
@@ -81,7 +89,7 @@ int backup_restored_init(const struct backup_restored_spec *spec, int64_t start_
                                          .revision = point->revision,
                                          .start_revision = start_revision,
                                          .time_s = point->time_s};
-    restore_barrier_id_seed(spec->from, point->revision, start_revision, &text);
+    id_seed(spec->from, point->revision, start_revision, &text);
     int err =
         restore_new_cluster_init(spec->members, buf_cstr(&text), spec->name, &out->cluster, error);
     buf_deinit(&text);

@@ -100,8 +100,8 @@ static void collect_peers(const struct node *n, struct condition_set *set)
  * one. */
 static void collect_backup(const struct node *n, struct condition_set *set)
 {
-    struct node_backup_status *s = mem_alloc(sizeof(*s));
-    if (node_backup_evaluate(&n->backup, s) && s->status.severity >= BACKUP_WARNING) {
+    struct backup_agent_status *s = mem_alloc(sizeof(*s));
+    if (backup_agent_evaluate(n->parts.backup, s) && s->status.severity >= BACKUP_WARNING) {
         condition_raise(set, CONDITION_BACKUP_PROBLEM, "%s",
                         backup_problems[s->status.findings[0].id].summary);
     }

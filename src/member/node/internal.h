@@ -6,7 +6,7 @@
 #define NODE_INTERNAL_H
 
 #include "node/node.h"
-#include "node/backup.h"
+#include "backup/agent.h"
 #include "integrity/corruption_checker.h"
 #include "integrity/divergence_check.h"
 #include "integrity/page_repair.h"
@@ -38,7 +38,6 @@ struct node {
     bool is_backup_ended;
     bool is_repair_ended;
     bool is_divergence_ended;
-    struct node_backup backup;
     struct corruption_checker *checker;
     struct page_repair page_repair;
     struct divergence_check divergence;

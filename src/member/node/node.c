@@ -103,7 +103,7 @@ void node_start(struct node *n)
         log_warn("--force-new-cluster continues with data that differed from the old cluster's "
                  "majority");
     }
-    node_backup_start(&n->backup);
+    backup_agent_start(n->parts.backup);
     page_repair_start(&n->page_repair);
     divergence_check_start(&n->divergence);
     driver_start(n->parts.driver);
@@ -154,7 +154,7 @@ static void backup_stop(void *arg)
     struct node *n = arg;
     if (!n->is_backup_stopping) {
         n->is_backup_stopping = true;
-        node_backup_stop(&n->backup, on_backup_ended, n);
+        backup_agent_stop(n->parts.backup, on_backup_ended, n);
     }
 }
 
@@ -163,7 +163,7 @@ static void on_fenced(void *arg)
 {
     struct node *n = arg;
     if (n->stage < NODE_DRAINING) {
-        node_backup_prepare_stop(&n->backup);
+        backup_agent_prepare_stop(n->parts.backup);
         node_listeners_pause(n, false);
         corruption_checker_stop(n->checker);
         service_fence(n->parts.service);
@@ -215,7 +215,7 @@ void node_stop(struct node *n)
     }
     ensure(n->stage >= NODE_STARTING);
     advance(n, NODE_DRAINING);
-    node_backup_prepare_stop(&n->backup);
+    backup_agent_prepare_stop(n->parts.backup);
     driver_prepare_stop(n->parts.driver);
     net_server_drain(n->parts.net, on_clients_notified, n);
 }
@@ -253,7 +253,7 @@ static int open_driver(struct node *n, char *text)
 static bool on_backup_status(void *arg, uint64_t requests, struct buf *out)
 {
     struct node *n = arg;
-    return node_backup_status(&n->backup, requests, out);
+    return backup_agent_status(n->parts.backup, requests, out);
 }
 
 static void make_checker(struct node *n)
@@ -361,27 +361,27 @@ static void make_rpc(struct node *n)
 
 static int open_backup(struct node *n, char *text)
 {
-    struct objstore_options o = n->config.backup_to;
-    o.env = n->config.env;
-    n->parts.backup = &n->backup;
-    n->backup.retention = n->config.backup_retention;
-    n->backup.base_age_s = n->config.backup_base_age_s;
-    n->backup.piece_bytes = n->config.backup_piece_bytes;
-    n->backup.data_dir = n->config.driver.data_dir;
-    n->backup.tls = n->config.peer_dial_tls;
-    n->backup.pool = n->pool;
-    n->backup.auth_key_files = n->config.backup_auth_key_files;
-    n->backup.encrypt_to = n->config.backup_encrypt_to;
-    n->backup.peers = &n->peer_client;
-    n->backup.request_timeout_ms = n->config.service.request_timeout_ms;
-    n->backup.on_verifiable = n->config.events->on_backup_verifiable;
-    n->backup.on_verifiable_arg = n->config.arg;
-    if (n->config.backup_store != NULL) {
-        node_backup_init(&n->backup, n->config.backup_store, n->config.backup_interval_ms,
-                         n->parts.driver);
-        return 0;
-    }
-    return node_backup_open(&n->backup, &o, n->config.backup_interval_ms, n->parts.driver, text);
+    const struct node_config *c = &n->config;
+    struct backup_agent_options o = {
+        .driver = n->parts.driver,
+        .to = c->backup_to,
+        .store = c->backup_store,
+        .interval_ms = c->backup_interval_ms,
+        .base_age_s = c->backup_base_age_s,
+        .piece_bytes = c->backup_piece_bytes,
+        .retention = c->backup_retention,
+        .data_dir = c->driver.data_dir,
+        .encrypt_to = c->backup_encrypt_to,
+        .auth_key_files = c->backup_auth_key_files,
+        .tls = c->peer_dial_tls,
+        .pool = n->pool,
+        .peers = &n->peer_client,
+        .request_timeout_ms = c->service.request_timeout_ms,
+        .on_verifiable = c->events->on_backup_verifiable,
+        .arg = c->arg,
+    };
+    o.to.env = c->env;
+    return backup_agent_open(&o, &n->parts.backup, text);
 }
 
 int node_open(const struct node_config *config, struct node **out, char text[DRIVER_TEXT_BYTES])
@@ -434,7 +434,7 @@ void node_close(struct node *n)
     httpapi_destroy(n->httpapi);
     grpc_server_destroy(n->parts.grpc);
     node_peers_close(n);
-    node_backup_close(&n->backup);
+    backup_agent_close(n->parts.backup);
     driver_close(n->parts.driver);
     auth_tokens_destroy(n->parts.tokens);
     corruption_checker_destroy(n->checker);
@@ -452,7 +452,7 @@ enum node_stage node_stage(const struct node *n)
 
 void node_verification_ended(struct node *n, const char *problem)
 {
-    node_backup_verified(&n->backup, problem);
+    backup_agent_verified(n->parts.backup, problem);
 }
 
 bool node_has_failed(const struct node *n)

@@ -45,7 +45,7 @@
 enum { NODE_URLS_MAX = 16 };
 
 struct node;
-struct node_backup;
+struct backup_agent;
 
 enum node_stage {
     NODE_OPEN,
@@ -152,7 +152,7 @@ struct node_parts {
     struct auth_tokens *tokens;
     struct driver *driver;
     struct peer_transport *transport;
-    const struct node_backup *backup;
+    struct backup_agent *backup;
     const struct divergence_check *divergence;
     struct service *service;
     struct metrics *metrics; /* served by the endpoints, filled by the program */

@@ -124,7 +124,7 @@ static void handle_lease_ttl(void *arg, int64_t id, bool wants_keys, struct peer
 static bool handle_backup(void *arg, struct slice body, struct buf *out)
 {
     struct node *n = arg;
-    return node_backup_peer_report(&n->backup, body, out);
+    return backup_agent_peer_report(n->parts.backup, body, out);
 }
 
 static void handle_records(void *arg, struct slice body, struct peer_request *r)

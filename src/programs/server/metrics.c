@@ -6,7 +6,7 @@
 
 #include "apply/apply.h"
 #include "core/db_access.h"
-#include "node/backup.h"
+#include "backup/agent.h"
 #include "base/limits.h"
 #include "lease/lessor.h"
 #include "mvcc/watch.h"
@@ -393,7 +393,7 @@ static void collect(void *arg, struct metrics *m)
     collect_conditions(s, m);
     collect_leases(s, m);
     server_metrics_collect_peers(s, m);
-    node_backup_collect(s->parts->backup, m);
+    backup_agent_collect(s->parts->backup, m);
     collect_cluster_version(s, m);
     collect_process(s, m);
     collect_grpc(s, m);

@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-#include "node/backup.h"
+#include "backup/agent_internal.h"
 #include "backup/fetch.h"
 #include "base/prng.h"
 #include "certs.h"
@@ -44,7 +44,7 @@ struct model_period {
 };
 
 struct model_uploader {
-    struct node_backup backup;
+    struct backup_agent backup;
     bool is_running;
     bool is_stopped;
 };

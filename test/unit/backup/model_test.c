@@ -321,7 +321,7 @@ static void trial_draw(struct model_world *w, const struct model_copy *original)
 /* Guarantee 6: ten minutes after any tampering, a green status means that `latest` is correct. */
 static void status_check(struct model_world *w)
 {
-    struct node_backup_status *status = mem_alloc(sizeof(*status));
+    struct backup_agent_status *status = mem_alloc(sizeof(*status));
     struct model_copy copy;
     struct trial t = {.w = w, .copy = &copy, .target = {.kind = BACKUP_LATEST}};
     model_copy_load(&copy, w);
@@ -334,7 +334,7 @@ static void status_check(struct model_world *w)
         model_write(w);
     }
     model_wait_ms(w, TEN_MINUTES_MS);
-    assert_true(node_backup_evaluate(&w->uploaders[0].backup, status));
+    assert_true(backup_agent_evaluate(&w->uploaders[0].backup, status));
     bool is_green = status->status.severity <= BACKUP_NOTE;
     totals.green += is_green ? 1 : 0;
     totals.not_green += is_green ? 0 : 1;

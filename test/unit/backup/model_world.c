@@ -148,17 +148,18 @@ static void uploader_start(struct model_world *w, struct model_uploader *u)
     struct buf error = BUF_INIT;
     *u = (struct model_uploader){.is_running = true};
     u->backup.trust = w->trust;
-    u->backup.data_dir = w->member.config.data_dir;
-    u->backup.piece_bytes = PIECE_BYTES;
-    u->backup.base_age_s = w->seed % 2 == 0 ? 100 : 0;
+    u->backup.options.data_dir = w->member.config.data_dir;
+    u->backup.options.piece_bytes = PIECE_BYTES;
+    u->backup.options.base_age_s = w->seed % 2 == 0 ? 100 : 0;
     if (w->key != NULL) {
         assert_int_equal(
             cms_recipients_load(&w->certs.fs->disk, "backup.crt", &u->backup.recipients, &error),
             0);
     }
-    node_backup_init(&u->backup, sim_bucket_open(w->bucket, &w->member.env, false),
-                     MODEL_INTERVAL_S * 1000, w->member.driver);
-    node_backup_start(&u->backup);
+    u->backup.options.driver = w->member.driver;
+    u->backup.options.interval_ms = MODEL_INTERVAL_S * 1000;
+    backup_agent_init(&u->backup, sim_bucket_open(w->bucket, &w->member.env, false));
+    backup_agent_start(&u->backup);
 }
 
 static void on_stopped(void *arg)
@@ -174,11 +175,11 @@ static bool is_stopped(void *arg)
 static void uploader_stop(struct model_world *w, struct model_uploader *u)
 {
     if (u->is_running) {
-        node_backup_prepare_stop(&u->backup);
-        node_backup_stop(&u->backup, on_stopped, u);
+        backup_agent_prepare_stop(&u->backup);
+        backup_agent_stop(&u->backup, on_stopped, u);
         assert_true(sim_run_until(sim_of(w->member.sim), is_stopped, u, 10000));
         uploads_record(w, u);
-        node_backup_close(&u->backup);
+        backup_agent_deinit(&u->backup);
         u->is_running = false;
     }
 }

@@ -23,7 +23,7 @@
 #include "member_fixture.h"
 #include "core/components.h"
 #include "schema/schema.h"
-#include "node/backup.h"
+#include "backup/agent_internal.h"
 #include "sim/bucket.h"
 
 enum { KEYS = 9, STATES_MAX = 4096, INTERVAL_MS = 4000, POINTS = 10 };
@@ -34,7 +34,7 @@ struct world {
     struct sim_disk *disk;
     struct member_fixture m;
     struct sim_bucket *bucket;
-    struct node_backup backup;
+    struct backup_agent backup;
     bool is_stopped;
     struct buf states[STATES_MAX]; /* by revision: "key=value\n" */
     int64_t rev;
@@ -58,14 +58,16 @@ static uint64_t random_below(struct world *w, uint64_t n)
 
 static void backup_begin(struct world *w)
 {
-    w->backup = (struct node_backup){0};
+    w->backup = (struct backup_agent){0};
     struct objstore *store = sim_bucket_open(w->bucket, &w->m.env, false);
-    w->backup.base_age_s = w->base_age_s;
-    w->backup.retention = w->retention;
-    w->backup.piece_bytes = w->piece_bytes;
-    node_backup_init(&w->backup, store, INTERVAL_MS, w->m.driver);
+    w->backup.options.base_age_s = w->base_age_s;
+    w->backup.options.retention = w->retention;
+    w->backup.options.piece_bytes = w->piece_bytes;
+    w->backup.options.driver = w->m.driver;
+    w->backup.options.interval_ms = INTERVAL_MS;
+    backup_agent_init(&w->backup, store);
     w->backup.uploader->must_copy = w->copies;
-    node_backup_start(&w->backup);
+    backup_agent_start(&w->backup);
 }
 
 static void on_stopped(void *arg)
@@ -93,14 +95,14 @@ static void backup_end(struct world *w)
 {
     struct backup_uploader_stats st;
     w->is_stopped = false;
-    node_backup_prepare_stop(&w->backup);
-    node_backup_stop(&w->backup, on_stopped, w);
+    backup_agent_prepare_stop(&w->backup);
+    backup_agent_stop(&w->backup, on_stopped, w);
     /* A hanging repository does not delay the shutdown. */
     assert_true(sim_run_until(sim_of(w->m.sim), is_stopped, w, 4000));
     backup_uploader_stats(w->backup.uploader, &st);
     w->gaps += st.gaps + (st.timeline_note[0] != '\0' ? 1 : 0);
     assert_true(!w->copies || w->backup.uploader->must_copy); /* no copy has failed */
-    node_backup_close(&w->backup);
+    backup_agent_deinit(&w->backup);
     check_no_copy(w);
 }
 

@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-#include "node/backup.h"
+#include "backup/agent_internal.h"
 #include "backup/verify.h"
 #include "base/err.h"
 #include "base/prng.h"
@@ -31,7 +31,7 @@ struct world {
     struct sim_disk *restore_disk; /* recovery points are built here */
     struct member_fixture m;
     struct sim_bucket *bucket;
-    struct node_backup backup;
+    struct backup_agent backup;
     struct objstore *reliable_store;
     struct backup_fetch fetch;
     bool is_stopped;
@@ -61,9 +61,11 @@ static struct world *world_open(uint64_t seed)
                                      .wait = {wait_run, wait_stop, NULL, w}};
     assert_int_equal(mf_start(&w->m), 0);
     struct objstore *store = sim_bucket_open(w->bucket, &w->m.env, false);
-    w->backup.piece_bytes = PIECE_BYTES;
-    node_backup_init(&w->backup, store, INTERVAL_MS, w->m.driver);
-    node_backup_start(&w->backup);
+    w->backup.options.piece_bytes = PIECE_BYTES;
+    w->backup.options.driver = w->m.driver;
+    w->backup.options.interval_ms = INTERVAL_MS;
+    backup_agent_init(&w->backup, store);
+    backup_agent_start(&w->backup);
     return w;
 }
 
@@ -79,10 +81,10 @@ static bool is_stopped(void *arg)
 
 static void world_close(struct world *w)
 {
-    node_backup_prepare_stop(&w->backup);
-    node_backup_stop(&w->backup, on_stopped, w);
+    backup_agent_prepare_stop(&w->backup);
+    backup_agent_stop(&w->backup, on_stopped, w);
     assert_true(sim_run_until(sim_of(w->m.sim), is_stopped, w, 10000));
-    node_backup_close(&w->backup);
+    backup_agent_deinit(&w->backup);
     assert_int_equal(mf_stop(&w->m), 0);
     backup_fetch_deinit(&w->fetch);
     objstore_close(w->reliable_store);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "backup/restore_barrier.h"
+#include "auto_restore/restore_barrier.h"
 
 #include <inttypes.h>
 
@@ -344,12 +344,4 @@ int restore_barrier_status_decode(struct slice text, struct restore_barrier_stat
     }
     *out = p;
     return 0;
-}
-
-void restore_barrier_id_seed(struct backup_timeline timeline, int64_t revision,
-                             int64_t start_revision, struct buf *out)
-{
-    char name[BACKUP_NAME_BYTES];
-    backup_timeline_name(&timeline, name);
-    buf_printf(out, "%s %" PRId64 " %" PRId64, name, revision, start_revision);
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Connects the backup uploader to the driver. See backup.h.
+ * Connects the uploader and the periodic checks to the driver, and starts and stops them in order.
  */
-#include "node/backup.h"
+#include "backup/agent_internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,13 +13,13 @@
 
 static struct core *core_of(void *arg)
 {
-    const struct node_backup *b = arg;
-    return driver_core(b->driver);
+    const struct backup_agent *b = arg;
+    return driver_core(b->options.driver);
 }
 
 static uint64_t upload_token(void *arg)
 {
-    const struct node_backup *b = arg;
+    const struct backup_agent *b = arg;
     /* A new token makes the uploader read the repository again, which it must after a swap. */
     return b->election.token == 0 ? 0 : b->election.token + ((uint64_t)b->probe.swaps << 32);
 }
@@ -42,7 +42,7 @@ static struct bolt_corruption corruption(void *arg)
 
 static void on_reply(struct core_request *r)
 {
-    struct node_backup *b = r->user;
+    struct backup_agent *b = r->user;
     struct core_status st;
     struct core *core = core_of(b);
     core_status(core, &st);
@@ -56,7 +56,7 @@ static bool barrier(void *arg,
                     void (*done)(void *user, int err, const struct backup_applied_state *at),
                     void *user)
 {
-    struct node_backup *b = arg;
+    struct backup_agent *b = arg;
     struct core_status st;
     core_status(core_of(b), &st);
     if (st.leader == 0) {
@@ -67,21 +67,22 @@ static bool barrier(void *arg,
     b->barrier.req.user = b;
     b->on_barrier = done;
     b->barrier_user = user;
-    driver_submit(b->driver, &b->barrier.req);
+    driver_submit(b->options.driver, &b->barrier.req);
     return true;
 }
 
 static void start_prune(void *arg, uint64_t timeline_id, int64_t now_s)
 {
-    struct node_backup *b = arg;
+    struct backup_agent *b = arg;
     backup_prune_start(&b->prune, timeline_id, now_s);
 }
 
 /* Reads the record that a restore leaves: the timeline from which this cluster was restored. */
-static void find_origin(const struct node_backup *b, struct backup_origin *out)
+static void find_origin(const struct backup_agent *b, struct backup_origin *out)
 {
-    struct env_disk *disk = driver_env(b->driver)->disk;
-    int err = b->data_dir == NULL ? ERR_NOT_FOUND : backup_origin_load(disk, b->data_dir, out);
+    struct env_disk *disk = driver_env(b->options.driver)->disk;
+    int err = b->options.data_dir == NULL ? ERR_NOT_FOUND
+                                          : backup_origin_load(disk, b->options.data_dir, out);
     if (err != 0 && err != ERR_NOT_FOUND) {
         log_warn("member/origin cannot be read: the backup will not say which one this cluster was "
                  "made of",
@@ -91,25 +92,23 @@ static void find_origin(const struct node_backup *b, struct backup_origin *out)
 
 static void on_quorum_hash_stored(void *arg)
 {
-    const struct node_backup *b = arg;
+    const struct backup_agent *b = arg;
     struct backup_uploader_position claim;
-    if (b->on_verifiable != NULL && backup_uploader_get_position(b->uploader, &claim)) {
+    if (b->options.on_verifiable != NULL && backup_uploader_get_position(b->uploader, &claim)) {
         char name[BACKUP_NAME_BYTES];
         char id[sizeof("0123456789abcdef")];
         (void)snprintf(id, sizeof(id), "%" PRIx64, claim.timeline_id);
         backup_timeline_path(&claim.timeline, id, name);
-        b->on_verifiable(b->on_verifiable_arg, name);
+        b->options.on_verifiable(b->options.arg, name);
     }
 }
 
-void node_backup_init(struct node_backup *b, struct objstore *to, uint64_t interval_ms,
-                      struct driver *driver)
+void backup_agent_init(struct backup_agent *b, struct objstore *to)
 {
+    struct driver *driver = b->options.driver;
     struct core_status st;
     core_status(driver_core(driver), &st);
-    b->driver = driver;
     b->store = to;
-    b->interval_ms = interval_ms;
     b->repo = (struct backup_repo){.env = driver_env(driver), .store = to, .trust = b->trust};
     /* Without a key the member still verifies checksums, and reports that it lacks one. */
     b->repo.trust.allows_unauthenticated = b->trust.key_count == 0;
@@ -120,9 +119,9 @@ void node_backup_init(struct node_backup *b, struct objstore *to, uint64_t inter
         .cluster_id = core_cluster_id(driver_core(driver)),
         .member_id = core_member_id(driver_core(driver)),
         .is_new = st.rev <= 1 && st.snapshot_index == 0 && st.committed <= RAFT_MEMBERS_MAX,
-        .interval_ms = interval_ms,
-        .base_max_age_s = b->base_age_s,
-        .piece_bytes = b->piece_bytes,
+        .interval_ms = b->options.interval_ms,
+        .base_max_age_s = b->options.base_age_s,
+        .piece_bytes = b->options.piece_bytes,
         .snap_dir = driver_snap_dir(driver),
         .copy_above_bytes = st.quota > 0 ? (uint64_t)st.quota / 5 * 4 : 0,
         .prune = start_prune,
@@ -132,40 +131,41 @@ void node_backup_init(struct node_backup *b, struct objstore *to, uint64_t inter
     find_origin(b, &o.origin);
     b->uploader = backup_uploader_create(&o);
     b->probe = (struct backup_probe){.env = o.env, .store = to, .cluster_id = o.cluster_id};
-    b->prune = (struct backup_prune){
-        .repo = &b->repo, .retention = b->retention, .requires_encryption = b->recipients != NULL};
-    b->election = (struct node_election){.driver = driver,
-                                         .recipients_id = cms_recipients_id(b->recipients),
-                                         .auth_key_id = backup_trust_key_id(&b->trust),
-                                         .uploader = b->uploader,
-                                         .probe = &b->probe,
-                                         .presence_check = &b->presence_check,
-                                         .tls = b->tls,
-                                         .pool = b->pool};
+    b->prune = (struct backup_prune){.repo = &b->repo,
+                                     .retention = b->options.retention,
+                                     .requires_encryption = b->recipients != NULL};
+    b->election = (struct agent_election){.driver = driver,
+                                          .recipients_id = cms_recipients_id(b->recipients),
+                                          .auth_key_id = backup_trust_key_id(&b->trust),
+                                          .uploader = b->uploader,
+                                          .probe = &b->probe,
+                                          .presence_check = &b->presence_check,
+                                          .tls = b->options.tls,
+                                          .pool = b->options.pool};
     b->presence_check = (struct backup_presence_check){
         .repo = &b->repo, .uploader = b->uploader, .probe = &b->probe};
     b->quorum_check = (struct quorum_check){.driver = driver,
                                             .uploader = b->uploader,
                                             .presence_check = &b->presence_check,
-                                            .peers = b->peers,
-                                            .timeout_ms = b->request_timeout_ms,
+                                            .peers = b->options.peers,
+                                            .timeout_ms = b->options.request_timeout_ms,
                                             .on_stored = on_quorum_hash_stored,
                                             .arg = b};
 }
 
 /* Invalid certificates fail the startup, so that a mistake never results in an unencrypted
  * backup. */
-static int load_recipients(struct node_backup *b, const struct objstore_options *o,
+static int load_recipients(struct backup_agent *b, const struct objstore_options *o,
                            struct buf *error)
 {
-    if (b->encrypt_to == NULL || b->encrypt_to[0] == '\0') {
+    if (b->options.encrypt_to == NULL || b->options.encrypt_to[0] == '\0') {
         log_warn("the backup is not encrypted: whoever can read the store reads every key, Secrets "
                  "of Kubernetes among them; --backup-encrypt-to=CERT.pem changes that",
                  LOG_STR("store", o->url));
         return 0;
     }
     struct buf text = BUF_INIT;
-    int err = cms_recipients_load(o->env->disk, b->encrypt_to, &b->recipients, &text);
+    int err = cms_recipients_load(o->env->disk, b->options.encrypt_to, &b->recipients, &text);
     if (err != 0) {
         buf_printf(error, "--backup-encrypt-to: %s", buf_cstr(&text));
     }
@@ -173,20 +173,16 @@ static int load_recipients(struct node_backup *b, const struct objstore_options 
     return err;
 }
 
-int node_backup_open(struct node_backup *b, const struct objstore_options *o, uint64_t interval_ms,
-                     struct driver *driver, char text[DRIVER_TEXT_BYTES])
+static int open_repository(struct backup_agent *b, const struct objstore_options *o, char *text)
 {
-    if (o->url == NULL || o->url[0] == '\0') {
-        return 0;
-    }
     struct objstore *to;
     struct buf reason = BUF_INIT;
     int err = objstore_open(o, &to, &reason);
     if (err != 0) {
         (void)snprintf(text, DRIVER_TEXT_BYTES, "--backup-to: %s", buf_cstr(&reason));
     } else if ((err = load_recipients(b, o, &reason)) != 0 ||
-               (err = backup_trust_load(&b->trust, o->env->disk, b->auth_key_files, &reason)) !=
-                   0) {
+               (err = backup_trust_load(&b->trust, o->env->disk, b->options.auth_key_files,
+                                        &reason)) != 0) {
         cms_recipients_free(b->recipients);
         b->recipients = NULL;
         (void)snprintf(text, DRIVER_TEXT_BYTES, "%s", buf_cstr(&reason));
@@ -194,27 +190,46 @@ int node_backup_open(struct node_backup *b, const struct objstore_options *o, ui
     }
     buf_deinit(&reason);
     if (err == 0) {
-        node_backup_init(b, to, interval_ms, driver);
+        backup_agent_init(b, to);
     }
     return err;
 }
 
-void node_backup_start(struct node_backup *b)
+int backup_agent_open(const struct backup_agent_options *o, struct backup_agent **out,
+                      char text[DRIVER_TEXT_BYTES])
+{
+    struct backup_agent *b = mem_zalloc(sizeof(*b));
+    int err = 0;
+    b->options = *o;
+    if (o->store != NULL) {
+        backup_agent_init(b, o->store);
+    } else if (o->to.url != NULL && o->to.url[0] != '\0') {
+        err = open_repository(b, &o->to, text);
+    }
+    if (err != 0) {
+        mem_free(b);
+        return err;
+    }
+    *out = b;
+    return 0;
+}
+
+void backup_agent_start(struct backup_agent *b)
 {
     if (b->uploader != NULL) {
         backup_probe_start(&b->probe);
-        node_election_start(&b->election);
+        agent_election_start(&b->election);
         backup_uploader_start(b->uploader);
         backup_presence_check_start(&b->presence_check);
         quorum_check_start(&b->quorum_check);
     }
 }
 
-void node_backup_prepare_stop(struct node_backup *b)
+void backup_agent_prepare_stop(struct backup_agent *b)
 {
     if (b->uploader != NULL && !b->is_draining) {
         b->is_draining = true;
-        node_election_resign(&b->election);
+        agent_election_resign(&b->election);
         quorum_check_stop(&b->quorum_check); /* while the peers are still reachable */
         backup_uploader_prepare_stop(b->uploader);
     }
@@ -222,26 +237,26 @@ void node_backup_prepare_stop(struct node_backup *b)
 
 static void on_quorum_check_drained(void *arg)
 {
-    struct node_backup *b = arg;
+    struct backup_agent *b = arg;
     b->on_stopped(b->stopped_arg);
 }
 
 static void on_drained(void *arg)
 {
-    struct node_backup *b = arg;
+    struct backup_agent *b = arg;
     quorum_check_drain(&b->quorum_check, on_quorum_check_drained, b);
 }
 
 static void on_uploader_stopped(void *arg)
 {
-    struct node_backup *b = arg;
+    struct backup_agent *b = arg;
     backup_repo_drain(&b->repo, on_drained, b);
 }
 
-void node_backup_stop(struct node_backup *b, void (*on_stopped)(void *arg), void *arg)
+void backup_agent_stop(struct backup_agent *b, void (*on_stopped)(void *arg), void *arg)
 {
     if (b->uploader != NULL) {
-        node_election_stop(&b->election);
+        agent_election_stop(&b->election);
         backup_probe_stop(&b->probe);
         backup_prune_stop(&b->prune);
         backup_presence_check_stop(&b->presence_check);
@@ -253,7 +268,7 @@ void node_backup_stop(struct node_backup *b, void (*on_stopped)(void *arg), void
     }
 }
 
-void node_backup_close(struct node_backup *b)
+void backup_agent_deinit(struct backup_agent *b)
 {
     if (b->uploader != NULL) {
         backup_uploader_destroy(b->uploader);
@@ -263,7 +278,15 @@ void node_backup_close(struct node_backup *b)
     }
 }
 
-void node_backup_collect(const struct node_backup *b, struct metrics *m)
+void backup_agent_close(struct backup_agent *b)
+{
+    if (b != NULL) {
+        backup_agent_deinit(b);
+        mem_free(b);
+    }
+}
+
+void backup_agent_collect(const struct backup_agent *b, struct metrics *m)
 {
     struct backup_uploader_stats st;
     if (b->uploader == NULL) {
@@ -291,5 +314,5 @@ void node_backup_collect(const struct node_backup *b, struct metrics *m)
     for (size_t i = 0; i < ARRAY_LEN(all); i++) {
         metric_set(metrics_with(m, all[i].id, labels), all[i].value);
     }
-    node_backup_collect_problems(b, m);
+    backup_agent_collect_problems(b, m);
 }

@@ -10,13 +10,13 @@
  * A member whose uploads have failed reports itself as failing for a while, so that another one
  * takes over. A repository that it can read may still reject its writes.
  *
- * The struct is part of struct node_backup. At most one request per peer is in flight.
+ * The struct is part of struct backup_agent. At most one request per peer is in flight.
  *
  * Thread: main. See test/unit/backup/uploader_election_test.c; test/e2e/backup_uploader_test.py;
  * sim/backup_faults.c, B2.
  */
-#ifndef NODE_UPLOADER_ELECTION_H
-#define NODE_UPLOADER_ELECTION_H
+#ifndef BACKUP_AGENT_ELECTION_H
+#define BACKUP_AGENT_ELECTION_H
 
 #include "backup/presence_check.h"
 #include "backup/uploader.h"
@@ -29,10 +29,10 @@
 /* The body of the 404 response of a member without --backup-to. */
 #define ELECTION_NOT_CONFIGURED "this member has no --backup-to"
 
-struct node_election;
+struct agent_election;
 
 struct election_peer {
-    struct node_election *owner;
+    struct agent_election *owner;
     uint64_t id;
     struct net_request_handle *request; /* NULL: no request is in flight */
     unsigned misses;                    /* consecutive polls without a response */
@@ -48,7 +48,7 @@ struct election_peer {
     uint64_t polled_ms;
 };
 
-struct node_election {
+struct agent_election {
     /* Input. */
     struct driver *driver;
     uint64_t auth_key_id;   /* backup_trust_key_id */
@@ -75,19 +75,19 @@ struct node_election {
 };
 
 /* Starts polling. Set the input fields first. */
-void node_election_start(struct node_election *e);
+void agent_election_start(struct agent_election *e);
 /* Reports this member as unfit before a shutdown, so that another one takes over. */
-void node_election_resign(struct node_election *e);
+void agent_election_resign(struct agent_election *e);
 /* Stops polling, cancels the requests and frees the peers' reports. */
-void node_election_stop(struct node_election *e);
+void agent_election_stop(struct agent_election *e);
 /* Fills `out` with the state that this member reports. */
-void node_election_state(const struct node_election *e, struct backup_member_state *out);
+void agent_election_state(const struct agent_election *e, struct backup_member_state *out);
 /* Fills one report per other member, at most RAFT_MEMBERS_MAX, and returns their number. Their
  * strings are borrowed until the event loop runs again. */
-size_t node_election_reports(const struct node_election *e, struct backup_report *out);
+size_t agent_election_reports(const struct agent_election *e, struct backup_report *out);
 /* Passes these enum backup_request bits to the other members. Polls a member now, unless a poll is
  * in flight, its last one failed or is less than 100 ms old. The bits then go with its next
  * poll. */
-void node_election_forward(struct node_election *e, uint64_t requests);
+void agent_election_forward(struct agent_election *e, uint64_t requests);
 
 #endif

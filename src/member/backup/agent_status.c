@@ -3,7 +3,7 @@
  * Collects this member's backup report and the cluster's backup status (backup/status.h) for peers,
  * clients and metrics.
  */
-#include "node/backup.h"
+#include "backup/agent_internal.h"
 
 #include <stdio.h>
 
@@ -18,7 +18,7 @@ static void add_if(struct backup_report *r, enum backup_problem_id id, const cha
     }
 }
 
-static void add_uploader_problems(const struct node_backup *b,
+static void add_uploader_problems(const struct backup_agent *b,
                                   const struct backup_uploader_stats *st, struct backup_report *r)
 {
     bool is_verified_since = r->state.verification.time_s > b->check_problem_s;
@@ -40,7 +40,7 @@ static void add_uploader_problems(const struct node_backup *b,
     }
 }
 
-static void add_key_mismatch(const struct node_backup *b, struct backup_report *r)
+static void add_key_mismatch(const struct backup_agent *b, struct backup_report *r)
 {
     for (size_t i = 0; i < b->election.peer_count; i++) {
         const struct election_peer *p = &b->election.peers[i];
@@ -58,19 +58,19 @@ static void add_key_mismatch(const struct node_backup *b, struct backup_report *
     }
 }
 
-static void own_report(const struct node_backup *b, struct backup_report *r)
+static void own_report(const struct backup_agent *b, struct backup_report *r)
 {
-    const struct core *core = driver_core(b->driver);
+    const struct core *core = driver_core(b->options.driver);
     const struct member *m = membership_find(core_members(core), core_member_id(core));
     struct backup_uploader_stats st;
     backup_uploader_stats(b->uploader, &st);
     *r = (struct backup_report){.name = slice_cstr(m != NULL ? m->name : ""),
                                 .url = slice_cstr(b->store->url),
-                                .interval_ms = b->interval_ms,
+                                .interval_ms = b->options.interval_ms,
                                 .access_age_ms = backup_probe_age_ms(&b->probe),
                                 .base_s = st.base_s};
     r->location = b->store->location != NULL ? slice_cstr(b->store->location) : r->url;
-    node_election_state(&b->election, &r->state);
+    agent_election_state(&b->election, &r->state);
     if (st.is_uploading) {
         /* The uploader notices a swap only with its next tick. */
         if (b->probe.swaps > 0 && env_mono_ms(b->probe.env) - b->probe.swap_ms < st.uploading_ms) {
@@ -98,7 +98,7 @@ static void own_report(const struct node_backup *b, struct backup_report *r)
     }
 }
 
-static void handle_requests(struct node_backup *b, uint64_t requests)
+static void handle_requests(struct backup_agent *b, uint64_t requests)
 {
     if (b->is_draining) {
         return;
@@ -111,7 +111,7 @@ static void handle_requests(struct node_backup *b, uint64_t requests)
     }
 }
 
-bool node_backup_peer_report(struct node_backup *b, struct slice request, struct buf *out)
+bool backup_agent_peer_report(struct backup_agent *b, struct slice request, struct buf *out)
 {
     struct backup_report r;
     if (b->uploader == NULL) {
@@ -128,34 +128,34 @@ bool node_backup_peer_report(struct node_backup *b, struct slice request, struct
     return true;
 }
 
-bool node_backup_evaluate(const struct node_backup *b, struct node_backup_status *out)
+bool backup_agent_evaluate(const struct backup_agent *b, struct backup_agent_status *out)
 {
     if (b->uploader == NULL) {
         return false;
     }
     own_report(b, &out->reports[0]);
-    size_t count = 1 + node_election_reports(&b->election, out->reports + 1);
+    size_t count = 1 + agent_election_reports(&b->election, out->reports + 1);
     backup_status_evaluate(out->reports, count, false, &out->status);
     return true;
 }
 
-bool node_backup_status(struct node_backup *b, uint64_t requests, struct buf *out)
+bool backup_agent_status(struct backup_agent *b, uint64_t requests, struct buf *out)
 {
     if (b->uploader == NULL) {
         return false;
     }
-    struct node_backup_status *s = mem_alloc(sizeof(*s));
-    (void)node_backup_evaluate(b, s);
+    struct backup_agent_status *s = mem_alloc(sizeof(*s));
+    (void)backup_agent_evaluate(b, s);
     backup_status_encode(&s->status, out);
     mem_free(s);
     handle_requests(b, requests);
     if (requests != 0 && !b->is_draining) {
-        node_election_forward(&b->election, requests);
+        agent_election_forward(&b->election, requests);
     }
     return true;
 }
 
-void node_backup_verified(struct node_backup *b, const char *problem)
+void backup_agent_verified(struct backup_agent *b, const char *problem)
 {
     struct backup_uploader_stats st;
     if (b->uploader != NULL) {
@@ -166,11 +166,11 @@ void node_backup_verified(struct node_backup *b, const char *problem)
     }
 }
 
-void node_backup_collect_problems(const struct node_backup *b, struct metrics *m)
+void backup_agent_collect_problems(const struct backup_agent *b, struct metrics *m)
 {
-    struct node_backup_status *s = mem_alloc(sizeof(*s));
+    struct backup_agent_status *s = mem_alloc(sizeof(*s));
     size_t counts[BACKUP_PROBLEM_COUNT] = {0};
-    if (node_backup_evaluate(b, s)) {
+    if (backup_agent_evaluate(b, s)) {
         for (size_t i = 0; i < s->status.count; i++) {
             counts[s->status.findings[i].id]++;
         }

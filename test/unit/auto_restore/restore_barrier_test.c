@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-#include "backup/restore_barrier.h"
+#include "auto_restore/restore_barrier.h"
 #include "base/err.h"
 #include "base/prng.h"
 

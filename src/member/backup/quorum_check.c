@@ -2,10 +2,11 @@
  *
  * Collects quorum hashes for backup verification. quorum_check.h describes the design.
  */
-#include "integrity/quorum_check.h"
+#include "backup/quorum_check.h"
 
 #include "base/err.h"
 #include "base/log.h"
+#include "membership/peer_body.h"
 #include "membership/peer_body.h"
 
 static struct env *env_of(const struct quorum_check *c)
@@ -102,7 +103,8 @@ static void start_round(struct quorum_check *c, int64_t revision)
     c->member_count = ms->count;
     c->pending_count = 1;
     member_hash_request_json(&body, revision);
-    for (size_t i = 0; c->peers != NULL && i < ms->count && requested < CORRUPT_PEERS_MAX; i++) {
+    for (size_t i = 0; c->peers != NULL && i < ms->count && requested < QUORUM_CHECK_PEERS_MAX;
+         i++) {
         const struct member *m = &ms->members[i];
         if (m->id != core_member_id(core) && m->peer_urls.count > 0) {
             request_peer_hash(c, &c->requests[requested++], m, buf_slice(&body));
@@ -174,7 +176,7 @@ void quorum_check_stop(struct quorum_check *c)
     }
     c->is_stopped = true;
     env_of(c)->exec->ops->timer_stop(env_of(c)->exec, &c->timer);
-    for (size_t i = 0; i < CORRUPT_PEERS_MAX; i++) {
+    for (size_t i = 0; i < QUORUM_CHECK_PEERS_MAX; i++) {
         if (c->requests[i].handle != NULL) {
             c->peers->cancel(c->peers->arg, c->requests[i].handle);
             c->requests[i].handle = NULL;

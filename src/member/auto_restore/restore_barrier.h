@@ -24,10 +24,10 @@
  *   still upload.
  *
  * Thread: any. No I/O.
- * See test/unit/backup/restore_barrier_test.c, test/fuzz/restore_barrier_fuzz.c.
+ * See test/unit/auto_restore/restore_barrier_test.c, test/fuzz/restore_barrier_fuzz.c.
  */
-#ifndef BACKUP_RESTORE_BARRIER_H
-#define BACKUP_RESTORE_BARRIER_H
+#ifndef AUTO_RESTORE_RESTORE_BARRIER_H
+#define AUTO_RESTORE_RESTORE_BARRIER_H
 
 #include "backup/timeline.h"
 
@@ -158,10 +158,5 @@ void restore_barrier_status_encode(const struct restore_barrier_status *p, struc
 /* Parses a status and skips unknown keys. The slices of *out borrow from `text`. Returns 0 or
  * ERR_MALFORMED. */
 MUST_USE int restore_barrier_status_decode(struct slice text, struct restore_barrier_status *out);
-
-/* Appends the text from which the restored cluster's IDs are derived. Manual and automatic restores
- * use the same text. */
-void restore_barrier_id_seed(struct backup_timeline timeline, int64_t revision,
-                             int64_t start_revision, struct buf *out);
 
 #endif

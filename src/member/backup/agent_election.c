@@ -2,7 +2,7 @@
  *
  * The election of the backup uploader. uploader_election.h describes the design.
  */
-#include "node/uploader_election.h"
+#include "backup/agent_election.h"
 
 #include "base/log.h"
 #include "core/db_access.h"
@@ -17,12 +17,12 @@ enum {
     HOLDOFF_MAX_MS = 60000,
 };
 
-static struct core *core_of(const struct node_election *e)
+static struct core *core_of(const struct agent_election *e)
 {
     return driver_core(e->driver);
 }
 
-static uint64_t now_ms(const struct node_election *e)
+static uint64_t now_ms(const struct agent_election *e)
 {
     return env_mono_ms(driver_env(e->driver));
 }
@@ -34,7 +34,7 @@ static bool is_later(const struct backup_member_state *a, const struct backup_me
     return a->timeline != b->timeline ? a->timeline > b->timeline : a->revision > b->revision;
 }
 
-static bool is_healthy(const struct node_election *e)
+static bool is_healthy(const struct agent_election *e)
 {
     struct core *core = core_of(e);
     struct core_status st;
@@ -43,7 +43,7 @@ static bool is_healthy(const struct node_election *e)
            !core_is_diverged(core) && !apply_has_alarm(core_apply(core), SCHEMA_ALARM_CORRUPT);
 }
 
-void node_election_state(const struct node_election *e, struct backup_member_state *out)
+void agent_election_state(const struct agent_election *e, struct backup_member_state *out)
 {
     struct core *core = core_of(e);
     struct backup_uploader_stats st;
@@ -83,11 +83,11 @@ void node_election_state(const struct node_election *e, struct backup_member_sta
 
 /* Collects the states of the members that use the same repository, this member first. Returns their
  * number. */
-static size_t collect_states(const struct node_election *e,
+static size_t collect_states(const struct agent_election *e,
                              struct backup_member_state states[RAFT_MEMBERS_MAX + 1])
 {
     size_t n = 1;
-    node_election_state(e, &states[0]);
+    agent_election_state(e, &states[0]);
     for (size_t i = 0; i < e->peer_count; i++) {
         const struct election_peer *p = &e->peers[i];
         if (p->has_state && !p->has_other_repo) {
@@ -103,7 +103,7 @@ static uint64_t add_saturating(uint64_t a, uint64_t b)
     return a > UINT64_MAX - b ? UINT64_MAX : a + b;
 }
 
-size_t node_election_reports(const struct node_election *e, struct backup_report *out)
+size_t agent_election_reports(const struct agent_election *e, struct backup_report *out)
 {
     size_t n = 0;
     for (size_t i = 0; i < e->peer_count; i++) {
@@ -126,7 +126,7 @@ size_t node_election_reports(const struct node_election *e, struct backup_report
     return n;
 }
 
-static bool is_elected(const struct node_election *e)
+static bool is_elected(const struct agent_election *e)
 {
     struct backup_member_state states[RAFT_MEMBERS_MAX + 1];
     for (size_t i = 0; i < e->peer_count; i++) {
@@ -143,7 +143,7 @@ static bool is_elected(const struct node_election *e)
 }
 
 /* Starts or extends the holdoff while this member's uploads fail, and clears it after a success. */
-static void update_holdoff(struct node_election *e)
+static void update_holdoff(struct agent_election *e)
 {
     struct backup_uploader_stats st;
     backup_uploader_stats(e->uploader, &st);
@@ -163,7 +163,7 @@ static void update_holdoff(struct node_election *e)
     }
 }
 
-static void decide(struct node_election *e)
+static void decide(struct agent_election *e)
 {
     update_holdoff(e); /* first, because losing the election resets the uploader's failure state */
     bool was_uploader = e->token != 0;
@@ -176,7 +176,7 @@ static void decide(struct node_election *e)
 
 /* ---- polling peers ---- */
 
-static void compare_repository(struct node_election *e, struct election_peer *p)
+static void compare_repository(struct agent_election *e, struct election_peer *p)
 {
     bool has_other_repo =
         p->state.repo_id != 0 && e->probe->repo_id != 0 && p->state.repo_id != e->probe->repo_id;
@@ -202,7 +202,7 @@ static enum backup_problem_id missing_reason_of(const struct net_response *a)
 static void on_response(void *arg, const struct net_response *a)
 {
     struct election_peer *p = arg;
-    struct node_election *e = p->owner;
+    struct agent_election *e = p->owner;
     struct backup_report report;
     p->request = NULL;
     p->misses = a->err == 0 ? 0 : p->misses + 1;
@@ -228,7 +228,7 @@ static void on_response(void *arg, const struct net_response *a)
     decide(e);
 }
 
-static void poll_peer(struct node_election *e, struct election_peer *p, const struct member *m)
+static void poll_peer(struct agent_election *e, struct election_peer *p, const struct member *m)
 {
     const struct net_request q = {
         .env = driver_env(e->driver),
@@ -251,7 +251,7 @@ static void poll_peer(struct node_election *e, struct election_peer *p, const st
     }
 }
 
-void node_election_forward(struct node_election *e, uint64_t requests)
+void agent_election_forward(struct agent_election *e, uint64_t requests)
 {
     for (size_t i = 0; i < e->peer_count; i++) {
         struct election_peer *p = &e->peers[i];
@@ -264,7 +264,7 @@ void node_election_forward(struct node_election *e, uint64_t requests)
     }
 }
 
-static void cancel_polls(struct node_election *e)
+static void cancel_polls(struct agent_election *e)
 {
     for (size_t i = 0; i < e->peer_count; i++) {
         if (e->peers[i].request != NULL) {
@@ -275,7 +275,7 @@ static void cancel_polls(struct node_election *e)
 }
 
 /* Takes over the report of a known peer. */
-static struct election_peer peer_known(struct node_election *e, struct election_peer *old,
+static struct election_peer peer_known(struct agent_election *e, struct election_peer *old,
                                        size_t count, uint64_t id)
 {
     for (size_t i = 0; i < count; i++) {
@@ -290,7 +290,7 @@ static struct election_peer peer_known(struct node_election *e, struct election_
 }
 
 /* Rebuilds the peer list from the membership, and keeps the state of known peers. */
-static void peers_set(struct node_election *e, const struct membership *ms, uint64_t own)
+static void peers_set(struct agent_election *e, const struct membership *ms, uint64_t own)
 {
     struct election_peer old[RAFT_MEMBERS_MAX];
     size_t old_count = e->peer_count;
@@ -307,7 +307,7 @@ static void peers_set(struct node_election *e, const struct membership *ms, uint
     }
 }
 
-static void poll_peers(struct node_election *e)
+static void poll_peers(struct agent_election *e)
 {
     const struct membership *ms = core_members(core_of(e));
     uint64_t own = core_member_id(core_of(e));
@@ -331,7 +331,7 @@ static void poll_peers(struct node_election *e)
 
 static void on_timer(struct env_timer *timer)
 {
-    struct node_election *e = container_of(timer, struct node_election, timer);
+    struct agent_election *e = container_of(timer, struct agent_election, timer);
     struct env_exec *exec = driver_env(e->driver)->exec;
     struct core_status st;
     core_status(core_of(e), &st);
@@ -343,19 +343,19 @@ static void on_timer(struct env_timer *timer)
     exec->ops->timer_start(exec, timer, POLL_INTERVAL_MS);
 }
 
-void node_election_start(struct node_election *e)
+void agent_election_start(struct agent_election *e)
 {
     struct env_exec *exec = driver_env(e->driver)->exec;
     e->timer.fire = on_timer;
     exec->ops->timer_start(exec, &e->timer, 0);
 }
 
-void node_election_resign(struct node_election *e)
+void agent_election_resign(struct agent_election *e)
 {
     e->is_resigning = true;
 }
 
-void node_election_stop(struct node_election *e)
+void agent_election_stop(struct agent_election *e)
 {
     struct env_exec *exec = driver_env(e->driver)->exec;
     exec->ops->timer_stop(exec, &e->timer);

@@ -20,16 +20,16 @@
  *
  * Thread: main.
  */
-#ifndef INTEGRITY_QUORUM_CHECK_H
-#define INTEGRITY_QUORUM_CHECK_H
+#ifndef BACKUP_QUORUM_CHECK_H
+#define BACKUP_QUORUM_CHECK_H
 
 #include "backup/presence_check.h"
 #include "backup/uploader.h"
 #include "driver/driver.h"
-#include "integrity/corrupt_check.h"
 #include "service/service.h"
 
 enum {
+    QUORUM_CHECK_PEERS_MAX = 2 * RAFT_MEMBERS_MAX, /* voters and learners */
     QUORUM_CHECK_TICK_MS = 1000,
     QUORUM_CHECK_PERIOD_MS = 12 * 3600 * 1000,
     QUORUM_CHECK_FAILED_MS = 3600 * 1000,
@@ -61,8 +61,8 @@ struct quorum_check {
     bool is_stopped;
     void (*on_ended)(void *arg);
     void *ended_arg;
-    struct quorum_check_request requests[CORRUPT_PEERS_MAX];
-    struct backup_quorum_hash hashes[CORRUPT_PEERS_MAX + 1];
+    struct quorum_check_request requests[QUORUM_CHECK_PEERS_MAX];
+    struct backup_quorum_hash hashes[QUORUM_CHECK_PEERS_MAX + 1];
     size_t hash_count;
     size_t pending_count; /* outstanding responses, including the local hash */
     size_t member_count;
