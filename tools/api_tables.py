@@ -105,11 +105,11 @@ class Api:
             else:
                 self.field(m, word, 'SINGLE')
 
-    def field(self, m, kind, card):
+    def field(self, m, kind, cardinality):
         words = self.until(';')
         if len(words) != 3 or words[1] != '=':
             self.reject(' '.join([kind, *words]))
-        m.fields.append((int(words[2]), words[0], kind, card))
+        m.fields.append((int(words[2]), words[0], kind, cardinality))
 
     def resolve(self, kind, scope):
         """Returns the full name of the message or enum that `kind` refers to in `scope`."""
@@ -143,12 +143,12 @@ def reachable(api, ids):
 
 
 def field_row(api, message, field):
-    number, name, kind, card = field
+    number, name, kind, cardinality = field
     if kind in SCALARS:
-        return f'    FIELD({number}, {name}, {kind.upper()}, {card}, 0)'
+        return f'    FIELD({number}, {name}, {kind.upper()}, {cardinality}, 0)'
     full = api.resolve(kind, message.name)
-    what, prefix = ('MESSAGE', 'JSON_MSG_') if full in api.messages else ('ENUM', 'JSON_ENUM_')
-    return f'    FIELD({number}, {name}, {what}, {card}, {prefix}{ident(full)})'
+    macro, prefix = ('MESSAGE', 'JSON_MSG_') if full in api.messages else ('ENUM', 'JSON_ENUM_')
+    return f'    FIELD({number}, {name}, {macro}, {cardinality}, {prefix}{ident(full)})'
 
 
 def main():

@@ -63,22 +63,22 @@ def main():
             if not m or m.group(1) not in RANK:
                 continue
             included = m.group(1)
-            where = f'{path.relative_to(root)}:{number}'
+            location = f'{path.relative_to(root)}:{number}'
             for header, users in RESTRICTED.items():
                 if f'"{header}"' in line and (module not in users or path.suffix != '.c'):
-                    bad.append(f'{where}: only .c files of {sorted(users)} may include {header}')
+                    bad.append(f'{location}: only .c files of {sorted(users)} may include {header}')
             if included == module or (str(path.relative_to(root)), included) in ALLOW:
                 continue
             if module in ONLY and included not in ONLY[module]:
-                bad.append(f'{where}: {module} may include only {sorted(ONLY[module])}, not {included}')
+                bad.append(f'{location}: {module} may include only {sorted(ONLY[module])}, not {included}')
             elif included in NEVER.get(module, ()) and not any(f'"{v}"' in line for v in VALUES):
-                bad.append(f'{where}: {module} must not include {included}')
+                bad.append(f'{location}: {module} must not include {included}')
             elif LAYER_OF[included] > LAYER_OF[module]:
-                bad.append(f'{where}: {module} includes {included}, which is in a higher layer')
+                bad.append(f'{location}: {module} includes {included}, which is in a higher layer')
             elif RANK[included] >= RANK[module]:
-                bad.append(f'{where}: {module} ({RANK[module]}) includes {included} ({RANK[included]})')
+                bad.append(f'{location}: {module} ({RANK[module]}) includes {included} ({RANK[included]})')
             elif included == 'os' and module not in OS_USERS and not path.match('proxy/cmd*'):
-                bad.append(f'{where}: only {sorted(OS_USERS)} may include os')
+                bad.append(f'{location}: only {sorted(OS_USERS)} may include os')
     print('\n'.join(bad) if bad else 'layers: ok')
     return 1 if bad else 0
 

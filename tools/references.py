@@ -40,11 +40,11 @@ def unwrapped(text):
     return re.sub(r'\n[ \t]*(?:\*|#|//)?[ \t]*(?=\S)', ' ', text)
 
 
-def path_exists(path, made):
+def path_exists(path, generated):
     """True for a file, a directory, a file named without its suffix, or a generated file."""
     full = ROOT / path
     return full.exists() or any(full.parent.glob(full.name + '.*')) or \
-        any(full.parent.glob(full.name + '_*')) or full.name in made
+        any(full.parent.glob(full.name + '_*')) or full.name in generated
 
 
 def main():
@@ -54,7 +54,7 @@ def main():
              and not n.startswith(('test/data/', 'test/fuzz/corpus/', 'tools/references.py'))]
     known = {name: chapters(name) for name in SPECS}
     titles = headings('docs/architecture.md')
-    made = {pathlib.Path(n).stem for n in names if n.endswith('.proto')}
+    generated = {pathlib.Path(n).stem for n in names if n.endswith('.proto')}
     bad = []
     count = 0
     for name in files:
@@ -63,19 +63,19 @@ def main():
             for number in re.findall(r'\d+(?:\.\d+)*', m[2]):
                 count += 1
                 if number not in known[m[1]]:
-                    bad.append(f'{name}: {m[1]} has no chapter {number}')
+                    bad.append(f'{name}: {m[1]} has no section {number}')
         for m in HEADING.finditer(text):
             count += 1
             if not any(m[1].startswith(t) for t in titles):
                 bad.append(f'{name}: docs/architecture.md has no heading "{m[1].strip()}"')
         for m in WORDS.finditer(text) if name.endswith('.md') else ():
             count += 1
-            there = ROOT / m[1]
-            if not there.exists() or m[2] not in unwrapped(there.read_text()):
+            target = ROOT / m[1]
+            if not target.exists() or m[2] not in unwrapped(target.read_text()):
                 bad.append(f'{name}: {m[1]} has no "{m[2]}"')
         for m in PATH.finditer(text):
             count += 1
-            if not NOT_PATHS.match(m[1]) and not path_exists(m[1], made):
+            if not NOT_PATHS.match(m[1]) and not path_exists(m[1], generated):
                 bad.append(f'{name}: {m[1]} does not exist')
     print('\n'.join(sorted(set(bad))) or f'references: {count}, all valid')
     return 1 if bad else 0

@@ -80,8 +80,8 @@ def count_one(count, name, ok, text):
         failed = 1
     count.add(passed, failed, skipped)
     # Record the skips: a script prints a reason, and cmocka prints the test's name.
-    why = [line.strip() for line in text.splitlines() if re.match(r'\s*(skipped |\[  SKIPPED \] [a-z])', line)]
-    count.notes += [f'{name}: {line}' for line in dict.fromkeys(why)]  # cmocka lists them twice
+    skip_lines = [line.strip() for line in text.splitlines() if re.match(r'\s*(skipped |\[  SKIPPED \] [a-z])', line)]
+    count.notes += [f'{name}: {line}' for line in dict.fromkeys(skip_lines)]  # cmocka lists them twice
     if not ok:
         tail = '\n'.join(text.splitlines()[-60:])
         count.notes.append(f'FAILED {name}\n{tail}')
@@ -141,20 +141,20 @@ def asan_part(count, build):
 
 def fuzz_part(count):
     if not shutil.which('clang'):
-        count.skip('fuzz smokes: no clang (make fuzz installs it)')
+        count.skip('fuzz smoke tests: no clang (make fuzz installs it)')
         return
     code, text = run(['tools/fuzz.sh', '', '2'], HANG_S['fuzz'])
     if code == 77:
-        count.skip('fuzz smokes: ' + text.strip().splitlines()[-1])
+        count.skip('fuzz smoke tests: ' + text.strip().splitlines()[-1])
     else:
         count_one(count, 'fuzz', code == 0, text)
 
 
 def interop_part(count, build):
     """Runs the interop tests that work with Debian's etcd packages. `make interop` runs the rest."""
-    folder = ROOT / 'test' / 'interop'
+    interop_dir = ROOT / 'test' / 'interop'
     for script, args in [('debian_etcd_handover.py', []), ('side_by_side_test.py', ['--quick', '--quiet'])]:
-        code, text = run([sys.executable, str(folder / script), '--build', build, *args],
+        code, text = run([sys.executable, str(interop_dir / script), '--build', build, *args],
                          HANG_S['interop'])
         if code == 77:
             count.skip(f'{script}: ' + text.strip().splitlines()[-1])
@@ -172,15 +172,15 @@ def package_part(count, build, kind):
 class TimeBudget:
     def __init__(self):
         self.end = float(os.environ.get('TESTS_END', 'inf'))
-        self.took = self.usual = 0
+        self.took = self.typical = 0
 
     def add(self, part, secs):
         self.took += secs
-        self.usual += TYPICAL_S[part]
+        self.typical += TYPICAL_S[part]
 
     def allows(self, part):
         """True if the suite should finish before the deadline, judging by this machine's speed so far."""
-        slower = self.took / self.usual if self.usual else 1
+        slower = self.took / self.typical if self.typical else 1
         return time.time() + TYPICAL_S[part] * slower <= self.end
 
 

@@ -46,7 +46,7 @@ def package(path):
         if r.returncode == 0:
             name = r.stdout.split(': ')[0].split(',')[0]
             return tuple(output('dpkg-query', '-W', '-f=${source:Package} ${source:Version}', name).split())
-    sys.exit(f'sbom.py: no package has {path}')
+    sys.exit(f'sbom.py: no Debian package provides {path}')
 
 
 def main():
@@ -54,11 +54,11 @@ def main():
     release = dict(re.findall(r'^(\w+)="?([^"\n]*)', pathlib.Path('/etc/os-release').read_text(), re.M))
     distro = f'{release["ID"]}-{release.get("VERSION_ID", "")}'
     parts = sorted({package(path) for path in libraries(build)})
-    when = datetime.datetime.fromtimestamp(int(os.environ.get('SOURCE_DATE_EPOCH', '0')), datetime.timezone.utc)
+    timestamp = datetime.datetime.fromtimestamp(int(os.environ.get('SOURCE_DATE_EPOCH', '0')), datetime.timezone.utc)
     print(json.dumps({
         'bomFormat': 'CycloneDX', 'specVersion': '1.4', 'version': 1,
         'metadata': {
-            'timestamp': when.strftime('%Y-%m-%dT%H:%M:%SZ'),
+            'timestamp': timestamp.strftime('%Y-%m-%dT%H:%M:%SZ'),
             'component': {'type': 'application', 'bom-ref': 'cairn', 'name': 'cairn', 'version': version,
                           'licenses': [{'license': {'id': 'Apache-2.0'}}]}},
         'components': [{'type': 'library', 'bom-ref': name, 'name': name, 'version': v,

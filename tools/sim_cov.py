@@ -53,8 +53,8 @@ def count(path, f, sums, missed):
             missed[str(path.relative_to(ROOT))].append(fn['name'])
 
 
-def percentage(sums, what):
-    return f"{100 * sums[what + ' hit'] / max(sums[what], 1):5.1f}% of {sums[what]:5d} {what}"
+def percentage(sums, metric):
+    return f"{100 * sums[metric + ' hit'] / max(sums[metric], 1):5.1f}% of {sums[metric]:5d} {metric}"
 
 
 def main():
@@ -64,11 +64,11 @@ def main():
     ap.add_argument('--keep', action='store_true')
     args = ap.parse_args()
     build = (ROOT / args.build).resolve()
-    is_green = True
+    has_passed = True
     if not args.keep:
         for old in build.rglob('*.gcda'):
             old.unlink()
-        is_green = simulate(build, args.seeds)
+        has_passed = simulate(build, args.seeds)
     lines, missed, total = [], collections.defaultdict(list), collections.Counter()
     for module in MODULES:
         sums = collections.Counter()
@@ -80,7 +80,7 @@ def main():
     lines += ['', 'never called:'] + [f"{path}: {', '.join(names)}" for path, names in sorted(missed.items())]
     (build / 'sim-coverage.txt').write_text('\n'.join(lines) + '\n')
     print('\n'.join(lines))
-    return 0 if is_green else 1
+    return 0 if has_passed else 1
 
 
 if __name__ == '__main__':

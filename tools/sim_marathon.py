@@ -98,7 +98,7 @@ def main():
         time.sleep(1)
         if time.monotonic() - reported > PROGRESS_INTERVAL_S:
             reported = time.monotonic()
-            print(f'{(end - reported) / 60:.0f} minutes to go; {total}', flush=True)
+            print(f'{(end - reported) / 60:.0f} minutes remaining; {total}', flush=True)
     print(f'{total}\n{total.passed} passed, {total.failed} failed')
     return 1 if total.failed else 0
 

@@ -362,14 +362,14 @@ def run(cmd, cwd):
 def copy_tree(to):
     files = subprocess.run(['git', 'ls-files'], cwd=ROOT, capture_output=True, text=True, check=True).stdout
     for name in files.split():
-        here, there = ROOT / name, to / name
-        if not here.is_file():
+        original, duplicate = ROOT / name, to / name
+        if not original.is_file():
             continue
-        if not there.exists():
-            there.parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy2(here, there)
-        elif here.read_bytes() != there.read_bytes():  # gets a new mtime, so ninja rebuilds it
-            shutil.copyfile(here, there)
+        if not duplicate.exists():
+            duplicate.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy2(original, duplicate)
+        elif original.read_bytes() != duplicate.read_bytes():  # gets a new mtime, so ninja rebuilds it
+            shutil.copyfile(original, duplicate)
 
 
 def edit(tree, edits):
@@ -468,8 +468,8 @@ def main():
     args = ap.parse_args()
     only = set(filter(None, args.only.split(',')))
     if args.list:
-        for name, what, scenario, _ in MUTANTS:
-            print(f'{name:24} {what} ({scenario})')
+        for name, description, scenario, _ in MUTANTS:
+            print(f'{name:24} {description} ({scenario})')
         return 0
     tree = (ROOT / args.dir).resolve()
     tree.mkdir(parents=True, exist_ok=True)

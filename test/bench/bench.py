@@ -63,14 +63,14 @@ class Row:
     store: str = 'small'
     generator: str = 'load'
     is_quick: bool = False
-    under: str = ''
+    background_job: str = ''
     rate: float = 0
     cpu: float = 0
 
     @property
     def name(self):
         return (f'{self.load} {self.value} B {self.connections} x {self.streams} {self.store} store'
-                + (f' under {self.under}' if self.under else '')
+                + (f' under {self.background_job}' if self.background_job else '')
                 + (f' ({self.generator})' if self.generator != 'load' else ''))
 
 
@@ -93,7 +93,7 @@ def rows_of(store):
         for shape in ((1, 1), (20, 20)):
             if small:
                 yield Row(load, *shape, generator='h2load', **q)
-    yield Row('put', 20, 20, under='compaction and snapshot save', **q)
+    yield Row('put', 20, 20, background_job='compaction and snapshot save', **q)
 
 
 def rows_of_groups():
@@ -224,9 +224,9 @@ class Bench:
             how = ['--secs', self.args.secs, '--prefix', f'txn{self.run_number}/']
         if row.load == 'delete':
             count = int(self.args.secs * (60_000 if row.connections > 1 else 3_000))
-            where = ['--prefix', f'del{self.run_number}/', '--keys', count]
-            self.generate(server, 'fill', *where, '--count', count // 50 + 1, '--streams', 3)
-            how = [*where, '--count', count]
+            key_args = ['--prefix', f'del{self.run_number}/', '--keys', count]
+            self.generate(server, 'fill', *key_args, '--count', count // 50 + 1, '--streams', 3)
+            how = [*key_args, '--count', count]
         return lambda: self.generate(server, row.load, *shape, *how)
 
     def run_h2load(self, row, server):
@@ -270,7 +270,7 @@ class Bench:
         if row.load in WRITES:
             if row.load != 'mixed' and revision(server) - before != r['ops']:
                 raise SystemExit(f'{row.name}: {r["ops"]} writes do not match the change in revision')
-            self.compact(server, ok=not row.under)  # the background job may have compacted this revision already
+            self.compact(server, ok=not row.background_job)  # the background job may have compacted this revision already
         return r
 
     def compact(self, server, ok=True):
@@ -285,7 +285,7 @@ class Bench:
     @contextlib.contextmanager
     def background_load(self, row, server):
         """Compacts and saves snapshots continuously during the block, if the row specifies it."""
-        if not row.under:
+        if not row.background_job:
             yield
             return
         stop = threading.Event()
@@ -362,13 +362,13 @@ class Bench:
 
     def group_rows(self, binaries, rows):
         for store, (size, is_tls) in GROUPS.items():
-            mine = [r for r in rows if r.store == store]
-            if not mine:
+            store_rows = [r for r in rows if r.store == store]
+            if not store_rows:
                 continue
             self.start_group(binaries, size, is_tls)
             for server in self.servers.values():
                 self.fill(server, SMALL_KEYS, 'key/', 256)
-            for row in mine:
+            for row in store_rows:
                 self.row(row)
             if size > 1:
                 for label, server in self.servers.items():
@@ -400,19 +400,19 @@ class Bench:
                 starts[label].append(self.restart(server))
         for label, server in self.servers.items():
             memory[label].append(self.rss(server))
-        for i, what in ((1, 'as filled'), (2, 'after a restart')):
+        for i, subtitle in ((1, 'as filled'), (2, 'after a restart')):
             per = {label: (m[i] - m[0]) * (1 << 20) / LARGE_KEYS for label, m in memory.items()}
-            print(f'memory per key, {what}: {self.baseline} {per["etcd"]:.0f} B, cairn {per["cairn"]:.0f} B: '
+            print(f'memory per key, {subtitle}: {self.baseline} {per["etcd"]:.0f} B, cairn {per["cairn"]:.0f} B: '
                   f'{per["cairn"] / per["etcd"]:.2f} (at most 0.5)')
         med = {label: statistics.median(s) for label, s in starts.items()}
         print(f'start with a million keys: {self.baseline} {med["etcd"]:.3f} s, cairn {med["cairn"]:.3f} s: '
               f'{med["cairn"] / med["etcd"]:.2f}')
         sys.stdout.flush()
 
-    def report(self, name, what, lines):
-        what = self.display_name(what)
-        print(f'{name} ({what})', *lines, sep='\n  ', flush=True)
-        self.lines.append(f'| {name} ({what}) | ' + '<br>'.join(lines) + ' |')
+    def report(self, name, subtitle, lines):
+        subtitle = self.display_name(subtitle)
+        print(f'{name} ({subtitle})', *lines, sep='\n  ', flush=True)
+        self.lines.append(f'| {name} ({subtitle}) | ' + '<br>'.join(lines) + ' |')
 
     def rss(self, server):
         return status_mib(server.process.pid, 'VmRSS')
@@ -454,9 +454,9 @@ def table(results, baseline):
         e, c = med['etcd'], med['cairn']
         cells = [f'{e[k]:.{d}f} / {c[k]:.{d}f}' for k, d in
                  (('mean_us', 0), ('p50_us', 0), ('p99_us', 0), ('p999_us', 0), ('cpu_us', 1), ('hwm_mib', 0))]
-        goal = verdict(row, e, c, baseline).replace('[', '').replace(']', '').strip()
+        target_text = verdict(row, e, c, baseline).replace('[', '').replace(']', '').strip()
         out.append(f'| {row.name} | {e["rate"]:.0f} / {c["rate"]:.0f} | {c["rate"] / e["rate"]:.2f} | '
-                   + ' | '.join(cells) + f' | {goal} |')
+                   + ' | '.join(cells) + f' | {target_text} |')
     return '\n'.join(out) + '\n'
 
 
@@ -518,11 +518,11 @@ def patterns_of(args):
 
 
 def chosen_names(args, names):
-    pieces, whole = patterns_of(args), all_names()
+    pieces, row_names = patterns_of(args), all_names()
     if not pieces:
         quick = [r.name for r in ROWS if r.is_quick] + [bench_size.START]
         return [n for n in names if n in quick or not args.quick]
-    return [n for n in names if any(p == n if p in whole else p in n for p in pieces)]
+    return [n for n in names if any(p == n if p in row_names else p in n for p in pieces)]
 
 
 def chosen(args):

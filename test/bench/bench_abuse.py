@@ -26,15 +26,15 @@ def names():
 
 def run(bench, tools, binaries, chosen):
     bench.is_rt = False
-    alone = Figure('alone: p99 ms', -1)
+    baseline = Figure('alone: p99 ms', -1)
     for name in chosen:
         bench.start_fresh(binaries)
         p50, p99, longest = Figure('p50 ms', 0), Figure('p99 ms', -1), Figure('longest ms', 0)
         wrong, size = Figure('errors', 0, 0, limit=0), Figure('peak MiB', -1, 0)
         for label, server in bench.servers.items():
             fill(Endpoint(server.client_port), KEYS)
-            if not alone.values.get(label):
-                alone.add(label, measure_client(server, None, bench.args.secs).p99_ms)
+            if not baseline.values.get(label):
+                baseline.add(label, measure_client(server, None, bench.args.secs).p99_ms)
             tools.peak_reset(server.process.pid)
             i = measure_client(server, name[len(PREFIX):], bench.args.secs)
             for figure, value in ((p50, i.p50_ms), (p99, i.p99_ms), (longest, i.max_ms), (wrong, len(i.wrong)),
@@ -42,4 +42,4 @@ def run(bench, tools, binaries, chosen):
                 figure.add(label, value)
         figures = [p50, p99, longest, wrong, size]
         bench.report(name, 'etcd / Cairn', [f.text() for f in figures])
-    print(alone.text())
+    print(baseline.text())

@@ -45,7 +45,7 @@ def killed(c, runs):
         failover.wait_for_writes_at(c, m)
     ops = clients.stop()
     failover.check(c, ops)
-    yield 'kill -9: no write for, ms (median / p90 / max)', summarize(history.longest_silence(ops, *span) for span in spans)
+    yield 'kill -9: write downtime, ms (median / p90 / max)', summarize(history.longest_silence(ops, *span) for span in spans)
 
 
 def watched(c, runs):
@@ -72,8 +72,8 @@ def partitioned(c, network, runs):
     yield '3 s partition: failed early and were applied', str(applied)
 
 
-def unnoticed(c, name, what, runs):
-    ops, failed = failover.writes_during(c, what, runs)
+def write_impact(c, name, action, runs):
+    ops, failed = failover.writes_during(c, action, runs)
     failover.check(c, ops, 'w/')
     c.ctl('del', 'w/', '--prefix')
     yield f'{name}: writes of 30 clients failed', f'{len(failed)} of {len(ops)}'
@@ -89,7 +89,7 @@ def stopped(c, runs):
         seconds.append(time.monotonic() - begin)
         m.start()
         c.wait()
-    yield from unnoticed(c, 'orderly stop', timed_restart, runs)
+    yield from write_impact(c, 'orderly stop', timed_restart, runs)
     yield 'orderly stop: duration, ms (median / p90 / max)', summarize(seconds)
 
 
@@ -103,7 +103,8 @@ def measure(build, binary, runs):
             c = Cluster(t, binary=binary, args=['--log-level=warn'])
             if not needs_network:
                 c.start()
-                for part in (killed(c, runs), watched(c, runs), stopped(c, runs), unnoticed(c, 'move-leader', failover.transfer_leadership, runs)):
+                for part in (killed(c, runs), watched(c, runs), stopped(c, runs),
+                             write_impact(c, 'move-leader', failover.transfer_leadership, runs)):
                     rows.update(part)
             elif network := network_of(c, stack):
                 rows.update(partitioned(c.start(), network, runs))

@@ -52,7 +52,7 @@ def puts(bench, tools, server, keys):
 
 def compare(bench, tools, binary, full, keys):
     """Runs the same load on an empty and a full member. The empty one is created again for each run."""
-    figures = [Figure(f'{what} per put, us', 0, 1, both=BOTH) for what in ('time', 'CPU')]
+    figures = [Figure(f'{quantity} per put, us', 0, 1, both=BOTH) for quantity in ('time', 'CPU')]
     for _ in range(3 * bench.args.pairs):
         empty = bench.t.server(binary=binary, name='size-empty', args=ARGS).start()
         time.sleep(SETTLE_S)

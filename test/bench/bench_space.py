@@ -42,20 +42,21 @@ Second = collections.namedtuple('Second', 'puts stolen stalls busy_stalls')
 class Churn:
     def __init__(self, bench, label, server):
         self.bench, self.label, self.server = bench, label, server
-        self.sizes, self.records, self.loads, self.is_over = [], [], [], False
+        self.sizes, self.records, self.loads, self.is_stopped = [], [], [], False
 
     def sample(self, filled):
         """Samples the file size and the number of records needed: live keys plus uncompacted revisions.
 
         `filled` is the revision after the initial load.
         """
-        while not self.is_over:
+        while not self.is_stopped:
             self.sizes.append(metric(self.server, 'etcd_mvcc_db_total_size_in_bytes'))
-            now, compacted = (metric(self.server, f'etcd_debugging_mvcc_{which}_revision') for which in ('current', 'compact'))
+            now, compacted = (metric(self.server, f'etcd_debugging_mvcc_{revision_kind}_revision')
+                              for revision_kind in ('current', 'compact'))
             self.records.append(KEYS + now - max(compacted, filled))
             time.sleep(0.3)
 
-    def over_needed(self):
+    def peak_size_ratio(self):
         """Returns the peak file size divided by the peak size needed. Every compaction cycle needs that peak again."""
         return max(self.sizes) / (max(self.records) * RECORD)
 
@@ -78,7 +79,7 @@ class Churn:
                 work = threading.Thread(target=self.maintain, args=(revision(self.server),))
                 work.start()
         finally:
-            self.is_over = True
+            self.is_stopped = True
             sampler.join()
             if work is not None:
                 work.join()
@@ -193,26 +194,26 @@ class BackgroundFigures:
         self.seconds = {}
 
     def measure(self, label, runner):
-        quiet, during, everything = [], {}, []
+        quiet, during, all_seconds = [], {}, []
         for job in (*JOBS, *OWN_JOBS) if label == 'cairn' else JOBS:
             quiet += runner.during('')[0]  # measured again for each job, because disk speed varies
             if job in OWN_JOBS:
                 runner.restart(job)
             during[job], seconds, took = runner.during(job)
-            everything += seconds
+            all_seconds += seconds
             self.longest[job].add(label, max(s.puts['max_us'] for s in seconds) / 1000)
             self.took[job].add(label, took)
         self.quiet.add(label, p99_of(quiet))
         for job, seconds in during.items():
             self.p99[job].add(label, p99_of(seconds) / p99_of(quiet))
-        self.failed.add(label, sum(s.puts['errors'] for s in everything))
+        self.failed.add(label, sum(s.puts['errors'] for s in all_seconds))
         self.seconds[label] = {'quiet': quiet, **during}
 
-    def stalls(self, when, seconds):
-        alone = without_steal(seconds)
-        return (f'loop iterations above {ITERATION_MS_MAX} ms {when}: {sum(s.stalls for s in seconds):.0f} in {len(seconds)} s, '
+    def stalls(self, phase, seconds):
+        steal_free = without_steal(seconds)
+        return (f'loop iterations above {ITERATION_MS_MAX} ms {phase}: {sum(s.stalls for s in seconds):.0f} in {len(seconds)} s, '
                 f'{sum(s.busy_stalls for s in seconds):.0f} of them CPU-bound; '
-                f'{sum(s.stalls for s in alone):.0f} in the {len(alone)} s without CPU steal')
+                f'{sum(s.stalls for s in steal_free):.0f} in the {len(steal_free)} s without CPU steal')
 
     def lines(self):
         figures = (self.quiet, *self.p99.values(), *self.longest.values(), *self.took.values(), self.failed)
@@ -262,11 +263,11 @@ def run_churn(bench, tools, binaries):
         bench.fill(server, KEYS, 'churn/', VALUE)
         churn = Churn(bench, label, server)
         churn.run(SECS_QUICK if bench.args.quick else SECS, tools.revision)
-        file.add(label, churn.over_needed())
+        file.add(label, churn.peak_size_ratio())
         last.add(label, metric(server, 'etcd_mvcc_db_total_size_in_bytes') / (KEYS * VALUE))
         stall.add(label, max(r['max_us'] for r in churn.loads) / 1000)
         p99.add(label, statistics.median(r['p99_us'] for r in churn.loads))
         rate.add(label, sum(r['ops'] for r in churn.loads) / sum(r['ops'] / r['rate'] for r in churn.loads))
         server.stop()
     lines = [f.text() for f in (file, last, stall, p99, rate)]
-    bench.report(CHURN, 'etcd with a cron job of defrag / Cairn without', lines)
+    bench.report(CHURN, 'etcd with periodic defragmentation / Cairn without', lines)

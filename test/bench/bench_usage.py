@@ -14,10 +14,10 @@ def names():
 def run(bench, binary):
     """Counts server instructions with callgrind, because the overhead is too small to show in throughput."""
     got = instructions.request(bench.t, binary, 'put', COUNT)
-    whole = sum(got.values())
+    total = sum(got.values())
     ours = sum(n for (module, _), n in got.items() if module == 'member/usage')
-    share = 100 * ours / whole
-    line = (f'{PUT}: {ours:.0f} of {whole:.0f} instructions, {share:.2f} % '
+    share = 100 * ours / total
+    line = (f'{PUT}: {ours:.0f} of {total:.0f} instructions, {share:.2f} % '
             f'[at most {SHARE_MAX}: {"met" if share <= SHARE_MAX else "MISSED"}]')
     print(line, flush=True)
     bench.lines.append(line)

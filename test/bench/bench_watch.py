@@ -33,8 +33,8 @@ class Figure:
     the second server.
     """
 
-    def __init__(self, name, better=0, digits=1, limit=None, both=('etcd', 'cairn')):
-        self.name, self.better, self.digits, self.limit, self.both = name, better, digits, limit, both
+    def __init__(self, name, direction=0, digits=1, limit=None, both=('etcd', 'cairn')):
+        self.name, self.direction, self.digits, self.limit, self.both = name, direction, digits, limit, both
         self.values = {}
 
     def add(self, label, value):
@@ -45,13 +45,13 @@ class Figure:
 
     def text(self):
         c = self.of(self.both[1])
-        is_alone = self.both[0] not in self.values
-        e = c if is_alone else self.of(self.both[0])
-        out = f'{self.name}: ' + ('' if is_alone else f'{e:.{self.digits}f} / ') + f'{c:.{self.digits}f}'
+        is_cairn_only = self.both[0] not in self.values
+        e = c if is_cairn_only else self.of(self.both[0])
+        out = f'{self.name}: ' + ('' if is_cairn_only else f'{e:.{self.digits}f} / ') + f'{c:.{self.digits}f}'
         if self.limit is not None:
             out += f' [at most {self.limit:g}: {"met" if c <= self.limit else "MISSED"}]'
-        if self.better and not is_alone:
-            is_met = c > e if self.better > 0 else c < e or c == 0
+        if self.direction and not is_cairn_only:
+            is_met = c > e if self.direction > 0 else c < e or c == 0
             out += f' [{c / e if e else 0:.2f}x, better: {"met" if is_met else "MISSED"}]'
         return out
 
@@ -134,8 +134,8 @@ class Watches:
         for label, server in self.bench.servers.items():
             first[label] = self.tools.revision(server) + 1
             self.bench.generate(server, 'put', '--count', CATCH_UP_REVS, '--keys', 1000, '--prefix', 'behind/')
-        alone, concurrent = Figure('put p99 us without', -1, 0), Figure('put p99 us with', -1, 0)
-        ratio, rate, puts = Figure('with to without', 0, 2, limit=1.2), Figure('events /s', 1, 0), Figure('puts /s with', 1, 0)
+        baseline, concurrent = Figure('put p99 us without', -1, 0), Figure('put p99 us with', -1, 0)
+        ratio, rate, puts = Figure('p99 ratio, with / without', 0, 2, limit=1.2), Figure('events /s', 1, 0), Figure('puts /s with', 1, 0)
 
         def run(label, server):
             shape = ('--puts', 4, '--secs', self.bench.args.secs, '--prefix', 'beside/')
@@ -145,16 +145,17 @@ class Watches:
             time.sleep(0.2)
             b = self.load(server, 'puts', *shape)
             e = self.end(reader)
-            alone.add(label, a['p99_us'])
+            baseline.add(label, a['p99_us'])
             concurrent.add(label, b['p99_us'])
             ratio.add(label, b['p99_us'] / a['p99_us'])
             rate.add(label, e['event_rate'])
             puts.add(label, b['rate'])
         self.pairs(run)
-        self.report(name, [alone, concurrent, ratio, rate, puts])
+        self.report(name, [baseline, concurrent, ratio, rate, puts])
 
     def idle(self, name):
-        same, own = (Figure(f'bytes per watch {what}', -1, 0, limit=IDLE_BYTES_MAX) for what in ('on one prefix', 'on distinct keys'))
+        same, own = (Figure(f'bytes per watch {layout}', -1, 0, limit=IDLE_BYTES_MAX)
+                     for layout in ('on one prefix', 'on distinct keys'))
         for figure, flags in ((same, []), (own, ['--own'])):
             for label, server in self.bench.servers.items():
                 self.bench.restart(server)
@@ -245,9 +246,9 @@ class ProxiedCluster(Cluster):
     def __init__(self, *a, **kw):
         super().__init__(*a, **kw)
         for m in self.members:
-            real = free_port()
-            m.proxy = Proxy(m.peer_port, real)
-            m.args = m.args + ['--listen-peer-urls', f'http://127.0.0.1:{real}']
+            peer_port = free_port()
+            m.proxy = Proxy(m.peer_port, peer_port)
+            m.args = m.args + ['--listen-peer-urls', f'http://127.0.0.1:{peer_port}']
             m.command = lambda m=m: without_listen(type(m).command(m), m)
 
 

@@ -68,8 +68,8 @@ def memory_free():
     return int(text.split('MemAvailable:')[1].split()[0]) * 1024
 
 
-def skip_reason(size, where, program):
-    if program == 'cairn' and shutil.disk_usage(where).free < size.disk_bytes():
+def skip_reason(size, data_path, program):
+    if program == 'cairn' and shutil.disk_usage(data_path).free < size.disk_bytes():
         return f'needs {size.disk_bytes() / GIB:.0f} GiB of disk'
     need = size.memory_bytes(MEMORY_PER_KEY[program])
     return f'needs {need / GIB:.0f} GiB of memory' if memory_free() < need else None
@@ -185,7 +185,7 @@ class Run:
         each = max(min(self.size.value, VALUE_MAX) + RECORD_BYTES, INDEX_RECORD_BYTES)
         self.load(server, '--op', 'put', '--keys', self.size.keys, '--count', due * 98 // 100 // each)
         server.stop()
-        assert self.index_files() <= files, 'the next index file was written: state_machine/index_file.c has other bounds'
+        assert self.index_files() <= files, 'the next index file was written: state_machine/index_file.c uses different thresholds'
 
     def row(self, name, state, server, got):
         secs, disk, requested, cpu = got
@@ -215,12 +215,12 @@ class Run:
         self.started('cairn', 'after kill -9, cold')
         self.make_index_stale()
         secs_stale, _ = self.started('cairn', 'stalest possible index file, cold')
-        why = skip_reason(self.size, self.data, 'etcd') if etcd else 'not requested'
-        if why is None and not self.size.is_sparse:
+        reason = skip_reason(self.size, self.data, 'etcd') if etcd else 'not requested'
+        if reason is None and not self.size.is_sparse:
             self.started('etcd', 'cold', binary=etcd)
             self.started('cairn', 'after etcd ran, cold')
         else:
-            print(f'| etcd | SKIPPED: {why or "it would rewrite 100 GB"} | | | | | |')
+            print(f'| etcd | SKIPPED: {reason or "it would rewrite 100 GB"} | | | | | |')
         if self.size.name == '10M':
             print(f'first read within {SECS_MAX} s: {verdict(secs, SECS_MAX)}, stale index file: {verdict(secs_stale, SECS_MAX)}; '
                   f'at most {BYTES_PER_KEY_MAX} bytes per key: {verdict(per_key, BYTES_PER_KEY_MAX)}')
@@ -255,9 +255,9 @@ def main():
             etcd = reference.programs(t.build, '3.7')['etcd']
         empty_mib = empty(t, {'cairn': args.server, **({'etcd': etcd} if etcd else {})})
         for size in [s for s in SIZES if s.name in args.sizes.split(',')]:
-            why = skip_reason(size, t.dir, 'cairn')
-            if why is not None:
-                print(f'\n{size.name}: SKIPPED, {why}')
+            reason = skip_reason(size, t.dir, 'cairn')
+            if reason is not None:
+                print(f'\n{size.name}: SKIPPED, {reason}')
                 skipped += 1
                 continue
             run = Run(t, size, empty_mib, args.server)

@@ -51,11 +51,11 @@ class Work:
     def ctl(self, *args):
         return self.server.ctl('--command-timeout', f'{HANG_S}s', *args, timeout=HANG_S)[0]
 
-    def row(self, what, work, more=lambda _: ''):
+    def row(self, label, work, more=lambda _: ''):
         usage = ResourceUsage(self.server)
         work()
         d = usage.since()
-        print(f'| {what} | {d["s"]:.1f} s | {d["cpu"]:.1f} s | {d["rchar"] / MIB:.0f} MiB | {d["peak"]:.0f} MiB | '
+        print(f'| {label} | {d["s"]:.1f} s | {d["cpu"]:.1f} s | {d["rchar"] / MIB:.0f} MiB | {d["peak"]:.0f} MiB | '
               f'{d[STALLS]:.0f} ({d[BUSY_STALLS]:.0f}) | {more(d)} |', flush=True)
 
     def compact(self):
@@ -82,7 +82,7 @@ class Work:
         other.args += ['--initial-cluster-state', 'existing', '--initial-cluster', added.split('ETCD_INITIAL_CLUSTER="')[1].split('"')[0]]
         other.start(wait=False)
         want = revision(self.server)
-        until('it has caught up', lambda: other.process.poll() is not None or metric(other, REVISION) >= want, HANG_S)
+        until('the new member catches up', lambda: other.process.poll() is not None or metric(other, REVISION) >= want, HANG_S)
         assert other.process.poll() is None, other.log()[-2000:]
 
     def new_member(self):
@@ -109,6 +109,6 @@ class Work:
         self.row('compaction of those', self.compact)
         self.row('HashKV', lambda: self.ctl('endpoint', 'hashkv'))
         self.drop_cache(self.server)
-        self.row(f'{GETS} uncached gets', self.get_cold, lambda d: f'{d["read_bytes"] / GETS / 1024:.0f} KiB from the disk for each')
+        self.row(f'{GETS} uncached gets', self.get_cold, lambda d: f'{d["read_bytes"] / GETS / 1024:.0f} KiB read from disk per get')
         self.new_member()
         print(flush=True)

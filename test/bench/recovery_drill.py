@@ -94,13 +94,13 @@ def check_guarantees(c, w, rev, old):
     assert c.ctl('get', 'n/', '--prefix', '--count-only', '--write-out=fields')[0].find(f'"Count" : {len(kept)}\n') >= 0, len(kept)
     c.assert_equal()
     assert 'compacted' in c.ctl('watch', 'n/', '--prefix', f'--rev={rev}', ok=False)[1]
-    late = c.members[0]
-    late.stop()
-    shutil.move(late.data_dir, c.t.dir / 'new')
-    shutil.move(old, late.data_dir)
-    late.start()
-    wait_for(late, 'cluster ID mismatch')
-    assert c.ctl('endpoint', 'health', members=[late], ok=False)[2] != 0
+    delayed_member = c.members[0]
+    delayed_member.stop()
+    shutil.move(delayed_member.data_dir, c.t.dir / 'new')
+    shutil.move(old, delayed_member.data_dir)
+    delayed_member.start()
+    wait_for(delayed_member, 'cluster ID mismatch')
+    assert c.ctl('endpoint', 'health', members=[delayed_member], ok=False)[2] != 0
 
 
 def drill(t, args):
@@ -158,8 +158,8 @@ def main():
             got = list(pool.map(lambda i: run_once(t, i, args), range(args.runs)))
     finally:
         t.close(False)
-    for what, figures in zip(('writes lost, s', 'serving after, s'), zip(*got)):
-        print(f'{what}: median {statistics.median(figures):.2f}, max {max(figures):.2f}, of {len(figures)} runs')
+    for label, figures in zip(('writes lost, s', 'serving after, s'), zip(*got)):
+        print(f'{label}: median {statistics.median(figures):.2f}, max {max(figures):.2f}, of {len(figures)} runs')
 
 
 if __name__ == '__main__':

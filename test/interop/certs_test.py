@@ -92,7 +92,7 @@ class ServerCase:
                 self.server.kill()
                 return out
             time.sleep(0.05)
-        raise AssertionError('does not serve:\n' + self.server.log()[-2000:])
+        raise AssertionError('the server did not start serving:\n' + self.server.log()[-2000:])
 
 
 def expected(verdicts):
@@ -110,18 +110,18 @@ def expected(verdicts):
 
 def check(t, program, binary, name, verdicts):
     row = ServerCase(t, binary, name)
-    why = next((verdicts[k] for k in ('pair', 'pool') if verdicts[k] != 'ok'), None)
-    if why is not None:
+    load_error = next((verdicts[k] for k in ('pair', 'pool') if verdicts[k] != 'ok'), None)
+    if load_error is not None:
         got = row.startup_failure_log()
-        good = why in got.replace('\\"', '"')
+        is_match = load_error in got.replace('\\"', '"')
     else:
         got = row.handshake_results(verdicts.get('host', '127.0.0.1'))
         # Both texts come from the Go client. Mask the time, which is that of the request.
-        good = {k: re.sub(r'time \S+', 'time', v) for k, v in got.items()} == \
+        is_match = {k: re.sub(r'time \S+', 'time', v) for k, v in got.items()} == \
             {k: re.sub(r'time \S+', 'time', v) for k, v in expected(verdicts).items()}
-    if not good:
-        print(f'{name}: {program}: {str(got)[-700:]}\n  expected {why or expected(verdicts)}', flush=True)
-    return good
+    if not is_match:
+        print(f'{name}: {program}: {str(got)[-700:]}\n  expected {load_error or expected(verdicts)}', flush=True)
+    return is_match
 
 
 def test_servers_accept_and_reject_like_go(t):

@@ -57,9 +57,9 @@ class ClusterSide(side_by_side.Side):
         text = super().mask(text).replace('  ID', ' ID')  # short IDs are padded with a space
         return '\n'.join(sorted(text.split('\n')))
 
-    def server(self, what, number):
+    def server(self, action, number):
         m = self.cluster.members[int(number) - 1]
-        {'start': m.start, 'stop': m.stop, 'lead': lambda: self.lead(m, number)}[what]()
+        {'start': m.start, 'stop': m.stop, 'lead': lambda: self.lead(m, number)}[action]()
 
     def lead(self, m, number):
         self.cluster.wait()

@@ -160,7 +160,7 @@ def last_error(lines):
     return plain[0] if plain else ''
 
 
-def outcome(t, binary, given, args, env):
+def outcome(t, binary, settings, args, env):
     """Starts the server. Returns its logged configuration, or its exit code and error if it fails to start."""
     t.dir.joinpath('out').write_text('')
     clean = {k: v for k, v in os.environ.items() if not k.startswith('ETCD_')}
@@ -169,7 +169,7 @@ def outcome(t, binary, given, args, env):
     t.processes.append(p)
     end = time.monotonic() + HANG_S
     lines = []
-    has_cert = 'cert-file: c.pem' in given.lower()
+    has_cert = 'cert-file: c.pem' in settings.lower()
     while time.monotonic() < end:
         rc = p.poll()
         lines = (t.dir / 'out').read_text(errors='replace').splitlines()
@@ -214,29 +214,29 @@ def base_config(t):
 
 
 def test_config_files_match_etcd(t):
-    rows, all_given = [], base_config(t)
+    rows, base_settings = [], base_config(t)
     for i, text in enumerate(FILES):
-        given = {k: v for k, v in all_given.items() if not text.startswith(k + ':')}
+        settings = {k: v for k, v in base_settings.items() if not text.startswith(k + ':')}
         if text.startswith('name:'):
-            del given['initial-cluster']
+            del settings['initial-cluster']
         path = t.dir / f'{i}.yml'
-        path.write_text(''.join(f'{k}: {v}\n' for k, v in given.items()) + text)
+        path.write_text(''.join(f'{k}: {v}\n' for k, v in settings.items()) + text)
         rows.append((text, ['--config-file', str(path)], {}))
     path = t.dir / 'whole.json'
-    path.write_text(json.dumps({**all_given, 'pre-vote': False, 'client-transport-security': {'client-cert-auth': True}}))
+    path.write_text(json.dumps({**base_settings, 'pre-vote': False, 'client-transport-security': {'client-cert-auth': True}}))
     compare(t, [*rows, ('JSON', ['--config-file', str(path)], {})])
 
 
 def test_flags_and_variables_match_etcd(t):
     """Passes each value as a flag and as an environment variable."""
-    rows, all_given = [], base_config(t)
+    rows, base_settings = [], base_config(t)
     for flag, values in VALUES.items():
         for value in values:
-            given = [f'--{k}={v}' for k, v in all_given.items() if f'--{k}' != flag]
-            rows.append((f'{flag}={value}', [*given, f'{flag}={value}'], {}))
+            settings = [f'--{k}={v}' for k, v in base_settings.items() if f'--{k}' != flag]
+            rows.append((f'{flag}={value}', [*settings, f'{flag}={value}'], {}))
             if value:
                 variable = 'ETCD_' + flag[2:].upper().replace('-', '_')
-                rows.append((f'{variable}={value}', given, {variable: value}))
+                rows.append((f'{variable}={value}', settings, {variable: value}))
     compare(t, rows)
 
 

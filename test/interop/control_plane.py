@@ -152,7 +152,7 @@ class ControllerManager:
     def __init__(self, api):
         program = apiserver_program().with_name('kube-controller-manager')
         if not program.exists():
-            raise Skip(f'there is no {program}')
+            raise Skip(f'missing program: {program}')
         config = api.t.dir / 'controllers.json'
         config.write_text(json.dumps({
             'apiVersion': 'v1', 'kind': 'Config', 'current-context': 'c',

@@ -84,8 +84,8 @@ class Pair:
     def fresh(self):
         """Starts both servers on new copies of the base directory, with new ports."""
         self.number += 1
-        for s, who in ((self.theirs, 'theirs'), (self.ours, 'ours')):
-            s.data_dir = self.t.dir / f'{who}-{self.number}.etcd'
+        for s, side_name in ((self.theirs, 'theirs'), (self.ours, 'ours')):
+            s.data_dir = self.t.dir / f'{side_name}-{self.number}.etcd'
             shutil.copytree(self.base, s.data_dir)
             s.client_port, s.peer_port = free_port(), free_port()
         self.start()

@@ -125,8 +125,8 @@ def test_logs_while_waiting_for_peers_match_etcd(t):
         first.wait_ready()
         late = member(part, 'n3', 'tk', d.url, binary=binary).start(wait=False)
         assert late.process.wait(HANG_S) == 1
-        lonely = member(part, 'n4', 'tk', f'http://127.0.0.1:{free_port()},{d.endpoint}', binary=binary)
-        lonely.start(wait=False).process.wait(HANG_S)
+        waiting_member = member(part, 'n4', 'tk', f'http://127.0.0.1:{free_port()},{d.endpoint}', binary=binary)
+        waiting_member.start(wait=False).process.wait(HANG_S)
         servers = [first, second, late, d]
         first.stop()
         first.start()

@@ -28,8 +28,8 @@ MASKED_KEYS = {'dbSize', 'dbSizeInUse', 'raftAppliedIndex', 'raftIndex', 'hash',
 
 
 class Tally:
-    def __init__(self, what):
-        self.what, self.equal, self.failed, self.skipped = what, 0, [], 0
+    def __init__(self, suite_name):
+        self.suite_name, self.equal, self.failed, self.skipped = suite_name, 0, [], 0
 
     def add(self, name, ours, theirs):
         if ours == theirs:
@@ -38,7 +38,7 @@ class Tally:
             self.failed.append(f'{name}\n   cairn: {ours}\n   etcd:  {theirs}')
 
     def done(self):
-        print(f'{self.what}: {self.equal} equal, {len(self.failed)} different, '
+        print(f'{self.suite_name}: {self.equal} equal, {len(self.failed)} different, '
               f'{self.skipped} skipped', flush=True)
         assert not self.failed, '\n'.join(self.failed[:20])
 
@@ -99,14 +99,14 @@ def compare_request(count, pair, row):
         a = request(s.client_port, method, path, fill_in(body, s).encode('latin1') if body else b'',
                     [(k, fill_in(v, s)) for k, v in headers])
         try:
-            answer = json.loads(a.body)
-            if path.endswith('lease/grant') and 'ID' in answer:
-                s.leases.add(answer['ID'])
-                s.lease = answer['ID']
-            if 'token' in answer:
-                s.token = answer['token']
-            if path.endswith('/lock/lock') and 'key' in answer:
-                s.key = answer['key']
+            response_json = json.loads(a.body)
+            if path.endswith('lease/grant') and 'ID' in response_json:
+                s.leases.add(response_json['ID'])
+                s.lease = response_json['ID']
+            if 'token' in response_json:
+                s.token = response_json['token']
+            if path.endswith('/lock/lock') and 'key' in response_json:
+                s.key = response_json['key']
         except ValueError:
             pass
         got.append(comparable_response(a, s))
@@ -176,10 +176,10 @@ def streams(t, version):
         r = Request(s.client_port, 'POST', '/v3/maintenance/snapshot', b'{}')
         results = [json.loads(line)['result'] for line in r.lines()]
         blobs = [base64.b64decode(x['blob']) for x in results]
-        whole = b''.join(blobs)
+        joined = b''.join(blobs)
         r.close()
         snapshots.append((sorted(results[0]), sorted(results[-1]), len(blobs[-1]),
-                          hashlib.sha256(whole[:-32]).digest() == whole[-32:]))
+                          hashlib.sha256(joined[:-32]).digest() == joined[-32:]))
     count.add('snapshot', *snapshots)
     count.done()
 
@@ -203,9 +203,9 @@ def check_http_endpoints(t, version):
         compare_request(count, pair, row)
     keys = []
     for s in pair:
-        answer = request(s.client_port, 'GET', '/debug/vars').json
-        keys.append((sorted(answer), sorted(answer['raft.status']), answer['file_descriptor_limit'],
-                     answer['raft.status']['raftState'], [x.lstrip('-') for x in answer['cmdline']
+        response_json = request(s.client_port, 'GET', '/debug/vars').json
+        keys.append((sorted(response_json), sorted(response_json['raft.status']), response_json['file_descriptor_limit'],
+                     response_json['raft.status']['raftState'], [x.lstrip('-') for x in response_json['cmdline']
                                                           if x.startswith('--listen')]))
     count.add('/debug/vars', *keys)
     count.done()

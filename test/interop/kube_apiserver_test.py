@@ -88,7 +88,7 @@ def modify_objects(api, first, count, value):
     return newest
 
 
-def run_scenario(t, members, disturb, stores):
+def run_scenario(t, members, inject_fault, stores):
     api = ApiServer(t, members, args=['--etcd-compaction-interval', '2s'])
     for i in range(OBJECTS):
         api.ok('POST', f'{NS}/configmaps', config_map(i, 0))
@@ -101,7 +101,7 @@ def run_scenario(t, members, disturb, stores):
     event = {'metadata': {'name': 'e1', 'namespace': 'default'}, 'involvedObject': {'namespace': 'default'},
              'reason': 'test'}
     api.ok('POST', f'{NS}/events', event)
-    disturb()
+    inject_fault()
     newest = modify_objects(api, 40, 40, 'second')
     w.wait('second', newest)
     modified = [(e['object']['metadata']['name'], e['object']['data']['v']) for e in w.events if e['type'] == 'MODIFIED']
@@ -158,16 +158,16 @@ class Heartbeat(threading.Thread):
 
     def __init__(self, api):
         super().__init__(daemon=True)
-        self.api, self.is_over, self.beats, self.refused = api, False, 0, []
+        self.api, self.is_stopped, self.heartbeats, self.refused = api, False, 0, []
         self.lease = api.ok('POST', LEASES, {'metadata': {'name': 'node-1'}, 'spec': {'holderIdentity': '0'}})
         self.start()
 
     def run(self):
-        while not self.is_over:
-            self.lease['spec']['holderIdentity'] = str(self.beats % 10)
+        while not self.is_stopped:
+            self.lease['spec']['holderIdentity'] = str(self.heartbeats % 10)
             status, r = self.api.call('PUT', f'{LEASES}/node-1', self.lease)
             if status == 200:
-                self.lease, self.beats = r, self.beats + 1
+                self.lease, self.heartbeats = r, self.heartbeats + 1
             else:
                 self.refused.append(r)
             time.sleep(0.1)
@@ -195,18 +195,18 @@ def test_node_heartbeats_continue_at_quota(t):
     assert count * LARGE > QUOTA // 2, count
     for _ in range(10):
         assert not write_fits_quota(api, 'POST', maps, large_config_map(count, 'a'))
-    beats = node.beats
-    until('heartbeats continue', lambda: node.beats > beats + 20)
+    heartbeats = node.heartbeats
+    until('heartbeats continue', lambda: node.heartbeats > heartbeats + 20)
     assert not node.refused, node.refused[0]
     # Old versions of large objects take space until the next compaction, which must still be able to start.
     done = sum(write_fits_quota(api, 'PUT', f'{maps}/large-{i:04}', large_config_map(i, 'b')) for i in range(20))
-    beats = node.beats
-    until('heartbeats continue after the updates', lambda: node.beats > beats + 20)
+    heartbeats = node.heartbeats
+    until('heartbeats continue after the updates', lambda: node.heartbeats > heartbeats + 20)
     print(f'  {count} large objects, {done} of 20 changes; the node was refused {len(node.refused)} times')
     for i in range(count // 2):
         api.ok('DELETE', f'{maps}/large-{i:04}')
     until('space is available', lambda: write_fits_quota(api, 'POST', maps, large_config_map(count, 'c')))
-    node.is_over = True
+    node.is_stopped = True
     node.join(HANG_S)
     assert not s.json('alarm', 'list').get('alarms'), s.log()[-2000:]
 

@@ -35,7 +35,7 @@ class Writer(threading.Thread):
 
     def __init__(self, api, first):
         super().__init__(daemon=True)
-        self.api, self.first, self.done, self.is_over = api, first, 0, False
+        self.api, self.first, self.done, self.is_stopped = api, first, 0, False
         self.start()
 
     def one(self, n):
@@ -50,7 +50,7 @@ class Writer(threading.Thread):
 
     def run(self):
         n = 0
-        while not self.is_over:
+        while not self.is_stopped:
             try:
                 self.one(n)
                 n += 1
@@ -63,16 +63,16 @@ class Writer(threading.Thread):
         until('writes are done', lambda: self.done >= want)
 
     def end(self):
-        self.is_over = True
+        self.is_stopped = True
         self.join(2 * HANG_S)
         assert not self.is_alive()
 
 
 def stored(c, resource):
     """Returns {name: resource version}, read directly from the store."""
-    under = f'/registry/{resource}/'
-    kvs = c.json('get', under, '--prefix', '--keys-only').get('kvs', [])
-    return {base64.b64decode(kv['key']).decode().removeprefix(under): str(kv['mod_revision']) for kv in kvs}
+    key_prefix = f'/registry/{resource}/'
+    kvs = c.json('get', key_prefix, '--prefix', '--keys-only').get('kvs', [])
+    return {base64.b64decode(kv['key']).decode().removeprefix(key_prefix): str(kv['mod_revision']) for kv in kvs}
 
 
 def assert_caches_match_store(c, informers):
@@ -83,8 +83,8 @@ def assert_caches_match_store(c, informers):
     for informer in informers:
         while True:
             got = informer.report()
-            wrong = [(r, what, dict(set(got[r][what].items()) ^ set(want[r].items()))) for r in RESOURCES
-                     for what in ('cache', 'events') if got[r][what] != want[r]]
+            wrong = [(r, source, dict(set(got[r][source].items()) ^ set(want[r].items()))) for r in RESOURCES
+                     for source in ('cache', 'events') if got[r][source] != want[r]]
             if not wrong:
                 break
             assert time.monotonic() < end, wrong

@@ -24,13 +24,13 @@ from cluster import Cluster, Member
 SNAPSHOT_COUNT, CATCH_UP = 50, 10
 
 
-def wait_for(what, cond, seconds=HANG_S):
+def wait_for(description, cond, seconds=HANG_S):
     end = time.monotonic() + seconds
     while True:
         got = cond()
         if got:
             return got
-        assert time.monotonic() < end, f'timed out waiting for: {what}'
+        assert time.monotonic() < end, f'timed out waiting for: {description}'
         time.sleep(0.05)
 
 
@@ -53,9 +53,9 @@ class MixedMember(Member):
     def __init__(self, cluster, name, is_cairn):
         super().__init__(cluster, name)
         self.client_port, self.peer_port = port(), port()
-        self.become(is_cairn)
+        self.set_implementation(is_cairn)
 
-    def become(self, is_cairn):
+    def set_implementation(self, is_cairn):
         self.is_cairn = is_cairn
         self.binary = str(self.t.bin('cairn') if is_cairn else self.cluster.programs['etcd'])
 
@@ -139,7 +139,7 @@ class MixedCluster(Cluster):
     def switch_binary(self, m, wait=True):
         """Restarts the member with the other server binary on the same data directory."""
         m.stop()
-        m.become(not m.is_cairn)
+        m.set_implementation(not m.is_cairn)
         m.start()
         if wait:
             self.wait()
@@ -195,14 +195,14 @@ class MixedCluster(Cluster):
 
     def lead(self, kind_or_member):
         """Transfers leadership to the given member, or to a member of the given kind. Returns the leader."""
-        def is_there():
+        def has_moved():
             now = self.leader()
             wanted = [kind_or_member] if isinstance(kind_or_member, Member) else self.of(kind_or_member)
             if now in wanted:
                 return now
             self.ctl('move-leader', f'{self.id(wanted[0]):x}', members=self.running(), ok=False)
             return None
-        return wait_for(f'leader {kind_or_member}', is_there)
+        return wait_for(f'leader {kind_or_member}', has_moved)
 
     def put(self, m, key, value):
         self.ctl('put', key, value, members=[m])
@@ -246,7 +246,7 @@ class MixedCluster(Cluster):
         def is_caught_up():
             s = self.status(self.running())
             return len(s) == len(self.running()) and len({x['raftAppliedIndex'] for x in s.values()}) == 1
-        wait_for('all at one index', is_caught_up)
+        wait_for('all members reach the same index', is_caught_up)
 
     def assert_consistent(self):
         """Asserts that HashKV and the member list are equal on all running members."""
@@ -279,7 +279,7 @@ class MixedCluster(Cluster):
             return {m.page('/members', is_peer=True) for m in self.running()}
         if self.certs:
             return  # the client certificate would work here, but the check would add no coverage
-        wait_for('one list of members on all peer ports', lambda: len(pages()) == 1)
+        wait_for('all peer ports return the same member list', lambda: len(pages()) == 1)
 
 
 class WriteLoad:

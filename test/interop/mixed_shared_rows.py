@@ -341,7 +341,7 @@ def row_14_alarm_clears_automatically(c):
             if out[2] != 0:
                 assert 'database space exceeded' in out[1], out
                 return
-        raise AssertionError('nothing was refused')
+        raise AssertionError('no write was rejected')
 
     until_refused(lambda i: f'/big/{i:02}', 80)
     assert c.ctl('alarm', 'list')[0] == ''  # no alarm yet: writes that do not grow the data are still accepted

@@ -36,7 +36,7 @@ def row_11_old_joiner(t, version):
     m.binary = str(reference.programs(t.build, {'3.6': '3.5', '3.7': '3.6'}[version])['etcd'])
     assert_start_fails(m, 'incompatible with current running cluster')
     shutil.rmtree(m.data_dir, ignore_errors=True)
-    m.become(False)
+    m.set_implementation(False)
     c.members.append(m)
     m.start()
     c.wait()
@@ -52,7 +52,7 @@ def upgraded_cluster(t, version):
     c.programs = reference.programs(t.build, later)
     c.version = later
     c.members[0].stop()
-    c.members[0].become(False)
+    c.members[0].set_implementation(False)
     c.members[0].start()
     c.wait()
     assert set(versions(c).values()) == {version + '.0'}, versions(c)
@@ -80,7 +80,7 @@ def row_12_versions(t, version):
     for m in c.members:
         assert is_downgrading(c)
         m.stop()
-        m.become(m.is_cairn)
+        m.set_implementation(m.is_cairn)
         m.start()
         c.wait()
         assert versions(c, 'etcdserver')[m.name].startswith(older), versions(c, 'etcdserver')
@@ -114,23 +114,23 @@ def row_12_invoked_as_etcd(t, version):
     wait_cluster(c, '3.7')
     if later != '3.7':
         return c.finish()
-    for gone in 0, 1, 2, 3:
+    for downgraded_count in 0, 1, 2, 3:
         c.ctl('downgrade', 'enable', version)
         wait_cluster(c, version)
         wait_for('storage', lambda: set(versions(c, 'storage').values()) == {version + '.0'})
         assert all(v.startswith(later) for v in versions(c, 'etcdserver').values()), versions(c, 'etcdserver')
-        for m in c.members[:gone]:
+        for m in c.members[:downgraded_count]:
             restart_with_binary(c, m, theirs, version)
-        if gone == 2:  # upgrading members again does not end the downgrade
-            for m in c.members[:gone]:
+        if downgraded_count == 2:  # upgrading members again does not end the downgrade
+            for m in c.members[:downgraded_count]:
                 restart_with_binary(c, m, ours, (later, '3.7'))
             assert is_downgrading(c) and set(versions(c).values()) == {version + '.0'}, versions(c)
-        if gone < 3:
+        if downgraded_count < 3:
             c.ctl('downgrade', 'cancel')
         wait_for('end of the downgrade', lambda: not is_downgrading(c))
-        if gone in (1, 3):
+        if downgraded_count in (1, 3):
             assert set(versions(c).values()) == {version + '.0'}, versions(c)
-            for m in c.members[:gone]:
+            for m in c.members[:downgraded_count]:
                 restart_with_binary(c, m, ours, (later, '3.7'))
         wait_cluster(c, later)
     operations(c, c.members[0])

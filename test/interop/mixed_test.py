@@ -62,16 +62,16 @@ class Run:
 
     def one(self, label, name, call, text):
         """Runs one row, then counts and prints its result. Returns False if it failed."""
-        started, result, why, more = time.monotonic(), 'passed', '', ''
+        started, result, detail, more = time.monotonic(), 'passed', '', ''
         rows.row_output.lines = []
         try:
             call()
         except Skip as e:
-            result, why = 'skipped', f': {e}'
+            result, detail = 'skipped', f': {e}'
         except Exception:
             result, more = 'failed', traceback.format_exc()
         word = {'passed': 'ok', 'failed': 'FAILED', 'skipped': 'skipped'}[result]
-        line = f'{word} {label} {name}: {text}{why} ({time.monotonic() - started:.0f} s)'
+        line = f'{word} {label} {name}: {text}{detail} ({time.monotonic() - started:.0f} s)'
         with self.lock:
             self.counts[result] += 1
             print(more + '\n'.join([line, *rows.row_output.lines]), flush=True)
@@ -90,21 +90,21 @@ class Run:
                     self.one(label, 'start', lambda e=e: (_ for _ in ()).throw(e), 'programs')
                     return t.close(False)
                 if not self.one(label, 'start', c.up, 'all together'):
-                    return self.drop(t)
+                    return self.clean_up(t)
             if not self.one(label, row.__name__, lambda row=row: row(c), inspect.getdoc(row)):
-                self.drop(t)
+                self.clean_up(t)
                 t = c = None
         if c is not None:
-            self.drop(t, self.one(label, 'end', c.finish, 'HashKV and decoded buckets are equal'))
+            self.clean_up(t, self.one(label, 'end', c.finish, 'HashKV and decoded buckets are equal'))
 
-    def drop(self, t, good=False):
-        if not good and self.args.keep:
+    def clean_up(self, t, has_passed=False):
+        if not has_passed and self.args.keep:
             print(f'    files: {t.dir}', flush=True)
-        t.close(self.args.keep and not good)
+        t.close(self.args.keep and not has_passed)
 
-    def alone(self, version, row):
+    def standalone(self, version, row):
         t = Test(self.build, f'mixed-{version}-{row.__name__}')
-        self.drop(t, self.one(version, row.__name__, lambda: row(t, version), inspect.getdoc(row)))
+        self.clean_up(t, self.one(version, row.__name__, lambda: row(t, version), inspect.getdoc(row)))
 
     def units(self, version):
         for name, how, todo in shared_clusters(version):
@@ -113,7 +113,7 @@ class Run:
                 yield self.shared, version, name, how, todo
         for row in special.ROWS if self.args.clusters in ('', 'alone') else []:
             if self.wants(row) and version in special.VERSIONS.get(row, version):
-                yield self.alone, version, row
+                yield self.standalone, version, row
 
 
 def main():
@@ -121,9 +121,10 @@ def main():
     ap.add_argument('--build', default='build')
     ap.add_argument('--versions', default='3.5,3.6,3.7')
     ap.add_argument('--rows', default='', help='numbers, as 3,4,19; migrations are 21')
-    ap.add_argument('--clusters', default='', help='part of a name: plain, TLS, 2+1, small; or alone')
-    ap.add_argument('--jobs', type=int, default=5, help='clusters at a time')
-    ap.add_argument('--keep', action='store_true', help='keep the files of what failed')
+    ap.add_argument('--clusters', default='',
+                    help='substring of a cluster name (plain, TLS, 2+1, small), or "alone" for the standalone rows')
+    ap.add_argument('--jobs', type=int, default=5, help='clusters to run in parallel')
+    ap.add_argument('--keep', action='store_true', help='keep the files of failed tests')
     args = ap.parse_args()
     run = Run(args)
     with concurrent.futures.ThreadPoolExecutor(args.jobs) as pool:

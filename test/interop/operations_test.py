@@ -110,15 +110,15 @@ def versions(r):
 
 def migrate(t, version):
     r = Run(t, install='PREFIX=/usr/local ETCD_NAMES=no')
-    install, look, over, after = r.section('Migration from etcd', 4)
+    install, inspect_block, migrate_block, after = r.section('Migration from etcd', 4)
     r.site['admin'].sh('make install PREFIX=/usr/local ETCD_NAMES=no', cwd=str(ROOT))
     start_etcd(r, version)
     r.run(install, cwd=str(ROOT))
-    r.run(look)
+    r.run(inspect_block)
     load = Load(r)
     order = leader_last(r)
     for name in order:
-        r.run(over, on=[name])
+        r.run(migrate_block, on=[name])
         check(r, after)
     assert all(v.startswith(version + '.') for v in versions(r)), versions(r)
     # Migrate back to etcd in the same order.
@@ -127,17 +127,17 @@ def migrate(t, version):
         r.run(back, on=[name])
         check(r, after)
     for name in leader_last(r):
-        r.run(over, on=[name])
+        r.run(migrate_block, on=[name])
         check(r, after)
     load.stop()
     finish, = r.section('Finish the upgrade', 1)
     r.run(finish)
     assert all(v.startswith('3.7.') for v in versions(r)), versions(r)
-    down, again, look = r.section('One version down again', 3)
+    down, again, inspect_block = r.section('One version down again', 3)
     r.run(down)
     for name in leader_last(r):
         r.run(again, on=[name])
-        check(r, look)
+        check(r, inspect_block)
     assert all(v.startswith('3.6.') for v in versions(r)), versions(r)
     r.admin('cairnctl put after 1')
     r.assert_equal()

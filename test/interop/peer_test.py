@@ -47,14 +47,14 @@ class Node:
         for line in self.process.stdout:
             self.lines.append(line.split())
 
-    def wait(self, what, cond):
+    def wait(self, description, cond):
         end = time.monotonic() + HANG_S
         while time.monotonic() < end:
             if cond():
                 return
-            assert self.process.poll() is None, f'peer_member ended with {self.process.returncode}'
+            assert self.process.poll() is None, f'peer_member exited with status {self.process.returncode}'
             time.sleep(0.02)
-        raise AssertionError(f'no {what}; last lines: {self.lines[-5:]}')
+        raise AssertionError(f'no {description}; last lines: {self.lines[-5:]}')
 
     def keys(self):
         """Returns the keys of the applied puts, in order."""
@@ -134,7 +134,7 @@ def join_etcd(t, version):
     port = free_port()
     new, cluster, peers = add(theirs, ctl, port)
     node = Node(t, new, cluster, version, port, peers)
-    node.wait('log of the others', lambda: node.keys() == names(0, 5))
+    node.wait('replication of the existing log', lambda: node.keys() == names(0, 5))
     return theirs, ctl, node, port, cluster, peers
 
 

@@ -20,10 +20,10 @@ from lost_quorum import lose, recover, restore  # noqa: E402
 def check_recovery(t, etcd, program):
     c = Cluster(t, binary=str(etcd)).start()
     survivor, revision = lose(c)
-    seen, made = recover(t, survivor.data_dir, t.dir / 'recovered.db')
-    assert seen['name'] == survivor.name, seen
-    assert (made['certain_revision'], made['revision']) == (revision, revision + 1), (made, revision)
-    restore(t, c, made, program=program)
+    inspected, recovered = recover(t, survivor.data_dir, t.dir / 'recovered.db')
+    assert inspected['name'] == survivor.name, inspected
+    assert (recovered['certain_revision'], recovered['revision']) == (revision, revision + 1), (recovered, revision)
+    restore(t, c, recovered, program=program)
     for m in c.members:
         m.stop()
 

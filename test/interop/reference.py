@@ -28,8 +28,8 @@ def go_build(directory, out, package):
 
 def programs(build, version):
     """Returns {'etcd': path, 'etcdctl': path, 'etcdutl': path} for one version, building missing binaries."""
-    given = os.environ.get('CAIRN_REFERENCE')
-    bin_dir = (pathlib.Path(given) if given else build / 'interop') / f'etcd-{version}' / 'bin'
+    reference_dir = os.environ.get('CAIRN_REFERENCE')
+    bin_dir = (pathlib.Path(reference_dir) if reference_dir else build / 'interop') / f'etcd-{version}' / 'bin'
     bin_dir.mkdir(parents=True, exist_ok=True)
     for name, module in PROGRAMS.items():
         if not (bin_dir / name).exists():

@@ -30,12 +30,12 @@ def run(cmd):
 
 def python(t):
     """Returns a Python interpreter with moto. Creates its virtual environment in build/interop/s3 on first use."""
-    folder = t.build / 'interop' / 's3'
-    if not (folder / 'ready').exists():
-        run([sys.executable, '-m', 'venv', str(folder)])
-        run([str(folder / 'bin' / 'pip'), 'install', '-q', '-r', str(HERE / 's3' / 'requirements.txt')])
-        (folder / 'ready').touch()
-    return str(folder / 'bin' / 'python')
+    venv_dir = t.build / 'interop' / 's3'
+    if not (venv_dir / 'ready').exists():
+        run([sys.executable, '-m', 'venv', str(venv_dir)])
+        run([str(venv_dir / 'bin' / 'pip'), 'install', '-q', '-r', str(HERE / 's3' / 'requirements.txt')])
+        (venv_dir / 'ready').touch()
+    return str(venv_dir / 'bin' / 'python')
 
 
 class Store:

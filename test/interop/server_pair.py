@@ -26,7 +26,7 @@ def two_servers(t, etcd, second, *args):
     first.ctl('member', 'list')
     end = time.monotonic() + HANG_S
     while json.loads(first.get('/version')[1])['etcdcluster'] in ('not_decided', '3.0.0'):
-        assert time.monotonic() < end, 'the version of the cluster is not decided'
+        assert time.monotonic() < end, 'timed out waiting for the cluster version'
         time.sleep(0.05)
     first.stop()
     servers = []

@@ -146,7 +146,7 @@ class Row:
                 self.program = 'etcdutl'
         return words
 
-    def about_server(self):
+    def targets_server(self):
         """Returns whether the output depends on a server or on a file that a server created."""
         if '?' in self.marks:
             return False
@@ -154,9 +154,9 @@ class Row:
         return self.uses_endpoint or '{ep}' in text or '{dir}/s.db' in text or '{dir}/r' in text
 
     def may_differ(self, pair):
-        for names, why in self.allowed.items():
+        for names, reason in self.allowed.items():
             if any(pair.startswith(n) for n in names.split(',')):
-                return why
+                return reason
         return None
 
 
@@ -171,8 +171,8 @@ def read_list(path=HERE / 'commands.txt'):
         elif line.startswith('server '):
             out.append(line.split()[1:])
         elif line.startswith('allow '):
-            names, why = line[len('allow '):].split(': ', 1)
-            allowed[names] = why
+            names, reason = line[len('allow '):].split(': ', 1)
+            allowed[names] = reason
         else:
             row = Row(number, line)
             row.allowed, allowed = allowed, {}

@@ -50,26 +50,26 @@ def set_up(t, pair):
         theirs = etcd_programs(t, '3.7')
         servers = two_servers(t, theirs['etcd'], theirs['etcd'])
         programs = [our_tools(t), theirs]
-        what = 'cairnctl | etcdctl 3.7, both on etcd 3.7'
+        title = 'cairnctl | etcdctl 3.7, both on etcd 3.7'
     elif pair in ('debian', 'etcdctl-3.4'):
         etcdctl = etcd_programs(t, '3.4')['etcdctl']
         server = '3.4' if pair == 'debian' else '3.7'
         servers = two_servers(t, etcd_programs(t, server)['etcd'], t.bin('cairn'))
         programs = [{'etcdctl': etcdctl}] * 2
         env = {'ETCDCTL_API': '3'}
-        what = f'etcdctl 3.4 on Cairn | on etcd {server}'
+        title = f'etcdctl 3.4 on Cairn | on etcd {server}'
     else:
         theirs = etcd_programs(t, version)
         servers = two_servers(t, theirs['etcd'], t.bin('cairn'))
         programs = [our_tools(t) if tool == 'cairnctl' else theirs] * 2
         name = tool if tool == 'cairnctl' else f'etcdctl {version}'
-        what = f'{name} on Cairn | on etcd {version}'
+        title = f'{name} on Cairn | on etcd {version}'
     sides = []
     for number, (p, s) in enumerate(zip(programs, servers)):
         directory = t.dir / f'side{number}'
         directory.mkdir()
         sides.append(side_by_side.Side(p, s, directory, env.items()))
-    return sides, what, pair != 'tools'
+    return sides, title, pair != 'tools'
 
 
 def reason_to_skip(row, sides, quick):
@@ -100,13 +100,13 @@ def compare(row, sides, pair, same_tool, tally, quiet):
 
 
 def run_pair(t, pair, rows, only, quiet, quick):
-    sides, what, same_tool = set_up(t, pair)
+    sides, title, same_tool = set_up(t, pair)
     tally = Tally()
     for row in rows:
         if isinstance(row, float):
             time.sleep(row)
             continue
-        if same_tool and not row.about_server():
+        if same_tool and not row.targets_server():
             continue
         if only and only not in row.line and not row.keep:
             continue
@@ -115,7 +115,7 @@ def run_pair(t, pair, rows, only, quiet, quick):
             tally.skipped[reason] += 1
             continue
         compare(row, sides, pair, same_tool, tally, quiet)
-    return what, tally
+    return title, tally
 
 
 def main():
@@ -124,7 +124,7 @@ def main():
     ap.add_argument('--pairs', default=','.join(PAIRS))
     ap.add_argument('--quick', action='store_true', help='only pairs that use Debian packages, without slow rows')
     ap.add_argument('--rows', default='', help='only rows that contain this text')
-    ap.add_argument('--quiet', action='store_true', help='print no equal rows')
+    ap.add_argument('--quiet', action='store_true', help='do not print equal rows')
     ap.add_argument('--keep', action='store_true', help='keep the files')
     args = ap.parse_args()
     rows = side_by_side.read_list()
@@ -133,14 +133,14 @@ def main():
     for pair in pairs:
         t, start = Test((ROOT / args.build).resolve(), f'sbs-{pair}'), time.monotonic()
         try:
-            what, tally = run_pair(t, pair, rows, args.rows, args.quiet, args.quick)
+            title, tally = run_pair(t, pair, rows, args.rows, args.quiet, args.quick)
         except Skip as e:
             total.skipped[pair] += 1
             summary.append(f'skipped {pair}: {e}')
             continue
         finally:
             t.close(args.keep)
-        summary.append(f'{what}: {tally.equal} equal ({tally.errors} of them errors), {tally.failed} '
+        summary.append(f'{title}: {tally.equal} equal ({tally.errors} of them errors), {tally.failed} '
                        f'different, {sum(tally.skipped.values())} skipped '
                        f'({time.monotonic() - start:.0f} s)')
         summary += [f'    skipped {n}: {why}' for why, n in sorted(tally.skipped.items())]

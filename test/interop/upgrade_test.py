@@ -21,19 +21,19 @@ class Load:
     """Writes continuously through all members and records the acknowledged values."""
 
     def __init__(self, cluster):
-        self.cluster, self.acked, self.is_over = cluster, {}, False
+        self.cluster, self.acked, self.is_stopped = cluster, {}, False
         self.thread = threading.Thread(target=self.run, daemon=True)
         self.thread.start()
 
     def run(self):
         i = 0
-        while not self.is_over:
+        while not self.is_stopped:
             i += 1
             if self.cluster.ctl('put', f'load/{i % 500}', str(i), ok=False)[2] == 0:
                 self.acked[f'load/{i % 500}'] = i
 
     def end(self):
-        self.is_over = True
+        self.is_stopped = True
         self.thread.join(HANG_S)
         lines = self.cluster.ctl('get', 'load/', '--prefix')[0].split('\n')
         have = dict(zip(lines[::2], lines[1::2]))
@@ -58,8 +58,8 @@ def check_upgrade_and_rollback(t, is_tls):
     if older is None:
         raise Skip('CAIRN_OLDER is not set')
     c = Cluster(t, is_tls=is_tls, binary=older).start()
-    today = str(t.bin('cairn'))
-    for binary in (today, older, today):
+    current_binary = str(t.bin('cairn'))
+    for binary in (current_binary, older, current_binary):
         load = Load(c)
         rolling_restart(c, binary)
         load.end()

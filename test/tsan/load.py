@@ -226,7 +226,7 @@ class Load:
 def check(server, want):
     text = server.log()
     if server.process.returncode != want or 'ThreadSanitizer' in text:
-        raise AssertionError(f'ended with {server.process.returncode}:\n' + text[-12000:])
+        raise AssertionError(f'the server exited with status {server.process.returncode}:\n' + text[-12000:])
 
 
 def run(build, seconds):

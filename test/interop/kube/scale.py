@@ -20,7 +20,7 @@ import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent.parent
-sys.path[:0] = [str(ROOT / 'test' / folder) for folder in ('lib', 'e2e', 'bench', 'interop')]
+sys.path[:0] = [str(ROOT / 'test' / subdir) for subdir in ('lib', 'e2e', 'bench', 'interop')]
 import reference  # noqa: E402
 from bench import cpu_of  # noqa: E402
 from cairn_test import HANG_S, Skip, Test  # noqa: E402
@@ -136,7 +136,8 @@ def measure(t, name, binary, pods):
     apis = [ApiServer(t, c.members) for _ in range(2)]
     ControllerManager(apis[0])
     Kubelets(apis)
-    asked = HistogramDelta([lambda api=api: api.ok('GET', '/metrics') for api in apis], 'etcd_request_duration_seconds', 'operation')
+    apiserver_latency = HistogramDelta([lambda api=api: api.ok('GET', '/metrics') for api in apis],
+                                       'etcd_request_duration_seconds', 'operation')
     members = [lambda m=m: https_get(m, '/metrics')[1] for m in c.members]
     served = HistogramDelta(members, 'etcd_server_request_duration_seconds', 'type')
     stages = HistogramDelta(members, STAGES, 'stage')
@@ -144,10 +145,10 @@ def measure(t, name, binary, pods):
     load(apis, pods)
     took, cpu = time.monotonic() - begin, cpu_of(c) - cpu
     print(f'  {name}: {pods} pods up, half down, up and down in {took:.0f} s; members used {cpu:.1f} s of CPU')
-    by_operation = asked.delta()
+    by_operation = apiserver_latency.delta()
     print_latencies('seen by apiservers', by_operation)
     print_latencies('served by members', served.delta())
-    print_latencies('of that, by stage', {k: v for k, v in stages.delta().items() if k != 'all'})
+    print_latencies('member latency by stage', {k: v for k, v in stages.delta().items() if k != 'all'})
     return [quantile_ms(by_operation['all'], q) for q in (0.5, 0.99)]
 
 

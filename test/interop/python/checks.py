@@ -45,17 +45,17 @@ def plain(value):
 def check(name, action, *args, **kw):
     """Runs the action and prints its result or its error."""
     try:
-        saw = plain(action(*args, **kw))
+        result = plain(action(*args, **kw))
     except grpc.RpcError as e:
-        saw = {'code': str(e.code()), 'text': e.details()}
+        result = {'code': str(e.code()), 'text': e.details()}
     except Exception as e:
-        saw = {'error': type(e).__name__, 'text': re.sub(r'0x[0-9a-f]+', '0x', str(e))}
-    print(f'{name}: {json.dumps(saw)}', flush=True)
+        result = {'error': type(e).__name__, 'text': re.sub(r'0x[0-9a-f]+', '0x', str(e))}
+    print(f'{name}: {json.dumps(result)}', flush=True)
 
 
-def until(what):
+def until(condition):
     end = time.monotonic() + HANG_S
-    while not what():
+    while not condition():
         assert time.monotonic() < end, 'timed out waiting for a condition'
         time.sleep(0.05)
     return True
@@ -71,14 +71,14 @@ def pairs(found):
 
 def puts():
     check('put', lambda: client.put('p1', 'a').header.revision)
-    check('put with previous', lambda: client.put('p1', 'b', prev_kv=True).prev_kv.value)
+    check('put with prev_kv', lambda: client.put('p1', 'b', prev_kv=True).prev_kv.value)
     check('put empty', lambda: client.put('p2', '').header.revision)
     check('put binary', lambda: client.put(bytes(range(256)), bytes(range(256))).header.revision)
     check('put empty key', lambda: client.put('', 'v'))
-    check('put with a lease that is not there', lambda: client.put('p3', 'v', lease=77))
+    check('put with an unknown lease', lambda: client.put('p3', 'v', lease=77))
     check('put 1 MiB', lambda: client.put('big', b'x' * (1 << 20)).header.revision)
     check('put more than 1.5 MiB', lambda: client.put('big', b'x' * (1572864 + 1)))
-    check('put more than gRPC takes', lambda: client.put('big', b'x' * (3 << 20)))
+    check('put above the gRPC size limit', lambda: client.put('big', b'x' * (3 << 20)))
     check('get', client.get, 'p1')
     check('get empty', client.get, 'p2')
     check('get binary', client.get, bytes(range(256)))
@@ -89,11 +89,11 @@ def puts():
     check('put if not exists', client.put_if_not_exists, 'p4', '1')
     check('put if not exists again', client.put_if_not_exists, 'p4', '2')
     check('replace', client.replace, 'p4', '1', '3')
-    check('replace what is another', client.replace, 'p4', '1', '4')
-    check('get what is left', client.get, 'p4')
+    check('replace with a wrong old value', client.replace, 'p4', '1', '4')
+    check('get the remaining value', client.get, 'p4')
     check('delete', client.delete, 'p4')
     check('delete again', client.delete, 'p4')
-    check('delete with previous', lambda: [k.value for k in
+    check('delete with prev_kv', lambda: [k.value for k in
                                            client.delete('p2', prev_kv=True, return_response=True).prev_kvs])
 
 
@@ -116,7 +116,7 @@ def ranges():
     now = rev()
     check('compact', lambda: client.compact(now))
     check('compact again', lambda: client.compact(now))
-    check('compact the future', lambda: client.compact(now + 1000))
+    check('compact at a future revision', lambda: client.compact(now + 1000))
     check('compact physically', lambda: client.compact(now, physical=True))
 
 
@@ -138,26 +138,26 @@ def txns():
           success=[t.txn(compare=[t.version('t1') > 0], success=[t.put('t4', 'in')], failure=[])], failure=[])
     check('128 operations', lambda: client.transaction([], [t.put(f'm{i}', 'v') for i in range(128)], [])[0])
     check('129 operations', client.transaction, [], [t.put(f'm{i}', 'v') for i in range(129)], [])
-    check('after refused ones', lambda: pairs(client.get_prefix('t')))
+    check('get after rejected transactions', lambda: pairs(client.get_prefix('t')))
 
 
 def leases():
     lease = client.lease(100, lease_id=41)
     check('lease', lambda: [lease.id, lease.ttl])
-    check('the same lease', lambda: client.lease(100, lease_id=41))
+    check('duplicate lease ID', lambda: client.lease(100, lease_id=41))
     check('lease too large', lambda: client.lease(9000000001, lease_id=42))
-    check('lease of a second', lambda: client.lease(1, lease_id=43).ttl)
+    check('lease with a 1 s TTL', lambda: client.lease(1, lease_id=43).ttl)
     check('put with a lease', lambda: client.put('l/a', '1', lease=lease).header.revision)
     check('get with a lease', client.get, 'l/a')
     check('lease info', lambda: [lease.granted_ttl, lease.remaining_ttl > 90, list(lease.keys)])
     check('lease refresh', lambda: [r.TTL for r in lease.refresh()])
-    check('info of none', lambda: [client.get_lease_info(999).TTL, client.get_lease_info(999).grantedTTL])
-    check('refresh none', lambda: [r.TTL for r in client.refresh_lease(999)])
+    check('info of an unknown lease', lambda: [client.get_lease_info(999).TTL, client.get_lease_info(999).grantedTTL])
+    check('refresh an unknown lease', lambda: [r.TTL for r in client.refresh_lease(999)])
     client.put('l/b', '2', lease=43)
-    check('lease that ends', lambda: until(lambda: client.get('l/b')[0] is None))
+    check('lease expiry', lambda: until(lambda: client.get('l/b')[0] is None))
     check('revoke', lambda: lease.revoke())
-    check('after it', client.get, 'l/a')
-    check('revoke none', lambda: client.revoke_lease(999))
+    check('get after revoke', client.get, 'l/a')
+    check('revoke an unknown lease', lambda: client.revoke_lease(999))
 
 
 def collect_events(make, count, action):
@@ -184,23 +184,23 @@ def watches():
         client.put('x', 'd')
         client.delete('w/2')
 
-    def nothing():
+    def no_action():
         pass
 
     check('watch a key', collect_events, lambda: client.watch('w/1'), 2, write)
     check('watch a prefix', collect_events, lambda: client.watch_prefix('w/'), 4, write)
-    check('watch with previous', collect_events, lambda: client.watch_prefix('w/', prev_kv=True), 4, write)
+    check('watch with prev_kv', collect_events, lambda: client.watch_prefix('w/', prev_kv=True), 4, write)
     now = rev()
-    check('watch from a revision', collect_events, lambda: client.watch_prefix('w/', start_revision=now - 4), 4, nothing)
-    check('watch from the future', collect_events, lambda: client.watch('w/1', start_revision=now + 2), 1, write)
+    check('watch from a revision', collect_events, lambda: client.watch_prefix('w/', start_revision=now - 4), 4, no_action)
+    check('watch from a future revision', collect_events, lambda: client.watch('w/1', start_revision=now + 2), 1, write)
 
     def once():
         threading.Timer(0.5, lambda: client.put('once', 'v')).start()
         return client.watch_once('once', timeout=HANG_S)
     check('watch once', once)
-    check('watch once, nothing', lambda: client.watch_once('never', timeout=0.5))
+    check('watch once, timeout', lambda: client.watch_once('never', timeout=0.5))
 
-    def called():
+    def callback_watches():
         seen = []
         ids = [client.add_watch_callback(f'cb/{i}', seen.append) for i in range(20)]
         for i in range(20):
@@ -210,16 +210,16 @@ def watches():
             client.cancel_watch(i)
         client.put('cb/1', 'unseen')
         return [r.events[0].key for r in seen]
-    check('20 watches', called)
+    check('20 watches', callback_watches)
     now = rev()
-    check('compact under watches', lambda: client.compact(now))
+    check('compact with active watches', lambda: client.compact(now))
 
     def compacted():
         got = []
         client.add_watch_callback('w/1', got.append, start_revision=2)
         until(lambda: got)
         return [type(got[0]).__name__, getattr(got[0], 'compacted_revision', None)]
-    check('watch what is compacted', compacted)
+    check('watch a compacted revision', compacted)
 
 
 def locks():
@@ -229,10 +229,10 @@ def locks():
     check('lock that is held', lambda: two.acquire(timeout=1))
     check('refresh', lambda: [r.TTL for r in one.refresh()])
     check('unlock', one.release)
-    check('lock after it', two.acquire)
-    check('unlock it', two.release)
+    check('lock after release', two.acquire)
+    check('unlock the second lock', two.release)
     check('unlock again', two.release)
-    inside, most, done = [0], [0], [0]
+    holders, max_holders, done = [0], [0], [0]
 
     def worker():
         with etcd3.client(host=host, port=int(port)) as c:
@@ -240,21 +240,21 @@ def locks():
                 lock = c.lock('shared', ttl=60)
                 while not lock.acquire(timeout=HANG_S):
                     pass
-                inside[0] += 1
-                most[0] = max(most[0], inside[0])
+                holders[0] += 1
+                max_holders[0] = max(max_holders[0], holders[0])
                 c.get('x')
-                inside[0] -= 1
+                holders[0] -= 1
                 lock.release()
                 done[0] += 1
 
-    def many():
+    def contend():
         threads = [threading.Thread(target=worker) for _ in range(5)]
         for t in threads:
             t.start()
         for t in threads:
             t.join(HANG_S * 2)
-        return [most[0], done[0]]
-    return many
+        return [max_holders[0], done[0]]
+    return contend
 
 
 # ---- Lock and Election over plain gRPC ----
@@ -279,21 +279,21 @@ def lock_service():
         return call(lock, 'Lock', field(1, name) + field(2, id), timeout)
     check('Lock', lambda: decode_response(locked(b'n', 61)))
     check('Lock again', lambda: decode_response(locked(b'n', 61)))
-    check('Lock without its lease', locked, b'n', 999)
+    check('Lock with an unknown lease', locked, b'n', 999)
     check('Lock, empty name', lambda: decode_response(locked(b'', 61)))
     waiting = channel.unary_unary(f'/{lock}/Lock').future(field(1, b'n') + field(2, 62), timeout=HANG_S)
     until(lambda: client.get_prefix_response('n/').count == 2)
     check('Lock waits', waiting.done)
     check('Unlock', lambda: decode_response(call(lock, 'Unlock', field(1, b'n/3d'))))
-    check('Lock has waited', lambda: decode_response(waiting.result()))
+    check('Lock acquired after waiting', lambda: decode_response(waiting.result()))
     check('Unlock again', lambda: decode_response(call(lock, 'Unlock', field(1, b'n/3d'))))
-    check('Unlock nothing', call, lock, 'Unlock', b'')
-    gone = channel.unary_unary(f'/{lock}/Lock').future(field(1, b'n') + field(2, 63), timeout=HANG_S)
+    check('Unlock, empty key', call, lock, 'Unlock', b'')
+    canceled = channel.unary_unary(f'/{lock}/Lock').future(field(1, b'n') + field(2, 63), timeout=HANG_S)
     until(lambda: client.get_prefix_response('n/').count == 2)
-    gone.cancel()
+    canceled.cancel()
     check('Lock is cancelled', lambda: until(lambda: client.get_prefix_response('n/').count == 1))
-    check('Lock ends of its lease', lambda: [client.revoke_lease(62), decode_response(locked(b'n', 63))])
-    check('Leader of none', call, election, 'Leader', field(1, b'e'))
+    check('Lock after the lease of the holder is revoked', lambda: [client.revoke_lease(62), decode_response(locked(b'n', 63))])
+    check('Leader without a campaign', call, election, 'Leader', field(1, b'e'))
     first = []
     check('Campaign', lambda: first.append(call(election, 'Campaign', field(1, b'e') + field(2, 61) + field(3, b'one')))
           or decode_response(first[0])[0])
@@ -306,16 +306,16 @@ def lock_service():
         return [decode_response(data)[0], list(kv(dict(fields(data))[2]).values())]
     check('Observe', observed)
     check('Proclaim', lambda: decode_response(call(election, 'Proclaim', field(1, key) + field(2, b'uno'))))
-    check('Observe what is proclaimed', observed)
+    check('Observe after Proclaim', observed)
     check('Leader', lambda: kv(dict(fields(call(election, 'Leader', field(1, b'e'))))[2]))
     check('Campaign again', lambda: decode_response(call(election, 'Campaign', field(1, b'e') + field(2, 61) + field(3, b'1')))[0])
-    check('Observe what is campaigned', observed)
+    check('Observe after Campaign', observed)
     second = channel.unary_unary(f'/{election}/Campaign').future(field(1, b'e') + field(2, 63) + field(3, b'two'),
                                                                 timeout=HANG_S)
     until(lambda: client.get_prefix_response('e/').count == 2)
     check('Resign', lambda: decode_response(call(election, 'Resign', field(1, key))))
-    check('Campaign has waited', lambda: decode_response(second.result())[0])
-    check('Observe the next', observed)
+    check('Campaign won after waiting', lambda: decode_response(second.result())[0])
+    check('Observe the next leader', observed)
     check('Proclaim, not leader', call, election, 'Proclaim', field(1, key) + field(2, b'x'))
     check('Resign, not leader', lambda: decode_response(call(election, 'Resign', field(1, key))))
     check('Proclaim without a leader', call, election, 'Proclaim', b'')
@@ -345,9 +345,9 @@ def main():
     leases()
     watches()
     lock_service()
-    many = locks()
+    contend = locks()
     others()
-    check('5 threads lock', many)
+    check('5 threads lock', contend)
     client.close()
 
 

@@ -25,19 +25,19 @@ def reencode_query(path):
     moto 5.2 verifies the signature against the decoded query, so it rejects even boto3's requests if a value
     contains '/'.
     """
-    where, _, query = path.partition('?')
+    resource, _, query = path.partition('?')
     pairs = [pair.partition('=') for pair in query.split('&') if pair]
     values = [f'{k}={urllib.parse.quote(urllib.parse.unquote(v), safe="-_.~")}' for k, _, v in pairs]
-    return where + ('?' + '&'.join(values) if values else '')
+    return resource + ('?' + '&'.join(values) if values else '')
 
 
 def patch():
     make = access_control.IAMRequestBase._create_aws_request
 
-    def made(self):
+    def create_request(self):
         self._path = reencode_query(self._path)
         return make(self)
-    access_control.IAMRequestBase._create_aws_request = made
+    access_control.IAMRequestBase._create_aws_request = create_request
 
 
 def main():
