@@ -122,7 +122,7 @@ static void uploader_failure(struct run *r)
     static const char *const descriptions[] = {"does not reach the store", "stands still", "dies"};
     enum failure how = (enum failure)prng_below(&r->prng, FAILURES_COUNT);
     if (!run_until(r, has_no_backoff, BACKOFF_MS)) {
-        run_fail(r, "B2: members distrust a healthy repository");
+        run_fail(r, "B2: members still back off from a healthy repository");
         return;
     }
     struct run_slot *s = uploader(r);

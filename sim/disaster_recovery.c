@@ -366,7 +366,7 @@ static bool recover(struct disaster *d)
     run_phase(d, is_over, RECOVERY_MAX_MS);
     bool is_complete = members_running(d) == d->count;
     if (!is_over(d)) {
-        run_fail(r, "progress: a lost cluster is back within %d simulated minutes",
+        run_fail(r, "progress: a lost cluster is restored within %d simulated minutes",
                  RECOVERY_MAX_MS / 60000);
     } else if (is_complete && result->revision < d->safe_rev) {
         run_fail(r,

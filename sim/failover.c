@@ -125,8 +125,7 @@ static void check_failover_time(struct run *r)
         r->stats.fast_failovers++;
         f->died_ns = 0;
     } else if (sim_now_ns(r->sim) - f->died_ns > r->o.election_ms * UINT64_C(500000)) {
-        run_fail(r, "a leader whose process has died is replaced within %u ms",
-                 r->o.election_ms / 2);
+        run_fail(r, "a crashed leader was not replaced within %u ms", r->o.election_ms / 2);
     }
 }
 
@@ -146,7 +145,7 @@ void failover_tick(struct run *r)
         check_failover_time(r);
     }
     if (f->term != 0 && leader != NULL && core_term(slot_core(leader)) != f->term) {
-        run_fail(r, "one follower's suspicion deposed the leader: %s leads term %" PRIu64,
+        run_fail(r, "one follower's false report deposed the leader: %s leads term %" PRIu64,
                  leader->name, core_term(slot_core(leader)));
     }
 }

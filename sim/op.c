@@ -486,7 +486,9 @@ static void check_txn(struct run *r, struct run_op *op, struct slice response)
     }
     int64_t before = has_written ? rev - 1 : rev;
     if (model_compare(r->model, &op->txn, before) != resp.succeeded) {
-        fail_check(r, op, resp.succeeded ? "the compare did not hold" : "the compare did hold",
+        fail_check(r, op,
+                   resp.succeeded ? "succeeded although the compare is false"
+                                  : "failed although the compare is true",
                    rev);
     }
     size_t first, count = records_of(r, rev, &first);
@@ -513,7 +515,7 @@ static void check_txn(struct run *r, struct run_op *op, struct slice response)
 static void check_compact(struct run *r, struct run_op *op)
 {
     if (model_compact_rev(r->model) < op->rev) {
-        fail_check(r, op, "nothing was compacted", op->rev);
+        fail_check(r, op, "the acknowledged compaction was not applied", op->rev);
     }
 }
 
@@ -525,7 +527,7 @@ static void check_grant(struct run *r, struct run_op *op, struct slice response)
         ttl = s.field == 3 ? (int64_t)s.number : ttl;
     }
     if (model_lease(r->model, op->lease_id) == NULL || ttl < op->ttl_s) {
-        fail_check(r, op, "there is no such lease", 0);
+        fail_check(r, op, "the lease does not exist", 0);
         return;
     }
     size_t at =

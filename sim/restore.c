@@ -132,7 +132,7 @@ static struct run *begin_from_backup(struct run *from, FILE *out)
     load_restored_leases(r);
     if (v->bumped_revision <= from->acked_rev ||
         v->bumped_revision <= DISASTER_EARLIER_TIMELINE_REV) {
-        run_fail(r, "B4: new revisions are above all that any client saw: they begin at %" PRId64,
+        run_fail(r, "B4: the restored cluster may reuse revisions: it starts at %" PRId64,
                  v->bumped_revision);
     }
     r->bucket = sim_bucket_inherit(r->sim, r->o.seed, from->bucket);

@@ -396,7 +396,8 @@ static void check_applied(struct run *r, struct run_slot *s, const struct core *
     if (backend_committed_index(state_machine_backend(c->machine)) >
         replica_durable_index(c->replica)) {
         run_fail(r,
-                 "database is ahead of the WAL: %s has %" PRIu64 " in it, and %" PRIu64 " durable",
+                 "database is ahead of the WAL: %s has %" PRIu64 " committed, but only %" PRIu64
+                 " durable",
                  s->name, backend_committed_index(state_machine_backend(c->machine)),
                  replica_durable_index(c->replica));
     }
@@ -434,9 +435,10 @@ void state_checker_check(struct run *r, struct run_slot *s)
 static void check_hard_state(struct run *r, const struct run_slot *s, const struct raft_status *st)
 {
     if (st->hard.term < s->acked_term) {
-        run_fail(
-            r, "acknowledged term lost: %s had used term %" PRIu64 ", it is back in term %" PRIu64,
-            s->name, s->acked_term, st->hard.term);
+        run_fail(r,
+                 "acknowledged term lost: %s had used term %" PRIu64
+                 " but restarted in term %" PRIu64,
+                 s->name, s->acked_term, st->hard.term);
     }
     size_t count = r->vote_count < RUN_VOTES_MAX ? r->vote_count : RUN_VOTES_MAX;
     for (size_t i = 0; i < count; i++) {
@@ -589,8 +591,8 @@ bool state_checker_compare(struct run *r)
         struct core *c = slot_core(s);
         if (mvcc_rev(core_store(c)) != rev || mvcc_key_count(core_store(c)) != keys) {
             run_fail(r,
-                     "wrong final state: %s has %" PRIu64 " keys at %" PRId64
-                     ", it must be %" PRIu64 " at %" PRId64,
+                     "wrong final state: %s has %" PRIu64 " keys at %" PRId64 ", expected %" PRIu64
+                     " at %" PRId64,
                      s->name, mvcc_key_count(core_store(c)), mvcc_rev(core_store(c)), keys, rev);
             return false;
         }

@@ -101,7 +101,7 @@ void state_checker_check_auth(struct run *r, struct run_slot *s)
     if (what != NULL) {
         run_fail(r,
                  "auth state differs from model: %s at index %" PRIu64 ": auth revision "
-                 "%" PRIu64 " (%s), it must be %" PRIu64 " (%s): %s",
+                 "%" PRIu64 " (%s), expected %" PRIu64 " (%s): %s",
                  s->name, core_applied_index(c), auth_revision(a),
                  auth_is_enabled(a) ? "on" : "off", want->revision, want->is_enabled ? "on" : "off",
                  what);

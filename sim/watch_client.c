@@ -212,10 +212,10 @@ static void on_canceled(struct run_watch *w, struct subscription *s,
 static void check_progress(struct run_watch *w, struct subscription *s, int64_t rev)
 {
     if (rev + 1 < s->start_rev) {
-        fail_check(w, s, "a notification before the start", rev);
+        fail_check(w, s, "a progress notification precedes the start revision", rev);
     }
     if (!sub_is_complete(w, s, rev)) {
-        fail_check(w, s, "a notification overtakes events", rev);
+        fail_check(w, s, "a progress notification precedes pending events", rev);
     }
 }
 

@@ -431,11 +431,11 @@ SSL_CTX *load_tls_create(const char *ca, const char *cert, const char *key)
     if (ctx == NULL || SSL_CTX_set_min_proto_version(ctx, TLS1_3_VERSION) != 1 ||
         SSL_CTX_load_verify_locations(ctx, ca, NULL) != 1 ||
         SSL_CTX_set_alpn_protos(ctx, h2, sizeof(h2)) != 0) {
-        load_die("TLS cannot be set up with %s", ca);
+        load_die("cannot set up TLS with %s", ca);
     }
     if (cert != NULL && (SSL_CTX_use_certificate_file(ctx, cert, SSL_FILETYPE_PEM) != 1 ||
                          SSL_CTX_use_PrivateKey_file(ctx, key, SSL_FILETYPE_PEM) != 1)) {
-        load_die("the certificate %s cannot be used", cert);
+        load_die("cannot load the certificate %s", cert);
     }
     SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER, NULL);
     SSL_CTX_set_mode(ctx, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);

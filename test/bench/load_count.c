@@ -33,7 +33,7 @@ static void finish_varint(struct load_count *n)
         n->is_body = type == WIRE_BYTES;
         if (n->field == 0 || n->field >= LOAD_COUNT_FIELDS ||
             (type != WIRE_BYTES && type != WIRE_VARINT)) {
-            load_die("a response with the tag %u", (unsigned)n->varint);
+            load_die("unexpected tag %u in a response", (unsigned)n->varint);
         }
         n->fields[n->field]++;
         return;

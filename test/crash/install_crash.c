@@ -177,7 +177,7 @@ static int has_all_keys(struct cluster_fixture *f, unsigned count, struct buf *o
         int err = cf_get(f, i % 3, key, true, &value);
         buf_deinit(&value);
         if (err != 0) {
-            buf_printf(out, "%s was acknowledged and is gone: %s", key, err_text(err));
+            buf_printf(out, "acknowledged key %s was lost: %s", key, err_text(err));
             return err;
         }
     }

@@ -557,7 +557,7 @@ static int check(void *ctx, struct env_disk *disk, struct buf *out)
         struct buf value = BUF_INIT;
         err = mf_get(&m, "after", 0, &value);
         if (err != 0 || !slice_equal_cstr(buf_slice(&value), "crash")) {
-            buf_append_cstr(out, "the put after the crash is gone");
+            buf_append_cstr(out, "the put after the crash was lost");
             err = ERR_MISMATCH;
         }
         buf_deinit(&value);

@@ -101,10 +101,10 @@ static int check_content(struct member_fixture *m, struct buf *out)
     struct buf value = BUF_INIT;
     int err = mf_get(m, "key", 0, &value);
     if (err != 0 || !slice_equal_cstr(buf_slice(&value), "value")) {
-        buf_printf(out, "a server starts, and the key is not there (%s)", err_text(err));
+        buf_printf(out, "the server starts, but the key is missing (%s)", err_text(err));
         err = ERR_CORRUPT;
     } else if ((err = mf_put(m, "key", "other")) != 0) {
-        buf_printf(out, "the restored cluster takes no writes: %s", err_text(err));
+        buf_printf(out, "the restored cluster rejects writes: %s", err_text(err));
     }
     buf_deinit(&value);
     return err;
@@ -117,7 +117,7 @@ static int check_rejected(struct env_disk *disk, const char *text, bool is_done,
     bool is_explained =
         strstr(text, INCOMPLETE_TEXT) != NULL && strstr(buf_cstr(&reason), INCOMPLETE_TEXT) != NULL;
     if (err == 0 || !is_explained || is_done) {
-        buf_printf(out, "%s; the server says: %s; a second restore: %s", is_done ? "done" : "begun",
+        buf_printf(out, "%s; server error: %s; a second restore: %s", is_done ? "done" : "begun",
                    text, err == 0 ? "works" : buf_cstr(&reason));
         err = ERR_CORRUPT;
     } else {
@@ -132,7 +132,7 @@ static int check(void *arg, struct env_disk *disk, struct buf *out)
     const struct ctx *c = arg;
     if (!env_exists(disk, "d/member/snap")) {
         if (c->is_done) {
-            buf_append_cstr(out, "the restore is done, and nothing is there");
+            buf_append_cstr(out, "the restore succeeded, but left no data");
         }
         /* repeating the command must work */
         return c->is_done ? ERR_CORRUPT : restore(disk, out);

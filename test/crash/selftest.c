@@ -192,7 +192,7 @@ static int log_check(void *arg, struct env_disk *d, struct buf *out)
         return -1;
     }
     if (count > 0 && !records_are_intact(d, count)) {
-        buf_append_cstr(out, "a record has other bytes");
+        buf_append_cstr(out, "a record is corrupt");
         return -1;
     }
     return 0;

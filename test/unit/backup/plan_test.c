@@ -220,7 +220,7 @@ static void timelines_are_ordered_by_ancestry(void **state)
          AMBIGUOUS},
         {"unrelated, but named", {{0, 1, 0, 10, 100}, {0, 200, 0, 20, 300}}, 1, 0},
         {"a drill", {{0, 1, 0, 11, 9000}, {1, 200, 199, 20, 300}}, 0, AMBIGUOUS},
-        {"a drill beside an idle cluster",
+        {"a drill while the cluster is idle",
          {{0, 1, 0, 10, 210}, {1, 200, 199, 20, 300}},
          0,
          AMBIGUOUS},

@@ -215,8 +215,7 @@ static void check_most_recent_member(uint64_t seed)
     for (unsigned i = 0; i < PUTS; i++) {
         assert_true(puts[i].is_done);
         if (puts[i].req.err == 0 && !has_key(copy, keys[i])) {
-            fail_msg("seed %llu: %s was acknowledged and is gone", (unsigned long long)seed,
-                     keys[i]);
+            fail_msg("seed %llu: acknowledged key %s was lost", (unsigned long long)seed, keys[i]);
         }
     }
     sim_disk_destroy(copy);

@@ -33,7 +33,7 @@ static void test_random_clusters_stay_safe_and_recover(void **state)
             cluster_step(c);
         }
         if (!cluster_heals(c)) {
-            fprintf(stderr, "seed %llu does not heal\n", (unsigned long long)seed);
+            fprintf(stderr, "seed %llu: the cluster does not recover\n", (unsigned long long)seed);
             fail();
         }
         applied += cluster_applied_count(c);
