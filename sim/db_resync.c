@@ -47,7 +47,10 @@ void resync_begin(struct run *r, struct run_slot *s)
     }
     s->resync = p;
     unsigned before = thread_role_set(THREAD_ALL);
-    p->err = node_resync_start(&p->config, on_ended, p, p->text);
+    struct buf error = BUF_INIT;
+    p->err = node_resync_start(&p->config, on_ended, p, &error);
+    (void)snprintf(p->text, sizeof(p->text), "%s", buf_cstr(&error));
+    buf_deinit(&error);
     (void)thread_role_set(before);
     p->has_ended = p->err != 0;
 }

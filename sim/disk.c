@@ -637,9 +637,9 @@ static int disk_free_bytes(struct env_disk *ed, const char *path, uint64_t *out_
     return 0;
 }
 
-static const char *disk_last_text(struct env_disk *ed)
+static void disk_append_error(struct env_disk *ed, struct buf *error)
 {
-    return sim_disk_of_env(ed)->text;
+    buf_append_cstr(error, sim_disk_of_env(ed)->text);
 }
 
 static const struct env_disk_ops disk_ops = {
@@ -652,7 +652,7 @@ static const struct env_disk_ops disk_ops = {
     .list = disk_list,
     .sync_dir = disk_sync_dir,
     .free_space = disk_free_bytes,
-    .last_error_text = disk_last_text,
+    .append_error = disk_append_error,
 };
 
 /* ---- import, export ---- */

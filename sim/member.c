@@ -104,7 +104,7 @@ static void check_index_at_start(const struct sim_member *m)
 }
 
 int sim_member_create(const struct sim_member_config *config, struct sim_member **out,
-                      char text[DRIVER_TEXT_BYTES])
+                      struct buf *error)
 {
     struct sim_member *m = mem_zalloc(sizeof(*m));
     m->host = config->host;
@@ -134,7 +134,7 @@ int sim_member_create(const struct sim_member_config *config, struct sim_member 
     if (config->bucket != NULL) {
         ac.backup_store = sim_bucket_open(config->bucket, ac.env, false);
     }
-    int err = node_open(&ac, &m->node, text);
+    int err = node_open(&ac, &m->node, error);
     if (err != 0) {
         if (ac.backup_store != NULL) {
             objstore_close(ac.backup_store);
@@ -147,7 +147,7 @@ int sim_member_create(const struct sim_member_config *config, struct sim_member 
         driver_watch_hub(m->parts->driver)->visits_max = config->watch_scans_max;
     }
     check_index_at_start(m);
-    err = node_listen(m->node, text);
+    err = node_listen(m->node, error);
     ensure(err == 0); /* nothing else listens on this host */
     node_start(m->node);
     *out = m;

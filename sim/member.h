@@ -55,9 +55,9 @@ struct sim_member {
     bool is_retired;
 };
 
-/* Opens the data directory and starts the member. Returns 0, or ERR_* with a message in `text`. */
+/* Opens the data directory and starts the member. Returns 0, or ERR_* with a message in `error`. */
 MUST_USE int sim_member_create(const struct sim_member_config *config, struct sim_member **out,
-                               char text[DRIVER_TEXT_BYTES]);
+                               struct buf *error);
 /* Frees a member that has ended. */
 void sim_member_destroy(struct sim_member *m);
 /* After a crash: suppresses further events, disconnects the backup repository and stops the

@@ -219,7 +219,7 @@ static void set_worker_latencies(struct run_slot *s)
 void slot_start(struct run_slot *s)
 {
     struct run *r = s->run;
-    char text[DRIVER_TEXT_BYTES];
+    struct buf error = BUF_INIT;
     ensure(s->member == NULL);
     s->start_ns = 0;
     s->has_failed = false;
@@ -242,13 +242,14 @@ void slot_start(struct run_slot *s)
         .events = &events,
         .arg = s,
     };
-    int err = sim_member_create(&c, &s->member, text);
+    int err = sim_member_create(&c, &s->member, &error);
     (void)thread_role_set(before);
     if (err != 0) {
         s->member = NULL;
-        if (!corruption_on_fatal(s, text)) {
-            run_fail(r, "%s cannot start from its disk: %s", s->name, text);
+        if (!corruption_on_fatal(s, buf_cstr(&error))) {
+            run_fail(r, "%s cannot start from its disk: %s", s->name, buf_cstr(&error));
         }
+        buf_deinit(&error);
         return;
     }
     corruption_drop_clean_disk(s);

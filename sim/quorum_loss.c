@@ -122,7 +122,7 @@ static void check_recovered(struct run *r, const struct best *best,
 
 static void salvage(struct run *r, const struct best *best)
 {
-    char text[DRIVER_TEXT_BYTES] = "";
+    struct buf error = BUF_INIT;
     struct wal_replay_result result;
     struct loop loop = {.sim = sim_env_create(r->o.seed)};
     struct env env = *loop.sim;
@@ -131,11 +131,12 @@ static void salvage(struct run *r, const struct best *best)
                                            .data_dir = "d",
                                            .name = best->name,
                                            .wait = {loop_run, loop_stop, NULL, &loop}};
-    int err = wal_replay_run(&conf, &result, text);
+    int err = wal_replay_run(&conf, &result, &error);
     if (err == 0) {
         check_recovered(r, best, &result);
     } else {
-        run_fail(r, "cannot replay the WAL of %s: %s", best->name, text);
+        run_fail(r, "cannot replay the WAL of %s: %s", best->name, buf_cstr(&error));
+        buf_deinit(&error);
     }
     sim_env_destroy(loop.sim);
 }

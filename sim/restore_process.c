@@ -125,14 +125,16 @@ struct sim_member *restored_member_start(struct run_slot *s)
                                              .is_hidden = true,
                                              .events = &events,
                                              .arg = s};
-    char text[DRIVER_TEXT_BYTES];
+    struct buf error = BUF_INIT;
     struct sim_member *m;
     sim_host_power(s->host, true);
     unsigned before = thread_role_set(THREAD_ALL);
-    int err = sim_member_create(&config, &m, text);
+    int err = sim_member_create(&config, &m, &error);
     (void)thread_role_set(before);
     if (err != 0) {
-        run_fail(s->run, "%s cannot start on its restored directory: %s", s->name, text);
+        run_fail(s->run, "%s cannot start on its restored directory: %s", s->name,
+                 buf_cstr(&error));
+        buf_deinit(&error);
         return NULL;
     }
     return m;

@@ -92,6 +92,19 @@ def check_mutants():
             for path, old, _ in edits if not (ROOT / path).exists() or (ROOT / path).read_text().count(old) != 1]
 
 
+# Parameters for the text of a failure, other than `struct buf *error`.
+OLD_ERROR_FORMS = re.compile(
+    r'struct buf \*(out_)?(why|reason|message|detail|error_text|out_error)\s*[,)]'
+    r'|(?<!const )\bchar (\*+|)(out_)?(err|error\w*|why|reason|problem|detail)(\[\w*\])?\s*[,)]'
+    r'|(?<!const )\bchar \*text\s*[,)]|\[DRIVER_TEXT_BYTES\]\s*[,)]')
+
+
+def check_error_parameters(files):
+    return [f'{p}:{n}: return the text of a failure through `struct buf *error` (docs/style.md)'
+            for p in files if p.startswith('src/') and p.endswith('.h')
+            for n, line in enumerate((ROOT / p).read_text().splitlines(), 1) if OLD_ERROR_FORMS.search(line)]
+
+
 def check_headers(files):
     return [f'{p}: first line has no SPDX' for p in files
             if 'SPDX-License-Identifier' not in (ROOT / p).open().readline()]
@@ -114,6 +127,7 @@ def main():
     args = ap.parse_args()
     files = sources('src', 'sim', 'test', 'include')
     bad = check_format(files) + check_lengths(files) + check_readmes() + check_tests() + check_mutants()
+    bad += check_error_parameters(files)
     bad += check_headers([f for f in files if f.startswith(('src', 'sim'))])
     for tool in ['layers', 'references', 'unused']:
         if subprocess.run([sys.executable, f'tools/{tool}.py'], cwd=ROOT).returncode != 0:

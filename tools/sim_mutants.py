@@ -31,8 +31,7 @@ SINGLE_BIT_CORRECTION = '''
 static struct bolt_frame *correct_bit(struct bolt_tx *tx, struct page_ref ref)
 {
     struct bolt_frame *f;
-    struct bolt_error bolt_error;
-    if (read_raw(tx, READ_BACKGROUND, ref, &bolt_error, &f) != 0) {
+    if (read_raw(tx, READ_BACKGROUND, ref, NULL, &f) != 0) {
         return NULL;
     }
     uint32_t difference = page_checksum(f->data, f->len) ^ ref.checksum, effect = 1;
@@ -40,7 +39,7 @@ static struct bolt_frame *correct_bit(struct bolt_tx *tx, struct page_ref ref)
         effect = effect >> 1 ^ (effect & 1 ? 0x82f63b78u : 0);
         f->data[bit / 8] ^= (uint8_t)((effect == difference) << bit % 8);
     }
-    if (verify_extent(f, ref.checksum, &bolt_error) == 0) {
+    if (verify_extent(f, ref.checksum, NULL) == 0) {
         return f;
     }
     frame_unpin(f);
@@ -349,8 +348,8 @@ MUTANTS = [
       ('src/store/bolt/tx.c', 'if (db->record_bucket == NULL) {', 'if (db->record_bucket == NULL || db->corrupt_pages.detected > 0) {')]),
     ('single-bit-correction', 'a bit is flipped back when that makes the page match its checksum', 'corrupt-and-lagging',
      [('src/store/bolt/pager.c', 'static int recover(', SINGLE_BIT_CORRECTION + 'static int recover('),
-      ('src/store/bolt/pager.c', '(void)report_read(tx, ref.id, err, detail);',
-       'f = f != NULL ? f : correct_bit(tx, ref); (void)report_read(tx, ref.id, err, detail);')]),
+      ('src/store/bolt/pager.c', '(void)report_read(tx, ref.id, err, error);',
+       'f = f != NULL ? f : correct_bit(tx, ref); (void)report_read(tx, ref.id, err, error);')]),
 ]
 
 

@@ -168,7 +168,7 @@ static int last_revision(struct bolt_db *db, int64_t *out)
 
 static void fill(struct fill *f, struct env *env)
 {
-    char text[BOLT_ERROR_TEXT_BYTES] = "";
+    struct buf error = BUF_INIT;
     struct bolt_db *db;
     int64_t rev;
     if (f->is_sparse) {
@@ -180,12 +180,11 @@ static void fill(struct fill *f, struct env *env)
         .no_sync = true, /* the member syncs the file when it starts */
         .record_bucket = "key",
         .force_freelist_scan = true,
-        .error_text = text,
-        .error_text_size = sizeof(text),
+        .error = &error,
     };
     int err = bolt_db_open(&opts, &db);
     if (err != 0) {
-        die(text[0] != 0 ? text : f->path, err);
+        die(error.len > 0 ? buf_cstr(&error) : f->path, err);
     }
     err = last_revision(db, &rev);
     for (uint64_t n = 0; err == 0 && n < f->keys;) {

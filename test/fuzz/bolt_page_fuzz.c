@@ -37,7 +37,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint8_t *page = malloc(size);
     memcpy(page, data, size);
     store_le64(page, ID);
-    struct bolt_error error;
+    struct buf error = BUF_INIT;
     volatile size_t sum = 0;
     if (page_validate(page, size, ID, HWM, &error) == 0) {
         bool exact;
@@ -50,5 +50,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     (void)sum;
     free(page);
+    buf_deinit(&error);
     return 0;
 }

@@ -219,7 +219,7 @@ static void start_member(void)
     static const struct node_events events = {.on_serving = ignore_event, .on_ended = ignore_event};
     static const struct net_tls_factory tls = {tls_create, NULL};
     static struct env_net_ops net_ops;
-    char text[DRIVER_TEXT_BYTES];
+    struct buf error = BUF_INIT;
     log_level_set(LOG_ERROR);
     world.env = sim_host_env(sim_host_add(sim_create(1), "m"));
     world.sim_net = world.env->net->ops;
@@ -256,8 +256,8 @@ static void start_member(void)
         .console = HTTPAPI_CONSOLE_READ,
         .events = &events,
     };
-    ensure(node_open(&config, &world.member, text) == 0);
-    ensure(node_listen(world.member, text) == 0);
+    ensure(node_open(&config, &world.member, &error) == 0);
+    ensure(node_listen(world.member, &error) == 0);
     node_start(world.member);
     sim_advance_ms(sim_of(world.env), 10000);
     ensure(node_stage(world.member) == NODE_SERVING);

@@ -54,9 +54,9 @@ static void build(struct buf *out, const uint8_t *data, size_t size)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct memfs *fs = memfs_create();
-    struct wal_error_text detail;
+    struct buf error = BUF_INIT;
     const struct wal_options opts = {
-        .disk = &fs->disk, .dir = DIR, .segment_bytes = 4096, .detail = &detail};
+        .disk = &fs->disk, .dir = DIR, .segment_bytes = 4096, .error = &error};
     struct wal *w;
     struct wal_contents c;
     memfs_mkdir(fs, DIR);
@@ -81,5 +81,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         ensure(wal_close(w) == 0);
     }
     memfs_destroy(fs);
+    buf_deinit(&error);
     return 0;
 }

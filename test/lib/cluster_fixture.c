@@ -388,7 +388,10 @@ int cf_start(struct cluster_fixture *f, unsigned i)
     m->is_ready = m->is_failed = m->is_stopped = m->is_removed = m->wants_versions = false;
     m->env = *sim_host_env(m->host);
     m->env.disk = m->test_disk != NULL ? m->test_disk : sim_disk_env(m->disk);
-    int err = driver_open(&m->config, &m->driver, m->text);
+    struct buf error = BUF_INIT;
+    int err = driver_open(&m->config, &m->driver, &error);
+    (void)snprintf(m->text, sizeof(m->text), "%s", buf_cstr(&error));
+    buf_deinit(&error);
     if (err != 0) {
         m->driver = NULL;
         return err;

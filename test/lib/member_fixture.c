@@ -88,12 +88,17 @@ int mf_load(struct member_fixture *m)
         .arg = m,
     };
     m->is_ready = m->is_failed = m->is_stopped = false;
-    int err = node_open(&ac, &m->assembly, m->text);
+    struct buf error = BUF_INIT;
+    int err = node_open(&ac, &m->assembly, &error);
+    (void)snprintf(m->text, sizeof(m->text), "%s", buf_cstr(&error));
+    buf_deinit(&error);
     if (err != 0) {
         m->assembly = NULL;
         return err;
     }
-    err = node_listen(m->assembly, m->text);
+    err = node_listen(m->assembly, &error);
+    (void)snprintf(m->text, sizeof(m->text), "%s", buf_cstr(&error));
+    buf_deinit(&error);
     ensure(err == 0); /* no other process on the host uses the ports */
     m->driver = node_parts(m->assembly)->driver;
     return 0;

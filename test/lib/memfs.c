@@ -338,10 +338,10 @@ static int disk_sync_dir(struct env_disk *d, const char *path)
     return count_call(fs_of(d), MEMFS_SYNC_DIR);
 }
 
-static const char *disk_last_text(struct env_disk *d)
+static void disk_append_error(struct env_disk *d, struct buf *error)
 {
     (void)d;
-    return "memfs";
+    buf_append_cstr(error, "memfs");
 }
 
 static const struct env_disk_ops DISK_OPS = {
@@ -353,7 +353,7 @@ static const struct env_disk_ops DISK_OPS = {
     .stat = disk_stat,
     .list = disk_list,
     .sync_dir = disk_sync_dir,
-    .last_error_text = disk_last_text,
+    .append_error = disk_append_error,
 };
 
 /* ---- lifecycle ---- */

@@ -6,13 +6,14 @@ void wal_fixture_init(struct wal_fixture *f)
     memset(f, 0, sizeof(*f));
     f->fs = memfs_create();
     memfs_mkdir(f->fs, "/m");
-    f->opts = (struct wal_options){.disk = &f->fs->disk, .dir = WAL_DIR, .detail = &f->detail};
+    f->opts = (struct wal_options){.disk = &f->fs->disk, .dir = WAL_DIR, .error = &f->error};
 }
 
 void wal_fixture_deinit(struct wal_fixture *f)
 {
     wal_fixture_close(f);
     memfs_destroy(f->fs);
+    buf_deinit(&f->error);
 }
 
 void wal_fixture_create(struct wal_fixture *f, uint64_t segment_bytes)
@@ -66,6 +67,7 @@ void wal_fixture_close(struct wal_fixture *f)
 
 int wal_fixture_recover(struct wal_fixture *f, raft_index index, raft_term term)
 {
+    buf_clear(&f->error);
     wal_fixture_close(f);
     return wal_recover(&f->opts, (struct raft_entry_id){term, index}, &f->wal, &f->contents);
 }

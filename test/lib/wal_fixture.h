@@ -16,7 +16,7 @@ enum { WAL_NODE_ID = 0x23b0bf6132eca7, WAL_CLUSTER_ID = 0x2db9640c56 };
 struct wal_fixture {
     struct memfs *fs;
     struct wal_options opts;
-    struct wal_error_text detail;
+    struct buf error; /* of the last wal_fixture_recover */
     struct wal *wal;
     struct wal_contents contents;
 };

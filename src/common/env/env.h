@@ -158,9 +158,18 @@ struct env_disk_ops {
     int (*inherit_group)(struct env_disk *d, const char *path, const char *like);
     /* Gets the free space of the file system that contains `path`. NULL if unknown. */
     int (*free_space)(struct env_disk *d, const char *path, uint64_t *out_bytes);
-    /* Returns the reason for this thread's last failed call, such as "No space left on device". */
-    const char *(*last_error_text)(struct env_disk *d);
+    /* Called through env_disk_error. NULL if the disk gives no reasons. */
+    void (*append_error)(struct env_disk *d, struct buf *error);
 };
+
+/* Appends the reason for this thread's last failed call on `d` or one of its files, such as "No
+ * space left on device". Appends nothing if it is unknown. `error` may be NULL. */
+static inline void env_disk_error(struct env_disk *d, struct buf *error)
+{
+    if (error != NULL && d->ops->append_error != NULL) {
+        d->ops->append_error(d, error);
+    }
+}
 
 /* Like mkdir -p, and syncs the parent of each new directory. `mode` applies only to new
  * directories. Returns ERR_NOT_DIR if a component is a file. */

@@ -205,7 +205,8 @@ int os_async_log_open(const struct os_async_log_options *o, struct os_async_log 
     init_monotonic(&f->state_changed);
     int err = os_pthread_create(&f->thread, "cairn-audit", writer_main, f);
     if (err != 0) {
-        buf_printf(error, "no thread for %s: %s", o->path, os_last_error_text_go());
+        buf_printf(error, "no thread for %s: ", o->path);
+        os_append_errno(error);
         file_close(f);
         destroy(f);
         return err;
@@ -218,7 +219,7 @@ int os_async_log_open(const struct os_async_log_options *o, struct os_async_log 
         buf_append_cstr(error, "its disk does not answer");
     } else if (f->open_errno != 0 && reason == NULL) {
         (void)os_fail_with(f->open_errno);
-        buf_append_cstr(error, os_last_error_text_go());
+        os_append_errno(error);
     }
     pthread_mutex_unlock(&f->mutex);
     if (reason != NULL) {

@@ -575,10 +575,10 @@ static int disk_free_space(struct env_disk *d, const char *path, uint64_t *out_b
     return 0;
 }
 
-static const char *disk_last_error_text(struct env_disk *d)
+static void disk_append_error(struct env_disk *d, struct buf *error)
 {
     (void)d;
-    return os_last_error_text();
+    os_append_strerror(error);
 }
 
 static const struct env_disk_ops disk_ops = {
@@ -592,7 +592,7 @@ static const struct env_disk_ops disk_ops = {
     .sync_dir = disk_sync_dir,
     .inherit_group = disk_inherit_group,
     .free_space = disk_free_space,
-    .last_error_text = disk_last_error_text,
+    .append_error = disk_append_error,
 };
 
 void os_disk_init(struct os_disk *d, bool no_sync)

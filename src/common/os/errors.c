@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Maps errno values to ERR_* codes, and keeps the text of each thread's last failure.
+ * Maps errno values to ERR_* codes, and keeps the errno value of each thread's last failure.
  */
 #include <ctype.h>
 #include <errno.h>
@@ -9,11 +9,13 @@
 
 #include "os/internal.h"
 
-enum { TEXT_BYTES = 128 };
+enum {
+    TEXT_BYTES = 128,
+    ERRNO_NO_HOST = -1, /* a DNS failure, which has no errno value */
+};
 
 /* Thread-local like errno, because several threads use the disk. */
 static _Thread_local int last_errno;
-static _Thread_local char last_text[TEXT_BYTES];
 
 struct errno_row {
     int errnum;
@@ -52,19 +54,9 @@ int os_err_from_errno(int errnum)
     return ERR_IO;
 }
 
-static void text_set(const char *text)
-{
-    size_t n = strlen(text);
-    n = n < TEXT_BYTES - 1 ? n : TEXT_BYTES - 1;
-    memcpy(last_text, text, n);
-    last_text[n] = 0;
-}
-
 int os_fail_with(int errnum)
 {
-    char text[TEXT_BYTES];
     last_errno = errnum;
-    text_set(strerror_r(errnum, text, sizeof(text)));
     return os_err_from_errno(errnum);
 }
 
@@ -82,11 +74,7 @@ int os_fail_uv(int status)
     case UV_EAI_AGAIN:
     case UV_EAI_SERVICE:
     case UV_EAI_ADDRFAMILY:
-    case UV_EAI_FAMILY:
-        last_errno = 0;
-        /* Go's text for an unknown host, which etcd shows to users. */
-        text_set("No such host");
-        return ERR_NOT_FOUND;
+    case UV_EAI_FAMILY: last_errno = ERRNO_NO_HOST; return ERR_NOT_FOUND;
     case UV_EAI_MEMORY: return os_fail_with(ENOMEM);
     default: break;
     }
@@ -94,17 +82,23 @@ int os_fail_uv(int status)
     return os_fail_with(status <= UV_EAI_ADDRFAMILY ? EIO : -status);
 }
 
-const char *os_last_error_text(void)
+void os_append_strerror(struct buf *error)
 {
-    return last_text;
+    char text[TEXT_BYTES];
+    if (last_errno == ERRNO_NO_HOST) {
+        buf_append_cstr(error, "No such host"); /* Go's text, which etcd shows to users */
+    } else if (last_errno != 0) {
+        buf_append_cstr(error, strerror_r(last_errno, text, sizeof(text)));
+    }
 }
 
-const char *os_last_error_text_go(void)
+void os_append_errno(struct buf *error)
 {
-    static _Thread_local char text[TEXT_BYTES];
-    memcpy(text, last_text, sizeof(text));
-    text[0] = (char)tolower((unsigned char)text[0]);
-    return text;
+    size_t start = error->len;
+    os_append_strerror(error);
+    if (error->len > start) {
+        error->data[start] = (uint8_t)tolower(error->data[start]);
+    }
 }
 
 int os_last_errno(void)

@@ -21,12 +21,16 @@ enum { OS_SIGNALS_MAX = 8 };
 
 /* ---- errors.c ---- */
 
-/* Records errno for os_last_error_text and returns the matching ERR_* code. */
+/* Records errno for os_append_errno and returns the matching ERR_* code. */
 COLD int os_fail(void);
 /* Like os_fail, for the given errno value. */
 int os_fail_with(int errnum);
 /* Like os_fail, for a negative libuv status, including its getaddrinfo codes. */
 int os_fail_uv(int status);
+/* Returns the recorded errno value: 0 if there is none, negative for a DNS failure. */
+int os_last_errno(void);
+/* Like os_append_errno, but keeps libc's capital first letter. */
+void os_append_strerror(struct buf *error);
 
 /* ---- thread.c ---- */
 

@@ -54,7 +54,7 @@ void os_log_sink_create(enum os_log_format format, struct os_log_sink **out);
  * systemd reads), or a path, which is opened for appending with mode 0666 minus the umask.
  *
  * Returns ERR_LIMIT above OS_LOG_OUTPUTS_MAX outputs, or the error of open (see
- * os_last_error_text). */
+ * os_append_errno). */
 MUST_USE int os_log_sink_add(struct os_log_sink *s, const char *output);
 /* Enables rotation for the paths that are added afterward. Requires bytes_max > 0. Adding such a
  * path cannot fail to open: the file and any missing directories are created at the first line. */

@@ -9,7 +9,7 @@
  * before the loop sleeps.
  *
  * Functions that can fail return 0 or a negative ERR_* code. If a system call failed,
- * os_last_error_text() then gives the kernel's reason.
+ * os_append_errno then gives the kernel's reason.
  *
  * Thread: functions that take an env must be called on the thread that created it, unless noted.
  * See architecture.md, Threads; cli.md 1.2, 1.8, 1.9; test/unit/os.
@@ -118,13 +118,9 @@ void os_thread_join(struct os_thread *t);
 
 /* Maps a positive errno value to an ERR_* code. Unknown values become ERR_IO. */
 int os_err_from_errno(int errnum);
-/* Returns the reason for this module's last failure on this thread, such as "No space left on
- * device", or "" if there was none. */
-const char *os_last_error_text(void);
-/* Like os_last_error_text, with the first letter in lowercase as Go prints it. */
-const char *os_last_error_text_go(void);
-/* Returns the errno value of that failure, or 0 for a DNS failure. */
-int os_last_errno(void);
+/* Appends the reason for this module's last failure on this thread as Go prints it, such as "no
+ * space left on device". Appends nothing if there was none. */
+void os_append_errno(struct buf *error);
 
 /* ---- process ---- */
 

@@ -206,7 +206,8 @@ int os_lookup_srv(const char *service, const char *domain, struct os_srv_list *o
     size_t initial_len = error->len;
     if (res_ninit(&state) != 0) {
         int err = os_fail();
-        buf_printf(error, "lookup %s: %s", domain, os_last_error_text_go());
+        buf_printf(error, "lookup %s: ", domain);
+        os_append_errno(error);
         return err;
     }
     buf_printf(&name, "_%s._tcp.%s", service, domain);
@@ -258,7 +259,8 @@ void os_lookup_error(const char *host_port, struct buf *error)
     char *host =
         mem_strndup(host_port, colon == NULL ? strlen(host_port) : (size_t)(colon - host_port));
     if (res_ninit(&state) == 0) {
-        append_lookup_error(error, host, &state, os_last_error_text_go());
+        append_lookup_error(error, host, &state, "");
+        os_append_errno(error);
         res_nclose(&state);
     }
     mem_free(host);

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "base/bytes.h"
+#include "base/error_text.h"
 #include "base/hash.h"
 
 static int fill(struct wal_decoder *d, size_t need);
@@ -11,11 +12,17 @@ static int frame_read(struct wal_decoder *d, uint64_t *out_len, uint64_t *out_pa
 static int record_check(struct wal_decoder *d, struct slice framed, struct wal_record *rec,
                         int parse_err);
 
-void wal_decoder_init(struct wal_decoder *d, const struct wal_source *sources, size_t count,
-                      struct wal_error_text *detail)
+void wal_decoder_init(struct wal_decoder *d, const struct wal_source *sources, size_t count)
 {
     ensure(count == 0 || sources != NULL);
-    *d = (struct wal_decoder){.sources = sources, .count = count, .detail = detail};
+    *d = (struct wal_decoder){.sources = sources, .count = count};
+}
+
+void wal_decoder_error(const struct wal_decoder *d, struct buf *error)
+{
+    if (error != NULL) {
+        buf_append_slice(error, buf_slice(&d->error));
+    }
 }
 
 void wal_decoder_seek(struct wal_decoder *d, uint64_t off, uint32_t crc)
@@ -32,6 +39,7 @@ void wal_decoder_deinit(struct wal_decoder *d)
 {
     rcbuf_unref(d->chunk);
     d->chunk = NULL;
+    buf_deinit(&d->error);
 }
 
 int wal_decoder_next(struct wal_decoder *d, struct wal_record *out)
@@ -75,8 +83,8 @@ static const char *source_name(const struct wal_decoder *d, char out[WAL_NAME_MA
 static int torn_error(struct wal_decoder *d, const char *what)
 {
     char name[WAL_NAME_MAX];
-    wal_detail_set(d->detail, "unexpected EOF: %s in file '%s' at position: %" PRIu64, what,
-                   source_name(d, name), d->valid_off);
+    buf_printf(&d->error, "unexpected EOF: %s in file '%s' at position: %" PRIu64, what,
+               source_name(d, name), d->valid_off);
     return ERR_TRUNCATED;
 }
 
@@ -85,8 +93,8 @@ static int torn_error(struct wal_decoder *d, const char *what)
 static int misaligned_error(struct wal_decoder *d)
 {
     char name[WAL_NAME_MAX];
-    wal_detail_set(d->detail, "wal: record is not aligned: in file '%s' at position: %" PRIu64,
-                   source_name(d, name), d->valid_off);
+    buf_printf(&d->error, "wal: record is not aligned: in file '%s' at position: %" PRIu64,
+               source_name(d, name), d->valid_off);
     return ERR_MALFORMED;
 }
 
@@ -127,8 +135,8 @@ static int fill(struct wal_decoder *d, size_t need)
         src->file->ops->read_at(src->file, next->data + left, cap - left, d->valid_off + left, &n);
     if (err != 0) {
         char name[WAL_NAME_MAX];
-        wal_detail_set(d->detail, "wal: cannot read file '%s' at position: %" PRIu64,
-                       source_name(d, name), d->valid_off);
+        buf_printf(&d->error, "wal: cannot read file '%s' at position: %" PRIu64,
+                   source_name(d, name), d->valid_off);
         return err;
     }
     next->len = left + n;
@@ -206,9 +214,9 @@ static int record_check(struct wal_decoder *d, struct slice framed, struct wal_r
         crc = rec->crc;
     }
     if (is_bad) {
-        wal_detail_set(d->detail, "%s: in file '%s' at position: %" PRIu64,
-                       parse_err != 0 ? "wal: record cannot be parsed" : "walpb: crc mismatch",
-                       source_name(d, name), d->valid_off);
+        buf_printf(&d->error, "%s: in file '%s' at position: %" PRIu64,
+                   parse_err != 0 ? "wal: record cannot be parsed" : "walpb: crc mismatch",
+                   source_name(d, name), d->valid_off);
         return parse_err != 0 ? parse_err : ERR_CHECKSUM;
     }
     d->crc = crc;
@@ -227,7 +235,7 @@ void wal_sources_close(struct wal_source *sources, size_t count)
 }
 
 static int source_open(struct env_disk *disk, const char *dir, bool write, struct wal_source *s,
-                       struct wal_error_text *detail)
+                       struct buf *error)
 {
     ensure(s->file == NULL);
     char *path = wal_name_path(dir, s->name);
@@ -242,9 +250,10 @@ static int source_open(struct env_disk *disk, const char *dir, bool write, struc
         err = s->file->ops->size(s->file, &s->size);
     }
     if (err == ERR_LOCKED) {
-        wal_detail_set(detail, "fileutil: file already locked: %s", path);
+        (void)error_append(error, err, "fileutil: file already locked: %s", path);
     } else if (err != 0) {
-        wal_detail_set(detail, "open %s: %s", path, disk->ops->last_error_text(disk));
+        (void)error_append(error, err, "open %s: ", path);
+        env_disk_error(disk, error);
     }
     mem_free(path);
     return err;
@@ -252,14 +261,14 @@ static int source_open(struct env_disk *disk, const char *dir, bool write, struc
 
 int wal_sources_open(struct env_disk *disk, const char *dir, const struct wal_names *names,
                      size_t first, bool write, struct wal_source **out, size_t *out_count,
-                     struct wal_error_text *detail)
+                     struct buf *error)
 {
     ensure(first < names->count);
     size_t count = names->count - first;
     struct wal_source *s = mem_zalloc(count * sizeof(*s));
     for (size_t i = 0; i < count; i++) {
         s[i].name = names->items[first + i];
-        int err = source_open(disk, dir, write, &s[i], detail);
+        int err = source_open(disk, dir, write, &s[i], error);
         if (err != 0) {
             wal_sources_close(s, i + 1);
             return err;

@@ -38,13 +38,14 @@ struct wal_decoder {
     uint64_t valid_off;  /* end of the last complete record in that segment */
     uint32_t crc;
     struct rcbuf *chunk;
-    size_t begin; /* chunk[begin] is the byte at valid_off */
-    struct wal_error_text *detail;
+    size_t begin;     /* chunk[begin] is the byte at valid_off */
+    struct buf error; /* see wal_decoder_error */
 };
 
-/* Starts at the beginning of `sources`, which the caller owns. `detail` may be NULL. */
-void wal_decoder_init(struct wal_decoder *d, const struct wal_source *sources, size_t count,
-                      struct wal_error_text *detail);
+/* Starts at the beginning of `sources`, which the caller owns. */
+void wal_decoder_init(struct wal_decoder *d, const struct wal_source *sources, size_t count);
+/* Appends the message for the failure of wal_decoder_next, if it has one. `error` may be NULL. */
+void wal_decoder_error(const struct wal_decoder *d, struct buf *error);
 /* Starts at offset `off` of the first segment instead. `crc` is the rolling CRC there. */
 void wal_decoder_seek(struct wal_decoder *d, uint64_t off, uint32_t crc);
 /* Releases the current chunk. */
@@ -57,7 +58,7 @@ MUST_USE int wal_decoder_next(struct wal_decoder *d, struct wal_record *out);
  * opened read-write and locked. */
 MUST_USE int wal_sources_open(struct env_disk *disk, const char *dir, const struct wal_names *names,
                               size_t first, bool write, struct wal_source **out, size_t *out_count,
-                              struct wal_error_text *detail);
+                              struct buf *error);
 /* Closes the segments and frees the array. */
 void wal_sources_close(struct wal_source *sources, size_t count);
 

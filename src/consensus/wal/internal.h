@@ -70,7 +70,7 @@ struct wal {
 
     uint64_t bytes_written;
     uint64_t sync_count;
-    struct wal_error_text detail;
+    struct buf error; /* see wal_error */
 };
 
 /* Allocates a WAL without segments. */

@@ -5,20 +5,10 @@
 #include <stdio.h>
 
 #include "base/array.h"
+#include "base/error_text.h"
 #include "base/log.h"
 
 enum { HEX_DIGITS = 16 };
-
-void wal_detail_set(struct wal_error_text *d, const char *fmt, ...)
-{
-    if (d == NULL) {
-        return;
-    }
-    va_list ap;
-    va_start(ap, fmt);
-    (void)vsnprintf(d->text, sizeof(d->text), fmt, ap);
-    va_end(ap);
-}
 
 void wal_name_format(char out[WAL_NAME_MAX], struct wal_name name)
 {
@@ -88,17 +78,15 @@ static int names_add(void *arg, const char *text)
     return 0;
 }
 
-int wal_names_list(struct env_disk *disk, const char *dir, struct wal_names *out,
-                   struct wal_error_text *detail)
+int wal_names_list(struct env_disk *disk, const char *dir, struct wal_names *out, struct buf *error)
 {
     *out = (struct wal_names){NULL, 0, 0};
     int err = disk->ops->list(disk, dir, names_add, out);
     if (err != 0) {
-        wal_detail_set(detail, "[readWALNames] cannot list %s: %s", dir,
-                       disk->ops->last_error_text(disk));
+        (void)error_append(error, err, "[readWALNames] cannot list %s: ", dir);
+        env_disk_error(disk, error);
     } else if (out->count == 0) {
-        wal_detail_set(detail, "wal: file not found");
-        err = ERR_NOT_FOUND;
+        err = error_append(error, ERR_NOT_FOUND, "wal: file not found");
     }
     if (err != 0) {
         wal_names_deinit(out);
@@ -107,27 +95,26 @@ int wal_names_list(struct env_disk *disk, const char *dir, struct wal_names *out
 }
 
 int wal_names_select(const struct wal_names *n, raft_index index, size_t *out_first,
-                     struct wal_error_text *detail)
+                     struct buf *error)
 {
     size_t first = n->count;
     while (first > 0 && n->items[first - 1].index > index) {
         first--;
     }
     if (first == 0) {
-        wal_detail_set(detail, "wal: file not found which matches the snapshot index '%" PRIu64 "'",
-                       index);
-        return ERR_NOT_FOUND;
+        return error_append(error, ERR_NOT_FOUND,
+                            "wal: file not found which matches the snapshot index '%" PRIu64 "'",
+                            index);
     }
     first--;
     ensure(first < n->count);
     ensure(n->items[first].index <= index);
     for (size_t i = first + 1; i < n->count; i++) {
         if (n->items[i].seq != n->items[i - 1].seq + 1) {
-            wal_detail_set(
-                detail,
+            return error_append(
+                error, ERR_GAP,
                 "wal: file sequence numbers (starting from %zu) do not increase continuously",
                 first);
-            return ERR_GAP;
         }
     }
     *out_first = first;

@@ -34,16 +34,13 @@ void wal_names_deinit(struct wal_names *n);
 /* Lists the segments of `dir` in ascending order and warns about unrecognized files. Returns
  * ERR_NOT_FOUND if there are no segments. */
 MUST_USE int wal_names_list(struct env_disk *disk, const char *dir, struct wal_names *out,
-                            struct wal_error_text *detail);
+                            struct buf *error);
 /* Checks that `dir` is empty except for *.tmp, .touch and lost+found. Otherwise returns
  * ERR_NOT_EMPTY and stores the first other name in `out`. */
 MUST_USE int wal_find_foreign_file(struct env_disk *disk, const char *dir, char *out, size_t size);
 /* Finds the last segment whose start index is <= `index`. Returns ERR_NOT_FOUND if there is none,
  * or ERR_GAP if a later segment is missing. */
 MUST_USE int wal_names_select(const struct wal_names *n, raft_index index, size_t *out_first,
-                              struct wal_error_text *detail);
-
-/* Formats an error message into `d`, which may be NULL. */
-PRINTF_LIKE(2, 3) void wal_detail_set(struct wal_error_text *d, const char *fmt, ...);
+                              struct buf *error);
 
 #endif

@@ -12,12 +12,14 @@
  * O2  Nothing is appended before the WAL has been read to its end.
  */
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "base/array.h"
+#include "base/error_text.h"
 #include "base/thread_role.h"
 #include "base/log.h"
 #include "wal/internal.h"
+
+enum { FOREIGN_NAME_BYTES = 192 };
 
 static int replay_record(struct wal *w, struct wal_decoder *d, const struct wal_record *rec,
                          struct wal_contents *c);
@@ -77,8 +79,8 @@ static int create_segment_file(struct wal *w, const char *path)
         err = err == 0 ? f->ops->preallocate(f, w->segment_bytes) : err;
     }
     if (err != 0) {
-        wal_detail_set(&w->detail, "failed to make the initial WAL file %s: %s", path,
-                       disk->ops->last_error_text(disk));
+        buf_printf(&w->error, "failed to make the initial WAL file %s: ", path);
+        env_disk_error(disk, &w->error);
     }
     return err;
 }
@@ -122,8 +124,9 @@ static int create_in(struct wal *w, const struct wal_metadata *metadata)
         err = w->disk->ops->rename(w->disk, tmp, path);
         err = err == 0 ? sync_names(w) : err;
         if (err != 0) {
-            wal_detail_set(&w->detail, "failed to publish the initial WAL file %s: %s", path,
-                           w->disk->ops->last_error_text(w->disk));
+            buf_clear(&w->error);
+            buf_printf(&w->error, "failed to publish the initial WAL file %s: ", path);
+            env_disk_error(w->disk, &w->error);
             (void)w->disk->ops->unlink(w->disk, path);
         }
     }
@@ -136,31 +139,23 @@ static int create_in(struct wal *w, const struct wal_metadata *metadata)
 }
 
 /* Creates the directory if needed and checks that it contains no unrelated files. */
-static int prepare_dir(struct env_disk *disk, const char *dir, struct wal_error_text *detail)
+static int prepare_dir(struct env_disk *disk, const char *dir, struct buf *error)
 {
-    char foreign[WAL_DETAIL_MAX / 2] = "";
+    char foreign[FOREIGN_NAME_BYTES] = "";
     int err = env_mkdir_all(disk, dir, 0700);
     err = err == 0 ? wal_find_foreign_file(disk, dir, foreign, sizeof(foreign)) : err;
     if (foreign[0] != '\0') {
-        wal_detail_set(detail,
-                       "%s holds no WAL but other files (%s), which are not touched: give another "
-                       "directory, or move them away",
-                       dir, foreign);
-        return ERR_NOT_EMPTY;
+        return error_append(
+            error, ERR_NOT_EMPTY,
+            "%s holds no WAL but other files (%s), which are not touched: give another "
+            "directory, or move them away",
+            dir, foreign);
     }
     if (err != 0) {
-        wal_detail_set(detail, "cannot use the WAL directory %s: %s", dir,
-                       disk->ops->last_error_text(disk));
+        (void)error_append(error, err, "cannot use the WAL directory %s: ", dir);
+        env_disk_error(disk, error);
     }
     return err;
-}
-
-static void copy_error_text(const struct wal_options *opts, const struct wal *w)
-{
-    ensure(w->detail.text[WAL_DETAIL_MAX - 1] == '\0');
-    if (opts->detail != NULL) {
-        *opts->detail = w->detail;
-    }
 }
 
 int wal_create(const struct wal_options *opts, const struct wal_metadata *metadata,
@@ -168,17 +163,16 @@ int wal_create(const struct wal_options *opts, const struct wal_metadata *metada
 {
     assert_thread(THREAD_WAL);
     if (wal_exists(opts->disk, opts->dir)) {
-        wal_detail_set(opts->detail, "file already exists");
-        return ERR_EXISTS;
+        return error_append(opts->error, ERR_EXISTS, "file already exists");
     }
-    int err = prepare_dir(opts->disk, opts->dir, opts->detail);
+    int err = prepare_dir(opts->disk, opts->dir, opts->error);
     if (err != 0) {
         return err;
     }
     struct wal *w = wal_new(opts, WAL_MODE_APPEND);
     err = create_in(w, metadata);
     if (err != 0) {
-        copy_error_text(opts, w);
+        wal_error(w, opts->error);
         wal_free(w);
         return err;
     }
@@ -193,17 +187,17 @@ int wal_open(const struct wal_options *opts, struct raft_entry_id snapshot, bool
 {
     assert_thread(THREAD_WAL);
     struct wal_names names;
-    int err = wal_names_list(opts->disk, opts->dir, &names, opts->detail);
+    int err = wal_names_list(opts->disk, opts->dir, &names, opts->error);
     if (err != 0) {
         return err;
     }
     size_t first;
     struct wal_source *sources;
     size_t count;
-    err = wal_names_select(&names, snapshot.index, &first, opts->detail);
+    err = wal_names_select(&names, snapshot.index, &first, opts->error);
     if (err == 0) {
         err = wal_sources_open(opts->disk, opts->dir, &names, first, write, &sources, &count,
-                               opts->detail);
+                               opts->error);
     }
     wal_names_deinit(&names);
     if (err != 0) {
@@ -226,7 +220,7 @@ int wal_read_all(struct wal *w, struct wal_contents *out)
     struct wal_contents c;
     struct wal_record rec;
     wal_contents_init(&c);
-    wal_decoder_init(&d, w->segments, w->segment_count, &w->detail);
+    wal_decoder_init(&d, w->segments, w->segment_count);
     int err;
     while ((err = wal_decoder_next(&d, &rec)) == 0) {
         err = replay_record(w, &d, &rec, &c);
@@ -236,8 +230,10 @@ int wal_read_all(struct wal *w, struct wal_contents *out)
     }
     err = replay_end(w, &d, err);
     if (err == 0 && w->mode != WAL_MODE_READ && !c.has_metadata) {
-        wal_detail_set(&w->detail, "wal: no metadata record");
+        buf_printf(&w->error, "wal: no metadata record");
         err = ERR_MALFORMED;
+    } else if (err != 0) {
+        wal_decoder_error(&d, &w->error);
     }
     wal_decoder_deinit(&d);
     if (err != 0) {
@@ -248,7 +244,7 @@ int wal_read_all(struct wal *w, struct wal_contents *out)
     *out = c;
     if (w->mode == WAL_MODE_READ) {
         if (!c.has_snapshot) {
-            wal_detail_set(&w->detail, "wal: snapshot not found");
+            buf_printf(&w->error, "wal: snapshot not found");
             return ERR_NOT_FOUND;
         }
         return 0;
@@ -265,8 +261,8 @@ static int replay_entry(struct wal *w, struct wal_decoder *d, const struct wal_r
     struct raft_entry e;
     int err = raftpb_entry_decode(rec->data, &e);
     if (err != 0) {
-        wal_detail_set(&w->detail, "wal: entry cannot be parsed: before position: %" PRIu64,
-                       d->valid_off);
+        buf_printf(&w->error, "wal: entry cannot be parsed: before position: %" PRIu64,
+                   d->valid_off);
         return err;
     }
     w->last_index = e.index;
@@ -275,10 +271,10 @@ static int replay_entry(struct wal *w, struct wal_decoder *d, const struct wal_r
     }
     uint64_t k = e.index - w->start.index - 1;
     if (k > c->count) {
-        wal_detail_set(&w->detail,
-                       "wal: slice bounds out of range, snapshot[Index: %" PRIu64 ", Term: %" PRIu64
-                       "], current entry[Index: %" PRIu64 ", Term: %" PRIu64 "], len(ents): %zu",
-                       w->start.index, w->start.term, e.index, e.term, c->count);
+        buf_printf(&w->error,
+                   "wal: slice bounds out of range, snapshot[Index: %" PRIu64 ", Term: %" PRIu64
+                   "], current entry[Index: %" PRIu64 ", Term: %" PRIu64 "], len(ents): %zu",
+                   w->start.index, w->start.term, e.index, e.term, c->count);
         return ERR_GAP;
     }
     wal_contents_truncate(c, (size_t)k);
@@ -294,7 +290,7 @@ static int replay_snapshot(struct wal *w, const struct wal_record *rec, struct w
     struct raft_snapshot_meta snap;
     int err = raftpb_wal_snapshot_decode(rec->data, &snap);
     if (err != 0) {
-        wal_detail_set(&w->detail, "wal: snapshot record cannot be parsed");
+        buf_printf(&w->error, "wal: snapshot record cannot be parsed");
         return err;
     }
     if (snap.index > w->last_index) {
@@ -304,7 +300,7 @@ static int replay_snapshot(struct wal *w, const struct wal_record *rec, struct w
         return 0;
     }
     if (snap.term != w->start.term) {
-        wal_detail_set(&w->detail, "wal: snapshot mismatch");
+        buf_printf(&w->error, "wal: snapshot mismatch");
         return ERR_MISMATCH;
     }
     c->has_snapshot = true;
@@ -318,12 +314,12 @@ static int replay_metadata(struct wal *w, const struct wal_record *rec, struct w
         if (slice_equal(buf_slice(&w->metadata), rec->data)) {
             return 0;
         }
-        wal_detail_set(&w->detail, "wal: conflicting metadata found");
+        buf_printf(&w->error, "wal: conflicting metadata found");
         return ERR_MISMATCH;
     }
     int err = rec->data.len == 0 ? ERR_MALFORMED : raftpb_metadata_decode(rec->data, &c->metadata);
     if (err != 0) {
-        wal_detail_set(&w->detail, "wal: metadata record cannot be parsed");
+        buf_printf(&w->error, "wal: metadata record cannot be parsed");
     } else {
         buf_clear(&w->metadata);
         buf_append_slice(&w->metadata, rec->data);
@@ -343,7 +339,7 @@ static int replay_record(struct wal *w, struct wal_decoder *d, const struct wal_
     case WAL_RECORD_CRC: return 0; /* already verified by the decoder */
     case WAL_RECORD_SNAPSHOT: return replay_snapshot(w, rec, c);
     default:
-        wal_detail_set(&w->detail, "unexpected block type %" PRIu64, rec->type);
+        buf_printf(&w->error, "unexpected block type %" PRIu64, rec->type);
         return ERR_MALFORMED;
     }
 }
@@ -361,8 +357,8 @@ static int zero_to_end(struct wal *w, struct wal_source *tail)
         err = tail->file->ops->preallocate(tail->file, tail->size);
     }
     if (err != 0) {
-        wal_detail_set(&w->detail, "wal: cannot zero the end of the last segment: %s",
-                       w->disk->ops->last_error_text(w->disk));
+        buf_printf(&w->error, "wal: cannot zero the end of the last segment: ");
+        env_disk_error(w->disk, &w->error);
     }
     return err;
 }

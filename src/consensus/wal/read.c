@@ -60,21 +60,25 @@ static int search_segment(struct snap_search *s, const struct wal_options *opts,
 {
     struct wal_source *src = NULL;
     size_t count = 0;
-    int err = wal_sources_open(opts->disk, opts->dir, one, 0, false, &src, &count, opts->detail);
+    int err = wal_sources_open(opts->disk, opts->dir, one, 0, false, &src, &count, opts->error);
     if (err != 0) {
         return err;
     }
     struct wal_decoder d;
     struct wal_record rec;
-    wal_decoder_init(&d, src, count, opts->detail);
+    wal_decoder_init(&d, src, count);
     while (err == 0) {
         err = wal_decoder_next(&d, &rec);
         err = err == 0 ? search_record(s, &rec) : err;
     }
+    err = err == ERR_END || err == ERR_TRUNCATED ? 0 : err;
+    if (err != 0) {
+        wal_decoder_error(&d, opts->error);
+    }
     wal_decoder_deinit(&d);
     wal_sources_close(src, count);
     s->commit_is_final = s->commit_is_final || s->commit_in_segment;
-    return err == ERR_END || err == ERR_TRUNCATED ? 0 : err;
+    return err;
 }
 
 /* Selects the newest committed record. A record above the commit index was written just before a
@@ -98,7 +102,7 @@ int wal_newest_snapshot(const struct wal_options *opts, struct raft_snapshot_met
     struct snap_search s = {.items = NULL};
     bool is_done = false;
     *out = (struct raft_snapshot_meta){.index = 0};
-    int err = wal_names_list(opts->disk, opts->dir, &names, opts->detail);
+    int err = wal_names_list(opts->disk, opts->dir, &names, opts->error);
     if (err != 0) {
         return err;
     }
@@ -203,7 +207,7 @@ static int range_record(struct range *r, const struct wal_decoder *d, const stru
 /* Finds the segment to start in. Sets `*out_seek` if the cursor gives the offset. */
 static int range_start(const struct wal_names *names, raft_index lo,
                        const struct wal_cursor *cursor, size_t *out_first, bool *out_seek,
-                       struct wal_error_text *detail)
+                       struct buf *error)
 {
     ensure(names->count > 0);
     if (cursor != NULL && cursor->next_index == lo) {
@@ -216,7 +220,7 @@ static int range_start(const struct wal_names *names, raft_index lo,
         }
     }
     *out_seek = false;
-    return wal_names_select(names, lo, out_first, detail);
+    return wal_names_select(names, lo, out_first, error);
 }
 
 static int range_scan(struct range *r, struct wal_decoder *d)
@@ -265,14 +269,14 @@ int wal_read_range(const struct wal_options *opts, raft_index lo, raft_index hi,
     size_t count;
     size_t first;
     bool is_seek;
-    int err = wal_names_list(opts->disk, opts->dir, &names, opts->detail);
+    int err = wal_names_list(opts->disk, opts->dir, &names, opts->error);
     if (err != 0) {
         return err;
     }
-    err = range_start(&names, lo, cursor, &first, &is_seek, opts->detail);
+    err = range_start(&names, lo, cursor, &first, &is_seek, opts->error);
     if (err == 0) {
         err = wal_sources_open(opts->disk, opts->dir, &names, first, false, &src, &count,
-                               opts->detail);
+                               opts->error);
     }
     wal_names_deinit(&names);
     if (err != 0) {
@@ -280,12 +284,15 @@ int wal_read_range(const struct wal_options *opts, raft_index lo, raft_index hi,
     }
     struct wal_decoder d;
     struct range r = {.lo = lo, .hi = hi, .max_bytes = max_bytes, .base = out->count, .out = out};
-    wal_decoder_init(&d, src, count, opts->detail);
+    wal_decoder_init(&d, src, count);
     if (is_seek && cursor->offset <= src[0].size) {
         wal_decoder_seek(&d, cursor->offset, cursor->crc);
     }
     err = range_scan(&r, &d);
     err = is_purged(opts, src[0].name) ? ERR_NOT_FOUND : err;
+    if (err != 0) {
+        wal_decoder_error(&d, opts->error);
+    }
     wal_decoder_deinit(&d);
     wal_sources_close(src, count);
     if (err != 0) {

@@ -3,6 +3,7 @@
  * Repairs a torn tail by saving a copy of the last segment and truncating it (storage-formats
  * 3.10).
  */
+#include "base/error_text.h"
 #include "base/thread_role.h"
 #include "base/log.h"
 #include "wal/internal.h"
@@ -10,15 +11,18 @@
 enum { COPY_BYTES = 1 << 20 };
 
 /* Decodes one segment. `*out_valid_end` is the end of its last valid record. */
-static int scan_one(struct wal_source *src, struct wal_error_text *detail, uint64_t *out_valid_end)
+static int scan_one(struct wal_source *src, struct buf *error, uint64_t *out_valid_end)
 {
     struct wal_decoder d;
     struct wal_record rec;
     int err;
-    wal_decoder_init(&d, src, 1, detail);
+    wal_decoder_init(&d, src, 1);
     do {
         err = wal_decoder_next(&d, &rec);
     } while (err == 0);
+    if (err != ERR_END && err != ERR_TRUNCATED) {
+        wal_decoder_error(&d, error);
+    }
     *out_valid_end = d.valid_off;
     ensure(d.valid_off <= src->size);
     wal_decoder_deinit(&d);
@@ -68,7 +72,7 @@ static int repair_file(const struct wal_options *opts, struct wal_source *src, c
 {
     uint64_t valid_end;
     log_info("repairing", LOG_STR("path", path));
-    int err = scan_one(src, opts->detail, &valid_end);
+    int err = scan_one(src, opts->error, &valid_end);
     if (err == ERR_END) {
         log_info("repaired", LOG_STR("path", path), LOG_STR("error", "EOF"));
         return 0;
@@ -86,8 +90,8 @@ static int repair_file(const struct wal_options *opts, struct wal_source *src, c
         err = src->file->ops->sync(src->file);
     }
     if (err != 0) {
-        wal_detail_set(opts->detail, "failed to repair WAL file %s: %s", path,
-                       opts->disk->ops->last_error_text(opts->disk));
+        (void)error_append(opts->error, err, "failed to repair WAL file %s: ", path);
+        env_disk_error(opts->disk, opts->error);
         return err;
     }
     log_info("repaired", LOG_STR("path", path), LOG_STR("error", "unexpected EOF"));
@@ -100,12 +104,12 @@ int wal_repair(const struct wal_options *opts)
     struct wal_names names;
     struct wal_source *src;
     size_t count;
-    int err = wal_names_list(opts->disk, opts->dir, &names, opts->detail);
+    int err = wal_names_list(opts->disk, opts->dir, &names, opts->error);
     if (err != 0) {
         return err;
     }
     err = wal_sources_open(opts->disk, opts->dir, &names, names.count - 1, true, &src, &count,
-                           opts->detail);
+                           opts->error);
     wal_names_deinit(&names);
     if (err != 0) {
         return err;
@@ -132,13 +136,12 @@ int wal_recover(const struct wal_options *opts, struct raft_entry_id snapshot, s
             *out = w;
             return 0;
         }
-        if (opts->detail != NULL) {
-            *opts->detail = w->detail;
-        }
-        wal_free(w);
         if (err != ERR_TRUNCATED || is_repaired) {
+            wal_error(w, opts->error);
+            wal_free(w);
             return err;
         }
+        wal_free(w);
         err = wal_repair(opts);
         if (err != 0) {
             return err;

@@ -57,6 +57,7 @@ void wal_free(struct wal *w)
     wal_sources_close(w->segments, w->segment_count);
     buf_deinit(&w->metadata);
     buf_deinit(&w->write_buf);
+    buf_deinit(&w->error);
     mem_free(w->dir);
     mem_free(w);
 }
@@ -94,8 +95,10 @@ int wal_fail(struct wal *w, int err, const char *what)
         char name[WAL_NAME_MAX];
         wal_name_format(name, wal_tail(w)->name);
         w->failed = err;
-        wal_detail_set(&w->detail, "wal: %s: in file '%s' at position: %" PRIu64 ": %s", what, name,
-                       w->offset, w->disk->ops->last_error_text(w->disk));
+        buf_clear(&w->error);
+        buf_printf(&w->error, "wal: %s: in file '%s' at position: %" PRIu64 ": ", what, name,
+                   w->offset);
+        env_disk_error(w->disk, &w->error);
     }
     return err;
 }
@@ -323,9 +326,11 @@ void wal_release_to(struct wal *w, raft_index index)
 
 /* ---- queries ---- */
 
-const char *wal_error(const struct wal *w)
+void wal_error(const struct wal *w, struct buf *error)
 {
-    return w->detail.text;
+    if (error != NULL) {
+        buf_append_slice(error, buf_slice(&w->error));
+    }
 }
 
 uint64_t wal_offset(const struct wal *w)

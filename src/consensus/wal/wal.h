@@ -18,8 +18,8 @@
  *
  * Errors: ERR_TRUNCATED (torn tail, repairable); ERR_CHECKSUM and ERR_MALFORMED (corruption);
  * ERR_GAP (missing segment or entries); ERR_MISMATCH (conflicting snapshot or metadata);
- * ERR_NOT_FOUND; ERR_LOCKED; or a disk error. The message, with file and offset, is in wal_error()
- * or `opts->detail`.
+ * ERR_NOT_FOUND; ERR_LOCKED; or a disk error. The message, with file and offset, comes from
+ * wal_error(), or is appended to `opts->error`.
  *
  * Limits: LIMIT_WAL_SEGMENT_BYTES. The caller bounds the size of a batch.
  * Thread: a struct wal belongs to the WAL thread. Exceptions are noted per function.
@@ -34,13 +34,6 @@
 
 struct wal;
 
-enum { WAL_DETAIL_MAX = 384 };
-
-/* Message for the last failure, with file and offset. Empty if there is none. */
-struct wal_error_text {
-    char text[WAL_DETAIL_MAX];
-};
-
 struct wal_options {
     struct env_disk *disk;
     const char *dir;        /* directory that contains the segments; copied */
@@ -50,7 +43,7 @@ struct wal_options {
     bool zero_segments; /* also zero-fill new segments, which speeds up later syncs */
     /* With zero_segments, recycle the oldest segment if there are more than this; 0 = never. */
     unsigned max_segments;
-    struct wal_error_text *detail; /* receives errors when there is no struct wal; may be NULL */
+    struct buf *error; /* for failures of the call that takes these options; may be NULL */
 };
 
 /* ---- lifecycle ---- */
@@ -227,8 +220,8 @@ MUST_USE int wal_read_range(const struct wal_options *opts, raft_index lo, raft_
 
 /* ---- queries ---- */
 
-/* Returns the message for the last failure, or "". */
-const char *wal_error(const struct wal *w);
+/* Appends the message for the last failure, if there was one. `error` may be NULL. */
+void wal_error(const struct wal *w, struct buf *error);
 /* Returns the end offset of the last record written to the active segment. */
 uint64_t wal_offset(const struct wal *w);
 /* Returns the sequence number of the active segment. */

@@ -94,7 +94,6 @@ static void on_call(void *arg, struct grpc_error *e)
 
 int auto_restore_listen(struct auto_restore *ar)
 {
-    char text[DRIVER_TEXT_BYTES] = "";
     ar->grpc =
         grpc_server_create(ar->env, &(struct grpc_server_options){.unknown_method_error = on_call,
                                                                   .unknown_method_arg = ar});
@@ -110,12 +109,8 @@ int auto_restore_listen(struct auto_restore *ar)
                      member_urls, ar);
     memcpy(ar->health_handlers, health_handlers, sizeof(health_handlers));
     ar->net = net_server_create(&o);
-    int err = node_listen_early(ar->options.config, ar->net, &ar->peer_handler, ar->health_handlers,
-                                AUTO_RESTORE_HEALTH_HANDLERS, text);
-    if (err != 0) {
-        buf_append_cstr(ar->error, text);
-    }
-    return err;
+    return node_listen_early(ar->options.config, ar->net, &ar->peer_handler, ar->health_handlers,
+                             AUTO_RESTORE_HEALTH_HANDLERS, ar->error);
 }
 
 static void on_stopped(void *arg)

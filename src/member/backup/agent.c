@@ -173,19 +173,20 @@ static int load_recipients(struct backup_agent *b, const struct objstore_options
     return err;
 }
 
-static int open_repository(struct backup_agent *b, const struct objstore_options *o, char *text)
+static int open_repository(struct backup_agent *b, const struct objstore_options *o,
+                           struct buf *error)
 {
     struct objstore *to;
     struct buf reason = BUF_INIT;
     int err = objstore_open(o, &to, &reason);
     if (err != 0) {
-        (void)snprintf(text, DRIVER_TEXT_BYTES, "--backup-to: %s", buf_cstr(&reason));
+        buf_printf(error, "--backup-to: %s", buf_cstr(&reason));
     } else if ((err = load_recipients(b, o, &reason)) != 0 ||
                (err = backup_trust_load(&b->trust, o->env->disk, b->options.auth_key_files,
                                         &reason)) != 0) {
         cms_recipients_free(b->recipients);
         b->recipients = NULL;
-        (void)snprintf(text, DRIVER_TEXT_BYTES, "%s", buf_cstr(&reason));
+        buf_append_slice(error, buf_slice(&reason));
         objstore_close(to);
     }
     buf_deinit(&reason);
@@ -196,7 +197,7 @@ static int open_repository(struct backup_agent *b, const struct objstore_options
 }
 
 int backup_agent_open(const struct backup_agent_options *o, struct backup_agent **out,
-                      char text[DRIVER_TEXT_BYTES])
+                      struct buf *error)
 {
     struct backup_agent *b = mem_zalloc(sizeof(*b));
     int err = 0;
@@ -204,7 +205,7 @@ int backup_agent_open(const struct backup_agent_options *o, struct backup_agent 
     if (o->store != NULL) {
         backup_agent_init(b, o->store);
     } else if (o->to.url != NULL && o->to.url[0] != '\0') {
-        err = open_repository(b, &o->to, text);
+        err = open_repository(b, &o->to, error);
     }
     if (err != 0) {
         mem_free(b);

@@ -50,9 +50,9 @@ struct backup_agent_options {
 struct backup_agent;
 
 /* Opens the repository and loads the encryption and authentication keys. Copies `o`, whose pointers
- * must outlive the agent. On an error, `text` names the invalid setting. */
+ * must outlive the agent. On an error, `error` names the invalid setting. */
 MUST_USE int backup_agent_open(const struct backup_agent_options *o, struct backup_agent **out,
-                               char text[DRIVER_TEXT_BYTES]);
+                               struct buf *error);
 /* Starts the election, the uploader and the periodic checks. */
 void backup_agent_start(struct backup_agent *b);
 /* Announces the shutdown, so that another member can take over uploading. Idempotent. */

@@ -103,7 +103,8 @@ static int file_read(struct env_disk *disk, const char *file, struct buf *out, s
     if (err == ERR_TOO_LARGE) {
         buf_printf(error, "%s is too large for certificates or a key", file);
     } else if (err != 0) {
-        buf_printf(error, "cannot read %s: %s", file, disk->ops->last_error_text(disk));
+        buf_printf(error, "cannot read %s: ", file);
+        env_disk_error(disk, error);
     }
     return err;
 }

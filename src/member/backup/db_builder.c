@@ -7,6 +7,7 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/error_text.h"
 #include "base/map.h"
 #include "schema/schema.h"
 #include "wire/kv.h"
@@ -86,9 +87,10 @@ static int tx_account(struct backup_builder *b, size_t bytes)
 
 static int fail(struct backup_builder *b, int err, const char *what, struct buf *error)
 {
-    char text[BOLT_ERROR_TEXT_BYTES];
-    bolt_db_error(b->db, text, sizeof(text));
-    buf_printf(error, "%s: %s", what, text[0] != '\0' ? text : err_text(err));
+    struct buf cause = BUF_INIT;
+    bolt_db_error(b->db, &cause);
+    buf_printf(error, "%s: %s", what, error_cstr(&cause, err));
+    buf_deinit(&cause);
     return err;
 }
 
@@ -97,7 +99,7 @@ static int fail(struct backup_builder *b, int err, const char *what, struct buf 
 int backup_builder_open(const struct backup_builder_options *o, struct backup_builder **out,
                         struct buf *error)
 {
-    char text[BOLT_ERROR_TEXT_BYTES] = "";
+    struct buf cause = BUF_INIT;
     struct backup_builder *b = mem_zalloc(sizeof(*b));
     b->o = *o;
     b->o.path = NULL;
@@ -107,11 +109,11 @@ int backup_builder_open(const struct backup_builder_options *o, struct backup_bu
                               .path = o->path,
                               .no_sync = true,
                               .page_cache_bytes = BUILD_CACHE_BYTES,
-                              .error_text = text,
-                              .error_text_size = sizeof(text)};
+                              .error = &cause};
     int err = bolt_db_open(&bo, &b->db);
     if (err != 0) {
-        buf_printf(error, "the image is no database: %s", text[0] != '\0' ? text : err_text(err));
+        buf_printf(error, "the image is no database: %s", error_cstr(&cause, err));
+        buf_deinit(&cause);
         mem_free(b);
         return err;
     }

@@ -92,7 +92,7 @@ struct backup_point {
  * removed. If the point is unavailable, `error` names the nearest recovery points.
  * Errors: ERR_EXISTS (`path` exists), ERR_NOT_FOUND (the point is not in the backup), ERR_CORRUPT
  * (a required object is rejected), ERR_ACCESS (a key is missing), ERR_VERSION (the format is too
- * new), ERR_NO_SPACE, or those of the disk and the repository. */
+ * new), ERR_NO_SPACE, or those of the disk and the repository. `error` must be empty. */
 MUST_USE int backup_fetch_point(struct backup_fetch *f, struct backup_timeline timeline,
                                 struct backup_target target, const char *path,
                                 struct backup_point *out, struct buf *error);

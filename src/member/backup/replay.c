@@ -57,7 +57,8 @@ static int fail_object(struct replay *r, const char *name, const char *reason, s
 static int fail_disk(struct replay *r, int err, const char *what)
 {
     struct env_disk *d = r->f->disk;
-    buf_printf(r->error, "%s %s: %s", what, r->path, d->ops->last_error_text(d));
+    buf_printf(r->error, "%s %s: ", what, r->path);
+    env_disk_error(d, r->error);
     return err;
 }
 

@@ -65,10 +65,11 @@ static int key_load(struct backup_trust *t, struct env_disk *disk, const char *f
     struct buf key = BUF_INIT;
     struct env_stat st;
     int err = env_read_file(disk, file, KEY_FILE_BYTES_MAX, &key);
-    if (err != 0) {
-        buf_printf(error, "cannot read the authentication key %s: %s", file,
-                   err == ERR_TOO_LARGE ? "the file is too large"
-                                        : disk->ops->last_error_text(disk));
+    if (err == ERR_TOO_LARGE) {
+        buf_printf(error, "cannot read the authentication key %s: the file is too large", file);
+    } else if (err != 0) {
+        buf_printf(error, "cannot read the authentication key %s: ", file);
+        env_disk_error(disk, error);
     } else {
         err = key_add(t, file, buf_slice(&key), error);
     }

@@ -6,6 +6,7 @@
 #include "backup/chain.h"
 #include "backup/change_log.h"
 #include "base/err.h"
+#include "base/error_text.h"
 #include "base/log.h"
 #include "mvcc/hash.h"
 #include "wire/kv.h"
@@ -181,12 +182,13 @@ static int file_compare(struct verifier *c, struct bolt_tx *tx)
 
 static int file_check(struct verifier *c)
 {
-    char text[BOLT_ERROR_TEXT_BYTES] = "";
+    struct buf cause = BUF_INIT;
     struct bolt_tx *tx;
-    int err = bolt_open_readonly(c->f->disk, c->path, text, &tx);
+    int err = bolt_open_readonly(c->f->disk, c->path, &cause, &tx);
     if (err != 0) {
         buf_printf(c->error, "cannot open the database that was built: %s",
-                   text[0] != '\0' ? text : err_text(err));
+                   error_cstr(&cause, err));
+        buf_deinit(&cause);
         return err;
     }
     err = file_compare(c, tx);

@@ -30,7 +30,7 @@ struct backup_verify_result {
  *
  * Returns 0 if there is a result in *out. For BACKUP_DIFFERS, `error` describes the corruption.
  * Returns ERR_NOT_FOUND if there is no base backup or quorum hash yet. Any other error means that
- * verification could not run. */
+ * verification could not run. `error` must be empty. */
 MUST_USE int backup_verify(struct backup_fetch *f, struct backup_timeline timeline,
                            const char *path, struct backup_verify_result *out, struct buf *error);
 /* Records the result in the repository, where the members read it. The object's name holds the

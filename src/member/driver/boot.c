@@ -2,10 +2,10 @@
 #include "driver/boot.h"
 
 #include <stdarg.h>
-#include <stdio.h>
 
 #include "apply/apply.h"
 #include "base/bytes.h"
+#include "base/error_text.h"
 #include "base/thread_role.h"
 #include "base/limits.h"
 #include "base/log.h"
@@ -23,7 +23,7 @@ enum { DIR_MODE = 0700, FILE_MODE = 0600 };
 /* Temporary state of the startup, not needed after core_create. */
 struct boot {
     struct driver *d;
-    char *text;
+    struct buf error; /* the text of the last failure */
     struct wal_contents contents;
     struct raft_snapshot_meta snap; /* newest that the WAL confirms; index 0 = none */
     struct wal_metadata metadata;
@@ -40,7 +40,8 @@ PRINTF_LIKE(3, 4) static int boot_fail(struct boot *b, int err, const char *fmt,
     ensure(err != 0);
     va_list ap;
     va_start(ap, fmt);
-    (void)vsnprintf(b->text, DRIVER_TEXT_BYTES, fmt, ap);
+    buf_clear(&b->error);
+    buf_vprintf(&b->error, fmt, ap);
     va_end(ap);
     return err;
 }
@@ -68,9 +69,11 @@ static int check_writable(struct boot *b, const char *dir, const char *kind)
         err = disk->ops->unlink(disk, path);
     }
     mem_free(path);
-    return err == 0 ? 0
-                    : boot_fail(b, err, "cannot write to %s directory: open %s/.touch: %s", kind,
-                                dir, disk->ops->last_error_text(disk));
+    if (err != 0) {
+        err = boot_fail(b, err, "cannot write to %s directory: open %s/.touch: ", kind, dir);
+        env_disk_error(disk, &b->error);
+    }
+    return err;
 }
 
 static int make_dirs(struct boot *b)
@@ -84,8 +87,8 @@ static int make_dirs(struct boot *b)
     d->wal_dir = data_dir_wal(d->config.data_dir, d->config.wal_dir);
     int err = env_mkdir_all(disk, d->snap_dir, DIR_MODE);
     if (err != 0) {
-        err = boot_fail(b, err, "cannot access data directory: %s: %s", d->snap_dir,
-                        disk->ops->last_error_text(disk));
+        err = boot_fail(b, err, "cannot access data directory: %s: ", d->snap_dir);
+        env_disk_error(disk, &b->error);
     }
     if (err == 0) {
         err = check_writable(b, d->config.data_dir, "data");
@@ -124,7 +127,7 @@ static int reject_partial_restore(struct boot *b)
 
 /* ---- raft snapshot and WAL ---- */
 
-static struct wal_options wal_options_of(struct driver *d, struct wal_error_text *detail)
+static struct wal_options wal_options_of(struct driver *d, struct buf *error)
 {
     ensure(d->wal_dir != NULL);
     ensure(d->compat.rules != NULL);
@@ -136,17 +139,19 @@ static struct wal_options wal_options_of(struct driver *d, struct wal_error_text
         .no_sync = d->config.no_sync,
         .zero_segments = true,
         .max_segments = d->config.max_wals,
-        .detail = detail,
+        .error = error,
     };
 }
 
 static int find_snapshot(struct boot *b)
 {
     ensure(b->snap.index == 0);
-    struct wal_error_text detail = {""};
-    struct wal_options o = wal_options_of(b->d, &detail);
+    struct buf cause = BUF_INIT;
+    struct wal_options o = wal_options_of(b->d, &cause);
     int err = wal_newest_snapshot(&o, &b->snap);
-    return err == 0 ? 0 : boot_fail(b, err, "cannot read the WAL: %s", detail.text);
+    err = err == 0 ? 0 : boot_fail(b, err, "cannot read the WAL: %s", buf_cstr(&cause));
+    buf_deinit(&cause);
+    return err;
 }
 
 /* Installs a received database if a crash interrupted its installation (storage-formats 8, case
@@ -164,7 +169,7 @@ static int catch_up_database(struct boot *b)
     db_generation_close(d->db);
     int err = snap_db_install(d->env->disk, d->snap_dir, b->snap.index);
     if (err == 0) {
-        err = db_generation_open(d->db, b->text);
+        err = db_generation_open(d->db, &b->error);
     }
     if (err == 0 && schema_of(b)->consistent_index >= b->snap.index) {
         return 0;
@@ -191,17 +196,20 @@ static int read_wal(struct boot *b)
 {
     struct driver *d = b->d;
     ensure(d->wal == NULL);
-    struct wal_error_text detail = {""};
-    struct wal_options o = wal_options_of(d, &detail);
+    struct buf cause = BUF_INIT;
+    struct wal_options o = wal_options_of(d, &cause);
     struct raft_entry_id at = {b->snap.term, b->snap.index};
     wal_contents_init(&b->contents);
     int err = wal_recover(&o, at, &d->wal, &b->contents);
     if (err == ERR_LOCKED) {
-        return boot_fail(b, err, "the WAL in %s is in use by another process: %s", d->wal_dir,
-                         detail.text);
+        err = boot_fail(b, err, "the WAL in %s is in use by another process: %s", d->wal_dir,
+                        buf_cstr(&cause));
+    } else if (err != 0) {
+        err = boot_fail(b, err, "cannot read the WAL: %s", buf_cstr(&cause));
     }
+    buf_deinit(&cause);
     if (err != 0) {
-        return boot_fail(b, err, "cannot read the WAL: %s", detail.text);
+        return err;
     }
     if (!b->contents.has_metadata) {
         return boot_fail(b, ERR_CORRUPT, "the WAL in %s has no metadata record", d->wal_dir);
@@ -289,7 +297,7 @@ static int make_store(struct boot *b)
 {
     struct driver *d = b->d;
     ensure(d->db->store == NULL);
-    return map_database_error(db_generation_load(d->db, driver_random(d), b->text));
+    return map_database_error(db_generation_load(d->db, driver_random(d), &b->error));
 }
 
 /* Replaces the database's members with those from the `.snap` file. A restore by etcdctl 3.4 leaves
@@ -432,7 +440,7 @@ static int make_core(struct boot *b)
 
 /* ---- bootstrap and join ---- */
 
-/* Computes the members and their IDs from the flags. Errors are described in b->text. */
+/* Computes the members and their IDs from the flags. Errors are described in b->error. */
 static int initial_members(struct boot *b, struct membership *out)
 {
     const struct driver_config *dc = &b->d->config;
@@ -661,8 +669,8 @@ static int start_new(struct boot *b, const struct member_bootstrap *mb)
 {
     struct driver *d = b->d;
     ensure(d->wal == NULL);
-    struct wal_error_text detail = {""};
-    struct wal_options o = wal_options_of(d, &detail);
+    struct buf cause = BUF_INIT;
+    struct wal_options o = wal_options_of(d, &cause);
     int err = boot_defrag(d);
     if (err == 0) {
         err = make_store(b);
@@ -670,7 +678,8 @@ static int start_new(struct boot *b, const struct member_bootstrap *mb)
     if (err == 0) {
         err = wal_create(&o, &b->metadata, &d->wal);
         if (err != 0) {
-            err = boot_fail(b, err, "cannot create the WAL: %s", detail.text);
+            err = boot_fail(b, err, "cannot create the WAL: %s", buf_cstr(&cause));
+            buf_deinit(&cause);
         }
     }
     if (err == 0) {
@@ -733,16 +742,16 @@ static void warn_if_database_missing(const struct driver *d)
     mem_free(path);
 }
 
-int boot_open(struct driver *d, char *text)
+int boot_open(struct driver *d, struct buf *error)
 {
     assert_thread(THREAD_MAIN);
     ensure(d->db == NULL);
-    struct boot b = {.d = d, .text = text};
+    struct boot b = {.d = d};
     wal_contents_init(&b.contents);
     d->db = mem_alloc(sizeof(*d->db));
     db_generation_init(d->db, &d->db_options);
     d->compat.rules = compat_rules(COMPAT_LATEST); /* until it is detected */
-    int err = v2_check_directory(&d->config, text);
+    int err = v2_check_directory(&d->config, &b.error);
     if (err == 0) {
         err = make_dirs(&b);
         driver_db_options_init(d);
@@ -755,7 +764,7 @@ int boot_open(struct driver *d, char *text)
     }
     if (err == 0) {
         warn_if_database_missing(d);
-        err = map_database_error(db_generation_open(d->db, text));
+        err = map_database_error(db_generation_open(d->db, &b.error));
     }
     if (err == 0) {
         bool is_new = !wal_exists(d->env->disk, d->wal_dir);
@@ -764,8 +773,10 @@ int boot_open(struct driver *d, char *text)
     wal_contents_deinit(&b.contents);
     db_generation_schema_drop(d->db);
     if (err != 0) {
+        buf_append_cstr(error, error_cstr(&b.error, err));
         boot_close(d);
     }
+    buf_deinit(&b.error);
     return err;
 }
 

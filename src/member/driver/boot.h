@@ -19,9 +19,9 @@
 
 #include "driver/internal.h"
 
-/* Opens the database and the WAL and creates d->core. On failure, closes everything again and may
- * describe the error in `text` (DRIVER_TEXT_BYTES). */
-MUST_USE int boot_open(struct driver *d, char *text);
+/* Opens the database and the WAL and creates d->core. On failure, closes everything again and
+ * appends the reason to `error`. */
+MUST_USE int boot_open(struct driver *d, struct buf *error);
 /* Closes what boot_open opened. Nothing may be in flight. */
 void boot_close(struct driver *d);
 

@@ -5,8 +5,6 @@
  */
 #include "driver/driver.h"
 
-#include <stdio.h>
-
 #include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/thread_role.h"
@@ -63,13 +61,15 @@ static void fatal(struct driver *d, int err, const char *text)
     if (d->is_failed) {
         return;
     }
-    char where[BOLT_ERROR_TEXT_BYTES] = "", all[DRIVER_TEXT_BYTES + sizeof(where)];
+    struct buf where = BUF_INIT, all = BUF_INIT;
     if (err == ERR_CORRUPT && backend_corruption(core_backend(d->core)).missing > 0) {
-        backend_error_text(core_backend(d->core), where, sizeof(where));
+        backend_error(core_backend(d->core), &where);
     }
-    (void)snprintf(all, sizeof(all), "%s%s%s", text, where[0] != 0 ? ": " : "", where);
+    buf_printf(&all, "%s%s%s", text, where.len > 0 ? ": " : "", buf_cstr(&where));
     d->is_failed = true;
-    d->config.on_fatal(d->config.arg, err, all);
+    d->config.on_fatal(d->config.arg, err, buf_cstr(&all));
+    buf_deinit(&all);
+    buf_deinit(&where);
 }
 
 static void deliver_replies(struct driver *d, struct core_ready *rd)
@@ -337,7 +337,7 @@ static void on_wake(struct env_timer *t)
     driver_schedule(container_of(t, struct driver, wake));
 }
 
-int driver_open(const struct driver_config *config, struct driver **out, char *text)
+int driver_open(const struct driver_config *config, struct driver **out, struct buf *error)
 {
     assert_thread(THREAD_MAIN);
     struct driver *d = mem_zalloc(sizeof(*d));
@@ -347,18 +347,14 @@ int driver_open(const struct driver_config *config, struct driver **out, char *t
     list_init(&d->log.appends);
     list_init(&d->jobs);
     list_init(&d->old_dbs);
-    text[0] = 0;
     rate_limiter_init(&d->limiter, config->background_io_bytes != 0 ? config->background_io_bytes
                                                                     : RATE_LIMITER_MAX_BYTES);
     driver_watch_init(d);
     driver_scrub_init(d);
-    int err = boot_open(d, text);
+    int err = boot_open(d, error);
     if (err != 0) {
         watchable_destroy(d->watch.hub);
         driver_scrub_deinit(d);
-        if (text[0] == 0) {
-            (void)snprintf(text, DRIVER_TEXT_BYTES, "%s", err_text(err));
-        }
         mem_free(d);
         return err;
     }

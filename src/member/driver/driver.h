@@ -28,6 +28,7 @@
 #include "env/env.h"
 #include "base/url.h"
 
+/* Size of the arrays that keep the message of an earlier failure. */
 enum { DRIVER_TEXT_BYTES = 512 };
 
 struct driver;
@@ -145,9 +146,10 @@ struct driver_config {
 /* Opens or creates the data directory and builds the core. Blocks. `config` is copied, but what it
  * points to must outlive the driver.
  *
- * On failure, `text` (DRIVER_TEXT_BYTES) explains the error and what to do. ERR_DATABASE means that
- * the database is corrupt and a peer's copy may help (integrity/db_replace.h). */
-MUST_USE int driver_open(const struct driver_config *config, struct driver **out, char *text);
+ * On failure, `error` explains the error and what to do. ERR_DATABASE means that the database is
+ * corrupt and a peer's copy may help (integrity/db_replace.h). */
+MUST_USE int driver_open(const struct driver_config *config, struct driver **out,
+                         struct buf *error);
 /* Starts the timers and the background jobs. Before this call, the driver may only be inspected or
  * closed. */
 void driver_start(struct driver *d);

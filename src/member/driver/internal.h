@@ -85,7 +85,7 @@ struct install_job {
     struct db_generation *db;
     uint64_t seed;
     int err;
-    char text[DRIVER_TEXT_BYTES];
+    struct buf error;
 };
 
 /* The background scrub (scrub.c). */

@@ -283,8 +283,11 @@ static void log_done(struct env_job *job)
     }
     if (l->append_err != 0 && !d->is_fenced) {
         l->has_failed = true;
+        struct buf cause = BUF_INIT;
+        wal_error(d->wal, &cause);
         log_error("failed to write the WAL", LOG_STR("dir", d->wal_dir), LOG_ERR(l->append_err),
-                  LOG_STR("detail", wal_error(d->wal)));
+                  LOG_STR("detail", buf_cstr(&cause)));
+        buf_deinit(&cause);
     }
     if (l->did_sync) {
         d->stats.wal_syncs++;
@@ -478,10 +481,11 @@ static void commit_done(struct env_job *job)
         report_space(d);
     }
     if (d->commit.err != 0) {
-        char text[BOLT_ERROR_TEXT_BYTES];
-        backend_error_text(d->db->backend, text, sizeof(text));
+        struct buf cause = BUF_INIT;
+        backend_error(d->db->backend, &cause);
         log_error("failed to commit to the database file", LOG_ERR(d->commit.err),
-                  LOG_STR("detail", text));
+                  LOG_STR("detail", buf_cstr(&cause)));
+        buf_deinit(&cause);
     }
     d->stats.commits++;
     driver_observe(d, DRIVER_COMMIT, d->commit.ns);
@@ -657,8 +661,8 @@ static int run_log_read(struct work_job *w)
     const struct raft_log_read *read = &job->read;
     ensure(job->entries == NULL);
     ensure(read->lo < read->hi);
-    struct wal_error_text detail = {""};
-    struct wal_options o = {.disk = d->env->disk, .dir = d->wal_dir, .detail = &detail};
+    struct buf cause = BUF_INIT;
+    struct wal_options o = {.disk = d->env->disk, .dir = d->wal_dir, .error = &cause};
     struct wal_contents c;
     wal_contents_init(&c);
     int err = wal_read_range(&o, read->lo, read->hi, (size_t)read->bytes_max, &w->cursor, &c);
@@ -667,7 +671,8 @@ static int run_log_read(struct work_job *w)
         job->entry_count = c.count;
     } else {
         log_warn("failed to read old entries from the WAL", LOG_HEX("to", read->to),
-                 LOG_U64("index", read->lo), LOG_ERR(err), LOG_STR("detail", detail.text));
+                 LOG_U64("index", read->lo), LOG_ERR(err), LOG_STR("detail", buf_cstr(&cause)));
+        buf_deinit(&cause);
         wal_contents_deinit(&c);
     }
     return err;
@@ -829,7 +834,7 @@ static void install_run(struct env_job *job)
     FAILPOINT(applyBeforeOpenSnapshot);
     in->err = snap_db_install(d->env->disk, d->snap_dir, index);
     if (in->err == 0) {
-        in->err = db_generation_open(in->db, in->text);
+        in->err = db_generation_open(in->db, &in->error);
         FAILPOINT(applyAfterOpenSnapshot);
     }
     if (in->err == 0 && in->db->schema.consistent_index != index) {
@@ -837,7 +842,7 @@ static void install_run(struct env_job *job)
     }
     if (in->err == 0) {
         backend_committed_index_init(in->db->backend, index, in->db->schema.term);
-        in->err = db_generation_load(in->db, in->seed, in->text);
+        in->err = db_generation_load(in->db, in->seed, &in->error);
     }
     if (in->err == 0) {
         in->err = snap_release_dbs(d->env->disk, d->snap_dir, index);
@@ -854,7 +859,7 @@ static void install_done(struct env_job *job)
     struct core_event ev = {.type = CORE_EV_INSTALLED, .installed = e, .err = in->err};
     if (in->err != 0) {
         log_error("failed to put the leader's database in place", LOG_ERR(in->err),
-                  LOG_STR("detail", in->text));
+                  LOG_STR("detail", buf_cstr(&in->error)));
         driver_step(d, &ev);
         list_push_back(&d->old_dbs, &e->node);
     } else {
@@ -867,6 +872,7 @@ static void install_done(struct env_job *job)
         buf_clear(&d->conf_written);
     }
     db_generation_schema_drop(e);
+    buf_deinit(&in->error);
     in->db = NULL;
     in->install = NULL;
     purge_start(d);
@@ -881,7 +887,6 @@ void driver_install_start(struct driver *d, struct replica_install *install)
     in->db = mem_alloc(sizeof(*in->db));
     db_generation_init(in->db, &d->db_options);
     in->seed = driver_random(d);
-    in->text[0] = 0;
     in->job.run = install_run;
     in->job.done = install_done;
     d->env->exec->ops->submit(d->env->exec, ENV_THREAD_BACKEND, &in->job);

@@ -47,11 +47,12 @@ static void report_corruption(struct driver *d)
     }
     d->stats.corrupt_pages += found.detected - d->scrub.reported;
     d->scrub.reported = found.detected;
-    char text[BOLT_ERROR_TEXT_BYTES];
-    backend_error_text(b, text, sizeof(text));
+    struct buf cause = BUF_INIT;
+    backend_error(b, &cause);
     log_error("the disk does not return the database as it was written",
               LOG_U64("damaged-page-runs", found.detected), LOG_U64("of-them-lost", found.missing),
-              LOG_STR("last", text));
+              LOG_STR("last", buf_cstr(&cause)));
+    buf_deinit(&cause);
     accelerate(d);
 }
 

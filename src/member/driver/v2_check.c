@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "driver/v2_check.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "base/log.h"
@@ -102,7 +101,7 @@ static const char *find_data(struct env_disk *disk, const char *snap_dir, const 
     return is_in_wal ? "WAL" : NULL;
 }
 
-int v2_check_directory(const struct driver_config *config, char *text)
+int v2_check_directory(const struct driver_config *config, struct buf *error)
 {
     char *snap_dir = data_dir_path(config->data_dir, DATA_DIR_SNAP);
     char *wal_dir = data_dir_wal(config->data_dir, config->wal_dir);
@@ -117,9 +116,9 @@ int v2_check_directory(const struct driver_config *config, char *text)
                  LOG_STR("found-in", place));
         return 0;
     }
-    (void)snprintf(text, DRIVER_TEXT_BYTES,
-                   V2_DETECTED ": found in the %s; nothing was changed. " V2_ADVICE
-                               ". Data directory: %s",
-                   place, config->data_dir);
+    buf_printf(error,
+               V2_DETECTED ": found in the %s; nothing was changed. " V2_ADVICE
+                           ". Data directory: %s",
+               place, config->data_dir);
     return ERR_UNSUPPORTED;
 }

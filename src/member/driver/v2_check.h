@@ -17,9 +17,9 @@
 
 /* Checks the newest `.snap` file and the WAL entries after it. Only reads.
  *
- * Returns ERR_UNSUPPORTED, with the reason in `text` (DRIVER_TEXT_BYTES), if they hold v2 data and
- * the configuration does not allow discarding it. Otherwise returns 0, also for unreadable files:
- * the start that follows reports those. Thread: main, before the directory is opened. */
-MUST_USE int v2_check_directory(const struct driver_config *config, char *text);
+ * Returns ERR_UNSUPPORTED, with the reason in `error`, if they hold v2 data and the configuration
+ * does not allow discarding it. Otherwise returns 0, also for unreadable files: the start that
+ * follows reports those. Thread: main, before the directory is opened. */
+MUST_USE int v2_check_directory(const struct driver_config *config, struct buf *error);
 
 #endif

@@ -5,7 +5,6 @@
 #include "driver/wal_replay.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "base/limits.h"
 
@@ -24,7 +23,7 @@ struct replay {
     raft_index last_applied;    /* at the last poll */
     uint32_t idle_ms;           /* time without progress; stalls of the event loop do not count */
     int err;
-    char *text;
+    struct buf *error;
 };
 
 static void on_ready(void *arg)
@@ -35,8 +34,10 @@ static void on_ready(void *arg)
 static void on_fatal(void *arg, int err, const char *text)
 {
     struct replay *r = arg;
-    r->err = err;
-    (void)snprintf(r->text, DRIVER_TEXT_BYTES, "%s", text);
+    if (r->err == 0) {
+        r->err = err;
+        buf_append_cstr(r->error, text);
+    }
 }
 
 static void on_stopped(void *arg)
@@ -89,8 +90,7 @@ static bool poll_progress(struct replay *r)
     }
     if (is_stalled(r, st.applied)) {
         r->err = ERR_TIMED_OUT;
-        (void)snprintf(r->text, DRIVER_TEXT_BYTES, "the log does not go on behind entry %" PRIu64,
-                       st.applied);
+        buf_printf(r->error, "the log does not go on behind entry %" PRIu64, st.applied);
         return true;
     }
     uint64_t other = other_voter(c);
@@ -153,12 +153,13 @@ static struct driver_config config_of(struct replay *r)
     };
 }
 
-int wal_replay_run(const struct wal_replay_config *conf, struct wal_replay_result *out, char *text)
+int wal_replay_run(const struct wal_replay_config *conf, struct wal_replay_result *out,
+                   struct buf *error)
 {
-    struct replay r = {.conf = conf, .timer.fire = on_timer, .text = text};
+    struct replay r = {.conf = conf, .timer.fire = on_timer, .error = error};
     const struct driver_config dc = config_of(&r);
     struct core_status st;
-    int err = driver_open(&dc, &r.driver, text);
+    int err = driver_open(&dc, &r.driver, error);
     if (err != 0) {
         return err;
     }

@@ -98,11 +98,8 @@ static int fail_number(struct slice value, const char *go_type, struct buf *erro
 static int read_integer(struct slice s, int bits, bool is_signed, const char *go_type,
                         uint64_t *out, struct buf *error)
 {
-    char syntax_error[JSON_SCAN_ERROR_BYTES];
     int64_t i = 0;
-    json_validate(s, syntax_error);
-    if (syntax_error[0] != 0) {
-        buf_append_cstr(error, syntax_error);
+    if (json_validate(s, error) != 0) {
         return ERR_MALFORMED;
     }
     s = json_skip_whitespace(s);

@@ -3,6 +3,8 @@
 
 #include <stdio.h>
 
+#include "base/error_text.h"
+
 enum state {
     BEGIN_VALUE,
     BEGIN_VALUE_OR_EMPTY,  /* after '[' */
@@ -345,11 +347,12 @@ static void check_single_value(struct json_scan *s, struct slice in, enum json_s
     }
 }
 
-void json_validate(struct slice in, char error[JSON_SCAN_ERROR_BYTES])
+int json_validate(struct slice in, struct buf *error)
 {
     struct json_scan s;
     json_scan_init(&s);
     check_single_value(&s, in, json_scan_next(&s, in, false));
-    memcpy(error, s.error, sizeof(s.error));
+    int err = s.error[0] == 0 ? 0 : error_append(error, ERR_MALFORMED, "%s", s.error);
     json_scan_deinit(&s);
+    return err;
 }

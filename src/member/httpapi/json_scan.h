@@ -42,8 +42,8 @@ void json_scan_reset(struct json_scan *s);
  * unchanged. `is_end` means that no more input follows. After JSON_SCAN_VALUE, the value is
  * in[s->start, s->offset). */
 enum json_scan_result json_scan_next(struct json_scan *s, struct slice in, bool is_end);
-/* Checks that `in` is exactly one JSON value, as json.Unmarshal does. Sets `error` to Go's message,
- * or to "" if the input is valid. */
-void json_validate(struct slice in, char error[JSON_SCAN_ERROR_BYTES]);
+/* Checks that `in` is exactly one JSON value, as json.Unmarshal does. Returns 0, or ERR_MALFORMED
+ * with Go's message appended to `error`. */
+MUST_USE int json_validate(struct slice in, struct buf *error);
 
 #endif

@@ -2,7 +2,6 @@
 #include "integrity/db_replace.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "base/thread_role.h"
 #include "driver/resync_marker.h"
@@ -43,16 +42,16 @@ static int read_db_info(struct env_disk *disk, const char *path, struct db_info 
 /* ---- the WAL ---- */
 
 static int read_wal(struct db_replace *l, const struct driver_config *dc,
-                    struct raft_snapshot_meta *snap, char *text)
+                    struct raft_snapshot_meta *snap, struct buf *error)
 {
     char *dir = data_dir_wal(dc->data_dir, dc->wal_dir);
-    struct wal_error_text detail = {""};
+    struct buf cause = BUF_INIT;
     const struct wal_options o = {.disk = l->disk,
                                   .dir = dir,
                                   .segment_bytes = dc->wal_segment_bytes,
                                   .encoding = compat_rules(COMPAT_LATEST)->encoding,
                                   .no_sync = dc->no_sync,
-                                  .detail = &detail};
+                                  .error = &cause};
     int err = wal_newest_snapshot(&o, snap);
     if (err == 0) {
         err =
@@ -60,9 +59,9 @@ static int read_wal(struct db_replace *l, const struct driver_config *dc,
     }
     err = err == 0 && !l->contents.has_metadata ? ERR_CORRUPT : err;
     if (err != 0) {
-        (void)snprintf(text, DRIVER_TEXT_BYTES, "the WAL cannot be read either: %s: %s",
-                       err_text(err), detail.text);
+        buf_printf(error, "the WAL cannot be read either: %s: %s", err_text(err), buf_cstr(&cause));
     }
+    buf_deinit(&cause);
     mem_free(dir);
     return err;
 }
@@ -79,7 +78,7 @@ static bool has_other_members(const struct db_replace *l, const struct raft_conf
 }
 
 /* Checks R3, if the corrupt file is still readable enough. */
-static int check_db_not_ahead(struct db_replace *l, char *text)
+static int check_db_not_ahead(struct db_replace *l, struct buf *error)
 {
     struct db_info corrupt = {.index = 0};
     raft_index last = l->min_index + l->contents.count;
@@ -89,30 +88,30 @@ static int check_db_not_ahead(struct db_replace *l, char *text)
     bool is_ahead = corrupt.index > last;
     mem_free(path);
     if (is_ahead) {
-        (void)snprintf(text, DRIVER_TEXT_BYTES,
-                       "the WAL has lost its end, too: it has entries up to %" PRIu64
-                       ", the database up to %" PRIu64,
-                       last, corrupt.index);
+        buf_printf(error,
+                   "the WAL has lost its end, too: it has entries up to %" PRIu64
+                   ", the database up to %" PRIu64,
+                   last, corrupt.index);
     }
     return is_ahead ? ERR_CORRUPT : 0;
 }
 
-int db_replace_open(const struct driver_config *config, struct db_replace *out, char *text)
+int db_replace_open(const struct driver_config *config, struct db_replace *out, struct buf *error)
 {
     struct db_replace l = {.disk = config->env->disk, .data_dir = config->data_dir};
     struct raft_snapshot_meta snap = {0};
     unsigned before = thread_role_set(THREAD_ALL); /* no other thread uses the directory */
     l.snap_dir = data_dir_path(config->data_dir, DATA_DIR_SNAP);
     wal_contents_init(&l.contents);
-    int err = read_wal(&l, config, &snap, text);
+    int err = read_wal(&l, config, &snap, error);
     l.min_index = snap.index;
     l.min_term = snap.term;
     l.ids = l.contents.metadata;
     if (err == 0 && !has_other_members(&l, &snap.conf)) {
-        (void)snprintf(text, DRIVER_TEXT_BYTES, "this is the only member");
+        buf_printf(error, "this is the only member");
         err = ERR_NOT_FOUND;
     }
-    err = err != 0 ? err : check_db_not_ahead(&l, text);
+    err = err != 0 ? err : check_db_not_ahead(&l, error);
     (void)thread_role_set(before);
     if (err != 0) {
         db_replace_close(&l);

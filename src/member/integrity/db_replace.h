@@ -44,10 +44,10 @@ struct db_replace {
 };
 
 /* Locks and reads the WAL. `config` must outlive `out`. Call db_replace_close only after a success.
- * On failure, `text` (DRIVER_TEXT_BYTES) explains why a resync is impossible: ERR_NOT_FOUND for a
- * single member, ERR_CORRUPT for R3, or the WAL's error. */
+ * On failure, `error` explains why a resync is impossible: ERR_NOT_FOUND for a single member,
+ * ERR_CORRUPT for R3, or the WAL's error. */
 MUST_USE int db_replace_open(const struct driver_config *config, struct db_replace *out,
-                             char *text);
+                             struct buf *error);
 /* Returns 0 if the database of the MsgSnap `m` can be used. Returns ERR_GAP if it is too old,
  * ERR_MISMATCH if it has a different history, or ERR_MALFORMED. */
 MUST_USE int db_replace_check(const struct db_replace *l, const struct raft_message *m);

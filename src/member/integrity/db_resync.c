@@ -270,7 +270,7 @@ static void on_timer(struct env_timer *t)
 
 /* ---- start ---- */
 
-static int port_open(struct resync *r, char *text)
+static int port_open(struct resync *r, struct buf *error)
 {
     static const struct strv none = {NULL, 0};
     struct peer_config pc = r->options.peer;
@@ -284,14 +284,14 @@ static int port_open(struct resync *r, char *text)
     pc.arg = r;
     r->transport = peer_transport_create(&pc);
     r->net = net_server_create(&r->options.server);
-    return r->options.listen(r->options.listen_arg, r->net, r->transport, text);
+    return r->options.listen(r->options.listen_arg, r->net, r->transport, error);
 }
 
 int db_resync_start(const struct db_resync_options *o, db_resync_fn on_ended, void *arg,
-                    char text[DRIVER_TEXT_BYTES])
+                    struct buf *error)
 {
     struct resync *r = mem_zalloc(sizeof(*r));
-    int err = db_replace_open(&o->driver, &r->replace, text);
+    int err = db_replace_open(&o->driver, &r->replace, error);
     if (err != 0) {
         mem_free(r);
         return err;
@@ -300,7 +300,7 @@ int db_resync_start(const struct db_resync_options *o, db_resync_fn on_ended, vo
     r->env = o->driver.env;
     r->on_ended = on_ended;
     r->arg = arg;
-    err = port_open(r, text);
+    err = port_open(r, error);
     if (err != 0) {
         resync_free(r);
         return err;

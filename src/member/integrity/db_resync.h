@@ -33,9 +33,9 @@ struct db_resync_options {
     struct peer_config peer;          /* the resync sets the IDs, URLs, directory and callbacks */
     struct net_server_options server; /* of the peer port */
     bool repairs_without_quorum;      /* waives R4 of integrity/db_replace.h */
-    /* Binds the peer URLs on `net`, with the transport's handlers. Describes an error in `text`. */
+    /* Binds the peer URLs on `net`, with the transport's handlers. Errors go to `error`. */
     int (*listen)(const void *arg, struct net_server *net, const struct peer_transport *transport,
-                  char *text);
+                  struct buf *error);
     const void *listen_arg;
 };
 
@@ -43,10 +43,10 @@ struct db_resync_options {
  * arrived. Other errors come from db_replace_install. `text` is borrowed. */
 typedef void (*db_resync_fn)(void *arg, int err, const char *text);
 
-/* Starts a resync, which frees itself when it ends. What `o` points to must outlive it. Returns 0 if on_ended
- * will be called later. Otherwise returns an error of db_replace_open or of listening, described in
- * `text`. */
+/* Starts a resync, which frees itself when it ends. What `o` points to must outlive it. Returns 0
+ * if on_ended will be called later. Otherwise returns an error of db_replace_open or of listening,
+ * described in `error`. */
 MUST_USE int db_resync_start(const struct db_resync_options *o, db_resync_fn on_ended, void *arg,
-                             char text[DRIVER_TEXT_BYTES]);
+                             struct buf *error);
 
 #endif

@@ -3,7 +3,7 @@
  * Parses `--initial-cluster` (name=url,name=url) and validates it for a bootstrap or a join.
  *
  * Errors: functions return ERR_INVALID, or ERR_MISMATCH if the advertised URLs differ, and append
- * etcd's message to *error.
+ * etcd's message to `error`. For initial_cluster_parse, `error` may be NULL.
  * Ownership: the struct owns its strings. Thread: any.
  * See cli.md 1.6; peer-protocol 6.1, 6.2; storage-formats 5.6;
  * test/unit/membership/initial_cluster_test.c.

@@ -60,9 +60,9 @@ struct node {
 };
 
 /* listen.c */
-/* Binds the peer URLs on `net`, with the transport's handlers. An error is described in `text`. */
+/* Binds the peer URLs on `net`, with the transport's handlers. An error is described in `error`. */
 MUST_USE int node_listen_peers(const struct node_config *c, struct net_server *net,
-                               const struct peer_transport *transport, char *text);
+                               const struct peer_transport *transport, struct buf *error);
 /* Pauses or resumes accepting client connections. */
 void node_listeners_pause(struct node *n, bool is_paused);
 /* Logs "serving client traffic ..." for each client listener. */

@@ -3,19 +3,21 @@
  * The member's listeners: which protocols and handlers each URL serves. Client listeners stay
  * paused until the member serves.
  */
-#include <stdio.h>
 #include <string.h>
 
 #include "node/internal.h"
 #include "base/log.h"
 #include "base/url.h"
 
-static int bind_failed(const struct node_config *c, int err, const char *addr, char *text)
+static int bind_failed(const struct node_config *c, int err, const char *addr, struct buf *error)
 {
     bool is_unix = strncmp(addr, "unix:", 5) == 0;
-    (void)snprintf(text, DRIVER_TEXT_BYTES, "listen %s %s: bind: %s", is_unix ? "unix" : "tcp",
-                   is_unix ? addr + 5 : addr,
-                   c->host != NULL ? c->host->error_text() : err_text(err));
+    buf_printf(error, "listen %s %s: bind: ", is_unix ? "unix" : "tcp", is_unix ? addr + 5 : addr);
+    if (c->host != NULL) {
+        c->host->append_errno(error);
+    } else {
+        buf_append_cstr(error, err_text(err));
+    }
     return err;
 }
 
@@ -56,7 +58,7 @@ static void reject_conn(void *arg, struct env_conn *conn)
     conn->ops->close(conn, 0);
 }
 
-static int probe_urls(const struct node_config *c, const struct node_urls *urls, char *text)
+static int probe_urls(const struct node_config *c, const struct node_urls *urls, struct buf *error)
 {
     struct env_listener *bound[NODE_URLS_MAX] = {NULL};
     struct env_net *net = c->env->net;
@@ -69,7 +71,7 @@ static int probe_urls(const struct node_config *c, const struct node_urls *urls,
         url_net_address(urls->items[i], &addr);
         err = net->ops->listen(net, buf_cstr(&addr), &c->net, reject_conn, NULL, &bound[i]);
         if (err != 0) {
-            err = bind_failed(c, err, buf_cstr(&addr), text);
+            err = bind_failed(c, err, buf_cstr(&addr), error);
         }
         buf_deinit(&addr);
     }
@@ -81,16 +83,16 @@ static int probe_urls(const struct node_config *c, const struct node_urls *urls,
     return err;
 }
 
-int node_probe_ports(const struct node_config *c, char text[DRIVER_TEXT_BYTES])
+int node_probe_ports(const struct node_config *c, struct buf *error)
 {
-    int err = probe_urls(c, &c->peer_urls, text);
+    int err = probe_urls(c, &c->peer_urls, error);
     if (err != 0) {
-        log_error("creating peer listener failed", LOG_STR("error", text));
+        log_error("creating peer listener failed", LOG_STR("error", buf_cstr(error)));
         return err;
     }
     const struct node_urls *others[] = {&c->client_urls, &c->client_http_urls, &c->metrics_urls};
     for (size_t i = 0; err == 0 && i < ARRAY_LEN(others); i++) {
-        err = probe_urls(c, others[i], text);
+        err = probe_urls(c, others[i], error);
     }
     return err;
 }
@@ -100,7 +102,7 @@ int node_probe_ports(const struct node_config *c, char text[DRIVER_TEXT_BYTES])
 /* If `n` is not NULL, the listeners are added to its client listeners, which can be paused. */
 static int listen_urls(const struct node_config *c, struct net_server *net,
                        const struct node_urls *urls, const struct net_listen_options *lo,
-                       struct node *n, char *text)
+                       struct node *n, struct buf *error)
 {
     int err = 0;
     for (size_t i = 0; err == 0 && i < urls->count; i++) {
@@ -116,7 +118,7 @@ static int listen_urls(const struct node_config *c, struct net_server *net,
         url_net_address(urls->items[i], &addr);
         err = net_server_listen(net, buf_cstr(&addr), &one, &l);
         if (err != 0) {
-            err = bind_failed(c, err, buf_cstr(&addr), text);
+            err = bind_failed(c, err, buf_cstr(&addr), error);
         } else if (n != NULL) {
             n->listeners[n->listener_count++] = l;
         }
@@ -126,7 +128,7 @@ static int listen_urls(const struct node_config *c, struct net_server *net,
 }
 
 int node_listen_peers(const struct node_config *c, struct net_server *net,
-                      const struct peer_transport *transport, char *text)
+                      const struct peer_transport *transport, struct buf *error)
 {
     struct net_listen_options lo = {
         .accept = NET_ACCEPT_HTTP,
@@ -136,10 +138,10 @@ int node_listen_peers(const struct node_config *c, struct net_server *net,
         .net = c->net,
     };
     lo.handlers = peer_handlers(transport, &lo.handler_count);
-    return listen_urls(c, net, &c->peer_urls, &lo, NULL, text);
+    return listen_urls(c, net, &c->peer_urls, &lo, NULL, error);
 }
 
-static int listen_clients(struct node *n, char *text)
+static int listen_clients(struct node *n, struct buf *error)
 {
     const struct node_config *c = &n->config;
     struct net_server *net = n->parts.net;
@@ -154,25 +156,25 @@ static int listen_clients(struct node *n, char *text)
         .net = c->net,
     };
     lo.handlers = httpapi_handlers(n->httpapi, &lo.handler_count);
-    int err = listen_urls(c, net, &c->client_urls, &lo, n, text);
+    int err = listen_urls(c, net, &c->client_urls, &lo, n, error);
     lo.accept = NET_ACCEPT_HTTP;
     lo.tls = c->client_http_tls;
     if (err == 0) {
-        err = listen_urls(c, net, &c->client_http_urls, &lo, n, text);
+        err = listen_urls(c, net, &c->client_http_urls, &lo, n, error);
     }
     lo.tls = c->metrics_tls;
     lo.handlers = httpapi_metrics_handlers(n->httpapi, &lo.handler_count);
     lo.http_filter = httpapi_metrics_filter;
     lo.http_extra_headers = NULL;
-    return err == 0 ? listen_urls(c, net, &c->metrics_urls, &lo, NULL, text) : err;
+    return err == 0 ? listen_urls(c, net, &c->metrics_urls, &lo, NULL, error) : err;
 }
 
-int node_listen(struct node *n, char text[DRIVER_TEXT_BYTES])
+int node_listen(struct node *n, struct buf *error)
 {
     ensure(n->stage == NODE_OPEN);
-    int err = node_listen_peers(&n->config, n->peer_server, n->parts.transport, text);
+    int err = node_listen_peers(&n->config, n->peer_server, n->parts.transport, error);
     if (err == 0) {
-        err = listen_clients(n, text);
+        err = listen_clients(n, error);
     }
     if (err == 0) {
         node_listeners_pause(n, true);
@@ -185,8 +187,7 @@ int node_listen(struct node *n, char text[DRIVER_TEXT_BYTES])
 
 int node_listen_early(const struct node_config *c, struct net_server *net,
                       const struct net_http_handler *peer_handler,
-                      const struct net_http_handler *checks, size_t check_count,
-                      char text[DRIVER_TEXT_BYTES])
+                      const struct net_http_handler *checks, size_t check_count, struct buf *error)
 {
     const struct {
         const struct node_urls *urls;
@@ -203,7 +204,7 @@ int node_listen_early(const struct node_config *c, struct net_server *net,
         .handler_count = 1,
         .net = c->net,
     };
-    int err = listen_urls(c, net, &c->peer_urls, &lo, NULL, text);
+    int err = listen_urls(c, net, &c->peer_urls, &lo, NULL, error);
     lo.is_peer = false;
     /* a health probe over TLS may negotiate HTTP/2 */
     lo.accept = NET_ACCEPT_HTTP | NET_ACCEPT_GRPC;
@@ -211,7 +212,7 @@ int node_listen_early(const struct node_config *c, struct net_server *net,
     lo.handler_count = check_count;
     for (size_t i = 0; err == 0 && i < ARRAY_LEN(others); i++) {
         lo.tls = others[i].tls;
-        err = listen_urls(c, net, others[i].urls, &lo, NULL, text);
+        err = listen_urls(c, net, others[i].urls, &lo, NULL, error);
     }
     return err;
 }

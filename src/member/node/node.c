@@ -5,8 +5,6 @@
  */
 #include "node/node.h"
 
-#include <stdio.h>
-
 #include "node/internal.h"
 #include "base/limits.h"
 #include "base/log.h"
@@ -222,20 +220,14 @@ void node_stop(struct node *n)
 
 /* ---- components ---- */
 
-static int open_tokens(struct node *n, char *text)
+static int open_tokens(struct node *n, struct buf *error)
 {
     struct auth_tokens_options o = n->config.tokens;
-    struct buf reason = BUF_INIT;
     o.disk = n->config.env->disk;
-    int err = auth_tokens_create(&o, &reason, &n->parts.tokens);
-    if (err != 0) {
-        (void)snprintf(text, DRIVER_TEXT_BYTES, "%s", buf_cstr(&reason));
-    }
-    buf_deinit(&reason);
-    return err;
+    return auth_tokens_create(&o, error, &n->parts.tokens);
 }
 
-static int open_driver(struct node *n, char *text)
+static int open_driver(struct node *n, struct buf *error)
 {
     struct driver_config dc = n->config.driver;
     dc.env = n->config.env;
@@ -247,7 +239,7 @@ static int open_driver(struct node *n, char *text)
     dc.on_fenced_flushed = backup_stop;
     node_hooks_set(&dc);
     dc.arg = n;
-    return driver_open(&dc, &n->parts.driver, text);
+    return driver_open(&dc, &n->parts.driver, error);
 }
 
 static bool on_backup_status(void *arg, uint64_t requests, struct buf *out)
@@ -359,7 +351,7 @@ static void make_rpc(struct node *n)
     n->parts.net = net_server_create(&ro);
 }
 
-static int open_backup(struct node *n, char *text)
+static int open_backup(struct node *n, struct buf *error)
 {
     const struct node_config *c = &n->config;
     struct backup_agent_options o = {
@@ -381,19 +373,19 @@ static int open_backup(struct node *n, char *text)
         .arg = c->arg,
     };
     o.to.env = c->env;
-    return backup_agent_open(&o, &n->parts.backup, text);
+    return backup_agent_open(&o, &n->parts.backup, error);
 }
 
-int node_open(const struct node_config *config, struct node **out, char text[DRIVER_TEXT_BYTES])
+int node_open(const struct node_config *config, struct node **out, struct buf *error)
 {
     struct node *n = mem_zalloc(sizeof(*n));
     n->config = *config;
-    int err = open_tokens(n, text);
+    int err = open_tokens(n, error);
     if (err != 0) {
         mem_free(n);
         return err;
     }
-    err = open_driver(n, text);
+    err = open_driver(n, error);
     if (err != 0) {
         auth_tokens_destroy(n->parts.tokens);
         mem_free(n);
@@ -418,7 +410,7 @@ int node_open(const struct node_config *config, struct node **out, char text[DRI
     make_checker(n);
     make_service(n);
     make_rpc(n);
-    err = open_backup(n, text);
+    err = open_backup(n, error);
     if (err != 0) {
         node_close(n);
         return err;

@@ -67,7 +67,7 @@ struct node_urls {
  * simulator. */
 struct node_host {
     struct httpapi_process process;
-    const char *(*error_text)(void); /* of the last failed system call */
+    void (*append_errno)(struct buf *error); /* see os_append_errno */
     bool (*address_has_name)(const char *address, const char *names, size_t names_len);
 };
 
@@ -162,7 +162,7 @@ struct node_parts {
 
 /* Binds and releases every listen address, to detect conflicts before the data directory is
  * touched. Returns 0 or the listen error. */
-MUST_USE int node_probe_ports(const struct node_config *config, char text[DRIVER_TEXT_BYTES]);
+MUST_USE int node_probe_ports(const struct node_config *config, struct buf *error);
 
 /* Listens on `net` before the member exists. The peer URLs serve `peer_handler`, and all other URLs
  * serve the health handlers `checks`. Close `net` before node_listen. Returns 0 or the listen
@@ -170,19 +170,18 @@ MUST_USE int node_probe_ports(const struct node_config *config, char text[DRIVER
 MUST_USE int node_listen_early(const struct node_config *config, struct net_server *net,
                                const struct net_http_handler *peer_handler,
                                const struct net_http_handler *checks, size_t check_count,
-                               char text[DRIVER_TEXT_BYTES]);
+                               struct buf *error);
 
 /* Replaces a corrupt database with another member's, before node_open. `config` must outlive the
  * resync. Results and errors are those of db_resync_start. */
 MUST_USE int node_resync_start(const struct node_config *config, db_resync_fn on_ended, void *arg,
-                               char text[DRIVER_TEXT_BYTES]);
+                               struct buf *error);
 
 /* Opens the data directory and creates all components. Blocks. Returns 0, an error of driver_open,
  * or an error for invalid token or backup settings. Free the node with node_close. */
-MUST_USE int node_open(const struct node_config *config, struct node **out,
-                       char text[DRIVER_TEXT_BYTES]);
+MUST_USE int node_open(const struct node_config *config, struct node **out, struct buf *error);
 /* Binds all sockets. After an error, only node_close may follow. */
-MUST_USE int node_listen(struct node *n, char text[DRIVER_TEXT_BYTES]);
+MUST_USE int node_listen(struct node *n, struct buf *error);
 /* Starts the member after node_listen. on_serving follows when it is ready. */
 void node_start(struct node *n);
 /* Starts a graceful shutdown; on_ended follows later. Idempotent. The node must have been

@@ -317,13 +317,13 @@ static struct net_server_options server_options_of(const struct node_config *c)
 }
 
 static int listen_for_resync(const void *config, struct net_server *net,
-                             const struct peer_transport *transport, char *text)
+                             const struct peer_transport *transport, struct buf *error)
 {
-    return node_listen_peers(config, net, transport, text);
+    return node_listen_peers(config, net, transport, error);
 }
 
 int node_resync_start(const struct node_config *config, db_resync_fn on_ended, void *arg,
-                      char text[DRIVER_TEXT_BYTES])
+                      struct buf *error)
 {
     struct db_resync_options o = {.driver = config->driver,
                                   .peer = peer_config_of(config),
@@ -332,7 +332,7 @@ int node_resync_start(const struct node_config *config, db_resync_fn on_ended, v
                                   .listen = listen_for_resync,
                                   .listen_arg = config};
     o.driver.env = config->env;
-    return db_resync_start(&o, on_ended, arg, text);
+    return db_resync_start(&o, on_ended, arg, error);
 }
 
 void node_peers_open(struct node *n)

@@ -4,6 +4,7 @@
  */
 #include "restore/new_cluster.h"
 
+#include "base/error_text.h"
 #include "base/hash.h"
 #include "bolt/bolt.h"
 #include "membership/initial_cluster.h"
@@ -41,11 +42,12 @@ static int members_text(struct bolt_tx *tx, struct buf *out)
 int restore_members_read(struct env_disk *disk, const char *file, struct buf *out,
                          struct buf *error)
 {
-    char text[BOLT_ERROR_TEXT_BYTES] = "";
+    struct buf cause = BUF_INIT;
     struct bolt_tx *tx;
-    int err = bolt_open_readonly(disk, file, text, &tx);
+    int err = bolt_open_readonly(disk, file, &cause, &tx);
     if (err != 0) {
-        buf_printf(error, "cannot open %s: %s", file, text[0] != '\0' ? text : err_text(err));
+        buf_printf(error, "cannot open %s: %s", file, error_cstr(&cause, err));
+        buf_deinit(&cause);
         return err;
     }
     err = members_text(tx, out);

@@ -10,6 +10,7 @@
 #include "env/data_dir.h"
 #include "snap/snap.h"
 #include "wal/wal.h"
+#include "base/error_text.h"
 
 struct dir_reader {
     const struct offline_member_dirs *dirs;
@@ -34,12 +35,14 @@ static int check_data_dir(struct dir_reader *r)
     const char *dir = r->dirs->data_dir;
     struct env_stat st;
     if (disk->ops->stat(disk, dir, &st) != 0) {
-        buf_printf(r->error, "cannot read %s: %s", dir, disk->ops->last_error_text(disk));
+        buf_printf(r->error, "cannot read %s: ", dir);
+        env_disk_error(disk, r->error);
         return ERR_NOT_FOUND;
     }
     int err = disk->ops->stat(disk, r->db_path, &st);
     if (err == ERR_ACCESS) {
-        buf_printf(r->error, "cannot read %s: %s", r->db_path, disk->ops->last_error_text(disk));
+        buf_printf(r->error, "cannot read %s: ", r->db_path);
+        env_disk_error(disk, r->error);
         return err;
     }
     if (err != 0) {
@@ -60,15 +63,15 @@ static int check_data_dir(struct dir_reader *r)
 
 static int db_open_readonly(struct dir_reader *r, const char *path, struct bolt_tx **out)
 {
-    char text[BOLT_ERROR_TEXT_BYTES] = "";
+    struct buf cause = BUF_INIT;
     struct env_disk *disk = r->dirs->disk;
-    int err = bolt_open_readonly(disk, path, text, out);
+    int err = bolt_open_readonly(disk, path, &cause, out);
     if (err == ERR_LOCKED) {
         buf_printf(r->error, "a member runs on %s: stop it first", r->dirs->data_dir);
     } else if (err != 0) {
-        buf_printf(r->error, "cannot read the database %s: %s", path,
-                   text[0] != '\0' ? text : err_text(err));
+        buf_printf(r->error, "cannot read the database %s: %s", path, error_cstr(&cause, err));
     }
+    buf_deinit(&cause);
     return err;
 }
 
@@ -119,8 +122,8 @@ static int report_wal_error(struct dir_reader *r, int err, const char *text)
 
 static int snapshot_find(struct dir_reader *r)
 {
-    struct wal_error_text detail = {""};
-    const struct wal_options o = {.disk = r->dirs->disk, .dir = r->wal_dir, .detail = &detail};
+    struct buf cause = BUF_INIT;
+    const struct wal_options o = {.disk = r->dirs->disk, .dir = r->wal_dir, .error = &cause};
     if (!wal_exists(o.disk, o.dir)) {
         buf_printf(
             r->error,
@@ -130,7 +133,9 @@ static int snapshot_find(struct dir_reader *r)
         return ERR_NOT_FOUND;
     }
     int err = wal_newest_snapshot(&o, &r->snap);
-    return err == 0 ? 0 : report_wal_error(r, err, detail.text);
+    err = err == 0 ? 0 : report_wal_error(r, err, buf_cstr(&cause));
+    buf_deinit(&cause);
+    return err;
 }
 
 static void summarize_wal(struct offline_member *s, const struct wal_contents *c,
@@ -152,20 +157,24 @@ static void summarize_wal(struct offline_member *s, const struct wal_contents *c
 
 static int read_wal(struct dir_reader *r)
 {
-    struct wal_error_text detail = {""};
-    const struct wal_options o = {.disk = r->dirs->disk, .dir = r->wal_dir, .detail = &detail};
+    struct buf cause = BUF_INIT;
+    const struct wal_options o = {.disk = r->dirs->disk, .dir = r->wal_dir, .error = &cause};
     struct wal_contents c;
     struct wal *w;
     int err = wal_open(&o, (struct raft_entry_id){r->snap.term, r->snap.index}, false, &w);
     if (err != 0) {
-        return report_wal_error(r, err, detail.text);
+        err = report_wal_error(r, err, buf_cstr(&cause));
+        buf_deinit(&cause);
+        return err;
     }
     wal_contents_init(&c);
     err = wal_read_all(w, &c);
     /* a missing snapshot record is acceptable */
     err = err == ERR_NOT_FOUND && c.has_metadata ? 0 : err;
     if (err != 0) {
-        err = report_wal_error(r, err, wal_error(w));
+        wal_error(w, &cause);
+        err = report_wal_error(r, err, buf_cstr(&cause));
+        buf_deinit(&cause);
     } else if (!c.has_metadata) {
         err = report_wal_error(r, ERR_CORRUPT, "it does not say whose it is");
     } else {

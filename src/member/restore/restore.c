@@ -18,6 +18,7 @@
 #include <inttypes.h>
 
 #include "backend/backend.h"
+#include "base/error_text.h"
 #include "base/gocompat.h"
 #include "base/hash.h"
 #include "base/log.h"
@@ -304,24 +305,17 @@ static int change_db(struct restore *r, struct bolt_tx *tx)
     return err;
 }
 
-static int fail_db(struct restore *r, int err, const char *detail)
-{
-    buf_printf(r->error, "failed to open database: %s", detail[0] != '\0' ? detail : err_text(err));
-    return err;
-}
-
 static int write_db(struct restore *r)
 {
-    char detail[BOLT_ERROR_TEXT_BYTES] = "";
+    struct buf cause = BUF_INIT;
     struct bolt_db *db;
     struct bolt_tx *tx;
-    struct bolt_options opts = {.disk = r->conf->disk,
-                                .path = r->dir.tmp_db_path,
-                                .error_text = detail,
-                                .error_text_size = sizeof(detail)};
+    struct bolt_options opts = {.disk = r->conf->disk, .path = r->dir.tmp_db_path, .error = &cause};
     int err = bolt_db_open(&opts, &db);
     if (err != 0) {
-        return fail_db(r, err, detail);
+        buf_printf(r->error, "failed to open database: %s", error_cstr(&cause, err));
+        buf_deinit(&cause);
+        return err;
     }
     err = bolt_tx_begin(db, true, &tx);
     if (err == 0) {
@@ -329,8 +323,9 @@ static int write_db(struct restore *r)
         if (err != 0) {
             bolt_tx_rollback(tx);
         } else if ((err = bolt_tx_commit_twice(tx)) != 0) {
-            bolt_db_error(db, detail, sizeof(detail));
-            err = fail_err(r, err, detail);
+            bolt_db_error(db, &cause);
+            err = fail_err(r, err, buf_cstr(&cause));
+            buf_deinit(&cause);
         }
     } else {
         err = fail_err(r, err, "cannot change the database");
@@ -353,9 +348,9 @@ static int save_snap(struct restore *r, const struct member_bootstrap *b)
 
 static int write_wal(struct restore *r)
 {
-    struct wal_error_text detail = {""};
+    struct buf cause = BUF_INIT;
     struct wal_options opts = {
-        .disk = r->conf->disk, .dir = r->dir.wal_dir, .encoding = r->emission, .detail = &detail};
+        .disk = r->conf->disk, .dir = r->dir.wal_dir, .encoding = r->emission, .error = &cause};
     struct wal_metadata metadata = {.node_id = r->local_id, .cluster_id = r->cluster_id};
     struct member_bootstrap b;
     struct wal *w;
@@ -376,8 +371,8 @@ static int write_wal(struct restore *r)
     }
     member_bootstrap_deinit(&b);
     if (err != 0) {
-        buf_printf(r->error, "cannot write the log: %s",
-                   detail.text[0] != '\0' ? detail.text : err_text(err));
+        buf_printf(r->error, "cannot write the log: %s", error_cstr(&cause, err));
+        buf_deinit(&cause);
     }
     return err;
 }

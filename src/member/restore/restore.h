@@ -13,8 +13,8 @@
 /* Fields without a comment correspond to the flags of `etcdutl snapshot restore`. */
 struct restore_conf {
     struct env_disk *disk;
-    /* describes the last failed disk call; NULL: use the error code's text */
-    const char *(*disk_error)(void);
+    /* appends the reason for the last failed disk call; NULL: use the error code's text */
+    void (*append_errno)(struct buf *error);
     const char *file;
     const char *name;
     const char *initial_cluster;

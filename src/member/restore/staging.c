@@ -47,8 +47,12 @@ static void paths_deinit(struct paths *p)
 static int fail(const struct restore_staging *b, struct buf *error, int err, const char *what,
                 const char *path)
 {
-    buf_printf(error, "cannot %s %s: %s", what, path,
-               b->disk_error != NULL ? b->disk_error() : err_text(err));
+    buf_printf(error, "cannot %s %s: ", what, path);
+    if (b->append_errno != NULL) {
+        b->append_errno(error);
+    } else {
+        buf_append_cstr(error, err_text(err));
+    }
     return err;
 }
 
@@ -147,7 +151,7 @@ int restore_staging_build(const struct restore_staging *b, const struct restore_
     struct restore_conf c = *conf;
     char *staged_dir = restore_staging_data_dir(b);
     c.disk = b->disk;
-    c.disk_error = b->disk_error;
+    c.append_errno = b->append_errno;
     c.data_dir = staged_dir;
     c.wal_dir = "";
     int err = restore_snapshot(&c, error);

@@ -33,7 +33,7 @@ enum { RESTORE_PLAN_BYTES_MAX = 1 << 20 };
 
 struct restore_staging {
     struct env_disk *disk;
-    const char *(*disk_error)(void); /* as in restore_conf */
+    void (*append_errno)(struct buf *error); /* as in restore_conf */
     const char *data_dir;
     const char *wal_dir; /* "": inside the data directory */
 };

@@ -14,8 +14,12 @@ enum { DIR_MODE = 0700 };
 int restore_target_dir_fail(const struct restore_target_dir *p, struct buf *error, int err,
                             const char *op, const char *path)
 {
-    buf_printf(error, "%s %s: %s", op, path,
-               p->disk_error != NULL ? p->disk_error() : err_text(err));
+    buf_printf(error, "%s %s: ", op, path);
+    if (p->append_errno != NULL) {
+        p->append_errno(error);
+    } else {
+        buf_append_cstr(error, err_text(err));
+    }
     return err;
 }
 
@@ -26,7 +30,7 @@ void restore_target_dir_init(struct restore_target_dir *p, const struct restore_
     const char *data_dir = conf->data_dir[0] != '\0' ? conf->data_dir : buf_cstr(&name);
     *p = (struct restore_target_dir){
         .disk = conf->disk,
-        .disk_error = conf->disk_error,
+        .append_errno = conf->append_errno,
         .data_dir = mem_strdup(data_dir),
         .wal_dir = data_dir_wal(data_dir, conf->wal_dir),
         .snap_dir = data_dir_path(data_dir, DATA_DIR_SNAP),

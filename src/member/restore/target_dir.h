@@ -28,7 +28,7 @@
 
 struct restore_target_dir {
     struct env_disk *disk;
-    const char *(*disk_error)(void);
+    void (*append_errno)(struct buf *error);
     char *data_dir;
     char *wal_dir;
     char *snap_dir;

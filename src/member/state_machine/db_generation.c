@@ -1,24 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "state_machine/db_generation.h"
 
-#include <stdarg.h>
-#include <stdio.h>
-
 #include "base/bytes.h"
+#include "base/error_text.h"
 #include "base/thread_role.h"
 #include "base/log.h"
 #include "env/data_dir.h"
 #include "env/env.h"
-
-PRINTF_LIKE(3, 4) static int format_error(char *error_text, int err, const char *fmt, ...)
-{
-    ensure(err != 0);
-    va_list ap;
-    va_start(ap, fmt);
-    (void)vsnprintf(error_text, DB_GENERATION_ERROR_BYTES, fmt, ap);
-    va_end(ap);
-    return err;
-}
 
 void db_generation_init(struct db_generation *e, const struct db_generation_options *options)
 {
@@ -45,13 +33,13 @@ static void records_drop(struct db_generation *e)
     e->records = NULL;
 }
 
-static int open_backend(struct db_generation *e, char *error_text)
+static int open_backend(struct db_generation *e, struct buf *error)
 {
     ensure(e->backend == NULL);
     ensure(e->records == NULL);
     const struct db_generation_options *opts = e->options;
     char *path = data_dir_db_from_snap(opts->dir);
-    char error[BOLT_ERROR_TEXT_BYTES] = "";
+    struct buf cause = BUF_INIT;
     e->index_dir = data_dir_cairn_from_snap(opts->dir);
     e->records = mvcc_loader_create(opts->disk, e->index_dir);
     const struct bolt_item_visitor items = {.bucket = SCHEMA_BUCKET_NAMES[SCHEMA_KEY],
@@ -76,24 +64,23 @@ static int open_backend(struct db_generation *e, char *error_text)
         .on_batch_arg = (void *)(uintptr_t)opts,
         .items = &items,
         .force_freelist_scan = opts->force_freelist_scan,
-        .error_text = error,
-        .error_text_size = sizeof(error),
+        .error = &cause,
     };
     int err = backend_open(&o, &e->backend);
     if (err == ERR_LOCKED) {
-        err =
-            format_error(error_text, err,
-                         "the data directory %s is in use: another process holds %s; stop it first",
-                         opts->data_dir, path);
+        err = error_append(
+            error, err, "the data directory %s is in use: another process holds %s; stop it first",
+            opts->data_dir, path);
     } else if (err != 0) {
-        err = format_error(
-            error_text, err,
+        err = error_append(
+            error, err,
             "cannot open the database %s: %s: %s; keep the file, and " DB_GENERATION_RECOVERY_HINT,
-            path, err_text(err), error);
+            path, err_text(err), buf_cstr(&cause));
+        buf_deinit(&cause);
     }
     if (err == 0 && backend_has_record_mismatch(e->backend)) {
-        err = format_error(
-            error_text, ERR_CORRUPT,
+        err = error_append(
+            error, ERR_CORRUPT,
             "cannot open the database %s: its records do not match the checksum of its last "
             "commit; keep the file, and " DB_GENERATION_RECOVERY_HINT,
             path);
@@ -104,18 +91,20 @@ static int open_backend(struct db_generation *e, char *error_text)
 
 /* Formats an error about bucket `what`, with the backend's description of the page if there is
  * one. */
-static int report_corrupt_bucket(const struct db_generation *e, char *error_text, int err,
+static int report_corrupt_bucket(const struct db_generation *e, struct buf *error, int err,
                                  const char *what)
 {
-    char error[BOLT_ERROR_TEXT_BYTES] = "";
-    backend_error_text(e->backend, error, sizeof(error));
-    return format_error(error_text, err,
-                        "the database %s/db has a damaged bucket %s: %s%s%s; keep the file, "
-                        "and " DB_GENERATION_RECOVERY_HINT,
-                        e->options->dir, what, err_text(err), error[0] != 0 ? ": " : "", error);
+    struct buf cause = BUF_INIT;
+    backend_error(e->backend, &cause);
+    buf_printf(error,
+               "the database %s/db has a damaged bucket %s: %s%s%s; keep the file, "
+               "and " DB_GENERATION_RECOVERY_HINT,
+               e->options->dir, what, err_text(err), cause.len > 0 ? ": " : "", buf_cstr(&cause));
+    buf_deinit(&cause);
+    return err;
 }
 
-static int load_schema(struct db_generation *e, char *error_text)
+static int load_schema(struct db_generation *e, struct buf *error)
 {
     ensure(!e->has_schema);
     struct backend_view *v = backend_view_pin(e->backend);
@@ -123,20 +112,18 @@ static int load_schema(struct db_generation *e, char *error_text)
     e->has_schema = true;
     backend_view_unpin(v);
     if (err != 0) {
-        return report_corrupt_bucket(e, error_text, err, e->schema.failed_bucket);
+        return report_corrupt_bucket(e, error, err, e->schema.failed_bucket);
     }
     err = membership_load(&e->members, &e->schema);
-    return err == 0
-               ? 0
-               : report_corrupt_bucket(e, error_text, err, SCHEMA_BUCKET_NAMES[SCHEMA_MEMBERS]);
+    return err == 0 ? 0 : report_corrupt_bucket(e, error, err, SCHEMA_BUCKET_NAMES[SCHEMA_MEMBERS]);
 }
 
-int db_generation_open(struct db_generation *e, char *error_text)
+int db_generation_open(struct db_generation *e, struct buf *error)
 {
     /* no other thread has the generation yet, so this one acts in every role */
     unsigned old_role = thread_role_set(THREAD_ALL);
-    int err = open_backend(e, error_text);
-    err = err == 0 ? load_schema(e, error_text) : err;
+    int err = open_backend(e, error);
+    err = err == 0 ? load_schema(e, error) : err;
     (void)thread_role_set(old_role);
     return err;
 }
@@ -157,7 +144,7 @@ static int load_leases(struct db_generation *e)
     return err;
 }
 
-static int load_auth(struct db_generation *e, char *error_text)
+static int load_auth(struct db_generation *e, struct buf *error)
 {
     ensure(e->auth == NULL);
     const char *bucket = "";
@@ -165,7 +152,7 @@ static int load_auth(struct db_generation *e, char *error_text)
     e->auth = auth_store_create(e->backend, e->options->tokens);
     int err = auth_store_load(e->auth, backend_view_tx(v), &bucket);
     backend_view_unpin(v);
-    return err == 0 ? 0 : report_corrupt_bucket(e, error_text, err, bucket);
+    return err == 0 ? 0 : report_corrupt_bucket(e, error, err, bucket);
 }
 
 /* Keeps the reference to the index file that the load used, until a newer file replaces it. */
@@ -186,7 +173,7 @@ static void adopt_index_file(struct db_generation *e)
     }
 }
 
-int db_generation_load(struct db_generation *e, uint64_t seed, char *error_text)
+int db_generation_load(struct db_generation *e, uint64_t seed, struct buf *error)
 {
     ensure(e->store == NULL);
     ensure(e->lessor == NULL);
@@ -223,8 +210,8 @@ int db_generation_load(struct db_generation *e, uint64_t seed, char *error_text)
         adopt_index_file(e);
     }
     records_drop(e);
-    err = err == 0 ? load_auth(e, error_text)
-                   : report_corrupt_bucket(e, error_text, err, SCHEMA_BUCKET_NAMES[SCHEMA_KEY]);
+    err = err == 0 ? load_auth(e, error)
+                   : report_corrupt_bucket(e, error, err, SCHEMA_BUCKET_NAMES[SCHEMA_KEY]);
     (void)thread_role_set(old_role);
     return err;
 }

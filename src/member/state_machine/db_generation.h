@@ -26,8 +26,6 @@
     "put a new member in its place (cairnctl member replace), or restore a snapshot if it is the " \
     "only one"
 
-enum { DB_GENERATION_ERROR_BYTES = 512 };
-
 /* The options, and everything that they point to, must outlive the generation. */
 struct db_generation_options {
     struct env_disk *disk;
@@ -77,13 +75,13 @@ struct db_generation {
 
 /* Initializes a closed generation. */
 void db_generation_init(struct db_generation *e, const struct db_generation_options *options);
-/* Opens the file and loads its schema and members. On failure, writes a message to `error_text`
- * (DB_GENERATION_ERROR_BYTES) and returns the error; ERR_LOCKED means that another process uses the
- * file. Call db_generation_close even after a failure. */
-MUST_USE int db_generation_open(struct db_generation *e, char *error_text);
+/* Opens the file and loads its schema and members. On failure, appends a message to `error` and
+ * returns the error; ERR_LOCKED means that another process uses the file. Call db_generation_close
+ * even after a failure. */
+MUST_USE int db_generation_open(struct db_generation *e, struct buf *error);
 /* Loads leases, keys, users and roles, after db_generation_open. `seed` is used for
  * lessor_options.hash_seed and for index file IDs. Reports errors like db_generation_open. */
-MUST_USE int db_generation_load(struct db_generation *e, uint64_t seed, char *error_text);
+MUST_USE int db_generation_load(struct db_generation *e, uint64_t seed, struct buf *error);
 /* Frees `schema`, once the state machine has been created from it. */
 void db_generation_schema_drop(struct db_generation *e);
 /* Returns true while range plans, views or hashes of this generation are open. The generation must

@@ -36,9 +36,12 @@ int file_task_fail(struct file_task *t, int err, const char *action, const char 
     for (size_t i = 0; i < ARRAY_LEN(advice_table); i++) {
         a = advice_table[i].disk_err == err ? advice_table[i] : a;
     }
-    return objstore_result_fail(&t->result, a.err, "%s: cannot %s %s: %s; %s", t->url, action,
-                                name[0] == '\0' ? "the folder" : name,
-                                disk->ops->last_error_text(disk), a.text);
+    struct buf cause = BUF_INIT;
+    env_disk_error(disk, &cause);
+    err = objstore_result_fail(&t->result, a.err, "%s: cannot %s %s: %s; %s", t->url, action,
+                               name[0] == '\0' ? "the folder" : name, buf_cstr(&cause), a.text);
+    buf_deinit(&cause);
+    return err;
 }
 
 int file_task_root_check(struct file_task *t)

@@ -210,8 +210,8 @@ void s3_config_load(const struct objstore_options *o, struct s3_config *out)
     /* The credential chain reports an unreadable credentials file. */
     (void)file_load(&l, &l.credentials, "AWS_SHARED_CREDENTIALS_FILE", "credentials");
     if (file_load(&l, &l.config, "AWS_CONFIG_FILE", "config") != 0) {
-        buf_printf(&out->error, "cannot read AWS_CONFIG_FILE %s: %s", buf_cstr(&l.config.path),
-                   o->env->disk->ops->last_error_text(o->env->disk));
+        buf_printf(&out->error, "cannot read AWS_CONFIG_FILE %s: ", buf_cstr(&l.config.path));
+        env_disk_error(o->env->disk, &out->error);
     }
     struct slice style = file_value(&l.config, "s3", "addressing_style");
     out->style = slice_equal_cstr(style, "auto") ? NULL : copy(style);

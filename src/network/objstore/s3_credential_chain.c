@@ -69,11 +69,16 @@ static int file_read(const struct s3_credential_chain *chain, const char *file, 
 {
     struct env_disk *disk = chain->env->disk;
     int err = env_read_file(disk, file, FILE_BYTES_MAX, out);
-    return err == 0 ? 0
-                    : objstore_result_fail(result, ERR_ACCESS,
-                                           "%s: cannot read the credentials in %s: %s; the user of "
-                                           "this process must be able to",
-                                           chain->url, file, disk->ops->last_error_text(disk));
+    if (err != 0) {
+        struct buf cause = BUF_INIT;
+        env_disk_error(disk, &cause);
+        err = objstore_result_fail(result, ERR_ACCESS,
+                                   "%s: cannot read the credentials in %s: %s; the user of "
+                                   "this process must be able to",
+                                   chain->url, file, buf_cstr(&cause));
+        buf_deinit(&cause);
+    }
+    return err;
 }
 
 static int section_read(const struct s3_credential_chain *chain, struct s3_credentials *out,

@@ -13,13 +13,17 @@
 /* Formats the error as Go does: "open /x: no such file or directory". */
 static void read_error(struct env_disk *d, const char *path, int err, struct buf *error)
 {
-    const char *why =
-        err == ERR_TOO_LARGE || d->ops->last_error_text == NULL ? "" : d->ops->last_error_text(d);
-    if (why[0] == '\0') {
-        why = err_text(err);
+    buf_printf(error, "open %s: ", path);
+    size_t start = error->len;
+    if (err != ERR_TOO_LARGE) {
+        env_disk_error(d, error);
     }
-    char first = why[0] >= 'A' && why[0] <= 'Z' ? (char)(why[0] + ('a' - 'A')) : why[0];
-    buf_printf(error, "open %s: %c%s", path, first, first == '\0' ? "" : why + 1);
+    if (error->len == start) {
+        buf_append_cstr(error, err_text(err));
+    }
+    if (error->data[start] >= 'A' && error->data[start] <= 'Z') {
+        error->data[start] += 'a' - 'A';
+    }
 }
 
 int tls_files_read(struct env_disk *d, const char *const paths[TLS_FILE_COUNT],

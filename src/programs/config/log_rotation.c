@@ -90,11 +90,11 @@ static void read_object(struct json_reader *r, struct values *v, struct buf *err
 
 static int parse(const char *text, struct values *v, struct buf *error)
 {
-    char reason[JSON_SCAN_ERROR_BYTES];
+    struct buf cause = BUF_INIT;
     struct json_reader r;
-    json_validate(slice_cstr(text), reason);
-    if (reason[0] != '\0') {
-        buf_printf(error, "improperly formatted log rotation config: %s", reason);
+    if (json_validate(slice_cstr(text), &cause) != 0) {
+        buf_printf(error, "improperly formatted log rotation config: %s", buf_cstr(&cause));
+        buf_deinit(&cause);
         return ERR_INVALID;
     }
     json_init(&r, slice_cstr(text));

@@ -205,9 +205,11 @@ int config_load_file(struct flags *f, struct env_disk *disk, const char *path, s
     struct buf content = BUF_INIT;
     int rc = RC_ERROR;
     int err = env_read_file(disk, path, CONFIG_FILE_BYTES_MAX, &content);
-    if (err != 0) {
-        buf_printf(error, "open %s: %s", path,
-                   err == ERR_TOO_LARGE ? "larger than 1 MiB" : os_last_error_text_go());
+    if (err == ERR_TOO_LARGE) {
+        buf_printf(error, "open %s: larger than 1 MiB", path);
+    } else if (err != 0) {
+        buf_printf(error, "open %s: ", path);
+        os_append_errno(error);
     } else if ((err = flags_apply_file(f, buf_slice(&content), error)) == ERR_UNSUPPORTED) {
         bool is_panic = strncmp(buf_cstr(error), "panic: ", 7) == 0;
         buf_append_byte(error, '\n');

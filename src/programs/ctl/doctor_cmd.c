@@ -81,7 +81,8 @@ static int write_bundle(struct doctor_collector *col, const struct doctor_findin
     if (!bundle_finish(&b, &file)) {
         rc = cli_fail(&c->fail, CLI_RC_ERROR, "%s", err_text(ERR_NOMEM));
     } else if (env_write_file(c->env->disk, path, buf_slice(&file), BUNDLE_MODE) != 0) {
-        rc = cli_fail(&c->fail, CLI_RC_ERROR, "cannot write %s: %s", path, os_last_error_text_go());
+        rc = cli_fail(&c->fail, CLI_RC_ERROR, "cannot write %s: ", path);
+        os_append_errno(&c->fail.text);
     } else {
         buf_printf(&c->err,
                    "%s: what the members say of themselves; no keys, no values, no secrets\n",

@@ -8,6 +8,7 @@
 
 #include "backup/key_history.h"
 #include "base/err.h"
+#include "base/error_text.h"
 #include "base/gocompat.h"
 #include "utl/kube.h"
 
@@ -35,8 +36,8 @@ void ctl_recovery_point_deinit(struct ctl_recovery_point *s)
 
 static int file_open(struct ctl_recovery_point *s, struct backup_cmd *b)
 {
-    char text[BOLT_ERROR_TEXT_BYTES] = "";
-    int err = bolt_open_readonly(b->env->disk, s->file, text, &s->tx);
+    struct buf cause = BUF_INIT;
+    int err = bolt_open_readonly(b->env->disk, s->file, &cause, &s->tx);
     if (err != 0) {
         s->tx = NULL;
     } else {
@@ -44,8 +45,8 @@ static int file_open(struct ctl_recovery_point *s, struct backup_cmd *b)
         s->reader = err == 0 ? s->reader : NULL;
     }
     if (err != 0) {
-        buf_printf(b->error, "cannot read what the backup gave: %s",
-                   text[0] != '\0' ? text : err_text(err));
+        buf_printf(b->error, "cannot read what the backup gave: %s", error_cstr(&cause, err));
+        buf_deinit(&cause);
     }
     return err;
 }

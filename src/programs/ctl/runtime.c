@@ -110,13 +110,18 @@ static int fail_exec(struct ctl *c, const char *name, int err)
 {
     ensure(name != NULL);
     if (strchr(name, '/') != NULL) {
-        return cli_fail(&c->fail, CLI_RC_ERROR, "fork/exec %s: %s", name, os_last_error_text_go());
+        (void)cli_fail(&c->fail, CLI_RC_ERROR, "fork/exec %s: ", name);
+        os_append_errno(&c->fail.text);
+        return CLI_RC_ERROR;
     }
     (void)cli_fail(&c->fail, CLI_RC_ERROR, "exec: ");
     gocompat_quote(&c->fail.text, slice_cstr(name));
-    buf_printf(&c->fail.text, ": %s",
-               err == ERR_NOT_FOUND ? "executable file not found in $PATH"
-                                    : os_last_error_text_go());
+    buf_append_cstr(&c->fail.text, ": ");
+    if (err == ERR_NOT_FOUND) {
+        buf_append_cstr(&c->fail.text, "executable file not found in $PATH");
+    } else {
+        os_append_errno(&c->fail.text);
+    }
     return CLI_RC_ERROR;
 }
 

@@ -36,7 +36,9 @@ struct save {
 
 static int fail_io(struct ctl *c, const char *what)
 {
-    return cli_fail(&c->fail, CLI_RC_INTERRUPTED, "%s: %s", what, os_last_error_text_go());
+    int rc = cli_fail(&c->fail, CLI_RC_INTERRUPTED, "%s: ", what);
+    os_append_errno(&c->fail.text);
+    return rc;
 }
 
 /* Only as cairnctl, and only on a terminal. */
@@ -132,30 +134,38 @@ static int fetch(struct save *s, struct client *client)
         return fail_fetch(c, s->has_begun);
     }
     s->is_final = true;
-    return cli_fail(&c->fail, CLI_RC_INTERRUPTED, "could not write snapshot: write %s: %s", s->part,
-                    err == ERR_MALFORMED || err == ERR_TRUNCATED ? err_text(err)
-                                                                 : os_last_error_text_go());
+    int rc =
+        cli_fail(&c->fail, CLI_RC_INTERRUPTED, "could not write snapshot: write %s: ", s->part);
+    if (err == ERR_MALFORMED || err == ERR_TRUNCATED) {
+        buf_append_cstr(&c->fail.text, err_text(err));
+    } else {
+        os_append_errno(&c->fail.text);
+    }
+    return rc;
 }
 
 /* The stream's checksum covers only what the member read, which may include corruption that it has
  * not detected yet. */
 static int verify_pages(struct save *s)
 {
-    char error[BOLT_ERROR_TEXT_BYTES] = "";
+    struct buf cause = BUF_INIT;
     struct bolt_tx *tx;
-    int err = bolt_open_readonly(s->c->env->disk, s->part, error, &tx);
+    int err = bolt_open_readonly(s->c->env->disk, s->part, &cause, &tx);
     if (err == 0) {
         err = bolt_scrub_all(tx);
-        bolt_tx_error(tx, error, sizeof(error));
+        bolt_tx_error(tx, &cause);
         bolt_close_readonly(tx);
     }
-    if (err != ERR_CORRUPT) {
-        return 0; /* other errors do not prove corruption */
+    int rc = 0;
+    if (err == ERR_CORRUPT) { /* other errors do not prove corruption */
+        buf_append_cstr(&s->c->advice,
+                        "  Take it from another member, and look at this one's disk.\n");
+        rc = cli_fail(&s->c->fail, CLI_RC_INTERRUPTED,
+                      "the database of %s is damaged, and this snapshot could not be restored: %s",
+                      s->endpoint, buf_cstr(&cause));
     }
-    buf_append_cstr(&s->c->advice, "  Take it from another member, and look at this one's disk.\n");
-    return cli_fail(&s->c->fail, CLI_RC_INTERRUPTED,
-                    "the database of %s is damaged, and this snapshot could not be restored: %s",
-                    s->endpoint, error);
+    buf_deinit(&cause);
+    return rc;
 }
 
 /* Verifies, syncs, closes and renames the file. */
@@ -183,12 +193,15 @@ static int finish(struct save *s)
              LOG_STR("etcd-version", s->version));
     buf_deinit(&size);
     if (disk->ops->rename(disk, s->part, s->path) != 0) {
-        const char *error = os_last_error_text_go();
+        struct buf cause = BUF_INIT;
+        os_append_errno(&cause);
         struct env_stat st;
         bool is_dir = disk->ops->stat(disk, s->path, &st) == 0 && st.is_dir;
-        return cli_fail(&c->fail, CLI_RC_INTERRUPTED,
-                        "could not rename %s to %s (rename %s %s: %s)", s->part, s->path, s->part,
-                        s->path, is_dir ? "file exists" : error);
+        int rc =
+            cli_fail(&c->fail, CLI_RC_INTERRUPTED, "could not rename %s to %s (rename %s %s: %s)",
+                     s->part, s->path, s->part, s->path, is_dir ? "file exists" : buf_cstr(&cause));
+        buf_deinit(&cause);
+        return rc;
     }
     if (env_sync_parent_of_copy(disk, s->path) != 0) {
         return fail_io(c, "could not fsync directory");
@@ -209,8 +222,11 @@ static int save_to(struct save *s, struct client *client)
     s->version[0] = '\0';
     if (err != 0) {
         s->is_final = true;
-        return cli_fail(&c->fail, CLI_RC_INTERRUPTED, "could not open %s (open %s: %s)", s->part,
-                        s->part, os_last_error_text_go());
+        (void)cli_fail(&c->fail, CLI_RC_INTERRUPTED, "could not open %s (open %s: ", s->part,
+                       s->part);
+        os_append_errno(&c->fail.text);
+        buf_append_byte(&c->fail.text, ')');
+        return CLI_RC_INTERRUPTED;
     }
     log_info("created temporary db file", LOG_STR("path", s->part));
     s->start_ms = env_mono_ms(c->env);

@@ -164,9 +164,11 @@ static int add_outputs(struct program *p)
         size_t len = end == NULL ? strlen(o) : (size_t)(end - o);
         char *one = mem_strndup(o, len);
         err = os_log_sink_add(p->sink, one);
-        if (err != 0) {
-            buf_printf(&p->error, "open sink \"%s\": open %s: %s", one, one,
-                       err == ERR_LIMIT ? "too many outputs" : os_last_error_text_go());
+        if (err == ERR_LIMIT) {
+            buf_printf(&p->error, "open sink \"%s\": open %s: too many outputs", one, one);
+        } else if (err != 0) {
+            buf_printf(&p->error, "open sink \"%s\": open %s: ", one, one);
+            os_append_errno(&p->error);
         }
         mem_free(one);
         is_last = end == NULL;
@@ -392,7 +394,10 @@ static int run(struct program *p, int argc, char **argv)
         recreate_env(p); /* the file or a variable may have set --unsafe-no-fsync */
     }
     if (p->env == NULL) {
-        log_at_(LOG_FATAL, NULL, "discovery failed", LOG_STR("error", os_last_error_text_go()));
+        struct buf cause = BUF_INIT;
+        os_append_errno(&cause);
+        log_at_(LOG_FATAL, NULL, "discovery failed", LOG_STR("error", buf_cstr(&cause)));
+        buf_deinit(&cause);
         return RC_ERROR;
     }
     if (rc == RC_CONTINUE && failpoint_open(p->env, &p->failpoints, &p->error) != 0) {

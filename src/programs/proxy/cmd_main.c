@@ -58,7 +58,9 @@ const char *proxy_flag_text(const struct proxy_program *p, const char *flag)
 
 int proxy_listen_failed(struct proxy_program *p, const char *addr)
 {
-    buf_printf(&p->cli->err, "listen tcp %s: bind: %s\n", addr, os_last_error_text_go());
+    buf_printf(&p->cli->err, "listen tcp %s: bind: ", addr);
+    os_append_errno(&p->cli->err);
+    buf_append_byte(&p->cli->err, '\n');
     return PROXY_RC_ERROR;
 }
 

@@ -89,7 +89,7 @@ int server_auto_restore(struct server_run *r)
         .peer_urls = &r->config.advertise_peer_urls,
         .is_existing = r->config.server.is_existing,
         .staging = {.disk = r->env->disk,
-                    .disk_error = os_last_error_text_go,
+                    .append_errno = os_append_errno,
                     .data_dir = r->config.data_dir,
                     .wal_dir = flag_text(f, FLAG_ID_WAL_DIR)},
         .restore = flag_text(f, FLAG_ID_RESTORE),

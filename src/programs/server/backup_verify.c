@@ -102,7 +102,10 @@ static void start_child(struct server_verifier *c)
         arm(c, POLL_MS);
     } else {
         c->pid = 0;
-        log_warn("the backup cannot be checked", LOG_STR("error", os_last_error_text_go()));
+        struct buf cause = BUF_INIT;
+        os_append_errno(&cause);
+        log_warn("the backup cannot be checked", LOG_STR("error", buf_cstr(&cause)));
+        buf_deinit(&cause);
         node_verification_ended(c->member, "the verification process could not be started");
     }
 }

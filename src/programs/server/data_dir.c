@@ -36,8 +36,8 @@ static int list_failed(const struct server_run *r, int err)
     const char *dir = r->config.data_dir;
     struct buf text = BUF_INIT;
     int rc = SERVER_RUN_ERROR;
-    buf_printf(&text, "%s %s: %s", err == ERR_NOT_DIR ? "readdirent" : "open", dir,
-               os_last_error_text_go());
+    buf_printf(&text, "%s %s: ", err == ERR_NOT_DIR ? "readdirent" : "open", dir);
+    os_append_errno(&text);
     if (r->is_etcd) {
         log_at_(LOG_FATAL, NULL, "failed to list data directory", LOG_STR("dir", dir),
                 LOG_STR("error", buf_cstr(&text)));

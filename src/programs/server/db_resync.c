@@ -3,7 +3,6 @@
  * The startup step that replaces a corrupt database with another member's (integrity/db_resync.h), and
  * its log messages.
  */
-#include <stdio.h>
 #include <string.h>
 
 #include "env/data_dir.h"
@@ -16,14 +15,14 @@
 struct outcome {
     struct env *env;
     int err;
-    char text[DRIVER_TEXT_BYTES];
+    struct buf error;
 };
 
 static void on_ended(void *arg, int err, const char *text)
 {
     struct outcome *o = arg;
     o->err = err;
-    (void)snprintf(o->text, sizeof(o->text), "%s", text);
+    buf_append_cstr(&o->error, text);
     os_loop_stop(o->env);
 }
 
@@ -38,21 +37,20 @@ static void log_replaced(const struct server_run *r)
 
 /* An error text ends with advice for the operator, after the last "; ". Returns the length without
  * it. */
-static int length_without_advice(const char *text)
+static size_t length_without_advice(const char *text)
 {
     const char *last = NULL;
     for (const char *at = text; (at = strstr(at, "; ")) != NULL; at++) {
         last = at;
     }
-    return (int)(last != NULL ? (size_t)(last - text) : strlen(text));
+    return last != NULL ? (size_t)(last - text) : strlen(text);
 }
 
 static int resync(const struct server_run *r, const char *reason)
 {
     struct outcome o = {.env = r->env};
-    char corruption[DRIVER_TEXT_BYTES];
-    (void)snprintf(corruption, sizeof(corruption), "%.*s", length_without_advice(reason), reason);
-    o.err = node_resync_start(&r->config.server.member, on_ended, &o, o.text);
+    char *corruption = mem_strndup(reason, length_without_advice(reason));
+    o.err = node_resync_start(&r->config.server.member, on_ended, &o, &o.error);
     if (o.err == 0) {
         log_error("the database is damaged or gone: the other members are asked for theirs",
                   LOG_STR("damage", corruption));
@@ -64,28 +62,30 @@ static int resync(const struct server_run *r, const char *reason)
         log_replaced(r);
     } else {
         log_warn("no other member's database takes the place of the damaged one",
-                 LOG_STR("why", o.text));
+                 LOG_STR("why", buf_cstr(&o.error)));
     }
+    buf_deinit(&o.error);
+    mem_free(corruption);
     return o.err;
 }
 
 /* Inserts the less drastic advice `first` before the error's own advice. */
-static void prepend_advice(char *text, const char *first)
+static void prepend_advice(struct buf *error, const char *first)
 {
-    char old[DRIVER_TEXT_BYTES];
-    int len = length_without_advice(text);
-    (void)snprintf(old, sizeof(old), "%s", text);
+    char *old = mem_strdup(buf_cstr(error));
+    size_t len = length_without_advice(old);
     if (old[len] != 0) {
-        (void)snprintf(text + len, DRIVER_TEXT_BYTES - (size_t)len, "; %s; if that cannot be,%s",
-                       first, old + len + 1);
+        error->len = len;
+        buf_printf(error, "; %s; if that cannot be,%s", first, old + len + 1);
     }
+    mem_free(old);
 }
 
-int server_open_with_resync(struct server_run *r, int (*open)(struct server_run *r, char *text),
-                            char *text)
+int server_open_with_resync(struct server_run *r,
+                            int (*open)(struct server_run *r, struct buf *error), struct buf *error)
 {
     if (!r->is_initialized || r->config.server.member.driver.force_new_cluster) {
-        return open(r, text);
+        return open(r, error);
     }
     bool is_allowed = flag_bool(r->flags, FLAG_ID_REPAIR);
     enum resync_marker marker = resync_marker_get(r->env->disk, r->config.data_dir);
@@ -95,20 +95,26 @@ int server_open_with_resync(struct server_run *r, int (*open)(struct server_run 
                              : "pages were lost when the member ran last";
     /* Without a replacement the member still starts and votes. It serves no diverged database. */
     int resync_err = has_marker ? resync(r, reason) : 0;
-    int err = open(r, text);
+    struct buf cause = BUF_INIT;
+    int err = open(r, &cause);
     if (err == ERR_DATABASE && is_allowed && !has_marker) {
-        resync_err = resync(r, text);
-        err = resync_err == 0 ? open(r, text) : err;
+        resync_err = resync(r, buf_cstr(&cause));
+        if (resync_err == 0) {
+            buf_clear(&cause);
+            err = open(r, &cause);
+        }
     }
     if (err == ERR_DATABASE && !is_allowed) {
-        prepend_advice(text, "without --repair=false it asks the other members for theirs");
+        prepend_advice(&cause, "without --repair=false it asks the other members for theirs");
     } else if (err == ERR_DATABASE && resync_err == ERR_TIMED_OUT) {
-        prepend_advice(text,
+        prepend_advice(&cause,
                        "start it again when the other members run (the line before says more)");
     } else if (err == ERR_DATABASE && resync_err == ERR_LOCKED) {
-        (void)snprintf(text, DRIVER_TEXT_BYTES,
-                       "the data directory %s is in use: another process repairs it",
-                       r->config.data_dir);
+        buf_clear(&cause);
+        buf_printf(&cause, "the data directory %s is in use: another process repairs it",
+                   r->config.data_dir);
     }
+    buf_append_slice(error, buf_slice(&cause));
+    buf_deinit(&cause);
     return err;
 }

@@ -271,7 +271,8 @@ static int serve(struct failpoint_server *s, struct buf *error)
         .name = "cairn-fail", .setup = thread_setup, .teardown = thread_teardown, .arg = s};
     int err = os_thread_start(&o, &s->thread);
     if (err != 0) {
-        buf_printf(error, "GOFAIL_HTTP: listen %s: %s", s->addr, os_last_error_text_go());
+        buf_printf(error, "GOFAIL_HTTP: listen %s: ", s->addr);
+        os_append_errno(error);
     }
     return err;
 }

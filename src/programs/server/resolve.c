@@ -21,9 +21,12 @@ static int resolve(void *arg, const char *host_port, struct buf *out)
                      LOG_STR("resolved-addr", buf_cstr(out)));
             return 0;
         }
+        struct buf cause = BUF_INIT;
+        os_append_errno(&cause);
         log_warn("failed to resolve URL Host", LOG_STR("host", host_port),
                  LOG_NS("retry-interval", (uint64_t)RESOLVE_PAUSE_MS * 1000000),
-                 LOG_STR("error", os_last_error_text_go()));
+                 LOG_STR("error", buf_cstr(&cause)));
+        buf_deinit(&cause);
         if (r->tries++ == RESOLVE_TRIES_MAX) {
             buf_printf(out, "lookup %.*s: no such host", (int)strcspn(host_port, ":"), host_port);
             return err;

@@ -129,12 +129,10 @@ static int open_client_tls(struct server_run *r)
 
 static int probe_addresses(struct server_run *r)
 {
-    char text[DRIVER_TEXT_BYTES] = "";
-    if (config_check_listeners(&r->config, &r->error) != 0) {
+    buf_clear(&r->error);
+    if (config_check_listeners(&r->config, &r->error) != 0 ||
+        node_probe_ports(&r->config.server.member, &r->error) != 0) {
         return start_failed(r, buf_cstr(&r->error));
-    }
-    if (node_probe_ports(&r->config.server.member, text) != 0) {
-        return start_failed(r, text);
     }
     os_loop_run_for(r->env, 1); /* the event loop closes the probe sockets */
     return SERVER_RUN_CONTINUE;
@@ -184,7 +182,9 @@ static int check_cluster(struct server_run *r)
 static int lock_memory(struct server_run *r)
 {
     if (flag_bool(r->flags, FLAG_ID_MEMORY_MLOCK) && os_mlockall() != 0) {
-        return start_failed(r, os_last_error_text_go());
+        buf_clear(&r->error);
+        os_append_errno(&r->error);
+        return start_failed(r, buf_cstr(&r->error));
     }
     return SERVER_RUN_CONTINUE;
 }
@@ -282,21 +282,21 @@ static void on_end(void *arg, int rc)
     os_loop_stop(r->env);
 }
 
-static int create(struct server_run *r, char *text)
+static int create(struct server_run *r, struct buf *error)
 {
-    return server_create(&r->config.server, on_end, r, &r->server, text);
+    return server_create(&r->config.server, on_end, r, &r->server, error);
 }
 
 static int open_member(struct server_run *r)
 {
-    char text[DRIVER_TEXT_BYTES] = "";
     struct server_config *sc = &r->config.server;
     sc->on_ready = r->on_serving;
     sc->tls = server_tls_is_used(&r->tls) ? &r->tls : NULL;
-    int err = server_open_with_resync(r, create, text);
+    buf_clear(&r->error);
+    int err = server_open_with_resync(r, create, &r->error);
     free_join_result(r);
     if (err != 0) {
-        return bootstrap_failed(r, text);
+        return bootstrap_failed(r, buf_cstr(&r->error));
     }
     config_log_serving(&r->config, server_member_id(r->server), server_quota_bytes(r->server));
     return SERVER_RUN_CONTINUE;

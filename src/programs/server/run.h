@@ -64,10 +64,11 @@ MUST_USE int server_auto_restore(struct server_run *r);
 
 /* Calls `open` and returns its result. If the database is corrupt or has a resync marker, replaces
  * it with another member's, at most once, and then calls `open` again if it had failed. No resync
- * happens at the first start, with --force-new-cluster or with --repair=false. `text`
- * (DRIVER_TEXT_BYTES) receives the error text of `open`. */
+ * happens at the first start, with --force-new-cluster or with --repair=false. `error` receives the
+ * error text of `open`. */
 MUST_USE int server_open_with_resync(struct server_run *r,
-                                     int (*open)(struct server_run *r, char *text), char *text);
+                                     int (*open)(struct server_run *r, struct buf *error),
+                                     struct buf *error);
 
 /* Logs a fatal startup error and returns the exit status. `etcd_message` is the log message under
  * etcd's program name. */

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/server.h"
 
-#include <stdio.h>
-
 #include "base/limits.h"
 #include "base/log.h"
 #include "os/os.h"
@@ -24,8 +22,10 @@ void server_notify_init(void)
     if (err == 0 || err == ERR_NOT_FOUND) { /* etcd logs this without systemd too */
         log_info("successfully notified init daemon");
     } else {
-        log_error("failed to notify systemd for readiness",
-                  LOG_STR("error", os_last_error_text_go()));
+        struct buf cause = BUF_INIT;
+        os_append_errno(&cause);
+        log_error("failed to notify systemd for readiness", LOG_STR("error", buf_cstr(&cause)));
+        buf_deinit(&cause);
     }
 }
 
@@ -80,7 +80,7 @@ const struct node_host server_host = {
     .process = {.command_line = redact_command_line,
                 .fd_limit = os_fd_limit_get,
                 .memory = process_memory},
-    .error_text = os_last_error_text_go,
+    .append_errno = os_append_errno,
     .address_has_name = os_address_has_name,
 };
 
@@ -105,18 +105,18 @@ static void set_connection_limits(struct node_config *mc, uint64_t fds)
     }
 }
 
-static int open_audit(struct server *s, char *text)
+static int open_audit(struct server *s, struct buf *error)
 {
     struct buf reason = BUF_INIT;
     int err = server_audit_open(&s->audit, &s->config, &reason);
     if (err != 0) {
-        (void)snprintf(text, DRIVER_TEXT_BYTES, "--audit-log: %s", buf_cstr(&reason));
+        buf_printf(error, "--audit-log: %s", buf_cstr(&reason));
     }
     buf_deinit(&reason);
     return err;
 }
 
-static int open_member(struct server *s, char *text)
+static int open_member(struct server *s, struct buf *error)
 {
     struct node_config mc = s->config.member;
     struct server_resolver resolver;
@@ -128,19 +128,19 @@ static int open_member(struct server *s, char *text)
     mc.service.on_range = server_audit_range;
     mc.service.on_proposal = server_audit_proposal;
     mc.service.observer_arg = s;
-    return node_open(&mc, &s->member, text);
+    return node_open(&mc, &s->member, error);
 }
 
 int server_create(const struct server_config *config, void (*on_end)(void *arg, int rc), void *arg,
-                  struct server **out, char text[DRIVER_TEXT_BYTES])
+                  struct server **out, struct buf *error)
 {
     struct server *s = mem_zalloc(sizeof(*s));
     s->config = *config;
     s->on_end = on_end;
     s->arg = arg;
     set_connection_limits(&s->config.member, os_fd_limit_get());
-    int err = open_audit(s, text);
-    err = err != 0 ? err : open_member(s, text);
+    int err = open_audit(s, error);
+    err = err != 0 ? err : open_member(s, error);
     if (err != 0) {
         server_audit_close(s);
         mem_free(s);
@@ -149,7 +149,7 @@ int server_create(const struct server_config *config, void (*on_end)(void *arg, 
     s->parts = node_parts(s->member);
     server_metrics_init(s);
     server_audit_start(s);
-    err = node_listen(s->member, text);
+    err = node_listen(s->member, error);
     if (err != 0) {
         server_destroy(s);
         return err;

@@ -17,13 +17,13 @@ struct server_tls;
 /* The operating system's functions, for node_config.host. */
 extern const struct node_host server_host;
 
-/* Opens the member, binds its sockets and starts it. The env is borrowed. On an error, `text` has
+/* Opens the member, binds its sockets and starts it. The env is borrowed. On an error, `error` has
  * the reason.
  *
  * on_end(arg, rc) is called once when the member has stopped. `rc` is 1 after a fatal error and 0
  * otherwise. Call server_destroy afterwards. */
 MUST_USE int server_create(const struct server_config *config, void (*on_end)(void *arg, int rc),
-                           void *arg, struct server **out, char text[DRIVER_TEXT_BYTES]);
+                           void *arg, struct server **out, struct buf *error);
 /* Starts a graceful shutdown; on_end follows. */
 void server_stop(struct server *s);
 /* Handles SIGHUP: reloads the TLS files and reopens the audit log. */

@@ -317,14 +317,17 @@ static int directory_create(struct backup_cmd *c, const char *file, const char *
     }
     struct restore_conf conf = backup_restored_conf(&cluster, name, file);
     conf.disk = disk;
-    conf.disk_error = os_last_error_text_go;
+    conf.append_errno = os_append_errno;
     conf.data_dir = dir;
     conf.wal_dir = cli_cstr(c->ctx, cli_text(c->ctx, "wal-dir"));
     err = restore_snapshot(&conf, c->error);
     if (err == 0) {
         if (backup_origin_save(disk, dir, &cluster.origin) != 0) {
+            struct buf cause = BUF_INIT;
+            os_append_errno(&cause);
             log_warn("cannot write member/origin: the new backup will not say what it was made of",
-                     LOG_STR("error", os_last_error_text_go()));
+                     LOG_STR("error", buf_cstr(&cause)));
+            buf_deinit(&cause);
         }
         backup_cmd_print_point(c, p, dir);
         buf_printf(c->out, "the recovery point is %" PRId64 " s old\n",
@@ -344,7 +347,7 @@ static int directory_create(struct backup_cmd *c, const char *file, const char *
 static int directory_check(struct backup_cmd *c, const char *dir, const char *name)
 {
     const struct restore_conf conf = {.disk = c->env->disk,
-                                      .disk_error = os_last_error_text_go,
+                                      .append_errno = os_append_errno,
                                       .name = name,
                                       .data_dir = dir,
                                       .wal_dir = cli_cstr(c->ctx, cli_text(c->ctx, "wal-dir"))};

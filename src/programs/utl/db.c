@@ -5,6 +5,7 @@
  */
 #include <inttypes.h>
 
+#include "base/error_text.h"
 #include "base/hash.h"
 #include "base/log.h"
 #include "utl/utl.h"
@@ -51,7 +52,7 @@ static const char *open_error_text(int err)
 int utl_db_open(struct env *env, const char *path, bool is_read_only, uint64_t lock_timeout_ms,
                 struct bolt_db **out, struct buf *error)
 {
-    char detail[BOLT_ERROR_TEXT_BYTES] = "";
+    struct buf cause = BUF_INIT;
     struct env_stat st;
     struct lock_wait wait = {env, env_mono_ms(env), lock_timeout_ms};
     struct bolt_options opts = {.disk = env->disk,
@@ -59,10 +60,10 @@ int utl_db_open(struct env *env, const char *path, bool is_read_only, uint64_t l
                                 .read_only = is_read_only,
                                 .on_lock_wait = on_lock_wait,
                                 .on_lock_wait_arg = &wait,
-                                .error_text = detail,
-                                .error_text_size = sizeof(detail)};
+                                .error = &cause};
     if (env->disk->ops->stat(env->disk, path, &st) != 0) {
-        buf_printf(error, "stat %s: %s", path, os_last_error_text_go());
+        buf_printf(error, "stat %s: ", path);
+        os_append_errno(error);
         return ERR_NOT_FOUND;
     }
     int err = bolt_db_open(&opts, out);
@@ -71,13 +72,16 @@ int utl_db_open(struct env *env, const char *path, bool is_read_only, uint64_t l
     }
     const char *text = open_error_text(err);
     if (text == NULL) {
-        buf_printf(error, "open %s: %s", path, os_last_error_text_go());
+        buf_printf(error, "open %s: ", path);
+        os_append_errno(error);
     } else {
         buf_append_cstr(error, text);
     }
-    if (detail[0] != '\0') {
-        log_warn("cannot open the database file", LOG_STR("path", path), LOG_STR("error", detail));
+    if (cause.len > 0) {
+        log_warn("cannot open the database file", LOG_STR("path", path),
+                 LOG_STR("error", buf_cstr(&cause)));
     }
+    buf_deinit(&cause);
     return err;
 }
 
@@ -113,7 +117,8 @@ int utl_db_append_checksum(struct env *env, const char *path, struct buf *error)
         f->ops->close(f);
     }
     if (err != 0) {
-        buf_printf(error, "cannot write %s: %s", path, os_last_error_text_go());
+        buf_printf(error, "cannot write %s: ", path);
+        os_append_errno(error);
         (void)d->ops->unlink(d, path);
     }
     return err;
@@ -179,9 +184,10 @@ static int status_of(struct bolt_tx *tx, struct utl_status *out, struct buf *err
     err = err != 0 ? err : storage_version(tx, out->version, sizeof(out->version));
     if (err != 0) {
         buf_append_cstr(error, "error during bucket key iteration: ");
-        char text[BOLT_ERROR_TEXT_BYTES];
-        bolt_tx_error(tx, text, sizeof(text));
-        buf_append_cstr(error, text[0] != '\0' ? text : err_text(err));
+        struct buf cause = BUF_INIT;
+        bolt_tx_error(tx, &cause);
+        buf_append_cstr(error, error_cstr(&cause, err));
+        buf_deinit(&cause);
         return err;
     }
     out->hash = st.hash;

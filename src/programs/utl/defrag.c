@@ -9,6 +9,7 @@
  */
 #include <inttypes.h>
 
+#include "base/error_text.h"
 #include "base/gocompat.h"
 #include "base/log.h"
 #include "env/data_dir.h"
@@ -105,9 +106,10 @@ static int defrag_db(struct env *env, struct bolt_db *db, const char *path, stru
     int err = copy_into(env, db, tmp, &after);
     err = err != 0 ? err : rename_durably(env->disk, tmp, path);
     if (err != 0) {
-        char text[BOLT_ERROR_TEXT_BYTES];
-        bolt_db_error(db, text, sizeof(text));
-        buf_append_cstr(error, text[0] != '\0' ? text : err_text(err));
+        struct buf cause = BUF_INIT;
+        bolt_db_error(db, &cause);
+        buf_append_cstr(error, error_cstr(&cause, err));
+        buf_deinit(&cause);
         (void)env->disk->ops->unlink(env->disk, tmp);
     } else {
         log_finished(path, &before, &after, env->clock->ops->mono_ns(env->clock) - start);

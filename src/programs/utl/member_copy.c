@@ -27,7 +27,8 @@ struct member_copy {
 
 static int fail(struct member_copy *c, int err, const char *what, const char *path)
 {
-    buf_printf(c->error, "cannot %s %s: %s", what, path, os_last_error_text_go());
+    buf_printf(c->error, "cannot %s %s: ", what, path);
+    os_append_errno(c->error);
     return err;
 }
 

@@ -75,13 +75,14 @@ static int read_entries(const struct wal_options *o, struct raft_entry_id at,
     struct wal_contents contents;
     int err = wal_open(o, at, false, &w);
     if (err != 0) {
-        buf_printf(error, "failed to open wal: %s", o->detail->text);
+        buf_printf(error, "failed to open wal: %s", buf_cstr(o->error));
         return err;
     }
     wal_contents_init(&contents);
     err = wal_read_all(w, &contents);
     if (err != 0) {
-        buf_printf(error, "failed to read wal: %s", wal_error(w));
+        buf_append_cstr(error, "failed to read wal: ");
+        wal_error(w, error);
     } else {
         *out_min = entries_min_version(&contents);
     }
@@ -93,17 +94,18 @@ static int read_entries(const struct wal_options *o, struct raft_entry_id at,
 static int wal_min_version(struct env *env, const char *data_dir, struct semver *out_min,
                            struct buf *error)
 {
-    struct wal_error_text detail = {""};
+    struct buf cause = BUF_INIT;
     char *dir = data_dir_path(data_dir, DATA_DIR_DEFAULT_WAL);
-    const struct wal_options o = {.disk = env->disk, .dir = dir, .detail = &detail};
+    const struct wal_options o = {.disk = env->disk, .dir = dir, .error = &cause};
     struct raft_snapshot_meta snap;
     int err = wal_newest_snapshot(&o, &snap);
     if (err != 0) {
-        buf_printf(error, "failed to get the lastest snapshot: %s", detail.text);
+        buf_printf(error, "failed to get the lastest snapshot: %s", buf_cstr(&cause));
     } else {
         struct raft_entry_id at = {.term = snap.term, .index = snap.index};
         err = read_entries(&o, at, out_min, error);
     }
+    buf_deinit(&cause);
     mem_free(dir);
     return err;
 }

@@ -19,10 +19,10 @@
  */
 #include <inttypes.h>
 #include <signal.h>
-#include <stdio.h>
 
 #include "node/node.h"
 #include "auth/password.h"
+#include "base/error_text.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/url.h"
@@ -62,7 +62,7 @@ struct mount {
     struct strv hosts;   /* accepted in the Host header */
     char *data_dir;
     struct backup_point point;
-    char error_text[DRIVER_TEXT_BYTES]; /* the member's error, if it failed */
+    struct buf member_error; /* the member's error, if it failed */
 };
 
 static bool has_console(const struct mount *m)
@@ -101,7 +101,8 @@ static void on_fatal(void *arg, int err, const char *text)
 {
     struct mount *m = arg;
     (void)err;
-    (void)snprintf(m->error_text, sizeof(m->error_text), "%s", text);
+    buf_clear(&m->member_error);
+    buf_append_cstr(&m->member_error, text);
 }
 
 static void on_ended(void *arg)
@@ -159,11 +160,11 @@ static int signals_watch(struct mount *m)
 
 static int serve(struct mount *m)
 {
-    int err = node_open(&m->config, &m->member, m->error_text);
+    int err = node_open(&m->config, &m->member, &m->member_error);
     if (err != 0) {
         return err;
     }
-    err = node_listen(m->member, m->error_text);
+    err = node_listen(m->member, &m->member_error);
     err = err != 0 ? err : signals_watch(m);
     if (err == 0) {
         node_start(m->member);
@@ -182,7 +183,7 @@ static int directory_create(struct mount *m)
     int err = backup_cmd_fetch_point(&m->cmd, file, &m->point);
     const struct restore_conf conf = {
         .disk = m->cmd.env->disk,
-        .disk_error = os_last_error_text_go,
+        .append_errno = os_append_errno,
         .file = file,
         .name = NAME,
         .initial_cluster = NAME "=" PEER_URL,
@@ -257,9 +258,10 @@ static int address_check(struct mount *m)
     }
     hosts_allow(m);
     configure(m);
-    err = node_probe_ports(&m->config, m->error_text);
+    err = node_probe_ports(&m->config, &m->member_error);
     if (err != 0) {
-        buf_printf(m->cmd.error, "cannot listen at %s: %s", m->url, os_last_error_text_go());
+        buf_printf(m->cmd.error, "cannot listen at %s: ", m->url);
+        os_append_errno(m->cmd.error);
     }
     os_loop_run_for(m->cmd.env, 1); /* the test socket closes in the next loop iteration */
     if (err == 0) {
@@ -300,8 +302,9 @@ int utl_run_backup_mount(struct cli_ctx *ctx)
     }
     int err = run(&m);
     if (err != 0 && u->fail.text.len == 0) {
-        buf_append_cstr(&u->fail.text, m.error_text[0] != '\0' ? m.error_text : err_text(err));
+        buf_append_cstr(&u->fail.text, error_cstr(&m.member_error, err));
     }
+    buf_deinit(&m.member_error);
     int rc = backup_cmd_close(&m.cmd, err);
     tmpdir_close(&m.copy);
     os_env_destroy(m.cmd.env);

@@ -10,6 +10,7 @@
  */
 #include <inttypes.h>
 
+#include "base/error_text.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "cli/failure.h"
@@ -308,7 +309,7 @@ static void on_progress(void *arg, raft_index applied, raft_index last)
 
 static int wal_apply(struct recover *r, const char *dir)
 {
-    char text[DRIVER_TEXT_BYTES] = "";
+    struct buf cause = BUF_INIT;
     const struct wal_replay_config conf = {
         .env = r->u->env,
         .data_dir = dir,
@@ -318,12 +319,13 @@ static int wal_apply(struct recover *r, const char *dir)
         .arg = r,
     };
     log_level_set(LOG_WARN); /* hide the temporary member's info messages */
-    int err = wal_replay_run(&conf, &r->replayed, text);
+    int err = wal_replay_run(&conf, &r->replayed, &cause);
     log_level_set(LOG_INFO);
     if (err != 0) {
         buf_printf(r->error, "cannot bring the log into the database (of a copy in %s): %s", dir,
-                   text[0] != '\0' ? text : err_text(err));
+                   error_cstr(&cause, err));
     }
+    buf_deinit(&cause);
     return err;
 }
 
@@ -337,7 +339,8 @@ static int snapshot_create(struct recover *r, const char *dir)
         err = disk->ops->rename(disk, db, r->file);
         err = err == 0 ? env_sync_parent_of_copy(disk, r->file) : err;
         if (err != 0) {
-            buf_printf(r->error, "cannot write %s: %s", r->file, os_last_error_text_go());
+            buf_printf(r->error, "cannot write %s: ", r->file);
+            os_append_errno(r->error);
         }
     }
     mem_free(db);
@@ -380,7 +383,8 @@ static int leftover_remove(struct recover *r, const char *dir, const struct strv
             char *path = env_path_join(dir, leftovers->items[i]);
             err = env_remove_all(r->u->env->disk, path);
             if (err != 0) {
-                buf_printf(r->error, "cannot remove %s: %s", path, os_last_error_text_go());
+                buf_printf(r->error, "cannot remove %s: ", path);
+                os_append_errno(r->error);
             }
             mem_free(path);
         }
@@ -397,7 +401,8 @@ static int lock_acquire(struct recover *r, const char *dir, struct env_file **ou
     mem_free(lock_path);
     if (err != 0) {
         *out = NULL;
-        buf_printf(r->error, "cannot write into %s: %s", dir, os_last_error_text_go());
+        buf_printf(r->error, "cannot write into %s: ", dir);
+        os_append_errno(r->error);
     } else if ((*out)->ops->lock(*out, ENV_LOCK_OFD) == ERR_LOCKED) {
         err = ERR_LOCKED;
         buf_printf(r->error, "another `recover` is writing %s", r->file);
@@ -423,7 +428,8 @@ static int work_dir_acquire(struct recover *r, const char *dir, struct env_file 
             err = ERR_EXISTS;
         }
     } else if (err != 0) {
-        buf_printf(r->error, "cannot make %s: %s", dir, os_last_error_text_go());
+        buf_printf(r->error, "cannot make %s: ", dir);
+        os_append_errno(r->error);
     }
     err = err != 0 ? err : lock_acquire(r, dir, out);
     err = err != 0 ? err : leftover_remove(r, dir, &leftovers);
@@ -443,8 +449,11 @@ static int recover(struct recover *r)
         err = err != 0 ? err : wal_apply(r, buf_cstr(&dir));
         err = err != 0 ? err : snapshot_create(r, buf_cstr(&dir));
         if (env_remove_all(r->u->env->disk, buf_cstr(&dir)) != 0) {
+            struct buf cause = BUF_INIT;
+            os_append_errno(&cause);
             log_warn("cannot remove the copy", LOG_STR("path", buf_cstr(&dir)),
-                     LOG_STR("error", os_last_error_text_go()));
+                     LOG_STR("error", buf_cstr(&cause)));
+            buf_deinit(&cause);
         }
     }
     if (lock_file != NULL) {

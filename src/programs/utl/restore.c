@@ -113,7 +113,7 @@ int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, str
     }
     struct restore_conf conf = {
         .disk = env->disk,
-        .disk_error = os_last_error_text_go,
+        .append_errno = os_append_errno,
         .file = arena_strndup(&ctx->arena, ctx->args[0].data, ctx->args[0].len),
         .name = flag_cstr(ctx, "name"),
         .initial_cluster = flag_cstr(ctx, "initial-cluster"),

@@ -50,7 +50,8 @@ int tmpdir_open(struct tmpdir *s, struct env *env, const char *dir, struct buf *
         if (err == ERR_LOCKED) {
             buf_printf(error, "another command works in %s: give another folder with --dir", dir);
         } else if (err != 0) {
-            buf_printf(error, "cannot make %s: %s", dir, disk->ops->last_error_text(disk));
+            buf_printf(error, "cannot make %s: ", dir);
+            env_disk_error(disk, error);
         }
     }
     mem_free(lock_path);

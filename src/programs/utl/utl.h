@@ -65,7 +65,7 @@ struct utl_migrate_conf {
  * below 3.5. */
 MUST_USE int utl_migrate_target(struct slice text, struct semver *out, struct buf *error);
 /* Changes the storage version of a stopped member to conf->target. A downgrade fails if the WAL has
- * entries that the target cannot read, unless is_forced is set. */
+ * entries that the target cannot read, unless is_forced is set. `error` must be empty. */
 MUST_USE int utl_migrate(const struct utl_migrate_conf *conf, struct buf *error);
 
 /* Opens an existing database file, with bbolt's error texts. The caller closes *out with

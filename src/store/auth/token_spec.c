@@ -3,6 +3,7 @@
 
 #include <openssl/crypto.h>
 
+#include "base/error_text.h"
 #include "base/gocompat.h"
 #include "base/limits.h"
 #include "base/log.h"
@@ -135,12 +136,14 @@ static int read_key(struct env_disk *d, struct slice path, struct buf *out)
     char *name = mem_strndup(path.data, path.len);
     int err = env_read_file(d, name, LIMIT_TLS_FILE_BYTES, out);
     if (err != 0) {
-        const char *text = d->ops->last_error_text == NULL ? "" : d->ops->last_error_text(d);
-        struct buf error = BUF_INIT;
-        buf_printf(&error, "open %s: %s", name,
-                   err == ERR_TOO_LARGE || text[0] == '\0' ? err_text(err) : text);
+        struct buf cause = BUF_INIT, error = BUF_INIT;
+        if (err != ERR_TOO_LARGE) {
+            env_disk_error(d, &cause);
+        }
+        buf_printf(&error, "open %s: %s", name, error_cstr(&cause, err));
         log_option_error(buf_cstr(&error));
         buf_deinit(&error);
+        buf_deinit(&cause);
     }
     mem_free(name);
     return err;

@@ -22,8 +22,7 @@ static int open_file(const struct backend_options *o, struct backend_file **out)
         .items = o->items,
         .force_freelist_scan = o->force_freelist_scan,
         .record_bucket = o->bucket_names[BACKEND_BUCKET_KEY],
-        .error_text = o->error_text,
-        .error_text_size = o->error_text_size,
+        .error = o->error,
     };
     struct bolt_db *db;
     assert_thread(THREAD_BACKEND | THREAD_WORKER | THREAD_WAL);
@@ -422,9 +421,9 @@ bool backend_has_readers(const struct backend *b)
     return atomic_load(&b->open_views) > 1 || atomic_load(&b->view->refs) > 1;
 }
 
-void backend_error_text(struct backend *b, char *out, size_t size)
+void backend_error(struct backend *b, struct buf *error)
 {
-    bolt_db_error(b->file->db, out, size);
+    bolt_db_error(b->file->db, error);
 }
 
 void backend_check(const struct backend *b)

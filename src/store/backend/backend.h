@@ -88,8 +88,7 @@ struct backend_options {
     void *on_lock_wait_arg;
     const struct bolt_item_visitor *items;
     bool force_freelist_scan;
-    char *error_text;
-    size_t error_text_size;
+    struct buf *error;
     /* Called on the main thread when a batch is prepared. Uses backend_batch_put to add what every
      * commit must contain (consistent_index, term, confState). Not called for a maintenance batch,
      * which leaves these unchanged. May be NULL. */
@@ -318,8 +317,8 @@ uint64_t backend_used_bytes(const struct backend *b);
 uint32_t backend_open_views(const struct backend *b);
 /* Returns true if a caller has pinned any view, in which case the backend cannot be closed yet. */
 bool backend_has_readers(const struct backend *b);
-/* Copies the description of the last commit or read failure to `out`, for logging. */
-void backend_error_text(struct backend *b, char *out, size_t size);
+/* Appends the description of the last commit or read failure, if there was one. */
+void backend_error(struct backend *b, struct buf *error);
 /* Asserts the invariants of the write buffer. */
 void backend_check(const struct backend *b);
 

@@ -73,7 +73,6 @@ enum {
     BOLT_PAGE_SIZE_MIN = 1024,
     BOLT_PAGE_SIZE_MAX = 16 << 20,
     BOLT_PAGE_SIZE_DEFAULT = 4096,
-    BOLT_ERROR_TEXT_BYTES = 320,
     BOLT_INDEX_ID_BYTES = 16,
 };
 #define BOLT_VALUE_BYTES_MAX 2147483646
@@ -123,8 +122,7 @@ struct bolt_options {
      * (bolt_db_freelist_state). */
     bool force_freelist_scan;
     /* If open fails, receives a message with the file, page and cause. May be NULL. */
-    char *error_text;
-    size_t error_text_size;
+    struct buf *error;
 };
 
 /* Opens and locks the file. Blocks, and may read the whole file. Returns 0, ERR_NOT_FOUND,
@@ -200,9 +198,9 @@ uint64_t bolt_db_in_use_bytes(struct bolt_db *db);
 uint32_t bolt_db_page_size(const struct bolt_db *db);
 /* Returns the error that permanently disabled writing, or 0. */
 int bolt_db_failed(struct bolt_db *db);
-/* Copies the last error message to `out`: "path: page 7 (offset 28672): cause", or "" if there was
+/* Appends the last error message, "path: page 7 (offset 28672): cause", or nothing if there was
  * none. */
-void bolt_db_error(struct bolt_db *db, char *out, size_t size);
+void bolt_db_error(struct bolt_db *db, struct buf *error);
 
 /* ---- meta page extension (absent if another program wrote the last commit) ---- */
 
@@ -262,12 +260,12 @@ uint64_t bolt_tx_size_bytes(const struct bolt_tx *tx);
 /* Returns bolt_db_corruption for the tx's database. */
 struct bolt_corruption bolt_tx_corruption(const struct bolt_tx *tx);
 /* Like bolt_db_error, for the last error of this tx. */
-void bolt_tx_error(struct bolt_tx *tx, char *out, size_t size);
+void bolt_tx_error(struct bolt_tx *tx, struct buf *error);
 
-/* Opens a file read-only and begins a read tx, for offline inspection. `error_text` is as in
+/* Opens a file read-only and begins a read tx, for offline inspection. `error` is as in
  * bolt_options and may be NULL. Returns 0 or an error of bolt_db_open. */
-MUST_USE int bolt_open_readonly(struct env_disk *disk, const char *path,
-                                char error_text[BOLT_ERROR_TEXT_BYTES], struct bolt_tx **out);
+MUST_USE int bolt_open_readonly(struct env_disk *disk, const char *path, struct buf *error,
+                                struct bolt_tx **out);
 /* Ends a tx from bolt_open_readonly and closes its file. */
 void bolt_close_readonly(struct bolt_tx *tx);
 

@@ -22,6 +22,7 @@
 
 #include "bolt/page.h"
 #include "bolt/pager.h"
+#include "base/error_text.h"
 
 enum { KEY_TEXT_BYTES_MAX = 1 << 20 };
 
@@ -247,12 +248,13 @@ static bool check_extent(struct check *c, const struct bolt_frame *f, bool *out_
         msg_defer(c);
         return false;
     }
-    struct bolt_error detail;
-    if (page_validate_elements(f->data, f->len, &detail) != 0) {
+    struct buf error = BUF_INIT;
+    if (page_validate_elements(f->data, f->len, &error) != 0) {
         if (*out_is_new) {
-            msg_printf(c, "page %llu: %s", (unsigned long long)f->id, detail.text);
+            msg_printf(c, "page %llu: %s", (unsigned long long)f->id, buf_cstr(&error));
             msg_emit_with_stack(c);
         }
+        buf_deinit(&error);
         return false;
     }
     return true;
@@ -274,13 +276,14 @@ static int read_extent(struct check *c, uint64_t id, struct bolt_frame **out)
         (void)mark_reachable(c, id, 1);
         return 0;
     }
-    struct bolt_error detail;
-    int err = pager_read_raw(c->tx, id, &detail, out);
+    struct buf error = BUF_INIT;
+    int err = pager_read_raw(c->tx, id, &error, out);
     if (err == ERR_CORRUPT) {
         *out = NULL;
-        msg_printf(c, "page %llu: %s", (unsigned long long)id, detail.text);
+        msg_printf(c, "page %llu: %s", (unsigned long long)id, buf_cstr(&error));
         msg_emit_with_stack(c);
         bitmap_set(&c->reachable, id); /* corrupt, not leaked */
+        buf_deinit(&error);
         return 0;
     }
     return err;
@@ -365,18 +368,20 @@ static void add_freed(struct check *c, uint64_t id)
 static int read_stored_list(struct check *c)
 {
     uint64_t id = c->tx->meta.freelist;
-    struct bolt_error detail;
+    struct buf error = BUF_INIT;
     struct bolt_frame *f;
-    int err = pager_read_raw(c->tx, id, &detail, &f);
+    int err = pager_read_raw(c->tx, id, &error, &f);
     if (err == 0 && page_flags(f->data) != PAGE_FREELIST) {
-        err = bolt_error_set(&detail, "no freelist page, flags 0x%x", page_flags(f->data));
+        err =
+            error_append(&error, ERR_CORRUPT, "no freelist page, flags 0x%x", page_flags(f->data));
         frame_unpin(f);
     }
     if (err != 0) {
         if (err == ERR_CORRUPT) {
-            msg_printf(c, "page %llu: %s", (unsigned long long)id, detail.text);
+            msg_printf(c, "page %llu: %s", (unsigned long long)id, buf_cstr(&error));
             msg_emit(c);
         }
+        buf_deinit(&error);
         return err == ERR_CORRUPT ? 0 : err;
     }
     c->has_freed = true;

@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/error_text.h"
 #include "base/thread_role.h"
 #include "base/limits.h"
 #include "bolt/freelist_rebuild.h"
@@ -57,10 +58,10 @@ void db_fail(struct bolt_db *db, int err)
     (void)pthread_mutex_unlock(&db->mutex);
 }
 
-void bolt_db_error(struct bolt_db *db, char *out, size_t size)
+void bolt_db_error(struct bolt_db *db, struct buf *error)
 {
     (void)pthread_mutex_lock(&db->mutex);
-    (void)snprintf(out, size, "%s", db->error);
+    buf_append_cstr(error, db->error);
     (void)pthread_mutex_unlock(&db->mutex);
 }
 
@@ -227,12 +228,14 @@ static int read_metas(struct bolt_db *db)
                          "cannot be verified",
                          (unsigned long long)db->meta.txid);
     }
-    struct bolt_error detail;
-    err = meta_validate(&db->meta, db->file_bytes, &detail);
+    struct buf error = BUF_INIT;
+    err = meta_validate(&db->meta, db->file_bytes, &error);
     if (err == 0 && db->meta.page_size != db->page_size) {
-        err = bolt_error_set(&detail, "the meta pages name different page sizes");
+        err = error_append(&error, ERR_CORRUPT, "the meta pages name different page sizes");
     }
-    return err == 0 ? 0 : db_report(db, NULL, err, "%s", detail.text);
+    err = err == 0 ? 0 : db_report(db, NULL, err, "%s", buf_cstr(&error));
+    buf_deinit(&error);
+    return err;
 }
 
 static int load_meta(struct bolt_db *db)
@@ -273,17 +276,10 @@ static void db_free(struct bolt_db *db)
     mem_free(db);
 }
 
-static void copy_error_text(struct bolt_db *db, const struct bolt_options *o, int err)
+static int report_open_failure(const struct bolt_db *db, int err, struct buf *error)
 {
-    ensure(err != 0);
-    if (o->error_text == NULL || o->error_text_size == 0) {
-        return;
-    }
-    if (db->error[0] != 0) {
-        (void)snprintf(o->error_text, o->error_text_size, "%s", db->error);
-    } else {
-        (void)snprintf(o->error_text, o->error_text_size, "%s: %s", db->path, err_text(err));
-    }
+    return db->error[0] != 0 ? error_append(error, err, "%s", db->error)
+                             : error_append(error, err, "%s: %s", db->path, err_text(err));
 }
 
 int bolt_db_open(const struct bolt_options *o, struct bolt_db **out)
@@ -310,7 +306,7 @@ int bolt_db_open(const struct bolt_options *o, struct bolt_db **out)
         err = freelist_rebuild(db, o);
     }
     if (err != 0) {
-        copy_error_text(db, o, err);
+        err = report_open_failure(db, err, o->error);
         db_free(db);
         return err;
     }

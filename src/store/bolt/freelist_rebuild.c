@@ -3,6 +3,7 @@
 
 #include "bolt/pager.h"
 #include "bolt/walk.h"
+#include "base/error_text.h"
 
 /* The scan is deferred only if the disk has this much free space plus a tenth of the file.
  * Otherwise the file could fill the disk while it has many unknown free pages. */
@@ -57,19 +58,20 @@ static int mark_extent(void *arg, const struct bolt_frame *f)
 static int mark_freelist(struct rebuild *r)
 {
     struct bolt_db *db = r->tx->db;
-    struct bolt_error detail;
+    struct buf error = BUF_INIT;
     struct bolt_frame *f;
     if (db->meta.freelist == META_NO_FREELIST) {
         return 0;
     }
-    int err = pager_read_raw(r->tx, db->meta.freelist, &detail, &f);
+    int err = pager_read_raw(r->tx, db->meta.freelist, &error, &f);
     if (err == 0 && page_flags(f->data) != PAGE_FREELIST) {
         frame_unpin(f);
-        err = bolt_error_set(&detail, "is no freelist page");
+        err = error_append(&error, ERR_CORRUPT, "is no freelist page");
     }
     if (err == ERR_CORRUPT) {
-        return db_report_page(r->tx, db->meta.freelist, detail.text);
+        err = db_report_page(r->tx, db->meta.freelist, buf_cstr(&error));
     }
+    buf_deinit(&error);
     if (err != 0) {
         return err;
     }

@@ -29,6 +29,8 @@
 #include "bolt/meta.h"
 #include "bolt/page.h"
 
+enum { BOLT_ERROR_TEXT_BYTES = 320 };
+
 /* State of the deferred scan for free pages (freelist_rebuild.h). */
 struct freelist_scan {
     _Atomic(enum bolt_freelist_state) state;

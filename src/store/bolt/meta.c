@@ -2,6 +2,7 @@
 #include "bolt/meta.h"
 
 #include "base/bytes.h"
+#include "base/error_text.h"
 #include "base/hash.h"
 #include "bolt/page.h"
 
@@ -82,28 +83,28 @@ bool meta_page_size_is_usable(uint32_t page_size)
            (page_size & (page_size - 1)) == 0;
 }
 
-int meta_validate(const struct meta *m, uint64_t file_bytes, struct bolt_error *detail)
+int meta_validate(const struct meta *m, uint64_t file_bytes, struct buf *error)
 {
     uint64_t size = m->page_size;
     if (!meta_page_size_is_usable(m->page_size)) {
-        return bolt_error_set(detail, "page size %u is not usable", m->page_size);
+        return error_append(error, ERR_CORRUPT, "page size %u is not usable", m->page_size);
     }
     if (m->hwm > file_bytes / size) {
-        return bolt_error_set(
-            detail, "the file has %llu bytes, the meta page counts %llu pages of %u",
+        return error_append(
+            error, ERR_CORRUPT, "the file has %llu bytes, the meta page counts %llu pages of %u",
             (unsigned long long)file_bytes, (unsigned long long)m->hwm, m->page_size);
     }
     if (m->root < 2 || m->root >= m->hwm) {
-        return bolt_error_set(detail, "root page %llu is out of bounds (%llu)",
-                              (unsigned long long)m->root, (unsigned long long)m->hwm);
+        return error_append(error, ERR_CORRUPT, "root page %llu is out of bounds (%llu)",
+                            (unsigned long long)m->root, (unsigned long long)m->hwm);
     }
     if (m->txid > META_TXID_MAX) {
-        return bolt_error_set(detail, "transaction %llu cannot be followed by another",
-                              (unsigned long long)m->txid);
+        return error_append(error, ERR_CORRUPT, "transaction %llu cannot be followed by another",
+                            (unsigned long long)m->txid);
     }
     if (m->freelist != META_NO_FREELIST && (m->freelist < 2 || m->freelist >= m->hwm)) {
-        return bolt_error_set(detail, "freelist page %llu is out of bounds (%llu)",
-                              (unsigned long long)m->freelist, (unsigned long long)m->hwm);
+        return error_append(error, ERR_CORRUPT, "freelist page %llu is out of bounds (%llu)",
+                            (unsigned long long)m->freelist, (unsigned long long)m->hwm);
     }
     return 0;
 }

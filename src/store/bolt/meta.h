@@ -24,7 +24,8 @@
 
 #include "base/slice.h"
 #include "bolt/bolt.h"
-#include "bolt/error.h"
+#include "base/buf.h"
+#include "base/err.h"
 
 enum {
     META_OFFSET = 16,            /* after the page header */
@@ -73,8 +74,9 @@ void meta_encode(const struct meta *m, uint64_t id, uint8_t *page);
  * the error of page 0. */
 MUST_USE int meta_choose(const uint8_t *page0, const uint8_t *page1, struct meta *out);
 /* Checks the page size, root, txid, freelist and high-water mark against each other and the file
- * length. Returns 0 or ERR_CORRUPT. */
-MUST_USE int meta_validate(const struct meta *m, uint64_t file_bytes, struct bolt_error *detail);
+ * length. Returns 0 or ERR_CORRUPT.
+ * `error` may be NULL. */
+MUST_USE int meta_validate(const struct meta *m, uint64_t file_bytes, struct buf *error);
 /* Returns true for a power of two from BOLT_PAGE_SIZE_MIN to BOLT_PAGE_SIZE_MAX. */
 bool meta_page_size_is_usable(uint32_t page_size);
 /* Writes the extension into a page of at least META_EXT_BYTES. Call it after meta_encode. */

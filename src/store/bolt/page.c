@@ -1,24 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "bolt/page.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 
+#include "base/error_text.h"
 #include "base/hash.h"
 #include "bolt/bolt.h"
 
 _Static_assert(PAGE_HEADER_BYTES == 16 && PAGE_ELEMENT_BYTES == 16, "fixed by the format");
 
 enum { ELEMENT_FLAGS_KNOWN = PAGE_ELEMENT_BUCKET };
-
-int bolt_error_set(struct bolt_error *detail, const char *fmt, ...)
-{
-    va_list ap;
-    va_start(ap, fmt);
-    (void)vsnprintf(detail->text, sizeof(detail->text), fmt, ap);
-    va_end(ap);
-    return ERR_CORRUPT;
-}
 
 void page_header_put(uint8_t *p, uint64_t id, unsigned flags, uint32_t count, uint32_t overflow)
 {
@@ -166,70 +157,70 @@ void page_type_text(unsigned flags, char out[16])
     }
 }
 
-int page_validate_header(const uint8_t *p, uint64_t id, uint64_t hwm, struct bolt_error *detail)
+int page_validate_header(const uint8_t *p, uint64_t id, uint64_t hwm, struct buf *error)
 {
     unsigned flags = page_flags(p);
     if (page_id(p) != id) {
-        return bolt_error_set(detail, "says it is page %llu", (unsigned long long)page_id(p));
+        return error_append(error, ERR_CORRUPT, "says it is page %llu",
+                            (unsigned long long)page_id(p));
     }
     if (flags != PAGE_BRANCH && flags != PAGE_LEAF && flags != PAGE_META &&
         flags != PAGE_FREELIST) {
-        return bolt_error_set(detail, "unknown type, flags 0x%x", flags);
+        return error_append(error, ERR_CORRUPT, "unknown type, flags 0x%x", flags);
     }
     if (id >= hwm || page_overflow(p) >= hwm - id) {
-        return bolt_error_set(detail, "%u overflow pages reach beyond the high-water mark %llu",
-                              page_overflow(p), (unsigned long long)hwm);
+        return error_append(error, ERR_CORRUPT,
+                            "%u overflow pages reach beyond the high-water mark %llu",
+                            page_overflow(p), (unsigned long long)hwm);
     }
     return 0;
 }
 
-static int validate_leaf_bounds(const uint8_t *p, size_t len, bool is_inline,
-                                struct bolt_error *detail);
+static int validate_leaf_bounds(const uint8_t *p, size_t len, bool is_inline, struct buf *error);
 
-static int validate_inline(struct slice image, struct bolt_error *detail)
+static int validate_inline(struct slice image, struct buf *error)
 {
     if (image.len < PAGE_HEADER_BYTES) {
-        return bolt_error_set(detail, "inline bucket of %zu bytes", image.len);
+        return error_append(error, ERR_CORRUPT, "inline bucket of %zu bytes", image.len);
     }
     if (page_flags(image.data) != PAGE_LEAF) {
-        return bolt_error_set(detail, "inline bucket is no leaf, flags 0x%x",
-                              page_flags(image.data));
+        return error_append(error, ERR_CORRUPT, "inline bucket is no leaf, flags 0x%x",
+                            page_flags(image.data));
     }
-    return validate_leaf_bounds(image.data, image.len, true, detail);
+    return validate_leaf_bounds(image.data, image.len, true, error);
 }
 
-static int validate_bucket_value(struct slice value, struct bolt_error *detail)
+static int validate_bucket_value(struct slice value, struct buf *error)
 {
     if (value.len < PAGE_BUCKET_HEADER_BYTES) {
-        return bolt_error_set(detail, "bucket header of %zu bytes", value.len);
+        return error_append(error, ERR_CORRUPT, "bucket header of %zu bytes", value.len);
     }
     if (page_bucket_root(value).id != 0) {
         return 0;
     }
-    return validate_inline(slice_skip(value, PAGE_BUCKET_HEADER_BYTES), detail);
+    return validate_inline(slice_skip(value, PAGE_BUCKET_HEADER_BYTES), error);
 }
 
-static int validate_count(const uint8_t *p, size_t len, struct bolt_error *detail)
+static int validate_count(const uint8_t *p, size_t len, struct buf *error)
 {
     uint32_t count = page_count(p);
     if (count > PAGE_COUNT_MAX || (len - PAGE_HEADER_BYTES) / PAGE_ELEMENT_BYTES < count) {
-        return bolt_error_set(detail, "%u elements do not fit", count);
+        return error_append(error, ERR_CORRUPT, "%u elements do not fit", count);
     }
     return 0;
 }
 
 /* Rejects overlapping elements, because rewriting such a page could make it grow without bound. */
-static int validate_total(uint64_t total, size_t len, struct bolt_error *detail)
+static int validate_total(uint64_t total, size_t len, struct buf *error)
 {
     return total <= len ? 0
-                        : bolt_error_set(detail, "elements of %llu bytes overlap",
-                                         (unsigned long long)total);
+                        : error_append(error, ERR_CORRUPT, "elements of %llu bytes overlap",
+                                       (unsigned long long)total);
 }
 
-static int validate_leaf_bounds(const uint8_t *p, size_t len, bool is_inline,
-                                struct bolt_error *detail)
+static int validate_leaf_bounds(const uint8_t *p, size_t len, bool is_inline, struct buf *error)
 {
-    int err = validate_count(p, len, detail);
+    int err = validate_count(p, len, error);
     uint32_t count = page_count(p);
     uint64_t total = PAGE_HEADER_BYTES;
     for (uint32_t i = 0; err == 0 && i < count; i++) {
@@ -240,32 +231,32 @@ static int validate_leaf_bounds(const uint8_t *p, size_t len, bool is_inline,
         uint64_t vsize = load_le32(e + 12);
         uint32_t flags = load_le32(e);
         if (ksize == 0 || ksize > BOLT_KEY_BYTES_MAX) {
-            return bolt_error_set(detail, "element %u has a key of %llu bytes", i,
-                                  (unsigned long long)ksize);
+            return error_append(error, ERR_CORRUPT, "element %u has a key of %llu bytes", i,
+                                (unsigned long long)ksize);
         }
         if (pos < PAGE_ELEMENT_BYTES || pos + ksize + vsize > available) {
-            return bolt_error_set(detail, "element %u lies outside the page", i);
+            return error_append(error, ERR_CORRUPT, "element %u lies outside the page", i);
         }
         total += PAGE_ELEMENT_BYTES + ksize + vsize;
         if ((flags & ~(uint32_t)ELEMENT_FLAGS_KNOWN) != 0 || (is_inline && flags != 0)) {
-            return bolt_error_set(detail, "element %u has flags 0x%x", i, flags);
+            return error_append(error, ERR_CORRUPT, "element %u has flags 0x%x", i, flags);
         }
         if (flags == PAGE_ELEMENT_BUCKET) {
-            err = validate_bucket_value(slice_make(e + pos + ksize, (size_t)vsize), detail);
+            err = validate_bucket_value(slice_make(e + pos + ksize, (size_t)vsize), error);
         }
     }
-    return err != 0 ? err : validate_total(total, len, detail);
+    return err != 0 ? err : validate_total(total, len, error);
 }
 
-static int validate_branch_bounds(const uint8_t *p, size_t len, struct bolt_error *detail)
+static int validate_branch_bounds(const uint8_t *p, size_t len, struct buf *error)
 {
-    int err = validate_count(p, len, detail);
+    int err = validate_count(p, len, error);
     if (err != 0) {
         return err;
     }
     uint32_t count = page_count(p);
     if (count == 0) {
-        return bolt_error_set(detail, "branch without elements");
+        return error_append(error, ERR_CORRUPT, "branch without elements");
     }
     uint64_t total = PAGE_HEADER_BYTES;
     for (uint32_t i = 0; i < count; i++) {
@@ -274,32 +265,32 @@ static int validate_branch_bounds(const uint8_t *p, size_t len, struct bolt_erro
         uint64_t pos = load_le32(e);
         uint64_t ksize = load_le32(e + 4);
         if (ksize == 0 || ksize > BOLT_KEY_BYTES_MAX) {
-            return bolt_error_set(detail, "element %u has a key of %llu bytes", i,
-                                  (unsigned long long)ksize);
+            return error_append(error, ERR_CORRUPT, "element %u has a key of %llu bytes", i,
+                                (unsigned long long)ksize);
         }
         if (pos < PAGE_ELEMENT_BYTES || pos + ksize > available) {
-            return bolt_error_set(detail, "element %u lies outside the page", i);
+            return error_append(error, ERR_CORRUPT, "element %u lies outside the page", i);
         }
         total += PAGE_ELEMENT_BYTES + ksize;
     }
-    return validate_total(total, len, detail);
+    return validate_total(total, len, error);
 }
 
-int page_validate_elements(const uint8_t *p, size_t len, struct bolt_error *detail)
+int page_validate_elements(const uint8_t *p, size_t len, struct buf *error)
 {
     ensure(len >= PAGE_HEADER_BYTES);
     switch (page_flags(p)) {
-    case PAGE_LEAF: return validate_leaf_bounds(p, len, false, detail);
-    case PAGE_BRANCH: return validate_branch_bounds(p, len, detail);
+    case PAGE_LEAF: return validate_leaf_bounds(p, len, false, error);
+    case PAGE_BRANCH: return validate_branch_bounds(p, len, error);
     default: {
         char type[16];
         page_type_text(page_flags(p), type);
-        return bolt_error_set(detail, "a %s page where a tree page should be", type);
+        return error_append(error, ERR_CORRUPT, "a %s page where a tree page should be", type);
     }
     }
 }
 
-int page_validate_order(const uint8_t *p, struct bolt_error *detail)
+int page_validate_order(const uint8_t *p, struct buf *error)
 {
     uint32_t count = page_count(p);
     bool is_leaf = page_is_leaf(p);
@@ -307,13 +298,13 @@ int page_validate_order(const uint8_t *p, struct bolt_error *detail)
     for (uint32_t i = 0; i < count; i++) {
         struct slice key = is_leaf ? page_leaf_key(p, i) : page_branch_key(p, i);
         if (i > 0 && slice_compare(prev, key) >= 0) {
-            return bolt_error_set(detail, "key %u is not above the key before it", i);
+            return error_append(error, ERR_CORRUPT, "key %u is not above the key before it", i);
         }
         prev = key;
         if (is_leaf && page_leaf_flags(p, i) == PAGE_ELEMENT_BUCKET) {
             struct slice value = page_leaf_value(p, i);
             if (page_bucket_root(value).id == 0) {
-                int err = page_validate_order(value.data + PAGE_BUCKET_HEADER_BYTES, detail);
+                int err = page_validate_order(value.data + PAGE_BUCKET_HEADER_BYTES, error);
                 if (err != 0) {
                     return err;
                 }
@@ -323,14 +314,13 @@ int page_validate_order(const uint8_t *p, struct bolt_error *detail)
     return 0;
 }
 
-int page_validate(const uint8_t *p, size_t len, uint64_t id, uint64_t hwm,
-                  struct bolt_error *detail)
+int page_validate(const uint8_t *p, size_t len, uint64_t id, uint64_t hwm, struct buf *error)
 {
-    int err = page_validate_header(p, id, hwm, detail);
+    int err = page_validate_header(p, id, hwm, error);
     if (err == 0) {
-        err = page_validate_elements(p, len, detail);
+        err = page_validate_elements(p, len, error);
     }
-    return err != 0 ? err : page_validate_order(p, detail);
+    return err != 0 ? err : page_validate_order(p, error);
 }
 
 /* ---- building ---- */

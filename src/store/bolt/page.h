@@ -26,7 +26,8 @@
 
 #include "base/bytes.h"
 #include "base/slice.h"
-#include "bolt/error.h"
+#include "base/buf.h"
+#include "base/err.h"
 
 enum {
     PAGE_HEADER_BYTES = 16,
@@ -175,16 +176,15 @@ bool page_branch_covers(const uint8_t *p, uint32_t i, struct slice key);
 /* ---- validation ---- */
 
 /* Checks the page number, the type, and that the extent ends below `hwm`. Needs PAGE_HEADER_BYTES
- * at `p`. Like the next three functions, returns 0 or ERR_CORRUPT. */
-MUST_USE int page_validate_header(const uint8_t *p, uint64_t id, uint64_t hwm,
-                                  struct bolt_error *detail);
+ * at `p`. Like the next three functions, returns 0 or ERR_CORRUPT. `error` may be NULL. */
+MUST_USE int page_validate_header(const uint8_t *p, uint64_t id, uint64_t hwm, struct buf *error);
 /* Checks element bounds, bucket values and inline buckets in an extent of `len` bytes. */
-MUST_USE int page_validate_elements(const uint8_t *p, size_t len, struct bolt_error *detail);
+MUST_USE int page_validate_elements(const uint8_t *p, size_t len, struct buf *error);
 /* Checks that keys are strictly ascending, also in inline buckets. */
-MUST_USE int page_validate_order(const uint8_t *p, struct bolt_error *detail);
+MUST_USE int page_validate_order(const uint8_t *p, struct buf *error);
 /* Runs all three checks on a branch or leaf extent. */
 MUST_USE int page_validate(const uint8_t *p, size_t len, uint64_t id, uint64_t hwm,
-                           struct bolt_error *detail);
+                           struct buf *error);
 /* Writes bbolt's name of a page type: "branch", "leaf", "meta", "freelist" or "unknown<XX>". */
 void page_type_text(unsigned flags, char out[16]);
 

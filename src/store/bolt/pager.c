@@ -2,6 +2,7 @@
 #include "bolt/pager.h"
 
 #include "bolt/page.h"
+#include "base/error_text.h"
 
 enum read_mode {
     READ_BLOCKING,
@@ -50,11 +51,11 @@ static int frame_alloc(struct bolt_tx *tx, uint64_t id, uint64_t pages, struct b
 /* Validates the header of the first page, which is already read, and then reads the overflow
  * pages. */
 static int read_overflow(struct bolt_tx *tx, enum read_mode mode, struct bolt_frame *first,
-                         struct bolt_error *detail, struct bolt_frame **out)
+                         struct buf *error, struct bolt_frame **out)
 {
     struct bolt_db *db = tx->db;
     ensure(first->page_count == 1);
-    int err = page_validate_header(first->data, first->id, tx->meta.hwm, detail);
+    int err = page_validate_header(first->data, first->id, tx->meta.hwm, error);
     if (err != 0) {
         return err;
     }
@@ -81,21 +82,22 @@ static int read_overflow(struct bolt_tx *tx, enum read_mode mode, struct bolt_fr
 
 /* Reads an extent whose length is known with a single call. */
 static int read_known_length(struct bolt_tx *tx, enum read_mode mode, struct page_ref ref,
-                             struct bolt_error *detail, struct bolt_frame **out)
+                             struct buf *error, struct bolt_frame **out)
 {
     struct bolt_frame *f = NULL;
     int err = ref.pages <= tx->meta.hwm - ref.id
                   ? frame_alloc(tx, ref.id, ref.pages, &f)
-                  : bolt_error_set(detail, "%u pages reach beyond the high-water mark", ref.pages);
+                  : error_append(error, ERR_CORRUPT, "%u pages reach beyond the high-water mark",
+                                 ref.pages);
     if (err == 0) {
         err = read_bytes(tx->db, mode, f->data, f->len, ref.id * tx->db->page_size);
     }
     if (err == 0) {
-        err = page_validate_header(f->data, ref.id, tx->meta.hwm, detail);
+        err = page_validate_header(f->data, ref.id, tx->meta.hwm, error);
     }
     if (err == 0 && page_overflow(f->data) + 1 != ref.pages) {
-        err = bolt_error_set(detail, "has %u overflow pages instead of %u", page_overflow(f->data),
-                             ref.pages - 1u);
+        err = error_append(error, ERR_CORRUPT, "has %u overflow pages instead of %u",
+                           page_overflow(f->data), ref.pages - 1u);
     }
     if (err != 0) {
         frame_unpin(f);
@@ -106,7 +108,7 @@ static int read_known_length(struct bolt_tx *tx, enum read_mode mode, struct pag
 }
 
 static int read_unknown_length(struct bolt_tx *tx, enum read_mode mode, uint64_t id,
-                               struct bolt_error *detail, struct bolt_frame **out)
+                               struct buf *error, struct bolt_frame **out)
 {
     struct bolt_frame *first = NULL;
     int err = frame_alloc(tx, id, 1, &first);
@@ -115,62 +117,62 @@ static int read_unknown_length(struct bolt_tx *tx, enum read_mode mode, uint64_t
     }
     err = read_bytes(tx->db, mode, first->data, first->len, id * tx->db->page_size);
     if (err == 0) {
-        err = read_overflow(tx, mode, first, detail, out);
+        err = read_overflow(tx, mode, first, error, out);
     }
     frame_unpin(first);
     return err;
 }
 
-static int read_raw(struct bolt_tx *tx, enum read_mode mode, struct page_ref ref,
-                    struct bolt_error *detail, struct bolt_frame **out)
+static int read_raw(struct bolt_tx *tx, enum read_mode mode, struct page_ref ref, struct buf *error,
+                    struct bolt_frame **out)
 {
-    detail->text[0] = '\0';
     if (ref.id < 2 || ref.id >= tx->meta.hwm) {
-        return bolt_error_set(detail, "out of bounds (%llu)", (unsigned long long)tx->meta.hwm);
+        return error_append(error, ERR_CORRUPT, "out of bounds (%llu)",
+                            (unsigned long long)tx->meta.hwm);
     }
-    int err = ref.pages > 0 ? read_known_length(tx, mode, ref, detail, out)
-                            : read_unknown_length(tx, mode, ref.id, detail, out);
-    return err == ERR_TRUNCATED ? bolt_error_set(detail, "behind the end of the file") : err;
+    int err = ref.pages > 0 ? read_known_length(tx, mode, ref, error, out)
+                            : read_unknown_length(tx, mode, ref.id, error, out);
+    return err == ERR_TRUNCATED ? error_append(error, ERR_CORRUPT, "behind the end of the file")
+                                : err;
 }
 
-int pager_read_raw(struct bolt_tx *tx, uint64_t id, struct bolt_error *detail,
-                   struct bolt_frame **out)
+int pager_read_raw(struct bolt_tx *tx, uint64_t id, struct buf *error, struct bolt_frame **out)
 {
-    return read_raw(tx, READ_BLOCKING, (struct page_ref){.id = id}, detail, out);
+    return read_raw(tx, READ_BLOCKING, (struct page_ref){.id = id}, error, out);
 }
 
 /* ---- verification ---- */
 
 /* The checksum covers the whole extent, including unused bytes. */
-static int verify_checksum(const struct bolt_frame *f, uint32_t checksum, struct bolt_error *detail)
+static int verify_checksum(const struct bolt_frame *f, uint32_t checksum, struct buf *error)
 {
     uint32_t found = checksum != 0 ? page_checksum(f->data, f->len) : 0;
     if (found != checksum) {
-        return bolt_error_set(detail,
-                              "is not what was written there (checksum %08x instead of %08x)",
-                              found, checksum);
+        return error_append(error, ERR_CORRUPT,
+                            "is not what was written there (checksum %08x instead of %08x)", found,
+                            checksum);
     }
     return 0;
 }
 
-static int verify_extent(const struct bolt_frame *f, uint32_t checksum, struct bolt_error *detail)
+static int verify_extent(const struct bolt_frame *f, uint32_t checksum, struct buf *error)
 {
-    int err = verify_checksum(f, checksum, detail);
+    int err = verify_checksum(f, checksum, error);
     if (err == 0) {
-        err = page_validate_elements(f->data, f->len, detail);
+        err = page_validate_elements(f->data, f->len, error);
     }
-    return err == 0 ? page_validate_order(f->data, detail) : err;
+    return err == 0 ? page_validate_order(f->data, error) : err;
 }
 
 static int read_valid(struct bolt_tx *tx, enum read_mode mode, struct page_ref ref,
-                      struct bolt_error *detail, struct bolt_frame **out)
+                      struct buf *error, struct bolt_frame **out)
 {
     struct bolt_frame *f = NULL;
-    int err = read_raw(tx, mode, ref, detail, &f);
+    int err = read_raw(tx, mode, ref, error, &f);
     if (err != 0) {
         return err;
     }
-    err = verify_extent(f, ref.checksum, detail);
+    err = verify_extent(f, ref.checksum, error);
     if (err != 0) {
         frame_unpin(f);
         return err;
@@ -180,25 +182,25 @@ static int read_valid(struct bolt_tx *tx, enum read_mode mode, struct page_ref r
     return 0;
 }
 
-static int report_read(struct bolt_tx *tx, uint64_t id, int err, const struct bolt_error *detail)
+static int report_read(struct bolt_tx *tx, uint64_t id, int err, struct buf *error)
 {
     ensure(err != 0);
     ensure(err != ERR_COLD);
     if (err == ERR_CORRUPT) {
-        return db_report_page(tx, id, detail->text);
+        return db_report_page(tx, id, buf_cstr(error));
     }
     return db_report(tx->db, tx, err, "page %llu: %s", (unsigned long long)id, err_text(err));
 }
 
 /* Handles a corrupt or unreadable extent. Records it, and returns its correct contents if the
  * corruption table or the cache has them. The table then keeps them, so they cannot be evicted. */
-static int recover(struct bolt_tx *tx, struct page_ref ref, int err,
-                   const struct bolt_error *detail, struct bolt_frame **out)
+static int recover(struct bolt_tx *tx, struct page_ref ref, int err, struct buf *error,
+                   struct bolt_frame **out)
 {
     struct bolt_db *db = tx->db;
     struct bolt_frame *f = NULL;
     if (err != ERR_CORRUPT && err != ERR_IO) {
-        return report_read(tx, ref.id, err, detail);
+        return report_read(tx, ref.id, err, error);
     }
     if (!corrupt_pages_find(&db->corrupt_pages, ref, &f)) {
         f = cache_pin(&db->cache, ref.id);
@@ -206,31 +208,36 @@ static int recover(struct bolt_tx *tx, struct page_ref ref, int err,
             frame_unpin(f);
             f = NULL;
         }
-        (void)report_read(tx, ref.id, err, detail);
+        (void)report_read(tx, ref.id, err, error);
         corrupt_pages_add(&db->corrupt_pages, ref, frame_pin(f));
     }
     *out = f;
-    return f != NULL ? 0 : report_read(tx, ref.id, err, detail);
+    return f != NULL ? 0 : report_read(tx, ref.id, err, error);
 }
 
 int pager_read_direct(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **out)
 {
-    struct bolt_error detail;
+    struct buf error = BUF_INIT;
     if (ref.id < 2 || ref.id >= tx->meta.hwm) {
         return db_report_page(tx, ref.id, "referenced, but out of bounds");
     }
-    int err = read_valid(tx, READ_DIRECT, ref, &detail, out);
-    return err != 0 ? recover(tx, ref, err, &detail, out) : 0;
+    int err = read_valid(tx, READ_DIRECT, ref, &error, out);
+    if (err != 0) {
+        err = recover(tx, ref, err, &error, out);
+        buf_deinit(&error);
+    }
+    return err;
 }
 
 int pager_verify(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **out)
 {
-    struct bolt_error detail;
+    struct buf error = BUF_INIT;
     struct bolt_frame *known;
-    int err = read_valid(tx, READ_BACKGROUND, ref, &detail, out);
-    if (err != 0 && recover(tx, ref, err, &detail, &known) == 0) {
+    int err = read_valid(tx, READ_BACKGROUND, ref, &error, out);
+    if (err != 0 && recover(tx, ref, err, &error, &known) == 0) {
         frame_unpin(known);
     }
+    buf_deinit(&error);
     return err;
 }
 
@@ -252,7 +259,6 @@ static int pin_nonblocking(struct bolt_tx *tx, struct page_ref ref, unsigned rea
                            struct bolt_frame **out)
 {
     struct bolt_db *db = tx->db;
-    struct bolt_error detail;
     struct bolt_frame *f = NULL;
     bool is_cache_available = cache_try_pin(&db->cache, ref.id, &f);
     if (f == NULL) {
@@ -260,7 +266,7 @@ static int pin_nonblocking(struct bolt_tx *tx, struct page_ref ref, unsigned rea
             env_prefetch(db->disk, db->file, ref.id * db->page_size,
                          (ref.pages > 0 ? ref.pages : 1u) * (size_t)db->page_size);
         }
-        if (read_valid(tx, READ_NONBLOCKING, ref, &detail, &f) != 0) {
+        if (read_valid(tx, READ_NONBLOCKING, ref, NULL, &f) != 0) {
             return ERR_COLD; /* the blocking retry diagnoses the cause */
         }
         f = is_cache_available ? cache_insert(&db->cache, f, CACHE_CHEAP_READ) : f;
@@ -272,7 +278,7 @@ static int pin_nonblocking(struct bolt_tx *tx, struct page_ref ref, unsigned rea
 static int pin_blocking(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags,
                         struct bolt_frame **out)
 {
-    struct bolt_error detail;
+    struct buf error = BUF_INIT;
     struct cache *cache = &tx->db->cache;
     *out = cache_pin(cache, ref.id);
     if (*out != NULL) {
@@ -281,13 +287,15 @@ static int pin_blocking(struct bolt_tx *tx, struct page_ref ref, unsigned read_f
     bool is_low_priority = tx->is_low_priority || (read_flags & BOLT_READ_LOW_PRIORITY) != 0;
     enum read_mode mode = is_low_priority ? READ_BACKGROUND : READ_NONBLOCKING;
     struct bolt_frame *f;
-    int err = read_valid(tx, mode, ref, &detail, &f);
+    int err = read_valid(tx, mode, ref, is_low_priority ? &error : NULL, &f);
     if (err != 0 && !is_low_priority) {
         mode = READ_BLOCKING;
-        err = read_valid(tx, mode, ref, &detail, &f);
+        err = read_valid(tx, mode, ref, &error, &f);
     }
     if (err != 0) {
-        return recover(tx, ref, err, &detail, out);
+        err = recover(tx, ref, err, &error, out);
+        buf_deinit(&error);
+        return err;
     }
     *out = cache_insert(cache, f, cache_use(tx, mode, read_flags));
     return 0;

@@ -21,8 +21,8 @@ MUST_USE int pager_read_direct(struct bolt_tx *tx, struct page_ref ref, struct b
  * recorded (corrupt_pages.h) and returned as an error even if the correct contents are known. */
 MUST_USE int pager_verify(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **out);
 /* Reads an extent of any type without the cache, validating only its header. For the checker and
- * the stored freelist. On ERR_CORRUPT, fills `detail` and records nothing. */
-MUST_USE int pager_read_raw(struct bolt_tx *tx, uint64_t id, struct bolt_error *detail,
+ * the stored freelist. On ERR_CORRUPT, appends the cause to `error` and records nothing. */
+MUST_USE int pager_read_raw(struct bolt_tx *tx, uint64_t id, struct buf *error,
                             struct bolt_frame **out);
 /* Reads exactly `len` bytes at `off` as background I/O (env_read_background). Returns 0, ERR_IO or
  * ERR_TRUNCATED. */

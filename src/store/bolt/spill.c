@@ -168,12 +168,14 @@ static int write_part(struct bolt_bucket *b, const struct bolt_node *n, uint32_t
     f->is_resident = db_keeps_resident(tx->db, f->data, b->is_record_bucket);
     tx_dirty_add(tx, f);
     tx_maybe_yield(tx, TX_WORK_PAGE);
-    struct bolt_error detail;
-    err = page_validate(f->data, f->len, id, tx->meta.hwm, &detail);
+    struct buf error = BUF_INIT;
+    err = page_validate(f->data, f->len, id, tx->meta.hwm, &error);
     if (err != 0) {
         /* This happens only if a source page changed on disk during the tx. */
-        return db_report(tx->db, tx, err, "page %llu, about to be written: %s",
-                         (unsigned long long)id, detail.text);
+        err = db_report(tx->db, tx, err, "page %llu, about to be written: %s",
+                        (unsigned long long)id, buf_cstr(&error));
+        buf_deinit(&error);
+        return err;
     }
     struct slice first = hi > lo ? n->elements[lo].key : SLICE_NULL;
     refs_push(out, (struct spilled_extent){first,

@@ -11,7 +11,6 @@
  * - X2: The high-water mark falls only by free pages, immediately before a commit.
  * - X3: Every allocated page is below the high-water mark and is not a meta page.
  */
-#include <stdio.h>
 
 #include "base/array.h"
 #include "base/thread_role.h"
@@ -129,15 +128,10 @@ void bolt_tx_rollback(struct bolt_tx *tx)
     tx_free(tx);
 }
 
-int bolt_open_readonly(struct env_disk *disk, const char *path,
-                       char error_text[BOLT_ERROR_TEXT_BYTES], struct bolt_tx **out)
+int bolt_open_readonly(struct env_disk *disk, const char *path, struct buf *error,
+                       struct bolt_tx **out)
 {
-    const struct bolt_options o = {.disk = disk,
-                                   .path = path,
-                                   .read_only = true,
-                                   .error_text = error_text,
-                                   .error_text_size =
-                                       error_text == NULL ? 0 : BOLT_ERROR_TEXT_BYTES};
+    const struct bolt_options o = {.disk = disk, .path = path, .read_only = true, .error = error};
     struct bolt_db *db;
     int err = bolt_db_open(&o, &db);
     if (err != 0) {
@@ -313,10 +307,10 @@ struct bolt_corruption bolt_tx_corruption(const struct bolt_tx *tx)
     return bolt_db_corruption(tx->db);
 }
 
-void bolt_tx_error(struct bolt_tx *tx, char *out, size_t size)
+void bolt_tx_error(struct bolt_tx *tx, struct buf *error)
 {
     (void)pthread_mutex_lock(&tx->mutex);
-    (void)snprintf(out, size, "%s", tx->error);
+    buf_append_cstr(error, tx->error);
     (void)pthread_mutex_unlock(&tx->mutex);
 }
 

@@ -689,8 +689,7 @@ static void stop_uploads_user_changes(void **state)
     assert_int_equal(backup_fetch_point(&f, timeline, (struct backup_target){0}, "point", &p, &why),
                      0);
     struct bolt_tx *tx;
-    char text[BOLT_ERROR_TEXT_BYTES];
-    assert_int_equal(bolt_open_readonly(f.disk, "point", text, &tx), 0);
+    assert_int_equal(bolt_open_readonly(f.disk, "point", NULL, &tx), 0);
     assert_int_equal(schema_bucket_walk(tx, SCHEMA_AUTH_USERS, on_user, &users), 0);
     bolt_close_readonly(tx);
     assert_string_equal(buf_cstr(&users), "ann");

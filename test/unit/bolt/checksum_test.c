@@ -104,14 +104,15 @@ static struct bolt_stats stats(struct bolt_db *db)
 /* Opening for writing must fail. A reader must get either the correct data or an error. */
 static void expect_detected(struct sim_disk *d, const struct buf *want, uint64_t page)
 {
-    char text[BOLT_ERROR_TEXT_BYTES] = "";
+    struct buf error = BUF_INIT;
     char name[32];
     struct bolt_db *db;
     (void)snprintf(name, sizeof(name), "db: page %llu ", (unsigned long long)page);
-    assert_int_equal(fixture_open(d, false, 0, text, &db), ERR_CORRUPT);
-    if (strncmp(text, name, strlen(name)) != 0) {
-        fail_msg("page %llu: %s", (unsigned long long)page, text);
+    assert_int_equal(fixture_open(d, false, 0, &error, &db), ERR_CORRUPT);
+    if (strncmp(buf_cstr(&error), name, strlen(name)) != 0) {
+        fail_msg("page %llu: %s", (unsigned long long)page, buf_cstr(&error));
     }
+    buf_deinit(&error);
     assert_int_equal(fixture_open(d, true, 0, NULL, &db), 0);
     struct bolt_tx *tx = fixture_begin(db, false);
     struct bolt_bucket *b;
@@ -325,13 +326,10 @@ static void scrub_finds_corrupt_pages(void **state)
     struct buf want = BUF_INIT;
     uint64_t hwm = find_extents(d, &extents);
     records_of(d, &want);
-    char text[BOLT_ERROR_TEXT_BYTES];
     struct bolt_options o = {.disk = sim_disk_env(d),
                              .path = "db",
                              .page_cache_bytes = 64 << 20,
-                             .record_bucket = "key",
-                             .error_text = text,
-                             .error_text_size = sizeof(text)};
+                             .record_bucket = "key"};
     struct bolt_db *db;
     assert_int_equal(bolt_db_open(&o, &db), 0);
     assert_int_equal(scrub(db, 20000, false), 0);

@@ -18,15 +18,13 @@
 
 enum { FLIPS = 1000 };
 
-static int open_at(struct sim_disk *d, bool read_only, struct bolt_db **out, char *text)
+static int open_at(struct sim_disk *d, bool read_only, struct bolt_db **out, struct buf *error)
 {
-    text[0] = 0;
     struct bolt_options o = {.disk = sim_disk_env(d),
                              .path = "db",
                              .create = !read_only,
                              .read_only = read_only,
-                             .error_text = text,
-                             .error_text_size = BOLT_ERROR_TEXT_BYTES};
+                             .error = error};
     return bolt_db_open(&o, out);
 }
 
@@ -62,8 +60,7 @@ static struct sim_disk *make_file(void)
 {
     struct sim_disk *d = sim_disk_create();
     struct bolt_db *db;
-    char text[BOLT_ERROR_TEXT_BYTES];
-    assert_int_equal(open_at(d, false, &db, text), 0);
+    assert_int_equal(open_at(d, false, &db, NULL), 0);
     for (unsigned i = 0; i < 5; i++) {
         assert_int_equal(fill(db, i * 100, i * 100 + 300), 0);
     }
@@ -98,13 +95,14 @@ static void walk_all(struct bolt_db *db)
 static void open_and_exercise(struct sim_disk *d, unsigned *rejected)
 {
     struct bolt_db *db;
-    char text[BOLT_ERROR_TEXT_BYTES];
-    if (open_at(d, true, &db, text) == 0) {
+    if (open_at(d, true, &db, NULL) == 0) {
         walk_all(db);
         bolt_db_close(db);
     }
-    if (open_at(d, false, &db, text) != 0) {
-        assert_true(text[0] != 0);
+    struct buf error = BUF_INIT;
+    if (open_at(d, false, &db, &error) != 0) {
+        assert_true(error.len > 0);
+        buf_deinit(&error);
         (*rejected)++;
         return;
     }
@@ -162,8 +160,7 @@ static void write_error_is_permanent(void **state)
     for (uint64_t nth = 1; nth < 12; nth++) {
         struct sim_disk *d = make_file();
         struct bolt_db *db;
-        char text[BOLT_ERROR_TEXT_BYTES];
-        assert_int_equal(open_at(d, false, &db, text), 0);
+        assert_int_equal(open_at(d, false, &db, NULL), 0);
         sim_disk_fail_match(d, SIM_OP_BIT(SIM_OP_WRITE) | SIM_OP_ANY_SYNC, "db", nth, false,
                             ERR_IO);
         int err = fill(db, 0, 400);
@@ -189,9 +186,8 @@ static void read_error_is_transient(void **state)
     for (uint64_t nth = 1; nth < 60; nth++) {
         struct sim_disk *d = make_file();
         struct bolt_db *db;
-        char text[BOLT_ERROR_TEXT_BYTES];
         sim_disk_fail_match(d, SIM_OP_BIT(SIM_OP_READ), "db", nth, false, ERR_IO);
-        if (open_at(d, false, &db, text) == 0) {
+        if (open_at(d, false, &db, NULL) == 0) {
             walk_all(db);
             (void)!fill(db, 0, 50);
             sim_disk_faults_clear(d);
@@ -211,8 +207,7 @@ static void cache_only_read_reports_miss(void **state)
     struct bolt_tx *tx;
     struct bolt_bucket *b;
     struct bolt_value v;
-    char text[BOLT_ERROR_TEXT_BYTES];
-    assert_int_equal(open_at(d, true, &db, text), 0);
+    assert_int_equal(open_at(d, true, &db, NULL), 0);
     assert_int_equal(bolt_tx_begin(db, false, &tx), 0);
     assert_int_equal(bolt_bucket_open(tx, NULL, BOLT_READ_CACHED, SLICE_LIT("key"), &b), ERR_COLD);
     assert_int_equal(bolt_bucket_open(tx, NULL, 0, SLICE_LIT("key"), &b), 0);
@@ -232,8 +227,7 @@ static void copy_has_two_metas(void **state)
     struct sim_disk *d = make_file();
     struct bolt_db *db;
     struct bolt_tx *tx;
-    char text[BOLT_ERROR_TEXT_BYTES];
-    assert_int_equal(open_at(d, false, &db, text), 0);
+    assert_int_equal(open_at(d, false, &db, NULL), 0);
     assert_int_equal(bolt_tx_begin(db, false, &tx), 0);
     size_t size = (size_t)bolt_tx_size_bytes(tx);
     uint8_t *copy = mem_alloc(size);

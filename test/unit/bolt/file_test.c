@@ -321,9 +321,10 @@ static void corrupt_trees_are_rejected(void **state)
         }
         struct sim_disk *d = db_file_disk(&m);
         struct bolt_db *db;
-        char text[BOLT_ERROR_TEXT_BYTES] = "";
-        assert_int_equal(fixture_open(d, false, 0, text, &db), ERR_CORRUPT);
-        assert_non_null(strstr(text, "db: page "));
+        struct buf error = BUF_INIT;
+        assert_int_equal(fixture_open(d, false, 0, &error, &db), ERR_CORRUPT);
+        assert_non_null(strstr(buf_cstr(&error), "db: page "));
+        buf_deinit(&error);
         sim_disk_destroy(d);
     }
 }
@@ -392,9 +393,10 @@ static void compact_rejects_value_in_root(void **state)
     struct bolt_db *db = fixture_db(d, 0), *to = fixture_db(d2, 0);
     struct bolt_tx *tx = fixture_begin(db, false);
     assert_int_equal(bolt_compact_to(tx, to, 100), ERR_CORRUPT);
-    char text[BOLT_ERROR_TEXT_BYTES];
-    bolt_tx_error(tx, text, sizeof(text));
-    assert_non_null(strstr(text, "no bucket"));
+    struct buf error = BUF_INIT;
+    bolt_tx_error(tx, &error);
+    assert_non_null(strstr(buf_cstr(&error), "no bucket"));
+    buf_deinit(&error);
     bolt_tx_rollback(tx);
     bolt_db_close(db);
     bolt_db_close(to);
@@ -496,8 +498,7 @@ static void read_only_writes_nothing(void **state)
     struct sim_disk *d = sim_disk_create();
     struct bolt_db *db;
     struct bolt_tx *tx;
-    char text[BOLT_ERROR_TEXT_BYTES];
-    assert_int_equal(fixture_open(d, true, 0, text, &db), ERR_NOT_FOUND);
+    assert_int_equal(fixture_open(d, true, 0, NULL, &db), ERR_NOT_FOUND);
     db = fixture_db(d, 0);
     put_one(db, "k");
     bolt_db_close(db);
@@ -506,7 +507,7 @@ static void read_only_writes_nothing(void **state)
     assert_int_equal(fixture_open(d, true, 0, NULL, &db), 0);
     assert_int_equal(fixture_open(d, true, 0, NULL, &second), 0); /* shared lock */
     bolt_db_close(second);
-    assert_int_equal(fixture_open(d, false, 0, text, &second), ERR_LOCKED);
+    assert_int_equal(fixture_open(d, false, 0, NULL, &second), ERR_LOCKED);
     assert_int_equal(bolt_tx_begin(db, true, &tx), ERR_ACCESS);
     expect_keys(db, "k");
     fixture_check_clean(db);

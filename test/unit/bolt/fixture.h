@@ -19,10 +19,9 @@
 #include "bolt/internal.h"
 #include "sim/disk.h"
 
-/* Opens the database, creating it unless `read_only`. `text` is NULL, or a buffer of
- * BOLT_ERROR_TEXT_BYTES for the error message. */
-static inline int fixture_open(struct sim_disk *d, bool read_only, uint32_t page_size, char *text,
-                               struct bolt_db **out)
+/* Opens the database, creating it unless `read_only`. `error` may be NULL. */
+static inline int fixture_open(struct sim_disk *d, bool read_only, uint32_t page_size,
+                               struct buf *error, struct bolt_db **out)
 {
     struct bolt_options o = {.disk = sim_disk_env(d),
                              .path = "db",
@@ -31,8 +30,7 @@ static inline int fixture_open(struct sim_disk *d, bool read_only, uint32_t page
                              .page_size = page_size,
                              .page_cache_bytes = 64 * 1024,
                              .record_bucket = "key",
-                             .error_text = text,
-                             .error_text_size = text == NULL ? 0 : BOLT_ERROR_TEXT_BYTES};
+                             .error = error};
     return bolt_db_open(&o, out);
 }
 
@@ -40,9 +38,9 @@ static inline int fixture_open(struct sim_disk *d, bool read_only, uint32_t page
 static inline struct bolt_db *fixture_db(struct sim_disk *d, uint32_t page_size)
 {
     struct bolt_db *db = NULL;
-    char text[BOLT_ERROR_TEXT_BYTES] = "";
-    if (fixture_open(d, false, page_size, text, &db) != 0) {
-        fail_msg("open: %s", text);
+    struct buf error = BUF_INIT;
+    if (fixture_open(d, false, page_size, &error, &db) != 0) {
+        fail_msg("open: %s", buf_cstr(&error));
     }
     return db;
 }

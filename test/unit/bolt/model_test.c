@@ -56,7 +56,7 @@ static bool are_wanted(void *arg, const struct bolt_index_ref *index)
 static void open_db(struct fixture *w)
 {
     static const struct bolt_item_visitor items = {.bucket = "key", .wants_items = are_wanted};
-    char text[BOLT_ERROR_TEXT_BYTES] = "";
+    struct buf error = BUF_INIT;
     struct bolt_options o = {
         .disk = sim_disk_env(w->disk),
         .path = "db",
@@ -65,12 +65,11 @@ static void open_db(struct fixture *w)
         .page_size = w->page_size,
         .record_bucket = "key",
         .items = prng_chance(&w->rng, 1, 2) ? &items : NULL,
-        .error_text = text,
-        .error_text_size = sizeof(text),
+        .error = &error,
     };
     int err = bolt_db_open(&o, &w->db);
     if (err != 0) {
-        fail_msg("open: %s", text);
+        fail_msg("open: %s", buf_cstr(&error));
     }
     bolt_scrub_init(&w->search);
     struct bolt_stats n;

@@ -85,8 +85,7 @@ static void meta_bounds_are_checked(void **state)
     (void)state;
     const struct meta good = {
         .page_size = 4096, .root = 2, .freelist = META_NO_FREELIST, .hwm = 5, .txid = 9};
-    struct bolt_error why;
-    assert_int_equal(meta_validate(&good, 5 * 4096, &why), 0);
+    assert_int_equal(meta_validate(&good, 5 * 4096, NULL), 0);
     struct meta bad[] = {good, good, good, good, good, good, good, good};
     bad[0].page_size = 512;
     bad[1].page_size = 5000;
@@ -97,17 +96,16 @@ static void meta_bounds_are_checked(void **state)
     bad[6].freelist = 5;
     bad[7].txid = UINT64_MAX;
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
-        assert_int_equal(meta_validate(&bad[i], 5 * 4096, &why), ERR_CORRUPT);
+        assert_int_equal(meta_validate(&bad[i], 5 * 4096, NULL), ERR_CORRUPT);
     }
 }
 
 static void leaf_matches_golden(void **state)
 {
     (void)state;
-    struct bolt_error why;
     uint8_t page[4096] = {0}, again[4096] = {0};
     memcpy(page, golden_leaf, sizeof(golden_leaf));
-    assert_int_equal(page_validate(page, sizeof(page), 2, 5, &why), 0);
+    assert_int_equal(page_validate(page, sizeof(page), 2, 5, NULL), 0);
     assert_int_equal(page_count(page), 2);
     struct slice auth = page_leaf_value(page, 1);
     assert_int_equal(page_bucket_root(auth).id, 0);
@@ -131,12 +129,11 @@ static void branch_encoding(void **state)
         0,  0, 2, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 'a', 'b', 'c'};
     uint8_t page[1024] = {0};
     struct page_builder b;
-    struct bolt_error why;
     page_build_start(&b, page, sizeof(page), 7, false, 2, 0);
     page_build_branch(&b, SLICE_LIT("a"), (struct page_ref){.id = 3});
     page_build_branch(&b, SLICE_LIT("bc"), (struct page_ref){.id = 4});
     assert_memory_equal(page, want, sizeof(want));
-    assert_int_equal(page_validate(page, sizeof(page), 7, 8, &why), 0);
+    assert_int_equal(page_validate(page, sizeof(page), 7, 8, NULL), 0);
     assert_int_equal(page_branch_search(page, SLICE_LIT("A")), 0);
     assert_int_equal(page_branch_search(page, SLICE_LIT("b")), 0);
     assert_int_equal(page_branch_search(page, SLICE_LIT("bc")), 1);
@@ -147,17 +144,18 @@ static void expect_rejected(size_t off, uint64_t value, size_t width, const char
 {
     uint8_t page[1024] = {0};
     struct page_builder b;
-    struct bolt_error why;
+    struct buf error = BUF_INIT;
     page_build_start(&b, page, sizeof(page), 3, true, 3, 0);
     page_build_leaf(&b, 0, SLICE_LIT("a"), SLICE_LIT("1"));
     page_build_leaf(&b, 0, SLICE_LIT("b"), SLICE_LIT("2"));
     page_build_leaf(&b, 1, SLICE_LIT("c"), SLICE_LIT("0123456789abcdef"));
-    assert_int_equal(page_validate(page, sizeof(page), 3, 4, &why), 0);
+    assert_int_equal(page_validate(page, sizeof(page), 3, 4, &error), 0);
     memcpy(page + off, &value, width);
-    assert_int_equal(page_validate(page, sizeof(page), 3, 4, &why), ERR_CORRUPT);
-    if (strstr(why.text, what) == NULL) {
-        fail_msg("'%s' does not contain '%s'", why.text, what);
+    assert_int_equal(page_validate(page, sizeof(page), 3, 4, &error), ERR_CORRUPT);
+    if (strstr(buf_cstr(&error), what) == NULL) {
+        fail_msg("'%s' does not contain '%s'", buf_cstr(&error), what);
     }
+    buf_deinit(&error);
 }
 
 static void invalid_pages_are_rejected(void **state)
@@ -190,7 +188,6 @@ static void invalid_pages_are_rejected(void **state)
 static void invalid_inline_is_rejected(void **state)
 {
     (void)state;
-    struct bolt_error why;
     uint8_t page[512];
     size_t at = sizeof(golden_leaf) - 36; /* the inner element of auth */
     for (int i = 0; i < 4; i++) {
@@ -202,7 +199,7 @@ static void invalid_inline_is_rejected(void **state)
         case 2: page[at - 8] = PAGE_BRANCH; break;
         default: page[at - 6] = 2; break; /* an element that does not fit */
         }
-        assert_int_equal(page_validate(page, sizeof(page), 2, 5, &why), ERR_CORRUPT);
+        assert_int_equal(page_validate(page, sizeof(page), 2, 5, NULL), ERR_CORRUPT);
     }
 }
 

@@ -79,14 +79,14 @@ static struct sim_disk *replay_copy(unsigned i, struct wal_replay_result *out)
     struct sim_disk *copy = sim_disk_clone(f.members[i].disk);
     struct env env = *sim_host_env(f.members[i].host);
     struct loop loop = {false};
-    char text[DRIVER_TEXT_BYTES];
+    struct buf error = BUF_INIT;
     env.disk = sim_disk_env(copy);
     const struct wal_replay_config conf = {.env = &env,
                                            .data_dir = "d",
                                            .name = f.members[i].name,
                                            .wait = {loop_run, loop_stop, NULL, &loop}};
-    if (wal_replay_run(&conf, out, text) != 0) {
-        fail_msg("%s", text);
+    if (wal_replay_run(&conf, out, &error) != 0) {
+        fail_msg("%s", buf_cstr(&error));
     }
     return copy;
 }

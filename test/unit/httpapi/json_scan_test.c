@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "base/err.h"
 #include "httpapi/json_scan.h"
 
 struct row {
@@ -153,9 +154,11 @@ static void trailing_data_is_rejected(void **state)
         {"abc", "invalid character 'a' looking for beginning of value"},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-        char why[JSON_SCAN_ERROR_BYTES];
-        json_validate(slice_cstr(cases[i][0]), why);
-        assert_string_equal(why, cases[i][1]);
+        struct buf error = BUF_INIT;
+        assert_int_equal(json_validate(slice_cstr(cases[i][0]), &error),
+                         cases[i][1][0] == '\0' ? 0 : ERR_MALFORMED);
+        assert_string_equal(buf_cstr(&error), cases[i][1]);
+        buf_deinit(&error);
     }
 }
 

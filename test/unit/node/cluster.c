@@ -91,13 +91,14 @@ bool node_serves(const struct test_node *n)
 
 int test_node_open(struct test_node *n)
 {
-    char text[DRIVER_TEXT_BYTES];
+    struct buf error = BUF_INIT;
     n->fatal[0] = 0;
-    int err = node_open(&n->config, &n->member, text);
+    int err = node_open(&n->config, &n->member, &error);
     if (err == 0) {
-        assert_int_equal(node_listen(n->member, text), 0);
+        assert_int_equal(node_listen(n->member, &error), 0);
         node_start(n->member);
     }
+    buf_deinit(&error);
     return err;
 }
 
@@ -116,12 +117,12 @@ static bool is_set(void *arg)
 
 void test_node_start(struct cluster *c, struct test_node *n)
 {
-    char text[DRIVER_TEXT_BYTES];
+    struct buf error = BUF_INIT;
     bool is_done = false;
     bool is_noted = resync_marker_get(n->config.env->disk, "d") != RESYNC_MARKER_NONE;
     int err = is_noted ? ERR_DATABASE : test_node_open(n);
     if (err == ERR_DATABASE) {
-        assert_int_equal(node_resync_start(&n->config, on_resynced, &is_done, text), 0);
+        assert_int_equal(node_resync_start(&n->config, on_resynced, &is_done, &error), 0);
         assert_true(sim_run_until(c->sim, is_set, &is_done, CLUSTER_WAIT_MS));
         sim_advance_ms(c->sim, 1); /* the listeners close */
         n->resyncs++;

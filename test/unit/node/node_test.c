@@ -127,14 +127,14 @@ static void open_node(struct world *w, size_t i)
 {
     struct test_node *n = &w->nodes[i];
     struct node_config c = config_of(w, n);
-    char text[DRIVER_TEXT_BYTES];
+    struct buf error = BUF_INIT;
     n->served = n->ended = n->failed = n->removed = 0;
-    if (node_open(&c, &n->member, text) != 0) {
-        fail_msg("%s", text);
+    if (node_open(&c, &n->member, &error) != 0) {
+        fail_msg("%s", buf_cstr(&error));
     }
     n->driver = node_parts(n->member)->driver;
     assert_int_equal(node_stage(n->member), NODE_OPEN);
-    assert_int_equal(node_listen(n->member, text), 0);
+    assert_int_equal(node_listen(n->member, &error), 0);
     assert_int_equal(node_stage(n->member), NODE_LISTENING);
 }
 
@@ -340,7 +340,7 @@ static void address_in_use_fails_the_start(void **state)
 {
     (void)state;
     struct world w;
-    char text[DRIVER_TEXT_BYTES];
+    struct buf error = BUF_INIT;
     world_make(&w, 1);
     struct test_node *n = &w.nodes[0];
     struct node_config c = config_of(&w, n);
@@ -349,37 +349,42 @@ static void address_in_use_fails_the_start(void **state)
         c.env->net->ops->listen(c.env->net, "0.0.0.0:2379", &c.net, fail_on_accept, NULL, &other),
         0);
     uint64_t ops = sim_disk_op_count(sim_host_disk(n->host));
-    assert_int_not_equal(node_probe_ports(&c, text), 0);
-    assert_memory_equal(text, "listen tcp 0.0.0.0:2379: bind: ", 31);
+    assert_int_not_equal(node_probe_ports(&c, &error), 0);
+    assert_memory_equal(buf_cstr(&error), "listen tcp 0.0.0.0:2379: bind: ", 31);
+    buf_clear(&error);
     /* the disk is untouched */
     assert_int_equal(sim_disk_op_count(sim_host_disk(n->host)), ops);
-    assert_int_equal(node_open(&c, &n->member, text), 0);
-    assert_int_not_equal(node_listen(n->member, text), 0);
-    assert_memory_equal(text, "listen tcp 0.0.0.0:2379: bind: ", 31);
+    assert_int_equal(node_open(&c, &n->member, &error), 0);
+    assert_int_not_equal(node_listen(n->member, &error), 0);
+    assert_memory_equal(buf_cstr(&error), "listen tcp 0.0.0.0:2379: bind: ", 31);
+    buf_clear(&error);
     destroy_node(n);
     other->ops->close(other);
-    assert_int_equal(node_probe_ports(&c, text), 0);
+    assert_int_equal(node_probe_ports(&c, &error), 0);
     start_all(&w);
     world_free(&w);
+    buf_deinit(&error);
 }
 
 static void invalid_configuration_fails_the_start(void **state)
 {
     (void)state;
     struct world w;
-    char text[DRIVER_TEXT_BYTES];
+    struct buf error = BUF_INIT;
     world_make(&w, 1);
     struct node_config c = config_of(&w, &w.nodes[0]);
     c.tokens.spec = "none";
-    assert_int_not_equal(node_open(&c, &w.nodes[0].member, text), 0);
-    assert_non_null(strstr(text, "auth"));
+    assert_int_not_equal(node_open(&c, &w.nodes[0].member, &error), 0);
+    assert_non_null(strstr(buf_cstr(&error), "auth"));
+    buf_clear(&error);
     c = config_of(&w, &w.nodes[0]);
     c.driver.initial_cluster = "other=http://m1:2380";
-    assert_int_not_equal(node_open(&c, &w.nodes[0].member, text), 0);
-    assert_string_not_equal(text, "");
+    assert_int_not_equal(node_open(&c, &w.nodes[0].member, &error), 0);
+    assert_string_not_equal(buf_cstr(&error), "");
     w.nodes[0].member = NULL;
     start_all(&w);
     world_free(&w);
+    buf_deinit(&error);
 }
 
 static bool is_checking(void *arg)

@@ -131,8 +131,12 @@ static void errors_have_codes_and_texts(void **state)
     struct env_disk *d = env->disk;
     struct env_file *f;
     assert_int_equal(d->ops->open(d, test_path("no"), ENV_OPEN_READ, 0, &f), ERR_NOT_FOUND);
-    assert_string_equal(d->ops->last_error_text(d), "No such file or directory");
-    assert_string_equal(os_last_error_text_go(), "no such file or directory");
+    struct buf error = BUF_INIT;
+    env_disk_error(d, &error);
+    buf_append_cstr(&error, ", ");
+    os_append_errno(&error);
+    assert_string_equal(buf_cstr(&error), "No such file or directory, no such file or directory");
+    buf_deinit(&error);
     f = must_open("f", ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL);
     struct env_file *g;
     assert_int_equal(

@@ -592,7 +592,10 @@ static void listen_errors_are_distinguished(void **state)
     assert_int_equal(env->net->ops->listen(env->net, listener->ops->local_name(listener), NULL,
                                            on_accept, &server, &l),
                      ERR_EXISTS);
-    assert_string_equal(os_last_error_text_go(), "address already in use");
+    struct buf error = BUF_INIT;
+    os_append_errno(&error);
+    assert_string_equal(buf_cstr(&error), "address already in use");
+    buf_deinit(&error);
     assert_int_equal(env->net->ops->listen(env->net, "192.0.2.1:0", NULL, on_accept, &server, &l),
                      ERR_NET);
     assert_int_equal(env->net->ops->listen(env->net, "127.0.0.1", NULL, on_accept, &server, &l),

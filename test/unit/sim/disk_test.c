@@ -112,7 +112,10 @@ static void calls_behave_as_on_a_real_disk(void **state)
     f->ops->close(f);
     assert_int_equal(env_remove_all(ed, "x"), 0);
     assert_string_equal(names(d, "."), "");
-    assert_string_equal(ed->ops->last_error_text(ed), "Is a directory");
+    struct buf error = BUF_INIT;
+    env_disk_error(ed, &error);
+    assert_string_equal(buf_cstr(&error), "Is a directory");
+    buf_deinit(&error);
     sim_disk_destroy(d);
 }
 
@@ -418,7 +421,10 @@ static void power_cut_fails_later_operations(void **state)
     assert_true(sim_disk_is_cut(d));
     assert_int_equal(f->ops->read_at(f, &byte, 1, 0, &n), ERR_IO);
     assert_int_equal(ed->ops->sync_dir(ed, "."), ERR_IO);
-    assert_string_equal(ed->ops->last_error_text(ed), "simulated power cut");
+    struct buf error = BUF_INIT;
+    env_disk_error(ed, &error);
+    assert_string_equal(buf_cstr(&error), "simulated power cut");
+    buf_deinit(&error);
     struct buf text = BUF_INIT;
     sim_disk_log_text(d, 1, 4, &text);
     assert_string_equal(buf_cstr(&text), "op 1: create f\nop 2: write f off 0 len 3\n"

@@ -29,10 +29,10 @@ struct fixture {
 
 static void open_generation(struct fixture *f, struct db_generation *e)
 {
-    char text[DB_GENERATION_ERROR_BYTES] = "";
+    struct buf error = BUF_INIT;
     db_generation_init(e, &f->options);
-    assert_int_equal(db_generation_open(e, text), 0);
-    assert_int_equal(db_generation_load(e, 1, text), 0);
+    assert_int_equal(db_generation_open(e, &error), 0);
+    assert_int_equal(db_generation_load(e, 1, &error), 0);
 }
 
 static void open_machine(struct fixture *f)

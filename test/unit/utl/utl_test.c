@@ -58,7 +58,7 @@ static int teardown(void **state)
 static struct restore_conf conf_of(struct fixture *f)
 {
     return (struct restore_conf){.disk = f->env->disk,
-                                 .disk_error = os_last_error_text_go,
+                                 .append_errno = os_append_errno,
                                  .file = SNAPSHOT,
                                  .name = "m1",
                                  .initial_cluster = CLUSTER,

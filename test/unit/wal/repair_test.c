@@ -105,7 +105,7 @@ static void corruption_inside_a_sector_is_rejected(void **state)
             segment(&f)->data[off + 700] ^= 4;
         }
         assert_int_equal(wal_fixture_recover(&f, 0, 0), ERR_CHECKSUM);
-        assert_true(strstr(f.detail.text,
+        assert_true(strstr(buf_cstr(&f.error),
                            "walpb: crc mismatch: in file "
                            "'0000000000000000-0000000000000000.wal' at position: ") != NULL);
         assert_null(memfs_find(f.fs, WAL_SEG0 ".broken"));
@@ -151,7 +151,7 @@ static void torn_earlier_segment_is_rejected(void **state)
     wal_fixture_close(&f);
     segment(&f)->len -= 20;
     assert_int_equal(wal_fixture_recover(&f, 0, 0), ERR_TRUNCATED);
-    assert_true(f.detail.text[0] != '\0');
+    assert_true(f.error.len > 0);
     wal_fixture_deinit(&f);
 }
 
@@ -239,7 +239,7 @@ static void detects_gap_and_snapshot_mismatch(void **state)
     wal_fixture_append(&f, 5, 1, 1, 10, 3);
     wal_fixture_close(&f);
     assert_int_equal(wal_fixture_recover(&f, 0, 0), ERR_GAP);
-    assert_true(strstr(f.detail.text,
+    assert_true(strstr(buf_cstr(&f.error),
                        "wal: slice bounds out of range, snapshot[Index: 0, Term: 0], "
                        "current entry[Index: 5, Term: 1], len(ents): 3") != NULL);
     wal_fixture_deinit(&f);
@@ -252,7 +252,7 @@ static void detects_gap_and_snapshot_mismatch(void **state)
     assert_int_equal(wal_append_snapshot(f.wal, &s), 0);
     wal_fixture_close(&f);
     assert_int_equal(wal_fixture_recover(&f, 3, 2), ERR_MISMATCH);
-    assert_string_equal(f.detail.text, "wal: snapshot mismatch");
+    assert_string_equal(buf_cstr(&f.error), "wal: snapshot mismatch");
     assert_int_equal(wal_fixture_recover(&f, 3, 1), 0);
     assert_true(f.contents.has_snapshot);
     /* A missing snapshot record is tolerated when opening for writing, but is an error when
@@ -265,7 +265,10 @@ static void detects_gap_and_snapshot_mismatch(void **state)
     assert_int_equal(wal_open(&f.opts, (struct raft_entry_id){1, 2}, false, &r), 0);
     assert_int_equal(wal_read_all(r, &f.contents), ERR_NOT_FOUND);
     assert_int_equal(f.contents.count, 1);
-    assert_string_equal(wal_error(r), "wal: snapshot not found");
+    struct buf error = BUF_INIT;
+    wal_error(r, &error);
+    assert_string_equal(buf_cstr(&error), "wal: snapshot not found");
+    buf_deinit(&error);
     assert_int_equal(wal_close(r), 0);
     wal_fixture_deinit(&f);
 }
@@ -291,13 +294,14 @@ static void open_selects_segments_by_snapshot(void **state)
     assert_int_equal(
         f.opts.disk->ops->unlink(f.opts.disk, WAL_DIR "/0000000000000003-000000000000001f.wal"), 0);
     assert_int_equal(wal_fixture_recover(&f, 0, 0), ERR_GAP);
-    assert_string_equal(f.detail.text, "wal: file sequence numbers (starting from 0) do not "
-                                       "increase continuously");
+    assert_string_equal(buf_cstr(&f.error), "wal: file sequence numbers (starting from 0) do not "
+                                            "increase continuously");
     assert_int_equal(wal_fixture_recover(&f, 55, 1), 0);
     wal_fixture_close(&f);
     assert_int_equal(f.opts.disk->ops->unlink(f.opts.disk, WAL_SEG0), 0);
     assert_int_equal(wal_fixture_recover(&f, 0, 0), 0 + ERR_NOT_FOUND);
-    assert_string_equal(f.detail.text, "wal: file not found which matches the snapshot index '0'");
+    assert_string_equal(buf_cstr(&f.error),
+                        "wal: file not found which matches the snapshot index '0'");
     wal_fixture_deinit(&f);
 }
 

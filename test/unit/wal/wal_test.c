@@ -374,7 +374,8 @@ static void full_disk_postpones_the_cut(void **state)
     /* the error is permanent */
     assert_int_equal(wal_append(f.wal, &e, 1, NULL), ERR_NO_SPACE);
     assert_int_equal(wal_sync(f.wal), ERR_NO_SPACE);
-    assert_true(strstr(wal_error(f.wal), "write failed") != NULL);
+    wal_error(f.wal, &f.error);
+    assert_true(strstr(buf_cstr(&f.error), "write failed") != NULL);
     wal_fixture_deinit(&f);
 }
 
@@ -453,17 +454,15 @@ static void create_removes_nothing(void **state)
 {
     (void)state;
     struct wal_fixture f;
-    struct wal_error_text detail;
     wal_fixture_init(&f);
     const struct wal_metadata m = {1, 2};
     f.opts.segment_bytes = 1024;
-    f.opts.detail = &detail;
     memfs_mkdir(f.fs, WAL_DIR);
     memfs_mkdir(f.fs, WAL_DIR "/lost+found");
     memfs_put(f.fs, WAL_DIR "/letters.txt", SLICE_LIT("dear"));
     memfs_put(f.fs, WAL_DIR ".tmp/other", SLICE_LIT("dear"));
     assert_int_equal(wal_create(&f.opts, &m, &f.wal), ERR_NOT_EMPTY);
-    assert_non_null(strstr(detail.text, "letters.txt"));
+    assert_non_null(strstr(buf_cstr(&f.error), "letters.txt"));
     assert_int_equal(count_names(f.fs, ""), 2);
     assert_int_equal(f.fs->disk.ops->unlink(&f.fs->disk, WAL_DIR "/letters.txt"), 0);
     assert_int_equal(wal_create(&f.opts, &m, &f.wal), 0);
