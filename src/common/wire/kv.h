@@ -24,6 +24,7 @@
 #include "base/arena.h"
 #include "base/buf.h"
 #include "base/slice.h"
+#include "base/wire_scan.h"
 
 /* Returns the range_end that selects all keys with `prefix`: the prefix up to its last byte below
  * 0xff, with that byte incremented. The result is stored in `to`, which needs prefix.len bytes. If
@@ -210,32 +211,6 @@ void wire_append_message_head(struct buf *out, uint32_t field, size_t len);
 /* Turns the bytes of `out` from offset `start` onward into a sub-message, by inserting a tag and
  * length before them. */
 void wire_close_message(struct buf *out, size_t start, uint32_t field);
-
-/* Generic field scanner:
- *
- *     for (wire_scan_init(&s, in); wire_scan_next(&s);) { ... s.field, s.type ... }
- *
- * After the loop, s.err is 0 if the whole message was well formed. */
-enum wire_type { WIRE_VARINT = 0, WIRE_I64 = 1, WIRE_LEN = 2, WIRE_I32 = 5 };
-
-struct wire_scan {
-    const uint8_t *p;
-    const uint8_t *end;
-    uint32_t field;
-    enum wire_type type;
-    uint64_t number;    /* value of a VARINT, I64 or I32 field */
-    struct slice bytes; /* value of a LEN field */
-    int err;
-};
-
-/* Starts scanning the message `in`, which is borrowed. */
-static inline void wire_scan_init(struct wire_scan *s, struct slice in)
-{
-    *s = (struct wire_scan){.p = in.data, .end = in.len == 0 ? in.data : in.data + in.len};
-}
-
-/* Advances to the next field, skipping groups. Returns false at the end or on an error. */
-bool wire_scan_next(struct wire_scan *s);
 
 /* Field numbers of InternalRaftRequest (peer-protocol 4.3). */
 enum wire_internal_field {

@@ -16,7 +16,7 @@ proto_gen_lib = static_library('cairn_proto', proto_sources, proto_headers, incl
   c_args: ['-w', '-O1', '-g0'], dependencies: [protobuf_c_dep]) # tables, and functions that only call the library
 
 wire_lib = static_library('cairn_wire',
-  files('raft_request.c', 'kv.c', 'response.c', 'scan.c', 'txn.c', 'watch.c', 'watch_req.c'),
+  files('append.c', 'raft_request.c', 'kv.c', 'response.c', 'txn.c', 'watch.c', 'watch_req.c'),
   include_directories: inc, dependencies: [base_dep])
 wire_dep = declare_dependency(link_with: wire_lib, include_directories: inc,
   dependencies: [base_dep])

@@ -7,10 +7,10 @@
  * as etcd 3.5 and 3.6 do (peer-protocol 3.2). Decoders skip unknown fields.
  */
 #include "base/bytes.h"
+#include "base/wire_scan.h"
 #include "raft/raft.h"
-#include "raft/scan.h"
 
-static bool is_field(const struct scan *s, uint32_t field, enum scan_type type)
+static bool is_field(const struct wire_scan *s, uint32_t field, enum wire_type type)
 {
     return s->field == field && s->type == type;
 }
@@ -24,17 +24,17 @@ static bool to_type(uint64_t v, enum raft_conf_change_type *out)
 int raft_conf_change_v1_decode(struct slice data, struct raft_conf_change *out_cc)
 {
     struct raft_conf_change cc = {0};
-    struct scan s;
-    for (scan_init(&s, data); scan_next(&s);) {
-        if (is_field(&s, 1, SCAN_VARINT)) {
+    struct wire_scan s;
+    for (wire_scan_init(&s, data); wire_scan_next_strict(&s);) {
+        if (is_field(&s, 1, WIRE_VARINT)) {
             cc.id = s.number;
-        } else if (is_field(&s, 2, SCAN_VARINT)) {
+        } else if (is_field(&s, 2, WIRE_VARINT)) {
             if (!to_type(s.number, &cc.type)) {
                 return ERR_MALFORMED;
             }
-        } else if (is_field(&s, 3, SCAN_VARINT)) {
+        } else if (is_field(&s, 3, WIRE_VARINT)) {
             cc.node_id = s.number;
-        } else if (is_field(&s, 4, SCAN_LEN)) {
+        } else if (is_field(&s, 4, WIRE_LEN)) {
             cc.context = s.bytes;
         }
     }
@@ -46,33 +46,33 @@ int raft_conf_change_v1_decode(struct slice data, struct raft_conf_change *out_c
 
 static int decode_single(struct slice data, struct raft_conf_single *out)
 {
-    struct scan s;
+    struct wire_scan s;
     *out = (struct raft_conf_single){RAFT_CONF_ADD_NODE, 0};
-    for (scan_init(&s, data); scan_next(&s);) {
-        if (is_field(&s, 1, SCAN_VARINT) && !to_type(s.number, &out->type)) {
+    for (wire_scan_init(&s, data); wire_scan_next_strict(&s);) {
+        if (is_field(&s, 1, WIRE_VARINT) && !to_type(s.number, &out->type)) {
             return ERR_MALFORMED;
         }
-        if (is_field(&s, 2, SCAN_VARINT)) {
+        if (is_field(&s, 2, WIRE_VARINT)) {
             out->node_id = s.number;
         }
     }
     return s.err;
 }
 
-static int decode_v2_field(const struct scan *s, struct raft_conf_change_v2 *cc)
+static int decode_v2_field(const struct wire_scan *s, struct raft_conf_change_v2 *cc)
 {
     ensure(cc->count <= RAFT_MEMBERS_MAX);
-    if (is_field(s, 1, SCAN_VARINT)) {
+    if (is_field(s, 1, WIRE_VARINT)) {
         cc->transition = (enum raft_conf_transition)s->number;
         return s->number <= RAFT_TRANSITION_JOINT_EXPLICIT ? 0 : ERR_MALFORMED;
     }
-    if (is_field(s, 2, SCAN_LEN)) {
+    if (is_field(s, 2, WIRE_LEN)) {
         if (cc->count == RAFT_MEMBERS_MAX) {
             return ERR_LIMIT;
         }
         return decode_single(s->bytes, &cc->changes[cc->count++]);
     }
-    if (is_field(s, 3, SCAN_LEN)) {
+    if (is_field(s, 3, WIRE_LEN)) {
         cc->context = s->bytes;
     }
     return 0;
@@ -80,8 +80,8 @@ static int decode_v2_field(const struct scan *s, struct raft_conf_change_v2 *cc)
 
 static int decode_v2(struct slice data, struct raft_conf_change_v2 *cc)
 {
-    struct scan s;
-    for (scan_init(&s, data); scan_next(&s);) {
+    struct wire_scan s;
+    for (wire_scan_init(&s, data); wire_scan_next_strict(&s);) {
         int rv = decode_v2_field(&s, cc);
         if (rv != 0) {
             return rv;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raft/raftpb.h"
 
-#include "raft/scan.h"
+#include "base/wire_scan.h"
 
 /* Field numbers are below 16, so each tag is one byte. */
 #define TAG_VARINT(field) ((uint8_t)((field) << 3))
@@ -63,15 +63,15 @@ void raftpb_entry_encode(struct buf *out, const struct raft_entry *e, enum raftp
 
 int raftpb_entry_decode(struct slice in, struct raft_entry *out)
 {
-    struct scan s;
+    struct wire_scan s;
     uint64_t type = 0;
     struct raft_entry e = {.data = SLICE_NULL};
-    for (scan_init(&s, in); scan_next(&s);) {
+    for (wire_scan_init(&s, in); wire_scan_next_strict(&s);) {
         switch (s.field) {
-        case 1: scan_u64(&s, &type); break;
-        case 2: scan_u64(&s, &e.term); break;
-        case 3: scan_u64(&s, &e.index); break;
-        case 4: scan_bytes(&s, &e.data); break;
+        case 1: wire_expect_u64(&s, &type); break;
+        case 2: wire_expect_u64(&s, &e.term); break;
+        case 3: wire_expect_u64(&s, &e.index); break;
+        case 4: wire_expect_bytes(&s, &e.data); break;
         default: break;
         }
     }
@@ -94,13 +94,13 @@ void raftpb_hard_state_encode(struct buf *out, const struct raft_hard_state *hs)
 
 int raftpb_hard_state_decode(struct slice in, struct raft_hard_state *out)
 {
-    struct scan s;
+    struct wire_scan s;
     struct raft_hard_state hs = {0, 0, 0};
-    for (scan_init(&s, in); scan_next(&s);) {
+    for (wire_scan_init(&s, in); wire_scan_next_strict(&s);) {
         switch (s.field) {
-        case 1: scan_u64(&s, &hs.term); break;
-        case 2: scan_u64(&s, &hs.vote); break;
-        case 3: scan_u64(&s, &hs.commit); break;
+        case 1: wire_expect_u64(&s, &hs.term); break;
+        case 2: wire_expect_u64(&s, &hs.vote); break;
+        case 3: wire_expect_u64(&s, &hs.commit); break;
         default: break;
         }
     }
@@ -152,12 +152,12 @@ static int ids_add(struct raft_ids *ids, uint64_t id)
 }
 
 /* Accepts both the packed and the unpacked form of a repeated field. */
-static int ids_scan(struct scan *s, struct raft_ids *ids)
+static int ids_scan(struct wire_scan *s, struct raft_ids *ids)
 {
-    if (s->type == SCAN_VARINT) {
+    if (s->type == WIRE_VARINT) {
         return ids_add(ids, s->number);
     }
-    if (s->type != SCAN_LEN) {
+    if (s->type != WIRE_LEN) {
         return ERR_MALFORMED;
     }
     for (struct slice in = s->bytes; in.len > 0;) {
@@ -177,17 +177,17 @@ static int ids_scan(struct scan *s, struct raft_ids *ids)
 
 int raftpb_conf_state_decode(struct slice in, struct raft_conf_state *out)
 {
-    struct scan s;
+    struct wire_scan s;
     struct raft_conf_state cs = {.auto_leave = false};
     uint64_t auto_leave = 0;
     int err = 0;
-    for (scan_init(&s, in); err == 0 && scan_next(&s);) {
+    for (wire_scan_init(&s, in); err == 0 && wire_scan_next_strict(&s);) {
         switch (s.field) {
         case 1: err = ids_scan(&s, &cs.voters); break;
         case 2: err = ids_scan(&s, &cs.learners); break;
         case 3: err = ids_scan(&s, &cs.voters_outgoing); break;
         case 4: err = ids_scan(&s, &cs.learners_next); break;
-        case 5: scan_u64(&s, &auto_leave); break;
+        case 5: wire_expect_u64(&s, &auto_leave); break;
         default: break;
         }
     }
@@ -221,14 +221,14 @@ void raftpb_snapshot_meta_encode(struct buf *out, const struct raft_snapshot_met
 
 int raftpb_snapshot_meta_decode(struct slice in, struct raft_snapshot_meta *out)
 {
-    struct scan s;
+    struct wire_scan s;
     struct slice conf = SLICE_NULL;
     struct raft_snapshot_meta m = {.index = 0};
-    for (scan_init(&s, in); scan_next(&s);) {
+    for (wire_scan_init(&s, in); wire_scan_next_strict(&s);) {
         switch (s.field) {
-        case 1: scan_bytes(&s, &conf); break;
-        case 2: scan_u64(&s, &m.index); break;
-        case 3: scan_u64(&s, &m.term); break;
+        case 1: wire_expect_bytes(&s, &conf); break;
+        case 2: wire_expect_u64(&s, &m.index); break;
+        case 3: wire_expect_u64(&s, &m.term); break;
         default: break;
         }
     }
@@ -253,13 +253,13 @@ void raftpb_snapshot_encode(struct buf *out, struct slice data, const struct raf
 
 int raftpb_snapshot_decode(struct slice in, struct raftpb_snapshot *out)
 {
-    struct scan s;
+    struct wire_scan s;
     struct slice meta = SLICE_NULL;
     struct slice data = SLICE_NULL;
-    for (scan_init(&s, in); scan_next(&s);) {
+    for (wire_scan_init(&s, in); wire_scan_next_strict(&s);) {
         switch (s.field) {
-        case 1: scan_bytes(&s, &data); break;
-        case 2: scan_bytes(&s, &meta); break;
+        case 1: wire_expect_bytes(&s, &data); break;
+        case 2: wire_expect_bytes(&s, &meta); break;
         default: break;
         }
     }
@@ -291,15 +291,15 @@ void raftpb_conf_change_encode(struct buf *out, const struct raft_conf_change *c
 
 int raftpb_conf_change_decode(struct slice in, struct raft_conf_change *out)
 {
-    struct scan s;
+    struct wire_scan s;
     uint64_t type = 0;
     struct raft_conf_change cc = {.context = SLICE_NULL};
-    for (scan_init(&s, in); scan_next(&s);) {
+    for (wire_scan_init(&s, in); wire_scan_next_strict(&s);) {
         switch (s.field) {
-        case 1: scan_u64(&s, &cc.id); break;
-        case 2: scan_u64(&s, &type); break;
-        case 3: scan_u64(&s, &cc.node_id); break;
-        case 4: scan_bytes(&s, &cc.context); break;
+        case 1: wire_expect_u64(&s, &cc.id); break;
+        case 2: wire_expect_u64(&s, &type); break;
+        case 3: wire_expect_u64(&s, &cc.node_id); break;
+        case 4: wire_expect_bytes(&s, &cc.context); break;
         default: break;
         }
     }
@@ -313,13 +313,13 @@ int raftpb_conf_change_decode(struct slice in, struct raft_conf_change *out)
 
 static int change_single_decode(struct slice in, struct raftpb_conf_change_v2 *cc)
 {
-    struct scan s;
+    struct wire_scan s;
     uint64_t type = 0;
     uint64_t node = 0;
-    for (scan_init(&s, in); scan_next(&s);) {
+    for (wire_scan_init(&s, in); wire_scan_next_strict(&s);) {
         switch (s.field) {
-        case 1: scan_u64(&s, &type); break;
-        case 2: scan_u64(&s, &node); break;
+        case 1: wire_expect_u64(&s, &type); break;
+        case 2: wire_expect_u64(&s, &node); break;
         default: break;
         }
     }
@@ -337,17 +337,17 @@ static int change_single_decode(struct slice in, struct raftpb_conf_change_v2 *c
 
 int raftpb_conf_change_v2_decode(struct slice in, struct raftpb_conf_change_v2 *out)
 {
-    struct scan s;
+    struct wire_scan s;
     uint64_t transition = 0;
     struct raftpb_conf_change_v2 cc = {.count = 0};
     int err = 0;
-    for (scan_init(&s, in); err == 0 && scan_next(&s);) {
+    for (wire_scan_init(&s, in); err == 0 && wire_scan_next_strict(&s);) {
         switch (s.field) {
-        case 1: scan_u64(&s, &transition); break;
+        case 1: wire_expect_u64(&s, &transition); break;
         case 2:
-            err = s.type == SCAN_LEN ? change_single_decode(s.bytes, &cc) : ERR_MALFORMED;
+            err = s.type == WIRE_LEN ? change_single_decode(s.bytes, &cc) : ERR_MALFORMED;
             break;
-        case 3: scan_bytes(&s, &cc.context); break;
+        case 3: wire_expect_bytes(&s, &cc.context); break;
         default: break;
         }
     }
@@ -376,14 +376,14 @@ void raftpb_wal_snapshot_encode(struct buf *out, const struct raft_snapshot_meta
 
 int raftpb_wal_snapshot_decode(struct slice in, struct raft_snapshot_meta *out)
 {
-    struct scan s;
+    struct wire_scan s;
     struct slice conf = SLICE_NULL;
     struct raft_snapshot_meta m = {.index = 0};
-    for (scan_init(&s, in); scan_next(&s);) {
+    for (wire_scan_init(&s, in); wire_scan_next_strict(&s);) {
         switch (s.field) {
-        case 1: scan_u64(&s, &m.index); break;
-        case 2: scan_u64(&s, &m.term); break;
-        case 3: scan_bytes(&s, &conf); break;
+        case 1: wire_expect_u64(&s, &m.index); break;
+        case 2: wire_expect_u64(&s, &m.term); break;
+        case 3: wire_expect_bytes(&s, &conf); break;
         default: break;
         }
     }
@@ -402,12 +402,12 @@ void raftpb_metadata_encode(struct buf *out, const struct wal_metadata *m)
 
 int raftpb_metadata_decode(struct slice in, struct wal_metadata *out)
 {
-    struct scan s;
+    struct wire_scan s;
     struct wal_metadata m = {0, 0};
-    for (scan_init(&s, in); scan_next(&s);) {
+    for (wire_scan_init(&s, in); wire_scan_next_strict(&s);) {
         switch (s.field) {
-        case 1: scan_u64(&s, &m.node_id); break;
-        case 2: scan_u64(&s, &m.cluster_id); break;
+        case 1: wire_expect_u64(&s, &m.node_id); break;
+        case 2: wire_expect_u64(&s, &m.cluster_id); break;
         default: break;
         }
     }

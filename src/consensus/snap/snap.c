@@ -5,10 +5,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "base/bytes.h"
 #include "base/hash.h"
 #include "base/thread_role.h"
 #include "base/log.h"
+#include "base/wire_scan.h"
 #include "env/data_dir.h"
 
 enum { HEX_DIGITS = 16 };
@@ -139,34 +139,15 @@ void snap_encode(struct buf *out, struct slice data, const struct raft_snapshot_
 static int outer_decode(struct slice in, uint32_t *out_crc, struct slice *out_data)
 {
     ensure(out_data->len == 0);
-    while (in.len > 0) {
-        uint64_t tag;
-        uint64_t v;
-        size_t n = varint_get(in.data, in.len, &tag);
-        if (n == 0) {
-            return ERR_MALFORMED;
-        }
-        in = slice_skip(in, n);
-        n = varint_get(in.data, in.len, &v);
-        if (n == 0 || (tag & 7) == 5 || (tag & 7) == 1) {
-            return ERR_MALFORMED;
-        }
-        in = slice_skip(in, n);
-        if (tag == 8) {
-            *out_crc = (uint32_t)v;
-        } else if ((tag & 7) == 2) {
-            if (v > in.len) {
-                return ERR_MALFORMED;
-            }
-            if (tag == 18) {
-                *out_data = slice_make(in.data, (size_t)v);
-            }
-            in = slice_skip(in, (size_t)v);
-        } else if ((tag & 7) != 0) {
-            return ERR_MALFORMED;
+    struct wire_scan s;
+    for (wire_scan_init(&s, in); wire_scan_next_strict(&s);) {
+        if (s.field == 1 && s.type == WIRE_VARINT) {
+            *out_crc = (uint32_t)s.number;
+        } else if (s.field == 2 && s.type == WIRE_LEN) {
+            *out_data = s.bytes;
         }
     }
-    return 0;
+    return s.err;
 }
 
 int snap_decode(struct slice in, struct snap_file *out)

@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/hash.h"
-#include "raft/scan.h"
+#include "base/wire_scan.h"
 
 #define LEN_MASK ((UINT64_C(1) << 56) - 1)
 
@@ -82,14 +82,14 @@ void wal_record_put_crc(struct buf *out, uint32_t rolling_crc)
 
 int wal_record_parse(struct slice in, struct wal_record *out)
 {
-    struct scan s;
+    struct wire_scan s;
     uint64_t crc = 0;
     struct wal_record r = {.type = 0};
-    for (scan_init(&s, in); scan_next(&s);) {
+    for (wire_scan_init(&s, in); wire_scan_next_strict(&s);) {
         switch (s.field) {
-        case 1: scan_u64(&s, &r.type); break;
-        case 2: scan_u64(&s, &crc); break;
-        case 3: scan_bytes(&s, &r.data); break;
+        case 1: wire_expect_u64(&s, &r.type); break;
+        case 2: wire_expect_u64(&s, &crc); break;
+        case 3: wire_expect_bytes(&s, &r.data); break;
         default: break;
         }
     }

@@ -8,9 +8,9 @@
 
 #include "base/gocompat.h"
 #include "base/json.h"
+#include "base/wire_scan.h"
 #include "membership/peer_body.h"
 #include "peer/internal.h"
-#include "raft/scan.h"
 #include "wire/kv.h"
 
 enum endpoint_kind {
@@ -281,12 +281,12 @@ static void hash_kv(struct peer_transport *t, struct peer_request *r)
 /* Decodes varint fields 1 (lease ID) and 2 (a flag). */
 static int lease_fields(struct slice in, uint64_t *out_id, uint64_t *out_flag)
 {
-    struct scan s;
-    for (scan_init(&s, in); scan_next(&s);) {
+    struct wire_scan s;
+    for (wire_scan_init(&s, in); wire_scan_next_strict(&s);) {
         if (s.field == 1) {
-            scan_u64(&s, out_id);
+            wire_expect_u64(&s, out_id);
         } else if (s.field == 2) {
-            scan_u64(&s, out_flag);
+            wire_expect_u64(&s, out_flag);
         }
     }
     return s.err;
@@ -304,12 +304,12 @@ static void lease_renew(struct peer_transport *t, struct peer_request *r)
 
 static void lease_ttl(struct peer_transport *t, struct peer_request *r)
 {
-    struct scan s;
+    struct wire_scan s;
     struct slice inner = SLICE_NULL;
     uint64_t id = 0, keys = 0;
-    for (scan_init(&s, buf_slice(&r->body)); scan_next(&s);) {
+    for (wire_scan_init(&s, buf_slice(&r->body)); wire_scan_next_strict(&s);) {
         if (s.field == 1) {
-            scan_bytes(&s, &inner);
+            wire_expect_bytes(&s, &inner);
         }
     }
     if (s.err != 0 || lease_fields(inner, &id, &keys) != 0) {
@@ -321,11 +321,11 @@ static void lease_ttl(struct peer_transport *t, struct peer_request *r)
 
 static void database(struct peer_transport *t, struct peer_request *r)
 {
-    struct scan s;
+    struct wire_scan s;
     uint64_t fields[4] = {0};
-    for (scan_init(&s, buf_slice(&r->body)); scan_next(&s);) {
+    for (wire_scan_init(&s, buf_slice(&r->body)); wire_scan_next_strict(&s);) {
         if (s.field < ARRAY_LEN(fields)) {
-            scan_u64(&s, &fields[s.field]);
+            wire_expect_u64(&s, &fields[s.field]);
         }
     }
     if (s.err != 0) {

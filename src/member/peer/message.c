@@ -2,8 +2,8 @@
 #include "peer/message.h"
 
 #include "base/err.h"
+#include "base/wire_scan.h"
 #include "raft/raftpb.h"
-#include "raft/scan.h"
 
 enum {
     FIELD_TYPE = 1,
@@ -37,7 +37,7 @@ static void put_u64(struct buf *out, unsigned field, uint64_t v, bool emits_zero
 static void put_len(struct buf *out, unsigned field, size_t len)
 {
     uint8_t bytes[1 + VARINT_BYTES_MAX];
-    bytes[0] = (uint8_t)(field << 3 | SCAN_LEN);
+    bytes[0] = (uint8_t)(field << 3 | WIRE_LEN);
     buf_append(out, bytes, 1 + varint_put(bytes + 1, len));
 }
 
@@ -233,25 +233,25 @@ struct raw {
 
 static int fields_scan(struct slice in, struct peer_decoded *d, struct raw *raw)
 {
-    struct scan s;
+    struct wire_scan s;
     struct raft_message *m = &d->m;
     int err = 0;
-    for (scan_init(&s, in); err == 0 && scan_next(&s);) {
+    for (wire_scan_init(&s, in); err == 0 && wire_scan_next_strict(&s);) {
         switch (s.field) {
-        case FIELD_TYPE: scan_u64(&s, &raw->type); break;
-        case FIELD_TO: scan_u64(&s, &m->to); break;
-        case FIELD_FROM: scan_u64(&s, &m->from); break;
-        case FIELD_TERM: scan_u64(&s, &m->term); break;
-        case FIELD_LOG_TERM: scan_u64(&s, &m->log_term); break;
-        case FIELD_INDEX: scan_u64(&s, &m->index); break;
+        case FIELD_TYPE: wire_expect_u64(&s, &raw->type); break;
+        case FIELD_TO: wire_expect_u64(&s, &m->to); break;
+        case FIELD_FROM: wire_expect_u64(&s, &m->from); break;
+        case FIELD_TERM: wire_expect_u64(&s, &m->term); break;
+        case FIELD_LOG_TERM: wire_expect_u64(&s, &m->log_term); break;
+        case FIELD_INDEX: wire_expect_u64(&s, &m->index); break;
         case FIELD_ENTRIES:
-            err = s.type == SCAN_LEN ? peer_entries_add(&d->entries, s.bytes) : ERR_MALFORMED;
+            err = s.type == WIRE_LEN ? peer_entries_add(&d->entries, s.bytes) : ERR_MALFORMED;
             break;
-        case FIELD_COMMIT: scan_u64(&s, &m->commit); break;
-        case FIELD_SNAPSHOT: scan_bytes(&s, &raw->snapshot); break;
-        case FIELD_REJECT: scan_u64(&s, &raw->reject); break;
-        case FIELD_REJECT_HINT: scan_u64(&s, &m->reject_hint); break;
-        case FIELD_CONTEXT: scan_bytes(&s, &raw->context); break;
+        case FIELD_COMMIT: wire_expect_u64(&s, &m->commit); break;
+        case FIELD_SNAPSHOT: wire_expect_bytes(&s, &raw->snapshot); break;
+        case FIELD_REJECT: wire_expect_u64(&s, &raw->reject); break;
+        case FIELD_REJECT_HINT: wire_expect_u64(&s, &m->reject_hint); break;
+        case FIELD_CONTEXT: wire_expect_bytes(&s, &raw->context); break;
         default: break;
         }
     }

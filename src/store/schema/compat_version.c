@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/err.h"
-#include "raft/scan.h"
+#include "base/wire_scan.h"
 
 static const struct compat_rules RULES[] = {
     {
@@ -229,23 +229,23 @@ int compat_storage_next(struct semver storage, struct semver cluster, struct sem
 enum { FIELD_DOWNGRADE_VERSION_TEST = 9900 };
 
 /* Returns the content of the current field, or an empty slice if it is not length-delimited. */
-static struct slice field_bytes(const struct scan *s)
+static struct slice field_bytes(const struct wire_scan *s)
 {
-    return s->type == SCAN_LEN ? s->bytes : SLICE_NULL;
+    return s->type == WIRE_LEN ? s->bytes : SLICE_NULL;
 }
 
 struct semver compat_entry_min_version(struct slice data)
 {
     struct semver min = {0, 0, 0};
-    struct scan s;
-    for (scan_init(&s, data); scan_next(&s);) {
+    struct wire_scan s;
+    for (wire_scan_init(&s, data); wire_scan_next_strict(&s);) {
         if (s.field != FIELD_DOWNGRADE_VERSION_TEST) {
             continue;
         }
-        struct scan inner;
+        struct wire_scan inner;
         struct semver v;
         min = (struct semver){3, 6, 0};
-        for (scan_init(&inner, field_bytes(&s)); scan_next(&inner);) {
+        for (wire_scan_init(&inner, field_bytes(&s)); wire_scan_next_strict(&inner);) {
             if (inner.field == 1 && semver_parse(field_bytes(&inner), &v) == 0 &&
                 semver_compare(v, min) > 0) {
                 min = v;

@@ -8,7 +8,7 @@
 #include "base/bytes.h"
 #include "base/hex.h"
 #include "base/json.h"
-#include "raft/scan.h"
+#include "base/wire_scan.h"
 #include "schema/schema.h"
 
 const char *const SCHEMA_BUCKET_NAMES[SCHEMA_BUCKET_COUNT] = {
@@ -187,10 +187,10 @@ static void varint_field_put(struct buf *out, unsigned field, uint64_t v)
  * or ERR_MALFORMED. */
 static int varint_fields_decode(struct slice in, uint64_t *out, unsigned count)
 {
-    struct scan s;
-    for (scan_init(&s, in); scan_next(&s);) {
+    struct wire_scan s;
+    for (wire_scan_init(&s, in); wire_scan_next_strict(&s);) {
         if (s.field <= count) {
-            scan_u64(&s, &out[s.field - 1]);
+            wire_expect_u64(&s, &out[s.field - 1]);
         }
     }
     return s.err;

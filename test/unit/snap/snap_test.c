@@ -136,6 +136,33 @@ static void detects_truncation_and_corruption(void **state)
     snap_file_deinit(&s);
 }
 
+/* Decodes a valid file with `suffix` appended. */
+static int decode_with_suffix(struct slice suffix)
+{
+    struct buf b = BUF_INIT;
+    struct raft_snapshot_meta m = meta(1, 1);
+    struct snap_file s;
+    snap_file_init(&s);
+    snap_encode(&b, SLICE_LIT("{}"), &m, RAFTPB_ZEROS);
+    buf_append_slice(&b, suffix);
+    int err = snap_decode(buf_slice(&b), &s);
+    buf_deinit(&b);
+    snap_file_deinit(&s);
+    return err;
+}
+
+/* As in etcd, unknown fields are skipped and field number 0 is invalid. */
+static void skips_unknown_fields_and_rejects_field_zero(void **state)
+{
+    (void)state;
+    assert_int_equal(decode_with_suffix(SLICE_LIT("\x18\x01")), 0);
+    assert_int_equal(decode_with_suffix(SLICE_LIT("\x1a\x01z")), 0);
+    assert_int_equal(decode_with_suffix(SLICE_LIT("\x1dwxyz")), 0);
+    assert_int_equal(decode_with_suffix(SLICE_LIT("\x19stuvwxyz")), 0);
+    assert_int_equal(decode_with_suffix(SLICE_LIT("\x1dxyz")), ERR_MALFORMED);
+    assert_int_equal(decode_with_suffix(SLICE_LIT("\0\0")), ERR_MALFORMED);
+}
+
 static void cleanup_removes_only_own_files(void **state)
 {
     (void)state;
@@ -233,6 +260,7 @@ int main(void)
         cmocka_unit_test(loads_newest_snapshot_known_to_wal),
         cmocka_unit_test(failed_save_leaves_no_file),
         cmocka_unit_test(detects_truncation_and_corruption),
+        cmocka_unit_test(skips_unknown_fields_and_rejects_field_zero),
         cmocka_unit_test(cleanup_removes_only_own_files),
         cmocka_unit_test(received_database_is_committed_atomically),
     };
