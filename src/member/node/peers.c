@@ -353,7 +353,7 @@ void node_peers_open(struct node *n)
     pc.arg = n;
     n->parts.transport = peer_transport_create(&pc);
     n->peers_changed_ms = env_mono_ms(c->env);
-    n->pool = net_conn_pool_create(c->env);
+    n->pool = net_conn_pool_create(c->env, LIMIT_HTTP_IDLE_CONNS, NET_REQUEST_IDLE_MS);
     n->peer_client =
         (struct service_peers){.send = send_request, .cancel = cancel_request, .arg = n};
     n->peer_server = net_server_create(&so);
@@ -390,7 +390,6 @@ void node_peers_stop(struct node *n, void (*on_ended)(void *arg))
 
 void node_peers_close(struct node *n)
 {
-    net_conn_pool_stop(n->pool); /* a node that never started was not stopped */
     net_conn_pool_destroy(n->pool);
     net_server_destroy(n->peer_server);
     peer_transport_destroy(n->parts.transport);

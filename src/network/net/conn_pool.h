@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Pool of keep-alive HTTP connections for http_request.h, keyed by URL.
+ * Pool of idle keep-alive HTTP connections, for requests to peers and to object storage.
  *
- * Without it, a follower that forwards lease renewals would need a TLS handshake for each one. The
- * pool keeps up to LIMIT_HTTP_IDLE_CONNS idle connections for 2 s each, below the 5 s after which
- * Go servers close them. The peer may still have closed one unnoticed. The request then fails
- * without a response, and net_pooled_conn_is_reused shows that a retry is worthwhile.
+ * Reusing a connection saves a TCP and a TLS handshake. The caller takes a connection from the
+ * pool, or opens one if there is none, and puts it back after a complete response. The server may
+ * have closed a pooled connection unnoticed. The request then fails without a response, and the
+ * caller should retry it once on a new connection.
  *
- * Ownership: each acquired connection is released or closed exactly once, before the pool is
- * destroyed.
+ * Ownership: the pool owns a connection only while it is idle. A NULL pool keeps nothing.
  * Thread: the event loop of `env`.
  */
 #ifndef NET_CONN_POOL_H
@@ -17,39 +16,21 @@
 #include "net/http_client.h"
 
 struct net_conn_pool;
-struct net_pooled_conn;
 
-/* Creates an empty pool. */
-struct net_conn_pool *net_conn_pool_create(struct env *env);
+/* Creates a pool that keeps up to `idle_max` connections, each for `idle_ms`. */
+struct net_conn_pool *net_conn_pool_create(struct env *env, size_t idle_max, uint64_t idle_ms);
 /* Closes the idle connections and stops keeping new ones. */
 void net_conn_pool_stop(struct net_conn_pool *pool);
-/* Frees a stopped pool, which may be NULL. */
+/* Stops and frees the pool. */
 void net_conn_pool_destroy(struct net_conn_pool *pool);
 
-struct net_pooled_conn_options {
-    struct env *env;
-    const struct net_tls_factory *tls; /* for https URLs */
-    const char *url;                   /* must be valid */
-    uint64_t timeout_ms;               /* for connecting */
-    bool must_be_new;
-    /* on_response, on_body, on_end and on_down are required; the others are never called */
-    const struct net_http_client_events *events;
-    void *arg;
-};
-
-/* Returns an idle connection to opts->url or dials a new one. With a NULL pool it always dials.
- * Errors are those of net_http_client_dial. */
-MUST_USE int net_pooled_conn_acquire(struct net_conn_pool *pool,
-                                     const struct net_pooled_conn_options *opts,
-                                     struct net_pooled_conn **out);
-/* Returns the connection's HTTP client. */
-struct net_http_client *net_pooled_conn_client(struct net_pooled_conn *c);
-/* Returns whether the connection has served an earlier request. */
-bool net_pooled_conn_is_reused(const struct net_pooled_conn *c);
-/* Returns the connection to its pool, or closes it if it cannot be kept. Call after a complete
- * response, outside the client's callbacks. */
-void net_pooled_conn_release(struct net_pooled_conn *c);
-/* Closes the connection, which may be NULL. */
-void net_pooled_conn_close(struct net_pooled_conn *c);
+/* Removes and returns the newest connection that was put with `key`, or NULL if there is none. It
+ * can begin a request and reports to `events` and `arg` from now on. */
+struct net_http_client *net_conn_pool_take(struct net_conn_pool *pool, const char *key,
+                                           const struct net_http_client_events *events, void *arg);
+/* Takes ownership of `client`, whose previous owner gets no more events. Destroys it if it cannot
+ * begin another request, or if the pool is full or stopped. `key` is copied; connections with equal
+ * keys must be interchangeable. May be called from the client's on_end. */
+void net_conn_pool_put(struct net_conn_pool *pool, const char *key, struct net_http_client *client);
 
 #endif

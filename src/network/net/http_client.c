@@ -327,6 +327,13 @@ void net_http_client_destroy(struct net_http_client *c)
     maybe_free(c);
 }
 
+void net_http_client_set_events(struct net_http_client *c,
+                                const struct net_http_client_events *events, void *arg)
+{
+    c->events = events;
+    c->arg = arg;
+}
+
 void net_http_client_begin(struct net_http_client *c, const char *method, const char *target,
                            const struct h1_header *headers, size_t count, int64_t body_bytes)
 {

@@ -52,6 +52,9 @@ int net_http_client_open(const struct net_http_client_options *o, struct net_htt
 /* Closes and frees the client, which may be NULL, without calling on_down. May be called from any
  * event. */
 void net_http_client_destroy(struct net_http_client *c);
+/* Sends further events to a new owner. May be called from any event. */
+void net_http_client_set_events(struct net_http_client *c,
+                                const struct net_http_client_events *events, void *arg);
 /* Starts a request, even before on_up. Requires net_http_client_can_begin. `body_bytes` is the
  * exact length or H1_BODY_CHUNKED. */
 void net_http_client_begin(struct net_http_client *c, const char *method, const char *target,

@@ -26,7 +26,7 @@ struct net_request_handle {
     char *path;
     struct buf body;
     struct buf token;
-    struct net_pooled_conn *conn;
+    struct net_http_client *client;
     struct env_timer timer; /* attempt timeout; also triggers the next step */
     struct buf response_body;
     int status;
@@ -36,7 +36,7 @@ struct net_request_handle {
     size_t url_index;
     int err;              /* result of the finished attempt */
     bool is_attempt_done; /* the timer will handle the result */
-    bool must_be_new;     /* a pooled connection was stale: dial a new one */
+    bool is_reused;       /* `client` came from the pool */
 };
 
 static void timer_start(struct net_request_handle *a, uint64_t ms)
@@ -104,7 +104,7 @@ static const struct net_http_client_events events = {
 
 static void handle_free(struct net_request_handle *a)
 {
-    net_pooled_conn_close(a->conn);
+    net_http_client_destroy(a->client);
     strv_deinit(&a->urls);
     mem_free(a->path);
     buf_deinit(&a->body);
@@ -129,22 +129,20 @@ static void send_request(struct net_request_handle *a)
     if (a->token.len > 0) {
         headers[n++] = (struct h1_header){SLICE_LIT("Authorization"), buf_slice(&a->token)};
     }
-    net_http_client_request(net_pooled_conn_client(a->conn), a->request.method, a->path, headers, n,
-                            buf_slice(&a->body));
+    net_http_client_request(a->client, a->request.method, a->path, headers, n, buf_slice(&a->body));
 }
 
-static int attempt(struct net_request_handle *a)
+/* Sends the request on a connection from `pool`, which may be NULL, or else on a new one. */
+static int attempt(struct net_request_handle *a, struct net_conn_pool *pool)
 {
-    const struct net_pooled_conn_options opts = {
-        .env = a->request.env,
-        .tls = a->request.tls,
-        .url = a->urls.items[a->url_index],
-        .timeout_ms = a->request.url_timeout_ms,
-        .must_be_new = a->must_be_new,
-        .events = &events,
-        .arg = a,
-    };
-    int err = net_pooled_conn_acquire(a->request.pool, &opts, &a->conn);
+    const struct net_request *r = &a->request;
+    const char *url = a->urls.items[a->url_index];
+    int err = 0;
+    a->client = net_conn_pool_take(pool, url, &events, a);
+    a->is_reused = a->client != NULL;
+    if (!a->is_reused) {
+        err = net_http_client_dial(r->env, r->tls, url, r->url_timeout_ms, &events, a, &a->client);
+    }
     if (err == 0) {
         send_request(a);
     }
@@ -165,7 +163,7 @@ static void finish(struct net_request_handle *a)
     handle_free(a);
 }
 
-static void next_attempt(struct net_request_handle *a)
+static void next_attempt(struct net_request_handle *a, struct net_conn_pool *pool)
 {
     a->is_attempt_done = false;
     a->status = 0;
@@ -173,7 +171,7 @@ static void next_attempt(struct net_request_handle *a)
     a->date_len = 0;
     buf_clear(&a->response_body);
     timer_start(a, a->request.url_timeout_ms);
-    int err = attempt(a);
+    int err = attempt(a, pool);
     if (err != 0) {
         attempt_done(a, err);
     }
@@ -182,11 +180,11 @@ static void next_attempt(struct net_request_handle *a)
 static void conn_end(struct net_request_handle *a, bool has_response)
 {
     if (has_response) {
-        net_pooled_conn_release(a->conn);
+        net_conn_pool_put(a->request.pool, a->urls.items[a->url_index], a->client);
     } else {
-        net_pooled_conn_close(a->conn);
+        net_http_client_destroy(a->client);
     }
-    a->conn = NULL;
+    a->client = NULL;
 }
 
 /* The attempt has finished or timed out. */
@@ -194,18 +192,16 @@ static void timer_fire(struct env_timer *timer)
 {
     struct net_request_handle *a = container_of(timer, struct net_request_handle, timer);
     bool has_response = a->is_attempt_done && a->err == 0;
-    bool was_stale = a->is_attempt_done && a->err != 0 && a->status == 0 && a->conn != NULL &&
-                     net_pooled_conn_is_reused(a->conn);
+    bool was_stale = a->is_attempt_done && a->err != 0 && a->status == 0 && a->is_reused;
     a->err = a->is_attempt_done ? a->err : ERR_TIMED_OUT;
     conn_end(a, has_response);
-    a->must_be_new = was_stale;
     if (was_stale) {
-        next_attempt(a);
+        next_attempt(a, NULL); /* the other pooled connections may be stale too */
         return;
     }
     if (!has_response && a->url_index + 1 < a->urls.count) {
         a->url_index++;
-        next_attempt(a);
+        next_attempt(a, a->request.pool);
         return;
     }
     finish(a);
@@ -223,7 +219,7 @@ struct net_request_handle *net_request_start(const struct net_request *request)
     if (a->urls.count == 0) {
         attempt_done(a, ERR_NOT_FOUND);
     } else {
-        next_attempt(a);
+        next_attempt(a, a->request.pool);
     }
     return a;
 }

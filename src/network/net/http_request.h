@@ -19,6 +19,10 @@
 #include "net/conn_pool.h"
 #include "net/tls.h"
 
+/* Idle time for a pool of connections to members: above the 2 s between backup status polls, and
+ * below the 5 s after which etcd closes an idle peer connection. */
+enum { NET_REQUEST_IDLE_MS = 2500 };
+
 struct net_request_handle;
 
 struct net_response {
@@ -34,7 +38,7 @@ struct net_response {
 
 struct net_request {
     struct env *env;
-    struct net_conn_pool *pool; /* NULL: use a new connection */
+    struct net_conn_pool *pool; /* keyed by URL; must outlive the request; NULL: none */
     const struct net_tls_factory *tls;
     const struct strv *urls;  /* copied */
     const char *method;       /* static string: "GET" or "POST" */

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * HTTP client with a pool of keep-alive connections to one server. Responses are buffered
- * completely.
+ * HTTP requests to one server, on pooled keep-alive connections. Responses are buffered completely.
  *
  * If a reused connection turns out to be closed, the request is retried once on a new one, so the
  * server may receive it twice. The caller enforces timeouts.
@@ -25,7 +24,6 @@ enum {
 };
 
 struct objstore_http;
-struct objstore_http_conn;
 
 struct objstore_http_request {
     /* Set by the caller. on_end is the final event; a nonzero `err` means that there is no complete
@@ -43,9 +41,13 @@ struct objstore_http_request {
     char region[32];        /* x-amz-bucket-region */
     struct rcbuf *response; /* body; NULL: empty */
     char tls_error[128];    /* why TLS or the proxy tunnel failed, or "" */
-    /* Private. */
-    struct objstore_http_conn *conn;
+    /* Private; zero before the first send. */
+    struct objstore_http *http;
+    struct net_http_client *client; /* NULL: not in flight */
+    struct env_timer chunk_timer;   /* sends the next body chunk in the next loop iteration */
     size_t sent;
+    bool is_reused;    /* `client` came from the pool */
+    bool has_response; /* the response headers have arrived */
 };
 
 /* Creates a client for `addr` ("host:port") that sends `host` as the Host header. `tls` is NULL for

@@ -70,10 +70,15 @@ static void exchange(struct peer_fixture *b, struct net_conn_pool *pool, size_t 
     assert_true(g.count == 1 && g.err == 0 && g.status == 200);
 }
 
+static struct net_conn_pool *peer_pool_create(struct peer_fixture *b)
+{
+    return net_conn_pool_create(b->local_env, LIMIT_HTTP_IDLE_CONNS, NET_REQUEST_IDLE_MS);
+}
+
 static void connection_is_reused(void **state)
 {
     struct peer_fixture *b = *state;
-    struct net_conn_pool *pool = net_conn_pool_create(b->local_env);
+    struct net_conn_pool *pool = peer_pool_create(b);
     for (unsigned i = 0; i < 5; i++) {
         exchange(b, pool, 0, OK);
     }
@@ -103,7 +108,7 @@ static void unusable_connection_is_not_pooled(void **state)
 {
     struct peer_fixture *b = *state;
     struct outcome g = {.err = -1};
-    struct net_conn_pool *pool = net_conn_pool_create(b->local_env);
+    struct net_conn_pool *pool = peer_pool_create(b);
     exchange(b, pool, 0, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
     exchange(b, pool, 1, OK);
     raw_close(&b->accepted[1]); /* detected before the next request */
@@ -113,7 +118,6 @@ static void unusable_connection_is_not_pooled(void **state)
         request_start(b, pool, &g)); /* its late response must not reach the next request */
     exchange(b, pool, 3, OK);
     assert_int_equal(g.count, 0);
-    net_conn_pool_stop(pool);
     net_conn_pool_destroy(pool);
 }
 
@@ -122,7 +126,7 @@ static void closed_connection_is_retried_once(void **state)
 {
     struct peer_fixture *b = *state;
     struct outcome g = {.err = -1};
-    struct net_conn_pool *pool = net_conn_pool_create(b->local_env);
+    struct net_conn_pool *pool = peer_pool_create(b);
     exchange(b, pool, 0, OK);
     raw_close(&b->accepted[0]);
     (void)request_start(b, pool, &g);
@@ -146,7 +150,6 @@ static void closed_connection_is_retried_once(void **state)
     sim_advance_ms(b->sim, 1100);
     assert_true(g.count == 3 && g.err == ERR_TIMED_OUT);
     assert_int_equal(b->accepted_count, 4);
-    net_conn_pool_stop(pool);
     net_conn_pool_destroy(pool);
 }
 
@@ -154,7 +157,7 @@ static void pool_size_is_limited(void **state)
 {
     struct peer_fixture *b = *state;
     struct outcome g[MANY] = {{0}};
-    struct net_conn_pool *pool = net_conn_pool_create(b->local_env);
+    struct net_conn_pool *pool = peer_pool_create(b);
     for (size_t i = 0; i < MANY; i++) {
         (void)request_start(b, pool, &g[i]);
     }
@@ -170,7 +173,6 @@ static void pool_size_is_limited(void **state)
         open += b->accepted[i].is_eof ? 0 : 1;
     }
     assert_int_equal(open, LIMIT_HTTP_IDLE_CONNS);
-    net_conn_pool_stop(pool);
     net_conn_pool_destroy(pool);
 }
 
