@@ -131,7 +131,7 @@ MUTANTS = [
      [('src/store/lease/lessor.c', 'l->promoted_ms + l->extend_ms + (uint64_t)effective_ttl_s(lease) * MS_PER_S;',
        'l->promoted_ms + (uint64_t)effective_ttl_s(lease) * MS_PER_S / 3;')]),
     ('lease-not-renewed', '* a renewal is acknowledged but has no effect', 'leases-leader-changes',
-     [('src/store/lease/lessor.c', 'lease->last_checkpoint_seq = 0;\n        lease_start(l, lease, now_ms, 0);',
+     [('src/store/lease/lessor.c', 'lease->last_checkpoint_seq = 0;\n        lease_start(l, lease, now_ms);',
        'expiry_schedule(l, lease, lease->expiry_ms);')]),
     ('unknown-lease-unasked', 'past bug 21: a leader reports a lease as not found without confirming its quorum',
      'leases-partitioned',

@@ -206,11 +206,10 @@ static void checkpoint_schedule(struct lessor *l, struct lease *lease, uint64_t 
              is_due ? now_ms + l->opts.checkpoint_ms : NEVER);
 }
 
-static void lease_start(struct lessor *l, struct lease *lease, uint64_t now_ms, uint64_t extend_ms)
+static void lease_start(struct lessor *l, struct lease *lease, uint64_t now_ms)
 {
     expiry_set(l, lease,
-               l->is_primary ? now_ms + extend_ms + (uint64_t)effective_ttl_s(lease) * MS_PER_S
-                             : NEVER);
+               l->is_primary ? now_ms + (uint64_t)effective_ttl_s(lease) * MS_PER_S : NEVER);
     expiry_schedule(l, lease, lease->expiry_ms);
 }
 
@@ -333,7 +332,7 @@ int lessor_renew(struct lessor *l, int64_t id, uint64_t now_ms, int64_t *out_ttl
         *checkpoint_seq = l->checkpoint_seq;
     } else {
         lease->last_checkpoint_seq = 0;
-        lease_start(l, lease, now_ms, 0);
+        lease_start(l, lease, now_ms);
     }
     return 0;
 }
@@ -410,7 +409,7 @@ int lessor_grant(struct lessor *l, int64_t id, int64_t ttl_s, uint64_t now_ms, i
         return ERR_RPC_LEASE_EXISTS;
     }
     struct lease *lease = lease_add(l, id, ttl_s, 0);
-    lease_start(l, lease, now_ms, 0);
+    lease_start(l, lease, now_ms);
     checkpoint_schedule(l, lease, now_ms);
     row_put(l, lease);
     ttl_count(l, lease->ttl_s);
