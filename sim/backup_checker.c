@@ -16,8 +16,8 @@
 #include <inttypes.h>
 
 #include "backup/agent_internal.h"
-#include "backup/verify.h"
-#include "backup/reservation.h"
+#include "backup/fetch.h"
+#include "backup/restored_cluster.h"
 #include "schema/schema.h"
 #include "sim/bucket.h"
 #include "sim/run.h"

@@ -2,7 +2,8 @@
 """make check: rejects includes that violate the layering described in docs/architecture.md.
 
 A module may include its own headers and those of modules that have a lower rank and are in its own or an earlier
-layer of LAYERS. ONLY, NEVER and RESTRICTED add stricter rules. Prints each violation, and exits with 1 if there is one.
+layer of LAYERS. ONLY, NEVER, RESTRICTED and PUBLIC add stricter rules. Prints each violation, and exits with 1 if there
+is one.
 """
 import pathlib
 import re
@@ -32,6 +33,11 @@ OS_USERS = {'config', 'server', 'utl', 'ctl', 'main', 'os'}
 ALLOW = {('src/programs/client/api.c', 'os')}
 # Headers that only the .c files of the listed modules may include. A header would pass the access on to its users.
 RESTRICTED = {'core/components.h': {'core', 'driver'}}
+# The only headers of a module that other modules may include. These headers may not include the module's other ones.
+PUBLIC = {
+    'backup': {'agent.h', 'fetch.h', 'restored_cluster.h', 'status.h', 'types.h'},
+    'integrity': {'corruption_checker.h', 'db_resync.h', 'divergence_check.h', 'page_repair.h'},
+}
 PART = re.compile(r'^    struct \w+ (\w+); +/\* (\w+\.c) \*/$', re.M)
 INCLUDE = re.compile(r'^\s*#\s*include\s+"([a-z0-9_]+)/')
 
@@ -67,6 +73,10 @@ def main():
             for header, users in RESTRICTED.items():
                 if f'"{header}"' in line and (module not in users or path.suffix != '.c'):
                     bad.append(f'{location}: only .c files of {sorted(users)} may include {header}')
+            name = line.split('"')[1].split('/')[1]
+            if included in PUBLIC and name.endswith('.h') and name not in PUBLIC[included] and \
+                    (module != included or path.name in PUBLIC[module]):
+                bad.append(f'{location}: {included}/{name} is private; public are {sorted(PUBLIC[included])}')
             if included == module or (str(path.relative_to(root)), included) in ALLOW:
                 continue
             if module in ONLY and included not in ONLY[module]:

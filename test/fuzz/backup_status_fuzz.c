@@ -4,6 +4,7 @@
  * round-trip.
  */
 #include "backup/status.h"
+#include "backup/uploader_election.h"
 #include "base/err.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

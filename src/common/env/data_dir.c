@@ -12,6 +12,8 @@ static const char *const PATHS[] = {
     [DATA_DIR_QUOTA] = "member/cairn/quota",
     [DATA_DIR_RESYNC_MARKER] = "member/cairn/repair-wanted",
     [DATA_DIR_OLD_DB] = "member/cairn/db.damaged",
+    [DATA_DIR_BACKUP_TIMELINES] = "member/backup-timelines",
+    [DATA_DIR_BACKUP_FINGERPRINTS] = "member/backup-fingerprints",
 };
 
 char *data_dir_path(const char *data_dir, enum data_dir_entry entry)
@@ -24,6 +26,15 @@ char *data_dir_wal(const char *data_dir, const char *wal_dir_flag)
 {
     bool is_set = wal_dir_flag != NULL && wal_dir_flag[0] != '\0';
     return is_set ? mem_strdup(wal_dir_flag) : data_dir_path(data_dir, DATA_DIR_DEFAULT_WAL);
+}
+
+char *data_dir_path_from_snap(const char *snap_dir, enum data_dir_entry entry)
+{
+    ensure(entry != DATA_DIR_MEMBER && (size_t)entry < ARRAY_LEN(PATHS));
+    char *member = env_path_dir(snap_dir);
+    char *path = env_path_join(member, PATHS[entry] + sizeof("member/") - 1);
+    mem_free(member);
+    return path;
 }
 
 char *data_dir_db_from_snap(const char *snap_dir)

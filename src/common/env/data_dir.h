@@ -12,14 +12,16 @@
 #define ENV_DATA_DIR_H
 
 enum data_dir_entry {
-    DATA_DIR_MEMBER,        /* member: contains all other entries */
-    DATA_DIR_SNAP,          /* member/snap: Raft snapshots and the database */
-    DATA_DIR_DB,            /* member/snap/db: the database */
-    DATA_DIR_DEFAULT_WAL,   /* member/wal: the WAL, unless --wal-dir is set; see data_dir_wal */
-    DATA_DIR_ORIGIN,        /* member/origin: the backup that the member was restored from */
-    DATA_DIR_QUOTA,         /* member/cairn/quota: the quota that was set at run time */
-    DATA_DIR_RESYNC_MARKER, /* member/cairn/repair-wanted: the database must be replaced */
-    DATA_DIR_OLD_DB,        /* member/cairn/db.damaged: the database that a resync replaced */
+    DATA_DIR_MEMBER,           /* member: contains all other entries */
+    DATA_DIR_SNAP,             /* member/snap: Raft snapshots and the database */
+    DATA_DIR_DB,               /* member/snap/db: the database */
+    DATA_DIR_DEFAULT_WAL,      /* member/wal: the WAL, unless --wal-dir is set; see data_dir_wal */
+    DATA_DIR_ORIGIN,           /* member/origin: the backup that the member was restored from */
+    DATA_DIR_QUOTA,            /* member/cairn/quota: the quota that was set at run time */
+    DATA_DIR_RESYNC_MARKER,    /* member/cairn/repair-wanted: the database must be replaced */
+    DATA_DIR_OLD_DB,           /* member/cairn/db.damaged: the database that a resync replaced */
+    DATA_DIR_BACKUP_TIMELINES, /* member/backup-timelines: those that the cluster wrote */
+    DATA_DIR_BACKUP_FINGERPRINTS, /* member/backup-fingerprints: of a restored snapshot */
 };
 
 /* Returns the path of `entry` in `data_dir`. */
@@ -28,7 +30,10 @@ char *data_dir_path(const char *data_dir, enum data_dir_entry entry);
  * empty. */
 char *data_dir_wal(const char *data_dir, const char *wal_dir_flag);
 
-/* Returns the path of the database, for callers that know only the DATA_DIR_SNAP directory. */
+/* Returns the path of `entry`, for callers that know only the DATA_DIR_SNAP directory. `entry` is
+ * not DATA_DIR_MEMBER. */
+char *data_dir_path_from_snap(const char *snap_dir, enum data_dir_entry entry);
+/* Returns the path of the database, from the same directory. */
 char *data_dir_db_from_snap(const char *snap_dir);
 /* Returns the path of member/cairn, which holds the index files, from the same directory. */
 char *data_dir_cairn_from_snap(const char *snap_dir);

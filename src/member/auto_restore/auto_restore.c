@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "auto_restore/internal.h"
-#include "backup/reservation.h"
+#include "backup/restored_cluster.h"
 #include "base/gocompat.h"
 #include "base/log.h"
 #include "env/data_dir.h"

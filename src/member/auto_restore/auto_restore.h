@@ -11,7 +11,7 @@
  * Invariants:
  * - I1: If a restore is requested, no new empty cluster is created.
  * - I2: The staged directory is activated only after its reservation is written
- *   (backup/reservation.h), unless the operator chose the start revision. A restore that fails or
+ *   (backup/reservation.c), unless the operator chose the start revision. A restore that fails or
  *   is still waiting reserves nothing.
  *
  * See docs/restore.md; test/e2e/auto_restore_test.py, test/e2e/restore_guard_test.py,

@@ -29,7 +29,7 @@
 #ifndef AUTO_RESTORE_RESTORE_BARRIER_H
 #define AUTO_RESTORE_RESTORE_BARRIER_H
 
-#include "backup/timeline.h"
+#include "backup/types.h"
 
 enum { BARRIER_STATUS_BYTES_MAX = 64 << 10, BARRIER_MEMBERS_MAX = 64 };
 
@@ -150,7 +150,7 @@ struct restore_barrier_status {
     uint64_t objects_done;
     uint64_t objects_total;
     uint64_t start_revision; /* first revision of the new cluster; 0 in plans of version 0.2.0 */
-    uint64_t attempt;        /* for the reservation (backup/reservation.h) */
+    uint64_t attempt;        /* for the reservation (backup/reservation.c) */
 };
 
 /* Appends the status as lines of the form "key value". */

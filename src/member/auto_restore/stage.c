@@ -81,7 +81,7 @@ static void stage_run(struct env_job *job)
     unsigned before = thread_role_set(THREAD_ALL); /* no other thread uses these files yet */
     m->err = restore_staging_build(b, m->conf, &m->error);
     if (m->err == 0 && (m->err = backup_origin_save(b->disk, staged_dir, &m->origin)) != 0) {
-        buf_printf(&m->error, "cannot write %s/member/" BACKUP_ORIGIN_NAME ": ", staged_dir);
+        buf_printf(&m->error, "cannot write %s/member/origin: ", staged_dir);
         if (b->append_errno != NULL) {
             b->append_errno(&m->error);
         } else {

@@ -16,7 +16,6 @@
 #ifndef BACKUP_AGENT_H
 #define BACKUP_AGENT_H
 
-#include "backup/retention.h"
 #include "backup/status.h"
 #include "driver/driver.h"
 #include "metrics/metrics.h"

@@ -18,6 +18,7 @@
 #ifndef BACKUP_CMS_H
 #define BACKUP_CMS_H
 
+#include "backup/fetch.h"
 #include "base/rcbuf.h"
 #include "env/env.h"
 
@@ -58,14 +59,6 @@ void cms_checksum_update(struct rcbuf *object);
  * `object` and is empty if there is no seal.  Error: ERR_CORRUPT. */
 MUST_USE int cms_seal_find(struct slice object, struct slice *out_seal);
 
-struct cms_key;
-
-/* Loads a private key in PEM without a passphrase. Free *out with cms_key_free. Errors:
- * ERR_INVALID, ERR_TOO_LARGE (the file exceeds CMS_FILE_BYTES_MAX), or the disk's. */
-MUST_USE int cms_key_load(struct env_disk *disk, const char *file, struct cms_key **out,
-                          struct buf *error);
-/* Frees `k`, which may be NULL. */
-void cms_key_free(struct cms_key *k);
 /* Replaces *object with its plaintext; the caller's reference moves to the new buffer. Does nothing
  * if the object is not encrypted. `k` may be NULL.
  * Errors: ERR_ACCESS (the object is intact, but the key is missing or wrong), ERR_CORRUPT. */

@@ -25,18 +25,13 @@
 #ifndef BACKUP_DB_BUILDER_H
 #define BACKUP_DB_BUILDER_H
 
+#include "backup/fetch.h"
 #include "backup/plan.h"
 #include "env/env.h"
 
 enum { BACKUP_LEASE_TTL_S = 60 };
 
 struct backup_builder;
-
-/* Changes to a restored database that is only inspected. */
-struct backup_overrides {
-    bool no_leases; /* remove all leases, so that no key expires */
-    bool no_auth;   /* disable authentication */
-};
 
 struct backup_builder_options {
     struct env_disk *disk;

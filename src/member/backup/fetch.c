@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "backup/fetch.h"
+#include "backup/fetch_internal.h"
 
 #include "backup/catalog.h"
 #include "base/err.h"

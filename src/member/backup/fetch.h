@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Blocking access to a backup repository: lists it, and restores a recovery point to a database
- * file.
+ * Blocking access to a backup repository: lists it, restores a recovery point to a database file,
+ * lists the versions of a key, and verifies a backup. A restore calls:
+ *
+ *     backup_fetch_timelines -> backup_timeline_choose -> backup_timeline_for_target
+ *     -> backup_fetch_point -> backup/restored_cluster.h
  *
  * The caller zeroes a struct backup_fetch, sets its inputs and owns everything that they point to.
  * Reads that fail with ERR_NET or ERR_IO are tried up to five times. On error, `error` names the
@@ -13,11 +16,27 @@
 #ifndef BACKUP_FETCH_H
 #define BACKUP_FETCH_H
 
-#include "backup/db_builder.h"
-#include "backup/cms.h"
-#include "backup/timeline.h"
+#include "backend/backend.h"
+#include "backup/types.h"
 #include "env/wait.h"
 #include "objstore/objstore.h"
+
+/* ---- setup ---- */
+
+/* A private key that decrypts backup objects. */
+struct cms_key;
+/* Loads a private key in PEM without a passphrase. Free *out with cms_key_free. Errors:
+ * ERR_INVALID, ERR_TOO_LARGE (the file exceeds 1 MiB), or the disk's. */
+MUST_USE int cms_key_load(struct env_disk *disk, const char *file, struct cms_key **out,
+                          struct buf *error);
+/* Frees `k`, which may be NULL. */
+void cms_key_free(struct cms_key *k);
+
+/* Changes to a restored database that is only inspected. */
+struct backup_overrides {
+    bool no_leases; /* remove all leases, so that no key expires */
+    bool no_auth;   /* disable authentication */
+};
 
 /* How the calling program spells the settings that an error message recommends. */
 struct backup_setting_names {
@@ -52,6 +71,11 @@ struct backup_fetch {
     bool is_done;
 };
 
+/* Frees the last response. Does not close the repository. */
+void backup_fetch_deinit(struct backup_fetch *f);
+
+/* ---- listing ---- */
+
 /* Lists the timelines in name order. The caller frees *out_timelines with mem_free. */
 MUST_USE int backup_fetch_timelines(struct backup_fetch *f,
                                     struct backup_timeline_info **out_timelines, size_t *out_count,
@@ -65,16 +89,21 @@ MUST_USE int backup_fetch_list(struct backup_fetch *f, struct backup_timeline ti
 /* Sets *out to the ID of a timeline, or to 0 if its origin object is missing or corrupt. */
 MUST_USE int backup_fetch_timeline_id(struct backup_fetch *f, struct backup_timeline timeline,
                                       uint64_t *out, struct buf *error);
-/* Downloads a piece or segment into call.bytes and verifies its seal. A chained object must belong
- * to *timeline_id; if that is 0, the object sets it.
- * Errors: ERR_NOT_FOUND, those of backup_seal_verify, or the repository's. */
-MUST_USE int backup_fetch_object(struct backup_fetch *f, const char *name, uint64_t *timeline_id,
-                                 struct backup_seal *out, struct buf *error);
-/* Decrypts call.bytes in place if it is encrypted.  Errors: those of cms_decrypt. */
-MUST_USE int backup_fetch_decrypt(struct backup_fetch *f, const char *name, struct buf *error);
-/* Uploads one object, without retries. Returns 0 or the repository's error. */
-MUST_USE int backup_fetch_put(struct backup_fetch *f, const char *name, struct slice bytes,
-                              struct buf *error);
+
+/* ---- restoring a recovery point ---- */
+
+/* Sets *out to the index of timeline `number`, or of the default timeline if `number` is 0.
+ * `timelines` is in name order.
+ * Errors: ERR_NOT_FOUND (no such timeline with data), ERR_INVALID (the choice is ambiguous).
+ * `error` lists the timelines. */
+MUST_USE int backup_timeline_choose(const struct backup_timeline_info *timelines, size_t count,
+                                    uint32_t number, size_t *out, struct buf *error);
+/* Moves *chosen to an ancestor if `target` lies before the start of that timeline.
+ * ERR_NOT_FOUND: the time is between a timeline and its parent.
+ * ERR_INVALID: a clock was wrong, and a timeline and its parent both claim the time. */
+MUST_USE int backup_timeline_for_target(const struct backup_timeline_info *timelines, size_t count,
+                                        struct backup_target target, size_t *chosen,
+                                        struct buf *error);
 
 /* A recovery point that was restored to a file. */
 struct backup_point {
@@ -96,7 +125,46 @@ struct backup_point {
 MUST_USE int backup_fetch_point(struct backup_fetch *f, struct backup_timeline timeline,
                                 struct backup_target target, const char *path,
                                 struct backup_point *out, struct buf *error);
-/* Frees the last response. Does not close the repository. */
-void backup_fetch_deinit(struct backup_fetch *f);
+
+/* ---- the history of one key ---- */
+
+struct backup_key_version {
+    struct backend_rev rev; /* is_tombstone: the key was deleted */
+    int64_t time_s;         /* at or shortly after the write */
+    struct slice record;    /* an encoded KeyValue */
+};
+
+/* Calls `callback` for each version of `key` since the first base backup, newest first. The version
+ * is valid only during the callback. A nonzero result stops the scan and is returned.
+ * Errors: ERR_NOT_FOUND at a gap in the change log, ERR_CORRUPT, ERR_ACCESS or ERR_VERSION as in
+ * backup_fetch_point, or the repository's, with the reason in `error`. */
+MUST_USE int backup_key_history(struct backup_fetch *f, struct backup_timeline timeline,
+                                struct slice key,
+                                int (*callback)(void *arg, const struct backup_key_version *v),
+                                void *arg, struct buf *error);
+
+/* ---- verification ---- */
+
+struct backup_verify_result {
+    enum backup_verify_outcome outcome;
+    struct backup_quorum_hash quorum_hash; /* revision 0: none was found */
+    int64_t revision;                      /* end of the change log that was checked */
+};
+
+/* Verifies `timeline` by a trial restore, whose HashKV is compared with that of a majority of the
+ * members. Without the decryption key, it checks only that all objects are present and unchanged. A
+ * temporary database is created at `path`, which must not exist, and removed again.
+ *
+ * Returns 0 if there is a result in *out. For BACKUP_DIFFERS, `error` describes the corruption.
+ * Returns ERR_NOT_FOUND if there is no base backup or quorum hash yet. Any other error means that
+ * verification could not run. `error` must be empty. */
+MUST_USE int backup_verify(struct backup_fetch *f, struct backup_timeline timeline,
+                           const char *path, struct backup_verify_result *out, struct buf *error);
+/* Records the result in the repository, where the members read it. The object's name holds the
+ * outcome. `now_s` is used if the repository does not report its time. Returns 0 or the
+ * repository's error. */
+MUST_USE int backup_verify_publish(struct backup_fetch *f, struct backup_timeline timeline,
+                                   const struct backup_verify_result *v, int64_t now_s,
+                                   struct buf *error);
 
 #endif

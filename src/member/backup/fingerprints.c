@@ -2,11 +2,11 @@
 #include "backup/fingerprints.h"
 
 #include "backup/change_log.h"
+#include "backup/restored_cluster.h"
 #include "base/bytes.h"
 #include "base/err.h"
+#include "env/data_dir.h"
 #include "schema/schema.h"
-
-#define FILE_NAME "backup-fingerprints"
 
 enum { FILE_MODE = 0600, HEADER_BYTES = 8, ENTRY_BYTES = 4 };
 
@@ -55,7 +55,7 @@ static int fingerprints_read(struct bolt_tx *tx, struct buf *out)
     return err == ERR_END ? 0 : err;
 }
 
-int backup_fingerprints_save(struct env_disk *disk, const char *snapshot, const char *member_dir)
+int backup_fingerprints_save(struct env_disk *disk, const char *snapshot, const char *data_dir)
 {
     struct buf content = BUF_INIT;
     struct bolt_tx *tx;
@@ -65,16 +65,16 @@ int backup_fingerprints_save(struct env_disk *disk, const char *snapshot, const 
     }
     err = fingerprints_read(tx, &content);
     bolt_close_readonly(tx);
-    char *path = env_path_join(member_dir, FILE_NAME);
+    char *path = data_dir_path(data_dir, DATA_DIR_BACKUP_FINGERPRINTS);
     err = err != 0 ? err : env_write_file(disk, path, buf_slice(&content), FILE_MODE);
     mem_free(path);
     buf_deinit(&content);
     return err;
 }
 
-void backup_fingerprints_load(struct env_disk *disk, const char *member_dir, struct buf *out)
+void backup_fingerprints_load(struct env_disk *disk, const char *snap_dir, struct buf *out)
 {
-    char *path = env_path_join(member_dir, FILE_NAME);
+    char *path = data_dir_path_from_snap(snap_dir, DATA_DIR_BACKUP_FINGERPRINTS);
     if (env_read_file(disk, path, HEADER_BYTES + BACKUP_FINGERPRINTS_MAX * ENTRY_BYTES, out) != 0) {
         buf_clear(out);
     }

@@ -17,12 +17,9 @@
 
 enum { BACKUP_FINGERPRINTS_MAX = 32768 };
 
-/* Reads the database file `snapshot` and writes the file into `member_dir`.
- * Errors: those of the disk, or of a corrupt database. */
-MUST_USE int backup_fingerprints_save(struct env_disk *disk, const char *snapshot,
-                                      const char *member_dir);
-/* Appends the file to `out`.  Leaves `out` empty if it is missing or unreadable. */
-void backup_fingerprints_load(struct env_disk *disk, const char *member_dir, struct buf *out);
+/* Appends the file next to the member's `snap_dir` to `out`. Leaves `out` empty if it is missing or
+ * unreadable. */
+void backup_fingerprints_load(struct env_disk *disk, const char *snap_dir, struct buf *out);
 /* True if `file` has this fingerprint for this revision.  BACKUP_FINGERPRINT_EMPTY never matches.
  * Any content of `file` is safe. */
 bool backup_fingerprints_match(struct slice file, int64_t revision, uint32_t fingerprint);

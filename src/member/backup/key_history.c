@@ -1,5 +1,15 @@
-/* SPDX-License-Identifier: Apache-2.0 */
-#include "backup/key_history.h"
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Lists the versions of one key from the change log, newest first.
+ *
+ * A user who asks when a key was deleted usually needs only the last hour of a week of log.
+ * Segments are therefore read backward from the end, one base backup interval at a time, until the
+ * caller stops. A revision that overlapping segments share is reported once.
+ *
+ * Thread: as in backup/fetch.h; the call blocks.
+ * See test/e2e/backup_undo_test.py.
+ */
+#include "backup/fetch_internal.h"
 
 #include <inttypes.h>
 

@@ -20,68 +20,16 @@
 #ifndef BACKUP_OBJECT_NAME_H
 #define BACKUP_OBJECT_NAME_H
 
-#include "base/buf.h"
+#include "backup/types.h"
 
 enum {
-    BACKUP_NAME_BYTES = 160, /* including the NUL */
-    BACKUP_TIMELINES_MAX = 9999,
     BACKUP_PIECES_MAX = 99999,
-    BACKUP_TIME_BYTES = 17,    /* 20261219T180000Z and a NUL */
-    BACKUP_RFC3339_BYTES = 21, /* 2026-12-19T18:00:00Z and a NUL */
-};
-/* Highest revision accepted in a name. A forged higher one would push the start revision of a
- * restored cluster out of range. */
-#define BACKUP_REV_MAX (INT64_C(1) << 53)
-
-/* Names a timeline: one history of one cluster, stored in one directory. A cluster that goes back
- * in time starts the next one. */
-struct backup_timeline {
-    uint32_t number; /* starts at 1 */
-    uint64_t cluster_id;
-};
-
-/* Returns true if both name the same directory. */
-static inline bool backup_timeline_is_same(struct backup_timeline a, struct backup_timeline b)
-{
-    return a.number == b.number && a.cluster_id == b.cluster_id;
-}
-
-/* Names a segment of the change log: all changes of the revisions (from, to]. */
-struct backup_segment {
-    int64_t to;
-    int64_t from;
-    int64_t time_s;       /* the cluster's revision was at least `to` at this time */
-    uint32_t fingerprint; /* backup_fingerprint of revision `to` */
-    uint32_t bytes;       /* stored size according to a listing; not part of the name */
+    BACKUP_TIME_BYTES = 17, /* 20261219T180000Z and a NUL */
 };
 
 /* Compares two segments in name order. Returns a negative number, 0 or a positive number. */
 int backup_segment_compare(const struct backup_segment *a, const struct backup_segment *b);
 
-/* Names one piece of a base backup, which is the database at one revision. */
-struct backup_base {
-    int64_t revision;
-    int64_t time_s;
-    uint32_t random; /* keeps the pieces of two uploaders apart */
-    uint32_t piece;  /* starts at 1 */
-    uint32_t piece_count;
-};
-
-enum backup_verify_outcome {
-    BACKUP_DIFFERS, /* the hash differs, or an object is corrupt or missing */
-    BACKUP_EQUAL,   /* the hash equals that of a majority of the members */
-    BACKUP_INTACT,  /* not decrypted, but all objects are present and unchanged */
-};
-
-/* Names the object that records the result of a verification. */
-struct backup_verify_record {
-    int64_t revision; /* the compared revision, or else the end of the checked log */
-    int64_t time_s;
-    enum backup_verify_outcome outcome;
-};
-
-/* Writes the name of a timeline's directory, without a trailing slash. */
-void backup_timeline_name(const struct backup_timeline *timeline, char out[BACKUP_NAME_BYTES]);
 /* Writes the name of `child` in a timeline's directory: "image", "log", "check" or "origin". */
 void backup_timeline_path(const struct backup_timeline *timeline, const char *child,
                           char out[BACKUP_NAME_BYTES]);
@@ -98,9 +46,6 @@ void backup_verify_record_name(const struct backup_timeline *timeline,
 void backup_segment_list_start(const struct backup_timeline *timeline, int64_t rev,
                                char out[BACKUP_NAME_BYTES]);
 
-/* Parses the name of a timeline's directory, including its trailing slash. Returns false for any
- * other name. */
-bool backup_timeline_parse(const char *name, struct backup_timeline *out);
 /* Parses the name of a segment. Returns false for any other name. */
 bool backup_segment_parse(const char *name, struct backup_timeline *timeline,
                           struct backup_segment *out);
@@ -115,7 +60,5 @@ bool backup_verify_record_parse(const char *name, struct backup_timeline *timeli
 bool backup_time_from_parts(const int64_t n[6], int64_t *out_s);
 /* Formats a time as in object names: "20261219T180000Z". Clamps it to the years 1970 to 9999. */
 void backup_time_compact(int64_t time_s, char out[BACKUP_TIME_BYTES]);
-/* Formats a time for display, in a form that --to accepts: "2026-12-19T18:00:00Z". */
-void backup_time_rfc3339(int64_t time_s, char out[BACKUP_RFC3339_BYTES]);
 
 #endif

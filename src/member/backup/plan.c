@@ -357,3 +357,16 @@ void backup_plan_deinit(struct backup_plan *p)
     p->parts = NULL;
     p->part_count = 0;
 }
+
+int backup_list_newest(const struct backup_list *l, int64_t *out_revision, int64_t *out_time_s,
+                       struct buf *error)
+{
+    struct backup_plan plan;
+    int err = backup_plan_make(l, (struct backup_target){.kind = BACKUP_LATEST}, &plan, error);
+    if (err == 0) {
+        *out_revision = plan.revision;
+        *out_time_s = plan.time_s;
+        backup_plan_deinit(&plan);
+    }
+    return err;
+}

@@ -26,18 +26,6 @@ enum { BACKUP_LIST_MAX = 1 << 20 };
 
 /* ---- listings ---- */
 
-struct backup_listed_base {
-    struct backup_base name; /* name.piece is the number of listed pieces */
-    int64_t bytes;           /* stored size of the listed pieces */
-    bool is_rejected;        /* it failed verification */
-};
-
-/* Returns true if all pieces are listed. */
-static inline bool backup_is_complete(const struct backup_listed_base *base)
-{
-    return base->name.piece == base->name.piece_count;
-}
-
 /* Returns true if the base backup is complete and was not rejected. */
 static inline bool backup_is_usable(const struct backup_listed_base *base)
 {
@@ -52,45 +40,13 @@ static inline bool backup_segment_precedes(const struct backup_segment *segment,
            (segment->to == base->revision && segment->time_s <= base->time_s);
 }
 
-/* The base backups and segments of one timeline. */
-struct backup_list {
-    struct backup_timeline timeline;
-    struct backup_listed_base *bases; /* sorted by revision, time and random part */
-    size_t base_count;
-    size_t base_cap;
-    struct backup_segment *segments; /* sorted by `to`, `from` and time */
-    size_t segment_count;
-    size_t segment_cap;
-    uint64_t log_bytes; /* stored size of all segments */
-};
-
 /* Initializes an empty list. */
 void backup_list_init(struct backup_list *l, struct backup_timeline timeline);
-/* Frees the arrays and leaves an empty list. */
-void backup_list_deinit(struct backup_list *l);
 /* Adds an object of stored size `bytes`. Names must be added in order, each once. Unknown names and
  * those of other timelines are skipped. Returns ERR_LIMIT beyond BACKUP_LIST_MAX of a kind. */
 MUST_USE int backup_list_add(struct backup_list *l, const char *name, uint64_t bytes);
 
-/* ---- recovery targets ---- */
-
-enum backup_target_kind { BACKUP_LATEST, BACKUP_TO_REVISION, BACKUP_TO_TIME };
-
-struct backup_target {
-    enum backup_target_kind kind;
-    int64_t at; /* revision, or seconds since the epoch */
-    /* Use only base backups older than this one, usually because it is corrupt. Revision 0: no
-     * restriction. */
-    struct backup_base before_base;
-    /* For a time target, the caller sets these from backup/time_marks.h before planning. */
-    int64_t revision; /* at that time */
-    /* segment with the mark; `to` 0: a base backup has exactly that time */
-    struct backup_segment mark_object;
-};
-
-/* Parses "latest", a revision, or an absolute time such as 2026-12-19T22:44:03Z. A time may have an
- * offset or the compact form of object names. Returns ERR_INVALID with the reason in `error`. */
-MUST_USE int backup_target_parse(const char *text, struct backup_target *out, struct buf *error);
+/* ---- plans ---- */
 
 /* Returns the usable base backup that a restore of `t` starts from, or NULL. */
 const struct backup_listed_base *backup_list_base(const struct backup_list *l,

@@ -5,7 +5,7 @@
  * A member with a corrupt disk would upload corrupt data that matches its own hash. The uploader
  * therefore requests HashKV at one revision from all members, and stores the majority's response in
  * the change log. Hashes are comparable only if they have the same compact revision. Verification
- * (backup/verify.h) restores that revision and compares.
+ * (backup/verify.c) restores that revision and compares.
  *
  * Thread: any. No I/O.
  * See docs/backup-format.md; test/unit/backup/verify_test.c.
@@ -13,15 +13,7 @@
 #ifndef BACKUP_QUORUM_HASH_H
 #define BACKUP_QUORUM_HASH_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-struct backup_quorum_hash {
-    int64_t revision;         /* 0: no hash */
-    int64_t compact_revision; /* -1: never compacted */
-    uint32_t hash;
-};
+#include "backup/types.h"
 
 /* Finds the value that more than half of `member_count` members returned. That count includes
  * members that did not respond. Returns false if there is no majority. */

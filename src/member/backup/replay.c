@@ -13,7 +13,7 @@
 #include <inttypes.h>
 
 #include "backup/chain.h"
-#include "backup/fetch.h"
+#include "backup/fetch_internal.h"
 #include "backup/base_backup.h"
 #include "backup/time_marks.h"
 #include "base/err.h"

@@ -1,5 +1,33 @@
-/* SPDX-License-Identifier: Apache-2.0 */
-#include "backup/reservation.h"
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Records in the repository which revisions and member IDs a restore has used.
+ *
+ * A restored cluster may never upload anything, for example because its credentials are wrong.
+ * Without a record, the next restore would see the same repository and reuse the same revisions and
+ * cluster ID. Before a restored member can start, the restore therefore creates two objects:
+ *
+ *     restore-0000000002000000000                   the cluster ID that owns the
+ *                                                   revisions from there on
+ *     restore-0000000002000000000-08a9a207b54f3c13  one member of that cluster (hash of
+ *                                                   its name); holds a random number
+ *
+ * Objects are never overwritten, so the first writer wins. The random number lets a writer
+ * recognize its own object after a lost response or a restart. The objects are in the repository's
+ * root, because a directory that root creates in a manual restore would not be writable for the
+ * service user. They are not authenticated: a forged one can raise the start revision of a restore,
+ * but cannot change its data.
+ *
+ * Invariants:
+ * - I1: A start revision belongs to at most one cluster ID.
+ * - I2: Each member of that cluster is restored at most once.
+ *
+ * Errors: those of objstore/objstore.h, with the text appended to `error`. ERR_NET and ERR_IO are
+ * tried up to five times.
+ * Thread: as in backup/fetch.h; the calls block.
+ * See docs/backup-format.md; test/e2e/restore_guard_test.py; sim/disaster_recovery.c.
+ */
+#include "backup/restored_cluster.h"
+#include "backup/fetch_internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/restored_cluster.h"
+#include "backup/timeline.h"
 
 #include <inttypes.h>
 

@@ -7,18 +7,61 @@
  * Otherwise a client that resumes a watch from an old revision would miss events.
  *
  * The IDs are a function of the recovery point, the members and the start revision.
- * backup/reservation.h makes the start revision unique to one restore.
+ * A reservation in the repository makes the start revision unique to one restore.
  *
- * Thread: any, without I/O. backup_restored_reserve blocks as described in backup/reservation.h.
+ * Thread: functions that take a struct backup_fetch block as described in backup/fetch.h, and
+ * append the repository's error to `error`. The others run on any thread.
  * See restore/new_cluster.h, docs/backup-format.md; test/unit/backup/restored_cluster_test.c.
  */
 #ifndef BACKUP_RESTORED_CLUSTER_H
 #define BACKUP_RESTORED_CLUSTER_H
 
-#include "backup/timeline_origin.h"
-#include "backup/reservation.h"
+#include "backup/fetch.h"
 #include "restore/restore.h"
 #include "restore/new_cluster.h"
+
+/* ---- reservations ---- */
+
+#define BACKUP_RESERVATION_PREFIX "restore-"
+
+/* A restore's claim on a start revision and a member, stored in the repository. The first writer
+ * wins: a start revision belongs to one cluster ID, and each member of that cluster is restored
+ * once. */
+struct backup_reservation {
+    int64_t start_revision; /* first revision of the restored cluster */
+    uint64_t cluster_id;    /* of the restored cluster */
+    const char *member;     /* name of the member; borrowed */
+    uint64_t attempt;       /* random; differs for each data directory that is built */
+};
+
+/* Writes the name of the object that reserves the revisions from `start_revision` on. */
+void backup_reservation_name(int64_t start_revision, char out[BACKUP_NAME_BYTES]);
+
+/* Sets *out_start_revision to the highest reserved start revision, or 0 if there is no
+ * reservation. */
+MUST_USE int backup_reservation_highest(const struct backup_fetch *f, int64_t *out_start_revision,
+                                        struct buf *error);
+
+/* Checks write access by creating an empty object named after `random` and removing it again. */
+MUST_USE int backup_reservation_probe(const struct backup_fetch *f, uint64_t random,
+                                      struct buf *error);
+
+/* Reserves r->start_revision for r->cluster_id, and r->member in that cluster for r->attempt.
+ * Idempotent. Returns ERR_EXISTS if another cluster has the revision or another attempt has the
+ * member. */
+MUST_USE int backup_reservation_claim(const struct backup_fetch *f,
+                                      const struct backup_reservation *r, struct buf *error);
+
+/* Releases the member of a successful claim whose data directory was never completed, so that a
+ * retry joins the same cluster.  Best effort: without it, the retry creates a new cluster ID. */
+void backup_reservation_release(const struct backup_fetch *f, const struct backup_reservation *r);
+
+/* Appends to out_name the first object, valid or not, that shows that the repository is in use.
+ * Ignores `about` and `probe`, which members write before their cluster has a quorum. */
+MUST_USE int backup_repository_first_object(const struct backup_fetch *f, struct buf *out_name,
+                                            struct buf *error);
+
+/* ---- the new cluster ---- */
 
 struct backup_restored_cluster {
     struct restore_new_cluster cluster;
@@ -35,6 +78,10 @@ struct backup_restored_spec {
     const char *name;     /* of this member */
 };
 
+/* Returns the start revision of a restored cluster: the second multiple of 1,000,000,000 above
+ * `highest`. The margin covers revisions that clients saw but that were never uploaded. Source:
+ * etcdutl's --bump-revision. */
+int64_t backup_bump_revision(int64_t highest);
 /* Returns the lowest start revision that is safely above these timelines and above the reservation
  * at `reserved` (0: none). */
 int64_t backup_restored_start_revision(const struct backup_timeline_info *timelines, size_t count,
@@ -65,8 +112,8 @@ MUST_USE int backup_restored_init(const struct backup_restored_spec *spec, int64
  *          cannot be written causes only a warning.
  * claim    in: attempt; out: the other fields, for backup_reservation_release.
  *
- * Errors: those of backup_restored_init and backup/reservation.h; ERR_EXISTS if `start` is too low
- * or already used. */
+ * Errors: those of backup_restored_init and backup_reservation_claim; ERR_EXISTS if `start` is too
+ * low or already used. */
 MUST_USE int backup_restored_reserve(const struct backup_fetch *f,
                                      const struct backup_restored_spec *spec, int64_t lowest,
                                      int64_t start, struct backup_reservation *claim,
@@ -78,5 +125,17 @@ void backup_restored_deinit(struct backup_restored_cluster *h);
  * caller sets the disk and the directories. */
 struct restore_conf backup_restored_conf(struct backup_restored_cluster *h, const char *name,
                                          const char *file);
+
+/* ---- evidence of ancestry in the new data directory ---- */
+
+/* Writes member/origin in a restored data directory, before the member's first start. Returns 0 or
+ * the disk's error. */
+MUST_USE int backup_origin_save(struct env_disk *disk, const char *data_dir,
+                                const struct backup_origin *o);
+/* For `snapshot restore`: saves hashes of the last revisions of the database file `snapshot` in
+ * `data_dir`, by which the new cluster's uploader recognizes its parent timeline.
+ * Errors: those of the disk, or of a corrupt database. */
+MUST_USE int backup_fingerprints_save(struct env_disk *disk, const char *snapshot,
+                                      const char *data_dir);
 
 #endif

@@ -22,18 +22,6 @@
 
 enum { BACKUP_RETAINED_BASES_MIN = 2 };
 
-struct backup_retention {
-    int64_t points_s; /* point-in-time recovery window; 0: keep everything forever */
-    uint32_t days;
-    uint32_t weeks;
-    uint32_t months;
-};
-
-/* Parses a policy such as "7d,30d,12w,12m", or "all". Omitted counts after the first are 0. Returns
- * ERR_INVALID with an example in `error`. */
-MUST_USE int backup_retention_parse(const char *text, struct backup_retention *out,
-                                    struct buf *error);
-
 /* Applies the policy to one timeline.
  *
  * l            lists all base backups of the timeline.

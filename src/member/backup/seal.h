@@ -21,23 +21,6 @@
 #include "base/rcbuf.h"
 #include "env/env.h"
 
-enum { BACKUP_AUTH_KEYS_MAX = 8, BACKUP_AUTH_KEY_BYTES_MIN = 32 };
-
-/* Which objects a reader accepts, and the key that a writer uses.  All zero: no key. */
-struct backup_trust {
-    uint8_t keys[BACKUP_AUTH_KEYS_MAX][SHA256_BYTES]; /* the first one signs; all verify */
-    size_t key_count;
-    bool allows_unauthenticated; /* the HMAC is not checked */
-    bool requires_encryption;    /* plaintext objects are rejected */
-};
-
-/* Loads authentication keys into `trust`.  `files` is a comma-separated list with one key per file;
- * NULL or "" loads none.  Blocks on the disk.
- * Errors: ERR_INVALID (key too short, too many files), ERR_TOO_LARGE (a file exceeds 4 KiB) or the
- * disk's; `error` names the file. */
-MUST_USE int backup_trust_load(struct backup_trust *trust, struct env_disk *disk, const char *files,
-                               struct buf *error);
-
 /* Identifies the signing key to other members without revealing it.  0: there is no key. */
 uint64_t backup_trust_key_id(const struct backup_trust *trust);
 /* Returns true if `trust` accepts the objects of a member with this key ID. */
@@ -91,13 +74,6 @@ MUST_USE int backup_seal_verify(const struct backup_trust *trust, const char *na
 
 /* Completes `json`, an object without its closing brace, with the name, checksum and HMAC. */
 void backup_seal_json(const struct backup_trust *trust, const char *name, struct buf *json);
-
-struct backup_json_seal {
-    bool is_sealed; /* false: written by 0.2.0 */
-    bool is_intact; /* not sealed, or name and checksum match */
-    bool has_hmac;
-    bool is_accepted; /* intact, and authentic if `trust` requires that */
-};
 
 /* Verifies the seal of a JSON object from backup_seal_json. Cheap enough for the main thread. */
 struct backup_json_seal backup_seal_json_verify(const struct backup_trust *trust, const char *name,

@@ -15,7 +15,7 @@
 #ifndef BACKUP_STATUS_H
 #define BACKUP_STATUS_H
 
-#include "backup/uploader_election.h"
+#include "backup/types.h"
 
 enum { BACKUP_DETAIL_BYTES = 512, BACKUP_REPORT_BYTES_MAX = 32768, BACKUP_FINDINGS_MAX = 128 };
 
@@ -56,6 +56,30 @@ enum backup_request {
 };
 
 /* ---- one member ---- */
+
+/* The backup state that one member publishes to its peers. */
+struct backup_member_state {
+    uint64_t member_id;
+    uint64_t repo_id;    /* of its repository; 0: not read yet */
+    bool is_eligible;    /* knows a leader, has applied all committed entries, is not corrupt */
+    bool is_failing;     /* its requests to the repository fail */
+    bool is_uploading;   /* is the current uploader */
+    bool is_leader;      /* is the Raft leader */
+    uint32_t timeline;   /* number of the newest timeline that it knows; 0: none */
+    int64_t revision;    /* the repository is complete up to here in that timeline */
+    int64_t history_rev; /* compaction has removed no record above this revision */
+    int64_t point_s;     /* time of `revision`, by the repository's clock */
+    uint64_t lag_ms;     /* uploader only: age of the newest recovery point */
+    bool has_point;      /* uploader only: there is a recovery point */
+    struct backup_verify_record
+        verification; /* uploader only: the newest result; time_s 0: none yet */
+    uint32_t pieces;  /* uploader only: as in struct backup_uploader_stats */
+    uint32_t pieces_total;
+    uint64_t timeline_id;      /* of the timeline that this cluster wrote last; 0: unknown */
+    uint64_t auth_key_id;      /* backup_trust_key_id */
+    uint64_t recipients_id;    /* cms_recipients_id; 0 from version 0.2.0 */
+    int64_t timeline_revision; /* that timeline was written up to here; 0: unknown */
+};
 
 struct backup_report {
     struct backup_member_state state;

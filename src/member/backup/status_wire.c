@@ -3,6 +3,7 @@
  * Encodes and decodes reports and the backup status as protobuf messages (api/backup.proto).
  */
 #include "backup/status.h"
+#include "backup/uploader_election.h"
 
 #include "base/err.h"
 #include "wire/kv.h"

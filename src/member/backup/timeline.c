@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/timeline.h"
+#include "backup/restored_cluster.h"
 
 #include <inttypes.h>
 
@@ -123,7 +124,8 @@ static void timelines_describe(const struct backup_timeline_info *timelines, siz
     }
 }
 
-/* Returns true, with the reason in `error`, if `newest` is not a safe default because of `other`. */
+/* Returns true, with the reason in `error`, if `newest` is not a safe default because of
+ * `other`. */
 static bool is_conflicting(const struct backup_timeline_info *timelines, size_t count,
                            const struct backup_timeline_info *other,
                            const struct backup_timeline_info *newest, struct buf *error)

@@ -6,34 +6,17 @@
  * newest object. The newest timeline is the default only if every other one is related to it and
  * had ended when it began. Otherwise the operator must choose.
  *
+ * The functions for other modules are declared in backup/fetch.h and backup/restored_cluster.h.
+ *
  * Thread: any. No I/O.
  * See docs/backup-format.md; test/unit/backup/plan_test.c.
  */
 #ifndef BACKUP_TIMELINE_H
 #define BACKUP_TIMELINE_H
 
+#include "backup/fetch.h"
 #include "backup/timeline_origin.h"
 #include "backup/plan.h"
-
-/* Summary of a timeline.  Revisions and times come from object names and are not verified. */
-struct backup_timeline_info {
-    struct backup_timeline timeline;
-    int64_t revision; /* the highest one, also after a gap; 0: the timeline has no data */
-    int64_t time_s;
-    struct backup_origin origin; /* the timeline's parent and revision bump, if has_origin */
-    bool has_origin;
-    uint64_t id;                  /* backup_timeline_id, if has_origin */
-    struct backup_json_seal seal; /* of the origin object */
-    int64_t first_revision;       /* of the oldest complete base backup; 0: none */
-    int64_t first_time_s;
-};
-
-/* Returns true if both end at the same revision and time. */
-static inline bool backup_timeline_same_end(const struct backup_timeline_info *a,
-                                            const struct backup_timeline_info *b)
-{
-    return a->revision == b->revision && a->time_s == b->time_s;
-}
 
 /* Verifies and parses the origin object of info->timeline. A corrupt one leaves has_origin
  * false. */
@@ -51,23 +34,6 @@ bool backup_timeline_descends(const struct backup_timeline_info *timelines, size
                               const struct backup_timeline_info *info,
                               const struct backup_timeline_info *ancestor);
 
-/* Sets *out to the index of timeline `number`, or of the default timeline if `number` is 0.
- * `timelines` is in name order.
- * Errors: ERR_NOT_FOUND (no such timeline with data), ERR_INVALID (the choice is ambiguous). `error`
- * lists the timelines. */
-MUST_USE int backup_timeline_choose(const struct backup_timeline_info *timelines, size_t count,
-                                    uint32_t number, size_t *out, struct buf *error);
-/* Moves *chosen to an ancestor if `target` lies before the start of that timeline.
- * ERR_NOT_FOUND: the time is between a timeline and its parent.
- * ERR_INVALID: a clock was wrong, and a timeline and its parent both claim the time. */
-MUST_USE int backup_timeline_for_target(const struct backup_timeline_info *timelines, size_t count,
-                                        struct backup_target target, size_t *chosen,
-                                        struct buf *error);
-
-/* Returns the start revision of a restored cluster: the second multiple of 1,000,000,000 above
- * `highest`. The margin covers revisions that clients saw but that were never uploaded. Source:
- * etcdutl's --bump-revision. */
-int64_t backup_bump_revision(int64_t highest);
 /* Returns backup_bump_revision of the highest revision of all timelines. */
 int64_t backup_bump_above_timelines(const struct backup_timeline_info *timelines, size_t count);
 

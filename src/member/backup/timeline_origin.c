@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "backup/timeline_origin.h"
+#include "backup/restored_cluster.h"
 
 #include <inttypes.h>
 

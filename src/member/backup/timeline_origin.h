@@ -27,20 +27,6 @@
 
 enum { BACKUP_ORIGIN_BYTES_MAX = 4096 };
 
-struct backup_origin {
-    struct backup_timeline parent; /* number 0: none */
-    int64_t revision;              /* last revision that is shared with the parent */
-    int64_t start_revision;        /* first revision after a restore; 0: no revision bump */
-    int64_t time_s;                /* start, by the repository's clock; 0: unknown */
-    uint64_t member_id;            /* the member that wrote the object */
-    /* Since 0.3.0. */
-    uint64_t nonce;              /* random: no two timelines have the same ID */
-    uint64_t parent_id;          /* backup_timeline_id of the parent; 0: unknown */
-    int64_t parent_end_revision; /* the parent's end when this timeline began; 0: unknown */
-    int64_t parent_end_s;
-    bool is_same_cluster; /* the parent's cluster continued, but could not prove it */
-};
-
 /* Appends the JSON form without a seal, as the data directory keeps it. */
 void backup_origin_write(const struct backup_origin *o, struct buf *out);
 /* Writes the sealed origin object of `timeline` to `out`, which must be empty. o->nonce must not be
@@ -54,10 +40,6 @@ uint64_t backup_timeline_id(struct slice origin_object);
  * JSON, numbers out of range or more than BACKUP_ORIGIN_BYTES_MAX. */
 MUST_USE int backup_origin_parse(struct slice in, struct backup_origin *out);
 
-/* Writes member/origin in a restored data directory, before the member's first start. Returns 0 or
- * the disk's error. */
-MUST_USE int backup_origin_save(struct env_disk *disk, const char *data_dir,
-                                const struct backup_origin *o);
 /* Reads member/origin. Returns ERR_NOT_FOUND if the member was not restored from a backup. */
 MUST_USE int backup_origin_load(struct env_disk *disk, const char *data_dir,
                                 struct backup_origin *out);

@@ -19,17 +19,16 @@
 #include "base/err.h"
 #include "base/hex.h"
 #include "base/log.h"
+#include "env/data_dir.h"
 
 enum { FILE_MODE = 0600, LINE_BYTES = 17 };
 /* A line of the file.  No timeline has this ID, because those are odd. */
 #define STARTED_EMPTY UINT64_C(2)
-#define FILE_NAME "backup-timelines"
 
 void uploader_known_load(struct backup_uploader *s)
 {
     struct buf text = BUF_INIT;
-    char *member = env_path_dir(s->options.snap_dir);
-    char *path = env_path_join(member, FILE_NAME);
+    char *path = data_dir_path_from_snap(s->options.snap_dir, DATA_DIR_BACKUP_TIMELINES);
     size_t count = 0;
     int err = env_read_file(s->options.env->disk, path,
                             (size_t)(UPLOADER_KNOWN_MAX + 1) * LINE_BYTES, &text);
@@ -44,8 +43,7 @@ void uploader_known_load(struct backup_uploader *s)
     if (err == ERR_NOT_FOUND && s->options.is_new) {
         s->known.started_empty = s->known.is_dirty = true;
     }
-    backup_fingerprints_load(s->options.env->disk, member, &s->known.fingerprints);
-    mem_free(member);
+    backup_fingerprints_load(s->options.env->disk, s->options.snap_dir, &s->known.fingerprints);
     if (err != 0 && err != ERR_NOT_FOUND) {
         log_warn("cannot read the list of this cluster's backup timelines; it will be rebuilt",
                  LOG_STR("path", path), LOG_ERR(err));
@@ -57,11 +55,9 @@ void uploader_known_load(struct backup_uploader *s)
 static void save_run(struct env_job *job)
 {
     struct backup_uploader *s = container_of(job, struct backup_uploader, job);
-    char *member = env_path_dir(s->options.snap_dir);
-    char *path = env_path_join(member, FILE_NAME);
+    char *path = data_dir_path_from_snap(s->options.snap_dir, DATA_DIR_BACKUP_TIMELINES);
     s->job_err = env_write_file(s->options.env->disk, path, buf_slice(&s->known.text), FILE_MODE);
     mem_free(path);
-    mem_free(member);
 }
 
 static void save_done(struct env_job *job)

@@ -1,5 +1,20 @@
-/* SPDX-License-Identifier: Apache-2.0 */
-#include "backup/verify.h"
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Verifies a backup by a trial restore that is compared with the cluster's own hash.
+ *
+ * Verification reads the newest base backup and the whole change log after it. The last quorum hash
+ * in that log (backup/quorum_hash.h) is the HashKV that a majority of the members had at one
+ * revision. That revision is restored with the same history, the file's structure is checked, and
+ * its HashKV is compared. If that log has no usable quorum hash yet, the previous base backup is
+ * verified as well.
+ *
+ * Without the decryption key of an encrypted backup, verification can only show that all objects
+ * are present and unchanged.
+ *
+ * Thread: as in backup/fetch.h; the calls block.
+ * See docs/backup-format.md; test/unit/backup/verify_test.c, test/e2e/backup_verify_test.py.
+ */
+#include "backup/fetch_internal.h"
 
 #include <inttypes.h>
 

@@ -8,7 +8,7 @@
  * connects. The peer sends its database like a snapshot, and it is verified completely before it is
  * used.
  *
- *     open the WAL -> listen -> request -> receive, verify -> close the port -> integrity/db_replace.h
+ *     open the WAL -> listen -> request -> receive, verify -> close the port -> db_replace.h
  *
  * Raft does not run meanwhile, so the member neither votes nor acknowledges entries.
  *

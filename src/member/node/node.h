@@ -31,7 +31,7 @@
 #define NODE_NODE_H
 
 #include "auth/token.h"
-#include "backup/retention.h"
+#include "backup/types.h"
 #include "driver/driver.h"
 #include "httpapi/httpapi.h"
 #include "base/strv.h"

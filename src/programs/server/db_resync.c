@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The startup step that replaces a corrupt database with another member's (integrity/db_resync.h), and
- * its log messages.
+ * The startup step that replaces a corrupt database with another member's (integrity/db_resync.h),
+ * and its log messages.
  */
 #include <string.h>
 

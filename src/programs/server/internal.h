@@ -6,7 +6,7 @@
 #define SERVER_INTERNAL_H
 
 #include "grpc/server.h"
-#include "backup/object_name.h"
+#include "backup/types.h"
 #include "base/url.h"
 #include "metrics/grpc.h"
 #include "server/audit.h"

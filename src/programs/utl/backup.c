@@ -10,9 +10,8 @@
  */
 #include <inttypes.h>
 
-#include "backup/verify.h"
+#include "backup/fetch.h"
 #include "backup/restored_cluster.h"
-#include "backup/key_history.h"
 #include "base/log.h"
 #include "utl/backup_cmd.h"
 #include "cli/failure.h"
@@ -80,11 +79,10 @@ static void print_point(struct buf *out, const char *what, int64_t revision, int
 
 static void print_newest(struct buf *out, const struct backup_list *l)
 {
-    struct backup_plan plan;
+    int64_t revision, time_s;
     struct buf error = BUF_INIT;
-    if (backup_plan_make(l, (struct backup_target){.kind = BACKUP_LATEST}, &plan, &error) == 0) {
-        print_point(out, "newest", plan.revision, plan.time_s);
-        backup_plan_deinit(&plan);
+    if (backup_list_newest(l, &revision, &time_s, &error) == 0) {
+        print_point(out, "newest", revision, time_s);
     } else {
         buf_printf(out, "  %s", buf_cstr(&error));
     }

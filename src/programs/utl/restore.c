@@ -2,7 +2,8 @@
  *
  * `snapshot restore`: maps its flags to the settings of restore/restore.h.
  */
-#include "backup/fingerprints.h"
+#include "backup/restored_cluster.h"
+#include "env/data_dir.h"
 #include "base/log.h"
 #include "bolt/bolt.h"
 #include "cli/failure.h"
@@ -65,17 +66,18 @@ static int find_registry_key(void *arg, struct slice revision, struct slice reco
 
 static void fingerprints_save(const struct restore_conf *conf)
 {
-    struct buf member = BUF_INIT;
+    struct buf data_dir = BUF_INIT;
     bool is_default = conf->data_dir[0] == '\0';
-    buf_printf(&member, is_default ? "%s.etcd/member" : "%s/member",
-               is_default ? conf->name : conf->data_dir);
-    int err = backup_fingerprints_save(conf->disk, conf->file, buf_cstr(&member));
+    buf_printf(&data_dir, is_default ? "%s.etcd" : "%s", is_default ? conf->name : conf->data_dir);
+    int err = backup_fingerprints_save(conf->disk, conf->file, buf_cstr(&data_dir));
     if (err != 0) {
+        char *member = data_dir_path(buf_cstr(&data_dir), DATA_DIR_MEMBER);
         log_warn("cannot record where the snapshot ends; a continuous backup may not recognize its "
                  "earlier timeline",
-                 LOG_STR("path", buf_cstr(&member)), LOG_ERR(err));
+                 LOG_STR("path", member), LOG_ERR(err));
+        mem_free(member);
     }
-    buf_deinit(&member);
+    buf_deinit(&data_dir);
 }
 
 /* The log goes to standard error, so etcd's standard output and exit status are unchanged. */

@@ -17,7 +17,8 @@
 #include <cmocka.h>
 
 #include "backup/agent_internal.h"
-#include "backup/fetch.h"
+#include "backup/restored_cluster.h"
+#include "backup/fetch_internal.h"
 #include "base/prng.h"
 #include "certs.h"
 #include "member_fixture.h"

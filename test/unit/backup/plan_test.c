@@ -18,6 +18,7 @@
 #include <cmocka.h>
 
 #include "backup/timeline.h"
+#include "backup/restored_cluster.h"
 #include "base/err.h"
 
 static const struct backup_timeline timeline_name = {1, 7};

@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "backup/restored_cluster.h"
+#include "backup/fetch_internal.h"
 #include "base/err.h"
 #include "base/prng.h"
 #include "sim/bucket.h"

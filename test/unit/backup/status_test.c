@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "backup/status.h"
+#include "backup/uploader_election.h"
 #include "base/err.h"
 
 enum { MEMBERS = 3, DAY_S = 86400, NOW_S = 1766232000 };

@@ -24,6 +24,7 @@
 #include "core/components.h"
 #include "schema/schema.h"
 #include "backup/agent_internal.h"
+#include "backup/fetch_internal.h"
 #include "sim/bucket.h"
 
 enum { KEYS = 9, STATES_MAX = 4096, INTERVAL_MS = 4000, POINTS = 10 };

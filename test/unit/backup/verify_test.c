@@ -17,7 +17,8 @@
 #include <cmocka.h>
 
 #include "backup/agent_internal.h"
-#include "backup/verify.h"
+#include "backup/fetch.h"
+#include "backup/fetch_internal.h"
 #include "base/err.h"
 #include "base/prng.h"
 #include "member_fixture.h"
