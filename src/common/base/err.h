@@ -2,8 +2,8 @@
  *
  * Error codes for the whole product.
  *
- * A function that can fail returns 0 or a negative ERR_* code, and leaves its output parameters
- * unchanged on failure. The codes come from two tables:
+ * A function that can fail returns 0 or a negative ERR_* code. After a failure, do not rely on its
+ * output parameters unless its comment describes them. The codes come from two tables:
  * - err.def: system and format errors, from -1 downward.
  * - api/errors.def: errors that clients see (ERR_RPC_*), below -1000, each with its gRPC code and
  *   etcd's exact text.

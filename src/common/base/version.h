@@ -2,7 +2,8 @@
  *
  * Version strings that the programs report.
  *
- * Where tools expect etcd's version, VERSION_ETCD comes first and Cairn's own version follows it.
+ * Under etcd's program names, the version is VERSION_ETCD. cairnctl and cairnutl report
+ * VERSION_CAIRN instead. `cairn --version` prints both, VERSION_ETCD first.
  */
 #ifndef BASE_VERSION_H
 #define BASE_VERSION_H

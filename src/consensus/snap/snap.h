@@ -13,7 +13,8 @@
  * P3  A file is marked as broken only because of its content, never because it cannot be read.
  *
  * Functions that access the disk block and may return its error.
- * Thread: any except the main thread, for functions that access the disk.
+ * Thread: any. Functions that access the disk may run on the main thread only during startup and in
+ * offline commands.
  * See storage-formats 4, 8; test/unit/snap/snap_test.c.
  */
 #ifndef SNAP_SNAP_H

@@ -40,7 +40,7 @@ static inline bool backup_segment_precedes(const struct backup_segment *segment,
            (segment->to == base->revision && segment->time_s <= base->time_s);
 }
 
-/* Initializes an empty list. */
+/* Initializes an empty list. Free it with backup_list_deinit (backup/types.h). */
 void backup_list_init(struct backup_list *l, struct backup_timeline timeline);
 /* Adds an object of stored size `bytes`. Names must be added in order, each once. Unknown names and
  * those of other timelines are skipped. Returns ERR_LIMIT beyond BACKUP_LIST_MAX of a kind. */
@@ -73,7 +73,8 @@ struct backup_plan {
 };
 
 /* Plans the restore of `t`. Free *out with backup_plan_deinit. Returns ERR_NOT_FOUND if the point
- * is not in the list; `error` then names the nearest recovery points. */
+ * is not in the list; `error` then names the nearest recovery points. For a time target,
+ * t.revision must already be set (backup_fetch_point does that). */
 MUST_USE int backup_plan_make(const struct backup_list *l, struct backup_target t,
                               struct backup_plan *out, struct buf *error);
 /* Frees the plan's segments. Safe on a zeroed struct. */

@@ -22,7 +22,7 @@
  *   Only a fenced member stops its transport at once.
  *
  * Everything that the configuration points to must outlive the node, except what driver_config uses
- * only at startup. Functions with a `text` argument describe their error there, in etcd's words.
+ * only at startup. Functions with an `error` argument describe a failure there, in etcd's words.
  * After a later fatal error, the node calls on_fatal and stops by itself.
  *
  * Thread: main. See client-api 4.1, 4.6; cli.md 1.6-1.9; test/unit/node, sim/, test/crash.

@@ -3,7 +3,7 @@
  * FIFO byte queue for the encoded frames of a stream.
  *
  * Consumed bytes are discarded only once they exceed half of the buffer, so draining a long queue
- * takes linear time.
+ * takes linear time. A zeroed queue is empty. To enqueue, append to `bytes`.
  */
 #ifndef PEER_QUEUE_H
 #define PEER_QUEUE_H

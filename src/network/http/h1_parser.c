@@ -146,8 +146,8 @@ void h1_parser_init(struct h1_parser *p, bool is_request, const struct h1_parser
                     void *arg)
 {
     memset(p, 0, sizeof(*p));
-    /* Raise the library's process-wide limit of 80 KiB. Our own limit is enforced in on_name and
-     * on_value. */
+    /* Raise the library's process-wide limit of 80 KiB. The caller's on_name and on_value
+     * callbacks enforce Cairn's limit. */
     http_parser_set_max_header_size(2 * LIMIT_HTTP1_HEADER_BYTES);
     http_parser_init(&p->lib, is_request ? HTTP_REQUEST : HTTP_RESPONSE);
     p->lib.data = p;

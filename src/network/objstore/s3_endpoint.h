@@ -36,7 +36,7 @@ struct s3_endpoint {
 struct s3_endpoint_defaults {
     const char *region; /* NULL: us-east-1 */
     const char *endpoint;
-    const char *style;
+    const char *style; /* ignored if the URL has its own endpoint */
 };
 
 /* Parses `url`, which starts with "s3://", into *out, which owns its strings. Returns 0, or

@@ -26,7 +26,7 @@ struct ctl_call {
      * `fill` checks the arguments. */
     size_t arg_count;
     const char *arg_error;
-    /* Argument i is copied into request field i + 1 if that field is a string. */
+    /* For i < arg_count, argument i is copied into request field i + 1 if that is a string. */
     const ProtobufCMessageDescriptor *request; /* if NULL, `fill` writes x->body */
     const ProtobufCMessageDescriptor *reply;   /* if NULL, `show` reads x->raw */
     /* completes the request; may be NULL */

@@ -20,11 +20,11 @@ struct ctl_check_stats {
 /* Records the latency of a successful request. */
 void ctl_check_record_latency(struct ctl_check_stats *s, double seconds);
 /* Appends the result lines of `check perf` for a target of `rate` writes per second. Returns false
- * for FAIL. */
+ * for FAIL, which `has_failed` (some requests failed) forces. */
 bool ctl_check_verdict(const struct ctl_check_stats *s, size_t rate, bool has_failed,
                        struct buf *out);
-/* Returns process_resident_memory_bytes of the first endpoint. On failure, prints the reason and
- * returns 0. */
+/* Returns process_resident_memory_bytes of the first endpoint. Returns 0 on failure, and prints
+ * the reason unless the endpoint is missing or invalid. */
 double ctl_check_resident_bytes(struct ctl *c);
 
 #endif

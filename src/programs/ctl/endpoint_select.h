@@ -41,7 +41,7 @@ struct ctl_endpoint_selector {
 
 /* Initializes the selector and ranks the cluster's endpoints. The settings must be loaded. Waits up
  * to --command-timeout, and logs each endpoint that does not respond. Returns exit status 1, with
- * ctl.fail set, if none responds. */
+ * ctl.fail set, if none responds. Invalid settings return their own exit status. */
 MUST_USE int ctl_endpoint_select(struct ctl_endpoint_selector *p, struct ctl *c);
 /* Closes the clients. Also required after a failure. */
 void ctl_endpoint_selector_deinit(struct ctl_endpoint_selector *p);

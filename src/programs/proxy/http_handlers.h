@@ -35,7 +35,8 @@ struct proxy_http {
     struct net_http_handler handlers[PROXY_HTTP_HANDLERS];
 };
 
-/* Fills in `handlers`. Set `cluster`, `self`, `grpc` and `watches` before a request arrives. */
+/* Fills in `handlers`. Set `cluster`, `self`, `grpc` and `watches` before a request arrives.
+ * `p` must start zeroed. The owner frees `own_metrics` with net_response_cache_deinit. */
 void proxy_http_init(struct proxy_http *p);
 
 #endif
