@@ -171,9 +171,6 @@ uint64_t os_memory_anonymous(void);
 /* Returns freed heap memory to the kernel. Threads that allocate meanwhile block, for about 1 ms
  * per few tens of MB. Thread: any. */
 void os_memory_trim(void);
-/* Prefaults the next few MiB of the heap, so that later allocations do not wait for page faults. A
- * huge page takes 4 ms on a virtual machine. Requires Linux 5.14. Thread: worker pool. */
-void os_memory_prefault(void);
 /* Returns the CPU time of this process in nanoseconds. */
 uint64_t os_cpu_ns(void);
 /* Limits the data segment (RLIMIT_DATA) and disables core dumps. Allocations beyond the limit fail,

@@ -9,19 +9,16 @@
 #include <fcntl.h>
 #include <linux/ioprio.h>
 #include <malloc.h>
-#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "base/bytes.h"
 #include "os/cgroup.h"
 #include "os/internal.h"
 
@@ -65,30 +62,6 @@ uint64_t os_memory_total(void)
 void os_memory_trim(void)
 {
     (void)malloc_trim(0);
-}
-
-/* Growing the heap causes page faults while the allocator's lock is held, so grow it rarely, in
- * large steps. */
-static void set_heap_growth_step(void)
-{
-    enum { STEP_BYTES = 64 << 20 };
-    (void)mallopt(M_TOP_PAD, STEP_BYTES);
-}
-
-void os_memory_prefault(void)
-{
-    enum { PROBE_BYTES = 1 << 20, PREFAULT_BYTES = 6 << 20 };
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    (void)pthread_once(&once, set_heap_growth_step);
-    /* The probe lands at the end of the used heap, or in a free gap that later allocations will
-     * fill first. */
-    void *probe = mem_try_alloc(PROBE_BYTES);
-    uintptr_t from = (uintptr_t)probe / (uintptr_t)getpagesize() * (uintptr_t)getpagesize();
-    uintptr_t end = (uintptr_t)sbrk(0);
-    mem_free(probe);
-    if (from != 0 && from < end) {
-        (void)madvise((void *)from, u64_min(PREFAULT_BYTES, end - from), MADV_POPULATE_WRITE);
-    }
 }
 
 void os_memory_set_limit(uint64_t bytes)

@@ -13,7 +13,6 @@ enum {
     CHECK_MS = 1000,
     GROWN_BYTES = 4 << 20,              /* growth that is worth a trim */
     QUIET_NS = CHECK_MS * 1000000 / 20, /* less CPU time per check counts as idle */
-    LARGE_BYTES = 32 << 20, /* above this size, prefaulting a few megabytes is negligible */
     LOG_INTERVAL_MS = 60000,
 };
 
@@ -43,31 +42,19 @@ static void update_pressure(struct server_memory *m, uint64_t bytes)
 
 static void job_run(struct env_job *job)
 {
-    if (container_of(job, struct server_memory, job)->is_prefaulting) {
-        os_memory_prefault();
-    } else {
-        os_memory_trim();
-    }
+    (void)job;
+    os_memory_trim();
 }
 
 static void job_done(struct env_job *job)
 {
     struct server_memory *m = container_of(job, struct server_memory, job);
     m->is_running = false;
-    if (!m->is_prefaulting) {
-        m->has_trimmed = true;
-        m->low_bytes = os_memory_anonymous();
-    }
+    m->has_trimmed = true;
+    m->low_bytes = os_memory_anonymous();
     if (m->on_stopped != NULL) {
         m->on_stopped(m->arg);
     }
-}
-
-static void job_start(struct server_memory *m, bool is_prefaulting)
-{
-    m->is_running = true;
-    m->is_prefaulting = is_prefaulting;
-    m->env->exec->ops->submit(m->env->exec, ENV_THREAD_WORKER, &m->job);
 }
 
 static void on_timer(struct env_timer *t)
@@ -79,12 +66,10 @@ static void on_timer(struct env_timer *t)
     m->low_bytes = bytes < m->low_bytes ? bytes : m->low_bytes;
     bool has_grown = bytes > m->low_bytes + GROWN_BYTES, is_high = bytes > m->limit;
     if (!m->is_running && ((has_grown && (is_quiet || is_high)) || (is_high && !m->has_trimmed))) {
-        job_start(m, false);
+        m->is_running = true;
+        m->env->exec->ops->submit(m->env->exec, ENV_THREAD_WORKER, &m->job);
     } else if (!m->is_running) {
         update_pressure(m, bytes);
-        if (!is_quiet && bytes > LARGE_BYTES && bytes < m->limit / 2) {
-            job_start(m, true);
-        }
     }
     m->env->exec->ops->timer_start(m->env->exec, &m->timer, CHECK_MS);
 }

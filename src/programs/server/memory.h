@@ -6,7 +6,6 @@
  * that exceeds its limit is killed. Client buffers are bounded by a fraction of the limit from the
  * start (http/client_quota.h). In addition, the process checks its size once per second:
  * - If it has grown and is mostly idle, free memory is trimmed.
- * - If it is large, busy and far below the limit, memory is prefaulted.
  * - If it is above the limit, free memory is trimmed at once. If that is not enough, the page cache
  *   shrinks and backpressure starts. Clients with large buffers get no new watches or large
  *   responses, and those that do not read their responses are disconnected, the largest first.
@@ -14,7 +13,7 @@
  * Keys, their index and the write buffer are never evicted. The default limit is three quarters of
  * the memory of the machine or the cgroup.
  *
- * Thread: main; a worker trims and prefaults. See docs/operations.md, Memory;
+ * Thread: main; a worker trims. See docs/operations.md, Memory;
  * test/e2e/memory_test.py.
  */
 #ifndef SERVER_MEMORY_H
@@ -33,9 +32,8 @@ struct server_memory {
     uint64_t low_bytes; /* smallest process size since the last trim */
     uint64_t cpu_ns;    /* at the last check */
     uint64_t last_log_ms;
-    bool is_running;     /* the job is running */
-    bool is_prefaulting; /* the job prefaults instead of trimming */
-    bool has_trimmed;    /* a trim has run, and no later check was below the limit */
+    bool is_running;  /* the job is running */
+    bool has_trimmed; /* a trim has run, and no later check was below the limit */
     bool is_under_pressure;
     void (*on_stopped)(void *arg); /* NULL: not stopping */
     void *arg;
