@@ -14,7 +14,7 @@
  *   backend thread  commits batches to the database file             one thread, FIFO
  *   worker pool     other blocking work, such as uncached reads      2 threads, any order
  *   network thread  TLS handshake computation                        one thread, FIFO
- *   backup thread   backup I/O; low priority, may hang indefinitely  one thread, FIFO
+ *   backup thread   backup I/O, which may hang indefinitely          one thread, FIFO
  * job.run executes on that thread, and job.done then executes on the main thread. In between,
  * the job owns the data that it was given. exec, timers and net are for the main thread only.
  * Any thread may use clock, rand and disk; a file allows one writer and concurrent readers.

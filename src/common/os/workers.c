@@ -20,8 +20,6 @@ static_assert(THREAD_WAL == 1 << ENV_THREAD_WAL && THREAD_BACKEND == 1 << ENV_TH
                   THREAD_NET == 1 << ENV_THREAD_NET,
               "a lane's bit is its number");
 
-enum { BACKUP_NICE = 10 };
-
 static void done_push(struct os_env *env, struct list_node *node)
 {
     struct os_completions *done = &env->exec.done;
@@ -74,9 +72,6 @@ static void *backup_main(void *arg)
 {
     struct os_job_queue *queue = arg;
     thread_role_set(1U << ENV_THREAD_BACKUP);
-    /* on Linux this affects only this thread; failure is harmless */
-    int is_nice = nice(BACKUP_NICE);
-    (void)is_nice;
     for (struct list_node *node; (node = queue_pop(queue)) != NULL;) {
         struct env_job *job = LIST_ENTRY(node, struct env_job, node);
         job->run(job);
