@@ -48,7 +48,6 @@ static bool is_sync_slow(struct rate_limiter *p)
         return false;
     }
     uint64_t mean = p->sync_us / p->syncs, baseline = p->baseline_sync_us;
-    p->last_sync_us = mean;
     bool is_slow =
         baseline != 0 && mean > RATE_LIMITER_SYNC_FLOOR_US && mean > baseline + baseline / 2;
     p->baseline_sync_us =
@@ -176,9 +175,4 @@ void rate_limiter_on_quota_usage(struct rate_limiter *p, unsigned percent)
 bool rate_limiter_is_urgent(const struct rate_limiter *p)
 {
     return p != NULL && p->quota_percent > RATE_LIMITER_QUOTA_LOW;
-}
-
-bool rate_limiter_is_disk_fast(const struct rate_limiter *p)
-{
-    return p != NULL && p->last_sync_us > 0 && p->last_sync_us <= RATE_LIMITER_FAST_SYNC_US;
 }

@@ -39,7 +39,6 @@ enum {
     RATE_LIMITER_INITIAL_BYTES = 4 << 20, /* initial rate, per second */
     RATE_LIMITER_SLOW_LOOP_US = 2000,     /* a longer loop iteration halves the rate */
     RATE_LIMITER_SYNC_FLOOR_US = 300, /* shorter syncs never count as slow, whatever the baseline */
-    RATE_LIMITER_FAST_SYNC_US = 5000, /* a disk with syncs up to this latency counts as fast */
     RATE_LIMITER_QUOTA_LOW = 75,      /* percent of the quota at which the floor starts to rise */
     RATE_LIMITER_QUOTA_HIGH = 94, /* percent of the quota at which the floor reaches the maximum */
 };
@@ -72,7 +71,6 @@ struct rate_limiter {
     uint64_t written;
     /* Long-term estimates. */
     uint64_t baseline_sync_us;
-    uint64_t last_sync_us;      /* mean latency in the last step that had syncs */
     uint64_t client_write_rate; /* moving average, bytes per second */
     unsigned quota_percent;
 };
@@ -103,8 +101,5 @@ void rate_limiter_on_quota_usage(struct rate_limiter *p, unsigned percent);
 /* Returns whether the quota is so full that freeing space matters more than client latency. False
  * if `p` is NULL. */
 bool rate_limiter_is_urgent(const struct rate_limiter *p);
-/* Returns whether recent WAL syncs took at most RATE_LIMITER_FAST_SYNC_US. False if `p` is NULL or
- * no sync has been measured. */
-bool rate_limiter_is_disk_fast(const struct rate_limiter *p);
 
 #endif

@@ -256,7 +256,7 @@ int backend_batch_commit(struct backend_batch *batch)
     }
     FAILPOINT(afterStartDBTxn);
     if (is_background_batch(batch) && !batch->defrag.is_urgent) {
-        bolt_tx_set_low_priority(tx, batch->defrag.is_disk_fast);
+        bolt_tx_set_low_priority(tx);
     }
     for (size_t i = 0; err == 0 && i < b->bucket_count; i++) {
         err = bolt_bucket_open(tx, NULL, 0, slice_cstr(b->bucket_names[i]), &buckets[i]);

@@ -83,8 +83,7 @@ struct defrag_work {
     uint64_t pages_max;
     uint64_t keep_bytes; /* passed to bolt_tx_allow_truncate */
     bool is_urgent;      /* selects bolt_tx_set_urgent */
-    bool is_disk_fast;
-    bool is_first; /* first batch of a requested defragmentation */
+    bool is_first;       /* first batch of a requested defragmentation */
     /* Results. */
     int err; /* ERR_END: the pass is complete */
     uint64_t moved;

@@ -254,8 +254,7 @@ void online_defrag_plan(struct backend *b, struct defrag_work *w, uint64_t now_m
         s->writes_active_until_ms = s->now_ms + WRITES_ACTIVE_MS;
     }
     *w = (struct defrag_work){.keep_bytes = UINT64_MAX,
-                              .is_urgent = rate_limiter_is_urgent(b->rate_limiter),
-                              .is_disk_fast = rate_limiter_is_disk_fast(b->rate_limiter)};
+                              .is_urgent = rate_limiter_is_urgent(b->rate_limiter)};
     if (is_request_running(s)) {
         w->keep_bytes = 0;
         w->is_first = s->is_request_new;

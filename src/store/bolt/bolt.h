@@ -397,9 +397,8 @@ size_t bolt_cursor_leaves(struct bolt_cursor *c, struct slice key, struct bolt_l
 void bolt_tx_allow_truncate(struct bolt_tx *tx, uint64_t keep_bytes);
 /* Makes the commit finish quickly: it does not yield to WAL writes. */
 void bolt_tx_set_urgent(struct bolt_tx *tx);
-/* Makes a write tx yield the CPU about once per page. With `sync_often`, the commit is also split
- * into more, smaller steps, which delay WAL syncs less. Do not set it on a disk with slow syncs. */
-void bolt_tx_set_low_priority(struct bolt_tx *tx, bool sync_often);
+/* Makes a write tx yield the CPU about once per page. */
+void bolt_tx_set_low_priority(struct bolt_tx *tx);
 
 /* The position of a resumable pass over all top-level buckets. Private. */
 struct bolt_bucket_iter {

@@ -25,8 +25,7 @@
 
 /* A WAL sync waits for everything in the disk's queue (env/io_priority.h), and each separate write
  * adds latency however small it is. Data pages are therefore written in steps of a few writes, each
- * followed by a sync. Large commits use larger steps, so that they finish on disks with slow syncs.
- * Low-priority commits do so only if they are very large. */
+ * followed by a sync. Large commits use larger steps, so that they finish on disks with slow syncs. */
 enum {
     WRITE_PARTS_MAX = 256,
     STEP_CALLS_MIN = 2,
@@ -35,7 +34,6 @@ enum {
     STEP_BYTES = 256 << 10,
     STEPS = 8,
     STEPS_MAX = 64,
-    STEPS_LOW_PRIORITY = 160,
     URGENT_BYTES = 1 << 20
 };
 #define GROW_STEP_BYTES (UINT64_C(16) << 20)
@@ -118,12 +116,8 @@ struct write_step {
     uint64_t bytes;
 };
 
-static uint64_t step_size(const struct bolt_tx *tx, uint64_t total, uint64_t minimum,
-                          uint64_t preferred)
+static uint64_t step_size(uint64_t total, uint64_t minimum, uint64_t preferred)
 {
-    if (tx->sync_often) {
-        return u64_max(minimum, total / STEPS_LOW_PRIORITY);
-    }
     uint64_t step = u64_max(minimum, total / STEPS);
     return step < preferred ? step : u64_max(preferred, total / STEPS_MAX);
 }
@@ -138,8 +132,8 @@ static struct write_step plan_steps(const struct bolt_tx *tx)
     for (size_t i = 0; i < d->len; i++) {
         bytes += d->frames[i]->len;
     }
-    return (struct write_step){.calls_max = step_size(tx, d->len, STEP_CALLS_MIN, STEP_CALLS),
-                               .bytes_max = step_size(tx, bytes, STEP_BYTES_MIN, STEP_BYTES)};
+    return (struct write_step){.calls_max = step_size(d->len, STEP_CALLS_MIN, STEP_CALLS),
+                               .bytes_max = step_size(bytes, STEP_BYTES_MIN, STEP_BYTES)};
 }
 
 static int step_add(struct bolt_tx *tx, struct write_step *s, uint64_t bytes)

@@ -138,7 +138,6 @@ struct bolt_tx {
     unsigned work;        /* tx_work units since the last yield */
     bool is_urgent;       /* see bolt_tx_set_urgent */
     bool is_low_priority; /* see bolt_tx_set_low_priority */
-    bool sync_often;      /* see bolt_tx_set_low_priority */
     bool is_spilled;      /* the dirty list is final; only writing remains */
 };
 

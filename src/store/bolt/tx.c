@@ -172,11 +172,10 @@ void bolt_tx_set_urgent(struct bolt_tx *tx)
     tx->is_urgent = true;
 }
 
-void bolt_tx_set_low_priority(struct bolt_tx *tx, bool sync_often)
+void bolt_tx_set_low_priority(struct bolt_tx *tx)
 {
     ensure(tx->is_writable);
     tx->is_low_priority = true;
-    tx->sync_often = sync_often;
 }
 
 void tx_maybe_yield(struct bolt_tx *tx, enum tx_work work)

@@ -134,21 +134,6 @@ static void refunded_budget_is_available_again(void **state)
     assert_int_equal(rate_limiter_request(NULL, RATE_LIMITER_DEFRAG, 77, PAGE, 1), 77);
 }
 
-static void disk_is_fast_while_fsync_latency_is_low(void **state)
-{
-    (void)state;
-    struct rate_limiter p;
-    uint64_t now_ms = 0;
-    rate_limiter_init(&p, 64 * MIB);
-    assert_false(rate_limiter_is_disk_fast(NULL));
-    assert_false(rate_limiter_is_disk_fast(&p));
-    (void)run_seconds(&p, &now_ms, 10, &(struct conditions){.sync_us = RATE_LIMITER_FAST_SYNC_US});
-    assert_true(rate_limiter_is_disk_fast(&p));
-    (void)run_seconds(&p, &now_ms, 1,
-                      &(struct conditions){.sync_us = RATE_LIMITER_FAST_SYNC_US + 1});
-    assert_false(rate_limiter_is_disk_fast(&p));
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -156,7 +141,6 @@ int main(void)
         cmocka_unit_test(baseline_follows_sustained_latency),
         cmocka_unit_test(no_consumer_starves),
         cmocka_unit_test(refunded_budget_is_available_again),
-        cmocka_unit_test(disk_is_fast_while_fsync_latency_is_low),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

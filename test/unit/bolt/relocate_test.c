@@ -297,7 +297,7 @@ static void background_io_uses_small_chunks(void **state)
     struct sim_disk *d = sim_disk_create();
     struct bolt_db *db = spied_db(d);
     struct bolt_tx *tx = fixture_begin(db, true);
-    bolt_tx_set_low_priority(tx, true);
+    bolt_tx_set_low_priority(tx);
     struct bolt_bucket *b = fixture_bucket(tx, "key", false);
     for (unsigned i = RECORDS / 8; i < RECORDS; i++) {
         assert_int_equal(bolt_bucket_delete_key(b, key_of(i, key)), 0);
