@@ -31,7 +31,7 @@ SINGLE_BIT_CORRECTION = '''
 static struct bolt_frame *correct_bit(struct bolt_tx *tx, struct page_ref ref)
 {
     struct bolt_frame *f;
-    if (read_raw(tx, READ_BACKGROUND, ref, NULL, &f) != 0) {
+    if (read_raw(tx, READ_BLOCKING, ref, NULL, &f) != 0) {
         return NULL;
     }
     uint32_t difference = page_checksum(f->data, f->len) ^ ref.checksum, effect = 1;

@@ -131,6 +131,10 @@ struct env_stat {
     int64_t mtime_ms;
 };
 
+/* Background work flushes, zeroes and truncates files in chunks of this size, so that a WAL sync
+ * waits for at most one chunk in the disk's queue. */
+enum { ENV_BACKGROUND_CHUNK_BYTES = 256 << 10 };
+
 struct env_disk {
     const struct env_disk_ops *ops;
     struct io_priority io_priority; /* gives the WAL priority over other writes to this disk */
@@ -200,14 +204,6 @@ int env_remove_all(struct env_disk *d, const char *path);
  * before any write. on_bytes (may be NULL) receives the size of each copied chunk. */
 int env_file_copy(struct env_file *from, struct env_file *to, void (*on_bytes)(void *arg, size_t n),
                   void *arg);
-/* Prefetches exactly this range before a background read, if the disk is fast. This suppresses the
- * kernel's readahead, whose 512 KiB take longer than a whole put on such a disk and which continues
- * by itself once started. */
-void env_prefetch(struct env_disk *d, struct env_file *f, uint64_t off, size_t len);
-/* read_at for background work. Reads in chunks of io_priority_chunk_size and yields the CPU between
- * them. */
-int env_read_background(struct env_disk *d, struct env_file *f, void *dst, size_t len, uint64_t off,
-                        size_t *out_n);
 /* Joins two paths with one slash. The caller frees the result with mem_free. */
 char *env_path_join(const char *a, const char *b);
 /* Returns the parent directory of `path`, or "." if it has no slash. The caller frees the result

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/thread_role.h"
 #include "base/strv.h"
 
 enum { COPY_BYTES = 1 << 20 };
@@ -202,34 +201,4 @@ int env_file_copy(struct env_file *from, struct env_file *to, void (*on_bytes)(v
     }
     mem_free(chunk);
     return err;
-}
-
-void env_prefetch(struct env_disk *d, struct env_file *f, uint64_t off, size_t len)
-{
-    /* The smallest chunk size means that syncs take at most 0.5 ms. That excludes network disks,
-     * whose IOPS are limited. */
-    if (f->ops->prefetch != NULL &&
-        io_priority_chunk_size(&d->io_priority) == IO_PRIORITY_CHUNK_MIN) {
-        /* pages that are already being read trigger no readahead */
-        f->ops->prefetch(f, off, len);
-    }
-}
-
-int env_read_background(struct env_disk *d, struct env_file *f, void *dst, size_t len, uint64_t off,
-                        size_t *out_n)
-{
-    size_t step = io_priority_chunk_size(&d->io_priority), done = 0;
-    for (size_t n = step; done < len && n == step; done += n) {
-        size_t want = (size_t)u64_min(len - done, step);
-        if (done > 0) {
-            thread_yield();
-        }
-        env_prefetch(d, f, off + done, want);
-        int err = f->ops->read_at(f, (uint8_t *)dst + done, want, off + done, &n);
-        if (err != 0) {
-            return err;
-        }
-    }
-    *out_n = done;
-    return 0;
 }

@@ -29,8 +29,6 @@ enum {
     READ_MAX_BYTES = 1 << 30,
     /* bytes per write call; bounds the time that the kernel spends allocating and copying */
     BACKGROUND_WRITE_BYTES = 64 << 10,
-    /* fixed rather than adapted to the WAL, since this may be a network file system */
-    BACKGROUND_FLUSH_BYTES = 256 << 10,
     BACKGROUND_FREE_STEPS = 4096, /* maximum number of truncations; shutdown waits for them */
 };
 
@@ -38,8 +36,7 @@ struct os_file {
     struct env_file base;
     int fd;
     bool no_sync;
-    /* with ENV_OPEN_BACKGROUND: sets the truncation step; otherwise NULL */
-    const struct io_priority *background;
+    bool is_background;   /* opened with ENV_OPEN_BACKGROUND */
     uint64_t flushed_off; /* background writes have reached the disk up to this offset */
 };
 
@@ -141,12 +138,12 @@ static int flush_up_to(struct os_file *f, uint64_t end)
 {
     const unsigned whole =
         SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
-    while (end >= f->flushed_off + BACKGROUND_FLUSH_BYTES) {
-        int rc = sync_file_range(f->fd, (off_t)f->flushed_off, BACKGROUND_FLUSH_BYTES, whole);
+    while (end >= f->flushed_off + ENV_BACKGROUND_CHUNK_BYTES) {
+        int rc = sync_file_range(f->fd, (off_t)f->flushed_off, ENV_BACKGROUND_CHUNK_BYTES, whole);
         if (rc != 0 && errno != EINTR && errno != ESPIPE && errno != ENOSYS) {
             return os_fail();
         }
-        f->flushed_off += BACKGROUND_FLUSH_BYTES;
+        f->flushed_off += ENV_BACKGROUND_CHUNK_BYTES;
     }
     return 0;
 }
@@ -170,7 +167,7 @@ static int write_background(struct os_file *f, const struct slice *parts, size_t
 static int file_write_at(struct env_file *f, const struct slice *parts, size_t count, uint64_t off)
 {
     struct iovec iov[IOV_BATCH];
-    if (file_of(f)->background != NULL) {
+    if (file_of(f)->is_background) {
         return write_background(file_of(f), parts, count, off);
     }
     for (size_t i = 0; i < count;) {
@@ -276,14 +273,15 @@ static int file_lock(struct env_file *f, enum env_lock kind)
 
 /* Frees an unlinked file in steps. The file system would otherwise free it in one journal commit,
  * which stalls other syncs. */
-static void truncate_incrementally(int fd, const struct io_priority *priority)
+static void truncate_incrementally(int fd)
 {
     struct stat st;
     if (fstat(fd, &st) != 0 || st.st_nlink > 0) {
         return;
     }
-    uint64_t size = (uint64_t)st.st_size, min_step = size / BACKGROUND_FREE_STEPS;
-    for (uint64_t step; size > (step = u64_max(min_step, io_priority_chunk_size(priority)));) {
+    uint64_t size = (uint64_t)st.st_size;
+    uint64_t step = u64_max(size / BACKGROUND_FREE_STEPS, ENV_BACKGROUND_CHUNK_BYTES);
+    while (size > step) {
         size -= step;
         if (ftruncate(fd, (off_t)size) != 0 || fsync(fd) != 0) {
             return;
@@ -293,8 +291,8 @@ static void truncate_incrementally(int fd, const struct io_priority *priority)
 
 static void file_close(struct env_file *f)
 {
-    if (file_of(f)->background != NULL) {
-        truncate_incrementally(file_of(f)->fd, file_of(f)->background);
+    if (file_of(f)->is_background) {
+        truncate_incrementally(file_of(f)->fd);
     }
     /* Linux releases the descriptor even if close fails, including with EINTR. */
     (void)close(file_of(f)->fd);
@@ -380,11 +378,10 @@ static int disk_open(struct env_disk *d, const char *path, unsigned flags, uint3
     }
     struct os_file *f = mem_alloc(sizeof(*f));
     bool no_sync = container_of(d, struct os_disk, base)->no_sync;
-    *f = (struct os_file){
-        .base = {&file_ops},
-        .fd = fd,
-        .no_sync = no_sync,
-        .background = (flags & ENV_OPEN_BACKGROUND) != 0 && !no_sync ? &d->io_priority : NULL};
+    *f = (struct os_file){.base = {&file_ops},
+                          .fd = fd,
+                          .no_sync = no_sync,
+                          .is_background = (flags & ENV_OPEN_BACKGROUND) != 0 && !no_sync};
     *out = &f->base;
     return 0;
 }

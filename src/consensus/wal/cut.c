@@ -33,7 +33,7 @@
 #include "wal/internal.h"
 
 enum {
-    ZERO_BYTES = IO_PRIORITY_CHUNK_MAX,
+    ZERO_BYTES = ENV_BACKGROUND_CHUNK_BYTES,
     DISK_RESERVE_DIVISOR = 64,   /* all writes stop below 1/64 segment of free disk space */
     SEGMENT_RESERVE_DIVISOR = 4, /* the last quarter of a segment is reserved for the WAL itself */
 };
@@ -93,7 +93,7 @@ static int zero_range(const struct wal_prealloc_job *job, struct env_file *f, co
         if (atomic_load(job->is_closing)) {
             return ERR_CLOSED;
         }
-        uint64_t n = u64_min(end - off, io_priority_chunk_size(&job->disk->io_priority));
+        uint64_t n = u64_min(end - off, ZERO_BYTES);
         struct slice part = slice_make(zeros, (size_t)n);
         err = f->ops->write_at(f, &part, 1, off);
         err = err == 0 ? f->ops->sync_data(f) : err;
@@ -282,7 +282,6 @@ static int ensure_preallocated(struct wal *w)
     if (w->prealloc_file != NULL || !wal_prealloc_begin(w, &job)) {
         return w->prealloc_file != NULL ? 0 : ERR_BUSY;
     }
-    io_priority_on_wal_idle(&w->disk->io_priority); /* the WAL thread must not yield to itself */
     wal_prealloc_run(&job);
     return wal_prealloc_end(w, &job);
 }

@@ -133,23 +133,12 @@ static int log_save(struct driver *d, const struct replica_save *s)
     return err;
 }
 
-/* Reports the fsync latency to the I/O priority mechanism. A sync without bytes is an idle member's
- * disk probe. */
-static void report_io_latency(const struct driver *d, uint64_t bytes, uint64_t sync_ns)
-{
-    if (bytes == 0 || d->has_separate_wal_dir || d->config.no_sync) {
-        io_priority_on_wal_idle(&d->env->disk->io_priority);
-    } else {
-        io_priority_on_wal_sync(&d->env->disk->io_priority, bytes, sync_ns);
-    }
-}
-
 static void log_write_and_save(struct driver *d)
 {
     struct wal_job *l = &d->log;
     bool must_sync = false;
     wal_set_encoding(d->wal, l->emission);
-    uint64_t t0 = driver_now_ns(d), bytes_before = wal_bytes_written(d->wal);
+    uint64_t t0 = driver_now_ns(d);
     io_priority_wal_begin(&d->env->disk->io_priority);
     if (!list_is_empty(&l->appends)) {
         FAILPOINT(raftBeforeSave);
@@ -170,9 +159,6 @@ static void log_write_and_save(struct driver *d)
     l->write_ns = t1 - t0;
     l->did_sync = must_sync;
     l->sync_ns = t2 - t1;
-    if (must_sync) {
-        report_io_latency(d, wal_bytes_written(d->wal) - bytes_before, l->sync_ns);
-    }
     l->save_err = l->append_err;
     if (l->save != NULL && l->append_err == 0) {
         l->save_err = log_save(d, l->save);
@@ -617,8 +603,7 @@ static int run_hash(struct work_job *w)
     }
     bool is_background = is_compaction_hash(job);
     struct view_records records = {.progress = is_background ? &w->hash : NULL};
-    bolt_cursor_init(&records.cursor, tx, bucket,
-                     BOLT_READ_SCAN | (is_background ? BOLT_READ_LOW_PRIORITY : 0));
+    bolt_cursor_init(&records.cursor, tx, bucket, BOLT_READ_SCAN);
     struct mvcc_source source = {next_record, &records};
     do {
         err = mvcc_hash_run(job->hash, &source, is_background ? SIZE_MAX : HASH_RUN_RECORDS);

@@ -154,8 +154,7 @@ size_t backend_leaves(struct backend *b, struct backend_rev rev, struct backend_
     struct bolt_leaf leaves[LEAVES_MAX];
     struct bolt_cursor c;
     assert_thread(THREAD_MAIN);
-    bolt_cursor_init(&c, b->view->tx, b->view->buckets[BACKEND_BUCKET_KEY],
-                     BOLT_READ_CACHED | BOLT_READ_LOW_PRIORITY);
+    bolt_cursor_init(&c, b->view->tx, b->view->buckets[BACKEND_BUCKET_KEY], BOLT_READ_CACHED);
     size_t n = bolt_cursor_leaves(&c, slice_make(key, backend_rev_encode(rev, key)), leaves,
                                   max < LEAVES_MAX ? max : LEAVES_MAX);
     for (size_t i = 0; i < n; i++) {

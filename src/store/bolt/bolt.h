@@ -273,9 +273,8 @@ void bolt_close_readonly(struct bolt_tx *tx);
 
 /* Flags for page reads. With none set, a page comes from the cache or the disk. */
 enum bolt_read_flag {
-    BOLT_READ_CACHED = 1,       /* return ERR_COLD instead of blocking on the disk */
-    BOLT_READ_SCAN = 2,         /* long scan: pages fill free cache space but evict nothing */
-    BOLT_READ_LOW_PRIORITY = 4, /* background I/O (env_prefetch); implied in a low-priority tx */
+    BOLT_READ_CACHED = 1, /* return ERR_COLD instead of blocking on the disk */
+    BOLT_READ_SCAN = 2,   /* long scan: pages fill free cache space but evict nothing */
 };
 
 /* A value borrowed from a pinned frame. {0} is empty. */

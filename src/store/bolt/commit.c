@@ -25,7 +25,7 @@
 
 /* A WAL sync waits for everything in the disk's queue (env/io_priority.h), and each separate write
  * adds latency however small it is. Data pages are therefore written in steps of a few writes, each
- * followed by a sync. Large commits use larger steps, so that they finish on disks with slow syncs. */
+ * followed by a sync. Large commits use larger steps, so that they finish on slow disks. */
 enum {
     WRITE_PARTS_MAX = 256,
     STEP_CALLS_MIN = 2,
@@ -251,8 +251,7 @@ static void truncate_to(struct bolt_tx *tx, uint64_t size)
 {
     struct bolt_db *db = tx->db;
     while (db->file_bytes > size) {
-        uint64_t next = db->file_bytes - u64_min(db->file_bytes - size,
-                                                 io_priority_chunk_size(&db->disk->io_priority));
+        uint64_t next = db->file_bytes - u64_min(db->file_bytes - size, ENV_BACKGROUND_CHUNK_BYTES);
         yield_to_wal(tx);
         if (db->file->ops->truncate(db->file, next) != 0) {
             return; /* a longer file is harmless */

@@ -6,7 +6,6 @@
 
 enum read_mode {
     READ_BLOCKING,
-    READ_BACKGROUND, /* low-priority I/O */
     READ_NONBLOCKING,
     READ_DIRECT, /* drops the kernel's cached copy first */
 };
@@ -23,14 +22,13 @@ static int read_bytes(struct bolt_db *db, enum read_mode mode, void *dst, size_t
     if (mode == READ_DIRECT && f->ops->drop_cache != NULL) {
         f->ops->drop_cache(f, off, len);
     }
-    int err = mode == READ_BLOCKING ? f->ops->read_at(f, dst, len, off, &n)
-                                    : env_read_background(db->disk, f, dst, len, off, &n);
+    int err = f->ops->read_at(f, dst, len, off, &n);
     return err == 0 && n < len ? ERR_TRUNCATED : err;
 }
 
 int pager_read_bytes(struct bolt_db *db, void *dst, size_t len, uint64_t off)
 {
-    return read_bytes(db, READ_BACKGROUND, dst, len, off);
+    return read_bytes(db, READ_BLOCKING, dst, len, off);
 }
 
 static int frame_alloc(struct bolt_tx *tx, uint64_t id, uint64_t pages, struct bolt_frame **out)
@@ -233,7 +231,7 @@ int pager_verify(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **ou
 {
     struct buf error = BUF_INIT;
     struct bolt_frame *known;
-    int err = read_valid(tx, READ_BACKGROUND, ref, &error, out);
+    int err = read_valid(tx, READ_BLOCKING, ref, &error, out);
     if (err != 0 && recover(tx, ref, err, &error, &known) == 0) {
         frame_unpin(known);
     }
@@ -255,17 +253,12 @@ static enum cache_use cache_use(const struct bolt_tx *tx, enum read_mode mode, u
 
 /* Waits neither for the disk nor for the cache mutex. If the mutex is busy, a private copy from the
  * kernel's page cache costs only microseconds. */
-static int pin_nonblocking(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags,
-                           struct bolt_frame **out)
+static int pin_nonblocking(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **out)
 {
     struct bolt_db *db = tx->db;
     struct bolt_frame *f = NULL;
     bool is_cache_available = cache_try_pin(&db->cache, ref.id, &f);
     if (f == NULL) {
-        if ((read_flags & BOLT_READ_LOW_PRIORITY) != 0) {
-            env_prefetch(db->disk, db->file, ref.id * db->page_size,
-                         (ref.pages > 0 ? ref.pages : 1u) * (size_t)db->page_size);
-        }
         if (read_valid(tx, READ_NONBLOCKING, ref, NULL, &f) != 0) {
             return ERR_COLD; /* the blocking retry diagnoses the cause */
         }
@@ -284,11 +277,10 @@ static int pin_blocking(struct bolt_tx *tx, struct page_ref ref, unsigned read_f
     if (*out != NULL) {
         return 0;
     }
-    bool is_low_priority = tx->is_low_priority || (read_flags & BOLT_READ_LOW_PRIORITY) != 0;
-    enum read_mode mode = is_low_priority ? READ_BACKGROUND : READ_NONBLOCKING;
+    enum read_mode mode = tx->is_low_priority ? READ_BLOCKING : READ_NONBLOCKING;
     struct bolt_frame *f;
-    int err = read_valid(tx, mode, ref, is_low_priority ? &error : NULL, &f);
-    if (err != 0 && !is_low_priority) {
+    int err = read_valid(tx, mode, ref, mode == READ_BLOCKING ? &error : NULL, &f);
+    if (err != 0 && mode == READ_NONBLOCKING) {
         mode = READ_BLOCKING;
         err = read_valid(tx, mode, ref, &error, &f);
     }
@@ -307,7 +299,7 @@ int pager_pin(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags, stru
     if (ref.id < 2 || ref.id >= tx->meta.hwm) {
         return db_report_page(tx, ref.id, "referenced, but out of bounds");
     }
-    int err = (read_flags & BOLT_READ_CACHED) != 0 ? pin_nonblocking(tx, ref, read_flags, &f)
+    int err = (read_flags & BOLT_READ_CACHED) != 0 ? pin_nonblocking(tx, ref, &f)
                                                    : pin_blocking(tx, ref, read_flags, &f);
     if (err != 0) {
         return err;

@@ -24,7 +24,7 @@ MUST_USE int pager_verify(struct bolt_tx *tx, struct page_ref ref, struct bolt_f
  * the stored freelist. On ERR_CORRUPT, appends the cause to `error` and records nothing. */
 MUST_USE int pager_read_raw(struct bolt_tx *tx, uint64_t id, struct buf *error,
                             struct bolt_frame **out);
-/* Reads exactly `len` bytes at `off` as background I/O (env_read_background). Returns 0, ERR_IO or
+/* Reads exactly `len` bytes at `off`. Returns 0, ERR_IO or
  * ERR_TRUNCATED. */
 MUST_USE int pager_read_bytes(struct bolt_db *db, void *dst, size_t len, uint64_t off);
 

@@ -68,8 +68,7 @@ static int scrub_extent(struct scrub_step *step, struct page_ref ref, struct sli
     }
     thread_yield();
     bool rebuilds_freelist = step->scrub->rebuilds_freelist;
-    int err = rebuilds_freelist
-                  ? pager_pin(step->tx, ref, BOLT_READ_SCAN | BOLT_READ_LOW_PRIORITY, &f)
+    int err = rebuilds_freelist          ? pager_pin(step->tx, ref, BOLT_READ_SCAN, &f)
               : step->scrub->is_for_copy ? pager_verify(step->tx, ref, &f)
                                          : pager_read_direct(step->tx, ref, &f);
     if ((err == ERR_CORRUPT || err == ERR_IO) && !step->scrub->is_for_copy) {

@@ -357,7 +357,7 @@ static int digest_chunk(struct bolt_cursor *c, struct backend_rev from, int64_t 
 int mvcc_digest_read(struct bolt_tx *tx, struct backend_rev from, int64_t last_rev,
                      struct mvcc_digest *out)
 {
-    const unsigned flags = BOLT_READ_SCAN | BOLT_READ_LOW_PRIORITY;
+    const unsigned flags = BOLT_READ_SCAN;
     struct mvcc_digest d = {.hash = 0};
     struct bolt_bucket *records;
     struct bolt_cursor c;

@@ -239,29 +239,19 @@ static void reader_prevents_truncation(void **state)
     sim_disk_destroy(d);
 }
 
-/* ---- background I/O next to a WAL ---- */
+/* ---- reads and truncations ---- */
 
 /* Records the calls on the database file. */
 static struct {
     const struct env_file_ops *real;
     struct env_file_ops ops;
-    uint64_t expected_off;
     unsigned reads;
-    /* reads without a prefetch hint, which would trigger kernel readahead */
-    unsigned unhinted_reads;
     uint64_t largest_truncation;
 } spy;
-
-static void spy_expect(struct env_file *f, uint64_t off, size_t len)
-{
-    (void)f, (void)len;
-    spy.expected_off = off;
-}
 
 static int spy_read(struct env_file *f, void *dst, size_t len, uint64_t off, size_t *out_n)
 {
     spy.reads++;
-    spy.unhinted_reads += off != spy.expected_off;
     return spy.real->read_at(f, dst, len, off, out_n);
 }
 
@@ -273,24 +263,22 @@ static int spy_truncate(struct env_file *f, uint64_t size)
     return spy.real->truncate(f, size);
 }
 
-/* Opens a spied-on database with an empty cache, on a disk whose WAL syncs are fast. */
+/* Opens a spied-on database with an empty cache. */
 static struct bolt_db *spied_db(struct sim_disk *d)
 {
     struct bolt_db *db = fixture_db(d, 4096);
     fill(db, 6000);
-    io_priority_on_wal_sync(&db->disk->io_priority, 1000, 200000);
     cache_shrink(&db->cache);
     memset(&spy, 0, sizeof(spy));
     spy.real = db->file->ops;
     spy.ops = *spy.real;
-    spy.ops.prefetch = spy_expect;
     spy.ops.read_at = spy.ops.read_cached = spy_read;
     spy.ops.truncate = spy_truncate;
     db->file->ops = &spy.ops;
     return db;
 }
 
-static void background_io_uses_small_chunks(void **state)
+static void file_is_truncated_in_chunks(void **state)
 {
     (void)state;
     char key[18];
@@ -304,11 +292,10 @@ static void background_io_uses_small_chunks(void **state)
     }
     assert_int_equal(bolt_tx_commit(tx), 0);
     assert_true(spy.reads > RECORDS / 10);
-    assert_int_equal(spy.unhinted_reads, 0);
     commit_empty(db, 3);
     (void)relocate_all(db, pages_in_use(db) + 64);
     commit_empty(db, 5);
-    assert_int_equal(spy.largest_truncation, IO_PRIORITY_CHUNK_MIN);
+    assert_int_equal(spy.largest_truncation, ENV_BACKGROUND_CHUNK_BYTES);
     bolt_db_close(db);
     sim_disk_destroy(d);
 }
@@ -324,16 +311,14 @@ static void listing_leaves_does_not_read_them(void **state)
     struct sim_disk *d = sim_disk_create();
     struct bolt_db *db = spied_db(d);
     struct bolt_tx *tx = fixture_begin(db, false);
-    bolt_cursor_init(&c, tx, fixture_bucket(tx, "key", false),
-                     BOLT_READ_CACHED | BOLT_READ_LOW_PRIORITY);
-    spy.reads = spy.unhinted_reads = 0;
+    bolt_cursor_init(&c, tx, fixture_bucket(tx, "key", false), BOLT_READ_CACHED);
+    spy.reads = 0;
     for (unsigned i = 0; i < RECORDS; i++) {
         assert_in_range(bolt_cursor_leaves(&c, key_of(i, key), leaves, AT_ONCE), 1, AT_ONCE);
         assert_true(leaves[0].end.len == 0 || slice_compare(key_of(i, key), leaves[0].end) < 0);
     }
     assert_int_equal(bolt_cursor_leaves(&c, key_of(RECORDS, key), leaves, AT_ONCE), 0);
     assert_in_range(spy.reads, 1, RECORDS / 100); /* branches, and the last leaf */
-    assert_int_equal(spy.unhinted_reads, 0);
     bolt_cursor_release(&c);
     bolt_tx_rollback(tx);
     bolt_db_close(db);
@@ -345,7 +330,7 @@ int main(void)
     const struct CMUnitTest tests[] = {cmocka_unit_test(relocation_shrinks_the_file),
                                        cmocka_unit_test(large_extent_at_the_end_is_moved),
                                        cmocka_unit_test(reader_prevents_truncation),
-                                       cmocka_unit_test(background_io_uses_small_chunks),
+                                       cmocka_unit_test(file_is_truncated_in_chunks),
                                        cmocka_unit_test(listing_leaves_does_not_read_them)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
