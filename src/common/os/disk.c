@@ -597,3 +597,13 @@ void os_disk_init(struct os_disk *d, bool no_sync)
     d->base.ops = &disk_ops;
     d->no_sync = no_sync;
 }
+
+int os_disk_free(const char *path, uint64_t *out_bytes)
+{
+    struct statvfs st;
+    if (statvfs(path, &st) != 0) {
+        return os_fail();
+    }
+    *out_bytes = (uint64_t)st.f_bavail * st.f_frsize;
+    return 0;
+}

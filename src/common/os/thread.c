@@ -1,17 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Thread creation, scheduler time slices, and an event loop on its own thread (used for gofail's
- * port).
+ * Thread creation, and an event loop on its own thread (used for gofail's port).
  *
  * os_thread_start and os_thread_join must be called on the same thread. `setup` sees everything
  * that the starter wrote before the call, and the starter afterward sees everything that `setup`
  * wrote.
  */
-#include <assert.h>
-#include <sched.h>
 #include <signal.h>
-#include <sys/syscall.h>
-#include <unistd.h>
 
 #include "base/thread_role.h"
 #include "os/internal.h"
@@ -55,34 +50,6 @@ static void *thread_main(void *arg)
         os_env_destroy(env);
     }
     return NULL;
-}
-
-/* The first version of struct sched_attr (sched_setattr(2)). Only recent C libraries declare it. */
-struct sched_attr_v0 {
-    uint32_t size;
-    uint32_t policy;
-    uint64_t flags;
-    int32_t niceness;
-    uint32_t priority;
-    uint64_t slice_ns; /* 0 selects the kernel's default */
-    uint64_t deadline_ns;
-    uint64_t period_ns;
-};
-static_assert(sizeof(struct sched_attr_v0) == 48, "the kernel's bytes");
-
-void os_thread_slice_set(uint64_t ns)
-{
-    struct sched_attr_v0 s = {.size = sizeof(s)};
-    if (syscall(SYS_sched_getattr, 0, &s, sizeof(s), 0) == 0 && s.policy == SCHED_OTHER) {
-        s.slice_ns = s.niceness == OS_NICE_MAX ? OS_SLICE_DEFAULT : ns;
-        (void)syscall(SYS_sched_setattr, 0, &s, 0);
-    }
-}
-
-uint64_t os_thread_slice(void)
-{
-    struct sched_attr_v0 s = {.size = sizeof(s)};
-    return syscall(SYS_sched_getattr, 0, &s, sizeof(s), 0) == 0 ? s.slice_ns : 0;
 }
 
 int os_pthread_create(pthread_t *out, const char *name, void *(*run)(void *arg), void *arg)
