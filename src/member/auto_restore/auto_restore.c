@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The startup decision, the wait for the peers, and the activation of the restored member.
+ *
+ * Invariants, in addition to I1 and I2: only a staged member waits for its peers or is activated.
+ * The machine listens for as long as it waits, and no longer when the member starts.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -176,6 +179,10 @@ static enum restore_action startup_decide(struct auto_restore *ar)
     }
     s.restoring_url = restoring_peer(ar);
     enum restore_action action = restore_startup_decide(&s, ar->error);
+    ensure(action != RESTORE_ACTION_START || s.mode != RESTORE_MODE_RESTORE ||
+           s.live_peer.url != NULL); /* I1 */
+    ensure(action != RESTORE_ACTION_RESTORE ||
+           (s.mode == RESTORE_MODE_RESTORE && s.live_peer.url == NULL));
     buf_deinit(&detail);
     buf_deinit(&newest);
     buf_deinit(&urls);
@@ -291,6 +298,7 @@ static bool is_outdated(struct auto_restore *ar)
 static struct restore_barrier barrier_of(const struct auto_restore *ar,
                                          struct restore_barrier_peer peers[BARRIER_MEMBERS_MAX])
 {
+    ensure(ar->peer_count <= BARRIER_MEMBERS_MAX && ar->requests_in_flight == 0);
     /* The source of a clone keeps running, so there is no quiet period to wait for. */
     uint64_t quiet_min =
         ar->options.is_clone ? 0 : ar->options.config->backup_interval_ms * QUIET_INTERVALS;
@@ -320,6 +328,7 @@ static struct restore_barrier barrier_of(const struct auto_restore *ar,
 /* Returns 0, ERR_EXISTS if another restore has used the plan's revisions, or ERR_AGAIN. */
 static int reserve(struct auto_restore *ar, struct buf *error)
 {
+    ensure(ar->is_staged); /* I2: a restore that has failed reserves nothing */
     const struct backup_reservation r = {(int64_t)ar->staged.start_revision,
                                          ar->staged.plan.cluster_id, ar->member->name,
                                          ar->staged.attempt};
@@ -384,6 +393,7 @@ static int reconcile(struct auto_restore *ar, const struct restore_barrier *r, s
 /* One poll.  Returns 0 when the member may start, and ERR_AGAIN to keep waiting. */
 static int barrier_step(struct auto_restore *ar, struct buf *error)
 {
+    ensure(ar->is_staged && ar->net != NULL);
     struct restore_barrier_peer peers[BARRIER_MEMBERS_MAX];
     /* A plan that is resumed without --restore has no target to rebuild from. */
     bool can_rebuild = ar->mode == RESTORE_MODE_RESTORE;
@@ -438,6 +448,7 @@ static int barrier_wait(struct auto_restore *ar)
  * unchanged or removed, or its cluster is already running. */
 static bool resume(struct auto_restore *ar)
 {
+    ensure(!ar->is_staged && ar->plan.len == 0);
     if (!restore_staging_is_ready(&ar->options.staging, &ar->plan) ||
         restore_barrier_status_decode(buf_slice(&ar->plan), &ar->staged) != 0) {
         return false;
@@ -463,6 +474,7 @@ static int restore(struct auto_restore *ar, struct auto_restore_result *out)
     err = err != 0 || ar->is_staged ? err : auto_restore_stage(ar, ar->target);
     err = err != 0 ? err : barrier_wait(ar);
     auto_restore_stop_listening(ar);
+    ensure(err != 0 || ar->is_staged);
     err = err != 0 ? err : restore_staging_install(&ar->options.staging, ar->error);
     if (err == 0) {
         success_report(ar);
@@ -507,6 +519,7 @@ int auto_restore_run(const struct auto_restore_options *options, struct auto_res
     ar->destination.store = options->destination;
     *out = (struct auto_restore_result){0};
     int err = decide(ar, out);
+    ensure(ar->net == NULL && (err == 0 || !out->is_restored));
     auto_restore_peers_free(ar);
     backup_fetch_deinit(&ar->fetch);
     backup_fetch_deinit(&ar->destination);

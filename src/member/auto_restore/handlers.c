@@ -94,6 +94,7 @@ static void on_call(void *arg, struct grpc_error *e)
 
 int auto_restore_listen(struct auto_restore *ar)
 {
+    ensure(ar->net == NULL && !ar->is_net_stopped); /* once per restore */
     ar->grpc =
         grpc_server_create(ar->env, &(struct grpc_server_options){.unknown_method_error = on_call,
                                                                   .unknown_method_arg = ar});
@@ -116,6 +117,7 @@ int auto_restore_listen(struct auto_restore *ar)
 static void on_stopped(void *arg)
 {
     struct auto_restore *ar = arg;
+    ensure(!ar->is_net_stopped);
     ar->is_net_stopped = true;
     auto_restore_wake(ar);
 }

@@ -2,6 +2,8 @@
  *
  * Polls the other machines. A restoring machine responds at /cairn/restore, and a running member at
  * /members.
+ *
+ * Invariant: each peer completes a poll once, and the peer list does not change during a poll.
  */
 #include "auto_restore/internal.h"
 #include "membership/initial_cluster.h"
@@ -13,6 +15,7 @@ enum { POLL_TIMEOUT_MS = 2000 };
 
 void auto_restore_peers_free(struct auto_restore *ar)
 {
+    ensure(ar->requests_in_flight == 0);
     for (size_t i = 0; i < ar->peer_count; i++) {
         mem_free(ar->peers[i].name);
         strv_deinit(&ar->peers[i].urls);
@@ -69,6 +72,7 @@ static void request_start(struct auto_restore_peer *peer, const char *path,
 
 static void poll_done(struct auto_restore_peer *peer)
 {
+    ensure(peer->owner->requests_in_flight > 0);
     if (--peer->owner->requests_in_flight == 0) {
         auto_restore_wake(peer->owner);
     }
@@ -87,6 +91,7 @@ static bool is_ours(const struct auto_restore *ar, const struct member *m)
 static void on_members(void *arg, const struct net_response *a)
 {
     struct auto_restore_peer *peer = arg;
+    ensure(peer->state == BARRIER_PEER_UNREACHABLE);
     struct membership ms;
     if (a->err == 0 && a->status == 200 && a->cluster_id != 0 &&
         member_list_parse(a->body, &ms) == 0) {
@@ -112,6 +117,7 @@ static void on_members(void *arg, const struct net_response *a)
 static void on_status(void *arg, const struct net_response *a)
 {
     struct auto_restore_peer *peer = arg;
+    ensure(peer->state == BARRIER_PEER_UNREACHABLE);
     if (a->err != 0) {
         poll_done(peer);
         return;

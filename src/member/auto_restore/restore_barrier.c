@@ -177,6 +177,7 @@ static void wait_describe(const struct restore_barrier *r, const struct restore_
 enum restore_barrier_decision restore_barrier_evaluate(const struct restore_barrier *r,
                                                        struct buf *error)
 {
+    ensure(error->len == 0); /* its length decides between waiting and proceeding */
     bool has_running_peer = false;
     for (size_t i = 0; i < r->count; i++) {
         const struct restore_barrier_peer *o = &r->peers[i];

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Turns a recovery point into a staged data directory and its plan.
+ *
+ * Invariants: a plan is published (is_staged) only after it is on disk. The restored cluster starts
+ * above all records of the point, and not below min_start_revision.
  */
 #include <inttypes.h>
 
@@ -76,6 +79,7 @@ struct stage_job {
 static void stage_run(struct env_job *job)
 {
     struct stage_job *m = container_of(job, struct stage_job, job);
+    assert_thread(THREAD_WORKER);
     const struct restore_staging *b = &m->ar->options.staging;
     char *staged_dir = restore_staging_data_dir(b);
     unsigned before = thread_role_set(THREAD_ALL); /* no other thread uses these files yet */
@@ -96,6 +100,7 @@ static void stage_run(struct env_job *job)
 static void stage_done(struct env_job *job)
 {
     struct stage_job *m = container_of(job, struct stage_job, job);
+    ensure(!m->is_done);
     m->is_done = true;
     auto_restore_wake(m->ar);
 }
@@ -103,6 +108,7 @@ static void stage_done(struct env_job *job)
 static int directory_build(struct auto_restore *ar, const struct restore_conf *conf,
                            const struct backup_origin *origin)
 {
+    ensure(!ar->is_staged);
     struct stage_job m = {.job = {.run = stage_run, .done = stage_done},
                           .ar = ar,
                           .conf = conf,
@@ -164,6 +170,8 @@ static int cluster_derive(struct auto_restore *ar, const char *file, const struc
 static int plan_write(struct auto_restore *ar, const struct backup_point *p,
                       const struct backup_restored_cluster *h, uint64_t state_hash)
 {
+    ensure(!ar->is_staged); /* ar->staged borrows from the buffer that is rewritten */
+    ensure(h->start_revision > p->last_record && h->start_revision >= ar->min_start_revision);
     const struct restore_barrier_status status = {
         .name = slice_cstr(ar->member->name),
         .settings = buf_slice(&ar->settings),

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Connects the uploader and the periodic checks to the driver, and starts and stops them in order.
+ *
+ * Invariants: at most one linearizable read is in flight. Shutdown has a fixed order: resign, stop
+ * the uploader, wait for the verification jobs, wait for the quorum hash, close.
  */
 #include "backup/agent_internal.h"
 
@@ -49,7 +52,9 @@ static void on_reply(struct core_request *r)
     const struct backup_applied_state at = {
         st.rev, st.applied,
         backup_auth_version(core_auth_revision(core), core_auth_is_enabled(core))};
-    b->on_barrier(b->barrier_user, r->err, &at);
+    void (*done)(void *user, int err, const struct backup_applied_state *at) = b->on_barrier;
+    b->on_barrier = NULL;
+    done(b->barrier_user, r->err, &at);
 }
 
 static bool barrier(void *arg,
@@ -57,6 +62,7 @@ static bool barrier(void *arg,
                     void *user)
 {
     struct backup_agent *b = arg;
+    ensure(b->on_barrier == NULL);
     struct core_status st;
     core_status(core_of(b), &st);
     if (st.leader == 0) {
@@ -105,6 +111,7 @@ static void on_quorum_hash_stored(void *arg)
 
 void backup_agent_init(struct backup_agent *b, struct objstore *to)
 {
+    ensure(b->uploader == NULL);
     struct driver *driver = b->options.driver;
     struct core_status st;
     core_status(driver_core(driver), &st);
@@ -245,18 +252,21 @@ static void on_quorum_check_drained(void *arg)
 static void on_drained(void *arg)
 {
     struct backup_agent *b = arg;
+    ensure(b->repo.job_count == 0);
     quorum_check_drain(&b->quorum_check, on_quorum_check_drained, b);
 }
 
 static void on_uploader_stopped(void *arg)
 {
     struct backup_agent *b = arg;
+    ensure(!b->prune.is_busy && !b->presence_check.is_busy && !b->probe.is_busy);
     backup_repo_drain(&b->repo, on_drained, b);
 }
 
 void backup_agent_stop(struct backup_agent *b, void (*on_stopped)(void *arg), void *arg)
 {
     if (b->uploader != NULL) {
+        ensure(b->is_draining);
         agent_election_stop(&b->election);
         backup_probe_stop(&b->probe);
         backup_prune_stop(&b->prune);
@@ -272,6 +282,8 @@ void backup_agent_stop(struct backup_agent *b, void (*on_stopped)(void *arg), vo
 void backup_agent_deinit(struct backup_agent *b)
 {
     if (b->uploader != NULL) {
+        ensure(b->on_barrier == NULL && b->repo.job_count == 0);
+        ensure(!b->quorum_check.is_local_pending);
         backup_uploader_destroy(b->uploader);
         objstore_close(b->store);
         cms_recipients_free(b->recipients);

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The election of the backup uploader. uploader_election.h describes the design.
+ *
+ * Invariants: a poll refers to its entry of `peers`, so entries move only while no poll is in
+ * flight. A token is never reused. The member resigns before it stops polling.
  */
 #include "backup/agent_election.h"
 
@@ -86,6 +89,7 @@ void agent_election_state(const struct agent_election *e, struct backup_member_s
 static size_t collect_states(const struct agent_election *e,
                              struct backup_member_state states[RAFT_MEMBERS_MAX + 1])
 {
+    ensure(e->peer_count <= RAFT_MEMBERS_MAX);
     size_t n = 1;
     agent_election_state(e, &states[0]);
     for (size_t i = 0; i < e->peer_count; i++) {
@@ -165,6 +169,7 @@ static void update_holdoff(struct agent_election *e)
 
 static void decide(struct agent_election *e)
 {
+    ensure(e->token == 0 || e->token == e->last_token);
     update_holdoff(e); /* first, because losing the election resets the uploader's failure state */
     bool was_uploader = e->token != 0;
     bool is_uploader = is_elected(e);
@@ -203,6 +208,7 @@ static void on_response(void *arg, const struct net_response *a)
 {
     struct election_peer *p = arg;
     struct agent_election *e = p->owner;
+    ensure(p->request != NULL && p < e->peers + e->peer_count);
     struct backup_report report;
     p->request = NULL;
     p->misses = a->err == 0 ? 0 : p->misses + 1;
@@ -280,6 +286,7 @@ static struct election_peer peer_known(struct agent_election *e, struct election
 {
     for (size_t i = 0; i < count; i++) {
         if (old[i].id == id) {
+            ensure(old[i].request == NULL);
             struct election_peer known = old[i];
             old[i].report = (struct buf)BUF_INIT;
             return known;
@@ -345,6 +352,7 @@ static void on_timer(struct env_timer *timer)
 
 void agent_election_start(struct agent_election *e)
 {
+    ensure(!e->timer.is_active);
     struct env_exec *exec = driver_env(e->driver)->exec;
     e->timer.fire = on_timer;
     exec->ops->timer_start(exec, &e->timer, 0);
@@ -357,6 +365,7 @@ void agent_election_resign(struct agent_election *e)
 
 void agent_election_stop(struct agent_election *e)
 {
+    ensure(e->is_resigning);
     struct env_exec *exec = driver_env(e->driver)->exec;
     exec->ops->timer_stop(exec, &e->timer);
     cancel_polls(e);

@@ -1,4 +1,10 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Splits a database into pieces and joins them again.
+ *
+ * Invariants: the optional copy is made before the first piece. Pieces are produced in order. A
+ * join holds back at most the last SHA256_BYTES.
+ */
 #include "backup/base_backup.h"
 
 #include "base/err.h"
@@ -54,6 +60,7 @@ static int copy_begin(struct backup_base_writer *m, struct env_disk *disk, const
 
 int backup_base_writer_copy(struct backup_base_writer *m, struct env_disk *disk, const char *path)
 {
+    ensure(!m->is_copied && m->name.piece == 0);
     uint64_t left = m->file_bytes - m->copied;
     const struct slice part = {m->buffer, left < m->piece_bytes ? (size_t)left : m->piece_bytes};
     int err = m->copy == NULL ? copy_begin(m, disk, path) : 0;
@@ -102,6 +109,7 @@ static int piece_read(struct backup_base_writer *m, uint64_t at, size_t *len)
 
 int backup_base_writer_next(struct backup_base_writer *m, struct rcbuf **out)
 {
+    ensure(m->name.piece <= m->name.piece_count);
     size_t len;
     if (m->name.piece == m->name.piece_count) {
         return ERR_END;
@@ -148,6 +156,7 @@ static int join_bytes(void *arg, struct slice bytes)
     memmove(j->tail, j->tail + from_tail, j->tail_len - from_tail);
     j->tail_len -= from_tail;
     size_t left = bytes.len - (writable - from_tail);
+    ensure(j->tail_len + left <= SHA256_BYTES);
     memcpy(j->tail + j->tail_len, bytes.data + bytes.len - left, left);
     j->tail_len += left;
     return err;

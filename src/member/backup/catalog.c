@@ -1,4 +1,9 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Lists the timeline directories, then reads the origin and the bounds of one timeline at a time.
+ *
+ * Invariant: timelines[next] is the one being read, and those before it are complete.
+ */
 #include "backup/catalog.h"
 
 #include <stdio.h>
@@ -11,6 +16,7 @@ static void timeline_next(struct backup_catalog *c);
 static void on_listed(struct backup_lister *lister)
 {
     struct backup_catalog *c = lister->arg;
+    ensure(c->next < c->count);
     backup_call_copy(&c->call, &lister->call);
     backup_timeline_set_bounds(&c->timelines[c->next++], &lister->list);
     backup_lister_deinit(lister);
@@ -20,6 +26,7 @@ static void on_listed(struct backup_lister *lister)
 static void on_origin(struct objstore_call *call)
 {
     struct backup_catalog *c = call->arg;
+    ensure(c->next < c->count);
     struct backup_timeline_info *info = &c->timelines[c->next];
     if (call->err == 0) {
         backup_timeline_set_origin(info, c->trust, rcbuf_slice(call->bytes));
@@ -42,6 +49,7 @@ static void on_origin(struct objstore_call *call)
 
 static void timeline_next(struct backup_catalog *c)
 {
+    ensure(c->next <= c->count);
     char name[BACKUP_NAME_BYTES];
     if (c->call.err != 0 || c->next == c->count) {
         c->on_done(c);
@@ -55,6 +63,7 @@ static void timeline_next(struct backup_catalog *c)
 static void on_directories(struct objstore_call *call)
 {
     struct backup_catalog *c = call->arg;
+    ensure(c->next == 0 && c->count <= BACKUP_CATALOG_MAX);
     for (size_t i = 0; call->err == 0 && i < call->count; i++) {
         struct backup_timeline timeline;
         if (c->count == BACKUP_CATALOG_MAX) {

@@ -1,4 +1,10 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Follows the links between segments. The header describes the design.
+ *
+ * Invariants: entries are in name order. Every walk ends with a final status, even if the links
+ * form a cycle. A recovery point is never above the revision that valid segments cover.
+ */
 #include "backup/chain.h"
 
 #include <inttypes.h>
@@ -127,6 +133,8 @@ static enum status status_of(struct walk *w, const struct backup_chain_entry *e)
     if (e != NULL) {
         status = w->status[e - first] == VISITING ? BROKEN : w->status[e - first]; /* a cycle */
     }
+    ensure(length <= w->chain->count);
+    ensure(status == BROKEN || status == CHAINED || status == UNCHAINED);
     while (length > 0) {
         size_t i = w->path[--length];
         status = status == CHAINED && !first[i].is_chained ? UNCHAINED : status;
@@ -243,6 +251,7 @@ int backup_chain_verify(struct backup_chain *c, const struct backup_plan *p,
         *out = (struct backup_chain_point){tip->name.to, tip->name.time_s,
                                            status_of(&w, tip) == CHAINED};
     }
+    ensure(out->revision <= c->revision);
     const struct backup_chain_entry *obstacle = obstacle_find(&w, p, tip, out);
     if (obstacle != NULL) {
         gap_describe(c, p, obstacle, error);

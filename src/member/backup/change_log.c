@@ -277,8 +277,10 @@ static int segment_encode(struct encoder *k)
 
 int backup_segment_write(struct backup_segment_writer *m)
 {
+    ensure(m->digest_to <= m->header.from && m->header.from <= m->newest);
     struct encoder k = {.m = m, .pack = backup_packer_create(ZSTD_LEVEL)};
     int err = segment_encode(&k);
+    ensure(m->header.to <= m->newest);
     backup_packer_destroy(k.pack);
     buf_deinit(&k.field);
     mem_free(k.leases);

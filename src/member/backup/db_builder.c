@@ -1,4 +1,10 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Applies segments to a base backup. The header describes the design.
+ *
+ * Invariants: one write transaction is open between calls, unless a call has failed. Nothing is
+ * added or committed after two segments contradicted each other.
+ */
 #include "backup/db_builder.h"
 
 #include <inttypes.h>
@@ -52,6 +58,7 @@ struct backup_builder {
 
 static int tx_begin(struct backup_builder *b)
 {
+    ensure(b->tx == NULL);
     int err = bolt_tx_begin(b->db, true, &b->tx);
     if (err != 0) {
         b->tx = NULL;
@@ -99,6 +106,7 @@ static int fail(struct backup_builder *b, int err, const char *what, struct buf 
 int backup_builder_open(const struct backup_builder_options *o, struct backup_builder **out,
                         struct buf *error)
 {
+    ensure(o->base_revision <= o->revision);
     struct buf cause = BUF_INIT;
     struct backup_builder *b = mem_zalloc(sizeof(*b));
     b->o = *o;
@@ -289,6 +297,8 @@ int backup_builder_auth_version(struct backup_builder *b, uint64_t *out, struct 
 int backup_builder_add(struct backup_builder *b, const struct backup_plan_segment *part,
                        struct slice object, struct buf *error)
 {
+    ensure(b->tx != NULL && b->forked_at == 0);
+    ensure(part->after >= b->o.base_revision);
     struct backup_header header;
     struct slice content;
     int err = backup_header_read(object, &header, &content);
@@ -404,6 +414,7 @@ static int leases_and_auth_finish(struct backup_builder *b)
 
 int backup_builder_finish(struct backup_builder *b, int64_t *out_last, struct buf *error)
 {
+    ensure(b->tx != NULL && b->forked_at == 0);
     int err = 0;
     if (b->has_replaced) {
         err = base_cleanup(b);

@@ -1,4 +1,10 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Blocking requests to the repository. Each starts an asynchronous one and runs the event loop
+ * until it completes.
+ *
+ * Invariant: each request completes exactly once, before the next one starts.
+ */
 #include "backup/fetch_internal.h"
 
 #include "backup/catalog.h"
@@ -16,6 +22,7 @@ void backup_fetch_deinit(struct backup_fetch *f)
 
 static void wake(struct backup_fetch *f)
 {
+    ensure(!f->is_done);
     f->is_done = true;
     f->wait.stop(f->wait.arg);
 }
@@ -51,6 +58,7 @@ static void call_begin(struct backup_fetch *f)
  * thousands of objects. */
 static bool should_retry(struct backup_fetch *f, unsigned tries)
 {
+    ensure(f->is_done && tries <= TRIES_MAX);
     if ((f->call.err != ERR_NET && f->call.err != ERR_IO) || tries == TRIES_MAX) {
         return false;
     }

@@ -1,4 +1,9 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Lists one timeline: base backups -> verify the last piece (optional) -> change log.
+ *
+ * Invariants: these phases run in that order, with one request or verification in flight.
+ */
 #include "backup/lister.h"
 
 #include <stdio.h>
@@ -9,6 +14,7 @@ static void on_names(struct objstore_call *c);
 
 static void list_next_page(struct backup_lister *l)
 {
+    ensure(l->read.job == NULL);
     char prefix[BACKUP_NAME_BYTES];
     backup_timeline_path(&l->timeline, l->is_in_log ? "log" : "image", prefix);
     l->call.on_done = on_names;
@@ -26,6 +32,7 @@ void backup_call_copy(struct objstore_call *to, const struct objstore_call *from
 /* Without a base backup the whole log is listed, because it shows that the timeline had data. */
 static void log_list_start(struct backup_lister *l)
 {
+    ensure(!l->is_in_log);
     const struct backup_listed_base *base = backup_list_base(&l->list, l->target);
     l->is_in_log = true;
     backup_segment_list_start(
@@ -63,6 +70,7 @@ static void on_last_piece(struct backup_read *r)
 
 static void base_verify(struct backup_lister *l)
 {
+    ensure(!l->is_in_log);
     char name[BACKUP_NAME_BYTES];
     const struct backup_listed_base *base = backup_list_base(&l->list, l->target);
     if (l->repo == NULL || base == NULL) {
@@ -119,6 +127,7 @@ static void on_names(struct objstore_call *c)
 
 void backup_lister_start(struct backup_lister *l)
 {
+    ensure(l->list.base_count == 0 && l->list.segment_count == 0);
     backup_list_init(&l->list, l->timeline);
     l->is_in_log = false;
     l->after[0] = '\0';
@@ -135,6 +144,7 @@ void backup_lister_cancel(struct backup_lister *l)
 
 void backup_lister_deinit(struct backup_lister *l)
 {
+    ensure(l->read.job == NULL);
     objstore_call_deinit(&l->call);
     objstore_call_deinit(&l->read.call);
     backup_list_deinit(&l->list);

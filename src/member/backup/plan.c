@@ -1,4 +1,10 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Listings, recovery targets and restore plans. The header describes the design.
+ *
+ * Invariant: whatever the listing contains, the applied parts of a returned plan lead from its base
+ * backup to its revision without a gap.
+ */
 #include "backup/plan.h"
 
 #include <inttypes.h>
@@ -22,6 +28,7 @@ void backup_list_deinit(struct backup_list *l)
 
 static int grow(void **items, size_t count, size_t *cap, size_t size)
 {
+    ensure(count <= *cap && count <= BACKUP_LIST_MAX);
     if (count < *cap) {
         return 0;
     }
@@ -319,6 +326,19 @@ static void segments_select(const struct backup_list *l, int64_t wanted, struct 
     }
 }
 
+static void assert_contiguous(const struct backup_plan *p)
+{
+    int64_t reached = p->base.revision;
+    for (size_t i = 0; i < p->part_count; i++) {
+        const struct backup_plan_segment *part = &p->parts[i];
+        if (part->after != INT64_MAX) {
+            ensure(part->after == reached && part->name.from <= reached && reached < part->name.to);
+            reached = part->name.to;
+        }
+    }
+    ensure(p->base.revision <= p->revision && p->revision <= reached);
+}
+
 int backup_plan_make(const struct backup_list *l, struct backup_target t, struct backup_plan *out,
                      struct buf *error)
 {
@@ -347,6 +367,7 @@ int backup_plan_make(const struct backup_list *l, struct backup_target t, struct
     }
     p.revision = wanted;
     p.time_s = t.kind == BACKUP_TO_TIME ? t.at : p.time_s;
+    assert_contiguous(&p);
     *out = p;
     return 0;
 }

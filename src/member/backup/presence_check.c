@@ -1,4 +1,10 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The periodic presence check. The header describes the design.
+ *
+ * Invariants: one run is in progress at a time (is_busy). It adds one chain entry per segment of
+ * the plan, in order, and evaluates the chain only when all are added.
+ */
 #include "backup/presence_check.h"
 
 #include <inttypes.h>
@@ -37,6 +43,7 @@ static void run_free(struct backup_presence_check *a)
 
 static void run_abort(struct backup_presence_check *a)
 {
+    ensure(a->is_busy);
     run_free(a);
     a->is_busy = false;
     a->next_ms = now_ms(a) + PRESENCE_CHECK_SETTLE_MS;
@@ -47,6 +54,7 @@ static void run_abort(struct backup_presence_check *a)
 static void run_end(struct backup_presence_check *a, const char *corruption, bool is_repairable)
 {
     struct presence_check_run *r = &a->run;
+    ensure(a->is_busy);
     bool is_corrupt = corruption[0] != '\0';
     problem_set(a, a->corruption, corruption,
                 "the newest recovery point of the backup cannot be restored");
@@ -106,6 +114,7 @@ static bool own_chain_is_complete(struct backup_presence_check *a)
 static void chain_evaluate(struct backup_presence_check *a)
 {
     struct presence_check_run *r = &a->run;
+    ensure(r->chain.count == r->plan.part_count);
     struct backup_chain_point point;
     struct buf error = BUF_INIT;
     int err = backup_chain_verify(&r->chain, &r->plan, &point, &error);
@@ -135,6 +144,7 @@ static void on_segment(struct backup_read *read)
 {
     struct backup_presence_check *a = read->arg;
     struct presence_check_run *r = &a->run;
+    ensure(r->chain.count < r->plan.part_count);
     const struct backup_segment *segment = &r->plan.parts[r->chain.count].name;
     if (read->call.err != 0 && !backup_read_is_rejected(read)) {
         run_abort(a);
@@ -159,6 +169,7 @@ static void on_segment(struct backup_read *read)
 static void on_piece(struct backup_read *read)
 {
     struct backup_presence_check *a = read->arg;
+    ensure(a->run.reads_all && a->run.chain.count == 0);
     if (read->call.err == 0) {
         read_next(a);
     } else if (backup_read_is_rejected(read)) {
@@ -323,6 +334,7 @@ static void on_catalog(struct backup_catalog *c)
 static void run_start(struct backup_presence_check *a,
                       const struct backup_uploader_position *position)
 {
+    ensure(!a->is_busy);
     if (position->timeline_id != a->run.position.timeline_id) {
         backup_chain_deinit(&a->verified);
     }
@@ -338,6 +350,7 @@ static void run_start(struct backup_presence_check *a,
 /* Clears all results, because another member reports them now. */
 static void results_reset(struct backup_presence_check *a)
 {
+    ensure(!a->is_busy);
     a->conflict[0] = a->corruption[0] = a->rejected[0] = '\0';
     a->equal_s = 0;
     a->intact_s = 0;
@@ -394,6 +407,7 @@ static void on_timer(struct env_timer *t)
 
 void backup_presence_check_start(struct backup_presence_check *a)
 {
+    ensure(!a->timer.is_active);
     a->timer.fire = on_timer;
     a->repo->env->exec->ops->timer_start(a->repo->env->exec, &a->timer, TICK_MS);
 }

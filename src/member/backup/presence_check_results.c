@@ -2,6 +2,8 @@
  *
  * Reads the records that verifications have left in the repository, whichever machine ran them.
  * With an authentication key, only records with a valid HMAC count.
+ *
+ * Invariant: the check stays busy until the last response has been processed.
  */
 #include <stdio.h>
 
@@ -23,6 +25,7 @@ static void result_accept(struct backup_presence_check *a, const struct backup_v
 
 static void results_end(struct backup_presence_check *a)
 {
+    ensure(a->is_busy);
     const struct backup_verify_record *r = &a->accepted;
     bool is_new = r->time_s > a->last_result_s;
     a->newest = *r;
@@ -46,6 +49,7 @@ static void authenticate_next(struct backup_presence_check *a);
 static void on_result(struct objstore_call *c)
 {
     struct backup_presence_check *a = c->arg;
+    ensure(a->is_busy && a->result_at < a->result_count);
     const struct backup_verify_record *r = &a->results[a->result_at++];
     char name[BACKUP_NAME_BYTES];
     if (c->err != 0 && c->err != ERR_NOT_FOUND && c->err != ERR_TOO_LARGE) {
@@ -77,6 +81,7 @@ static void authenticate_next(struct backup_presence_check *a)
 /* Keeps the newest records by time. The listing is ordered by revision. */
 static void result_insert(struct backup_presence_check *a, const struct backup_verify_record *r)
 {
+    ensure(a->result_count <= PRESENCE_CHECK_RESULTS_MAX);
     size_t at = 0;
     while (at < a->result_count && a->results[at].time_s > r->time_s) {
         at++;
@@ -93,6 +98,7 @@ static void results_list(struct backup_presence_check *a, const char *after);
 static void on_names(struct objstore_call *c)
 {
     struct backup_presence_check *a = c->arg;
+    ensure(a->is_busy && a->result_at == 0);
     if (c->err != 0) {
         a->is_busy = false;
         return;

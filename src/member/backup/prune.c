@@ -1,4 +1,10 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Deletes expired backups. The header describes the design and invariants I1 to I3.
+ *
+ * Further invariants: one run is in progress at a time (is_busy), and it verifies each base backup
+ * at most once.
+ */
 #include "backup/prune.h"
 
 #include <stdio.h>
@@ -10,6 +16,8 @@ enum { DAY_S = 24 * 3600, CLOCK_STEPS = 8 };
 
 static void timeline_begin(struct backup_prune *s);
 static void policy_apply(struct backup_prune *s);
+static bool is_own(const struct backup_prune *s);
+static const struct backup_listed_base *newest_kept(const struct backup_list *l);
 
 static void timeline_free(struct backup_prune *s)
 {
@@ -23,6 +31,7 @@ static void timeline_free(struct backup_prune *s)
 
 static void finish(struct backup_prune *s)
 {
+    ensure(s->is_busy);
     timeline_free(s);
     backup_catalog_cancel(&s->catalog);
     s->is_busy = false;
@@ -40,6 +49,7 @@ static void finish_failed(struct backup_prune *s, const struct objstore_call *ca
 
 static void pause_begin(struct backup_prune *s)
 {
+    ensure(s->is_busy && !s->timer.is_active);
     s->repo->env->exec->ops->timer_start(s->repo->env->exec, &s->timer, BACKUP_PRUNE_PAUSE_MS);
 }
 
@@ -99,6 +109,9 @@ static const struct backup_timeline_info *ancestor_next(const struct backup_prun
 static void on_timer(struct env_timer *t)
 {
     struct backup_prune *s = container_of(t, struct backup_prune, timer);
+    ensure(backup_timeline_is_same(s->lister.list.timeline, s->current->timeline)); /* I1 */
+    ensure(!is_own(s) || newest_kept(&s->lister.list) != NULL);                     /* I2 */
+    ensure(is_own(s) || s->includes_ancestors);                                     /* I3 */
     char name[BACKUP_NAME_BYTES];
     if (next_name(s, name)) {
         s->call.on_done = on_removed;
@@ -140,6 +153,7 @@ static void on_piece(struct backup_read *r)
 
 static void piece_read(struct backup_prune *s, uint32_t piece)
 {
+    ensure(s->base_at < s->lister.list.base_count && !s->verified[s->base_at]);
     char name[BACKUP_NAME_BYTES];
     struct backup_base base = s->lister.list.bases[s->base_at].name;
     base.piece = s->piece_at = piece;
@@ -264,6 +278,7 @@ static void policy_apply(struct backup_prune *s)
 static void on_listed(struct backup_lister *lister)
 {
     struct backup_prune *s = lister->arg;
+    ensure(s->is_busy && s->expired == NULL);
     if (lister->call.err != 0) {
         finish_failed(s, &lister->call);
         return;
@@ -291,6 +306,7 @@ static void timeline_begin(struct backup_prune *s)
 static void on_catalog(struct backup_catalog *c)
 {
     struct backup_prune *s = c->arg;
+    ensure(s->is_busy);
     struct buf error = BUF_INIT;
     size_t chosen;
     if (c->call.err != 0) {

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Collects quorum hashes for backup verification. quorum_check.h describes the design.
+ *
+ * Invariants: one round runs at a time. Each of its requests completes once, and no response is
+ * recorded after a stop.
  */
 #include "backup/quorum_check.h"
 
@@ -18,6 +21,7 @@ static struct env *env_of(const struct quorum_check *c)
 
 static void finish_round(struct quorum_check *c)
 {
+    ensure(!c->is_local_pending && c->pending_count == 0);
     uint64_t now = env_mono_ms(env_of(c));
     struct backup_quorum_hash hash;
     struct backup_uploader_stats st;
@@ -42,6 +46,7 @@ static void finish_round(struct quorum_check *c)
 
 static void record_response(struct quorum_check *c, int err, const struct backup_quorum_hash *hash)
 {
+    ensure(c->pending_count > 0 && c->hash_count < ARRAY_LEN(c->hashes) && !c->is_stopped);
     if (err == 0) {
         c->hashes[c->hash_count++] = *hash;
     }
@@ -54,6 +59,7 @@ static void record_response(struct quorum_check *c, int err, const struct backup
 static void on_local_hash(struct core_request *r)
 {
     struct quorum_check *c = container_of(r, struct quorum_check, local.req);
+    ensure(c->is_local_pending);
     const struct mvcc_hash_value *h = &c->local.hash;
     c->is_local_pending = false;
     if (c->on_ended != NULL) {
@@ -67,6 +73,7 @@ static void on_local_hash(struct core_request *r)
 static void on_peer_hash(void *user, const struct service_peer_response *r)
 {
     struct quorum_check_request *a = user;
+    ensure(a->handle != NULL);
     struct member_hash h = {0};
     a->handle = NULL;
     int err = r->err != 0 ? r->err : member_hash_response_parse(r->status, r->body, &h);
@@ -79,6 +86,7 @@ static void on_peer_hash(void *user, const struct service_peer_response *r)
 static void request_peer_hash(struct quorum_check *c, struct quorum_check_request *a,
                               const struct member *to, struct slice body)
 {
+    ensure(a->handle == NULL);
     const struct service_peer_request q = {
         .urls = &to->peer_urls,
         .method = "GET",
@@ -94,6 +102,7 @@ static void request_peer_hash(struct quorum_check *c, struct quorum_check_reques
 
 static void start_round(struct quorum_check *c, int64_t revision)
 {
+    ensure(c->pending_count == 0 && !c->is_local_pending && !c->is_stopped);
     const struct core *core = driver_core(c->driver);
     const struct membership *ms = core_members(core);
     struct buf body = BUF_INIT;
@@ -165,6 +174,7 @@ static void on_tick(struct env_timer *t)
 
 void quorum_check_start(struct quorum_check *c)
 {
+    ensure(!c->timer.is_active);
     c->timer.fire = on_tick;
     env_of(c)->exec->ops->timer_start(env_of(c)->exec, &c->timer, QUORUM_CHECK_TICK_MS);
 }
@@ -186,6 +196,7 @@ void quorum_check_stop(struct quorum_check *c)
 
 void quorum_check_drain(struct quorum_check *c, void (*on_ended)(void *arg), void *arg)
 {
+    ensure(c->on_ended == NULL);
     quorum_check_stop(c);
     if (c->is_local_pending) {
         c->on_ended = on_ended;

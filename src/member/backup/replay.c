@@ -43,6 +43,7 @@ struct replay {
 static void progress(struct replay *r)
 {
     r->done++;
+    ensure(r->done <= r->plan.base.piece_count + r->plan.part_count);
     if (r->f->on_progress != NULL) {
         r->f->on_progress(r->f->arg, r->done, r->plan.base.piece_count + r->plan.part_count);
     }
@@ -309,6 +310,7 @@ static int segment_apply(struct replay *r, struct backup_builder *b,
 
 static int chain_verify(struct replay *r)
 {
+    ensure(r->chain.count == r->plan.part_count);
     struct backup_chain_point point;
     int err = backup_chain_verify(&r->chain, &r->plan, &point, r->error);
     if (err != 0) {
@@ -424,6 +426,7 @@ static int nearest_point_confirm(struct replay *r, const struct backup_list *l)
 
 static int plan_make(struct replay *r)
 {
+    ensure(r->plan.parts == NULL); /* the previous attempt has freed its plan */
     struct backup_list l;
     int err = backup_fetch_list(r->f, r->timeline, r->target, &l, r->error);
     if (err != 0) {

@@ -1,9 +1,16 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Verified reads from the repository: a GET, then a job that verifies the seal.
+ *
+ * Invariants: a read and its job point to each other until either completes or is canceled.
+ * job_count includes the jobs of canceled reads. During a drain, only such jobs remain.
+ */
 #include "backup/repo.h"
 
 #include <stdio.h>
 
 #include "base/err.h"
+#include "base/thread_role.h"
 
 struct backup_read_job {
     struct env_job job;
@@ -18,6 +25,7 @@ struct backup_read_job {
 
 void backup_repo_drain(struct backup_repo *repo, void (*on_drained)(void *arg), void *arg)
 {
+    ensure(repo->on_drained == NULL);
     if (repo->job_count == 0) {
         on_drained(arg);
         return;
@@ -29,6 +37,7 @@ void backup_repo_drain(struct backup_repo *repo, void (*on_drained)(void *arg), 
 static void verify_run(struct env_job *job)
 {
     struct backup_read_job *j = container_of(job, struct backup_read_job, job);
+    assert_thread(THREAD_WORKER);
     j->err =
         backup_seal_verify(&j->repo->trust, j->name, rcbuf_slice(j->object), &j->seal, &j->error);
 }
@@ -54,6 +63,8 @@ static void verify_done(struct env_job *job)
     struct backup_read_job *j = container_of(job, struct backup_read_job, job);
     struct backup_repo *repo = j->repo;
     struct backup_read *r = j->read;
+    ensure(repo->job_count > 0);
+    ensure(r == NULL || (r->job == j && repo->on_drained == NULL));
     if (r != NULL) {
         result_set(r, j);
     }
@@ -71,6 +82,7 @@ static void verify_done(struct env_job *job)
 static void on_object(struct objstore_call *c)
 {
     struct backup_read *r = c->arg;
+    ensure(r->job == NULL);
     if (c->err != 0) {
         c->err = c->err == ERR_TOO_LARGE ? ERR_CORRUPT : c->err;
         r->on_done(r);

@@ -1,4 +1,9 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The periodic probe of the repository. The header describes the design.
+ *
+ * Invariant: either one probe is running (is_busy) or the timer is armed, never both.
+ */
 #include "backup/repo_probe.h"
 
 #include "base/err.h"
@@ -14,6 +19,7 @@ static void schedule(struct backup_probe *s, uint64_t ms)
 
 static void call_prepare(struct backup_probe *s, void (*on_done)(struct objstore_call *c))
 {
+    ensure(s->is_busy);
     s->call.on_done = on_done;
     s->call.arg = s;
     s->call.timeout_ms = BACKUP_PROBE_RETRY_MS;
@@ -75,6 +81,7 @@ static void timelines_evaluate(struct backup_probe *s)
 
 static void finish(struct backup_probe *s, bool is_failing)
 {
+    ensure(s->is_busy && !s->timer.is_active);
     if (is_failing && !s->is_failing) {
         log_error("this member cannot use the backup repository", LOG_STR("store", s->store->url),
                   LOG_STR("error", s->call.error));
@@ -150,6 +157,7 @@ static void origins_read(struct backup_probe *s)
 static void on_origin(struct objstore_call *c)
 {
     struct backup_probe *s = c->arg;
+    ensure(s->read_count < s->next_count);
     struct backup_lineage *b = &s->next[s->read_count];
     if (c->err != 0 && c->err != ERR_NOT_FOUND) {
         finish_failed(s);
@@ -166,6 +174,7 @@ static void on_origin(struct objstore_call *c)
 /* Names arrive in order, so a full array drops the oldest timeline. */
 static void lineage_add(struct backup_probe *s, struct backup_timeline timeline)
 {
+    ensure(s->read_count == 0 && s->next_count <= BACKUP_PROBE_TIMELINES_MAX);
     if (s->next_count == BACKUP_PROBE_TIMELINES_MAX) {
         s->next_count--;
         memmove(s->next, s->next + 1, s->next_count * sizeof(s->next[0]));
@@ -269,6 +278,7 @@ static void about_get(struct backup_probe *s)
 static void on_timer(struct env_timer *t)
 {
     struct backup_probe *s = container_of(t, struct backup_probe, timer);
+    ensure(!s->is_busy);
     s->is_busy = true;
     s->has_put_about = false;
     s->start_ms = env_mono_ms(s->env);
@@ -277,6 +287,7 @@ static void on_timer(struct env_timer *t)
 
 void backup_probe_start(struct backup_probe *s)
 {
+    ensure(!s->is_busy && !s->timer.is_active);
     s->timer.fire = on_timer;
     schedule(s, 0);
 }

@@ -53,6 +53,7 @@ struct request {
 static void on_done(struct objstore_call *c)
 {
     struct request *q = c->arg;
+    ensure(!q->is_done);
     q->is_done = true;
     q->f->wait.stop(q->f->wait.arg);
 }

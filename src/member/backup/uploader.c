@@ -3,6 +3,11 @@
  * The uploader's state machine: timer, requests, change log uploads and shutdown. uploader_search.c
  * chooses the timeline, and uploader_base.c uploads base backups. See backup/uploader.h for the
  * design.
+ *
+ * Invariants, in addition to those of the design:
+ * - At most one job or request is in flight (is_busy). The state is reset only between them.
+ * - Only the elected member writes. It has a pin, a base backup or a position only while ACTIVE.
+ * - A stop is requested once and completes once. Nothing starts or completes after it.
  */
 #include "backup/internal.h"
 
@@ -11,6 +16,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/thread_role.h"
 
 uint64_t uploader_now_ms(const struct backup_uploader *s)
 {
@@ -21,6 +27,7 @@ uint64_t uploader_now_ms(const struct backup_uploader *s)
 
 static void pin_move(struct backup_uploader *s)
 {
+    ensure(s->state == UPLOADER_ACTIVE);
     uploader_unpin(s);
     mvcc_pin_add(s->mvcc, &s->pin, s->rev);
     s->has_pin = true;
@@ -45,6 +52,7 @@ struct backend_view *uploader_pin_view(const struct backup_uploader *s, int64_t 
 
 static void state_reset(struct backup_uploader *s)
 {
+    ensure(!s->is_busy);
     uploader_unpin(s);
     uploader_base_release(s);
     rcbuf_unref(s->segment.object);
@@ -66,6 +74,7 @@ static void state_reset(struct backup_uploader *s)
 static void job_done(struct env_job *job)
 {
     struct backup_uploader *s = container_of(job, struct backup_uploader, job);
+    ensure(s->is_busy && s->is_in_job);
     s->is_in_job = false;
     s->on_job_done(job);
 }
@@ -73,6 +82,7 @@ static void job_done(struct env_job *job)
 void uploader_submit_job(struct backup_uploader *s, void (*run)(struct env_job *job),
                          void (*done)(struct env_job *job))
 {
+    ensure(!s->is_busy && !s->is_in_job && !s->is_stopped);
     s->is_busy = true;
     s->is_in_job = true;
     s->job.run = run;
@@ -86,6 +96,7 @@ void uploader_submit_job(struct backup_uploader *s, void (*run)(struct env_job *
 void uploader_call_prepare(struct backup_uploader *s, void (*on_done)(struct objstore_call *c),
                            size_t bytes)
 {
+    ensure(!s->is_busy && !s->is_in_job && !s->is_stopped);
     uint64_t ms = UPLOADER_CALL_TIMEOUT_MS + bytes / UPLOADER_MIN_BYTES_PER_MS;
     s->is_busy = true;
     s->call_ms = uploader_now_ms(s);
@@ -114,10 +125,12 @@ bool uploader_origin_matches(const struct backup_uploader *s, const struct objst
 static void on_upload_origin(struct objstore_call *c)
 {
     struct backup_uploader *s = c->arg;
+    ensure(s->is_busy && s->state == UPLOADER_ACTIVE);
     const struct uploader_pending_put *u = &s->upload;
     enum uploader_call_kind kind = s->call_kind;
     uint64_t start_ms = s->call_ms;
     if (uploader_origin_matches(s, c)) {
+        s->is_busy = false;
         uploader_call_prepare(s, u->on_done, u->body->len);
         s->call_kind = kind;
         s->call_ms = start_ms;
@@ -150,6 +163,7 @@ void uploader_put(struct backup_uploader *s, const char *name, struct rcbuf *bod
 
 bool uploader_call_finish(struct backup_uploader *s)
 {
+    ensure(s->is_busy && !s->is_in_job);
     uint64_t now = uploader_now_ms(s);
     s->is_busy = false;
     if (s->call.err == 0) {
@@ -184,6 +198,7 @@ bool uploader_call_finish(struct backup_uploader *s)
 
 static void gap_record(struct backup_uploader *s)
 {
+    ensure(s->has_log);
     s->has_log = false;
     s->has_base = false;
     s->stats.gaps++;
@@ -218,6 +233,7 @@ static void on_segment_put(struct objstore_call *c)
 {
     struct backup_uploader *s = c->arg;
     struct backup_segment_writer *m = &s->segment;
+    ensure(s->state == UPLOADER_ACTIVE && s->has_log);
     size_t bytes = m->object->len;
     rcbuf_unref(m->object);
     m->object = NULL;
@@ -255,6 +271,7 @@ static void on_segment_put(struct objstore_call *c)
 static void segment_run(struct env_job *job)
 {
     struct backup_uploader *s = container_of(job, struct backup_uploader, job);
+    assert_thread(THREAD_WORKER);
     s->job_err = backup_segment_write(&s->segment);
     s->job_err =
         s->job_err != 0 ? s->job_err : cms_encrypt(s->options.recipients, &s->segment.object);
@@ -324,6 +341,7 @@ static void times_prepare(struct backup_uploader *s, struct backup_segment_write
 static bool segment_start(struct backup_uploader *s)
 {
     struct backup_segment_writer *m = &s->segment;
+    ensure(s->has_log && m->view == NULL);
     int64_t newest;
     struct backend_view *view = uploader_pin_view(s, &newest);
     bool is_idle = newest == s->rev;
@@ -374,6 +392,7 @@ static bool segment_is_due(const struct backup_uploader *s)
 
 static void stop_now(struct backup_uploader *s)
 {
+    ensure(s->is_stopping && !s->is_stopped);
     state_reset(s);
     if (s->old_copy != NULL || s->is_read_in_flight) {
         return; /* uploader_step runs again when that completes */
@@ -431,11 +450,24 @@ static void active_step(struct backup_uploader *s)
     }
 }
 
+static void assert_invariants(const struct backup_uploader *s)
+{
+    bool is_writing = s->state == UPLOADER_WRITE_ORIGIN || s->state == UPLOADER_CONFIRM_ORIGIN ||
+                      s->state == UPLOADER_ACTIVE;
+    ensure(!is_writing || s->term != 0);
+    ensure(s->state == UPLOADER_ACTIVE || (!s->has_pin && !s->base.is_open && !s->has_log));
+    ensure(!s->has_base || s->has_log);
+    ensure(!s->base.is_open || s->abandoned.piece == 0); /* R4 */
+    ensure(!s->is_stopping || s->is_leaving);
+}
+
 void uploader_step(struct backup_uploader *s)
 {
+    assert_thread(THREAD_MAIN);
     if (s->is_busy || s->is_stopped) {
         return;
     }
+    assert_invariants(s);
     role_update(s);
     if (s->known.is_dirty && !s->is_stopping) {
         uploader_known_save(s);
@@ -483,6 +515,7 @@ void uploader_schedule_tick(struct backup_uploader *s)
 static void on_tick(struct env_timer *t)
 {
     struct backup_uploader *s = container_of(t, struct backup_uploader, tick);
+    ensure(!s->is_stopped);
     uint64_t now = uploader_now_ms(s);
     if (s->has_pin && now - s->pin_ms > UPLOADER_PIN_MS) {
         uploader_unpin(s);
@@ -511,6 +544,7 @@ struct backup_uploader *backup_uploader_create(const struct backup_uploader_opti
 
 void backup_uploader_start(struct backup_uploader *s)
 {
+    ensure(!s->tick.is_active && !s->is_stopping);
     s->options.env->exec->ops->timer_start(s->options.env->exec, &s->tick, UPLOADER_TICK_MS);
     s->passive_ms = uploader_now_ms(s) + UPLOADER_PASSIVE_MS;
     uploader_marks_schedule(s);
@@ -523,6 +557,7 @@ void backup_uploader_prepare_stop(struct backup_uploader *s)
 
 void backup_uploader_stop(struct backup_uploader *s, void (*on_stopped)(void *arg), void *arg)
 {
+    ensure(!s->is_stopping);
     s->on_stopped = on_stopped;
     s->stopped_arg = arg;
     s->is_leaving = true;
@@ -537,6 +572,7 @@ void backup_uploader_destroy(struct backup_uploader *s)
         return;
     }
     ensure(!s->is_busy && !s->has_pin && !s->base.is_open && s->old_copy == NULL);
+    ensure(!s->tick.is_active && !s->mark_timer.is_active && !s->is_read_in_flight);
     objstore_call_deinit(&s->call);
     uploader_search_reset(s);
     backup_marks_deinit(&s->marks);

@@ -9,10 +9,14 @@
  * abandoned if it holds the view for longer than UPLOADER_BASE_TIMEOUT_MS, or if uploads have
  * failed for UPLOADER_PIN_MS. After a timeout, the next one copies the database to a file first and
  * has no time limit.
+ *
+ * Further invariants: one base backup is open at a time, and none while the pieces of an abandoned
+ * one remain to be deleted. A piece is built only after the previous one is stored.
  */
 #include "backup/internal.h"
 #include "base/err.h"
 #include "base/log.h"
+#include "base/thread_role.h"
 
 static struct bolt_corruption corruption_stats(const struct backup_uploader *s)
 {
@@ -46,6 +50,7 @@ bool uploader_base_is_due(const struct backup_uploader *s)
 static void cleanup_run(struct env_job *job)
 {
     struct backup_uploader *s = container_of(job, struct backup_uploader, cleanup_job);
+    assert_thread(THREAD_WORKER);
     (void)s->options.env->disk->ops->unlink(s->options.env->disk, s->copy_path);
     s->old_copy->ops->close(s->old_copy);
 }
@@ -72,6 +77,7 @@ static void copy_drop(struct backup_uploader *s)
 static void copy_run(struct env_job *job)
 {
     struct backup_uploader *s = container_of(job, struct backup_uploader, job);
+    assert_thread(THREAD_WORKER);
     s->job_err = backup_base_writer_copy(&s->base.writer, s->options.env->disk, s->copy_path);
 }
 
@@ -79,6 +85,7 @@ static void copy_done(struct env_job *job)
 {
     struct backup_uploader *s = container_of(job, struct backup_uploader, job);
     struct uploader_base *i = &s->base;
+    ensure(i->is_open && i->is_copying);
     s->is_busy = false;
     i->is_copying = s->job_err == 0;
     if (s->job_err == ERR_END) {
@@ -99,6 +106,7 @@ static void copy_done(struct env_job *job)
 void uploader_base_release(struct backup_uploader *s)
 {
     struct uploader_base *i = &s->base;
+    ensure(!s->is_in_job); /* a job may be reading the view */
     if (i->is_open) {
         copy_drop(s);
         backup_base_writer_end(&i->writer);
@@ -115,6 +123,7 @@ void uploader_base_release(struct backup_uploader *s)
 static void base_start(struct backup_uploader *s)
 {
     struct uploader_base *i = &s->base;
+    ensure(!i->is_open && s->abandoned.piece == 0 && !s->is_stopping);
     struct backup_base_writer *m = &i->writer;
     uint64_t random;
     int64_t rev;
@@ -166,6 +175,7 @@ static void prune_request(struct backup_uploader *s)
 static void base_complete(struct backup_uploader *s)
 {
     const struct uploader_base *i = &s->base;
+    ensure(i->is_open && i->piece == NULL && i->writer.name.piece == i->writer.name.piece_count);
     s->base_s = i->writer.name.time_s;
     s->base_rev = i->writer.name.revision;
     s->base_corruption_count = i->corruption_count;
@@ -189,6 +199,7 @@ static void base_complete(struct backup_uploader *s)
 /* Schedules the uploaded pieces for deletion. Retention would delete them only after a day. */
 static void base_abandon(struct backup_uploader *s)
 {
+    ensure(s->base.is_open && s->abandoned.piece == 0);
     s->abandoned = s->base.writer.name;
     uploader_base_release(s);
 }
@@ -224,6 +235,7 @@ void uploader_on_no_space(struct backup_uploader *s)
 static void on_abandoned_deleted(struct objstore_call *c)
 {
     struct backup_uploader *s = c->arg;
+    ensure(s->abandoned.piece > 0);
     if (c->err == ERR_ACCESS) { /* append-only repository: skip the remaining pieces */
         c->err = 0;
         s->abandoned.piece = 1;
@@ -236,6 +248,7 @@ static void on_abandoned_deleted(struct objstore_call *c)
 
 void uploader_delete_abandoned(struct backup_uploader *s)
 {
+    ensure(s->state == UPLOADER_ACTIVE && !s->base.is_open);
     char name[BACKUP_NAME_BYTES];
     backup_base_name(&s->timeline, &s->abandoned, name);
     uploader_call_prepare(s, on_abandoned_deleted, 0);
@@ -263,6 +276,7 @@ static void on_piece_put(struct objstore_call *c)
 {
     struct backup_uploader *s = c->arg;
     struct uploader_base *i = &s->base;
+    ensure(i->is_open && i->piece != NULL);
     uint64_t now = uploader_now_ms(s);
     c->err = c->err == ERR_EXISTS ? 0 : c->err; /* an earlier attempt succeeded */
     piece_record(s, c->err == 0);
@@ -292,6 +306,8 @@ static void piece_put(struct backup_uploader *s)
 static void piece_run(struct env_job *job)
 {
     struct backup_uploader *s = container_of(job, struct backup_uploader, job);
+    assert_thread(THREAD_WORKER);
+    ensure(s->base.is_open && !s->base.is_copying && s->base.piece == NULL);
     s->job_err = backup_base_writer_next(&s->base.writer, &s->base.piece);
     s->job_err = s->job_err != 0 ? s->job_err : cms_encrypt(s->options.recipients, &s->base.piece);
     if (s->job_err == 0) {

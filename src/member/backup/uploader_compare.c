@@ -18,6 +18,7 @@
 #include "backup/internal.h"
 #include "base/err.h"
 #include "base/log.h"
+#include "base/thread_role.h"
 
 /* Compares the records of the segment's last revision with this member's. */
 static int fingerprint_compare(struct uploader_comparison *c, const struct backup_segment *segment)
@@ -60,6 +61,7 @@ static void compare_run(struct env_job *job)
 {
     struct backup_uploader *s = container_of(job, struct backup_uploader, job);
     struct uploader_search *f = &s->search;
+    assert_thread(THREAD_WORKER);
     struct uploader_comparison *c = &f->comparison;
     const struct backup_segment *segments = f->lister.list.segments;
     size_t count = f->has_head ? f->head_at + 1 : f->lister.list.segment_count;
@@ -103,6 +105,9 @@ static void compare_done(struct env_job *job)
 void uploader_compare(struct backup_uploader *s)
 {
     struct uploader_search *f = &s->search;
+    ensure(s->state == UPLOADER_COMPARE && f->comparison.view == NULL);
+    ensure(s->read_done >= s->read_wanted); /* the read began after the listing */
+    ensure(!f->has_head || f->head_at < f->lister.list.segment_count);
     const struct backup_list *l = &f->lister.list;
     int64_t own = mvcc_rev(s->mvcc);
     int64_t listed = l->segment_count == 0 ? 0 : l->segments[l->segment_count - 1].to;

@@ -19,6 +19,7 @@
 #include "base/err.h"
 #include "base/hex.h"
 #include "base/log.h"
+#include "base/thread_role.h"
 #include "env/data_dir.h"
 
 enum { FILE_MODE = 0600, LINE_BYTES = 17 };
@@ -55,6 +56,7 @@ void uploader_known_load(struct backup_uploader *s)
 static void save_run(struct env_job *job)
 {
     struct backup_uploader *s = container_of(job, struct backup_uploader, job);
+    assert_thread(THREAD_WORKER);
     char *path = data_dir_path_from_snap(s->options.snap_dir, DATA_DIR_BACKUP_TIMELINES);
     s->job_err = env_write_file(s->options.env->disk, path, buf_slice(&s->known.text), FILE_MODE);
     mem_free(path);
@@ -73,6 +75,7 @@ static void save_done(struct env_job *job)
 
 void uploader_known_save(struct backup_uploader *s)
 {
+    ensure(s->known.text.len == 0); /* the previous save has completed */
     s->known.is_dirty = false;
     for (size_t i = 0; i < UPLOADER_KNOWN_MAX && s->known.ids[i] != 0; i++) {
         buf_printf(&s->known.text, "%016" PRIx64 "\n", s->known.ids[i]);

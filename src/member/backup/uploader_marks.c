@@ -2,6 +2,8 @@
  *
  * Tracks the repository's clock, and performs the linearizable read for each time mark
  * (backup/time_marks.h). Runs on every member.
+ *
+ * Invariant: at most one read is in flight, and the uploader does not stop before it completes.
  */
 #include "backup/internal.h"
 
@@ -27,6 +29,7 @@ int64_t uploader_repo_time_s(const struct backup_uploader *s)
 static void on_read(void *user, int err, const struct backup_applied_state *at)
 {
     struct backup_uploader *s = user;
+    ensure(s->is_read_in_flight && s->read_done < s->reads_started && !s->is_stopped);
     struct backup_mark_history *h = &s->marks;
     uint64_t now = uploader_now_ms(s);
     s->is_read_in_flight = false;
@@ -67,6 +70,7 @@ void uploader_marks_schedule(struct backup_uploader *s)
 void uploader_on_mark_timer(struct env_timer *t)
 {
     struct backup_uploader *s = container_of(t, struct backup_uploader, mark_timer);
+    ensure(!s->is_stopped);
     uploader_read_start(s);
     uploader_marks_schedule(s);
 }

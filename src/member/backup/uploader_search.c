@@ -14,7 +14,10 @@
  * A standby member that knows no timeline runs the same steps without writing. It then knows the
  * parent even if a compaction later removes the evidence.
  *
- * Invariant: nothing is written to a new timeline before its origin object was read back.
+ * Invariants:
+ * - The state changes only as state_set allows, or through a reset in uploader.c. In particular,
+ *   nothing is written to a new timeline before its origin object was read back.
+ * - A standby member neither creates nor continues a timeline.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -23,8 +26,33 @@
 #include "base/err.h"
 #include "base/log.h"
 
+static bool is_transition(enum uploader_state from, enum uploader_state to)
+{
+    bool picks_candidate = from == UPLOADER_LIST_TIMELINES || from == UPLOADER_COMPARE;
+    switch (to) {
+    case UPLOADER_STANDBY: return from >= UPLOADER_LIST_TIMELINES && from <= UPLOADER_COMPARE;
+    case UPLOADER_LIST_TIMELINES:
+    case UPLOADER_LIST_CANDIDATE:
+    case UPLOADER_WRITE_ORIGIN: return picks_candidate;
+    case UPLOADER_READ_HEAD: return from == UPLOADER_LIST_CANDIDATE || from == UPLOADER_READ_HEAD;
+    case UPLOADER_READ_ANCHOR: return from == UPLOADER_READ_HEAD;
+    case UPLOADER_AWAIT_READ: return from == UPLOADER_READ_HEAD || from == UPLOADER_READ_ANCHOR;
+    case UPLOADER_COMPARE: return from == UPLOADER_AWAIT_READ;
+    case UPLOADER_CONFIRM_ORIGIN: return from == UPLOADER_WRITE_ORIGIN;
+    case UPLOADER_ACTIVE: return from == UPLOADER_COMPARE || from == UPLOADER_CONFIRM_ORIGIN;
+    }
+    return false;
+}
+
+static void state_set(struct backup_uploader *s, enum uploader_state to)
+{
+    ensure(!s->is_busy && is_transition(s->state, to));
+    s->state = to;
+}
+
 void uploader_search_reset(struct backup_uploader *s)
 {
+    ensure(!s->is_in_job);
     backup_catalog_cancel(&s->search.catalog);
     backup_lister_cancel(&s->search.lister);
     backup_lister_deinit(&s->search.lister);
@@ -34,14 +62,16 @@ void uploader_search_reset(struct backup_uploader *s)
 
 static void passive_end(struct backup_uploader *s)
 {
+    ensure(s->term == 0);
     uploader_search_reset(s);
-    s->state = UPLOADER_STANDBY;
+    state_set(s, UPLOADER_STANDBY);
     s->passive_ms = uploader_now_ms(s) + UPLOADER_PASSIVE_MS;
 }
 
 /* Returns true if the call succeeded.  Otherwise the same state runs again after a backoff. */
 static bool search_call_finish(struct backup_uploader *s, const struct objstore_call *call)
 {
+    ensure(s->is_busy && !s->is_in_job);
     if (s->term == 0) {
         s->is_busy = false;
         s->search.has_failed = call->err != 0;
@@ -61,7 +91,7 @@ static void on_origin_confirmed(struct objstore_call *c)
     c->err = c->err == ERR_NOT_FOUND ? 0 : c->err;
     bool has_succeeded = uploader_call_finish(s);
     if (has_succeeded && is_ours) {
-        s->state = UPLOADER_ACTIVE;
+        state_set(s, UPLOADER_ACTIVE);
         uploader_known_add(s, s->timeline_id);
         backup_timeline_name(&s->timeline, name);
         log_info("a backup begins", LOG_STR("store", s->options.repo->store->url),
@@ -77,7 +107,9 @@ static void on_origin_put(struct objstore_call *c)
 {
     struct backup_uploader *s = c->arg;
     c->err = c->err == ERR_EXISTS ? 0 : c->err;
-    s->state = uploader_call_finish(s) ? UPLOADER_CONFIRM_ORIGIN : s->state;
+    if (uploader_call_finish(s)) {
+        state_set(s, UPLOADER_CONFIRM_ORIGIN);
+    }
     uploader_step(s);
 }
 
@@ -108,6 +140,7 @@ static void position_clear(struct backup_uploader *s)
 
 static void timeline_begin(struct backup_uploader *s, struct backup_origin origin)
 {
+    ensure(s->term != 0);
     const struct backup_catalog *c = &s->search.catalog;
     uint32_t last = c->count == 0 ? 0 : c->timelines[c->count - 1].timeline.number;
     uploader_search_reset(s);
@@ -116,7 +149,7 @@ static void timeline_begin(struct backup_uploader *s, struct backup_origin origi
             s, UPLOADER_CALL_LOG,
             "all timeline numbers of this repository are used; set --backup-to to an "
             "empty repository");
-        s->state = UPLOADER_LIST_TIMELINES;
+        state_set(s, UPLOADER_LIST_TIMELINES);
         s->retry_ms = uploader_now_ms(s) + UPLOADER_ERROR_LOG_MS;
         return;
     }
@@ -128,7 +161,7 @@ static void timeline_begin(struct backup_uploader *s, struct backup_origin origi
     s->origin.nonce |= 1;
     s->timeline = (struct backup_timeline){last + 1, s->options.cluster_id};
     position_clear(s);
-    s->state = UPLOADER_WRITE_ORIGIN;
+    state_set(s, UPLOADER_WRITE_ORIGIN);
 }
 
 static void root_begin(struct backup_uploader *s)
@@ -233,7 +266,7 @@ static void candidate_next(struct backup_uploader *s)
     s->search.candidate = candidate_pop(s);
     s->search.lists_whole_log = false;
     if (s->search.candidate != NULL) {
-        s->state = UPLOADER_LIST_CANDIDATE;
+        state_set(s, UPLOADER_LIST_CANDIDATE);
     } else if (s->term == 0) {
         passive_end(s);
     } else {
@@ -290,7 +323,7 @@ static void catalog_start(struct backup_uploader *s)
 
 static void read_await(struct backup_uploader *s)
 {
-    s->state = UPLOADER_AWAIT_READ;
+    state_set(s, UPLOADER_AWAIT_READ);
     s->read_wanted = s->reads_started + 1;
 }
 
@@ -308,7 +341,7 @@ static void on_listed(struct backup_lister *lister)
         f->head_at = lister->list.segment_count;
         f->has_head = f->has_anchor = false;
         f->head = (struct backup_seal){0};
-        s->state = UPLOADER_READ_HEAD;
+        state_set(s, UPLOADER_READ_HEAD);
     }
     uploader_step(s);
 }
@@ -334,6 +367,7 @@ static void segment_read_start(struct backup_uploader *s, size_t at,
                                void (*on_done)(struct backup_read *r))
 {
     struct uploader_search *f = &s->search;
+    ensure(at < f->lister.list.segment_count);
     char name[BACKUP_NAME_BYTES];
     backup_segment_name(&f->candidate->timeline, &f->lister.list.segments[at], name);
     uploader_call_prepare(s, NULL, f->lister.list.segments[at].bytes);
@@ -356,12 +390,13 @@ static bool read_finish(struct backup_uploader *s, struct backup_read *r, bool *
 static void on_head(struct backup_read *r)
 {
     struct backup_uploader *s = r->arg;
+    ensure(s->search.head_at > 0 && !s->search.has_head);
     bool is_valid;
     if (read_finish(s, r, &is_valid)) {
         s->search.head_at--;
         s->search.has_head = is_valid;
         s->search.head = r->seal;
-        s->state = is_valid ? UPLOADER_READ_ANCHOR : UPLOADER_READ_HEAD;
+        state_set(s, is_valid ? UPLOADER_READ_ANCHOR : UPLOADER_READ_HEAD);
     }
     uploader_step(s);
 }
@@ -396,6 +431,7 @@ static void on_anchor(struct backup_read *r)
 static void anchor_read(struct backup_uploader *s)
 {
     struct uploader_search *f = &s->search;
+    ensure(f->has_head && f->head_at < f->lister.list.segment_count);
     const struct backup_segment *segments = f->lister.list.segments;
     int64_t head = segments[f->head_at].to;
     int64_t lowest = mvcc_history_rev(s->mvcc);
@@ -476,6 +512,7 @@ static void head_adopt(struct backup_uploader *s)
 
 static void timeline_continue(struct backup_uploader *s)
 {
+    ensure(s->term != 0 && is_continuable(s) && !s->search.comparison.is_refuted);
     const struct backup_timeline_info *e = s->search.candidate;
     s->timeline = e->timeline;
     s->timeline_id = e->id;
@@ -486,7 +523,7 @@ static void timeline_continue(struct backup_uploader *s)
     }
     uploader_known_add(s, e->id);
     uploader_search_reset(s);
-    s->state = UPLOADER_ACTIVE;
+    state_set(s, UPLOADER_ACTIVE);
     log_info("the backup goes on", LOG_STR("store", s->options.repo->store->url),
              LOG_I64("revision", s->rev));
 }
@@ -567,6 +604,7 @@ static bool shares_history(const struct backup_uploader *s)
 void uploader_search_decide(struct backup_uploader *s)
 {
     struct uploader_search *f = &s->search;
+    ensure(s->state == UPLOADER_COMPARE);
     bool is_refuted = f->comparison.is_refuted;
     bool is_related_now = is_related(s, f->candidate);
     bool is_own = f->candidate->timeline.cluster_id == s->options.cluster_id;
@@ -585,7 +623,7 @@ void uploader_search_decide(struct backup_uploader *s)
         candidate_next(s); /* a copy of this cluster branched off; its parent may still be ours */
     } else if (!f->lists_whole_log) {
         f->lists_whole_log = true; /* to find where the two histories diverge */
-        s->state = UPLOADER_LIST_CANDIDATE;
+        state_set(s, UPLOADER_LIST_CANDIDATE);
     } else if (is_related_now || shares_history(s)) {
         child_begin(s, unproven_reason(s), false);
     } else {
@@ -602,7 +640,7 @@ static void step(struct backup_uploader *s)
     case UPLOADER_READ_ANCHOR: anchor_read(s); break;
     case UPLOADER_AWAIT_READ:
         if (s->read_done >= s->read_wanted) {
-            s->state = UPLOADER_COMPARE;
+            state_set(s, UPLOADER_COMPARE);
         } else if (s->reads_started < s->read_wanted) {
             uploader_read_start(s);
         }
@@ -617,6 +655,7 @@ static void step(struct backup_uploader *s)
 
 void uploader_search_run(struct backup_uploader *s)
 {
+    ensure(s->state != UPLOADER_STANDBY && s->state != UPLOADER_ACTIVE && !s->is_stopping);
     enum uploader_state before;
     if (s->search.has_failed) {
         passive_end(s);

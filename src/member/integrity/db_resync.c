@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Fetches another member's database before startup. db_resync.h describes the design.
+ *
+ * Invariants: at most one request is in flight, and none starts after a database has arrived. The
+ * database is installed on the WAL thread, after polling has ended.
  */
 #include "integrity/db_resync.h"
 
@@ -9,6 +12,7 @@
 #include "base/bytes.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "base/thread_role.h"
 #include "integrity/db_replace.h"
 #include "net/http_request.h"
 #include "wire/kv.h"
@@ -70,6 +74,7 @@ static void resync_free(struct resync *r)
 static void install_run(struct env_job *job)
 {
     struct resync *r = container_of(job, struct resync, job);
+    assert_thread(THREAD_WAL);
     if (!r->has_database) {
         r->err = ERR_TIMED_OUT;
         return;
@@ -82,6 +87,7 @@ static void install_run(struct env_job *job)
 static void install_done(struct env_job *job)
 {
     struct resync *r = container_of(job, struct resync, job);
+    ensure(r->err != 0 || r->has_database);
     const struct resync copy = *r;
     resync_free(r); /* first, because the callback opens the WAL */
     copy.on_ended(copy.arg, copy.err, copy.err != 0 ? copy.text : "");
@@ -90,6 +96,7 @@ static void install_done(struct env_job *job)
 static void on_idle(void *arg)
 {
     struct resync *r = arg;
+    ensure(!r->timer.is_active && r->job.run == NULL);
     r->job.run = install_run;
     r->job.done = install_done;
     r->env->exec->ops->submit(r->env->exec, ENV_THREAD_WAL, &r->job);
@@ -195,6 +202,7 @@ static void record_rejection(struct resync *r, const struct net_response *a)
 static void on_response(void *arg, const struct net_response *a)
 {
     struct resync *r = arg;
+    ensure(r->request != NULL && r->transfers < DB_RESYNC_TRANSFERS_MAX);
     bool is_accepted = a->err == 0 && a->status == 200;
     r->request = NULL;
     r->next_request_ms = env_mono_ms(r->env) + (is_accepted ? TRANSFER_START_MS : RETRY_MS);
@@ -223,6 +231,7 @@ static uint64_t next_member(const struct resync *r)
 
 static void request_next(struct resync *r)
 {
+    ensure(r->request == NULL && !r->has_database);
     r->peer_id = next_member(r);
     if (r->peer_id == 0 || peer_urls(r->transport, r->peer_id)->count == 0) {
         return;

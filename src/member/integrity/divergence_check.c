@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The background divergence check. divergence_check.h describes the design.
+ *
+ * Invariants: a chunk is in one phase at a time: waiting for the timer, reading the own digest, or
+ * waiting for one peer. Each voter is counted at most once per attempt. After a stop, no phase
+ * begins.
  */
 #include "integrity/divergence_check.h"
 
 #include "base/backoff.h"
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/thread_role.h"
 #include "core/conditions.h"
 #include "core/db_access.h"
 #include "mvcc/digest.h"
@@ -54,6 +59,7 @@ static void set_disputed(struct divergence_check *c, bool is_disputed)
 
 static void wait_ms(struct divergence_check *c, uint64_t ms)
 {
+    ensure(!c->is_reading && c->request == NULL && !c->is_stopped);
     exec_of(c)->ops->timer_start(exec_of(c), &c->timer, ms);
 }
 
@@ -93,6 +99,7 @@ static void chunk_verified(struct divergence_check *c)
 
 static void difference_add(struct divergence_check *c, uint64_t member_id, uint64_t value)
 {
+    ensure(c->differing_count < c->requested);
     c->differing[c->differing_count++] = value;
     for (size_t i = 0; i < c->opponent_count; i++) {
         if (c->opponents[i] == member_id) {
@@ -155,6 +162,7 @@ static void log_difference(const struct divergence_check *c, const char *message
 
 static void chunk_decide(struct divergence_check *c)
 {
+    ensure(c->agreeing + c->differing_count <= c->requested + 1); /* 1: this member */
     if (is_contradicted(c)) {
         log_difference(c, "the stored data of this member differs from the majority");
         set_disputed(c, false);
@@ -190,6 +198,7 @@ static uint64_t voter_at(const struct divergence_check *c, size_t position)
 static void on_response(void *arg, const struct net_response *a)
 {
     struct divergence_check *c = arg;
+    ensure(c->request != NULL && c->requested > 0 && c->requested <= c->voter_count);
     struct digest_response peer;
     c->request = NULL;
     /* The ID keeps a wrong peer URL from counting one member twice. */
@@ -202,6 +211,7 @@ static void on_response(void *arg, const struct net_response *a)
 
 static void request_send(struct divergence_check *c, const struct member *to)
 {
+    ensure(c->request == NULL && !c->is_reading && !c->is_stopped);
     struct buf body = BUF_INIT;
     digest_request_encode(&body, &c->chunk);
     const struct net_request q = {
@@ -267,6 +277,7 @@ static void maybe_finish_stop(struct divergence_check *c)
 static void digest_run(struct env_job *job)
 {
     struct digest_job *j = container_of(job, struct digest_job, job);
+    assert_thread(THREAD_WORKER);
     const struct backend_rev from = {.main = j->chunk.from_main, .sub = j->chunk.from_sub};
     j->err = mvcc_digest_read(backend_view_tx(j->view), from, j->chunk.last_rev, &j->digest);
 }
@@ -306,6 +317,7 @@ static void digest_done(struct env_job *job)
                                         .rev = j->digest.rev,
                                         .compaction = j->digest.compaction,
                                         .hash = j->digest.hash};
+    ensure(j->request != NULL ? c->responses > 0 : c->is_reading);
     backend_view_unpin(j->view);
     if (j->request != NULL) {
         c->responses--;
@@ -323,6 +335,8 @@ static void digest_done(struct env_job *job)
 static void digest_start(struct divergence_check *c, const struct digest_request *chunk,
                          struct peer_request *request)
 {
+    assert_thread(THREAD_MAIN);
+    ensure(c->responses <= DIVERGENCE_CHECK_RESPONSES_MAX && !c->is_stopped);
     struct digest_job *j = mem_zalloc(sizeof(*j));
     j->owner = c;
     j->request = request;
@@ -374,6 +388,7 @@ void divergence_check_respond(struct divergence_check *c, struct slice body, str
 
 void divergence_check_start(struct divergence_check *c)
 {
+    ensure(!c->timer.is_active);
     c->timer.fire = on_timer;
     wait_ms(c, c->pause_ms != 0 ? c->pause_ms : DIVERGENCE_CHECK_FIRST_MS);
 }
@@ -388,6 +403,7 @@ void divergence_check_soon(struct divergence_check *c)
 
 void divergence_check_stop(struct divergence_check *c, void (*on_ended)(void *arg))
 {
+    ensure(c->on_ended == NULL);
     c->is_stopped = true;
     exec_of(c)->ops->timer_stop(exec_of(c), &c->timer);
     if (c->request != NULL) {

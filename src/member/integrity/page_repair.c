@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Repairs corrupt pages from peers. page_repair.h describes the design.
+ *
+ * Invariants: a round is in one phase at a time: waiting for the timer, searching for leaves, or
+ * waiting for one peer. At most one marker is being written, and at most PAGE_REPAIR_RESPONSES_MAX
+ * responses are being read. After a stop, only the marker may still be written.
  */
 #include "integrity/page_repair.h"
 
@@ -39,12 +43,14 @@ static void maybe_finish_stop(struct page_repair *p)
 static void marker_run(struct env_job *job)
 {
     struct page_repair *p = container_of(job, struct page_repair, marker_job);
+    assert_thread(THREAD_WORKER);
     p->marker_err = resync_marker_set(env_of(p)->disk, p->data_dir, p->pending_marker);
 }
 
 static void marker_done(struct env_job *job)
 {
     struct page_repair *p = container_of(job, struct page_repair, marker_job);
+    ensure(p->is_writing_marker);
     p->is_writing_marker = false;
     if (p->marker_err == 0) {
         p->marker = p->pending_marker;
@@ -89,6 +95,7 @@ static void schedule(struct page_repair *p, uint64_t ms)
 
 static void round_clear(struct page_repair *p)
 {
+    ensure(p->view == NULL && p->request == NULL); /* both use the leaves */
     for (size_t i = 0; i < p->count; i++) {
         bolt_missing_page_deinit(&p->leaves[i]);
     }
@@ -136,6 +143,7 @@ static int repair_leaf(struct page_repair *p, struct slice body)
 static void on_response(void *arg, const struct net_response *a)
 {
     struct page_repair *p = arg;
+    ensure(p->request != NULL && p->current < p->count);
     p->request = NULL;
     if (p->db_identity != core_db_identity(core_of(p))) { /* a snapshot has replaced the database */
         round_end(p);
@@ -156,6 +164,7 @@ static void on_response(void *arg, const struct net_response *a)
 
 static void request_records(struct page_repair *p, const struct member *to)
 {
+    ensure(p->request == NULL && p->view == NULL && !p->is_stopped);
     const struct bolt_missing_page *l = &p->leaves[p->current];
     struct buf body = BUF_INIT;
     record_range_encode(&body, buf_slice(&l->from), buf_slice(&l->to));
@@ -205,6 +214,7 @@ static void find_run(struct env_job *job)
 static void find_done(struct env_job *job)
 {
     struct page_repair *p = container_of(job, struct page_repair, job);
+    ensure(p->count <= PAGE_REPAIR_LEAVES_MAX);
     backend_view_unpin(p->view);
     p->view = NULL;
     if (p->is_stopped) {
@@ -218,6 +228,7 @@ static void find_done(struct env_job *job)
 static void on_timer(struct env_timer *t)
 {
     struct page_repair *p = container_of(t, struct page_repair, timer);
+    ensure(p->count == 0 && p->request == NULL && !p->is_stopped);
     p->db_identity = core_db_identity(core_of(p));
     const struct bolt_corruption corruption = core_db_corruption(core_of(p));
     page_repair_update_marker(p);
@@ -286,6 +297,7 @@ static void records_done(struct env_job *job)
 {
     struct records_job *r = container_of(job, struct records_job, job);
     struct page_repair *p = r->owner;
+    ensure(p->responses > 0 && p->responses <= PAGE_REPAIR_RESPONSES_MAX);
     backend_view_unpin(r->view);
     p->responses--;
     if (r->err != 0) {
@@ -301,6 +313,7 @@ static void records_done(struct env_job *job)
 
 void page_repair_respond(struct page_repair *p, struct slice body, struct peer_request *request)
 {
+    assert_thread(THREAD_MAIN);
     if (p->is_stopped || p->responses == PAGE_REPAIR_RESPONSES_MAX) {
         peer_request_fail(request, ERR_BUSY);
         return;
@@ -320,12 +333,14 @@ void page_repair_respond(struct page_repair *p, struct slice body, struct peer_r
 
 void page_repair_start(struct page_repair *p)
 {
+    ensure(!p->timer.is_active && !p->is_stopped);
     p->timer.fire = on_timer;
     schedule(p, PAGE_REPAIR_TICK_MS);
 }
 
 void page_repair_stop(struct page_repair *p, void (*on_ended)(void *arg), void *arg)
 {
+    ensure(!p->is_stopped);
     p->is_stopped = true;
     p->marker_retry_ms = 0;
     env_of(p)->exec->ops->timer_stop(env_of(p)->exec, &p->timer);

@@ -2,19 +2,27 @@
  *
  * Creates the node's components and sequences their startup and shutdown. node.h describes the
  * stages.
+ *
+ * Invariants, in addition to I1 and I2: only the initial check and a stop skip stages. Each
+ * component reports its end once, and the node ends after all of them.
  */
 #include "node/node.h"
 
 #include "node/internal.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "base/thread_role.h"
 
 /* for streams that are open at shutdown: T of client-api 2.0.4 */
 enum { CLIENT_GRACE_MS = 7000 };
 
 static void advance(struct node *n, enum node_stage stage)
 {
-    ensure(stage > n->stage);
+    assert_thread(THREAD_MAIN);
+    bool skips_check = n->stage == NODE_STARTING && stage == NODE_SERVING;
+    bool stops_early =
+        (n->stage == NODE_STARTING || n->stage == NODE_CHECKING) && stage == NODE_DRAINING;
+    ensure(stage == n->stage + 1 || skips_check || stops_early); /* I1 */
     n->stage = stage;
 }
 
@@ -121,6 +129,7 @@ static void maybe_end(struct node *n)
 static void on_peers_ended(void *arg)
 {
     struct node *n = arg;
+    ensure(n->stage == NODE_DISCONNECTING && !n->is_peers_ended);
     n->is_peers_ended = true;
     maybe_end(n);
 }
@@ -128,6 +137,7 @@ static void on_peers_ended(void *arg)
 static void on_backup_ended(void *arg)
 {
     struct node *n = arg;
+    ensure(n->is_backup_stopping && !n->is_backup_ended);
     n->is_backup_ended = true;
     maybe_end(n);
 }
@@ -135,6 +145,7 @@ static void on_backup_ended(void *arg)
 static void on_divergence_ended(void *arg)
 {
     struct node *n = arg;
+    ensure(n->stage == NODE_DISCONNECTING && !n->is_divergence_ended);
     n->is_divergence_ended = true;
     maybe_end(n);
 }
@@ -142,6 +153,7 @@ static void on_divergence_ended(void *arg)
 static void on_repair_ended(void *arg)
 {
     struct node *n = arg;
+    ensure(n->stage == NODE_DISCONNECTING && !n->is_repair_ended);
     n->is_repair_ended = true;
     maybe_end(n);
 }
@@ -185,6 +197,7 @@ static void on_driver_stopped(void *arg)
 static void on_clients_ended(void *arg)
 {
     struct node *n = arg;
+    ensure(n->stage >= NODE_DRAINING && !n->is_clients_ended);
     n->is_clients_ended = true;
     maybe_end(n);
 }
@@ -200,6 +213,7 @@ static void on_clients_closed(void *arg)
 static void on_clients_notified(void *arg)
 {
     struct node *n = arg;
+    ensure(n->stage == NODE_DRAINING);
     corruption_checker_stop(n->checker);
     service_stop(n->parts.service);
     driver_stop(n->parts.driver);
@@ -211,7 +225,6 @@ void node_stop(struct node *n)
     if (n->stage >= NODE_DRAINING) {
         return;
     }
-    ensure(n->stage >= NODE_STARTING);
     advance(n, NODE_DRAINING);
     backup_agent_prepare_stop(n->parts.backup);
     driver_prepare_stop(n->parts.driver);

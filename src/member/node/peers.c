@@ -6,6 +6,9 @@
  *     transport ---- messages, snapshots, status reports -----> driver
  *     service, driver ---- HTTP requests to peers ------------> net/http_request.h
  *
+ * Invariants: one round of version requests runs at a time, and versions_pending counts those in
+ * flight. The peer server stops once, after the driver.
+ *
  * See peer-protocol 2, 6; test/e2e/membership_test.py.
  */
 #include "node/internal.h"
@@ -177,6 +180,7 @@ static void versions_done(struct node *n)
 static void on_version(void *arg, const struct net_response *response)
 {
     struct node_version_request *q = arg;
+    ensure(q->request != NULL && q->owner->versions_pending > 0);
     struct member_versions v;
     q->request = NULL;
     if (response->err == 0 && response->status == 200 &&
@@ -193,6 +197,7 @@ static void on_version(void *arg, const struct net_response *response)
 
 static void request_version(struct node *n, const struct member *m)
 {
+    ensure(n->version_count < NODE_VERSION_REQUESTS_MAX && n->versions_pending == n->version_count);
     struct node_version_request *q = &n->version_requests[n->version_count++];
     *q = (struct node_version_request){.owner = n, .version = {.member_id = m->id}};
     const struct net_request pq = {
@@ -381,8 +386,10 @@ static void on_rpc_stopped(void *arg)
 
 void node_peers_stop(struct node *n, void (*on_ended)(void *arg))
 {
+    ensure(n->stage == NODE_DISCONNECTING && n->on_peers_ended == NULL); /* I2 of node.h */
     n->on_peers_ended = on_ended;
     cancel_version_requests(n);
+    ensure(n->versions_pending == 0);
     peer_transport_stop(n->parts.transport);
     net_conn_pool_stop(n->pool);
     net_server_stop(n->peer_server, STOP_GRACE_MS, on_rpc_stopped, n);

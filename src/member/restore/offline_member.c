@@ -237,6 +237,7 @@ int offline_member_open(const struct offline_member_dirs *dirs, struct offline_m
     r.db_path = data_dir_db_from_snap(r.snap_dir);
     r.wal_dir = offline_member_wal_dir(dirs);
     int err = read_all(&r);
+    ensure(err != 0 || (out->index <= out->committed && out->index <= out->last.index));
     mem_free(r.snap_dir);
     mem_free(r.db_path);
     mem_free(r.wal_dir);

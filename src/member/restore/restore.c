@@ -307,6 +307,7 @@ static int change_db(struct restore *r, struct bolt_tx *tx)
 
 static int write_db(struct restore *r)
 {
+    ensure(r->dir.created_len > 0 && !r->dir.has_wal);
     struct buf cause = BUF_INIT;
     struct bolt_db *db;
     struct bolt_tx *tx;
@@ -358,6 +359,9 @@ static int write_wal(struct restore *r)
     if (err != 0) {
         return fail_err(r, err, "too many members");
     }
+    /* The log must end at the consistent index that change_db has written. */
+    ensure(b.snapshot.term == TERM && b.snapshot.index == r->members.count);
+    ensure(b.count == b.snapshot.index && b.hard_state.commit == b.snapshot.index);
     restore_target_dir_wal_begin(&r->dir);
     err = wal_create(&opts, &metadata, &w);
     if (err == 0) {

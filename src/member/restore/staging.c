@@ -170,6 +170,7 @@ char *restore_staging_data_dir(const struct restore_staging *b)
 int restore_staging_write_plan(const struct restore_staging *b, struct slice plan,
                                struct buf *error)
 {
+    ensure(plan.len <= RESTORE_PLAN_BYTES_MAX); /* a longer one could not be read back */
     struct paths p;
     paths_init(&p, b);
     int err = env_write_file(b->disk, p.plan, plan, FILE_MODE);

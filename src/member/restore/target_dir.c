@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Crash-safe handling of a restore's directories. See target_dir.h.
+ *
+ * Invariant: the steps run once each, in the order check, reserve, wal_begin, wal_created, finish.
+ * The WAL is therefore written only while the reservation file blocks a start.
  */
 #include "restore/target_dir.h"
 
@@ -67,6 +70,7 @@ static int check_empty(struct env_disk *disk, const char *dir, unsigned level);
 static int check_name(void *arg, const char *name)
 {
     const struct empty_check *v = arg;
+    ensure(v->level <= LEVEL_LAST);
     if (strcmp(name, "lost+found") == 0) {
         return 0;
     }
@@ -131,6 +135,7 @@ struct tmp_tree {
 
 static void tmp_tree_init(struct tmp_tree *a, const struct restore_target_dir *p)
 {
+    ensure(p->created_len > 0 && p->created_len <= strlen(p->db_path));
     struct buf text = BUF_INIT;
     a->top = mem_strndup(p->db_path, p->created_len);
     buf_printf(&text, "%s.restoring", a->top);
@@ -172,6 +177,7 @@ static void leftovers_remove(struct restore_target_dir *p)
 
 int restore_target_dir_check(struct restore_target_dir *p, struct buf *error)
 {
+    ensure(p->created_len == 0);
     leftovers_remove(p);
     if (check_empty(p->disk, p->data_dir, LEVEL_DATA) != 0) {
         buf_append_cstr(error, "data-dir ");
@@ -209,6 +215,7 @@ static int tmp_tree_create(struct env_disk *disk, const struct tmp_tree *a)
 
 int restore_target_dir_reserve(struct restore_target_dir *p, struct buf *error)
 {
+    ensure(p->created_len == 0 && !p->has_wal);
     struct tmp_tree a;
     struct env_disk *disk = p->disk;
     p->created_len = missing_len(disk, p->db_path);
@@ -230,16 +237,19 @@ int restore_target_dir_reserve(struct restore_target_dir *p, struct buf *error)
 
 void restore_target_dir_wal_begin(struct restore_target_dir *p)
 {
+    ensure(p->created_len > 0 && !p->has_wal);
     p->wal_created_len = env_exists(p->disk, p->wal_dir) ? 0 : missing_len(p->disk, p->wal_dir);
 }
 
 void restore_target_dir_wal_created(struct restore_target_dir *p)
 {
+    ensure(p->created_len > 0 && !p->has_wal);
     p->has_wal = true;
 }
 
 int restore_target_dir_finish(struct restore_target_dir *p, struct buf *error)
 {
+    ensure(p->created_len > 0 && p->has_wal);
     int err = p->disk->ops->rename(p->disk, p->tmp_db_path, p->db_path);
     if (err != 0) {
         return restore_target_dir_fail(p, error, err, "rename", p->tmp_db_path);
