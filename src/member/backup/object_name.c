@@ -225,7 +225,7 @@ bool backup_base_parse(const char *name, struct backup_timeline *timeline, struc
         !parse_u32(&at, 8, 16, &out->random) || !parse_literal(&at, "/") ||
         !parse_u32(&at, 5, 10, &out->piece) || !parse_literal(&at, "-of-") ||
         !parse_u32(&at, 5, 10, &out->piece_count) || out->piece == 0 ||
-        out->piece > out->piece_count) {
+        out->piece > out->piece_count || out->revision == 0) {
         return false;
     }
     backup_base_name(timeline, out, formatted);

@@ -129,6 +129,9 @@ void backup_time_search_add(struct backup_time_search *s, const struct backup_se
         const struct backup_located_mark m = {header->marks[i], *object, is_chained, true};
         const struct backup_mark *next = i + 1 < header->mark_count ? &header->marks[i + 1] : NULL;
         const struct backup_mark *before = &s->before.mark;
+        if (m.mark.revision == 0) {
+            continue; /* forged: an empty database has revision 1 */
+        }
         if (m.mark.time_s > s->time_s) {
             s->after = !s->after.is_set || m.mark.time_s < s->after.mark.time_s ? m : s->after;
             if (is_chained && m.mark.time_s > s->time_s + BACKUP_TIME_PRECISION_S &&

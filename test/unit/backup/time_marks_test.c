@@ -28,6 +28,7 @@ static const struct row {
     {"before the first", {"10-20@104 100=10 103=20"}, 99, REJECTED},
     {"at the end", {"10-20@104 100=10 103=20"}, 104, 20},
     {"after the end", {"10-20@104 100=10 103=20"}, 105, REJECTED},
+    {"a forged mark of revision 0", {"10-20@104 100=0 101=12 103=20"}, 100, REJECTED},
     {"idle", {"10-10@900 100=10 900=10"}, 500, 10},
     {"a user changed while no marks were taken", {"10-10@900 100=10/1 900=10/3"}, 500, REJECTED},
     {"marks are missing", {"10-20@200 100=10 200=20"}, 150, REJECTED},
@@ -104,6 +105,7 @@ static void times_resolve_or_are_rejected(void **state)
             fail_msg("%s: %d %s", r->what, err == 0 ? (int)found.mark.revision : 0,
                      buf_cstr(&error));
         }
+        assert_true(err != 0 || found.mark.revision > 0);
         assert_true(err == 0 || strstr(buf_cstr(&error), "revision") != NULL);
         buf_deinit(&error);
     }
