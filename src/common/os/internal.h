@@ -58,7 +58,7 @@ struct os_disk {
 /* Initializes the disk interface. With `no_sync`, all syncs do nothing. */
 void os_disk_init(struct os_disk *d, bool no_sync);
 
-/* ---- srv.c ---- */
+/* ---- dns_srv.c ---- */
 
 /* Parses a complete DNS response. Returns ERR_MALFORMED, ERR_INVALID if a target is not a host
  * name, ERR_LIMIT above OS_SRV_MAX records, or ERR_NOT_FOUND if there are none. */

@@ -18,7 +18,7 @@
 #ifndef BACKUP_CHAIN_H
 #define BACKUP_CHAIN_H
 
-#include "backup/plan.h"
+#include "backup/restore_plan.h"
 #include "backup/seal.h"
 
 /* One listed segment and the link in its seal (backup/seal.h). */

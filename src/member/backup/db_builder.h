@@ -26,7 +26,7 @@
 #define BACKUP_DB_BUILDER_H
 
 #include "backup/fetch.h"
-#include "backup/plan.h"
+#include "backup/restore_plan.h"
 #include "env/env.h"
 
 enum { BACKUP_LEASE_TTL_S = 60 };

@@ -120,12 +120,12 @@ struct uploader_search {
     struct uploader_comparison comparison;
 };
 
-/* The timelines that this cluster has written (uploader_known.c). */
+/* The timelines that this cluster has written (uploader_own_timelines.c). */
 struct uploader_known {
     uint64_t ids[UPLOADER_KNOWN_MAX]; /* the current timeline first; 0: unused */
     int64_t revision;                 /* this cluster uploaded ids[0] up to here */
     bool started_empty;
-    struct buf fingerprints; /* backup/fingerprints.h */
+    struct buf fingerprints; /* backup/snapshot_fingerprints.h */
     bool is_dirty;
     struct buf text; /* file content while it is being saved */
 };
@@ -306,7 +306,7 @@ void uploader_search_decide(struct backup_uploader *s);
 void uploader_search_reset(struct backup_uploader *s);
 /* Starts the comparison once the database file has caught up. */
 void uploader_compare(struct backup_uploader *s);
-/* uploader_known.c */
+/* uploader_own_timelines.c */
 /* Reads the known timelines and the fingerprints. Blocks on the disk. */
 void uploader_known_load(struct backup_uploader *s);
 /* Starts a job that writes the known timelines. */

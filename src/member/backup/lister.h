@@ -14,7 +14,7 @@
 #ifndef BACKUP_LISTER_H
 #define BACKUP_LISTER_H
 
-#include "backup/plan.h"
+#include "backup/restore_plan.h"
 #include "backup/repo.h"
 
 struct backup_lister {

@@ -18,7 +18,7 @@
 #ifndef BACKUP_RETENTION_H
 #define BACKUP_RETENTION_H
 
-#include "backup/plan.h"
+#include "backup/restore_plan.h"
 
 enum { BACKUP_RETAINED_BASES_MIN = 2 };
 

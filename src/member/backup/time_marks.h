@@ -19,7 +19,7 @@
 #ifndef BACKUP_TIME_MARKS_H
 #define BACKUP_TIME_MARKS_H
 
-#include "backup/plan.h"
+#include "backup/restore_plan.h"
 
 enum {
     BACKUP_MARK_HISTORY_MAX = 8192,

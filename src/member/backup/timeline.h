@@ -9,14 +9,14 @@
  * The functions for other modules are declared in backup/fetch.h and backup/restored_cluster.h.
  *
  * Thread: any. No I/O.
- * See docs/backup-format.md; test/unit/backup/plan_test.c.
+ * See docs/backup-format.md; test/unit/backup/restore_plan_test.c.
  */
 #ifndef BACKUP_TIMELINE_H
 #define BACKUP_TIMELINE_H
 
 #include "backup/fetch.h"
 #include "backup/timeline_origin.h"
-#include "backup/plan.h"
+#include "backup/restore_plan.h"
 
 /* Verifies and parses the origin object of info->timeline. A corrupt one leaves has_origin
  * false. */

@@ -40,7 +40,7 @@
 
 #include "backup/timeline_origin.h"
 #include "backup/cms.h"
-#include "backup/plan.h"
+#include "backup/restore_plan.h"
 #include "mvcc/mvcc.h"
 #include "backup/repo.h"
 

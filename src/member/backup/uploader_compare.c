@@ -14,7 +14,7 @@
  *
  * Thread: main. The comparison itself runs on the worker pool.
  */
-#include "backup/fingerprints.h"
+#include "backup/snapshot_fingerprints.h"
 #include "backup/internal.h"
 #include "base/err.h"
 #include "base/log.h"

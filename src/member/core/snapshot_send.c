@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Prepares snapshots for lagging followers and for peers that resync a corrupt database
- * (integrity/db_replace.h), and reads old entries from the WAL.
+ * (integrity/corrupt_db_replace.h), and reads old entries from the WAL.
  *
  * A snapshot must show one consistent state while the member keeps applying. It is the newest view,
  * pinned once the file holds everything that was applied at the time of the request. A worker reads

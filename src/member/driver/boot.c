@@ -47,7 +47,7 @@ PRINTF_LIKE(3, 4) static int boot_fail(struct boot *b, int err, const char *fmt,
 }
 
 /* Maps corruption in the database file to ERR_DATABASE, which a resync can fix
- * (integrity/db_replace.h). */
+ * (integrity/corrupt_db_replace.h). */
 static int map_database_error(int err)
 {
     bool is_corruption = err == ERR_CORRUPT || err == ERR_CHECKSUM || err == ERR_TRUNCATED ||

@@ -13,7 +13,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/thread_role.h"
-#include "integrity/db_replace.h"
+#include "integrity/corrupt_db_replace.h"
 #include "net/http_request.h"
 #include "wire/kv.h"
 

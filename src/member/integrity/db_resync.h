@@ -8,13 +8,13 @@
  * connects. The peer sends its database like a snapshot, and it is verified completely before it is
  * used.
  *
- *     open the WAL -> listen -> request -> receive, verify -> close the port -> db_replace.h
+ *     open the WAL -> listen -> request -> receive, verify -> close the port -> corrupt_db_replace.h
  *
  * Raft does not run meanwhile, so the member neither votes nor acknowledges entries.
  *
  * The resync gives up after DB_RESYNC_WAIT_MS or five election timeouts, whichever is longer,
  * without a transfer, and requests at most DB_RESYNC_TRANSFERS_MAX transfers. After a failure, the
- * database is unchanged or as R2 of integrity/db_replace.h describes.
+ * database is unchanged or as R2 of integrity/corrupt_db_replace.h describes.
  *
  * Thread: main. See docs/operations.md, "A disk that damages"; sim/corruption.c;
  * test/e2e/db_resync_test.py.
@@ -32,7 +32,7 @@ struct db_resync_options {
     struct driver_config driver;      /* the directories, env and election_ms */
     struct peer_config peer;          /* the resync sets the IDs, URLs, directory and callbacks */
     struct net_server_options server; /* of the peer port */
-    bool repairs_without_quorum;      /* waives R4 of integrity/db_replace.h */
+    bool repairs_without_quorum;      /* waives R4 of integrity/corrupt_db_replace.h */
     /* Binds the peer URLs on `net`, with the transport's handlers. Errors go to `error`. */
     int (*listen)(const void *arg, struct net_server *net, const struct peer_transport *transport,
                   struct buf *error);

@@ -118,7 +118,7 @@ struct node_config {
     uint64_t corrupt_check_ms; /* see corruption_checker_options, also for the next field */
     uint64_t compact_hash_check_ms;
     uint64_t divergence_pause_ms; /* between divergence checks; 0 = default */
-    bool repairs_without_quorum;  /* waives R4 of integrity/db_replace.h */
+    bool repairs_without_quorum;  /* waives R4 of integrity/corrupt_db_replace.h */
     bool has_json_gateway;
     bool has_pprof;
     enum httpapi_console_mode console;

@@ -13,7 +13,7 @@
 
 #include "base/err.h"
 #include "base/gocompat.h"
-#include "config/yaml_value.h"
+#include "config/yaml_to_json.h"
 #include "config/flags.h"
 
 enum { KEY_BYTES_MAX = 256 };

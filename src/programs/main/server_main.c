@@ -17,7 +17,7 @@
 #include "cli/commit.h"
 #include "cli/compat_mode.h"
 #include "proxy/cmd.h"
-#include "main/server_error_hints.h"
+#include "main/command_line_hints.h"
 #include "main/backup_verify_main.h"
 #include "config/sources.h"
 #include "os/log_sink.h"

@@ -12,7 +12,7 @@
 
 #include "proxy/cmd.h"
 #include "base/strv.h"
-#include "proxy/targets.h"
+#include "proxy/gateway_targets.h"
 
 /* The same endpoints in two forms: as URLs, and as host:port with SRV priority and weight. */
 struct proxy_discovered {

@@ -22,7 +22,7 @@
 #ifndef PROXY_TCPPROXY_H
 #define PROXY_TCPPROXY_H
 
-#include "proxy/targets.h"
+#include "proxy/gateway_targets.h"
 
 enum {
     TCPPROXY_QUEUE_BYTES = 256 << 10,

@@ -1,4 +1,4 @@
-foreach name : ['object_name', 'time_marks', 'object_format', 'plan', 'db_builder', 'retention', 'timeline_origin', 'status', 'uploader_election']
+foreach name : ['object_name', 'time_marks', 'object_format', 'restore_plan', 'db_builder', 'retention', 'timeline_origin', 'status', 'uploader_election']
   test('backup_' + name, executable('backup_' + name + '_test', name + '_test.c',
     include_directories: inc, dependencies: [backup_dep, sim_dep, cmocka_dep]),
     protocol: 'exitcode', suite: 'unit', timeout: 120)

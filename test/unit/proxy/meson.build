@@ -1,4 +1,4 @@
-test('proxy_targets', executable('proxy_targets_test', 'targets_test.c', include_directories: inc,
+test('proxy_targets', executable('proxy_targets_test', 'gateway_targets_test.c', include_directories: inc,
   dependencies: [proxy_dep, cmocka_dep]), suite: 'unit')
 test('proxy_tcpproxy', executable('proxy_tcpproxy_test', 'tcpproxy_test.c', include_directories: inc,
   dependencies: [proxy_dep, sim_dep, cmocka_dep]), suite: 'unit')

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "config/yaml_value.h"
+#include "config/yaml_to_json.h"
 
 #include <math.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "backup/fingerprints.h"
+#include "backup/snapshot_fingerprints.h"
 
 #include "backup/change_log.h"
 #include "backup/restored_cluster.h"

@@ -5,8 +5,8 @@
  *
  * See test/e2e/user_messages_test.py.
  */
-#ifndef MAIN_SERVER_ERROR_HINTS_H
-#define MAIN_SERVER_ERROR_HINTS_H
+#ifndef MAIN_COMMAND_LINE_HINTS_H
+#define MAIN_COMMAND_LINE_HINTS_H
 
 #include "base/buf.h"
 

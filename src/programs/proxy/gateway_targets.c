@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proxy/targets.h"
+#include "proxy/gateway_targets.h"
 
 enum { ZERO_WEIGHT_ONE_IN = 100 };
 

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "base/prng.h"
-#include "proxy/targets.h"
+#include "proxy/gateway_targets.h"
 
 static struct prng prng;
 

@@ -7,10 +7,10 @@
  * share a 1 % chance.
  *
  * Ownership: the list owns its strings; a zeroed list is empty. Thread: any, one at a time.
- * See cli.md 1.10; test/unit/proxy/targets_test.c.
+ * See cli.md 1.10; test/unit/proxy/gateway_targets_test.c.
  */
-#ifndef PROXY_TARGETS_H
-#define PROXY_TARGETS_H
+#ifndef PROXY_GATEWAY_TARGETS_H
+#define PROXY_GATEWAY_TARGETS_H
 
 #include "env/env.h"
 

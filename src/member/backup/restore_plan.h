@@ -14,10 +14,10 @@
  *
  * Lists and plans own their arrays.
  * Thread: any. No I/O.
- * See docs/backup-format.md; test/unit/backup/plan_test.c.
+ * See docs/backup-format.md; test/unit/backup/restore_plan_test.c.
  */
-#ifndef BACKUP_PLAN_H
-#define BACKUP_PLAN_H
+#ifndef BACKUP_RESTORE_PLAN_H
+#define BACKUP_RESTORE_PLAN_H
 
 #include "backup/object_name.h"
 #include "backup/object_format.h"

@@ -22,8 +22,8 @@
  * Thread: one at a time, while no member runs on the directory. All functions block. See
  * storage-formats 4.4; sim/corruption.c; test/e2e/db_resync_test.py.
  */
-#ifndef INTEGRITY_DB_REPLACE_H
-#define INTEGRITY_DB_REPLACE_H
+#ifndef INTEGRITY_CORRUPT_DB_REPLACE_H
+#define INTEGRITY_CORRUPT_DB_REPLACE_H
 
 #include "driver/driver.h"
 #include "wal/wal.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "integrity/db_replace.h"
+#include "integrity/corrupt_db_replace.h"
 
 #include <inttypes.h>
 

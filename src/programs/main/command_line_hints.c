@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "main/server_error_hints.h"
+#include "main/command_line_hints.h"
 
 #include <string.h>
 

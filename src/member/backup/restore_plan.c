@@ -5,7 +5,7 @@
  * Invariant: whatever the listing contains, the applied parts of a returned plan lead from its base
  * backup to its revision without a gap.
  */
-#include "backup/plan.h"
+#include "backup/restore_plan.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -14,7 +14,7 @@
  */
 #include <inttypes.h>
 
-#include "backup/fingerprints.h"
+#include "backup/snapshot_fingerprints.h"
 #include "backup/internal.h"
 #include "base/err.h"
 #include "base/hex.h"

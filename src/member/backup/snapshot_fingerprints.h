@@ -10,8 +10,8 @@
  *
  * Thread: any. Saving and loading block on the disk.
  */
-#ifndef BACKUP_FINGERPRINTS_H
-#define BACKUP_FINGERPRINTS_H
+#ifndef BACKUP_SNAPSHOT_FINGERPRINTS_H
+#define BACKUP_SNAPSHOT_FINGERPRINTS_H
 
 #include "env/env.h"
 

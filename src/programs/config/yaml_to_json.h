@@ -10,8 +10,8 @@
  * Thread: any.
  * See test/unit/config/flags_test.c; test/fuzz/yaml_config_fuzz.c.
  */
-#ifndef CONFIG_YAML_VALUE_H
-#define CONFIG_YAML_VALUE_H
+#ifndef CONFIG_YAML_TO_JSON_H
+#define CONFIG_YAML_TO_JSON_H
 
 #include "base/arena.h"
 #include "base/buf.h"
