@@ -301,6 +301,8 @@ static void segment_done(struct env_job *job)
         uploader_put(s, name, m->object, on_segment_put);
         return;
     }
+    rcbuf_unref(m->object); /* set if only the encryption failed */
+    m->object = NULL;
     if (s->job_err == ERR_TOO_LARGE) {
         gap_record(s);
     } else {
