@@ -9,7 +9,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 from backup_encrypt_test import key_pair  # noqa: E402
-from backup_mount_test import start_with_backup  # noqa: E402
+from backup_serve_test import start_with_backup  # noqa: E402
 from backup_test import cluster  # noqa: E402
 from cairn_test import main  # noqa: E402
 
@@ -43,7 +43,7 @@ def test_the_clusters_repository_over_tls_and_encrypted(t):
 def test_both_tools_have_the_same_flags(t):
     def flags(tool, command):
         return set(re.findall(r'^ +(?:-\w, )?(--[\w-]+)', t.run([str(t.bin(tool)), 'backup', command, '--help'])[0], re.M))
-    for command in ('ls', 'log', 'get', 'check', 'restore', 'mount'):
+    for command in ('ls', 'log', 'get', 'check', 'restore', 'serve'):
         assert {'--backup-key'} <= flags('cairnutl', command) - {'--write-out', '--timeout'} <= flags('cairnctl', command), command
 
 

@@ -18,7 +18,7 @@ import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from backup_mount_test import start_with_backup  # noqa: E402
+from backup_serve_test import start_with_backup  # noqa: E402
 from backup_test import cluster, utl  # noqa: E402
 from cairn_test import HANG_S, ROOT, Skip, free_port, main, until  # noqa: E402
 from tiny_s3 import KEYS, TinyS3  # noqa: E402

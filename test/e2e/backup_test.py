@@ -157,16 +157,16 @@ def test_point_in_time_recovery(t):
     stamp = time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime(at + 1))
     for to, want in ((str(rev), 'before'), (stamp, 'before'), ('latest', '')):
         shutil.rmtree(m.data_dir)
-        restore_all(c, url, '--to', to, '--life', '1')
+        restore_all(c, url, '--to', to, '--timeline', '1')
         c.start()
         assert c.ctl('get', 'gone', '--print-value-only')[0].strip() == want, to
         assert c.ctl('get', 'stays', '--print-value-only')[0].strip() == ('old' if want else 'new')
         m.stop()
     file = t.dir / 'point.db'
-    utl(t, 'get', file, url, '--to', rev, '--life', '1')
+    utl(t, 'get', file, url, '--to', rev, '--timeline', '1')
     status = json.loads(t.run([str(t.bin('etcdutl')), 'snapshot', 'status', str(file), '-w', 'json'])[0])
     assert status['revision'] == rev, status
-    err = utl(t, 'get', t.dir / 'x.db', url, '--to', last + 100, '--life', '1', ok=False)
+    err = utl(t, 'get', t.dir / 'x.db', url, '--to', last + 100, '--timeline', '1', ok=False)
     assert err[2] != 0 and 'its newest recovery point is revision' in err[1], err
     assert not (t.dir / 'x.db').exists()
 

@@ -13,7 +13,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from backup_mount_test import start_with_backup  # noqa: E402
+from backup_serve_test import start_with_backup  # noqa: E402
 from backup_test import utl, wait_for_revision  # noqa: E402
 from cairn_test import HANG_S, free_port, main, until  # noqa: E402
 

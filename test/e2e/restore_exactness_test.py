@@ -141,10 +141,10 @@ def test_a_late_mount_does_not_mix_two_clusters(t):
     status_shows(s, 'unrelated')
     s.stop()
     assert list(contents(next(path.glob('0001-*'))).values()) == list(before.values())
-    assert '--life 1' in restore_error(t, url) and '--life 2' in restore_error(t, url)
+    assert '--timeline 1' in restore_error(t, url) and '--timeline 2' in restore_error(t, url)
     same = [f'same{i}' for i in range(5)]
-    assert keys(restored(t, url, '--life', '1')) == ['bootstrap', 'old', *same]
-    assert keys(restored(t, url, '--life', '2')) == ['bootstrap', 'later', 'new', *same]
+    assert keys(restored(t, url, '--timeline', '1')) == ['bootstrap', 'old', *same]
+    assert keys(restored(t, url, '--timeline', '2')) == ['bootstrap', 'later', 'new', *same]
 
 
 def test_two_running_clusters_with_one_id(t):
@@ -159,8 +159,8 @@ def test_two_running_clusters_with_one_id(t):
     a.stop()
     b.stop()
     assert 'unrelated' in restore_error(t, url)
-    assert keys(restored(t, url, '--life', '1')) == ['a1', 'a2']
-    assert keys(restored(t, url, '--life', '2')) == ['b1', 'b2']
+    assert keys(restored(t, url, '--timeline', '1')) == ['a1', 'a2']
+    assert keys(restored(t, url, '--timeline', '2')) == ['b1', 'b2']
 
 
 def test_a_drill_makes_latest_ambiguous(t):
@@ -175,7 +175,7 @@ def test_a_drill_makes_latest_ambiguous(t):
     s.ctl('put', 'b', 'value')
     s.stop()
     assert 'restore drill' in restore_error(t, url) and 'restore drill' in restore_error(t, url, '--to', first)
-    assert keys(restored(t, url, '--life', '1')) == ['a', 'b']
+    assert keys(restored(t, url, '--timeline', '1')) == ['a', 'b']
 
 
 def test_users_after_a_snapshot_restore_with_the_same_token(t):
@@ -277,7 +277,7 @@ def test_copied_and_empty_base_backups_are_rejected(t):
     shutil.copytree(oldest, copy / 'image' / (oldest.name[:20] + '20990101T000000Z' + oldest.name[36:]))
     shutil.copy(timeline / 'origin', copy)
     assert 'unrelated' in restore_error(t, url)
-    assert 'renamed or copied' in restore_error(t, url, '--life', '2')
+    assert 'renamed or copied' in restore_error(t, url, '--timeline', '2')
     shutil.rmtree(copy)
     real = contents(timeline)
     for i in range(4):

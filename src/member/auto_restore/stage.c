@@ -318,7 +318,7 @@ static int timeline_choose(struct auto_restore *ar, size_t *out)
     int err =
         backup_timeline_choose(ar->timelines, ar->timeline_count, ar->timeline, out, ar->error);
     if (err != 0) {
-        buf_append_cstr(ar->error, "; --life 2 is ETCD_RESTORE=2:latest here");
+        buf_append_cstr(ar->error, "; --timeline 2 is ETCD_RESTORE=2:latest here");
         return err;
     }
     ar->end_at_download = ar->last_end = ar->timelines[*out];

@@ -118,7 +118,7 @@ static void timelines_describe(const struct backup_timeline_info *timelines, siz
 {
     for (size_t i = 0; i < count; i++) {
         if (timelines[i].revision > 0) {
-            buf_printf(error, "; --life %" PRIu32 " ends at ", timelines[i].timeline.number);
+            buf_printf(error, "; --timeline %" PRIu32 " ends at ", timelines[i].timeline.number);
             backup_point_describe(error, timelines[i].revision, timelines[i].time_s);
         }
     }

@@ -72,6 +72,11 @@ const struct cli_cmd *cli_sub_next(const struct cli_app *app, const struct cli_c
     return skip_unavailable(app, sub + 1);
 }
 
+static bool is_old_name(const struct cli_cmd *cmd, struct slice name)
+{
+    return cmd->old_name != NULL && slice_equal_cstr(name, cmd->old_name);
+}
+
 const struct cli_cmd *cli_sub_find(const struct cli_app *app, const struct cli_cmd *cmd,
                                    struct slice name)
 {
@@ -79,7 +84,7 @@ const struct cli_cmd *cli_sub_find(const struct cli_app *app, const struct cli_c
     size_t matches = 0;
     for (const struct cli_cmd *c = cli_sub_first(app, cmd); c != NULL; c = cli_sub_next(app, c)) {
         struct slice full = slice_make(c->use, cli_name_len(c));
-        if (slice_equal(full, name)) {
+        if (slice_equal(full, name) || is_old_name(c, name)) {
             return c;
         }
         if (slice_has_prefix(full, name) && !c->is_hidden) {
@@ -217,6 +222,10 @@ int cli_find(struct cli_ctx *ctx, const struct slice *args, size_t count, struct
             gocompat_quote(error, slice_cstr(ctx->app->name));
             suggest(ctx->app, rest[at], error);
             return ERR_NOT_FOUND;
+        }
+        if (is_old_name(sub, rest[at])) {
+            buf_printf(&ctx->err, "Warning: command \"%s\" is deprecated; use \"%.*s\"\n",
+                       sub->old_name, (int)cli_name_len(sub), sub->use);
         }
         memmove(rest + at, rest + at + 1, (count - at - 1) * sizeof(*rest));
         count--;

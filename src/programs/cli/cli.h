@@ -48,7 +48,8 @@ struct cli_flag {
     const char *help;
     bool is_required;
     bool is_hidden;
-    const char *choices; /* space-separated values for completion; currently unused */
+    const char *choices;  /* space-separated values for completion; currently unused */
+    const char *old_name; /* hidden alias that is accepted with a warning, or NULL */
 };
 
 struct cli_ctx;
@@ -71,6 +72,7 @@ struct cli_cmd {
     const struct cli_cmd *subs;        /* subcommands; terminated by a NULL `use` */
     int (*run)(struct cli_ctx *ctx);   /* NULL if the command only groups subcommands */
     const void *user_data;             /* for use by `run` */
+    const char *old_name;              /* hidden alias that is accepted with a warning, or NULL */
     enum cli_args args;
     bool is_hidden;        /* omitted from help */
     bool is_cairn_only;    /* does not exist under etcd's program names */
@@ -143,7 +145,8 @@ void cli_deinit(struct cli_ctx *ctx);
 /* Parses `args`, which exclude the program name.
  *
  * Returns true if the caller should run cli_cmd_of(ctx)->run(ctx). Returns false after help or a
- * usage error; the caller then prints `ctx->out` and `ctx->err` and exits with `*out_rc`. */
+ * usage error; the caller then prints `ctx->out` and `ctx->err` and exits with `*out_rc`.
+ * After true, `ctx->err` holds deprecation warnings, which the caller prints first. */
 bool cli_parse(struct cli_ctx *ctx, const struct slice *args, size_t count, int *out_rc);
 
 /* Returns the parsed command. */

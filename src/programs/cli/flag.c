@@ -36,8 +36,9 @@ static void flag_match(void *arg, const struct cli_flag *f, bool is_inherited)
 {
     struct flag_search *s = arg;
     (void)is_inherited;
-    bool is_match =
-        s->shorthand != 0 ? f->shorthand == s->shorthand : slice_equal_cstr(s->name, f->name);
+    bool is_old_name = f->old_name != NULL && slice_equal_cstr(s->name, f->old_name);
+    bool is_match = s->shorthand != 0 ? f->shorthand == s->shorthand
+                                      : is_old_name || slice_equal_cstr(s->name, f->name);
     if (is_match && s->found == NULL) {
         s->found = f;
     }
@@ -320,6 +321,9 @@ static int parse_long(struct cli_ctx *ctx, const struct slice *args, size_t coun
         buf_append_cstr(error, "unknown flag: --");
         buf_append_slice(error, name);
         return ERR_INVALID;
+    }
+    if (!slice_equal_cstr(name, f->name)) {
+        buf_printf(&ctx->err, "Warning: --%s is deprecated; use --%s\n", f->old_name, f->name);
     }
     if (equals == NULL && cli_flag_is_boolean(f)) {
         value = SLICE_LIT("true");

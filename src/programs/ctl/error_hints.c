@@ -190,7 +190,7 @@ static const struct {
     {ERR_RPC_COMPACTED,
      "  That revision is forgotten already. A read without --rev gets the newest; "
      "a backup may\n"
-     "  have the old one: `cairnutl backup mount --help`\n"},
+     "  have the old one: `cairnutl backup serve --help`\n"},
     {ERR_RPC_LEARNER_NOT_READY, "  It is still copying the data, or does not run: its log says "
                                 "which. Then ask again.\n"},
 };

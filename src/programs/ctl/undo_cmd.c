@@ -20,7 +20,7 @@
 enum { PAGE_KEYS = 256, OUT_BYTES = 64 << 10 };
 
 #define POINT_FLAGS                                                                                \
-    {"life", 0, CLI_UINT32, NULL, "number of the history, when the store has more than one"},      \
+    BACKUP_CMD_TIMELINE_FLAG,                                                                      \
         {"dir", 0, CLI_STRING, "backup-undo.tmp",                                                  \
          "folder to make for a copy of the database; removed again"},                              \
     {                                                                                              \

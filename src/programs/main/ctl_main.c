@@ -98,6 +98,8 @@ static int run_cli(struct env *env, int argc, char **argv)
     c.printer.err = &c.err;
     cli.user = &c;
     if (cli_parse(&cli, args, count, &rc)) {
+        (void)!os_write(OS_STDERR, buf_slice(&cli.err)); /* deprecation warnings */
+        buf_clear(&cli.err);
         rc = run(&c, &cli);
     } else {
         buf_append_slice(&c.out, buf_slice(&cli.out));

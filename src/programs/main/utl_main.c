@@ -76,6 +76,8 @@ static int run_cli(struct env *env, int argc, char **argv)
     cli_failure_init(&u.fail);
     cli.user = &u;
     if (cli_parse(&cli, args, count, &rc)) {
+        (void)!os_write(OS_STDERR, buf_slice(&cli.err)); /* deprecation warnings */
+        buf_clear(&cli.err);
         rc = cli_cmd_of(&cli)->run(&cli);
     }
     write_all(&u, rc);

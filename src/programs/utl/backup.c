@@ -31,26 +31,26 @@ const struct cli_flag utl_backup_flags[] = {
 
 const struct cli_flag utl_backup_get_flags[] = {
     {"to", 0, CLI_STRING, "latest", BACKUP_CMD_TO_HELP},
-    {"life", 0, CLI_UINT32, NULL, "number of the history, when the store has more than one"},
+    BACKUP_CMD_TIMELINE_FLAG,
     {"without-auth", 0, CLI_BOOL, NULL, "switch authentication off in the file"},
     {.name = NULL},
 };
 
 const struct cli_flag utl_backup_log_flags[] = {
-    {"life", 0, CLI_UINT32, NULL, "number of the history, when the store has more than one"},
+    BACKUP_CMD_TIMELINE_FLAG,
     {"limit", 0, CLI_INT, "20", "so many versions at most"},
     {.name = NULL},
 };
 
 const struct cli_flag utl_backup_check_flags[] = {
-    {"life", 0, CLI_UINT32, NULL, "number of the history, when the store has more than one"},
+    BACKUP_CMD_TIMELINE_FLAG,
     {"file", 0, CLI_STRING, "backup-check.tmp", "file to build; removed again"},
     {.name = NULL},
 };
 
 const struct cli_flag utl_backup_restore_flags[] = {
     {"to", 0, CLI_STRING, "latest", BACKUP_CMD_TO_HELP},
-    {"life", 0, CLI_UINT32, NULL, "number of the history, when the store has more than one"},
+    BACKUP_CMD_TIMELINE_FLAG,
     {"name", 0, CLI_STRING, NULL, "name of this member", .is_required = true},
     {"data-dir", 0, CLI_STRING, NULL, "data directory to make (default: <name>.etcd)"},
     {"wal-dir", 0, CLI_STRING, NULL, "directory of the log (default: inside the data directory)"},

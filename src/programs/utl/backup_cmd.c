@@ -149,7 +149,7 @@ int backup_cmd_open(struct backup_cmd *c, size_t url_arg_index)
 
 int backup_cmd_choose_timeline(struct backup_cmd *c)
 {
-    uint32_t number = (uint32_t)cli_number(c->ctx, "life");
+    uint32_t number = (uint32_t)cli_number(c->ctx, "timeline");
     return backup_timeline_choose(c->timelines, c->timeline_count, number, &c->chosen, c->error);
 }
 
@@ -161,7 +161,7 @@ int backup_cmd_fetch_point(struct backup_cmd *c, const char *path, struct backup
         buf_append_cstr(c->error, ", or as a relative time such as -10m");
     }
     err = err != 0 ? err : backup_cmd_choose_timeline(c);
-    if (err == 0 && cli_number(c->ctx, "life") == 0) {
+    if (err == 0 && cli_number(c->ctx, "timeline") == 0) {
         err = backup_timeline_for_target(c->timelines, c->timeline_count, target, &c->chosen,
                                          c->error);
     }

@@ -4,7 +4,7 @@
  * point.
  *
  * The URL is an argument or comes from CAIRN_BACKUP_TO or ETCD_BACKUP_TO. Credentials come from the
- * same environment variables as a member's. --to selects the recovery point and --life the
+ * same environment variables as a member's. --to selects the recovery point and --timeline the
  * timeline.
  *
  * The caller zeroes a struct backup_cmd and sets env, ctx, out and why. It calls backup_cmd_close
@@ -28,6 +28,12 @@
     {"allow-plaintext", 0, CLI_BOOL, NULL, "with --backup-key, accept plaintext objects too"}
 /* clang-format on */
 
+#define BACKUP_CMD_TIMELINE_FLAG                                                                   \
+    {                                                                                              \
+        "timeline", 0, CLI_UINT32, NULL,                                                           \
+            "timeline number, as listed by `backup ls`; omit it to select one automatically",      \
+            .old_name = "life"                                                                     \
+    }
 #define BACKUP_CMD_TO_HELP "revision, time as 2026-12-19T22:44:03Z, or relative time as -10m"
 
 struct backup_cmd {
@@ -54,9 +60,9 @@ MUST_USE int backup_cmd_resolve_time(struct env *env, struct cli_ctx *ctx, struc
  * `url_arg_index`, if present. Returns ERR_INVALID if there is no URL, or the error of a key file
  * or the repository. */
 MUST_USE int backup_cmd_open(struct backup_cmd *c, size_t url_arg_index);
-/* Sets c->chosen to the timeline that --life selects. Errors: those of backup_timeline_choose. */
+/* Sets c->chosen to the timeline that --timeline selects. Errors: those of backup_timeline_choose. */
 MUST_USE int backup_cmd_choose_timeline(struct backup_cmd *c);
-/* Restores the recovery point that --to and --life select to a new database file at `path`. Errors:
+/* Restores the recovery point that --to and --timeline select to a new database file at `path`. Errors:
  * ERR_INVALID for a bad --to, or those of choosing the timeline and of backup_fetch_point. */
 MUST_USE int backup_cmd_fetch_point(struct backup_cmd *c, const char *path,
                                     struct backup_point *out);

@@ -31,7 +31,7 @@ extern const struct cli_flag utl_backup_check_flags[];
 extern const struct cli_flag utl_backup_get_flags[];
 extern const struct cli_flag utl_backup_log_flags[];
 extern const struct cli_flag utl_backup_restore_flags[];
-extern const struct cli_flag utl_backup_mount_flags[];
+extern const struct cli_flag utl_backup_serve_flags[];
 extern const struct cli_flag utl_recover_flags[];
 
 /* `snapshot status`: checks a snapshot file and prints its hash, revision and size. */
@@ -50,8 +50,8 @@ int utl_run_backup_get(struct cli_ctx *ctx);
 int utl_run_backup_log(struct cli_ctx *ctx);
 /* `backup restore`: creates a data directory from a recovery point. */
 int utl_run_backup_restore(struct cli_ctx *ctx);
-/* `backup mount`: serves a recovery point read-only until SIGINT or SIGTERM. */
-int utl_run_backup_mount(struct cli_ctx *ctx);
+/* `backup serve`: serves a recovery point read-only until SIGINT or SIGTERM. */
+int utl_run_backup_serve(struct cli_ctx *ctx);
 /* `recover`: inspects a stopped member, or writes all of its data as a snapshot. */
 int utl_run_recover(struct cli_ctx *ctx);
 /* `hashkv`: prints the hash of the key history in a database file. */

@@ -33,7 +33,7 @@ static struct {
 struct trial {
     struct model_world *w;
     struct model_copy *copy;
-    uint32_t number; /* --life, or 0 */
+    uint32_t number; /* --timeline, or 0 */
     struct backup_target target;
     /* The result. */
     int err;
@@ -83,7 +83,7 @@ static void trial_fail(struct trial *t, const char *what)
     char time[BACKUP_RFC3339_BYTES];
     backup_time_rfc3339(t->target.at, time);
     fail_msg("BROKEN seed %" PRIu64 ": %s; kind %d at %" PRId64
-             " (%s), --life %u, timeline %u, got "
+             " (%s), --timeline %u, timeline %u, got "
              "revision %" PRId64 ": %s",
              t->w->seed, what, t->target.kind, t->target.at, time, t->number, t->timeline,
              t->got.revision, buf_cstr(&t->why));

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests `cairnutl backup mount`: it serves a recovery point read-only to any client and leaves no files behind."""
+"""Tests `cairnutl backup serve`: it serves a recovery point read-only to any client and leaves no files behind."""
 import http.client
 import pathlib
 import re
@@ -26,14 +26,14 @@ def start_with_backup(t):
     return s, url
 
 
-class Mount:
-    """A running `backup mount` process."""
+class BackupServer:
+    """A running `backup serve` process."""
 
-    def __init__(self, t, url, *args, wait=True):
+    def __init__(self, t, url, *args, wait=True, command='serve'):
         self.t, self.port, self.path = t, free_port(), t.dir / f'mount-{free_port()}.log'
         with open(self.path, 'wb') as log:
             self.process = subprocess.Popen(
-                [t.bin('cairnutl'), 'backup', 'mount', url, '--listen', f'127.0.0.1:{self.port}', *map(str, args)],
+                [t.bin('cairnutl'), 'backup', command, url, '--listen', f'127.0.0.1:{self.port}', *map(str, args)],
                 stdout=log, stderr=log, cwd=t.dir)
         t.processes.append(self.process)
         if wait:
@@ -62,7 +62,7 @@ def test_every_revision_can_be_read(t):
     s.ctl('del', 'a')
     last = s.json('put', 'b', '1')['header']['revision']
     wait_for_revision(t, url, last)
-    m = Mount(t, url, '--to', revs[3])
+    m = BackupServer(t, url, '--to', revs[3])
     assert m.value('a') == '3'
     for i, rev in enumerate(revs[:4]):
         assert m.value('a', f'--rev={rev}') == str(i)
@@ -90,22 +90,22 @@ def test_cleanup_removes_only_its_own_files(t):
     s, url = start_with_backup(t)
     wait_for_revision(t, url, s.json('put', 'a', '1')['header']['revision'])
     s.stop()
-    m = Mount(t, url)
-    err = utl(t, 'mount', url, '--listen', f'127.0.0.1:{free_port()}', ok=False)
+    m = BackupServer(t, url)
+    err = utl(t, 'serve', url, '--listen', f'127.0.0.1:{free_port()}', ok=False)
     assert err[2] != 0 and 'another command works in' in err[1], err
-    err = utl(t, 'mount', url, '--listen', f'127.0.0.1:{m.port}', '--dir', 'other', ok=False)
+    err = utl(t, 'serve', url, '--listen', f'127.0.0.1:{m.port}', '--dir', 'other', ok=False)
     assert err[2] != 0 and 'address already in use' in err[1] and not (t.dir / 'other').exists(), err
     m.end(signal.SIGKILL)
     assert (t.dir / 'backup-mount.tmp/copy').exists()
     (t.dir / 'backup-mount.tmp/mine').write_text('x')  # an unrelated file in the scratch directory
-    m = Mount(t, url)
+    m = BackupServer(t, url)
     assert m.value('a') == '1'
     assert m.end(signal.SIGTERM) == 0
     assert [p.name for p in (t.dir / 'backup-mount.tmp').iterdir()] == ['mine']
     (t.dir / 'full').mkdir()
     (t.dir / 'full/copy').mkdir()
     (t.dir / 'full/copy/precious').write_text('x')
-    err = utl(t, 'mount', url, '--listen', f'127.0.0.1:{free_port()}', '--dir', 'full', ok=False)
+    err = utl(t, 'serve', url, '--listen', f'127.0.0.1:{free_port()}', '--dir', 'full', ok=False)
     assert err[2] != 0 and 'is there already' in err[1] and (t.dir / 'full/copy/precious').exists(), err
 
 
@@ -117,14 +117,29 @@ def test_uses_the_users_of_the_recovery_point(t):
     s.ctl('auth', 'enable')
     s.ctl('--user', 'root:old', 'put', 'a', '2')
     s.stop()
-    m = Mount(t, url)
+    m = BackupServer(t, url)
     assert 'user name is empty' in m.ctl('get', 'a', ok=False)[1]
     assert m.ctl('--user', 'root:old', 'get', 'a', '--print-value-only')[0].strip() == '2'
     assert 'root' in m.ctl('--user', 'root:old', 'user', 'list')[0]
     m.end()
-    m = Mount(t, url, '--without-auth')
+    m = BackupServer(t, url, '--without-auth')
     assert m.value('a') == '2'
     m.end()
+
+
+def test_old_names_are_hidden_aliases(t):
+    s, url = start_with_backup(t)
+    wait_for_revision(t, url, s.json('put', 'a', '1')['header']['revision'])
+    for command, flag, is_old in (('serve', '--timeline', False), ('mount', '--life', True)):
+        m = BackupServer(t, url, flag, 1, command=command)
+        assert m.value('a') == '1'
+        for warning in ('command "mount" is deprecated; use "serve"', '--life is deprecated; use --timeline'):
+            assert m.output().count(warning) == is_old, m.output()
+        assert m.end() == 0
+        _, err, rc = s.ctl('backup', 'get', 'x.db', f'{flag}=7', ok=False)
+        assert rc != 0 and '--timeline 1 ends at' in err and ('deprecated' in err) == is_old, err
+    assert not re.search(r'\bmount\b', s.ctl('backup', '--help')[0])
+    assert '--life' not in s.ctl('backup', 'serve', '--help')[0]
 
 
 def test_closed_by_default(t):
@@ -132,7 +147,7 @@ def test_closed_by_default(t):
     s.ctl('put', 'a', 'secret')
     s.ctl('backup', 'wait')
     with open(t.dir / 'mount.log', 'wb') as log:
-        p = subprocess.Popen([t.bin('cairnctl'), '--endpoints', s.endpoint, 'backup', 'mount'], stdout=log, stderr=log, cwd=t.dir)
+        p = subprocess.Popen([t.bin('cairnctl'), '--endpoints', s.endpoint, 'backup', 'serve'], stdout=log, stderr=log, cwd=t.dir)
     t.processes.append(p)
     endpoint = until('serving', lambda: re.search(r'ETCDCTL_ENDPOINTS=(unix://(\S+))', (t.dir / 'mount.log').read_text()))
     assert t.run([str(t.bin('cairnctl')), '--endpoints', endpoint[1], 'get', 'a'])[0] == 'a\nsecret\n'
@@ -148,7 +163,7 @@ def test_closed_by_default(t):
 def test_other_web_pages_cannot_read_it(t):
     s, url = start_with_backup(t)
     s.stop()
-    m = Mount(t, url)
+    m = BackupServer(t, url)
 
     def post(**headers):
         c = http.client.HTTPConnection('127.0.0.1', m.port, timeout=HANG_S)
@@ -169,7 +184,7 @@ def test_bad_input(t):
                        ([f'file://{t.dir}/missing'], 'missing')):
         if '--listen' not in args:
             args = [*args, '--listen', f'127.0.0.1:{free_port()}']
-        out, err, rc = utl(t, 'mount', *args, ok=False)
+        out, err, rc = utl(t, 'serve', *args, ok=False)
         assert rc != 0 and text in err, (args, out, err, rc)
         assert not (t.dir / 'backup-mount.tmp').exists(), args
     log = utl(t, 'log', 'a', url)[0]

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `backup mount`: serves a recovery point read-only to ordinary clients.
+ * `backup serve`: serves a recovery point read-only to ordinary clients.
  *
  * A user can thus inspect an earlier state with the usual tools and without a spare machine. The
  * recovery point becomes the data directory of a single-member cluster, with every version since
@@ -15,7 +15,7 @@
  * The copy is in a temporary directory (utl/tmpdir.h). SIGINT or SIGTERM stops the member. Before
  * the member starts, they remove the copy and end the program.
  *
- * See test/e2e/backup_mount_test.py.
+ * See test/e2e/backup_serve_test.py.
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -38,9 +38,9 @@
 enum { HEARTBEAT_MS = 100, ELECTION_MS = 1000, TIMEOUT_MS = 7000, SEGMENT_BYTES = 1 << 20 };
 enum { SOCKET_PATH_BYTES_MAX = 100 }; /* sockaddr_un has 108 */
 
-const struct cli_flag utl_backup_mount_flags[] = {
+const struct cli_flag utl_backup_serve_flags[] = {
     {"to", 0, CLI_STRING, "latest", BACKUP_CMD_TO_HELP},
-    {"life", 0, CLI_UINT32, NULL, "number of the history, when the store has more than one"},
+    BACKUP_CMD_TIMELINE_FLAG,
     {"listen", 0, CLI_STRING, NULL,
      "serve on this TCP address instead of a private socket, as 127.0.0.1:12379; every user who "
      "can "
@@ -52,7 +52,7 @@ const struct cli_flag utl_backup_mount_flags[] = {
     {.name = NULL},
 };
 
-struct mount {
+struct backup_server {
     struct backup_cmd cmd;
     struct tmpdir copy;
     struct node_config config;
@@ -65,12 +65,12 @@ struct mount {
     struct buf member_error; /* the member's error, if it failed */
 };
 
-static bool has_console(const struct mount *m)
+static bool has_console(const struct backup_server *m)
 {
     return url_is_local(m->url) && !url_is_unix(m->url);
 }
 
-static void print_instructions(struct mount *m)
+static void print_instructions(struct backup_server *m)
 {
     char time[BACKUP_RFC3339_BYTES];
     struct buf out = BUF_INIT;
@@ -99,7 +99,7 @@ static void on_serving(void *arg)
 
 static void on_fatal(void *arg, int err, const char *text)
 {
-    struct mount *m = arg;
+    struct backup_server *m = arg;
     (void)err;
     buf_clear(&m->member_error);
     buf_append_cstr(&m->member_error, text);
@@ -107,14 +107,14 @@ static void on_fatal(void *arg, int err, const char *text)
 
 static void on_ended(void *arg)
 {
-    struct mount *m = arg;
+    struct backup_server *m = arg;
     os_loop_stop(m->cmd.env);
 }
 
 static const struct node_events events = {
     .on_serving = on_serving, .on_fatal = on_fatal, .on_ended = on_ended};
 
-static void configure(struct mount *m)
+static void configure(struct backup_server *m)
 {
     m->config = (struct node_config){
         .env = m->cmd.env,
@@ -147,18 +147,18 @@ static void configure(struct mount *m)
 
 static void on_signal(void *arg, int signo)
 {
-    struct mount *m = arg;
+    struct backup_server *m = arg;
     (void)signo;
     node_stop(m->member);
 }
 
-static int signals_watch(struct mount *m)
+static int signals_watch(struct backup_server *m)
 {
     int err = os_signal_watch(m->cmd.env, SIGINT, on_signal, m);
     return err != 0 ? err : os_signal_watch(m->cmd.env, SIGTERM, on_signal, m);
 }
 
-static int serve(struct mount *m)
+static int serve(struct backup_server *m)
 {
     int err = node_open(&m->config, &m->member, &m->member_error);
     if (err != 0) {
@@ -177,7 +177,7 @@ static int serve(struct mount *m)
 
 /* ---- data directory and address ---- */
 
-static int directory_create(struct mount *m)
+static int directory_create(struct backup_server *m)
 {
     char *file = tmpdir_path(&m->copy, "point.db");
     int err = backup_cmd_fetch_point(&m->cmd, file, &m->point);
@@ -204,7 +204,7 @@ static int directory_create(struct mount *m)
 
 /* Chooses the socket's URL. The path is absolute if that fits into a socket address and a URL, so
  * that it works from any directory. */
-static int socket_choose(struct mount *m)
+static int socket_choose(struct backup_server *m)
 {
     char *path = tmpdir_path(&m->copy, "socket");
     char *cwd = path[0] == '/' ? NULL : os_getcwd();
@@ -231,7 +231,7 @@ static int socket_choose(struct mount *m)
 }
 
 /* Restricts the Host header to prevent DNS rebinding. */
-static void hosts_allow(struct mount *m)
+static void hosts_allow(struct backup_server *m)
 {
     struct slice host = url_address(m->url);
     host.len = (size_t)((const uint8_t *)memrchr(host.data, ':', host.len) - host.data);
@@ -242,7 +242,7 @@ static void hosts_allow(struct mount *m)
     strv_add(&m->origins, slice_cstr(m->url));
 }
 
-static int address_check(struct mount *m)
+static int address_check(struct backup_server *m)
 {
     struct buf url = BUF_INIT;
     struct buf normalized = BUF_INIT;
@@ -273,7 +273,7 @@ static int address_check(struct mount *m)
 
 /* ---- the command ---- */
 
-static int run(struct mount *m)
+static int run(struct backup_server *m)
 {
     struct cli_ctx *ctx = m->cmd.ctx;
     const char *dir = cli_cstr(ctx, cli_text(ctx, "dir"));
@@ -292,10 +292,10 @@ static int run(struct mount *m)
     return err != 0 ? err : serve(m);
 }
 
-int utl_run_backup_mount(struct cli_ctx *ctx)
+int utl_run_backup_serve(struct cli_ctx *ctx)
 {
     struct utl *u = ctx->user;
-    struct mount m = {.cmd = {.ctx = ctx, .out = &u->out, .error = &u->fail.text}};
+    struct backup_server m = {.cmd = {.ctx = ctx, .out = &u->out, .error = &u->fail.text}};
     /* a member needs an env with its own threads */
     if (os_env_create(NULL, &m.cmd.env) != 0) {
         return cli_fail(&u->fail, CLI_RC_ERROR, "cannot start the event loop");
