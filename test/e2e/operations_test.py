@@ -38,7 +38,7 @@ def version():
 
 
 def test_every_section_is_known(t):
-    documented = {b.section for b in operations.read()}
+    documented = {b.section for b in operations.read_old_page()}
     assert documented == set(SECTIONS), f'sections with commands: {sorted(documented)}, known: {sorted(SECTIONS)}'
     for test in set(SECTIONS.values()) - {'every test', 'interop'}:
         assert test in globals(), test

@@ -1,5 +1,10 @@
-"""Parses the command blocks of docs/operations.md and runs them on simulated machines."""
+"""Parses the command blocks in docs/get-started and docs/how-to, and runs them on simulated machines.
+
+A block that opens with ```sh title="admin" (or m1 to m4, or all) runs on that machine. A test declares its pages with
+@covers(). An `sh` block without a title is not run, and must be declared with not_run().
+"""
 import collections
+import functools
 import os
 import pathlib
 import re
@@ -10,32 +15,102 @@ import time
 from cairn_test import ROOT
 from machines import ADDRESSES, ADMIN, Site
 
-PAGE = ROOT / 'docs' / 'operations.md'
+DOCS = ROOT / 'docs'
+DIRECTORIES = ('get-started', 'how-to')
+INSTALL = 'get-started/install.md'
+CLUSTER = 'get-started/tls-cluster.md'
 MEMBERS = ('m1', 'm2', 'm3')
 HANG_S = 120
 
-Block = collections.namedtuple('Block', 'section number mark text')
+# page: path below docs/. section: the nearest heading above the block. number: index among the page's `sh` blocks.
+# mark: the title, or None.
+Block = collections.namedtuple('Block', 'page section number mark text')
+
+_executed = set()  # (page, number) of the blocks that the current test has run
+_covered = set()  # (page, heading or None), from covers()
+_excused = {}  # (page, heading) -> number of untitled blocks, from not_run()
 
 
-def read(path=PAGE):
-    """Returns all shell blocks in order. Each belongs to the heading above it and is marked with the machine that
-    runs it.
+def read(page):
+    """Returns the `sh` blocks of a page in order, without the indentation of their list item."""
+    blocks, section, opening, lines = [], '', None, []
+    for line in (DOCS / page).read_text().splitlines():
+        fence = re.fullmatch(r'( *)```(.*)', line)
+        if opening is None and fence:
+            opening, lines = fence, []
+        elif opening is None and line.startswith('#'):
+            section = line.lstrip('#').strip()
+        elif opening is not None and fence:
+            shell = re.fullmatch(r'sh(?: title="(all|admin|m[1-4])")?', opening[2])
+            assert shell or opening[2].split(' ')[0] in ('text', 'json', 'yaml', 'ini', 'mermaid'), \
+                f'{page}, "{section}": unknown language or title: {opening[0]}'
+            if shell:
+                blocks.append(Block(page, section, len(blocks), shell[1], '\n'.join(lines)))
+            opening = None
+        elif opening is not None:
+            lines.append(line.removeprefix(opening[1]))
+    assert opening is None, f'{page}, "{section}": unterminated block'
+    return blocks
+
+
+def titled(page, heading=None):
+    """Returns the titled blocks of a page, or of one of its sections."""
+    return [b for b in read(page) if b.mark and heading in (None, b.section)]
+
+
+def covers(*parts):
+    """Decorates a test that runs every titled block of `parts`, and fails it if it omits one.
+
+    A part is a page, or a pair (page, heading).
     """
+    parts = [(part, None) if isinstance(part, str) else part for part in parts]
+    _covered.update(parts)
+
+    def decorate(test):
+        @functools.wraps(test)
+        def checked(t):
+            _executed.clear()
+            test(t)
+            for part in parts:
+                assert titled(*part), f'{part} has no titled blocks'
+                omitted = [b for b in titled(*part) if (b.page, b.number) not in _executed]
+                assert not omitted, f'the test did not run {omitted}'
+        return checked
+    return decorate
+
+
+def not_run(page, heading, reason, count=1):
+    """Declares that a section has `count` untitled `sh` blocks, which no test can run for `reason`."""
+    assert reason
+    _excused[page, heading] = count
+
+
+def untested():
+    """Returns a message for each block that neither covers() nor not_run() accounts for, and for each outdated
+    not_run(). The caller must have imported all test files that use them.
+    """
+    pages = sorted(str(p.relative_to(DOCS)) for d in DIRECTORIES for p in (DOCS / d).glob('*.md'))
+    blocks = [b for page in pages for b in read(page)]
+    problems = [f'{b.page}, "{b.section}": no test runs block {b.number + 1}' for b in blocks
+                if b.mark and not {(b.page, None), (b.page, b.section)} & _covered]
+    untitled = collections.Counter((b.page, b.section) for b in blocks if not b.mark)
+    return problems + [f'{key}: {untitled[key]} untitled blocks, but not_run() lists {_excused.get(key, 0)}'
+                       for key in sorted({*untitled, *_excused}) if untitled[key] != _excused.get(key, 0)]
+
+
+def read_old_page():
+    """Returns the blocks of docs/operations.md."""
     blocks, section, mark, lines = [], '', None, []
-    for line in pathlib.Path(path).read_text().splitlines():
+    for line in (DOCS / 'operations.md').read_text().splitlines():
         if mark is None and line.startswith('#'):
             section = line.lstrip('#').strip()
         elif mark is None and line.startswith('```'):
-            m = re.fullmatch(r'```sh (all|admin|m[1-4])', line)
-            assert m, f'{section}: a block must be marked with where it runs: {line}'
-            mark, lines = m.group(1), []
+            mark, lines = line.split()[1], []
         elif mark is not None and line.startswith('```'):
-            number = sum(b.section == section for b in blocks)
-            blocks.append(Block(section, number, mark, '\n'.join(lines)))
+            blocks.append(Block('operations.md', section, len(blocks), mark, '\n'.join(lines)))
             mark = None
         elif mark is not None:
             lines.append(line)
-    assert mark is None, f'{section}: unterminated code block'
     return blocks
 
 
@@ -79,29 +154,37 @@ def configured(t, install):
 
 
 class Run:
-    """Runs the document on a Site. `members` are the machines that the mark `all` selects. `install` holds the
+    """Runs command blocks on a Site. `members` are the machines that the mark `all` selects. `install` holds the
     arguments of `make install`.
     """
 
     def __init__(self, t, names=MEMBERS, install='PREFIX=/usr', **site):
         self.t = t
-        self.blocks = read()
         self.site = Site(t, names, over_repo=configured(t, install) if os.getuid() == 0 else None, **site)
         self.members = list(names)
-        self.prelude = next(b for b in self.blocks if b.section == 'Operations').text
+        self.prelude = self.blocks(CLUSTER, 1, 'Configure the client')[0]
+
+    @staticmethod
+    def blocks(page, count, heading=None):
+        """Returns the titled blocks of a page or of one section. Asserts their number, so that the test notices
+        changes to the page.
+        """
+        blocks = titled(page, heading)
+        assert len(blocks) == count, f'{page}, {heading}: {len(blocks)} blocks, but the test expects {count}: {blocks}'
+        return blocks
 
     def section(self, title, count):
         """Returns the blocks of the section, and asserts their number so that the test notices changes to the
         document.
         """
-        blocks = [b for b in self.blocks if b.section == title]
+        blocks = [b for b in read_old_page() if b.section == title]
         assert len(blocks) == count, f'"{title}" has {len(blocks)} blocks, the test expects {count}: {blocks}'
         return blocks
 
     def at(self, name, text, ok=True, cwd='/srv'):
-        """Runs shell commands on a machine. On the admin machine, the document's first block runs before them."""
+        """Runs shell commands on a machine. On the admin machine, the client's variables are set first."""
         if name == ADMIN:
-            text = f'{self.prelude}\n{text}'
+            text = f'{self.prelude.text}\n{text}'
         return self.site[name].sh(text, ok=ok, cwd=cwd)
 
     def admin(self, text, ok=True):
@@ -113,22 +196,30 @@ class Run:
 
         With `on`, it adapts m1's block to these members and runs it on all of them concurrently.
         """
-        print(f'   {block.section} {block.number + 1} ({block.mark}{" as " + ",".join(on) if on else ""})', flush=True)
+        print(f'   {block.page} {block.number + 1} ({block.mark}{" as " + ",".join(on) if on else ""})', flush=True)
+        _executed.add((block.page, block.number))
         names = on or (self.members if block.mark == 'all' else [block.mark])
         outs = self.site.everywhere(
             lambda m: self.at(m.name, for_member(block.text, m.name) if on else block.text, cwd=cwd), names)
         return outs[-1][0]
 
+    def prepare(self, name):
+        """Installs Cairn, the certificates and the settings on a further machine, after start_all()."""
+        install, = self.blocks(INSTALL, 1)
+        self.run(install, on=[name], cwd=str(ROOT))
+        self.run(self.blocks(CLUSTER, 3, 'Create the certificates')[1], on=[name])
+        self.run(self.blocks(CLUSTER, 3, 'Start the members')[0], on=[name])
+
     def start_all(self):
-        """Runs the sections that every test begins with: installation, certificates and the first start."""
-        install, = self.section('Install', 1)
+        """Installs Cairn and sets up the TLS cluster, as most tests need first."""
+        install, = self.blocks(INSTALL, 1)
         self.run(install, cwd=str(ROOT))
         self.site[ADMIN].sh('make install PREFIX=/usr', cwd=str(ROOT))
-        make, member, client = self.section('Certificates', 3)
+        make, member, client, variables, settings, start, wait = self.blocks(CLUSTER, 7)
         self.run(make)
         self.run(member, on=self.members)
         self.run(client)
-        settings, start, wait = self.section('The first start', 3)
+        self.run(variables)
         self.run(settings, on=self.members)
         self.run(start)
         self.run(wait)
