@@ -67,7 +67,7 @@ def test_usage_errors_give_hints(t):
             ('cairn', ['start'], 1, 'is not a valid flag', 'cairn --data-dir=DIR'),
             ('cairn', ['--listen-client-urls=http://127.0.0.1:1'], 1, 'is required when', 'add --advertise-client-urls'),
             ('cairnctl', ['get', 'a', '--endpoint=b'], 1, 'unknown flag: --endpoint', 'Did you mean --endpoints?'),
-            ('cairnctl', ['get', 'a', '--bogus'], 1, 'unknown flag: --bogus', 'How it is used: cairnctl get --help'),
+            ('cairnctl', ['get', 'a', '--bogus'], 1, 'unknown flag: --bogus', 'run `cairnctl get --help`'),
             ('cairnctl', ['ls'], 1, 'unknown command "ls"', 'cairnctl get "" --prefix --keys-only'),
             ('cairnutl', ['restore', 'x'], 1, 'unknown command "restore"', 'cairnutl snapshot restore FILE')):
         out, err, code = t.run([str(t.bin(program)), *args], ok=False)

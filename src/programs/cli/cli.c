@@ -296,9 +296,9 @@ static int check_required(const struct cli_ctx *ctx, struct buf *error)
 
 void cli_usage_hint(const struct cli_ctx *ctx, struct buf *out)
 {
-    buf_append_cstr(out, "  How it is used: ");
+    buf_append_cstr(out, "  For usage and examples, run `");
     cli_path_text(ctx, ctx->depth, out);
-    buf_append_cstr(out, " --help\n");
+    buf_append_cstr(out, " --help`.\n");
 }
 
 struct nearest {

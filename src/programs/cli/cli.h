@@ -65,7 +65,7 @@ struct cli_cmd {
     const char *use; /* usage line, such as "get [options] <key>"; starts with the name */
     const char *brief;
     const char *detail;                /* long description; NULL = use `brief` */
-    const char *example;               /* NULL = none */
+    const char *example;               /* one command or "# comment" per line; NULL = none */
     const char *group;                 /* ID of a struct cli_group, or NULL */
     const struct cli_flag *flags;      /* local flags; terminated by a NULL name */
     const struct cli_flag *persistent; /* flags that subcommands inherit */
@@ -76,6 +76,7 @@ struct cli_cmd {
     enum cli_args args;
     bool is_hidden;        /* omitted from help */
     bool is_cairn_only;    /* does not exist under etcd's program names */
+    bool is_etcd_example;  /* `example` is also shown under etcd's program names */
     bool is_without_flags; /* omit "[flags]" from the usage line */
     bool is_help;          /* the `help [command]` command, run by the parser */
     bool is_silenced;      /* on the root: print no "Error:" line for usage errors */
@@ -103,6 +104,9 @@ struct cli_app {
     /* Terminated by a NULL `typed`. If set, a usage error prints a short hint instead of the full
      * usage text. NULL behaves like etcd's tools. */
     const struct cli_suggestion *suggestions;
+    /* Columns at which help wraps (cli_wrap_width). 0 selects etcd's layout, which does not wrap
+     * and has few examples. */
+    size_t help_width;
     bool is_etcd;              /* started under etcd's name (compat_mode.h) */
     bool is_help_usage_only;   /* etcdutl: help omits the description */
     bool is_error_repeated;    /* etcdutl: the error is repeated after the usage */
@@ -213,7 +217,7 @@ bool cli_completion(const struct cli_app *app, struct slice shell, struct buf *o
 
 /* Returns the length of the command's name, the first word of `cmd->use`. */
 size_t cli_name_len(const struct cli_cmd *cmd);
-/* Appends a hint such as "  How it is used: cairnctl get --help". */
+/* Appends a hint such as "  For usage and examples, run `cairnctl get --help`.". */
 void cli_usage_hint(const struct cli_ctx *ctx, struct buf *out);
 /* The largest cli_distance() at which a name is suggested. */
 enum { CLI_SUGGEST_DISTANCE_MAX = 2 };

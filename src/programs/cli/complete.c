@@ -3,6 +3,7 @@
  * Generates shell completion scripts and the man page from the command tables.
  */
 #include "cli/internal.h"
+#include "cli/wrap.h"
 
 #include "base/err.h"
 
@@ -173,13 +174,16 @@ static void append_roff(const struct cli_app *app, struct buf *out, const char *
     bool is_line_start = true;
     for (size_t i = 0; i < expanded.len; i++) {
         char c = (char)expanded.data[i];
-        if (is_line_start && (c == '.' || c == '\'')) {
+        if (is_line_start && c == '.') {
             buf_append_cstr(out, "\\&");
         }
         if (c == '\\') {
             buf_append_cstr(out, "\\e");
         } else if (c == '-') {
             buf_append_cstr(out, "\\-");
+        } else if (c == '\'') {
+            buf_append_cstr(out,
+                            "\\(aq"); /* a typographic quote could not be pasted into a shell */
         } else {
             buf_append_byte(out, (uint8_t)c);
         }
@@ -217,6 +221,19 @@ static void man_flags(const struct cli_app *app, const struct cli_flag *f, struc
     }
 }
 
+static void man_example(const struct cli_app *app, const char *example, struct buf *out)
+{
+    enum { WIDTH = 70 }; /* fits 80 columns after man's indentation */
+    struct buf expanded = BUF_INIT, wrapped = BUF_INIT;
+    cli_expand(app, &expanded, example);
+    cli_wrap_example(&wrapped, buf_cstr(&expanded), WIDTH);
+    buf_append_cstr(out, ".PP\nExamples:\n.nf\n");
+    append_roff(app, out, buf_cstr(&wrapped));
+    buf_append_cstr(out, "\n.fi\n");
+    buf_deinit(&wrapped);
+    buf_deinit(&expanded);
+}
+
 static void man_command(struct cmd_walk *p)
 {
     const struct cli_cmd *cmd = current_cmd(p);
@@ -232,17 +249,16 @@ static void man_command(struct cmd_walk *p)
         buf_deinit(&name);
     }
     append_roff(p->app, p->out, cmd->use);
-    buf_append_cstr(p->out, "\n.nf\n");
+    buf_append_cstr(p->out, "\n");
     if (cli_help_starts_with_brief(p->path, p->depth)) {
         append_roff(p->app, p->out, cmd->brief);
         buf_append_cstr(p->out, ".\n\n");
     }
     append_roff(p->app, p->out, cmd->detail != NULL ? cmd->detail : cmd->brief);
+    buf_append_byte(p->out, '\n');
     if (cmd->example != NULL) {
-        buf_append_cstr(p->out, "\n\n");
-        append_roff(p->app, p->out, cmd->example);
+        man_example(p->app, cmd->example, p->out);
     }
-    buf_append_cstr(p->out, "\n.fi\n");
     man_flags(p->app, cmd->flags, p->out);
     for (size_t i = p->depth; i > 1; i--) {
         man_flags(p->app, p->path[i - 1]->persistent, p->out);

@@ -1,14 +1,50 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Formats help, usage and flag tables in the layout of etcdctl 3.7 (cli.md 2.1).
+ * Formats help, usage and flag tables in the layout of etcdctl 3.7 (cli.md 2.1). Under Cairn's
+ * program names, the text wraps at `help_width`.
  */
 #include "cli/internal.h"
 
 #include <stdlib.h>
 
 #include "base/err.h"
+#include "cli/wrap.h"
 
-enum { NAME_PADDING = 11, COMMANDS_MAX = 64 };
+enum {
+    NAME_PADDING = 11,
+    COMMANDS_MAX = 64,
+    FLAG_GAP = 3,             /* spaces between a flag and its description */
+    FLAG_TEXT_WIDTH_MIN = 36, /* with less space, descriptions go below their flags */
+    FLAG_TEXT_INDENT = 10,    /* of a description below its flag */
+};
+
+/* Appends `text` with '@' expanded, continuing the current line. New lines start at `indent`. */
+static void append_words(const struct cli_app *app, const char *text, size_t indent,
+                         struct buf *out)
+{
+    if (app->help_width == 0) {
+        cli_expand(app, out, text);
+        return;
+    }
+    struct buf expanded = BUF_INIT;
+    cli_expand(app, &expanded, text);
+    cli_wrap_words(out, buf_cstr(&expanded), indent, app->help_width);
+    buf_deinit(&expanded);
+}
+
+/* Appends the lines of `text` with '@' expanded, laid out by `wrap`. */
+static void append_lines(const struct cli_app *app, const char *text,
+                         void (*wrap)(struct buf *, const char *, size_t), struct buf *out)
+{
+    if (app->help_width == 0) {
+        cli_expand(app, out, text);
+        return;
+    }
+    struct buf expanded = BUF_INIT;
+    cli_expand(app, &expanded, text);
+    wrap(out, buf_cstr(&expanded), app->help_width);
+    buf_deinit(&expanded);
+}
 
 static int flag_compare(const void *a, const void *b)
 {
@@ -36,6 +72,16 @@ static void append_flag_synopsis(const struct cli_flag *f, struct buf *out)
     }
 }
 
+static void append_flag_text(const struct cli_flag *f, struct buf *out)
+{
+    struct buf value = BUF_INIT;
+    buf_append_cstr(out, f->help);
+    if (cli_default_text(f, &value)) {
+        buf_printf(out, " (default %s)", buf_cstr(&value));
+    }
+    buf_deinit(&value);
+}
+
 void cli_flag_table(const struct cli_flag *const *flags, size_t count, const struct cli_app *app,
                     struct buf *out)
 {
@@ -46,15 +92,19 @@ void cli_flag_table(const struct cli_flag *const *flags, size_t count, const str
         append_flag_synopsis(flags[i], &line);
         width = line.len > width ? line.len : width;
     }
+    size_t indent = width + FLAG_GAP;
+    bool is_stacked = app->help_width != 0 && indent + FLAG_TEXT_WIDTH_MIN > app->help_width;
     for (size_t i = 0; i < count; i++) {
         buf_clear(&line);
         append_flag_synopsis(flags[i], &line);
-        buf_printf(out, "%-*s   ", (int)width, buf_cstr(&line));
-        cli_expand(app, out, flags[i]->help);
-        buf_clear(&line);
-        if (cli_default_text(flags[i], &line)) {
-            buf_printf(out, " (default %s)", buf_cstr(&line));
+        if (is_stacked) {
+            buf_printf(out, "%s\n%*s", buf_cstr(&line), FLAG_TEXT_INDENT, "");
+        } else {
+            buf_printf(out, "%-*s", (int)indent, buf_cstr(&line));
         }
+        buf_clear(&line);
+        append_flag_text(flags[i], &line);
+        append_words(app, buf_cstr(&line), is_stacked ? FLAG_TEXT_INDENT : indent, out);
         buf_append_byte(out, '\n');
     }
     buf_deinit(&line);
@@ -140,22 +190,33 @@ static void usage_commands(const struct cli_app *app, const struct cli_cmd *cmd,
         }
         size_t n = cli_name_len(c);
         buf_printf(out, "\n  %.*s%*s ", (int)n, c->use, (int)(width - n), "");
-        cli_expand(app, out, c->brief);
+        append_words(app, c->brief, width + 3, out);
     }
 }
 
 static void usage_line(const struct cli_ctx *ctx, struct buf *out)
 {
     const struct cli_cmd *cmd = cli_cmd_of(ctx);
-    buf_append_cstr(out, "\n  ");
+    struct buf line = BUF_INIT;
     if (ctx->depth > 1) {
-        cli_path_text(ctx, ctx->depth - 1, out);
-        buf_append_byte(out, ' ');
+        cli_path_text(ctx, ctx->depth - 1, &line);
+        buf_append_byte(&line, ' ');
     }
-    buf_append_cstr(out, cmd->use);
-    if (!cmd->is_without_flags) {
-        buf_append_cstr(out, " [flags]");
-    }
+    buf_printf(&line, "%s%s", cmd->use, cmd->is_without_flags ? "" : " [flags]");
+    buf_append_cstr(out, "\n  ");
+    append_words(ctx->app, buf_cstr(&line), 4, out);
+    buf_deinit(&line);
+}
+
+static void usage_more_information(const struct cli_ctx *ctx, struct buf *out)
+{
+    struct buf line = BUF_INIT;
+    buf_append_cstr(&line, "Use \"");
+    cli_path_text(ctx, ctx->depth, &line);
+    buf_append_cstr(&line, " [command] --help\" for more information about a command.");
+    buf_append_cstr(out, "\n\n");
+    append_words(ctx->app, buf_cstr(&line), 0, out);
+    buf_deinit(&line);
 }
 
 void cli_usage(const struct cli_ctx *ctx, struct buf *out)
@@ -171,9 +232,9 @@ void cli_usage(const struct cli_ctx *ctx, struct buf *out)
         cli_path_text(ctx, ctx->depth, out);
         buf_append_cstr(out, " [command]");
     }
-    if (cmd->example != NULL) {
+    if (cmd->example != NULL && (app->help_width != 0 || cmd->is_etcd_example)) {
         buf_append_cstr(out, "\n\nExamples:\n");
-        cli_expand(app, out, cmd->example);
+        append_lines(app, cmd->example, cli_wrap_example, out);
     }
     if (cmd->subs != NULL && ctx->depth == 1 && app->groups != NULL) {
         for (const struct cli_group *g = app->groups; g->id != NULL; g++) {
@@ -197,9 +258,7 @@ void cli_usage(const struct cli_ctx *ctx, struct buf *out)
         out->len--;
     }
     if (cmd->subs != NULL) {
-        buf_append_cstr(out, "\n\nUse \"");
-        cli_path_text(ctx, ctx->depth, out);
-        buf_append_cstr(out, " [command] --help\" for more information about a command.");
+        usage_more_information(ctx, out);
     }
     buf_append_byte(out, '\n');
 }
@@ -218,16 +277,19 @@ void cli_help(const struct cli_ctx *ctx, struct buf *out)
 {
     const struct cli_cmd *cmd = cli_cmd_of(ctx);
     if (cli_help_starts_with_brief(ctx->path, ctx->depth)) {
-        cli_expand(ctx->app, out, cmd->brief);
-        buf_append_cstr(out, ".\n\n");
+        struct buf sentence = BUF_INIT;
+        buf_printf(&sentence, "%s.", cmd->brief);
+        append_words(ctx->app, buf_cstr(&sentence), 0, out);
+        buf_append_cstr(out, "\n\n");
+        buf_deinit(&sentence);
     }
     if (!ctx->app->is_help_usage_only) {
-        cli_expand(ctx->app, out, cmd->detail != NULL ? cmd->detail : cmd->brief);
+        append_lines(ctx->app, cmd->detail != NULL ? cmd->detail : cmd->brief, cli_wrap_text, out);
         buf_append_cstr(out, "\n\n");
     }
     cli_usage(ctx, out);
     if (ctx->app->help_footer != NULL) {
-        cli_expand(ctx->app, out, ctx->app->help_footer);
+        append_words(ctx->app, ctx->app->help_footer, 0, out);
         buf_append_byte(out, '\n');
     }
 }

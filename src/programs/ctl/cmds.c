@@ -255,6 +255,7 @@ static const struct cli_cmd snapshot_cmds[] = {
      .detail = "Saves the state of one member to a file. Of several endpoints one is taken that "
                "answers,\na follower if there is one.",
      .example = SNAPSHOT_EXAMPLE,
+     .is_etcd_example = true,
      .run = ctl_run_snapshot_save},
     /* Hidden commands of etcdctl 3.5, which scripts still call. */
     {.use = "status <filename>",
@@ -581,6 +582,7 @@ static const struct cli_cmd root_cmds[] = {
     {.use = "snapshot <subcommand>",
      .brief = "Copies of a member's state",
      .example = SNAPSHOT_EXAMPLE,
+     .is_etcd_example = true,
      .group = "cluster",
      .subs = snapshot_cmds},
     {.use = "make-mirror [options] <destination>",

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "ctl/ctl.h"
 #include "cli/compat_mode.h"
+#include "cli/wrap.h"
 #include "os/log_sink.h"
 #include "os/os.h"
 
@@ -67,10 +68,13 @@ static int run(struct ctl *c, struct cli_ctx *cli)
 static int run_cli(struct env *env, int argc, char **argv)
 {
     bool is_etcd = compat_mode_is_etcd(argc, argv);
+    unsigned columns = 0, lines = 0;
+    bool is_terminal = os_tty_size(OS_STDOUT, &columns, &lines);
     const struct cli_app app = {
         .name = is_etcd ? "etcdctl" : "cairnctl",
         .root = &ctl_root,
         .is_etcd = is_etcd,
+        .help_width = is_etcd ? 0 : cli_wrap_width(is_terminal ? columns : 0, os_getenv("COLUMNS")),
         .suggestions = is_etcd ? NULL : command_hints,
         .groups = ctl_groups,
         .help_footer =

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "cli/failure.h"
 #include "cli/compat_mode.h"
+#include "cli/wrap.h"
 #include "utl/cmds.h"
 #include "os/log_sink.h"
 #include "os/os.h"
@@ -56,10 +57,13 @@ static const struct cli_suggestion command_hints[] = {
 static int run_cli(struct env *env, int argc, char **argv)
 {
     bool is_etcd = compat_mode_is_etcd(argc, argv);
+    unsigned columns = 0, lines = 0;
+    bool is_terminal = os_tty_size(OS_STDOUT, &columns, &lines);
     const struct cli_app app = {
         .name = is_etcd ? "etcdutl" : "cairnutl",
         .root = &utl_root,
         .is_etcd = is_etcd,
+        .help_width = is_etcd ? 0 : cli_wrap_width(is_terminal ? columns : 0, os_getenv("COLUMNS")),
         .suggestions = is_etcd ? NULL : command_hints,
         .is_help_usage_only = is_etcd,
         .is_error_repeated = is_etcd,

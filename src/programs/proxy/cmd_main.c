@@ -7,6 +7,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "cli/compat_mode.h"
+#include "cli/wrap.h"
 #include "proxy/cmd.h"
 #include "os/log_sink.h"
 #include "os/os.h"
@@ -80,9 +81,15 @@ static void repeat_error(struct cli_ctx *cli)
     }
 }
 
-static int run(struct proxy_program *p, const char *name)
+static int run(struct proxy_program *p, bool is_etcd)
 {
-    const struct cli_app app = {.name = name, .root = &proxy_root};
+    unsigned columns = 0, lines = 0;
+    bool is_terminal = os_tty_size(OS_STDOUT, &columns, &lines);
+    const struct cli_app app = {
+        .name = is_etcd ? "etcd" : "cairn",
+        .root = &proxy_root,
+        .help_width = is_etcd ? 0 : cli_wrap_width(is_terminal ? columns : 0, os_getenv("COLUMNS")),
+    };
     struct cli_ctx cli;
     struct slice *args = mem_alloc_array((size_t)p->argc, sizeof(*args));
     int rc;
@@ -117,7 +124,7 @@ int proxy_main(int argc, char **argv)
         os_log_sink_install(p.sink, LOG_INFO);
     }
     (void)os_fd_limit_raise();
-    int rc = run(&p, compat_mode_is_etcd(argc, argv) ? "etcd" : "cairn");
+    int rc = run(&p, compat_mode_is_etcd(argc, argv));
     os_env_destroy(p.env);
     os_log_sink_destroy(p.sink);
     if (p.signo != 0 && os_pid() != 1) {
