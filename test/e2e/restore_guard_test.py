@@ -83,7 +83,7 @@ def test_empty_repository(t):
     assert 'names a repository' in failed_start_log(m, ETCD_RESTORE='latest')
     assert 'is empty' in failed_start_log(m, ETCD_RESTORE_FROM=url)
     c.args = args
-    start(c, ETCD_RESTORE='ask')  # the documented first start
+    start(c, CAIRN_RESTORE='refuse')  # the documented first start
     m.stop()
     start(c, ETCD_RESTORE='latest')
 
@@ -96,7 +96,7 @@ def test_unusable_objects_are_not_an_empty_repository(t):
         path = t.dir / 'store' / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text('garbage')
-        for setting in ('ask', 'latest'):
+        for setting in ('refuse', 'ask', 'latest'):
             log = failed_start_log(m, ETCD_RESTORE=setting)
             assert 'no usable recovery point' in log and name.split('/')[0] in log, log
         shutil.rmtree(t.dir / 'store')

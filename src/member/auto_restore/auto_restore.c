@@ -40,11 +40,13 @@ static void settings_describe(struct auto_restore *ar)
                o->start_revision, ar->member->initial_cluster);
 }
 
-/* Parses --restore: "none", "ask", or a target ("latest", a revision or a time) with an optional
+/* Parses --restore: "none", "refuse" (or "ask"), or a target ("latest", a revision or a time) with an optional
  * timeline prefix, as in "2:latest". */
 static int mode_parse(struct auto_restore *ar)
 {
-    if (ar->options.restore[0] == '\0' || strcmp(ar->options.restore, "ask") == 0) {
+    if (ar->options.restore[0] == '\0' || strcmp(ar->options.restore, "refuse") == 0 ||
+        strcmp(ar->options.restore, "ask") == 0) {
+        /* Peers compare the settings, and 0.2.0 knows only the spelling "ask". */
         ar->options.restore = ar->options.has_restore_from ? "latest" : "ask";
     }
     const char *text = ar->options.restore;

@@ -390,7 +390,8 @@ int config_check(const struct flags *f, struct buf *error)
         err = ERR_INVALID;
     }
     struct backup_retention keep;
-    return err != 0 ? err : backup_retention_parse(flag_text(f, FLAG_ID_BACKUP_KEEP), &keep, error);
+    return err != 0 ? err
+                    : backup_retention_parse(flag_text(f, FLAG_ID_BACKUP_RETENTION), &keep, error);
 }
 
 /* ---- source address for dialing peers ---- */
@@ -745,15 +746,15 @@ static void build_backup(const struct flags *f, struct node_config *m)
     };
     m->backup_interval_ms = flag_ms(f, FLAG_ID_BACKUP_INTERVAL);
     struct buf reason = BUF_INIT;
-    int err =
-        backup_retention_parse(flag_text(f, FLAG_ID_BACKUP_KEEP), &m->backup_retention, &reason);
+    int err = backup_retention_parse(flag_text(f, FLAG_ID_BACKUP_RETENTION), &m->backup_retention,
+                                     &reason);
     ensure(err == 0); /* validated by config_check */
     buf_deinit(&reason);
     m->repairs_without_quorum = flag_bool(f, FLAG_ID_REPAIR_WITHOUT_QUORUM);
-    m->allows_insecure_extensions = flag_bool(f, FLAG_ID_BACKUP_PLAIN_PEERS);
+    m->allows_insecure_extensions = flag_bool(f, FLAG_ID_PEER_ALLOW_INSECURE_EXTENSIONS);
     if (m->allows_insecure_extensions) {
-        log_warn("whoever reaches the peer port over http:// can ask how the backup is: "
-                 "--backup-plain-peers");
+        log_warn("--peer-allow-insecure-extensions is set; any host that can reach the peer port "
+                 "can read the database and the backup status without authentication");
     }
     m->backup_auth_key_files = flag_text(f, FLAG_ID_BACKUP_AUTH_KEY_FILE);
     m->backup_encrypt_to = flag_text(f, FLAG_ID_BACKUP_ENCRYPT_TO);

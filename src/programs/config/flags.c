@@ -210,6 +210,10 @@ void flags_deinit(struct flags *f)
     for (size_t i = 0; i < FLAG_COUNT; i++) {
         mem_free(f->values[i].text);
     }
+    for (size_t i = 0; i < FLAG_DEPRECATED_COUNT; i++) {
+        mem_free(f->old_name_text[i]);
+        mem_free(f->new_name_text[i]);
+    }
     strv_deinit(&f->command_names);
     strv_deinit(&f->unknown_keys);
     *f = (struct flags){0};
@@ -331,6 +335,7 @@ static bool find_flag_ref(const char *name, size_t len, struct flag_ref *out)
 static int set_by_ref(struct flags *f, const struct flag_ref *n, const char *text,
                       enum flag_source source, struct buf *error)
 {
+    flag_record_spelling(f, n->id, n->is_alias, text);
     if (n->is_alias) {
         return flag_deprecated_set(f, n->alias, text, source, error);
     }
@@ -455,6 +460,14 @@ bool flag_of_variable(const char *variable, enum flag_id *out)
     }
     *out = n.id;
     return true;
+}
+
+void flags_record_variable(struct flags *f, const char *name, const char *value)
+{
+    struct flag_ref n;
+    if (find_variable(name, &n)) {
+        flag_record_spelling(f, n.id, n.is_alias, value);
+    }
 }
 
 static int set_from_variable(struct flags *f, const struct flag_ref *n, const char *name,

@@ -68,7 +68,7 @@ struct flag_value {
 };
 
 enum {
-    FLAG_DEPRECATED_COUNT = 23, /* the --experimental-* aliases (flags_deprecated.c) */
+    FLAG_DEPRECATED_COUNT = 25, /* the aliases of flags_deprecated.c */
     FLAG_UNKNOWN_KEYS_MAX = 100,
 };
 
@@ -77,6 +77,9 @@ struct flags {
     bool is_set_by_current_name[FLAG_COUNT];  /* not through a deprecated alias */
     size_t alias_uses[FLAG_DEPRECATED_COUNT]; /* how often each deprecated alias was given */
     bool alias_value[FLAG_DEPRECATED_COUNT];  /* the last value, for aliases of feature gates */
+    /* For Cairn's renamed flags: the last value given under each name, or NULL. */
+    char *old_name_text[FLAG_DEPRECATED_COUNT];
+    char *new_name_text[FLAG_DEPRECATED_COUNT];
     struct strv command_names; /* flag names used on the command line, without duplicates */
     struct strv unknown_keys;  /* ignored keys of the file, at most FLAG_UNKNOWN_KEYS_MAX */
 };
@@ -109,6 +112,8 @@ bool flag_is_extension(enum flag_id id);
 /* Finds the setting of an environment variable: ETCD_<NAME> for every flag except --help and
  * --version, and CAIRN_<NAME> for extensions. Returns false for any other variable. */
 bool flag_of_variable(const char *variable, enum flag_id *out);
+/* Calls flag_record_spelling for a variable that loses to another source and is not applied. */
+void flags_record_variable(struct flags *f, const char *name, const char *value);
 /* Applies one environment variable. Call it once per variable, because feature gates accumulate.
  * ERR_NOT_FOUND: the name is unknown or the value is empty. ERR_EXISTS: the flag of the same name
  * is on the command line. ERR_INVALID: bad value, described in *error. */
@@ -155,10 +160,15 @@ bool flag_deprecated_is_bool(size_t alias);
 /* Like flag_set, through an alias. */
 MUST_USE int flag_deprecated_set(struct flags *f, size_t alias, const char *text,
                                  enum flag_source source, struct buf *error);
-/* Rejects a setting that was given by both its alias and its current name, with the message of etcd
- * 3.6. */
+/* Records that flag `id` was given as `text` under its old name (`is_alias`) or its current name,
+ * for flags_deprecated_check. Does nothing unless the flag is one of Cairn's renamed flags. */
+void flag_record_spelling(struct flags *f, enum flag_id id, bool is_alias, const char *text);
+/* Returns true if two texts are the same value of the flag, such as "1" and "true". */
+bool flag_texts_equal(enum flag_id id, const char *a, const char *b);
+/* Rejects a setting that was given by both its alias and its current name: always for etcd's flags,
+ * with the message of etcd 3.6, and for Cairn's own flags if the values differ. */
 MUST_USE int flags_deprecated_check(const struct flags *f, struct buf *error);
-/* Logs etcd 3.6's warning for each alias that was used. */
+/* Logs a warning for each alias that was used. For etcd's flags, it is the warning of etcd 3.6. */
 void flags_deprecated_warn(const struct flags *f);
 
 /* Appends the synopsis, with the program name etcd or cairn. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The --experimental-* flag names of etcd 3.5.
+ * Deprecated names: the --experimental-* flags of etcd 3.5, and the flags that Cairn 0.3.0 renamed.
  *
- * etcd 3.6 accepts them with a warning and 3.7 rejects them. A member migrated from 3.5 keeps its
+ * etcd 3.6 accepts the former with a warning and 3.7 rejects them. A member migrated from 3.5 keeps its
  * unit file, so Cairn accepts them at every compatibility version, with the warnings of 3.6 (cli.md
  * 1.4).
  */
@@ -58,6 +58,10 @@ static const struct deprecated_flag {
          "--experimental-txn-mode-write-with-shared-buffer is deprecated in v3.6 and will be "
          "decommissioned in v3.7. Use '--feature-gates=TxnModeWriteWithSharedBuffer=true' "
          "instead."),
+    {"backup-keep", FLAG_ID_BACKUP_RETENTION, NULL,
+     "--backup-keep is deprecated; use --backup-retention instead"},
+    {"backup-plain-peers", FLAG_ID_PEER_ALLOW_INSECURE_EXTENSIONS, NULL,
+     "--backup-plain-peers is deprecated; use --peer-allow-insecure-extensions instead"},
 #undef RENAMED
 #undef GATE
 };
@@ -115,6 +119,48 @@ int flag_deprecated_set(struct flags *f, size_t alias, const char *text, enum fl
     return err;
 }
 
+void flag_record_spelling(struct flags *f, enum flag_id id, bool is_alias, const char *text)
+{
+    for (size_t i = 0; flag_is_extension(id) && i < FLAG_DEPRECATED_COUNT; i++) {
+        if (deprecated_flags[i].id == id) {
+            char **slot = is_alias ? &f->old_name_text[i] : &f->new_name_text[i];
+            mem_free(*slot);
+            *slot = mem_strdup(text);
+        }
+    }
+}
+
+/* Cairn 0.2.0 spelled --restore=refuse as --restore=ask. */
+static const char *current_value(enum flag_id id, const char *text)
+{
+    return id == FLAG_ID_RESTORE && strcmp(text, "ask") == 0 ? "refuse" : text;
+}
+
+bool flag_texts_equal(enum flag_id id, const char *a, const char *b)
+{
+    bool a_value, b_value;
+    if (flag_spec(id)->type == FLAG_BOOL && gocompat_parse_bool(slice_cstr(a), &a_value) == 0 &&
+        gocompat_parse_bool(slice_cstr(b), &b_value) == 0) {
+        return a_value == b_value;
+    }
+    return strcmp(current_value(id, a), current_value(id, b)) == 0;
+}
+
+/* Returns true, with a message, if the two names of a renamed flag have different values. */
+static bool has_rename_conflict(const struct flags *f, size_t alias, struct buf *error)
+{
+    const struct deprecated_flag *o = &deprecated_flags[alias];
+    const char *old_text = f->old_name_text[alias], *new_text = f->new_name_text[alias];
+    if (old_text == NULL || new_text == NULL || flag_texts_equal(o->id, old_text, new_text)) {
+        return false;
+    }
+    buf_printf(error,
+               "--%s=%s conflicts with --%s=%s, which is its deprecated name; remove %s from the "
+               "flags, the environment and the configuration file",
+               flag_spec(o->id)->name, new_text, o->name, old_text, o->name);
+    return true;
+}
+
 /* Counts how often `list` names the gate, and sets *out_has if any occurrence has this value. */
 static size_t count_gate(const char *list, const char *gate, bool value, bool *out_has)
 {
@@ -159,7 +205,10 @@ int flags_deprecated_check(const struct flags *f, struct buf *error)
 {
     for (size_t i = 0; i < FLAG_DEPRECATED_COUNT; i++) {
         const struct deprecated_flag *o = &deprecated_flags[i];
-        if (f->alias_uses[i] == 0) {
+        if (has_rename_conflict(f, i, error)) {
+            return ERR_INVALID;
+        }
+        if (f->alias_uses[i] == 0 || flag_is_extension(o->id)) {
             continue;
         }
         if (o->gate != NULL && has_gate_conflict(f, i, error)) {
@@ -180,5 +229,8 @@ void flags_deprecated_warn(const struct flags *f)
         if (f->alias_uses[i] > 0 && deprecated_flags[i].warning != NULL) {
             log_warn(deprecated_flags[i].warning);
         }
+    }
+    if (strcmp(flag_text(f, FLAG_ID_RESTORE), "ask") == 0) {
+        log_warn("--restore=ask is deprecated; use --restore=refuse instead");
     }
 }

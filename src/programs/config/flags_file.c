@@ -286,12 +286,21 @@ static const struct section *find_section(const char *key)
     return NULL;
 }
 
-/* Sets an experimental-* key, which is a feature gate or an alias of a flag. */
+static void record_spelling(struct reader *r, enum flag_id id, bool is_alias,
+                            const struct yaml_value *v)
+{
+    if (v->kind == YAML_VALUE_STRING || v->kind == YAML_VALUE_BOOL) {
+        flag_record_spelling(r->flags, id, is_alias, (const char *)v->text.data);
+    }
+}
+
+/* Sets a deprecated key, which is a feature gate or an alias of a flag. */
 static void set_deprecated(struct reader *r, size_t alias, const struct yaml_value *v)
 {
     struct buf reason = BUF_INIT;
     if (flag_deprecated_id(alias) != FLAG_ID_FEATURE_GATES) {
         r->flags->alias_uses[alias]++;
+        record_spelling(r, flag_deprecated_id(alias), true, v);
         set_value(r, flag_deprecated_id(alias), v);
     } else if (v->kind != YAML_VALUE_BOOL && v->kind != YAML_VALUE_NULL) {
         type_error(r, kind_name(v->kind), flag_deprecated_name(alias), "bool");
@@ -332,6 +341,7 @@ static void apply_object(struct reader *r, const struct yaml_value *object, cons
             apply_section(r, section, v);
         } else if (find_key(buf_cstr(&name), &id)) {
             r->flags->is_set_by_current_name[id] = true;
+            record_spelling(r, id, false, v);
             set_value(r, id, v);
         } else if (flag_deprecated_find(buf_cstr(&name), name.len, &alias)) {
             set_deprecated(r, alias, v);

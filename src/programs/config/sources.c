@@ -104,11 +104,11 @@ static bool takes_precedence(struct env_scan *w, enum flag_id id, const char *na
     if (source != FLAG_BY_ENV) {
         return true;
     }
-    if (strcmp(flag_text(w->flags, id), value) != 0) {
+    if (!flag_texts_equal(id, flag_text(w->flags, id), value)) {
         buf_clear(w->error);
         buf_printf(w->error,
                    "%s and another environment variable set --%s to different values; keep only "
-                   "the CAIRN_* variable",
+                   "the CAIRN_* variable with the flag's current name",
                    name, flag_spec(id)->name);
     }
     return false;
@@ -121,8 +121,12 @@ static void apply_variable(struct env_scan *w, const char *name)
     struct buf error = BUF_INIT;
     const char *value = os_getenv(name);
     enum flag_id id;
-    if (value == NULL || (value[0] != 0 && is_extension_variable(name, &id) &&
-                          !takes_precedence(w, id, name, value))) {
+    if (value == NULL) {
+        return;
+    }
+    if (value[0] != 0 && is_extension_variable(name, &id) &&
+        !takes_precedence(w, id, name, value)) {
+        flags_record_variable(w->flags, name, value);
         return;
     }
     int err = flags_apply_variable(w->flags, name, value, &error);

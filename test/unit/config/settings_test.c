@@ -246,12 +246,47 @@ static void sources_have_a_fixed_precedence(void **state)
     expect_rejected((struct start){.variables = "CAIRN_PAGE_CACHE=x", .file = "{}"});
 }
 
+static void old_and_new_names_must_agree(void **state)
+{
+    (void)state;
+    static const struct start same[] = {
+        {"--backup-keep=a --backup-retention=a", NULL, NULL},
+        {"--backup-retention=a", "ETCD_BACKUP_KEEP=a", NULL},
+        {NULL, "CAIRN_BACKUP_RETENTION=a ETCD_BACKUP_KEEP=a", NULL},
+        {NULL, "CAIRN_BACKUP_KEEP=a", "backup-retention: a"},
+        {NULL, NULL, "backup-keep: a\nbackup-retention: a"},
+    };
+    static const struct start different[] = {
+        {"--backup-keep=a --backup-retention=b", NULL, NULL},
+        {"--backup-retention=a", "ETCD_BACKUP_KEEP=b", NULL},
+        {"--backup-keep=a", "CAIRN_BACKUP_RETENTION=b", NULL},
+        {NULL, "CAIRN_BACKUP_RETENTION=a CAIRN_BACKUP_KEEP=b", NULL},
+        {NULL, "CAIRN_BACKUP_KEEP=a", "backup-retention: b"},
+        {NULL, "ETCD_BACKUP_KEEP=a", "backup-retention: b"},
+        {NULL, NULL, "backup-keep: a\nbackup-retention: b"},
+        {"--backup-plain-peers --peer-allow-insecure-extensions=false", NULL, NULL},
+        {NULL, NULL, "backup-plain-peers: false\npeer-allow-insecure-extensions: true"},
+        {NULL, "CAIRN_RESTORE=none ETCD_RESTORE=ask", NULL},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(same); i++) {
+        expect(same[i], FLAG_ID_BACKUP_RETENTION, "a");
+    }
+    for (size_t i = 0; i < ARRAY_LEN(different); i++) {
+        expect_rejected(different[i]);
+    }
+    expect((struct start){.flags = "--backup-plain-peers=1 --peer-allow-insecure-extensions"},
+           FLAG_ID_PEER_ALLOW_INSECURE_EXTENSIONS, "true");
+    expect((struct start){.variables = "CAIRN_RESTORE=refuse ETCD_RESTORE=ask"}, FLAG_ID_RESTORE,
+           "refuse");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_setting_works_from_every_source),
         cmocka_unit_test(every_deprecated_name_works_from_every_source),
         cmocka_unit_test(feature_gates_merge_across_sources),
+        cmocka_unit_test(old_and_new_names_must_agree),
         cmocka_unit_test(sources_have_a_fixed_precedence),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
