@@ -46,6 +46,14 @@ enum flag_group {
     FLAG_GROUP_LOGGING,
     FLAG_GROUP_BEHAVIOUR,
     FLAG_GROUP_COMMAND,
+    /* The groups of Cairn's own settings. */
+    FLAG_GROUP_BACKUP,
+    FLAG_GROUP_RESTORE,
+    FLAG_GROUP_REPAIR,
+    FLAG_GROUP_LIMITS,
+    FLAG_GROUP_AUDIT,
+    FLAG_GROUP_CONSOLE,
+    FLAG_GROUP_PEER,
     FLAG_GROUP_COUNT,
 };
 

@@ -14,8 +14,15 @@ static const char *const group_titles[FLAG_GROUP_COUNT] = {
     [FLAG_GROUP_AUTH] = "Auth",
     [FLAG_GROUP_PROFILING] = "Profiling and Monitoring",
     [FLAG_GROUP_LOGGING] = "Logging",
-    [FLAG_GROUP_BEHAVIOUR] = "Behaviour",
+    [FLAG_GROUP_BEHAVIOUR] = "Behavior",
     [FLAG_GROUP_COMMAND] = "Command line only",
+    [FLAG_GROUP_BACKUP] = "Backup (Cairn only)",
+    [FLAG_GROUP_RESTORE] = "Restore (Cairn only)",
+    [FLAG_GROUP_REPAIR] = "Corruption repair (Cairn only)",
+    [FLAG_GROUP_LIMITS] = "Memory and I/O limits (Cairn only)",
+    [FLAG_GROUP_AUDIT] = "Audit log (Cairn only)",
+    [FLAG_GROUP_CONSOLE] = "Web console (Cairn only)",
+    [FLAG_GROUP_PEER] = "Peer extensions (Cairn only)",
 };
 
 void flags_usage(struct buf *out, bool is_etcd)

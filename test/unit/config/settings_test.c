@@ -181,7 +181,7 @@ static void every_setting_works_from_every_source(void **state)
                       id == FLAG_ID_V2_DEPRECATION ? s->def : sample(s));
         }
         /* A row in the wrong part of the table would silently lack its CAIRN_* variable. */
-        assert_true(flag_is_extension(id) || strncmp(s->help, "Cairn", 5) != 0);
+        assert_int_equal(flag_is_extension(id), s->group > FLAG_GROUP_COMMAND);
         assert_true(!flag_is_extension(id) || strcmp(s->name, s->file_key) == 0);
     }
 }
