@@ -567,7 +567,7 @@ static const struct scenario scenarios[] = {
     {"disk-full", "architecture.md, When things go wrong", BIT(FAULT_DISK_FULL), 3, small_segments},
     {"quota", "client-api 2.5: NOSPACE, compaction, defragmentation, disarmed", CRASHES | CUTS, 3,
      small_quota},
-    {"quota-compaction-only", "operations.md, Space: the same with compactions only",
+    {"quota-compaction-only", "how-to/quota.md: the same with compactions only",
      CRASHES | CUTS, 3, small_quota_compact_only},
     {"greedy-clients", "architecture.md, One client and the others",
      BIT(FAULT_KILL) | BIT(FAULT_TRANSFER) | BIT(FAULT_SLOW_LINK), 3, greedy},

@@ -1,10 +1,13 @@
 #!/usr/bin/env python3
-"""Runs every command block of docs/operations.md unchanged on simulated machines (test/lib/machines.py), so that
-outdated documentation fails. Only systemctl is emulated. The migration sections need real etcd and are run by
-test/interop/operations_test.py.
+"""Runs the command blocks of docs/get-started and docs/how-to unchanged on simulated machines (test/lib/machines.py),
+so that outdated documentation fails. Only systemctl is emulated.
+
+recovery_docs_test.py runs the backup and recovery pages. test/interop/operations_test.py runs the pages that need real
+etcd.
 """
 import pathlib
 import re
+import runpy
 import sys
 import time
 
@@ -12,134 +15,201 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 import operations  # noqa: E402
 from cairn_test import main, until  # noqa: E402
 from machines import Failed  # noqa: E402
-from operations import Run  # noqa: E402
+from operations import CLUSTER, INSTALL, Run, covers, not_run  # noqa: E402
 
-# Maps each section heading to the test that runs it.
-SECTIONS = {
-    'Operations': 'every test', 'Install': 'every test', 'Certificates': 'every test', 'The first start': 'every test',
-    'Authentication': 'test_authentication',
-    'Renewing certificates': 'test_renewing_certificates',
-    'Day to day': 'test_day_to_day', 'Space': 'test_day_to_day', 'Who costs what': 'test_day_to_day',
-    'Before you stop anything, save': 'test_day_to_day', 'Upgrade Cairn itself': 'test_day_to_day',
-    'Add one': 'test_membership_changes', 'Remove one': 'test_membership_changes',
-    "Change a member's peer address": 'test_membership_changes',
-    'Losing a member': 'test_losing_a_member', 'Losing the quorum': 'test_losing_the_quorum',
-    'Quorum lost, disks there': 'test_recovery_from_a_surviving_disk',
-    'Kubernetes: kubeadm and static pods': 'test_static_pod',
-    'Backup and restore': 'test_backup_and_restore',
-    'A backup that runs by itself': 'test_continuous_backup',
-    'Migration from etcd': 'interop', 'Back to etcd': 'interop', 'Finish the upgrade': 'interop',
-    'One version down again': 'interop',
-}
+not_run(INSTALL, 'Install Debian packages', 'test/package/deb_test.py builds and installs the packages')
+not_run('how-to/containers.md', 'Steps', 'needs a container runtime', count=3)
+not_run('how-to/kubeadm.md', 'Migrate the static pods', 'needs containerd')
 
 
 def version():
     return re.search(r"version: '(\S+)'", (operations.ROOT / 'meson.build').read_text())[1]
 
 
-def test_every_section_is_known(t):
-    documented = {b.section for b in operations.read_old_page()}
-    assert documented == set(SECTIONS), f'sections with commands: {sorted(documented)}, known: {sorted(SECTIONS)}'
-    for test in set(SECTIONS.values()) - {'every test', 'interop'}:
-        assert test in globals(), test
+def in_background(r, block):
+    """Runs a block whose command stays in the foreground, as if in another terminal."""
+    r.run(block._replace(text=f'(\n{block.text}\n) > /var/log/block-{block.number}.log 2>&1 &'))
 
 
-def test_day_to_day(t):
-    r = Run(t)
-    r.start_all()
-    save, move = r.section('Before you stop anything, save', 2)
+def run_until_success(r, block):
+    """Repeats a block that depends on a process in the background. Returns its stdout."""
+    end = time.monotonic() + operations.HANG_S
+    while True:
+        try:
+            return r.run(block)
+        except Failed:
+            if time.monotonic() > end:
+                raise
+            time.sleep(0.2)
+
+
+def test_every_block_is_tested(t):
+    for path in (operations.ROOT / 'test').glob('*/*_test.py'):
+        if re.search(r'^(import|from) operations\b', path.read_text(), re.M):
+            runpy.run_path(str(path))  # registers its covers() and not_run()
+    problems = operations.untested()
+    assert not problems, '\n'.join(problems)
+
+
+def maintenance(r):
+    status, save, move, stop, start, verify = r.blocks('how-to/maintenance.md', 6)
+    r.run(status)
     r.run(save)
-    r.run(move)
     assert 'before.db' in r.admin('ls')[0]
-    status, = r.section('Day to day', 1)
-    out = r.run(status)
-    assert out.count('is healthy') == 3 and out.count('│ started │') == 3, out
-    costs, = r.section('Who costs what', 1)
-    assert r.run(costs).strip() != ''
+    r.run(move)
     leader = r.admin('ETCDCTL_ENDPOINTS=https://10.0.0.2:2379 cairnctl endpoint status -w json')[0]
     ident = leader[leader.index('"member_id":') + 12:].split(',')[0]
     assert f'"leader":{ident},' in leader, leader
-    upgrade, after = r.section('Upgrade Cairn itself', 2)
-    r.run(upgrade, on=['m2'], cwd=str(operations.ROOT))
-    r.wait_healthy()
-    r.run(after)
-    # Exceed the quota so that writes are rejected, then recover.
-    space, = r.section('Space', 1)
+    r.run(stop)
+    r.run(start)
+    assert r.run(verify).count('is healthy') == 3
+
+
+def expensive_clients(r):
+    top, by_requests = r.blocks('how-to/find-expensive-clients.md', 2)
+    r.admin('(for i in $(seq 1000); do [ -e stop-load ] && break; cairnctl get /registry/one; sleep 0.1; done) '
+            '> /dev/null 2>&1 &')
+    for block in (top, by_requests):
+        until('top shows the client and its requests',
+              lambda: re.search(r'KV/Range.*CLIENT\n[^\n]* 10\.0\.0\.100 \(client\)\n', r.run(block), re.S))
+    r.admin('touch stop-load')
+
+
+def monitoring(r):
+    enable, verify = r.blocks('how-to/monitoring.md', 2)
+    r.run(enable)
+    assert run_until_success(r, verify).endswith('etcd_server_has_leader 1\n')
+    doctor, extensive, stages = r.blocks('how-to/hardware-and-tuning.md', 3)
+    run_until_success(r, doctor)
+    r.run(extensive)
+    r.admin('cairnctl --endpoints=https://10.0.0.1:2379 put a 1')
+    assert set(re.findall(r'stage="(\w+)"', r.run(stages))) == {'queue', 'log', 'peers', 'apply', 'answer'}
+
+
+def audit_log_and_console(r):
+    enable, put, find = r.blocks('how-to/audit-log.md', 3)
+    r.run(enable)
+    r.run(put)
+    assert '"certificate":"client"' in run_until_success(r, find)
+    enable, certificate, verify = r.blocks('how-to/console.md', 3)
+    r.run(certificate)
+    assert r.run(verify) == '404\n'
+    r.run(enable)
+    assert r.run(verify) == '200\n'
+
+
+def proxies(r):
+    gateway, health, certificate, proxy, put = r.blocks('how-to/proxy.md', 5)
+    in_background(r, gateway)
+    assert 'is healthy' in run_until_success(r, health)
+    r.run(certificate)
+    in_background(r, proxy)
+    run_until_success(r, put)
+    assert r.admin('cairnctl get /proxy-test --print-value-only')[0] == '1\n'
+
+
+def quota(r):
+    usage, raise_quota, compact, verify, auto_compaction, defrag = r.blocks('how-to/quota.md', 6)
     for name in r.members:
         r.at(name, 'echo ETCD_QUOTA_BACKEND_BYTES=2000000 >> /etc/default/cairn; systemctl restart cairn')
     full = r.admin('for i in $(seq 100); do head -c 40000 /dev/zero | tr "\\0" x | cairnctl put big; done', ok=False)
     assert full[2] != 0 and 'mvcc: database space exceeded' in full[1], full
     assert 'NOSPACE' in r.admin('cairnctl alarm list')[0]
-    r.run(space)
-    end = time.monotonic() + operations.HANG_S
-    while r.admin('cairnctl alarm list')[0].strip() != '':
-        assert time.monotonic() < end, 'the alarm was not cleared'
-        time.sleep(0.5)
+    r.run(usage)
+    r.run(raise_quota)
+    until('the alarm is cleared', lambda: r.admin('sleep 0.5; cairnctl alarm list')[0].strip() == '')
     r.admin('cairnctl put small 1')
+    r.run(compact)
+    assert 'compacted' in r.admin('cairnctl get small --rev 2', ok=False)[1]
+    r.run(verify)
+    r.run(defrag)
+    r.run(auto_compaction)
+
+
+@covers(INSTALL, CLUSTER, ('how-to/upgrade.md', 'Upgrade Cairn'),
+        *(f'how-to/{page}.md' for page in ('maintenance', 'find-expensive-clients', 'monitoring', 'hardware-and-tuning',
+                                           'audit-log', 'console', 'proxy', 'quota')))
+def test_day_to_day(t):
+    """These pages share one cluster, because setting it up takes most of a test's CPU time."""
+    r = Run(t)
+    r.start_all()
+    for pages in (maintenance, expensive_clients, monitoring, audit_log_and_console, proxies, quota):
+        pages(r)
+        r.wait_healthy()
+    upgrade, verify = r.blocks('how-to/upgrade.md', 2, 'Upgrade Cairn')
+    r.run(upgrade, on=['m2'], cwd=str(operations.ROOT))
+    r.wait_healthy()
+    r.run(verify)
     r.assert_equal()
 
 
+@covers('how-to/authentication.md')
 def test_authentication(t):
     r = Run(t)
     r.start_all()
-    enable, application = r.section('Authentication', 2)
-    r.run(enable)
-    r.run(application)
-    assert 'Authentication Status: true' in r.admin('cairnctl auth status')[0]
+    *steps, verify, password_user, disable = r.blocks('how-to/authentication.md', 9)
+    for step in steps:
+        r.run(step)
+    out = r.run(verify)
+    assert 'Authentication Status: true' in out and out.endswith('OK\nrejected, as expected\n'), out
+    assert 'permission denied' in r.admin('cairnctl --cert pki/app.crt --key pki/app.key get /registry/one', ok=False)[1]
     r.admin('cairnctl snapshot save backup.db && cairnctl --user "root:$(cat root.password)" user list')
-    r.admin('cairnctl --user "app:$(cat app.password)" put /app/a 1')
-    assert 'permission denied' in r.admin('cairnctl --user "app:$(cat app.password)" get /registry/one', ok=False)[1]
+    assert r.run(password_user).endswith('/app/greeting\nhello\n')
+    assert 'permission denied' in r.admin('cairnctl --user "alice:$(cat alice.password)" put /app/a 1', ok=False)[1]
+    # Lock the admin out, and recover as the page describes.
     r.admin('cairnctl user delete client')
     assert 'common name of the client certificate' in r.admin('cairnctl snapshot save denied.db', ok=False)[1]
+    r.admin('export ETCDCTL_USER="root:$(cat root.password)"\n' + steps[1].text)
+    r.run(disable)
+    assert 'Authentication Status: false' in r.admin('cairnctl auth status')[0]
 
 
-def test_renewing_certificates(t):
+def wait_for_new_certificate(r, show):
+    """Waits until m1 serves the certificate pki/m1.crt, according to the block `show`."""
+    serial = r.admin('openssl x509 -noout -serial -in pki/m1.crt')[0].strip()
+    end, seen = time.monotonic() + operations.HANG_S, ''
+    while serial not in seen:
+        assert time.monotonic() < end, f'{serial} is not in the output: {seen}'
+        time.sleep(0.3)
+        try:
+            seen = r.run(show)
+        except Failed as e:  # s_client may exit with an error after its handshake
+            seen = str(e)
+    return serial
+
+
+@covers('how-to/certificates.md')
+def test_certificate_rotation(t):
     r = Run(t)
     r.start_all()
-    renew, put, show_serial, bundle_cas, trust, new, put_new, restart, admin_trust_new, trust_new = \
-        r.section('Renewing certificates', 10)
-
-    def serial_of(name):
-        return r.admin(f'openssl x509 -noout -serial -in pki/{name}.crt')[0].strip()
-
-    def wait_for_serial(serial):
-        end, seen = time.monotonic() + operations.HANG_S, ''
-        while serial not in seen:
-            assert time.monotonic() < end, f'{serial} is not in the output: {seen}'
-            time.sleep(0.3)
-            try:
-                seen = r.run(show_serial)
-            except Failed as e:  # s_client may exit with an error after its handshake
-                seen = str(e)
-
-    old = serial_of('m1')
-    wait_for_serial(old)
+    show, renew, install_renewed, new_cas, trust_both, issue, install, restart, trust_new, archive, verify = \
+        r.blocks('how-to/certificates.md', 11)
+    old = wait_for_new_certificate(r, show)
     starts = [r.site[m].log().count('"starting an etcd server"') for m in r.members]
     r.run(renew)
-    r.run(put, on=r.members)
-    assert serial_of('m1') != old
-    wait_for_serial(serial_of('m1'))
+    r.run(install_renewed, on=r.members)
+    assert wait_for_new_certificate(r, show) != old
     r.wait_healthy()
-    r.run(bundle_cas)
-    r.run(trust)
-    r.run(new)
-    r.run(put_new, on=r.members)
-    wait_for_serial(serial_of('m1'))
+    r.admin('cp pki/client.crt old-client.crt; cp pki/client.key old-client.key')
+    r.run(new_cas)
+    r.run(trust_both)
+    r.run(issue)
+    r.run(install, on=r.members)
+    wait_for_new_certificate(r, show)
     r.wait_healthy()
     assert starts == [r.site[m].log().count('"starting an etcd server"') for m in r.members], 'a member was restarted'
     for name in r.members:
         r.run(restart, on=[name])
-        r.wait_healthy()
-    r.run(admin_trust_new)
+    old_client = 'cairnctl --cert old-client.crt --key old-client.key get x'
+    r.admin(old_client)
     r.run(trust_new)
-    r.wait_healthy()
-    # The old CA is no longer trusted.
-    r.admin('cd pki; openssl x509 -req -in client.csr -CA ca.crt -CAkey ca.key -CAcreateserial '
-            '-extfile client.ext -out late.crt')
-    end = time.monotonic() + operations.HANG_S
-    while r.admin('ETCDCTL_CERT=pki/late.crt cairnctl get x', ok=False)[2] == 0:
-        assert time.monotonic() < end, 'the old CA is still trusted'
-        time.sleep(0.3)
+    r.run(archive)
+    until('the old CA is no longer trusted', lambda: r.admin(f'sleep 0.3; {old_client}', ok=False)[2] != 0)
+    run_until_success(r, verify)
+    # A later renewal uses the new CAs.
+    r.run(renew)
+    r.run(install_renewed, on=r.members)
+    wait_for_new_certificate(r, show)
     r.admin('cairnctl put after 1')
     r.assert_equal()
 
@@ -158,36 +228,66 @@ def add_one(r, name='m4'):
     r.run(promote)
 
 
+@covers('how-to/add-member.md', 'how-to/remove-member.md', 'how-to/change-peer-address.md')
 def test_membership_changes(t):
     r = Run(t, names=('m1', 'm2', 'm3', 'm4'))
     r.members.remove('m4')
     r.start_all()
-    install, = r.section('Install', 1)
-    r.at('m4', install.text, cwd=str(operations.ROOT))
-    _, pair, _ = r.section('Certificates', 3)
-    r.run(pair, on=['m4'])
-    add_one(r)
+    r.prepare('m4')
+    add, start, promote, verify = r.blocks('how-to/add-member.md', 4)
+    r.settle()
+
+    def settings(text):  # the members are printed in the order of their IDs
+        return [sorted(re.split('[",]', line)) for line in text.splitlines() if line.startswith('ETCD_')]
+
+    assert settings(r.run(add)) == settings(start.text)
+    r.run(start)
+    r.run(promote)
     r.wait_healthy()
-    assert r.member_names() == ['m1', 'm2', 'm3', 'm4']
-    assert r.at('m4', 'id -u cairn; stat -c %u /proc/$(systemctl show -P MainPID cairn)')[0].split()[0] != '0'
+    members = r.run(verify)
+    assert members.count('│ started │') == 4 and 'true' not in members, members
+    assert r.at('m4', 'stat -c %U /proc/$(systemctl show -P MainPID cairn)')[0] == 'cairn\n'
     r.assert_equal()
-    remove, = r.section('Remove one', 1)
+    remove, disable, verify = r.blocks('how-to/remove-member.md', 3)
     r.run(remove)
+    exited = ('pid=$(systemctl show -P MainPID cairn); sleep 0.2; '
+              'grep -q "State:.Z" /proc/$pid/status || [ ! -d /proc/$pid ]')
+    until('the removed member has exited', lambda: r.at('m4', exited, ok=False)[2] == 0)
+    r.run(disable)
+    r.run(verify)
     assert r.member_names() == ['m1', 'm2', 'm3']
-    end = time.monotonic() + operations.HANG_S
-    while r.at('m4', 'grep -q "State:.Z" /proc/$(systemctl show -P MainPID cairn)/status || '
-               '[ ! -d /proc/$(systemctl show -P MainPID cairn) ]', ok=False)[2] != 0:
-        assert time.monotonic() < end, 'the removed member did not stop'
-        time.sleep(0.2)
-    certificate, put, update, restart = r.section("Change a member's peer address", 4)
+    *steps, verify = r.blocks('how-to/change-peer-address.md', 5)
     r.at('m3', 'ip addr add 10.0.0.33/24 dev eth0')
-    r.run(certificate)
-    r.run(put)
-    r.run(update)
-    r.run(restart)
+    for step in steps:
+        r.run(step)
     r.wait_healthy()
-    assert 'https://10.0.0.33:2380' in r.admin('cairnctl member list')[0]
+    assert 'https://10.0.0.33:2380' in r.run(verify)
     r.assert_equal()
+
+
+@covers('how-to/discovery.md', 'get-started/single-member.md')
+def test_single_member_and_discovery(t):
+    r = Run(t, names=('m1', 'm2', 'm3', 'm4'))
+    r.members.remove('m4')
+    r.site['admin'].sh('make install PREFIX=/usr', cwd=str(operations.ROOT))
+    make, _, client = r.blocks(CLUSTER, 3, 'Create the certificates')
+    r.run(make)
+    r.run(client)
+    r.site.everywhere(lambda m: r.prepare(m.name), [*r.members, 'm4'])
+    start, put, history, health = r.blocks('get-started/single-member.md', 4)
+    in_background(r, start._replace(text=f'echo $BASHPID > /run/demo.pid; exec {start.text}'))
+    run_until_success(r, health)
+    assert r.run(put) == 'OK\n/demo/greeting\nhello\n'
+    assert r.run(history) == 'OK\nhello\n'
+    r.at('m1', 'curl -fsS http://127.0.0.1:2379/console; kill $(cat /run/demo.pid)')
+    until('the member has stopped', lambda: r.at('m1', 'ss -Hltn')[0] == '')
+    # m4 is the discovery service.
+    r.at('m4', 'echo ETCD_INITIAL_CLUSTER=m4=https://10.0.0.4:2380 >> /etc/default/cairn; systemctl start cairn')
+    for step in r.blocks('how-to/discovery.md', 3):
+        r.run(step)
+    assert r.member_names() == ['m1', 'm2', 'm3']
+    registered = r.admin('cairnctl --endpoints=https://10.0.0.4:2379 get /_etcd/registry/my-token/members --prefix')[0]
+    assert registered.count(':2380') == 3, registered
 
 
 def test_losing_a_member(t):
@@ -318,34 +418,47 @@ spec:
 '''
 
 
+def run_pod(r):
+    """Replaces the running pod, if any, with the command of the current manifest, as the kubelet would."""
+    r.at('m1', '[ ! -e /run/pod.pid ] || kill $(cat /run/pod.pid)')
+    until('the old pod has closed its ports', lambda: r.at('m1', 'ss -Hltn')[0] == '')
+    manifest = r.at('m1', 'cat /etc/kubernetes/manifests/etcd.yaml')[0]
+    command = ' '.join(re.findall(r'^    - (\S+)$', manifest.split('    image:')[0], re.M))
+    # The lock delays the start until the previous process has exited.
+    r.at('m1', f'(flock 9; exec {command}) 9> /run/pod.lock > /var/log/pod.log 2>&1 &\n'
+               'echo $! > /run/pod.pid')
+    probes = 'for probe in livez readyz; do curl -fsS http://127.0.0.1:2381/$probe; done'
+    until('the probes succeed', lambda: r.at('m1', probes, ok=False)[2] == 0)
+    return manifest
+
+
+@covers('how-to/kubeadm.md')
 def test_static_pod(t):
-    """There is no kubelet, so the test edits the manifest as documented and runs its command directly."""
+    """There is no kubelet, so the test runs the manifest's command directly. Its `etcd` is Cairn under that name."""
     r = Run(t, names=('m1',))
-    r.site['admin'].sh('make install PREFIX=/usr', cwd=str(operations.ROOT))
     r.at('m1', 'make install PREFIX=/usr', cwd=str(operations.ROOT))
-    make, _, client = r.section('Certificates', 3)
-    r.run(make)
-    r.run(client)
+    r.run(r.blocks(CLUSTER, 3, 'Create the certificates')[0])
     r.at('m1', f'''install -D pki/ca.crt /etc/kubernetes/pki/etcd/ca.crt
-for pair in server peer; do
+for pair in server peer healthcheck-client; do
   for end in crt key; do install -m 0600 pki/m1.$end /etc/kubernetes/pki/etcd/$pair.$end; done
 done
 install -d /etc/kubernetes/manifests
 cat > /etc/kubernetes/manifests/etcd.yaml <<'EOF'
 {MANIFEST}EOF''')
-    change, = r.section('Kubernetes: kubeadm and static pods', 1)
+    variables, save, change, verify, revert = r.blocks('how-to/kubeadm.md', 5)
+    run_pod(r)
+    r.run(variables)
+    r.at('m1', f'{variables.text}\ncairnctl put a 1')
+    r.run(save._replace(text=f'{variables.text}\n{save.text}'))
     r.run(change)
-    after = r.at('m1', 'cat /etc/kubernetes/manifests/etcd.yaml')[0]
-    changed = set(after.splitlines()) ^ set(MANIFEST.splitlines())
+    changed = set(run_pod(r).splitlines()) ^ set(MANIFEST.splitlines())
     assert changed == {'    - cairn', '    - etcd', '    image: registry.k8s.io/etcd:3.6.4-0',
                        f'    image: docker.io/library/cairn:{version()}',
                        '    securityContext: {runAsUser: 0, runAsGroup: 0}'}, changed
-    command = ' '.join(re.findall(r'^    - (\S+)$', after.split('    image:')[0], re.M))
-    r.at('m1', f'setsid {command} > /var/log/pod.log 2>&1 < /dev/null &')
-    probe = ('import urllib.request as u; '
-             'print(*(u.urlopen(f"http://127.0.0.1:2381/{p}").status for p in ("livez", "readyz")))')
-    until('the probes succeed', lambda: r.at('m1', f"python3 -c '{probe}'", ok=False)[0] == '200 200\n')
-    r.admin('export ETCDCTL_ENDPOINTS=https://10.0.0.1:2379; cairnctl put a 1; cairnctl get a')
+    r.run(verify._replace(text=f'{variables.text}\n{verify.text}'))
+    assert r.at('m1', f'{variables.text}\ncairnctl get a')[0] == 'a\n1\n'
+    r.run(revert)
+    assert run_pod(r) == MANIFEST
 
 
 def test_backup_and_restore(t):

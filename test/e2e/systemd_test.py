@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Tests the unit under real systemd, running as PID 1 of simulated machines. Covers what the systemctl emulation
-cannot. `make systemd` runs all of docs/operations.md in this mode.
+cannot. `make systemd` runs the commands of docs/get-started and docs/how-to in this mode.
 """
 import pathlib
 import sys

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the sections of docs/operations.md that need a real etcd, using their command blocks verbatim.
+"""Runs the pages of docs/how-to that need a real etcd, using their command blocks verbatim.
 
 Covers the rolling migration from etcd 3.5, 3.6 and 3.7 and back under continuous writes, finishing the upgrade, and
 a downgrade by one version. Debian's etcd 3.4 is too old for a mixed cluster and is reported as skipped.
@@ -14,7 +14,11 @@ sys.path.insert(0, str(HERE.parent / 'lib'))
 sys.path.insert(0, str(HERE))
 import reference  # noqa: E402
 from cairn_test import ROOT, Skip, main  # noqa: E402
-from operations import MEMBERS, Run  # noqa: E402
+from operations import CLUSTER, MEMBERS, Run, covers  # noqa: E402
+
+MIGRATE = 'how-to/migrate-from-etcd.md'
+RETURN = 'how-to/return-to-etcd.md'
+UPGRADE = 'how-to/upgrade.md'
 
 # Modeled on Debian's unit. It is installed in /etc/systemd/system, as a hand-written unit would be.
 UNIT = """[Unit]
@@ -31,13 +35,16 @@ WantedBy=multi-user.target
 """
 
 
-def install_etcd(r, version):
+def etcd_binary(t, version):
     try:
-        programs = reference.programs(r.t.build, version)
+        return reference.programs(t.build, version)['etcd'].resolve()
     except reference.Missing as e:
         raise Skip(str(e))
+
+
+def install_etcd(r, version):
     for name in MEMBERS:
-        r.at(name, f"""install -m 0755 {programs['etcd'].resolve()} /usr/bin/etcd
+        r.at(name, f"""install -m 0755 {etcd_binary(r.t, version)} /usr/bin/etcd
 cat > /etc/systemd/system/etcd.service <<'EOF'
 {UNIT}EOF
 id etcd > /dev/null 2>&1 || useradd --system --home /var/lib/etcd etcd
@@ -48,9 +55,9 @@ install -d -m 0750 -o etcd -g etcd /etc/etcd/pki""")
 def start_etcd(r, version):
     """Starts an etcd cluster with the addresses, certificates and settings from the document."""
     install_etcd(r, version)
-    make, pair, client = r.section('Certificates', 3)
+    make, pair, client = r.blocks(CLUSTER, 3, 'Create the certificates')
     r.run(make)
-    settings, start, _ = r.section('The first start', 3)
+    settings, start, _ = r.blocks(CLUSTER, 3, 'Start the members')
 
     def as_etcd(text):
         return (text.replace('/etc/default/cairn', '/etc/default/etcd').replace('/etc/cairn', '/etc/etcd')
@@ -68,7 +75,7 @@ class Load:
 
     def __init__(self, r):
         self.r, self.stopped, self.acked, self.tries = r, False, [], 0
-        self.thread = threading.Thread(target=self.run)
+        self.thread = threading.Thread(target=self.run, daemon=True)  # must not keep a failed test alive
         self.thread.start()
 
     def run(self):
@@ -108,32 +115,40 @@ def versions(r):
     return sorted(s['Status']['version'] for s in json.loads(out))
 
 
+def return_to_etcd(r, version):
+    """Switches all members to the etcd that is installed."""
+    inspect, _, settings, switch, verify, show_version = r.blocks(RETURN, 6)
+    assert f'"etcdcluster":"{version}.0"' in r.run(inspect)
+    for name in leader_last(r):
+        r.run(settings, on=[name])
+        r.run(switch, on=[name])
+        check(r, verify)
+        out = r.run(show_version, on=[name])
+        assert f'etcd Version: {version}.' in out and 'Cairn' not in out, out
+
+
+@covers(MIGRATE, (UPGRADE, 'Raise the compatibility version'), (UPGRADE, 'Downgrade the compatibility version'))
 def migrate(t, version):
     r = Run(t, install='PREFIX=/usr/local ETCD_NAMES=no')
-    install, inspect_block, migrate_block, after = r.section('Migration from etcd', 4)
+    install, inspect_block, migrate_block, after = r.blocks(MIGRATE, 4)
     r.site['admin'].sh('make install PREFIX=/usr/local ETCD_NAMES=no', cwd=str(ROOT))
     start_etcd(r, version)
     r.run(install, cwd=str(ROOT))
     r.run(inspect_block)
     load = Load(r)
-    order = leader_last(r)
-    for name in order:
+    for name in leader_last(r):
         r.run(migrate_block, on=[name])
         check(r, after)
     assert all(v.startswith(version + '.') for v in versions(r)), versions(r)
-    # Migrate back to etcd in the same order.
-    back, = r.section('Back to etcd', 1)
-    for name in order:
-        r.run(back, on=[name])
-        check(r, after)
+    return_to_etcd(r, version)
     for name in leader_last(r):
         r.run(migrate_block, on=[name])
         check(r, after)
     load.stop()
-    finish, = r.section('Finish the upgrade', 1)
+    finish, = r.blocks(UPGRADE, 1, 'Raise the compatibility version')
     r.run(finish)
     assert all(v.startswith('3.7.') for v in versions(r)), versions(r)
-    down, again, inspect_block = r.section('One version down again', 3)
+    down, again, inspect_block = r.blocks(UPGRADE, 3, 'Downgrade the compatibility version')
     r.run(down)
     for name in leader_last(r):
         r.run(again, on=[name])
@@ -157,6 +172,19 @@ def test_migration_3_6(t):
 
 def test_migration_3_7(t):
     migrate(t, '3.7')
+
+
+@covers(RETURN)
+def test_return_without_earlier_etcd(t):
+    """The cluster has always run Cairn, which is also installed under etcd's names."""
+    etcd = etcd_binary(t, '3.7')
+    r = Run(t)
+    r.start_all()
+    r.admin(f'install -D {etcd} etcd-release/etcd')
+    r.run(r.blocks(RETURN, 1, 'Install etcd')[0])
+    load = Load(r)
+    return_to_etcd(r, '3.7')
+    load.stop()
 
 
 if __name__ == '__main__':

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Emulates systemctl on the machines of test/lib/machines.py, where no systemd runs.
 
-It reads the installed unit with its drop-ins and supports what docs/operations.md needs: enable and disable (with
+It reads the installed unit with its drop-ins and supports what the how-to pages need: enable and disable (with
 --now), start, stop, restart, reload, daemon-reload and `show -P MainPID`. As with Type=notify, a start returns when
 the service sends READY=1.
 """
@@ -161,7 +161,8 @@ def enable(path):
 
 def disable(path):
     for link in links(path):
-        link.unlink(missing_ok=True)
+        if link.is_symlink():  # a unit file with the name of an alias stays
+            link.unlink()
 
 
 def main():

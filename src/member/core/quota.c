@@ -24,7 +24,7 @@
  * - U2 Only an alarm that a quota raised is disarmed automatically: by its member, or by the leader
  *   if that member was removed.
  *
- * See apply/alarm.c; client-api 2.5; operations.md, Space.
+ * See apply/alarm.c; client-api 2.5; docs/how-to/quota.md.
  */
 #include "base/limits.h"
 #include "base/log.h"

@@ -20,7 +20,7 @@
  *
  * struct server_audit is part of struct server. With the log off, all functions do nothing.
  *
- * Thread: main. See docs/operations.md, "The audit log"; test/e2e/audit_test.py.
+ * Thread: main. See docs/how-to/audit-log.md; test/e2e/audit_test.py.
  */
 #ifndef SERVER_AUDIT_H
 #define SERVER_AUDIT_H

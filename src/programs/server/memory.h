@@ -13,7 +13,7 @@
  * Keys, their index and the write buffer are never evicted. The default limit is three quarters of
  * the memory of the machine or the cgroup.
  *
- * Thread: main; a worker trims. See docs/operations.md, Memory;
+ * Thread: main; a worker trims. See docs/how-to/hardware-and-tuning.md;
  * test/e2e/memory_test.py.
  */
 #ifndef SERVER_MEMORY_H
