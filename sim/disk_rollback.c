@@ -83,7 +83,7 @@ bool disk_rollback_on_fatal(struct run_slot *s, const char *text)
     }
     s->is_unstartable = true; /* it is not restarted */
     trace(s->run, "%s: %s", s->name, text);
-    if (strstr(text, "A disk from the past") == NULL) {
+    if (strstr(text, "rolled back to") == NULL) {
         run_fail(s->run, "disk rollback: %s reports the wrong cause: %s", s->name, text);
     }
     return true;

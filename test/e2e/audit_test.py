@@ -119,7 +119,7 @@ def test_symlink_is_rejected_and_full_file_is_rotated(t):
     link = t.dir / 'link'
     os.symlink(target, link)
     s = t.server(name='linked', args=['--audit-log', str(link)]).start(wait=False)
-    assert s.process.wait(HANG_S) == 1 and 'it is a link; name the file itself' in s.log(), s.log()
+    assert s.process.wait(HANG_S) == 1 and 'it is a symbolic link; specify the file itself' in s.log(), s.log()
     assert target.read_text() == ''
     s = audited(t, '--audit-log-size=1', '--audit-log-files=2', name='small')  # the minimum size is 1 MiB
     t.run([str(t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', s.endpoint, '--op', 'put', '--count', '20000'])

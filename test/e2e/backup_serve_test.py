@@ -13,7 +13,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 from backup_test import utl, wait_for_revision  # noqa: E402
 from cairn_test import HANG_S, free_port, main, until  # noqa: E402
 
-READ_ONLY_ERROR = 'nothing in it can be changed'
+READ_ONLY_ERROR = 'read-only view of a recovery point'
 
 
 def start_with_backup(t):

@@ -15,7 +15,7 @@ from cairn_test import HANG_S, ROOT, Skip, free_port, main  # noqa: E402
 from cluster import Cluster  # noqa: E402
 
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-QUOTA_WARNING = 'refused or ended what a client has'
+QUOTA_WARNING = 'client exceeded its fair share'
 
 
 def greedy(server):
@@ -104,7 +104,7 @@ def test_silent_connections(t):
         s.ctl('put', f'k{i}', 'v')
     assert 'saved snapshot to disk' in s.log()
     assert QUOTA_WARNING in s.log() and 'ulimit -n' in s.log()
-    assert 'few files may be open' in s.log()  # logged at startup
+    assert 'a low open file limit' in s.log()  # logged at startup
     for c in conns:
         c.close()
     assert_serving(s)

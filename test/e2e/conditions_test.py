@@ -96,7 +96,7 @@ def test_rejected_certificate_reload(t):
     path = pathlib.Path(certs.path('server.crt'))
     good = path.read_bytes()
     path.write_bytes(good[:len(good) // 2])
-    until('the rejection', lambda: 'were not reloaded' in s.log())
+    until('the rejection', lambda: 'failed to reload TLS files' in s.log())
     assert s.ctl('doctor', ok=False)[0] != 'nothing found\n'
     findings = expect_condition(s, 'certificate_reload_rejected')
     assert 'failed to find any PEM data' in findings[0]['what'], findings

@@ -44,7 +44,7 @@ def first_start(t, link, args):
     link.symlink_to(directory)
     s = t.server(args=args)
     log = failed_start_log(s)
-    assert 'inside' in log and 'not touched' in log, log[-2000:]
+    assert 'inside' in log and 'left unchanged' in log, log[-2000:]
     assert (directory / 'photos' / 'one').read_text() == 'dear'
     assert (t.dir / 'elsewhere' / 'two').read_text() == 'dear'
     (directory / 'inside').unlink()

@@ -4,7 +4,9 @@
 is impossible or unsafe, it logs the reason and exits without changing its files.
 """
 import http.client
+import json
 import pathlib
+import shlex
 import shutil
 import sys
 
@@ -16,7 +18,7 @@ from cluster import Cluster  # noqa: E402
 from h2raw import number_varint  # noqa: E402
 
 KEYS = 3000
-REPAIRED = "another member's database has taken the place"
+REPAIRED = "replaced the corrupt database with a copy"
 
 
 def fill(t, c, prefix):
@@ -142,10 +144,10 @@ def test_no_peer_is_reachable(t):
     wipe(db(m), [0, 1])
 
     def expect_leases_unavailable():
-        until('the member waits for a peer database', lambda: 'are asked for theirs' in m.log())
+        until('the member waits for a peer database', lambda: 'requesting a copy' in m.log())
         assert post(m, '/leases', 5, {}) == 503  # 404 would tell a forwarded renewal that the lease is gone
-    expect_exit(m, 'no other member has called', expect_leases_unavailable)
-    assert 'start it again when the other members run' in m.log().splitlines()[-1]
+    expect_exit(m, 'no other member has connected', expect_leases_unavailable)
+    assert 'start this member again when the other members are running' in m.log().splitlines()[-1]
 
 
 def test_the_only_member(t):
@@ -154,22 +156,39 @@ def test_the_only_member(t):
     expect_exit(m, 'this is the only member')
 
 
+def test_the_only_member_names_the_restore_command(t):
+    (t.dir / 'repository').mkdir()
+    s = t.server(name='m1', args=[f'--backup-to=file://{t.dir}/repository']).start()
+    s.ctl('put', 'k', 'v')
+    s.ctl('backup', 'wait')
+    s.stop()
+    wipe(db(s), [0, 1])
+    s.start(wait=False)
+    assert s.process.wait(HANG_S) == 1
+    advice = json.loads(s.log().splitlines()[-1])['next']
+    assert f'rename {s.data_dir} ' in advice, advice
+    s.data_dir.rename(t.dir / 'corrupt')
+    program, *args = shlex.split(advice.split('`')[1])
+    t.run([str(t.bin(program)), *args])
+    assert s.start().ctl('get', 'k')[0] == 'k\nv\n'
+
+
 def test_database_is_rebuilt_from_a_complete_wal(t):
     s = t.server().start()
     s.ctl('put', 'k', 'v')
     s.stop()
     s.start().stop()
-    assert 'file is gone' not in s.log()
+    assert 'file is missing' not in s.log()
     db(s).unlink()
-    assert s.start().ctl('get', 'k')[0] == 'k\nv\n' and 'the database file is gone' in s.log()
+    assert s.start().ctl('get', 'k')[0] == 'k\nv\n' and 'the database file is missing' in s.log()
 
 
 def test_resync_can_be_disabled(t):
     c, m = stopped(t)
     wipe(db(m), [0, 1])
     m.args = ['--repair=false']
-    expect_exit(m, 'without --repair=false')
-    assert 'are asked' not in m.log()
+    expect_exit(m, 'remove --repair=false')
+    assert 'requesting a copy' not in m.log()
 
 
 def test_no_resync_with_a_truncated_wal(t):
@@ -184,7 +203,7 @@ def test_no_resync_with_a_truncated_wal(t):
     shutil.rmtree(wal)
     old.rename(wal)
     wipe(db(m), [records(m, False)])
-    expect_exit(m, 'the WAL has lost its end, too')
+    expect_exit(m, 'the WAL is also truncated')
 
 
 if __name__ == '__main__':

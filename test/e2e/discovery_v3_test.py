@@ -172,7 +172,7 @@ def test_recovers_from_a_compacted_watch(t):
     d.client_port = port
     d.start()
     first.wait_ready(), second.wait_ready()
-    ended = rows(first, 'watching for peers of the discovery service has ended')
+    ended = rows(first, 'the watch on the discovery service ended')
     assert 'required revision has been compacted' in ended[0]['error'], ended
 
 

@@ -17,7 +17,7 @@ from cairn_test import HANG_S, Skip, free_port, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from conditions import expect_condition  # noqa: E402
 
-STALL_BEGAN, STALL_ENDED = 'the disk stands still', 'the disk goes on'
+STALL_BEGAN, STALL_ENDED = 'disk is stalled; writes', 'disk stall has ended'
 
 
 def with_failpoints(server):
@@ -89,7 +89,7 @@ def test_cpu_starvation_is_reported(t):
     starver = threading.Thread(target=starve)
     starver.start()
     try:
-        until('the warning', lambda: warning in s.log())
+        until('the warning', lambda: 'this member is starved of CPU' in s.log())
         expect_condition(s, 'cpu_starved', ctl=lambda *a, **kw: s.ctl(*a, '--command-timeout', '30s', **kw))
         status, body = s.get('/readyz')
         assert status == 503 and f'[-]work failed: cairn: {warning}' in body, body

@@ -58,7 +58,7 @@ def test_minority_rollback_is_detected(t):
     roll_back_disk(old)
     old.start()
     log = failed_exit_log(old)
-    assert 'A disk from the past' in log and 'does not have it' in log, log[-2000:]
+    assert 'rolled back to' in log and 'no longer has it' in log, log[-2000:]
     c.ctl('put', 'after', '1', members=others)
     assert c.json('get', 'k', '--prefix', '--keys-only', members=others)['count'] == 40
 
@@ -90,7 +90,7 @@ def test_majority_rollback_is_detected(t):
         assert 'first history' not in r[0], 'it served the conflicting history'
         time.sleep(0.05)
     log = failed_exit_log(last)
-    assert 'A disk from the past' in log and 'two histories' in log, log[-2000:]
+    assert 'rolled back to' in log and 'two histories' in log, log[-2000:]
     c.ctl('put', 'k1', 'second history', members=rolled_back)
     # After a restart, the member detects the conflict again.
     last.start()

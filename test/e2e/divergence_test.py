@@ -126,7 +126,7 @@ def test_a_diverged_member_does_not_dispute_a_correct_one(t):
     correct.start()
     c.wait([correct])
     until('a divergence check',
-          lambda: 'no peer can be compared' in correct.log() or 'data_disputed' in active_conditions(correct))
+          lambda: 'no peer is available for comparison' in correct.log() or 'data_disputed' in active_conditions(correct))
     assert 'data_disputed' not in active_conditions(correct)
     diverged.stop()
     diverged.start()  # resyncs from the only other member that runs
@@ -215,7 +215,7 @@ def test_a_leader_with_an_unread_corrupt_page_does_not_block_a_follower(t):
     bolt_file.wipe(db(leader), [leaves[-1].page + 1])  # the oldest one has left the cache
     lagging.start()
     c.wait([lagging]).assert_equal([lagging, other])
-    assert 'does not return the database' in leader.log() and leader.log().count('sending database snapshot') <= 8
+    assert 'detected corrupt pages' in leader.log() and leader.log().count('sending database snapshot') <= 8
 
 
 if __name__ == '__main__':

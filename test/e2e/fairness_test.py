@@ -19,7 +19,7 @@ from h2client import field  # noqa: E402
 
 KEYS, READERS = int(os.environ.get('FAIR_KEYS', 20_000)), int(os.environ.get('FAIR_READERS', 100))
 MEMORY, WATCHES_CONN = 256 << 20, 1 << 14  # the watch limit per connection at this --memory-limit
-QUOTA_WARNING = 'refused or ended what a client has'
+QUOTA_WARNING = 'client exceeded its fair share'
 PUT, RANGE, TXN = ('/etcdserverpb.KV/' + name for name in ('Put', 'Range', 'Txn'))
 
 

@@ -100,6 +100,34 @@ def test_help(t):
         assert '  --snapshot-catchup-entries ' in out and '\nClustering:\n' in out, out
 
 
+def test_help_wraps_and_groups(t):
+    def help_text(name, columns):
+        return t.run([str(t.bin(name)), '--help'], env={'COLUMNS': columns})[0]
+
+    out = help_text('cairn', '70')
+    assert 60 < max(map(len, out.splitlines())) <= 72, max(out.splitlines(), key=len)  # one file key has 72 columns
+    assert '\nExamples:\n' in out and '\nBackup (Cairn only):\n  --backup-to ' in out, out
+    assert '--backup-retention' in out and '--backup-keep' not in out and '--backup-plain-peers' not in out
+    assert help_text('etcd', '70') == help_text('etcd', '200')
+
+
+def test_single_port_warning_is_only_for_etcd(t):
+    """The documented production settings serve HTTP and gRPC on one port, which is a problem only in etcd."""
+    for name, expected in (('cairn', False), ('etcd', True)):
+        s = t.server(name=name)
+        s.binary = str(t.bin(name))
+        assert ('not recommended for production' in s.start().log()) == expected, s.log()
+
+
+def test_old_flag_names_log_a_warning(t):
+    log = t.server(args=['--backup-keep=all', '--backup-plain-peers', '--restore=ask']).start().log()
+    for new in ('--backup-retention', '--peer-allow-insecure-extensions', '--restore=refuse'):
+        assert f'is deprecated; use {new} instead' in log, log
+    expect_flag_error(t, ['--backup-keep=all', '--backup-retention=7d'],
+                      '--backup-retention=7d conflicts with --backup-keep=all, which is its deprecated name; remove '
+                      'backup-keep from the flags, the environment and the configuration file')
+
+
 def test_syntax_errors(t):
     for args, text in [
             (['--bogus'], 'flag provided but not defined: -bogus'),
@@ -128,8 +156,8 @@ def test_invalid_values(t):
     expect_flag_error(t, ['--enable-log-rotation', '--log-outputs=x.log', '--log-rotation-config-json={"maxsize":"1"}'],
             'invalid log rotation config: json: cannot unmarshal string into Go struct field '
             'logRotationConfig.Logger.maxsize of type int')
-    expect_flag_error(t, ['--enable-distributed-tracing'], '--enable-distributed-tracing=true: this release of Cairn does '
-            'not have this feature yet; leave the flag out')
+    expect_flag_error(t, ['--enable-distributed-tracing'], '--enable-distributed-tracing=true is not supported by this '
+            'release of Cairn; remove the flag')
     _, err, rc = cairn(t, '--listen-client-urls=http://127.0.0.1:1', name='etcd')
     assert rc == 1 and messages(err)[-2:] == ['failed to verify flags',
                                               'advertise client URLs are not set'], err
@@ -175,7 +203,7 @@ def test_cairn_variables_with_config_file(t):
     path = t.dir / 'c.yml'
     path.write_text('name: m1\n')
     for name in ('CAIRN_BACKUP_INTERVAL', 'ETCD_BACKUP_INTERVAL'):
-        expect_flag_error(t, ['--config-file', str(path)], '--backup-interval=2h: between 1s and 1h', env={name: '2h'})
+        expect_flag_error(t, ['--config-file', str(path)], '--backup-interval=2h must be between 1s and 1h', env={name: '2h'})
     _, err, _ = cairn(t, '--config-file', str(path), '--scrub-days=1', env={'CAIRN_DATA_DIR': 'x', 'CAIRN_PAGE_CACHE': 'x'})
     warnings = [x for x in lines(err) if x['level'] == 'warn']
     assert warnings[0]['flag'] == 'scrub-days', warnings
@@ -373,7 +401,7 @@ def test_additional_listeners(t):
 def test_limits_take_effect(t):
     s = t.server(name='m1', args=['--max-request-bytes=1000', '--max-txn-ops=1', '--unsafe-no-fsync',
                                   '--page-cache=1048576', '--net-threads=2']).start()
-    assert '--net-threads has no effect any more' in s.log()
+    assert '--net-threads is deprecated and has no effect' in s.log()
     _, err, rc = s.ctl('put', 'a', 'x' * 2000, ok=False)
     assert rc == 1 and 'etcdserver: request is too large' in err, err
     txn = '\nput a 1\nput b 2\n\n\n'
@@ -383,12 +411,12 @@ def test_limits_take_effect(t):
 
 def test_log_outputs(t):
     path = t.dir / 'x.log'
-    s = t.server(name='m1', args=['--log-outputs', str(path), '--log-format=console', '--log-level=warn'])
+    s = t.server(name='m1', args=['--log-outputs', str(path), '--log-format=console', '--log-level=warn', '--net-threads=2'])
     s.start()
     assert s.log() == '', s.log()
     s.stop()
     text = path.read_text()
-    assert 'Running http and grpc server on single port' in text and '\tinfo\t' not in text, text
+    assert '--net-threads is deprecated' in text and '\tinfo\t' not in text, text
     for row in text.splitlines():
         assert row.split('\t')[1] == 'warn', row
 

@@ -148,7 +148,7 @@ def test_another_program_fills_the_disk(t):
     revision = s.json('put', 'a', '1')['header']['revision']
     assert post(s, 'kv/put', {'key': b64('b'), 'value': b64('x' * 500_000)}) == ''
     t.run(['dd', 'if=/dev/zero', f'of={s.disk}/filler', 'bs=4096'], ok=False)
-    until('a failed commit', lambda: 'no room for the database' in s.log())
+    until('a failed commit', lambda: 'no disk space for the database' in s.log())
     for command in (['defrag'], ['compaction', str(revision)], ['endpoint', 'hashkv'], ['snapshot', 'save', str(t.dir / 'x')]):
         out, err, rc = s.ctl(*command, '--command-timeout=20s', ok=False)
         assert rc != 0 and FULL in out + err, (command, out, err)

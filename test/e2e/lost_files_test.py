@@ -6,6 +6,7 @@ import http.client
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -105,6 +106,25 @@ def test_truncated_database(t):
     os.truncate(database(s), 0)
     until('the loss is detected', lambda: LOST in s.log())
     expect_rejected(s, 'put', 'b', '1')
+
+
+def test_snapshot_of_a_corrupt_last_copy_warns_against_a_restart(t):
+    s = t.server().start()
+    s.ctl('put', 'a', 'needle' * 100)
+    s.stop()
+    s.start()
+    with open(database(s), 'r+b') as f:
+        content = f.read()
+        for found in re.finditer(b'(needle)+', content):
+            f.seek(found.start())
+            f.write(b'x')
+    shutil.rmtree(s.data_dir)
+    until('the loss is detected', lambda: LOST in s.log())
+    for _ in range(2):  # the first transfer finds the corruption; the second is rejected at once
+        _, err, rc = s.ctl('snapshot', 'save', str(t.dir / 'saved.db'), ok=False)
+        assert rc != 0 and 'Do not stop or restart' in err and '/proc/PID/fd' in err, err
+    descriptors = pathlib.Path(f'/proc/{s.process.pid}/fd').iterdir()
+    assert b'needle' in next(d for d in descriptors if 'member/snap/db' in os.path.realpath(d)).read_bytes()
 
 
 def test_removal_under_load(t):

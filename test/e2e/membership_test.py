@@ -353,7 +353,7 @@ def test_corruption_checks(t):
     bad.start(wait=False)
     assert bad.process.wait(HANG_S) == 1
     # The page checksum caught the change. Fix it up, and make the file look as if etcd had written it.
-    found, wanted = re.findall(r'data is damaged: .*checksum (\w+) instead of (\w+)', bad.log())[-1]
+    found, wanted = re.findall(r'data is corrupt: .*checksum mismatch \((\w+) instead of (\w+)', bad.log())[-1]
     content = bytearray(content.replace(int(wanted, 16).to_bytes(4, 'little'), int(found, 16).to_bytes(4, 'little')))
     for page in 0, 4096:
         content[page + 80:page + 160] = bytes(80)

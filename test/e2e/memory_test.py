@@ -72,11 +72,11 @@ def test_above_the_limit(t):
     minimum.
     """
     s = t.server(args=['--memory-limit', str(1 << 20)]).start()
-    until('short', lambda: 'memory is above its limit' in s.log())
+    until('short', lambda: 'memory usage exceeds the limit' in s.log())
     greedy, other = (h2.Peer(('127.0.0.1', s.client_port)) for _ in range(2))
     sid = greedy.open(path=WATCH)
     watch(greedy, sid, OWN_WATCHES + 100)
-    until('refused', lambda: 'refused or ended what a client has' in s.log() and '"watches"' in s.log())
+    until('refused', lambda: 'client exceeded its fair share' in s.log() and '"watches"' in s.log())
     sid = other.open(path=WATCH)
     watch(other, sid, 1)
     f = other.until(lambda kind, flags, st, payload: st == sid and kind == h2.DATA)

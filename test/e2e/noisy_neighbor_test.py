@@ -49,7 +49,7 @@ def test_many_kinds_at_once(t):
     c = cluster_of(t, 3, 'plain')
     with AbuseRun(c, random_kinds(20, 1), 1):
         time.sleep(SWARM_SECS)
-        until('a client exceeds its fair share', lambda: any('refused or ended what a client has' in m.log() for m in c.members))
+        until('a client exceeds its fair share', lambda: any('client exceeded its fair share' in m.log() for m in c.members))
 
 
 main(globals())

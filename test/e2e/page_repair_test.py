@@ -137,7 +137,7 @@ def test_all_leaves_of_a_branch_are_repaired_while_idle(t):
         t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(saved)])
         saved.unlink()
     else:
-        assert 'damaged its database' in err and not list(t.dir.glob('saved.db*')), err
+        assert 'database of this member is corrupt' in err and not list(t.dir.glob('saved.db*')), err
     c.ctl('endpoint', 'hashkv', members=[m], ok=False)
     until('all pages are repaired', lambda: metric(http, DAMAGED) == len(leaves) and metric(http, LOST) == 0, HANG_S)
     until('a snapshot can be saved', lambda: c.ctl('snapshot', 'save', str(saved), members=[m], ok=False)[2] == 0, HANG_S)
@@ -172,7 +172,7 @@ def with_corrupt_branch(t, *args):
 def test_a_corrupt_leader_transfers_leadership_when_a_snapshot_is_needed(t):
     c, m, http = with_corrupt_branch(t, '--snapshot-count', '10', '--snapshot-catchup-entries', '1')
     lagging, rest = c.members[2], c.members[:2]
-    until('the member detects the corruption', lambda: 'does not return the database' in m.log())
+    until('the member detects the corruption', lambda: 'detected corrupt pages' in m.log())
     lagging.stop()
     member_id = until('the member ID', lambda: c.status([m]).get(m.url))['header']['member_id']
     until('the member is the leader',
@@ -181,7 +181,7 @@ def test_a_corrupt_leader_transfers_leadership_when_a_snapshot_is_needed(t):
         c.ctl('put', 'a', str(i), members=rest)
     lagging.start()
     c.wait([lagging])
-    assert 'the database of this leader is damaged' in m.log()
+    assert 'the database of this leader is corrupt' in m.log()
 
 
 def test_unrepairable_page_is_reported_and_fixed_by_a_restart(t):
@@ -196,7 +196,7 @@ def test_unrepairable_page_is_reported_and_fixed_by_a_restart(t):
     expect_condition(m, 'corrupt_pages_found', **member_args)
     assert 'has lost 1 place(s)' in c.ctl('doctor', ok=False)[0]
     _, err, rc = c.ctl('snapshot', 'save', str(saved), ctl='etcdctl', members=[m], ok=False)
-    assert rc != 0 and 'ask another member' in err and not saved.exists(), err
+    assert rc != 0 and 'use another member' in err and not saved.exists(), err
     c.ctl('snapshot', 'save', str(saved), ctl='etcdctl')  # with all three endpoints
     t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(saved)])
     m.kill()

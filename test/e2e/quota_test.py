@@ -34,12 +34,12 @@ def test_recovers_without_an_operator(t):
 
     def is_reported():
         s.ctl('put', '/registry/events/default/000', input=BIG[:40000])
-        return 'new keys are refused' in str(s.json('endpoint', 'status')[0]['Status'].get('errors'))
+        return 'new keys are rejected' in str(s.json('endpoint', 'status')[0]['Status'].get('errors'))
     until('the warning in Status', is_reported)
     # A large update adds a version and would leave no space for the write that starts a compaction.
     assert s.ctl('put', '/registry/events/default/001', ok=False, input=BIG)[2] != 0
     assert s.ctl('alarm', 'list')[0] == ''
-    line = next(x for x in s.log().splitlines() if 'the database comes near its quota' in x)
+    line = next(x for x in s.log().splitlines() if 'the database is approaching its storage quota' in x)
     assert '/registry/events/ ' in line, line
     # Kubernetes' compaction key, small updates and deletions are still accepted.
     s.ctl('put', 'compact_rev_key', '1')
@@ -48,8 +48,8 @@ def test_recovers_without_an_operator(t):
     rev = s.json('get', 'compact_rev_key')['header']['revision']
     s.ctl('compaction', str(rev), '--physical')
     s.ctl('put', '/registry/events/default/new', BIG[:100000])
-    until('the recovery is logged', lambda: 'writes are no longer refused' in s.log())
-    assert s.log().count('writes are refused for lack of space') == 1
+    until('the recovery is logged', lambda: 'writes are no longer rejected' in s.log())
+    assert s.log().count('writes are rejected because the storage quota') == 1
 
 
 def test_quota_change_is_persistent(t):
@@ -73,7 +73,7 @@ def test_quota_change_is_persistent(t):
 def test_a_very_small_quota_raises_nospace(t):
     s = t.server(args=['--quota-backend-bytes', str(16 * MIB)]).start()
     fill(s)
-    line = next(x for x in s.log().splitlines() if 'alarm NOSPACE raised' in x)
+    line = next(x for x in s.log().splitlines() if 'raised the NOSPACE alarm' in x)
     assert 'alarm disarm' in line, line
     used = json.loads(line)['used-bytes']
     assert 'no room for new keys' in s.ctl('quota', '--set', str(used + used // 32))[0]

@@ -42,7 +42,7 @@ def test_unit(t):
         return m1.sh(f'ETCDCTL_ENDPOINTS=http://10.0.0.1:2379 cairnctl {text}', ok=ok)
 
     until('both members are healthy', lambda: ctl('endpoint health --cluster', ok=False)[2] == 0)
-    until('the status names the leader', lambda: show(m1, 'StatusText').startswith(('leads', 'follows m2')))
+    until('the status names the leader', lambda: show(m1, 'StatusText').startswith(('leader', 'follower of m2')))
 
     pid = show(m1, 'MainPID')
     assert m1.sh(f'ps -o user= -p {pid}')[0].strip() == 'cairn'

@@ -255,7 +255,7 @@ def test_plain_and_tls_mixed_up(t):
     _, err, rc = t.run([str(t.bin('etcdctl')), '--cacert', c.path('ca.crt'), '--endpoints',
                         f'https://{p.endpoint}', '--command-timeout', '1s', 'get', 'k'], ok=False)
     assert rc == 1 and 'transport: authentication handshake failed: EOF' in err, err
-    assert 'the client speaks TLS (https://), this address is plain text (http://)' in p.log(), p.log()
+    assert 'the client uses TLS (https://), but this address serves plain HTTP (http://)' in p.log(), p.log()
 
 
 def test_http_and_https_on_one_port(t):
@@ -357,7 +357,7 @@ def test_invalid_reload_is_rejected(t):
     keeper = OpenConnections(s, c, 2)
     serial = c.serial('server')
     good = pathlib.Path(c.path('server.crt')).read_bytes()
-    msg = 'TLS files were not reloaded; the ones in use stay'
+    msg = 'failed to reload TLS files; keeping the current ones'
     for content, text in ((good[:len(good) // 2], 'tls: failed to find any PEM data in certificate input'),
                           (pathlib.Path(c.path('client.crt')).read_bytes(),
                            'tls: private key does not match public key')):
@@ -500,7 +500,7 @@ def test_config_file_merges(t):
     s.start()
     s.tool('put', 'k', 'v')
     s.expect_rejected('certificate required', flags=['--cacert', c.path('ca.crt')])
-    line = s.wait_line('unknown keys in the configuration file have no effect: check their spelling')[0]
+    line = s.wait_line('unknown keys in the configuration file have no effect; check their spelling')[0]
     assert line['keys'] == ['client-transport-security.alowed-cn', 'x-tls'], line
 
 
@@ -582,16 +582,16 @@ def test_peer_certificate_rotation(t):
     shutil.copy(c.path('next.key'), c.path('server.key'))
     shutil.copy(c.path('next.crt'), c.path('server.crt'))
     for m in members:
-        for endpoint in ('client', 'peer', 'peer dialling'):
+        for endpoint in ('client', 'peer', 'outgoing peer'):
             m.wait_line(done, f'"endpoint": "{endpoint}"')
     new = Certs(t, 'new')
     old_ca, new_ca = (pathlib.Path(x.path('ca.crt')).read_text() for x in (c, new))
     (t.dir / 'peer-ca.crt').write_text(new_ca)
     for m in members:
-        m.wait_line('TLS files were not reloaded; the ones in use stay', 'do not verify the certificate')
+        m.wait_line('failed to reload TLS files; keeping the current ones', 'do not verify the certificate')
     (t.dir / 'peer-ca.crt').write_text(old_ca + new_ca)
     for m in members:
-        m.wait_line(done, '"endpoint": "peer dialling"', 2)
+        m.wait_line(done, '"endpoint": "outgoing peer"', 2)
     stop.set()
     writer.join()
     assert not errors, errors[0]
@@ -705,7 +705,7 @@ def test_public_library(t):
     files = (c.path('ca.crt'), c.path('client.crt'), c.path('client.key'))
     assert put(s.url, *files) == '0'
     assert put(s.url[8:], *files) == '0' and s.tool('get', 'lib')[0] == 'lib\nv\n'
-    assert put(s.url, *files[:2]) == '-4 a certificate and its key go together'
+    assert put(s.url, *files[:2]) == '-4 cert_file and key_file must be set together'
     assert put(s.url, '/x') == '-4 open /x: no such file or directory'
     assert put(f'http://127.0.0.1:1,{s.url}', *files) == '-4'
     assert put(s.url, files[0]).startswith('4 '), put(s.url, files[0])

@@ -2,6 +2,7 @@
 """Tests Cairn's messages to operators: why a member cannot start, what it waits for, and which member leads, on a
 terminal, to systemd and in the journal. flags_test.py covers the messages under etcd's program names.
 """
+import http.server
 import json
 import os
 import pathlib
@@ -10,6 +11,7 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 from cairn_test import HANG_S, main, until  # noqa: E402
@@ -35,13 +37,13 @@ def test_startup_errors_give_advice(t):
         s = t.server(name='m1')
         s.client_port = port
         end = startup_error(s)
-        assert end['msg'].startswith(f'port {port} is taken by process {os.getpid()} ('), end
+        assert end['msg'].startswith(f'port {port} is in use by process {os.getpid()} ('), end
         assert '--listen-client-urls' in end['next'] and 'address already in use' in end['error'], end
     first = t.server(name='m1').start()
     second = startup_error(t.server(name='m1', data_dir=first.data_dir))
-    assert second['msg'] == f'another member runs on the data directory {first.data_dir}', second
+    assert second['msg'] == f'another member is using the data directory {first.data_dir}', second
     other = startup_error(t.server(name='m2', args=['--initial-cluster=m3=http://127.0.0.1:1']))
-    assert other['msg'].startswith('--initial-cluster does not name this member, m2') and 'm2=http' in other['next'], other
+    assert other['msg'].startswith('--initial-cluster does not contain this member\'s name m2') and 'm2=http' in other['next'], other
     file = t.dir / 'file'
     file.write_text('')
     unknown = startup_error(t.server(name='m4', data_dir=file))
@@ -53,7 +55,7 @@ def test_startup_errors_give_advice(t):
         s.binary, binary = 'setpriv', s.binary
         s.command = lambda c=s.command(): ['setpriv', '--reuid=65534', '--clear-groups', binary, *c[1:]]
         end = startup_error(s)
-        assert 'may not use' in end['msg'] and f'chown -R nobody: {s.data_dir}' in end['next'], end
+        assert 'has no permission to access' in end['msg'] and f'chown -R nobody: {s.data_dir}' in end['next'], end
 
 
 def test_usage_errors_give_hints(t):
@@ -84,13 +86,38 @@ def test_new_disk_in_an_old_cluster(t):
     lost.data_dir.rename(t.dir / 'old')
     lost.initial = ('existing', c.initial_cluster())
     end = startup_error(lost)
-    assert end['msg'].startswith('this disk is new'), end
+    assert end['msg'].startswith('member m3 lost its Raft state'), end
     assert 'has already been bootstrapped' in end['error'], end
     command, = end['next'].split('`')[1::2]
     assert 'ETCD_NAME="m3"' in c.ctl(*command.split()[1:], members=c.members[:2])[0]
     lost.start()
     until('the learner is promoted', lambda: c.ctl('member', 'promote', 'm3', members=c.members[:2], ok=False)[2] == 0)
     c.wait()
+
+
+def test_joining_an_unsupported_cluster(t):
+    s = t.server(name='m2')
+
+    class Peer(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            members = [{'id': i + 1, 'peerURLs': [url]} for i, url in enumerate(urls)]
+            body = json.dumps(members if self.path == '/members' else {'etcdserver': '3.9.0', 'etcdcluster': '3.9.0'})
+            self.send_response(200)
+            self.send_header('X-Etcd-Cluster-ID', '1')
+            self.send_header('Content-Length', str(len(body)))
+            self.end_headers()
+            self.wfile.write(body.encode())
+
+        def log_message(self, *_):
+            pass
+
+    with http.server.HTTPServer(('127.0.0.1', 0), Peer) as peer:
+        urls = [f'http://127.0.0.1:{port}' for port in (peer.server_port, s.peer_port)]
+        threading.Thread(target=peer.serve_forever, daemon=True).start()
+        s.args += ['--initial-cluster-state=existing', f'--initial-cluster=m1={urls[0]},m2={urls[1]}']
+        end = startup_error(s)
+        peer.shutdown()
+    assert end['error'] == 'incompatible with current running cluster' and 'upgrade Cairn' in end['next'], end
 
 
 def test_waits_for_quorum(t):
@@ -112,7 +139,7 @@ def test_waits_for_quorum(t):
         m.start()
     c.wait()
     notification = ''
-    while not notification.startswith(('STATUS=leads', 'STATUS=follows m')) or 'catches up' in notification:
+    while not notification.startswith(('STATUS=leader', 'STATUS=follower of m')) or 'catching up' in notification:
         notification = status.recv(4096).decode()
     leader = until('a log line names the leader', lambda: [x for x in lines(c.members[0].log()) if 'leader' in x])[-1]
     assert leader['leader'] in ('m1', 'm2', 'm3'), leader
@@ -151,7 +178,7 @@ def terminal(t, binary, **env):
 def test_terminal(t):
     """A terminal gets human-readable, colored lines, without color under NO_COLOR. The name etcd keeps JSON."""
     text = terminal(t, 'cairn', NO_COLOR='')
-    assert '\x1b[31m' in text and 'is taken by' in text and '{' not in text, text
+    assert '\x1b[31m' in text and 'is in use by' in text and '{' not in text, text
     plain = terminal(t, 'cairn', NO_COLOR='1')
     assert '\x1b' not in plain and 'fatal  port' in plain, plain
     assert lines(terminal(t, 'etcd'))[-1]['msg'] == 'discovery failed'

@@ -170,7 +170,7 @@ def stored(c, prefix):
 def check_logs(c):
     """Asserts that no member logged a sanitizer report or a broken invariant."""
     for m in c.members:
-        for bad in ('Sanitizer', 'runtime error:', 'invariant broken'):
+        for bad in ('Sanitizer', 'runtime error:', 'assertion failed'):
             assert bad not in m.log(), m.log()[m.log().index(bad) - 200:][:6000]
 
 

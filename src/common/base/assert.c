@@ -7,7 +7,9 @@
 void ensure_failed(const char *expr, const char *file, int line)
 {
     /* Use only stdio: the rest of the process state can no longer be trusted. */
-    fprintf(stderr, "cairn: invariant broken: %s (%s:%d); this process stops, the data is kept\n",
+    fprintf(stderr,
+            "cairn: assertion failed: %s (%s:%d); the process exits and its data is kept. Please "
+            "report this bug\n",
             expr, file, line);
     abort();
 }

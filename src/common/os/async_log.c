@@ -179,14 +179,14 @@ static void *writer_main(void *arg)
 static const char *permanent_error_text(int error)
 {
     switch (error) {
-    case ELOOP: return "it is a link; name the file itself, or - for standard output";
-    case EMLINK: return "it has another name, too; remove one of them";
-    case EISDIR: return "it is a directory; name a file in it";
+    case ELOOP: return "it is a symbolic link; specify the file itself, or - for standard output";
+    case EMLINK: return "it has more than one hard link; remove the others";
+    case EISDIR: return "it is a directory; specify a file in it";
     case ENOTSUP:
-    case ENXIO: return "it is no regular file";
+    case ENXIO: return "it is not a regular file";
     case EPERM: return "it belongs to another user; move it away";
-    case EACCES: return "this user may not write there; make the folder his";
-    case ENOTDIR: return "a part of the path is no directory";
+    case EACCES: return "permission denied; make this user the owner of the directory";
+    case ENOTDIR: return "a component of the path is not a directory";
     default: return NULL;
     }
 }
@@ -205,7 +205,7 @@ int os_async_log_open(const struct os_async_log_options *o, struct os_async_log 
     init_monotonic(&f->state_changed);
     int err = os_pthread_create(&f->thread, "cairn-audit", writer_main, f);
     if (err != 0) {
-        buf_printf(error, "no thread for %s: ", o->path);
+        buf_printf(error, "cannot create a thread for %s: ", o->path);
         os_append_errno(error);
         file_close(f);
         destroy(f);
@@ -216,7 +216,7 @@ int os_async_log_open(const struct os_async_log_options *o, struct os_async_log 
     }
     const char *reason = f->is_opened ? permanent_error_text(f->open_errno) : NULL;
     if (!f->is_opened) {
-        buf_append_cstr(error, "its disk does not answer");
+        buf_append_cstr(error, "its disk is not responding");
     } else if (f->open_errno != 0 && reason == NULL) {
         (void)os_fail_with(f->open_errno);
         os_append_errno(error);

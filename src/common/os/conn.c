@@ -315,7 +315,7 @@ static void on_postponed_timer(struct env_timer *t)
         list_remove(&c->postponed_node);
         read_some(c, start_ns);
         poll_update(c);
-        os_loop_monitor_sample(env, "what connections have sent");
+        os_loop_monitor_sample(env, "reading from connections");
     }
     arm_postponed_timer(net);
 }
@@ -374,7 +374,7 @@ static void on_poll(uv_poll_t *poll, int status, int events)
     struct os_env *env = os_env_of_net(&c->net->base); /* `c` may be freed below */
     os_loop_monitor_begin(env);
     poll_handle(c, status, events);
-    os_loop_monitor_sample(env, "what connections have sent");
+    os_loop_monitor_sample(env, "reading from connections");
 }
 
 static void conn_read_pause(struct env_conn *base)

@@ -79,7 +79,7 @@ static void on_done(uv_poll_t *poll, int status, int events)
         struct env_job *job = LIST_ENTRY(node, struct env_job, node);
         job->done(job);
     }
-    os_loop_monitor_sample(os_env_of_exec(&x->base), "finished jobs");
+    os_loop_monitor_sample(os_env_of_exec(&x->base), "completing background jobs");
 }
 
 /* With no_workers: runs one job on this thread. */

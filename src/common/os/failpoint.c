@@ -102,7 +102,7 @@ static bool run_action(const struct failpoint_term *t, enum failpoint id)
     switch (t->action) {
     case FAILPOINT_ACT_OFF: return false;
     case FAILPOINT_ACT_RETURN:
-        log_warn("failpoint fires", LOG_STR("name", failpoint_name(id)));
+        log_warn("failpoint triggered", LOG_STR("name", failpoint_name(id)));
         return true;
     case FAILPOINT_ACT_SLEEP: sleep_ns(t->sleep_ns); return false;
     case FAILPOINT_ACT_PANIC: die(id, t->value);

@@ -61,9 +61,9 @@ uint64_t os_loop_monitor_busy_ns(const struct os_env *env)
 
 static void log_stalls(struct os_loop_monitor *t, uint64_t now)
 {
-    log_warn("the main loop was held up; heartbeats and all clients had to wait",
-             LOG_U64("turns", t->unlogged.stalls), LOG_NS("longest", t->unlogged.longest_ns),
-             LOG_NS("computed", t->unlogged.cpu_ns), LOG_STR("most-of-it", t->unlogged.label));
+    log_warn("the main loop stalled; heartbeats and client requests were delayed",
+             LOG_U64("stalls", t->unlogged.stalls), LOG_NS("longest", t->unlogged.longest_ns),
+             LOG_NS("cpu-time", t->unlogged.cpu_ns), LOG_STR("activity", t->unlogged.label));
     t->unlogged = (struct os_loop_stalls){0};
     t->last_log_ns = now;
 }

@@ -25,7 +25,7 @@ struct sched_attr_v0 {
     uint64_t deadline_ns;
     uint64_t period_ns;
 };
-static_assert(sizeof(struct sched_attr_v0) == 48, "the kernel's bytes");
+static_assert(sizeof(struct sched_attr_v0) == 48, "matches the kernel's layout");
 
 void os_thread_slice_set(uint64_t ns)
 {

@@ -18,7 +18,7 @@
 static_assert(THREAD_WAL == 1 << ENV_THREAD_WAL && THREAD_BACKEND == 1 << ENV_THREAD_BACKEND &&
                   THREAD_WORKER == (1 << ENV_THREAD_WORKER | 1 << ENV_THREAD_BACKUP) &&
                   THREAD_NET == 1 << ENV_THREAD_NET,
-              "a lane's bit is its number");
+              "a worker's role bit is its index");
 
 static void done_push(struct os_env *env, struct list_node *node)
 {

@@ -32,11 +32,11 @@ static void log_stall(struct replica *r)
         return;
     }
     r->disk.last_log_ms = r->now_ms;
-    log_warn("the disk stands still: nothing that was written becomes durable; look at the disk of "
-             "the data directory",
-             LOG_HEX("local-member-id", r->config.member_id),
-             LOG_STR("waits-for", replica_appends_in_flight(r) > 0 ? "log" : "database"),
-             LOG_NS("for", replica_disk_stall_ms(r) * NS_PER_MS));
+    log_warn(
+        "disk is stalled; writes are not becoming durable. Check the disk of the data directory",
+        LOG_HEX("local-member-id", r->config.member_id),
+        LOG_STR("waiting-for", replica_appends_in_flight(r) > 0 ? "WAL" : "database"),
+        LOG_NS("duration", replica_disk_stall_ms(r) * NS_PER_MS));
 }
 
 uint64_t replica_detect_pause_ms(struct replica *r)
@@ -63,10 +63,10 @@ void replica_disk_tick(struct replica *r, uint64_t db_pending_since_ms)
     if (is_stalled) {
         r->disk.stalled_since_ms = r->disk.stalled_since_ms == 0 ? since : r->disk.stalled_since_ms;
         log_stall(r);
-        replica_transfer_to_best_voter(r, "the disk of this leader stands still");
+        replica_transfer_to_best_voter(r, "the disk of this leader is stalled");
     } else if (r->disk.stalled_since_ms != 0) {
-        log_warn("the disk goes on", LOG_HEX("local-member-id", r->config.member_id),
-                 LOG_NS("stood-still-for", replica_disk_stall_ms(r) * NS_PER_MS));
+        log_warn("disk stall has ended", LOG_HEX("local-member-id", r->config.member_id),
+                 LOG_NS("duration", replica_disk_stall_ms(r) * NS_PER_MS));
         r->disk.stalled_since_ms = r->disk.last_log_ms = 0;
     }
     replica_append_probe(r, LIMIT_DISK_IDLE_MS);

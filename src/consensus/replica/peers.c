@@ -47,7 +47,7 @@ void replica_peer_down(struct replica *r, uint64_t id)
     ensure(!replica_has_messages(r));
     ensure(id != 0);
     if (id == replica_leader(r)) {
-        log_warn("the leader's process has ended: another one is elected",
+        log_warn("the leader's process has exited; starting an election",
                  LOG_HEX("local-member-id", r->config.member_id), LOG_HEX("leader-member-id", id));
     }
     if (r->is_stopping || replica_has_resigned(r)) {

@@ -391,7 +391,7 @@ static const char placeholder_text[] =
     "that of the log, and restore again.\n";
 
 static_assert(sizeof(placeholder_text) <= SNAP_PLACEHOLDER_BYTES_MAX,
-              "it is told from a database by its size");
+              "the marker is distinguished from a database by its size");
 
 int snap_create_placeholder(struct env_disk *disk, const char *path)
 {

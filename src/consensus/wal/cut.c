@@ -299,7 +299,7 @@ int wal_cut(struct wal *w)
         return 0; /* postponed; the next write retries */
     }
     if (err != 0) {
-        return wal_fail(w, err, "no next segment");
+        return wal_fail(w, err, "cannot create the next segment");
     }
     ensure(w->prealloc_file != NULL);
     struct wal_source *tail = wal_tail(w);
@@ -351,7 +351,7 @@ static int publish(struct wal *w, struct wal_name name)
         err = w->disk->ops->sync_dir(w->disk, w->dir);
     }
     if (err != 0) {
-        err = wal_fail(w, err, "cannot publish the next segment");
+        err = wal_fail(w, err, "cannot rename the next segment into place");
         mem_free(path);
         return err;
     }

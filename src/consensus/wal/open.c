@@ -79,7 +79,7 @@ static int create_segment_file(struct wal *w, const char *path)
         err = err == 0 ? f->ops->preallocate(f, w->segment_bytes) : err;
     }
     if (err != 0) {
-        buf_printf(&w->error, "failed to make the initial WAL file %s: ", path);
+        buf_printf(&w->error, "failed to create the initial WAL file %s: ", path);
         env_disk_error(disk, &w->error);
     }
     return err;
@@ -125,7 +125,7 @@ static int create_in(struct wal *w, const struct wal_metadata *metadata)
         err = err == 0 ? sync_names(w) : err;
         if (err != 0) {
             buf_clear(&w->error);
-            buf_printf(&w->error, "failed to publish the initial WAL file %s: ", path);
+            buf_printf(&w->error, "failed to rename the initial WAL file %s into place: ", path);
             env_disk_error(w->disk, &w->error);
             (void)w->disk->ops->unlink(w->disk, path);
         }
@@ -145,11 +145,10 @@ static int prepare_dir(struct env_disk *disk, const char *dir, struct buf *error
     int err = env_mkdir_all(disk, dir, 0700);
     err = err == 0 ? wal_find_foreign_file(disk, dir, foreign, sizeof(foreign)) : err;
     if (foreign[0] != '\0') {
-        return error_append(
-            error, ERR_NOT_EMPTY,
-            "%s holds no WAL but other files (%s), which are not touched: give another "
-            "directory, or move them away",
-            dir, foreign);
+        return error_append(error, ERR_NOT_EMPTY,
+                            "%s contains no WAL but other files (%s), which were left unchanged; "
+                            "use another directory, or move the files away",
+                            dir, foreign);
     }
     if (err != 0) {
         (void)error_append(error, err, "cannot use the WAL directory %s: ", dir);

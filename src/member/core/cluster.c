@@ -30,7 +30,7 @@ static void disarm_inherited(struct core *c)
         struct schema_alarm a = apply_alarm_at(state_machine_applier(c->machine), i);
         struct buf body = BUF_INIT;
         apply_encode_manual_alarm(&body, a, false);
-        log_info("disarming an alarm of the cluster that the snapshot was taken from",
+        log_info("disarming an alarm inherited from the cluster that the snapshot was taken from",
                  LOG_HEX("member-id", a.member_id), LOG_I64("alarm", a.type));
         core_propose_internal(c, WIRE_INTERNAL_ALARM, buf_slice(&body), NULL);
         buf_deinit(&body);

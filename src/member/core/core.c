@@ -253,19 +253,20 @@ static int fail_log_conflict(struct core *c)
     struct raft_log_conflict conflict = replica_log_conflict(c->replica);
     if (conflict.leader_term == 0) {
         (void)snprintf(what, sizeof(what),
-                       "this member has acknowledged entry %" PRIu64 " to the leader %" PRIx64
-                       " and does not have it: its disk is an older copy that was put back, or has "
-                       "lost its end. Remove this member and add it anew with an empty directory "
-                       "(operations.md, \"A disk from the past\")",
+                       "this member acknowledged entry %" PRIu64 " to leader %" PRIx64
+                       " but no longer has it: its disk was rolled back to an older copy, or its "
+                       "WAL was truncated. Replace the member with `cairnctl member replace` and "
+                       "start it with an empty data directory",
                        conflict.index, conflict.from);
     } else {
-        (void)snprintf(what, sizeof(what),
-                       "entry %" PRIu64 " is committed here, and the leader %" PRIx64
-                       " has another one there (of term %" PRIu64
-                       "): older copies of disks were put back, and there are two histories now. "
-                       "Keep all data directories and choose one "
-                       "(operations.md, \"A disk from the past\")",
-                       conflict.index, conflict.from, conflict.leader_term);
+        (void)snprintf(
+            what, sizeof(what),
+            "committed entry %" PRIu64 " conflicts with the entry of leader %" PRIx64
+            " (term %" PRIu64
+            "): disks were rolled back to older copies, and the cluster now has two histories. "
+            "Stop all members, copy their data directories, and keep either this member's history "
+            "(`cairnutl recover`) or the others' (`cairnctl member replace`)",
+            conflict.index, conflict.from, conflict.leader_term);
     }
     core_fail(c, ERR_CORRUPT, what);
     return ERR_CORRUPT;

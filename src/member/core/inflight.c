@@ -23,7 +23,7 @@
 #include "core/internal.h"
 #include "mvcc/txn_read.h"
 
-static_assert(CORE_FAIR_SHARE_THRESHOLD < LIMIT_PENDING_REQUESTS, "some room is left");
+static_assert(CORE_FAIR_SHARE_THRESHOLD < LIMIT_PENDING_REQUESTS, "some capacity remains");
 
 void core_inflight_init(struct core *c)
 {

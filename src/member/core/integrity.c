@@ -84,7 +84,7 @@ static const char *transfer_reason(const struct core *c)
         return "the database of this leader differs from the majority; transferring leadership";
     }
     if (c->now_ms >= c->integrity.pages_intact_ms + REPAIR_GRACE_MS) {
-        return "the database of this leader is damaged; transferring leadership";
+        return "the database of this leader is corrupt; transferring leadership";
     }
     if (c->integrity.has_wal_failure) {
         return "the WAL of this leader is corrupt; transferring leadership";

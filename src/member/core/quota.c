@@ -184,12 +184,13 @@ static void on_alarm_raised(struct core *c, uint32_t which, int err)
     ensure(c->quota.is_proposed);
     c->quota.is_proposed = false;
     if (err == 0) {
-        log_warn("the quota is reached: alarm NOSPACE raised, the cluster takes no writes",
+        log_warn("storage quota reached; raised the NOSPACE alarm, and the cluster rejects writes",
                  LOG_U64("used-bytes", core_used_bytes(c)),
                  LOG_I64("quota-bytes", c->config.quota_bytes),
-                 LOG_STR("goes", has_thresholds(c)
-                                     ? "by itself, when an eighth of the quota is free"
-                                     : "only by `cairnctl alarm disarm`: the quota is very small"));
+                 LOG_STR("disarmed",
+                         has_thresholds(c)
+                             ? "automatically, when 1/8 of the quota is free"
+                             : "only by `cairnctl alarm disarm`, because the quota is very small"));
         core_abort_all(c, &c->quota.rejected, ERR_RPC_NO_SPACE);
     }
 }
@@ -208,9 +209,12 @@ void core_raise_nospace(struct core *c)
 static void count_rejection(struct core *c)
 {
     if (c->quota.rejections++ == 0) {
-        log_warn("writes are refused for lack of space", LOG_U64("used-bytes", core_used_bytes(c)),
-                 LOG_I64("quota-bytes", c->config.quota_bytes),
-                 LOG_STR("next", "delete keys and compact, or `cairnctl quota --set`"));
+        log_warn(
+            "writes are rejected because the storage quota is nearly used up",
+            LOG_U64("used-bytes", core_used_bytes(c)),
+            LOG_I64("quota-bytes", c->config.quota_bytes),
+            LOG_STR("next",
+                    "delete keys and compact, or raise the quota with `cairnctl quota --set`"));
     }
 }
 
@@ -237,7 +241,7 @@ static void on_alarm_disarmed(struct core *c, uint32_t which, int err)
     ensure(c->quota.is_proposed);
     c->quota.is_proposed = false;
     if (err == 0) {
-        log_info("has room again: alarm NOSPACE taken back",
+        log_info("usage is below the storage quota again; disarmed the NOSPACE alarm",
                  LOG_U64("used-bytes", core_used_bytes(c)),
                  LOG_I64("quota-bytes", c->config.quota_bytes));
     }
@@ -260,8 +264,8 @@ static void maybe_disarm(struct core *c)
     struct schema_alarm alarm;
     if (c->quota.rejections > 0 && is_below_disarm_limit(c) && !has_nospace(c) &&
         !core_is_nearly_full(c)) {
-        log_info("writes are no longer refused for lack of space",
-                 LOG_U64("refused", c->quota.rejections),
+        log_info("writes are no longer rejected by the storage quota",
+                 LOG_U64("rejected-requests", c->quota.rejections),
                  LOG_U64("used-bytes", core_used_bytes(c)));
         c->quota.rejections = 0;
     }
@@ -305,9 +309,10 @@ void core_quota_changed(struct core *c, struct core_quota_set *q, int err)
     c->quota.is_saving = false;
     q->is_persisted = err == 0;
     c->config.quota_bytes = q->bytes == 0 ? LIMIT_QUOTA_BYTES_DEFAULT : q->bytes;
-    log_info("the quota was changed", LOG_I64("quota-size-bytes", c->config.quota_bytes));
+    log_info("changed the storage quota", LOG_I64("quota-size-bytes", c->config.quota_bytes));
     if (err != 0) {
-        log_warn("the new quota cannot be kept: the next start has the old one", LOG_ERR(err));
+        log_warn("failed to save the new storage quota; the old quota applies after a restart",
+                 LOG_ERR(err));
     }
 }
 

@@ -71,18 +71,18 @@ static void warn(const struct core *c, uint64_t used)
     uint64_t left_ms = core_time_to_quota_ms(c), quota = (uint64_t)c->config.quota_bytes;
     format_largest_prefixes(c, &largest);
     if (c->now_ms - oldest(&c->forecast)->ms < RATE_WINDOW_MIN_MS) {
-        buf_append_cstr(&when, "not known yet: this member has just started");
+        buf_append_cstr(&when, "unknown; this member has just started");
     } else if (left_ms == UINT64_MAX) {
-        buf_append_cstr(&when, "not at the last hour's rate");
+        buf_append_cstr(&when, "never, at the growth rate of the last hour");
     } else {
         buf_printf(&when, "about %llu h", (unsigned long long)(left_ms / 3600000));
     }
     /* Used bytes beyond the newest values are old revisions, which a compaction frees. */
-    log_warn("the database comes near its quota", LOG_U64("used-bytes", used),
+    log_warn("the database is approaching its storage quota", LOG_U64("used-bytes", used),
              LOG_U64("quota-bytes", quota), LOG_U64("used-percent", used / (quota / 100 + 1)),
-             LOG_STR("full-in", buf_cstr(&when)),
-             LOG_U64("newest-values-bytes", mvcc_live_bytes(state_machine_store(c->machine))),
-             LOG_SLICE("largest", buf_slice(&largest)));
+             LOG_STR("time-to-quota", buf_cstr(&when)),
+             LOG_U64("live-bytes", mvcc_live_bytes(state_machine_store(c->machine))),
+             LOG_SLICE("largest-prefixes", buf_slice(&largest)));
     buf_deinit(&largest);
     buf_deinit(&when);
 }

@@ -75,7 +75,7 @@ void core_installed(struct core *c, struct db_generation *epoch, int err)
     c->install.snapshot = NULL;
     c->install.stage = CORE_INSTALL_NONE;
     if (err != 0) {
-        core_fail(c, err, "putting the leader's database in place");
+        core_fail(c, err, "installing the leader's database snapshot");
         replica_install_free(in);
         return;
     }

@@ -229,7 +229,7 @@ void core_log_read_done(struct core *c, struct core_job *job)
         core_integrity_log_unreadable(c, &job->read, job->err); /* Raft sends a snapshot instead */
     }
     if (replica_entries_read(c->replica, &job->read, job->entries, job->entry_count) != 0) {
-        core_fail(c, ERR_CORRUPT, "the WAL holds other entries than the log");
+        core_fail(c, ERR_CORRUPT, "entries read from the WAL do not match the Raft log");
     }
     for (size_t i = 0; i < job->entry_count; i++) {
         rcbuf_unref(job->entries[i].owner);

@@ -286,7 +286,8 @@ static void set_compat_version(struct core *c, enum compat_version level)
         return;
     }
     bool is_up = level > from->compat_version;
-    log_info(is_up ? "the level of this member rises" : "the level of this member falls",
+    log_info(is_up ? "raising the compatibility version of this member"
+                   : "lowering the compatibility version of this member",
              LOG_STR("from", from->server_version), LOG_STR("to", to->server_version));
     c->config.level->rules = to;
     if (is_up && !to->accepts_v2_entries) {

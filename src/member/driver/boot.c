@@ -119,9 +119,8 @@ static int reject_partial_restore(struct boot *b)
         return 0;
     }
     return boot_fail(b, ERR_CORRUPT,
-                     "a `snapshot restore` into %s has not come to its end: if none is running any "
-                     "more, remove what is in this directory and in that of --wal-dir, and restore "
-                     "again",
+                     "a `snapshot restore` into %s did not finish; if it is no longer running, "
+                     "empty this directory and the --wal-dir directory, and restore again",
                      d->config.data_dir);
 }
 
@@ -319,7 +318,8 @@ static void adopt_members(struct driver *d, struct membership *from_snap)
     for (size_t i = 0; i < ms->count; i++) {
         member_put(d->db->backend, &ms->members[i]);
     }
-    log_info("took the members from the raft snapshot: those in the database are another cluster's",
+    log_info("loaded the membership from the Raft snapshot, because the membership in the database "
+             "belongs to another cluster",
              LOG_U64("members", ms->count));
 }
 
@@ -509,7 +509,7 @@ static int joining_ids(struct boot *b, struct wal_metadata *ids)
     const struct member *self = err == 0 ? membership_find_name(&ms, dc->name) : NULL;
     if (err == 0 && self == NULL) {
         err = ERR_INVALID;
-        buf_append_cstr(&error, "the own name is not unique in the initial cluster");
+        buf_append_cstr(&error, "this member's name is not unique in --initial-cluster");
     }
     if (err == 0) {
         *ids = (struct wal_metadata){.node_id = self->id, .cluster_id = dc->existing_cluster_id};
@@ -532,11 +532,12 @@ static int resume_bootstrap(struct boot *b)
     int err = first_entries(b, &mb, &ids);
     if (err == 0 &&
         (ids.node_id != b->metadata.node_id || ids.cluster_id != b->metadata.cluster_id)) {
-        err = boot_fail(b, ERR_MISMATCH,
-                        "the first start of this member was interrupted, and it was another member "
-                        "(%llx) than the flags name now (%llx); use the same flags, or remove %s",
-                        (unsigned long long)b->metadata.node_id, (unsigned long long)ids.node_id,
-                        b->d->config.data_dir);
+        err = boot_fail(
+            b, ERR_MISMATCH,
+            "the first start was interrupted, and its member ID (%llx) differs from the ID that "
+            "the current flags produce (%llx); use the original flags, or remove %s",
+            (unsigned long long)b->metadata.node_id, (unsigned long long)ids.node_id,
+            b->d->config.data_dir);
     }
     if (err == 0) {
         err = core_bootstrap(b->d->core, mb.entries, mb.count);
@@ -608,7 +609,7 @@ static int force_new_cluster(struct boot *b)
     if (err == 0) {
         contents_push(c, mb.entries, mb.count);
         c->hard_state.commit = b->snap.index + c->count;
-        log_info("forced a new cluster of this member alone",
+        log_info("forced a new cluster with this member as its only member",
                  LOG_HEX("local-member-id", b->metadata.node_id),
                  LOG_U64("commit-index", c->hard_state.commit));
     }
@@ -700,14 +701,15 @@ static int open_new(struct boot *b)
     struct driver *d = b->d;
     ensure(d->core == NULL);
     if (schema_of(b)->consistent_index > 0) {
-        return boot_fail(
-            b, ERR_CORRUPT,
-            "%s/db holds entries up to %llu, but there is no WAL in %s: give the right "
-            "--wal-dir, or restore the member from a snapshot",
-            d->snap_dir, (unsigned long long)schema_of(b)->consistent_index, d->wal_dir);
+        return boot_fail(b, ERR_CORRUPT,
+                         "%s/db holds entries up to %llu, but there is no WAL in %s; check "
+                         "--wal-dir, or restore the member from a snapshot",
+                         d->snap_dir, (unsigned long long)schema_of(b)->consistent_index,
+                         d->wal_dir);
     }
     if (d->config.is_join && d->config.existing == NULL) {
-        return boot_fail(b, ERR_INVALID, "joining needs the members of the existing cluster");
+        return boot_fail(b, ERR_INVALID,
+                         "cannot join without the member list of the existing cluster");
     }
     /* The database is empty, so a resync marker belongs to an earlier member in this directory. */
     if (resync_marker_get(d->env->disk, d->config.data_dir) != RESYNC_MARKER_NONE) {
@@ -735,8 +737,8 @@ static void warn_if_database_missing(const struct driver *d)
 {
     char *path = data_dir_db_from_snap(d->snap_dir);
     if (!env_exists(d->env->disk, path) && wal_exists(d->env->disk, d->wal_dir)) {
-        log_warn("the database file is gone, though the log is there; if nobody has removed it, "
-                 "look at this disk",
+        log_warn("the database file is missing although the WAL exists; unless it was removed on "
+                 "purpose, check the disk",
                  LOG_STR("path", path));
     }
     mem_free(path);

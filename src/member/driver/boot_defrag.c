@@ -38,7 +38,7 @@ int boot_defrag(struct driver *d)
         log_skipped(size, in_use, threshold);
         return 0;
     }
-    log_info("defragmenting the database before the start", LOG_U64("size-bytes", size),
+    log_info("defragmenting the database before startup", LOG_U64("size-bytes", size),
              LOG_U64("size-in-use-bytes", in_use));
     uint64_t ticket = backend_defrag_request(b, true);
     int err = ERR_AGAIN;

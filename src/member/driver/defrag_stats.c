@@ -10,11 +10,11 @@
 static void log_pass(const struct backend_defrag_stats *t)
 {
     if (t->err != 0) {
-        log_warn("the database file cannot be made smaller", LOG_ERR(t->err),
+        log_warn("failed to shrink the database file", LOG_ERR(t->err),
                  LOG_U64("size-bytes", t->to_bytes));
         return;
     }
-    log_info("gave space back", LOG_U64("from-bytes", t->from_bytes),
+    log_info("shrank the database file", LOG_U64("from-bytes", t->from_bytes),
              LOG_U64("to-bytes", t->to_bytes), LOG_U64("moved-bytes", t->last_moved_bytes),
              LOG_U64("held-by-readers-bytes", t->held_bytes),
              LOG_NS("took", t->duration_ms * 1000000));

@@ -234,7 +234,7 @@ static void run_iteration(void *arg)
     do {
         fetch_ready(d, &rd);
         execute_ready(d, &rd);
-        env_record_lap(d->env, "answers to requests");
+        env_record_lap(d->env, "sending responses");
         if (rd.became_ready && !d->is_leaving && !d->is_fenced) {
             d->config.on_ready(d->config.arg);
         }
@@ -243,7 +243,7 @@ static void run_iteration(void *arg)
         }
     } while (rd.has_more && ++readys < READYS_MAX && driver_now_ns(d) < end_ns);
     int err = driver_watch_flush(d);
-    env_record_lap(d->env, "events for watchers");
+    env_record_lap(d->env, "sending watch events");
     if (rd.has_more || err == ERR_AGAIN) {
         driver_schedule(d);
     } else if (err != 0) {
@@ -286,10 +286,11 @@ static void starvation_check(struct driver *d, uint64_t took_ms)
     }
     bool is_starved = 2 * d->starvation.late_ms > d->starvation.span_ms;
     if (is_starved != d->starvation.is_starved) {
-        log_warn(is_starved ? "this member starves: it gets to its work less than half of the time"
-                            : "this member gets to its work again",
-                 LOG_NS("of", d->starvation.span_ms * NS_PER_MS),
-                 LOG_NS("lost", d->starvation.late_ms * NS_PER_MS));
+        log_warn(is_starved
+                     ? "this member is starved of CPU or memory and runs less than half of the time"
+                     : "this member is no longer starved of CPU or memory",
+                 LOG_NS("window", d->starvation.span_ms * NS_PER_MS),
+                 LOG_NS("starved-time", d->starvation.late_ms * NS_PER_MS));
     }
     d->starvation.is_starved = is_starved;
     d->starvation.span_ms = d->starvation.late_ms = 0;

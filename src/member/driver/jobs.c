@@ -441,7 +441,7 @@ static void commit_run(struct env_job *job)
 static void commit_wait(struct driver *d)
 {
     if (!d->commit.is_low_on_space) {
-        log_error("the disk has no room for the database file: writes wait until it has",
+        log_error("no disk space for the database file; writes are blocked until space is freed",
                   LOG_STR("dir", d->snap_dir));
     }
     d->commit.is_low_on_space = true;
@@ -462,7 +462,7 @@ static void commit_done(struct env_job *job)
         return;
     }
     if (d->commit.is_low_on_space && d->commit.err == 0) {
-        log_info("the disk has room for the database file again");
+        log_info("disk space for the database file is available again");
         d->commit.is_low_on_space = false;
         report_space(d);
     }
@@ -843,7 +843,7 @@ static void install_done(struct env_job *job)
     ensure(e != d->db);
     struct core_event ev = {.type = CORE_EV_INSTALLED, .installed = e, .err = in->err};
     if (in->err != 0) {
-        log_error("failed to put the leader's database in place", LOG_ERR(in->err),
+        log_error("failed to install the leader's database snapshot", LOG_ERR(in->err),
                   LOG_STR("detail", buf_cstr(&in->error)));
         driver_step(d, &ev);
         list_push_back(&d->old_dbs, &e->node);

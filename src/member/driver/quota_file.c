@@ -62,15 +62,16 @@ int64_t quota_file_load(struct env_disk *disk, const char *data_dir, int64_t fla
     int err = env_read_file(disk, path, QUOTA_FILE_BYTES_MAX, &text);
     err = err != 0 ? err : quota_file_parse(buf_slice(&text), &q);
     if (err != 0 && err != ERR_NOT_FOUND) {
-        log_warn("the quota that was set while the member ran cannot be read: the flag's counts",
+        log_warn("failed to read the saved storage quota; using --quota-backend-bytes",
                  LOG_STR("path", path), LOG_ERR(err));
     } else if (q.flag_bytes != flag_bytes) {
         /* otherwise it would apply again if the old flag value returned */
         (void)disk->ops->unlink(disk, path);
         q.quota_bytes = flag_bytes;
     } else if (q.quota_bytes != flag_bytes) {
-        log_info("the quota is what it was set to while the member ran",
-                 LOG_I64("quota-size-bytes", q.quota_bytes), LOG_I64("flag", flag_bytes));
+        log_info(
+            "using the storage quota that was set at run time instead of --quota-backend-bytes",
+            LOG_I64("quota-size-bytes", q.quota_bytes), LOG_I64("flag-quota-bytes", flag_bytes));
     }
     mem_free(path);
     buf_deinit(&text);

@@ -49,9 +49,9 @@ static void report_corruption(struct driver *d)
     d->scrub.reported = found.detected;
     struct buf cause = BUF_INIT;
     backend_error(b, &cause);
-    log_error("the disk does not return the database as it was written",
-              LOG_U64("damaged-page-runs", found.detected), LOG_U64("of-them-lost", found.missing),
-              LOG_STR("last", buf_cstr(&cause)));
+    log_error("detected corrupt pages in the database file",
+              LOG_U64("corrupt-pages", found.detected), LOG_U64("unrepaired-pages", found.missing),
+              LOG_STR("last-error", buf_cstr(&cause)));
     buf_deinit(&cause);
     accelerate(d);
 }
@@ -65,13 +65,16 @@ static void report_unrepaired(struct driver *d)
         s->progress_ms = now;
     }
     if (unrepaired == 0 && d->stats.unrepaired_pages > 0) {
-        log_info("nothing of the database is lost any more");
+        log_info("all corrupt pages have been repaired");
         s->is_repair_stuck = false;
     } else if (!s->is_repair_stuck && now - s->progress_ms >= REPAIR_TIMEOUT_MS) {
-        log_error(
-            "what the disk has lost has not come back: restart this member, and it gets another "
-            "member's database; if it is the only one, restore a backup",
-            LOG_U64("lost-page-runs", unrepaired));
+        log_error(d->is_fenced
+                      ? "corrupt pages could not be repaired; do not restart this member, because "
+                        "it holds the last open copy of its data"
+                      : "corrupt pages could not be repaired; restart this member to replace its "
+                        "database with another member's. If it is the only member, restore it with "
+                        "`cairnutl backup restore` or `cairnutl snapshot restore`",
+                  LOG_U64("unrepaired-pages", unrepaired));
         s->is_repair_stuck = true;
     }
     d->stats.unrepaired_pages = unrepaired;
@@ -100,9 +103,8 @@ static void report_freelist(struct driver *d)
 {
     bool is_wrong = backend_freelist_state(core_backend(d->core)) == BOLT_FREELIST_MISMATCH;
     if (is_wrong && !d->scrub.has_reported_freelist) {
-        log_error(
-            "the database has other free pages than were written: they are not used, and the next "
-            "start reads all of it");
+        log_error("the freelist of the database does not match what was written; its pages are not "
+                  "reused, and the next start scans the whole file");
     }
     d->scrub.has_reported_freelist = is_wrong;
 }
@@ -201,17 +203,16 @@ static void scrub_done(struct env_job *job)
     s->took_ms = env_mono_ms(d->env) - s->began_ms;
     report_freelist(d);
     if (s->err == ERR_END && s->position.rebuilds_freelist) {
-        log_info("found the free pages of the database", LOG_U64("bytes-read", s->position.bytes),
-                 LOG_U64("lost-page-runs", s->position.corrupt_count));
+        log_info("rebuilt the freelist of the database", LOG_U64("bytes-read", s->position.bytes),
+                 LOG_U64("unrepaired-pages", s->position.corrupt_count));
     } else if (s->err == ERR_END) {
-        log_info("read all of the database to see whether the disk still has it",
-                 LOG_U64("bytes", s->position.bytes),
-                 LOG_U64("lost-page-runs", s->position.corrupt_count));
+        log_info("finished the scrub of the database file", LOG_U64("bytes", s->position.bytes),
+                 LOG_U64("unrepaired-pages", s->position.corrupt_count));
         d->stats.scrubbed_ms = env_mono_ms(d->env);
         s->is_accelerated = s->is_accelerated && s->is_abandoned;
     } else if (s->err != 0) {
-        log_warn("failed to read all of the database to see whether the disk still has it",
-                 LOG_U64("bytes-read", s->position.bytes), LOG_ERR(s->err));
+        log_warn("failed to scrub the database file", LOG_U64("bytes-read", s->position.bytes),
+                 LOG_ERR(s->err));
         /* otherwise it would loop at full speed up to the same error */
         s->is_accelerated = false;
     }

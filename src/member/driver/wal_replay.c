@@ -90,7 +90,7 @@ static bool poll_progress(struct replay *r)
     }
     if (is_stalled(r, st.applied)) {
         r->err = ERR_TIMED_OUT;
-        buf_printf(r->error, "the log does not go on behind entry %" PRIu64, st.applied);
+        buf_printf(r->error, "the WAL cannot be replayed after entry %" PRIu64, st.applied);
         return true;
     }
     uint64_t other = other_voter(c);

@@ -127,14 +127,15 @@ static bool reject_untrusted(const struct httpapi *api, struct net_http_req *req
     if (!httpapi_is_trusted_host(api, req)) {
         httpapi_respond_text(
             req, 421,
-            SLICE_LIT("The console is not served under this name, which anybody could have pointed "
-                      "here (DNS rebinding).\nUse an address, localhost, a name that a member "
-                      "advertises (--advertise-client-urls), or https.\n"),
+            SLICE_LIT(
+                "The console is not served under this host name, to prevent DNS rebinding.\nUse an "
+                "IP address, localhost, a name from --advertise-client-urls, or https.\n"),
             true);
         return true;
     }
     if (!is_same_origin(req)) {
-        httpapi_respond_text(req, 403, SLICE_LIT("The console is not for other pages.\n"), true);
+        httpapi_respond_text(
+            req, 403, SLICE_LIT("The console rejects requests from other web sites.\n"), true);
         return true;
     }
     return false;

@@ -150,7 +150,7 @@ static void call_abort(struct gateway_call *c)
     struct net_http_req *req = c->req;
     bool has_sent_headers = c->has_sent_headers;
     if (!has_sent_headers) {
-        call_fail(c, GRPC_INTERNAL, SLICE_LIT("failed to marshal the answer"));
+        call_fail(c, GRPC_INTERNAL, SLICE_LIT("failed to marshal the response"));
         return;
     }
     call_free(c);

@@ -59,7 +59,7 @@ static int read_wal(struct db_replace *l, const struct driver_config *dc,
     }
     err = err == 0 && !l->contents.has_metadata ? ERR_CORRUPT : err;
     if (err != 0) {
-        buf_printf(error, "the WAL cannot be read either: %s: %s", err_text(err), buf_cstr(&cause));
+        buf_printf(error, "the WAL is also unreadable: %s: %s", err_text(err), buf_cstr(&cause));
     }
     buf_deinit(&cause);
     mem_free(dir);
@@ -89,7 +89,7 @@ static int check_db_not_ahead(struct db_replace *l, struct buf *error)
     mem_free(path);
     if (is_ahead) {
         buf_printf(error,
-                   "the WAL has lost its end, too: it has entries up to %" PRIu64
+                   "the WAL is also truncated: it has entries up to %" PRIu64
                    ", the database up to %" PRIu64,
                    last, corrupt.index);
     }

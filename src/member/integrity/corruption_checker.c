@@ -61,7 +61,7 @@ static void on_alarm(struct core_request *r)
 {
     struct alarm_request *a = container_of(r, struct alarm_request, proposal.req);
     if (r->err != 0) {
-        log_warn("failed to raise an alarm for damaged data", LOG_ERR(r->err));
+        log_warn("failed to raise the CORRUPT alarm", LOG_ERR(r->err));
     }
     buf_deinit(&a->body);
     mem_free(a);

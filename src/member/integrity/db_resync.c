@@ -18,8 +18,8 @@
 #include "wire/kv.h"
 
 #define WITHOUT_QUORUM                                                                             \
-    "; the others need a quorum, for nothing here shows that the WAL is whole "                    \
-    "(who knows that it is: --repair-without-quorum)"
+    "; the other members need a quorum, because this member's WAL cannot be verified as complete " \
+    "(if you are sure that it is, use --repair-without-quorum)"
 
 enum {
     POLL_MS = 100,
@@ -80,7 +80,7 @@ static void install_run(struct env_job *job)
         return;
     }
     r->err = db_replace_install(&r->replace, &r->message, buf_slice(&r->v2_json));
-    (void)snprintf(r->text, sizeof(r->text), "one has come, but cannot be put in place: %s",
+    (void)snprintf(r->text, sizeof(r->text), "received a database but failed to install it: %s",
                    err_text(r->err));
 }
 
@@ -186,14 +186,14 @@ static void record_rejection(struct resync *r, const struct net_response *a)
     if (a->err != 0) {
         buf_append_cstr(&reason, err_text(a->err));
     } else if (a->status == 404) {
-        buf_append_cstr(&reason, "it is an etcd or an older Cairn");
+        buf_append_cstr(&reason, "it runs etcd or an older version of Cairn");
     } else {
         buf_append(&reason, a->body.data, a->body.len < REASON_BYTES ? a->body.len : REASON_BYTES);
     }
     const char *reason_text = buf_cstr(&reason);
-    (void)snprintf(r->text, sizeof(r->text), "%s gives none: %.*s%s", urls->items[0],
+    (void)snprintf(r->text, sizeof(r->text), "%s did not send its database: %.*s%s", urls->items[0],
                    (int)strcspn(reason_text, "\n"), reason_text,
-                   a->status == 403  ? " (or with --backup-plain-peers)"
+                   a->status == 403  ? " (or with --peer-allow-insecure-extensions)"
                    : needs_quorum(r) ? WITHOUT_QUORUM
                                      : "");
     buf_deinit(&reason);
@@ -209,7 +209,7 @@ static void on_response(void *arg, const struct net_response *a)
     if (is_accepted) {
         r->transfers++;
         (void)snprintf(r->text, sizeof(r->text),
-                       "none has come whole; the logs here and there say why");
+                       "no transfer completed; check the logs of this member and of the sender");
     } else {
         record_rejection(r, a);
     }
@@ -265,7 +265,7 @@ static void on_timer(struct env_timer *t)
         r->deadline_ms = now + r->wait_ms;
         if (now >= r->next_log_ms) {
             r->next_log_ms = now + LOG_INTERVAL_MS;
-            log_info("another member's database is coming", LOG_U64("bytes-so-far", bytes));
+            log_info("receiving a database from another member", LOG_U64("received-bytes", bytes));
         }
     } else if (r->has_database || now >= r->deadline_ms) {
         port_close(r);
@@ -314,7 +314,7 @@ int db_resync_start(const struct db_resync_options *o, db_resync_fn on_ended, vo
         resync_free(r);
         return err;
     }
-    (void)snprintf(r->text, sizeof(r->text), "no other member has called");
+    (void)snprintf(r->text, sizeof(r->text), "no other member has connected");
     r->wait_ms = u64_max(DB_RESYNC_WAIT_MS, WAIT_ELECTIONS * (uint64_t)o->driver.election_ms);
     r->deadline_ms = env_mono_ms(r->env) + r->wait_ms;
     r->timer.fire = on_timer;

@@ -180,7 +180,8 @@ static void chunk_decide(struct divergence_check *c)
             log_info("the members that held different data were removed; the dispute has ended");
             set_disputed(c, false);
         } else if (c->differing_count == 0) {
-            log_debug("no peer can be compared", LOG_I64("from-revision", c->chunk.from_main));
+            log_debug("no peer is available for comparison",
+                      LOG_I64("from-revision", c->chunk.from_main));
         }
         chunk_retry(c);
     }

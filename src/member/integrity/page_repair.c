@@ -55,7 +55,7 @@ static void marker_done(struct env_job *job)
     if (p->marker_err == 0) {
         p->marker = p->pending_marker;
     } else {
-        log_warn("failed to tell the next start whether the database is damaged",
+        log_warn("failed to update the corruption marker for the next start",
                  LOG_ERR(p->marker_err));
         p->marker_retry_ms = env_mono_ms(env_of(p)) + PAGE_REPAIR_RETRY_MS;
     }
@@ -106,8 +106,8 @@ static void round_end(struct page_repair *p)
 {
     uint64_t repaired = p->repaired_count;
     if (p->count > 0) {
-        log_warn("asked the other members for records that the disk has lost",
-                 LOG_U64("pages-lost", p->count), LOG_U64("pages-mended", repaired),
+        log_warn("requested records from other members to repair corrupt pages",
+                 LOG_U64("corrupt-pages", p->count), LOG_U64("repaired-pages", repaired),
                  LOG_U64("responses-failing-checksum", p->rejected));
     }
     round_clear(p);

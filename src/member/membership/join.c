@@ -167,7 +167,7 @@ static int match(struct join *j)
     int err = membership_match_existing(&j->local, &j->remotes, j->opts.resolver, &reason);
     bool should_retry = err != 0;
     if (err == 0 && membership_find_name(&j->local, j->name) == NULL) {
-        buf_append_cstr(&reason, "two existing members have the peer URLs of this one");
+        buf_append_cstr(&reason, "two existing members have this member's peer URLs");
         err = ERR_INVALID;
     }
     if (err != 0) {

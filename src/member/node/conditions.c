@@ -51,7 +51,9 @@ static void collect_storage(struct driver *driver, struct condition_set *set)
     condition_raise_if(set, CONDITION_WAL_SEGMENT_MISSING, stats->has_lost_wal_segment);
     if (driver_has_unrepaired_pages(driver)) {
         condition_raise(set, CONDITION_CORRUPT_PAGES_UNREPAIRED,
-                        "use another member and restart this one");
+                        driver_lost_files(driver) != NULL
+                            ? "do not restart this member; it holds the last open copy of its data"
+                            : "use another member and restart this one");
     }
     condition_raise_if(set, CONDITION_CORRUPT_PAGES_FOUND, stats->corrupt_pages > 0);
     condition_raise_if(set, CONDITION_DATA_DIVERGED, core_is_diverged(core));
@@ -62,7 +64,7 @@ static void collect_storage(struct driver *driver, struct condition_set *set)
     }
     if (core_is_nearly_full(core)) {
         condition_raise(set, CONDITION_QUOTA_NEARLY_FULL,
-                        "new keys are refused; deletes and compactions continue");
+                        "new keys are rejected; deletes and compactions continue");
     }
 }
 

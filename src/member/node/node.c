@@ -76,7 +76,7 @@ static void on_ready(void *arg)
 
 static void on_fatal(void *arg, int err, const char *text)
 {
-    log_error("the member cannot go on and stops; acknowledged writes are on the disk",
+    log_error("stopping after a fatal error; acknowledged writes are on disk",
               LOG_STR("error", text));
     fail(arg, err, text);
 }

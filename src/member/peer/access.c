@@ -62,7 +62,7 @@ static const char *rejection_of(const struct peer_access *a, const struct net_ht
 static void log_suppressed(void *arg, const char *client, uint64_t lines)
 {
     (void)arg;
-    log_warn("rejected more requests for member-only endpoints than were logged",
+    log_warn("suppressed log lines about rejected requests for member-only endpoints",
              LOG_STR("remote-host", client), LOG_U64("requests", lines));
 }
 

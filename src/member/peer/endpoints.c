@@ -198,10 +198,11 @@ static const struct error_response ERROR_RESPONSES[] = {
     {ENDPOINT_LEASE_TTL, ERR_TIMED_OUT, 408,
      "waiting for node to catch up its applied index has timed out"},
     {ENDPOINT_LEASE_TTL, ERR_RPC_NOT_PRIMARY_LESSOR, 500, "not a primary lessor"},
-    {ENDPOINT_DATABASE, ERR_RPC_MEMBER_NOT_FOUND, 410, "who asks is no member of its cluster"},
-    {ENDPOINT_DATABASE, ERR_RPC_DAMAGED, 503, "its own is damaged, too"},
-    {ENDPOINT_DATABASE, ERR_GAP, 503, "its own is older than the log of who asks"},
-    {ENDPOINT_DATABASE, ERR_BUSY, 503, "it is sending one already, or stops"},
+    {ENDPOINT_DATABASE, ERR_RPC_MEMBER_NOT_FOUND, 410,
+     "the requester is not a member of its cluster"},
+    {ENDPOINT_DATABASE, ERR_RPC_DAMAGED, 503, "its database is also corrupt"},
+    {ENDPOINT_DATABASE, ERR_GAP, 503, "its database is older than the requester's WAL"},
+    {ENDPOINT_DATABASE, ERR_BUSY, 503, "it is already sending its database, or is stopping"},
 };
 
 static void respond_default_error(struct peer_request *r, int err)
@@ -428,7 +429,7 @@ void peer_endpoint_request(void *arg, struct net_http_req *req)
     if (endpoint != NULL &&
         /* a 404 would mean that a lease does not exist */
         (t->is_stopped || t->is_resyncing)) {
-        peer_respond_text(t, req, 503, t->is_stopped ? "it stops" : "its own database is damaged",
+        peer_respond_text(t, req, 503, t->is_stopped ? "it is stopping" : "its database is corrupt",
                           false);
         return;
     }

@@ -124,7 +124,7 @@ static void log_rejected(const struct peer_transport *t, const struct net_http_r
 {
     struct buf from = BUF_INIT;
     buf_append_slice(&from, net_http_header(req, "X-Server-From"));
-    log_warn("request from a peer refused", LOG_STR("local-member-id", t->local_hex),
+    log_warn("rejected a request from a peer", LOG_STR("local-member-id", t->local_hex),
              LOG_STR("remote-peer-id", buf_cstr(&from)), LOG_STR("remote-addr", net_http_peer(req)),
              LOG_STR("reason", reason));
     buf_deinit(&from);
@@ -138,7 +138,7 @@ bool peer_request_check(struct peer_transport *t, struct net_http_req *req, cons
     }
     int err = version_check(t, req);
     if (err == ERR_MALFORMED) { /* etcd's handler panics here, which drops the connection */
-        log_rejected(t, req, "version cannot be read");
+        log_rejected(t, req, "cannot parse the version");
         net_http_abort(req);
         return false;
     }

@@ -71,11 +71,11 @@ static void on_rejected(struct peer_reader *r, int status)
 {
     struct peer *p = r->peer;
     if (status == 410) {
-        log_error("this member was removed from the cluster, says a peer",
+        log_error("a peer reports that this member was removed from the cluster",
                   LOG_STR("peer-id", p->hex));
         peer_report_add(p->transport, p->id, PEER_REPORT_REMOVED);
     } else if (r->failures == 0) {
-        log_warn("peer refuses a stream", LOG_STR("peer-id", p->hex),
+        log_warn("peer rejected a stream", LOG_STR("peer-id", p->hex),
                  LOG_STR("stream-reader-type", CHANNEL_NAMES[r->channel]),
                  LOG_I64("status", status));
     }
@@ -125,7 +125,7 @@ static void on_body(void *arg, struct slice bytes)
     if (err == 0 || r->client == NULL) {
         return;
     }
-    log_warn("peer sends what is no raft stream", LOG_STR("peer-id", r->peer->hex),
+    log_warn("peer sent an invalid Raft stream", LOG_STR("peer-id", r->peer->hex),
              LOG_STR("stream-reader-type", CHANNEL_NAMES[r->channel]), LOG_ERR(err));
     peer_deactivate(r->peer, "read", err);
     end_and_redial(r, true);

@@ -37,7 +37,7 @@ enum {
     SNAPSHOT_BUSY_WINDOW_MS = 100, /* the member counts as busy this long after a request */
 };
 static_assert(SNAPSHOT_CHUNK_BYTES >= GRPC_CALL_OUT_BYTES + SNAPSHOT_MESSAGE_BYTES,
-              "what the stream has queued lies in one piece");
+              "queued data spans at most one earlier chunk");
 
 struct snapshot {
     struct service *service;
@@ -93,12 +93,26 @@ static void snapshot_end(struct snapshot *sn)
     }
 }
 
+/* A fenced member holds the last open copy of its database, which a restart would destroy. */
+static void fail_corrupt(const struct service *s, struct grpc_call *call)
+{
+    if (s->is_fenced) {
+        grpc_call_fail_code(call, GRPC_UNAVAILABLE,
+                            "cairn: the database of this member is corrupt, and its data files "
+                            "were removed or replaced. Do not stop or restart the member: it holds "
+                            "the last open copy. First copy the database from /proc/PID/fd on its "
+                            "machine, where `ls -l` shows it as member/snap/db");
+    } else {
+        grpc_call_fail(call, ERR_RPC_DAMAGED, NULL);
+    }
+}
+
 static void on_stall(struct env_timer *t)
 {
     struct snapshot *sn = container_of(t, struct snapshot, stall_timer);
     struct grpc_call *call = sn->call;
-    log_warn("a client is too slow for a snapshot of the database: it is ended, because the file "
-             "grows meanwhile",
+    log_warn("aborted a snapshot transfer because the client reads too slowly; the database file "
+             "grows while a transfer is open",
              LOG_STR("remote-address", grpc_call_peer(call)), LOG_U64("sent-bytes", sn->sent),
              LOG_U64("total-bytes", sn->total));
     snapshot_end(sn);
@@ -145,10 +159,14 @@ static void chunk_done(struct env_job *job)
         snapshot_free(sn);
     } else if (sn->err != 0) {
         struct grpc_call *call = sn->call;
-        int err = sn->err == ERR_CORRUPT ? ERR_RPC_DAMAGED : ERR_RPC_INTERNAL;
+        bool is_corrupt = sn->err == ERR_CORRUPT;
         log_error("failed to read the database for a snapshot", LOG_ERR(sn->err));
         snapshot_end(sn);
-        grpc_call_fail(call, err, NULL);
+        if (is_corrupt) {
+            fail_corrupt(s, call);
+        } else {
+            grpc_call_fail(call, ERR_RPC_INTERNAL, NULL);
+        }
     } else {
         exec_of(sn)->ops->timer_start(exec_of(sn), &sn->stall_timer, LIMIT_PLAN_PIN_MS);
         schedule_next_read(sn);
@@ -205,8 +223,9 @@ static void send_digest(struct snapshot *sn)
 {
     struct grpc_call *call = sn->call;
     if (bolt_tx_corruption(backend_view_tx(sn->view)).detected > sn->corruptions_before) {
+        const struct service *s = sn->service;
         snapshot_end(sn);
-        grpc_call_fail(call, ERR_RPC_DAMAGED, NULL);
+        fail_corrupt(s, call);
         return;
     }
     uint8_t digest[SHA256_BYTES];
@@ -273,7 +292,11 @@ static void on_view(struct service_call *sc)
         }
     }
     if (sc->req.err != 0) {
-        service_reject(call, sc->req.err);
+        if (sc->req.err == ERR_RPC_DAMAGED) {
+            fail_corrupt(s, call);
+        } else {
+            service_reject(call, sc->req.err);
+        }
         service_call_end(sc);
         return;
     }

@@ -17,7 +17,7 @@
 enum { TOKEN_WAITS_MAX = 4096, TOKEN_WAIT_MS = 1000, TOKEN_WAIT_POLL_MS = 2, TOKEN_WAIT_SLOT = 11 };
 
 static_assert((TOKEN_WAIT_SLOT + 1) * sizeof(void *) <= GRPC_CALL_USER_BYTES,
-              "behind the methods' own");
+              "follows the slots that methods use");
 
 struct token_wait {
     struct list_node node; /* in order of arrival */

@@ -12,7 +12,7 @@
 
 enum { MARK_TOKEN, MARK_CLIENT, MARK_GROUP, MARKS };
 _Static_assert((int)MARKS == (int)GRPC_CONN_HOOK_SLOTS,
-               "the numbers that a connection keeps for the hooks");
+               "fits the per-connection storage for hooks");
 
 enum {
     ADDRESS_BYTES_MAX = 45,

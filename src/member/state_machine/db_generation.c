@@ -97,7 +97,7 @@ static int report_corrupt_bucket(const struct db_generation *e, struct buf *erro
     struct buf cause = BUF_INIT;
     backend_error(e->backend, &cause);
     buf_printf(error,
-               "the database %s/db has a damaged bucket %s: %s%s%s; keep the file, "
+               "the database %s/db has a corrupt bucket %s: %s%s%s; keep the file, "
                "and " DB_GENERATION_RECOVERY_HINT,
                e->options->dir, what, err_text(err), cause.len > 0 ? ": " : "", buf_cstr(&cause));
     buf_deinit(&cause);
@@ -162,14 +162,15 @@ static void adopt_index_file(struct db_generation *e)
     struct bolt_index_ref index = mvcc_loader_index_used(e->records, &err, &e->written_after_index);
     /* a copied database refers to an index file that was not copied */
     if (err != 0 && err != ERR_NOT_FOUND) {
-        log_warn("the index file of the database cannot be used, all records were read",
+        log_warn("the index file is unusable; rebuilt the key index from the database",
                  LOG_STR("dir", e->index_dir), LOG_ERR(err));
     }
     if (index.rev > 0) {
         backend_index_set(e->backend, &index);
-        log_info("started from the index file", LOG_U64("keys", mvcc_key_count(e->store)),
-                 LOG_U64("later-records", e->written_after_index.records),
-                 LOG_U64("bytes-of-later-records", e->written_after_index.bytes));
+        log_info("loaded the key index from the index file",
+                 LOG_U64("keys", mvcc_key_count(e->store)),
+                 LOG_U64("records-after-index", e->written_after_index.records),
+                 LOG_U64("bytes-after-index", e->written_after_index.bytes));
     }
 }
 

@@ -23,8 +23,8 @@
 
 /* Advice appended to errors about an unusable database. */
 #define DB_GENERATION_RECOVERY_HINT                                                                \
-    "put a new member in its place (cairnctl member replace), or restore a snapshot if it is the " \
-    "only one"
+    "replace the member with `cairnctl member replace`, or restore a backup or snapshot if it is " \
+    "the only member"
 
 /* The options, and everything that they point to, must outlive the generation. */
 struct db_generation_options {

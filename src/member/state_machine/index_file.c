@@ -237,7 +237,8 @@ static void on_chunk_written(struct state_machine *m, int err)
     struct state_machine_index *x = &m->index;
     const struct state_machine_index_job *job = x->job;
     if (err != 0) {
-        log_warn("failed to write the index file: the next start reads all records",
+        log_warn("failed to write the index file; the next start rebuilds the key index from the "
+                 "database",
                  LOG_STR("dir", job->dir), LOG_ERR(err));
         x->retry_ms = m->now_ms + RETRY_MS;
         x->needs_cleanup = true;

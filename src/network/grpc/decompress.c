@@ -46,7 +46,7 @@ static enum grpc_deframe step(struct grpc_call *call, struct slice *msg, struct 
     int err = grpc_gunzip_step(u->gunzip, *msg, left, &plain, e);
     u->bytes += grpc_gunzip_output_bytes(u->gunzip) - before;
     timer_arm(u);
-    env_record_lap(u->env, "unpacking compressed requests");
+    env_record_lap(u->env, "decompressing requests");
     if (err == ERR_AGAIN) {
         return GRPC_DEFRAME_NEED_MORE;
     }

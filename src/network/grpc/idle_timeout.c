@@ -59,7 +59,7 @@ static void time_out(struct grpc_call *call, uint64_t now_ms)
     if (call->is_started && !call->is_finished) {
         grpc_deframer_deinit(&call->deframer);
         grpc_call_abort(call, ERR_RPC_CONTEXT_DEADLINE, GRPC_DEADLINE_EXCEEDED,
-                        "grpc: the request was begun and did not go on");
+                        "grpc: timed out waiting for the rest of the request");
         grpc_request_release_partial(call);
     } else if (call->stream != NULL) {
         h2_stream_reset(call->stream, H2_CANCEL); /* the headers are still incomplete */

@@ -359,11 +359,12 @@ static const struct kind_text kind_texts[CLIENT_QUOTA_KINDS] = {
     [CLIENT_QUOTA_CONNS] = {"connections", "limit of open files (ulimit -n, LimitNOFILE)"},
     [CLIENT_QUOTA_STREAMS] = {"open streams", "--max-concurrent-streams"},
     [CLIENT_QUOTA_PARTIAL_BYTES] = {"bytes of unfinished requests", "--max-request-bytes"},
-    [CLIENT_QUOTA_UNSENT_BYTES] = {"bytes of answers that it does not take",
-                                   "none: the client has to read what it asked for"},
-    [CLIENT_QUOTA_INFLIGHT_BYTES] = {"bytes of requests under way",
-                                     "none: it asks for more than this member gets done"},
-    [CLIENT_QUOTA_WATCHES] = {"watches", "none: the client should watch ranges instead of keys"},
+    [CLIENT_QUOTA_UNSENT_BYTES] = {"bytes of unread responses",
+                                   "none; the client must read its responses"},
+    [CLIENT_QUOTA_INFLIGHT_BYTES] = {"bytes of in-flight requests",
+                                     "none; the client must reduce its request rate"},
+    [CLIENT_QUOTA_WATCHES] = {"watches",
+                              "none; the client should watch ranges instead of single keys"},
 };
 
 static uint64_t exceeded_limit(const struct client_quota_limits *b, enum client_quota_status status)
@@ -376,9 +377,9 @@ static uint64_t exceeded_limit(const struct client_quota_limits *b, enum client_
 void client_quota_log_rejection(struct client_quota *c, enum client_quota_kind kind,
                                 enum client_quota_status status, uint64_t now_ms)
 {
-    static const char *const reasons[] = {"", "too many of one connection",
-                                          "too many of one address", "too many of all clients",
-                                          "they were begun and did not go on"};
+    static const char *const reasons[] = {"", "per-connection limit exceeded",
+                                          "per-client limit exceeded", "global limit exceeded",
+                                          "incomplete requests timed out"};
     if (c == NULL || c->table == NULL) {
         return;
     }
@@ -388,13 +389,13 @@ void client_quota_log_rejection(struct client_quota *c, enum client_quota_kind k
         return;
     }
     s->last_log_ms[kind] = now_ms == 0 ? 1 : now_ms;
-    log_warn("refused or ended what a client has: others need the room",
-             LOG_STR("remote-address", c->account->id.address),
-             LOG_STR("client", c->account->id.name), LOG_STR("what", kind_texts[kind].what),
-             LOG_STR("reason", reasons[status]),
-             LOG_U64("bound", exceeded_limit(&s->limits[kind], status)),
-             LOG_U64("of-connection", c->used[kind]), LOG_U64("of-address", c->account->used[kind]),
-             LOG_U64("of-all", s->used[kind]), LOG_U64("refused", s->rejections[kind]),
-             LOG_STR("setting", kind_texts[kind].setting));
+    log_warn(
+        "client exceeded its fair share; request rejected or connection closed",
+        LOG_STR("remote-address", c->account->id.address), LOG_STR("client", c->account->id.name),
+        LOG_STR("resource", kind_texts[kind].what), LOG_STR("reason", reasons[status]),
+        LOG_U64("limit", exceeded_limit(&s->limits[kind], status)),
+        LOG_U64("connection-usage", c->used[kind]), LOG_U64("client-usage", c->account->used[kind]),
+        LOG_U64("total-usage", s->used[kind]), LOG_U64("rejections", s->rejections[kind]),
+        LOG_STR("setting", kind_texts[kind].setting));
     s->rejections[kind] = 0;
 }

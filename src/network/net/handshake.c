@@ -234,7 +234,7 @@ void net_handshake_begin(struct net_conn *c)
     if (s->handshake_count >= LIMIT_TLS_HANDSHAKES) {
         struct net_conn *oldest =
             LIST_ENTRY(list_first(&s->handshakes), struct net_conn, handshake_node);
-        net_handshake_reject(oldest, "too many handshakes are under way");
+        net_handshake_reject(oldest, "too many concurrent TLS handshakes");
         net_conn_close(oldest, 0);
     }
     list_push_back(&s->handshakes, &c->handshake_node);

@@ -295,8 +295,8 @@ static int check_peers(struct tls_context *c, struct tls_state *new_state, struc
         (void)tls_common_name(p->leaf, &name);
         buf_printf(error,
                    "the new CAs in %s do not verify the certificate \"%s\" of %zu live "
-                   "connection(s); the files that are in use stay (add the new CA beside the old "
-                   "one first)",
+                   "connection(s); keeping the current files (add the new CA to the bundle before "
+                   "you remove the old one)",
                    c->conf.ca_file, buf_cstr(&name), p->uses);
         buf_deinit(&name);
         err = ERR_MISMATCH;

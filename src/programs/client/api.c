@@ -99,7 +99,7 @@ static int make_tls(struct cairn_client *c, const struct cairn_options *o)
     struct buf error = BUF_INIT;
     int code = 0;
     if ((o->cert_file == NULL) != (o->key_file == NULL)) {
-        code = fail(c, CAIRN_E_TLS, "a certificate and its key go together");
+        code = fail(c, CAIRN_E_TLS, "cert_file and key_file must be set together");
     } else if (tls_context_create(c->env, &conf, &c->tls, &error) != 0) {
         code = fail(c, CAIRN_E_TLS, buf_cstr(&error));
     } else {
@@ -681,7 +681,7 @@ int cairn_health(struct cairn_client *c)
     }
     bool has_alarm = r->alarm_count > 0;
     cairn_result_free(r);
-    return has_alarm ? fail(c, GRPC_FAILED_PRECONDITION, "the cluster has an alarm") : 0;
+    return has_alarm ? fail(c, GRPC_FAILED_PRECONDITION, "the cluster has an active alarm") : 0;
 }
 
 /* ---- snapshot and generic calls ---- */

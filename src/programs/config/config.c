@@ -204,9 +204,7 @@ static int check_unsupported(const struct flags *f, struct buf *error)
     for (size_t i = 0; i < FLAG_COUNT; i++) {
         enum flag_id id = (enum flag_id)i;
         if (is_unsupported(f, id)) {
-            buf_printf(error,
-                       "--%s=%s: this release of Cairn does not have this feature yet; leave the "
-                       "flag out",
+            buf_printf(error, "--%s=%s is not supported by this release of Cairn; remove the flag",
                        flag_spec(id)->name, flag_text(f, id));
             return ERR_INVALID;
         }
@@ -313,7 +311,7 @@ static int check_tls(const struct flags *f, struct buf *error)
                               flag_has_items(f, FLAG_ID_CIPHER_SUITES), error);
 }
 
-static int check_urls(const struct flags *f, struct buf *error)
+static int check_listen_urls(const struct flags *f, struct buf *error)
 {
     int err = check_listen(f, FLAG_ID_LISTEN_PEER_URLS, error);
     if (err == 0) {
@@ -322,13 +320,23 @@ static int check_urls(const struct flags *f, struct buf *error)
     if (err == 0) {
         err = check_listen(f, FLAG_ID_LISTEN_CLIENT_HTTP_URLS, error);
     }
-    if (err == 0 && flag_text(f, FLAG_ID_LISTEN_CLIENT_HTTP_URLS)[0] == 0) {
+    return err;
+}
+
+/* etcd warns because a shared port routes gRPC through Go's HTTP/2 server, where large reads can
+ * starve watches. Cairn serves gRPC with the same code on a shared port and on a separate one, so
+ * the warning applies only under etcd's name. */
+static void warn_single_port(const struct flags *f)
+{
+    if (flag_text(f, FLAG_ID_LISTEN_CLIENT_HTTP_URLS)[0] == 0) {
         log_warn("Running http and grpc server on single port. This is not recommended for "
                  "production.");
     }
-    if (err == 0) {
-        err = check_listen(f, FLAG_ID_LISTEN_METRICS_URLS, error);
-    }
+}
+
+static int check_other_urls(const struct flags *f, struct buf *error)
+{
+    int err = check_listen(f, FLAG_ID_LISTEN_METRICS_URLS, error);
     if (err == 0) {
         err = check_advertised(f, FLAG_ID_INITIAL_ADVERTISE_PEER_URLS, "\"host:port\"", error);
     }
@@ -352,15 +360,16 @@ void config_warn_deprecated(const struct flags *f)
                  "value is enforced, ignoring user input.");
     }
     if (flag_uint(f, FLAG_ID_NET_THREADS) != 0) {
-        log_warn("--net-threads has no effect any more: the main loop serves all connections");
+        log_warn("--net-threads is deprecated and has no effect; remove it");
     }
 }
 
 /* The checks run in etcd's order, so that the same error is reported first. */
-int config_check(const struct flags *f, struct buf *error)
+int config_check(const struct flags *f, bool is_etcd_name, struct buf *error)
 {
-    static int (*const checks[])(const struct flags *, struct buf *) = {
-        check_urls, check_discovery, check_timers, check_client_urls, check_modes, check_gates};
+    static int (*const checks[])(const struct flags *,
+                                 struct buf *) = {check_other_urls,  check_discovery, check_timers,
+                                                  check_client_urls, check_modes,     check_gates};
     if (strcmp(flag_text(f, FLAG_ID_DISCOVERY_FALLBACK), "proxy") == 0) {
         buf_append_cstr(error,
                         "v2 proxy is deprecated, and --discovery-fallback can't be configured "
@@ -368,6 +377,12 @@ int config_check(const struct flags *f, struct buf *error)
         return ERR_INVALID;
     }
     int err = flags_deprecated_check(f, error);
+    if (err == 0) {
+        err = check_listen_urls(f, error);
+    }
+    if (err == 0 && is_etcd_name) {
+        warn_single_port(f);
+    }
     for (size_t i = 0; err == 0 && i < ARRAY_LEN(checks); i++) {
         err = checks[i](f, error);
     }
@@ -385,7 +400,7 @@ int config_check(const struct flags *f, struct buf *error)
     }
     if (err == 0 && (flag_int(f, FLAG_ID_BACKUP_INTERVAL) < BACKUP_INTERVAL_MIN_NS ||
                      flag_int(f, FLAG_ID_BACKUP_INTERVAL) > BACKUP_INTERVAL_MAX_NS)) {
-        buf_printf(error, "--backup-interval=%s: between 1s and 1h",
+        buf_printf(error, "--backup-interval=%s must be between 1s and 1h",
                    flag_text(f, FLAG_ID_BACKUP_INTERVAL));
         err = ERR_INVALID;
     }

@@ -63,8 +63,9 @@ MUST_USE int config_check_log(const struct flags *f, enum log_level *out_level, 
 MUST_USE int config_log_rotation(const struct flags *f, struct os_log_rotation *out,
                                  struct buf *error);
 /* Runs the remaining checks of step 1 (cli.md 1.6) and logs their warnings. ERR_NOT_FOUND means
- * that the advertised client URLs are missing, for which etcd logs a second line. */
-MUST_USE int config_check(const struct flags *f, struct buf *error);
+ * that the advertised client URLs are missing, for which etcd logs a second line. Without
+ * `is_etcd_name`, etcd's warning about a shared HTTP and gRPC port is omitted. */
+MUST_USE int config_check(const struct flags *f, bool is_etcd_name, struct buf *error);
 /* Logs a warning for each deprecated flag that was given. */
 void config_warn_deprecated(const struct flags *f);
 /* Logs a warning if the configuration file has unknown keys. */

@@ -247,7 +247,7 @@ void config_log_unknown_keys(const struct flags *f)
 {
     const struct strv *keys = &f->unknown_keys;
     if (keys->count > 0) {
-        log_warn("unknown keys in the configuration file have no effect: check their spelling",
+        log_warn("unknown keys in the configuration file have no effect; check their spelling",
                  LOG_STRS("keys", keys->items, keys->count));
     }
 }

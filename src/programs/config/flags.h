@@ -179,10 +179,11 @@ MUST_USE int flags_deprecated_check(const struct flags *f, struct buf *error);
 /* Logs a warning for each alias that was used. For etcd's flags, it is the warning of etcd 3.6. */
 void flags_deprecated_warn(const struct flags *f);
 
-/* Appends the synopsis, with the program name etcd or cairn. */
-void flags_usage(struct buf *out, bool is_etcd);
-/* Appends the list of all flags. */
-void flags_help(struct buf *out);
+/* Appends the synopsis, with the program name etcd or cairn. cairn's includes examples. Lines wrap
+ * at `width` columns; 0 disables wrapping, as in etcd. */
+void flags_usage(struct buf *out, bool is_etcd, size_t width);
+/* Appends the list of all flags, by group, wrapped like flags_usage. */
+void flags_help(struct buf *out, size_t width);
 /* Appends the man page cairn(1). `commands` is the section about subcommands, in man format. */
 void flags_man(struct slice commands, struct buf *out);
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/version.h"
+#include "cli/wrap.h"
 #include "config/flags.h"
 
 static const char *const group_titles[FLAG_GROUP_COUNT] = {
@@ -25,66 +26,96 @@ static const char *const group_titles[FLAG_GROUP_COUNT] = {
     [FLAG_GROUP_PEER] = "Peer extensions (Cairn only)",
 };
 
-void flags_usage(struct buf *out, bool is_etcd)
-{
-    static const char text[] =
-        "Usage:\n"
-        "\n"
-        "  @ [flags]\n"
-        "    Start a member.\n"
-        "\n"
-        "  @ --version\n"
-        "    Show the version of etcd that this program stands for, and its own.\n"
-        "\n"
-        "  @ -h | --help\n"
-        "    Show all flags with their defaults.\n"
-        "\n"
-        "  @ gateway start [flags]\n"
-        "    Forward TCP connections to the members of a cluster.\n"
-        "\n"
-        "  @ grpc-proxy start [flags]\n"
-        "    Speak for a cluster, and make the watches of many clients one.\n"
-        "\n"
-        "  @ --config-file FILE\n"
-        "    Take everything from a YAML or JSON file; other flags and variables are\n"
-        "    ignored then, except the variables of Cairn's own settings (CAIRN_*).\n"
-        "    Durations in it are integers in nanoseconds.\n";
-    for (const char *p = text; *p != '\0'; p++) {
-        if (*p == '@') {
-            buf_append_cstr(out, is_etcd ? "etcd" : "cairn");
-        } else {
-            buf_append_byte(out, (uint8_t)*p);
-        }
-    }
-}
+static const struct {
+    const char *arguments;
+    const char *text;
+} usages[] = {
+    {"[flags]", "Start a member."},
+    {"--version", "Print the version."},
+    {"-h | --help", "Print all flags with their defaults."},
+    {"gateway start [flags]", "Forward TCP connections to the members of a cluster."},
+    {"grpc-proxy start [flags]",
+     "Start a gRPC proxy that forwards requests and coalesces watches."},
+    {"--config-file FILE", "Read the settings from a YAML or JSON file, with durations as integer "
+                           "nanoseconds. Other flags "
+                           "and environment variables are ignored, except the variables of Cairn's "
+                           "own settings (CAIRN_*)."},
+};
 
-static void help_flag(struct buf *out, const struct flag_spec *s)
+static const char examples[] =
+    "# Start a single member for local clients.\n"
+    "cairn --name m1 --data-dir m1.cairn\n"
+    "# Start it with continuous backup.\n"
+    "cairn --name m1 --data-dir m1.cairn --backup-to file:///mnt/backups/prod\n"
+    "# Restore it into an empty data directory.\n"
+    "cairn --name m1 --data-dir new.cairn --backup-to file:///mnt/backups/prod --restore latest\n"
+    "# Start a member from a configuration file.\n"
+    "cairn --config-file /etc/cairn/cairn.yaml";
+
+static const char variables[] =
+    "Each flag can also be set by an environment variable: ETCD_DATA_DIR for --data-dir. Flags in "
+    "the groups marked \"Cairn only\" use the prefix CAIRN_: CAIRN_BACKUP_TO for --backup-to.";
+
+/* Appends an indented paragraph and a newline. */
+static void append_paragraph(struct buf *out, const char *text, size_t indent, size_t width)
 {
-    if (s->name[0] != 0) {
-        buf_printf(out, "  --%s", s->name);
+    buf_printf(out, "%*s", (int)indent, "");
+    if (width == 0) {
+        buf_append_cstr(out, text);
     } else {
-        buf_printf(out, "  %s (only in --config-file)", s->file_key);
-    }
-    if (s->type != FLAG_BOOL || strcmp(s->def, "true") == 0) {
-        buf_printf(out, " '%s'", s->def);
-    }
-    buf_printf(out, "\n    %s", s->help);
-    if (s->support == FLAG_REFUSED) {
-        buf_append_cstr(out, " (Not in this release: only the default is accepted.)");
-    } else if (s->support == FLAG_IGNORED) {
-        buf_append_cstr(out, " (No effect in this release.)");
+        cli_wrap_words(out, text, indent, width);
     }
     buf_append_byte(out, '\n');
 }
 
-void flags_help(struct buf *out)
+void flags_usage(struct buf *out, bool is_etcd, size_t width)
+{
+    buf_append_cstr(out, "Usage:\n");
+    for (size_t i = 0; i < ARRAY_LEN(usages); i++) {
+        buf_printf(out, "\n  %s %s\n", is_etcd ? "etcd" : "cairn", usages[i].arguments);
+        append_paragraph(out, usages[i].text, 4, width);
+    }
+    if (!is_etcd) {
+        buf_append_cstr(out, "\nExamples:\n");
+        cli_wrap_example(out, examples, width == 0 ? CLI_WIDTH_MAX : width);
+        buf_append_cstr(out, "\n\nEnvironment:\n");
+        append_paragraph(out, variables, 2, width);
+    }
+}
+
+static const char *support_note(const struct flag_spec *s)
+{
+    return s->support == FLAG_REFUSED   ? " Not supported: only the default is accepted."
+           : s->support == FLAG_IGNORED ? " No effect in this release."
+                                        : "";
+}
+
+static void help_flag(struct buf *out, const struct flag_spec *s, size_t width)
+{
+    struct buf text = BUF_INIT;
+    if (s->name[0] != 0) {
+        buf_printf(&text, "--%s", s->name);
+    } else {
+        buf_printf(&text, "%s (only in --config-file)", s->file_key);
+    }
+    if (s->type != FLAG_BOOL || strcmp(s->def, "true") == 0) {
+        buf_printf(&text, " '%s'", s->def);
+    }
+    append_paragraph(out, buf_cstr(&text), 2, width);
+    buf_clear(&text);
+    buf_printf(&text, "%s%s", s->help, support_note(s));
+    append_paragraph(out, buf_cstr(&text), 4, width);
+    buf_deinit(&text);
+}
+
+void flags_help(struct buf *out, size_t width)
 {
     for (int g = 0; g < FLAG_GROUP_COUNT; g++) {
         buf_printf(out, "\n%s:\n", group_titles[g]);
         for (size_t i = 0; i < FLAG_COUNT; i++) {
             const struct flag_spec *s = flag_spec((enum flag_id)i);
             if ((int)s->group == g) {
-                help_flag(out, s);
+                help_flag(out, s, width);
             }
         }
     }
@@ -98,20 +129,22 @@ static const char man_head[] =
     ".SH SYNOPSIS\n.B cairn\n.RI [ flags ]\n.br\n.B etcd\n.RI [ flags ]\n.br\n"
     ".B cairn gateway start\n.RI [ flags ]\n.br\n.B cairn grpc-proxy start\n.RI [ flags ]\n"
     ".SH DESCRIPTION\n"
-    "Runs one member. Flags, variables, configuration file, log lines, exit statuses and files on "
-    "disk are those of etcd 3.7; the program is installed under both names.\n.PP\n"
-    "One or two dashes are the same; a value follows behind a blank or =. A boolean takes a value "
-    "only with =. Lists are separated by commas.\n";
+    "Runs one member of a cluster. Flags, environment variables, the configuration file, exit "
+    "statuses and files on disk are compatible with etcd 3.7. The program is installed under both "
+    "names.\n.PP\n"
+    "A flag starts with one or two dashes. Its value follows after a space or =; a boolean flag "
+    "takes a value only after =. Lists are comma-separated.\n";
 
 static const char man_tail[] =
     ".SH ENVIRONMENT\n"
-    "ETCD_ and the name of a flag in upper case, - turned into _: ETCD_DATA_DIR. A variable whose "
-    "flag is also on the command line ends the program.\n.PP\n"
+    "Each flag has an environment variable: ETCD_ and the flag's name in upper case, with "
+    "underscores for dashes, as in ETCD_DATA_DIR. Setting both a flag and its variable is an "
+    "error.\n.PP\n"
     "Cairn's own settings use the prefix CAIRN_, for example CAIRN_BACKUP_TO. The ETCD_ spelling "
     "is an alias; setting both to different values is an error. These variables also apply with "
     "a configuration file. If the file has the same setting, CAIRN_ overrides the file and the "
     "file overrides ETCD_, each with a warning.\n.PP\n"
-    "NOTIFY_SOCKET: gets READY=1 when the member serves.\n"
+    "NOTIFY_SOCKET receives READY=1 when the member starts serving clients.\n"
     ".SH FILES\n"
     "DATA-DIR/member/wal: the write-ahead log. DATA-DIR/member/snap/db: the database. "
     "DATA-DIR/member/snap/*.snap: raft snapshots.\n.PP\n"
@@ -120,12 +153,11 @@ static const char man_tail[] =
     "flags and the variables of etcd's settings are ignored. Durations in it are integers in "
     "nanoseconds.\n"
     ".SH SIGNALS\n"
-    "SIGTERM and SIGINT end the member in order; then it dies by the same signal. Before the "
-    "member "
-    "is ready they kill at once, and so does any other signal at any time: acknowledged writes are "
-    "on the disk.\n"
-    ".SH EXIT STATUS\n0: help or version. 1: wrong configuration, or the member cannot start or go "
-    "on. 2: wrong syntax of the command line.\n"
+    "SIGTERM and SIGINT shut the member down gracefully; it then terminates by the same signal. "
+    "Before the member is ready, they terminate it immediately. SIGHUP reloads the TLS files, and "
+    "the quota from the configuration file. Acknowledged writes survive any signal.\n"
+    ".SH EXIT STATUS\n0: help or version was printed. 1: invalid configuration, startup failure or "
+    "fatal error. 2: invalid command line syntax.\n"
     ".SH SEE ALSO\n.BR cairnctl (1),\n.BR cairnutl (1)\n";
 
 /* Escapes text for roff, where backslashes, hyphens and a leading dot or quote are special. */
@@ -155,11 +187,7 @@ static void man_flag(struct buf *out, const struct flag_spec *s)
         man_text(out, s->def);
         buf_append_byte(out, '.');
     }
-    if (s->support == FLAG_IGNORED || s->support == FLAG_REFUSED) {
-        buf_append_cstr(out, s->support == FLAG_REFUSED
-                                 ? " Not in this release: only the default is accepted."
-                                 : " No effect in this release.");
-    }
+    buf_append_cstr(out, support_note(s));
     buf_append_byte(out, '\n');
 }
 
@@ -177,5 +205,8 @@ void flags_man(struct slice commands, struct buf *out)
         }
     }
     buf_append_slice(out, commands);
+    buf_append_cstr(out, ".SH EXAMPLES\n.nf\n");
+    man_text(out, examples);
+    buf_append_cstr(out, "\n.fi\n");
     buf_append_cstr(out, man_tail);
 }

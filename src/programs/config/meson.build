@@ -1,4 +1,4 @@
-config_deps = [node_dep, tls_dep, os_dep, yaml_dep]
+config_deps = [cli_dep, node_dep, tls_dep, os_dep, yaml_dep]
 config_lib = static_library('cairn_config',
   files('config.c', 'config_log.c', 'discovery_srv.c', 'yaml_to_json.c', 'flags.c', 'flags_file.c', 'flags_help.c',
     'flags_deprecated.c', 'feature_gates.c', 'log_rotation.c', 'redact.c', 'sources.c'),

@@ -16,6 +16,7 @@
 #include "base/version.h"
 #include "cli/commit.h"
 #include "cli/compat_mode.h"
+#include "cli/wrap.h"
 #include "proxy/cmd.h"
 #include "main/command_line_hints.h"
 #include "main/backup_verify_main.h"
@@ -57,7 +58,7 @@ static int usage_error(struct buf *error, bool is_etcd)
     }
     buf_append_byte(error, '\n');
     if (is_etcd) {
-        flags_usage(error, is_etcd);
+        flags_usage(error, is_etcd, 0);
     } else {
         buf_printf(error, hint.len > 0 ? "  %s\n" : "%s", buf_cstr(&hint));
         buf_append_cstr(error, "  All flags: cairn --help\n");
@@ -72,11 +73,14 @@ static int usage_error(struct buf *error, bool is_etcd)
 static int show_help(bool is_etcd)
 {
     struct buf out = BUF_INIT;
-    flags_usage(&out, is_etcd);
+    unsigned columns = 0, lines = 0;
+    bool is_terminal = os_tty_size(OS_STDOUT, &columns, &lines);
+    size_t width = is_etcd ? 0 : cli_wrap_width(is_terminal ? columns : 0, os_getenv("COLUMNS"));
+    flags_usage(&out, is_etcd, width);
     if (is_etcd) {
         write_and_clear(OS_STDERR, &out);
     }
-    flags_help(&out);
+    flags_help(&out, width);
     write_and_clear(OS_STDOUT, &out);
     buf_deinit(&out);
     return 0;
@@ -236,7 +240,7 @@ static int load_settings(struct program *p, bool *out_is_missing_urls)
         rc = open_log(p);
     }
     if (rc == RC_CONTINUE) {
-        int err = config_check(&p->flags, &p->error);
+        int err = config_check(&p->flags, p->is_etcd, &p->error);
         *out_is_missing_urls = err == ERR_NOT_FOUND;
         rc = err == 0 ? RC_CONTINUE : RC_ERROR;
     }

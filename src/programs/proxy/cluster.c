@@ -72,8 +72,9 @@ static void set_endpoints(struct proxy_cluster *c, struct strv *urls)
     }
     int err = dial(c, urls, &new_client);
     if (err != 0) {
-        log_warn("the endpoints of the cluster cannot be used; the ones known stay",
-                 LOG_STRS("endpoints", urls->items, urls->count), LOG_ERR(err));
+        log_warn(
+            "the endpoints that the cluster reported are unusable; keeping the current endpoints",
+            LOG_STRS("endpoints", urls->items, urls->count), LOG_ERR(err));
         return;
     }
     log_info("endpoints have changed", LOG_STRS("endpoints", urls->items, urls->count));
@@ -102,7 +103,7 @@ static void on_synced(void *arg, const struct client_status *status)
 {
     struct proxy_cluster *c = arg;
     if (status->code != GRPC_OK) {
-        log_warn("the members cannot be asked for their endpoints",
+        log_warn("failed to fetch the endpoints from the cluster",
                  LOG_SLICE("error", status->text));
     }
     sync_later(c);

@@ -23,11 +23,11 @@ static const struct {
     const char *flag;
     const char *hint;
 } unsupported_flags[] = {
-    {"experimental-serializable-ordering", "ask for linearizable reads, the default"},
-    {"experimental-leasing-prefix", "leave it out: reads go to the cluster"},
+    {"experimental-serializable-ordering", "use linearizable reads, which are the default"},
+    {"experimental-leasing-prefix", "remove the flag; the proxy forwards all reads to the cluster"},
     {"experimental-enable-grpc-logging",
-     "the members log slow requests, /proxy/metrics counts all"},
-    {"enable-pprof", "there are no Go profiles here; perf and /proxy/metrics show the same"},
+     "members log slow requests, and /proxy/metrics counts all requests"},
+    {"enable-pprof", "Go profiles are not available; use perf and /proxy/metrics"},
 };
 
 /* Rejects unsupported etcd flags instead of ignoring them. */
@@ -36,8 +36,8 @@ static int check_unsupported(struct proxy_program *p)
     for (size_t i = 0; i < ARRAY_LEN(unsupported_flags); i++) {
         const struct cli_value *v = cli_value(p->cli, unsupported_flags[i].flag);
         if (v->bool_value || v->text.len > 0) {
-            buf_printf(&p->cli->err, "--%s is not in this release: %s\n", unsupported_flags[i].flag,
-                       unsupported_flags[i].hint);
+            buf_printf(&p->cli->err, "--%s is not supported by this release: %s\n",
+                       unsupported_flags[i].flag, unsupported_flags[i].hint);
             return PROXY_RC_ERROR;
         }
     }
@@ -126,8 +126,8 @@ static int create_failed(struct proxy_program *p, const char *addr, int err)
         return proxy_listen_failed(p, addr);
     }
     buf_append_cstr(&p->cli->err, err == ERR_UNSUPPORTED
-                                      ? "an endpoint with https:// behind a first one with "
-                                        "http://: the first decides for all\n"
+                                      ? "an https:// endpoint follows an http:// endpoint; use the "
+                                        "same scheme for all endpoints\n"
                                       : "etcdclient: no available endpoints\n");
     return PROXY_RC_ERROR;
 }

@@ -36,7 +36,7 @@ void proxy_loop(struct proxy_program *p, void (*stop)(void *arg), void *arg)
     p->arg = arg;
     if (os_signal_watch(p->env, SIGTERM, on_signal, p) != 0 ||
         os_signal_watch(p->env, SIGINT, on_signal, p) != 0) {
-        log_warn("signals cannot be watched: a stop will cut connections");
+        log_warn("failed to install signal handlers; stopping the proxy will drop connections");
     }
     os_loop_run(p->env);
 }

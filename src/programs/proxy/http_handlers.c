@@ -130,7 +130,7 @@ static void on_member_metrics(void *arg, const struct net_response *a)
     struct net_http_req *req = f->req;
     fetch_free(f);
     if (a->err != 0) {
-        respond_error(req, 500, SLICE_LIT("no member gives its metrics\n"));
+        respond_error(req, 500, SLICE_LIT("no member returned its metrics\n"));
     } else {
         net_http_respond(req, a->status, metrics_headers, 1, a->body);
     }

@@ -16,7 +16,7 @@ static void retry_later(struct proxy_members *m)
 static void on_lost(void *arg)
 {
     struct proxy_members *m = arg;
-    log_warn("the lease of this proxy's registration is lost; a new one follows",
+    log_warn("the registration lease of this proxy expired; registering again",
              LOG_STR("address", m->advertise));
     retry_later(m);
 }
@@ -40,7 +40,7 @@ static void start_call(struct proxy_members *m, const char *method, struct slice
 static bool check_status(struct proxy_members *m, const struct client_status *status)
 {
     if (status->code != GRPC_OK) {
-        log_warn("this proxy cannot be registered; trying again", LOG_STR("address", m->advertise),
+        log_warn("failed to register this proxy; retrying", LOG_STR("address", m->advertise),
                  LOG_SLICE("error", status->text));
         retry_later(m);
     }

@@ -85,7 +85,7 @@ static void on_status(void *arg, const struct client_status *status)
         bool is_empty = is_unary(r) && status->code == GRPC_OK;
         detach_call(r);
         if (is_empty) {
-            grpc_call_fail_code(call, GRPC_INTERNAL, "the member gave no answer");
+            grpc_call_fail_code(call, GRPC_INTERNAL, "the member sent no response");
         } else if (status->code == GRPC_OK) {
             grpc_call_finish(call);
         } else {

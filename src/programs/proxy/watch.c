@@ -248,7 +248,8 @@ static void on_deferred(void *arg)
         struct stream *s = LIST_ENTRY(list_first(&now), struct stream, deferred_node);
         list_remove(&s->deferred_node);
         if (s->is_broken) {
-            stream_fail(s, GRPC_UNAVAILABLE, "the watch cannot go on through this proxy");
+            stream_fail(s, GRPC_UNAVAILABLE,
+                        "the proxy cannot continue this watch; create it again");
         } else {
             resume_reading(s);
         }

@@ -503,7 +503,7 @@ int server_audit_open(struct server_audit *a, const struct server_config *config
                                            .format_lost = put_lost};
     int err = os_async_log_open(&o, &a->file, error);
     if (err == 0 && error->len > 0) {
-        log_warn("the audit log cannot be written yet; what is missing will be counted in it",
+        log_warn("the audit log is not writable yet; dropped lines will be counted in it",
                  LOG_STR("path", config->audit_log), LOG_STR("error", buf_cstr(error)));
     }
     return err;

@@ -56,9 +56,9 @@ static void on_timer(struct env_timer *t)
     if (status.signo != 0) {
         struct buf text = BUF_INIT;
         os_exit_text(&status, &text);
-        log_warn("the check of the backup was ended from outside, perhaps for want of memory: run "
+        log_warn("the backup verification process was killed, possibly for lack of memory; run "
                  "`cairnutl backup check` on another machine",
-                 LOG_STR("how", buf_cstr(&text)));
+                 LOG_STR("exit-status", buf_cstr(&text)));
         buf_deinit(&text);
     } else if (status.code != 0) { /* the child has logged the reason */
         arm(c, RETRY_MS);
@@ -104,7 +104,7 @@ static void start_child(struct server_verifier *c)
         c->pid = 0;
         struct buf cause = BUF_INIT;
         os_append_errno(&cause);
-        log_warn("the backup cannot be checked", LOG_STR("error", buf_cstr(&cause)));
+        log_warn("failed to verify the backup", LOG_STR("error", buf_cstr(&cause)));
         buf_deinit(&cause);
         node_verification_ended(c->member, "the verification process could not be started");
     }

@@ -29,8 +29,8 @@ static void on_ended(void *arg, int err, const char *text)
 static void log_replaced(const struct server_run *r)
 {
     char *kept = data_dir_path(r->config.data_dir, DATA_DIR_OLD_DB);
-    log_warn("another member's database has taken the place of the damaged one; replace this disk, "
-             "and delete the old file when nobody wants to look at it",
+    log_warn("replaced the corrupt database with a copy from another member; replace this disk, "
+             "and delete the old file when you no longer need it",
              LOG_STR("old-file", kept));
     mem_free(kept);
 }
@@ -52,17 +52,17 @@ static int resync(const struct server_run *r, const char *reason)
     char *corruption = mem_strndup(reason, length_without_advice(reason));
     o.err = node_resync_start(&r->config.server.member, on_ended, &o, &o.error);
     if (o.err == 0) {
-        log_error("the database is damaged or gone: the other members are asked for theirs",
-                  LOG_STR("damage", corruption));
-        (void)!os_sd_notify("STATUS=the database is damaged: getting another member's");
+        log_error("the database is corrupt or missing; requesting a copy from the other members",
+                  LOG_STR("corruption", corruption));
+        (void)!os_sd_notify("STATUS=repairing the corrupt database from another member");
         os_loop_run(r->env);
         os_loop_run_for(r->env, 1); /* the event loop closes the listeners */
     }
     if (o.err == 0) {
         log_replaced(r);
     } else {
-        log_warn("no other member's database takes the place of the damaged one",
-                 LOG_STR("why", buf_cstr(&o.error)));
+        log_warn("failed to replace the corrupt database with a copy from another member",
+                 LOG_STR("reason", buf_cstr(&o.error)));
     }
     buf_deinit(&o.error);
     mem_free(corruption);
@@ -76,7 +76,7 @@ static void prepend_advice(struct buf *error, const char *first)
     size_t len = length_without_advice(old);
     if (old[len] != 0) {
         error->len = len;
-        buf_printf(error, "; %s; if that cannot be,%s", first, old + len + 1);
+        buf_printf(error, "; %s; otherwise,%s", first, old + len + 1);
     }
     mem_free(old);
 }
@@ -91,8 +91,8 @@ int server_open_with_resync(struct server_run *r,
     enum resync_marker marker = resync_marker_get(r->env->disk, r->config.data_dir);
     bool has_marker = is_allowed && marker != RESYNC_MARKER_NONE;
     const char *reason = marker == RESYNC_MARKER_DIVERGED
-                             ? "it differed from the majority when the member ran last"
-                             : "pages were lost when the member ran last";
+                             ? "the data differed from the majority when the member last ran"
+                             : "pages were corrupt when the member last ran";
     /* Without a replacement the member still starts and votes. It serves no diverged database. */
     int resync_err = has_marker ? resync(r, reason) : 0;
     struct buf cause = BUF_INIT;
@@ -105,13 +105,13 @@ int server_open_with_resync(struct server_run *r,
         }
     }
     if (err == ERR_DATABASE && !is_allowed) {
-        prepend_advice(&cause, "without --repair=false it asks the other members for theirs");
+        prepend_advice(&cause, "remove --repair=false to fetch a copy from another member");
     } else if (err == ERR_DATABASE && resync_err == ERR_TIMED_OUT) {
-        prepend_advice(&cause,
-                       "start it again when the other members run (the line before says more)");
+        prepend_advice(&cause, "start this member again when the other members are running (see "
+                               "the previous log line)");
     } else if (err == ERR_DATABASE && resync_err == ERR_LOCKED) {
         buf_clear(&cause);
-        buf_printf(&cause, "the data directory %s is in use: another process repairs it",
+        buf_printf(&cause, "the data directory %s is in use: another process is repairing it",
                    r->config.data_dir);
     }
     buf_append_slice(error, buf_slice(&cause));

@@ -120,7 +120,7 @@ static void add_member(struct discovery *d, const struct wire_kv *kv)
     } else if (has_key(d, key)) {
         problem = "found duplicate peer from discovery service";
     } else if (d->member_count == SCHEMA_MEMBERS_MAX) {
-        problem = "more peers from discovery service than a cluster can have";
+        problem = "the discovery service lists more peers than a cluster can have";
     }
     if (problem != NULL) {
         log_warn(problem, DISCOVERY_FIELDS(d), LOG_SLICE("memberKey", key),
@@ -297,7 +297,7 @@ static bool process_events(struct discovery *d, struct client_watcher *w)
         }
         is_end = a->is_end;
         if (is_end) {
-            log_warn("watching for peers of the discovery service has ended", DISCOVERY_FIELDS(d),
+            log_warn("the watch on the discovery service ended", DISCOVERY_FIELDS(d),
                      LOG_STR("error", buf_cstr(&a->error)));
         }
         client_watch_response_free(a);
@@ -427,8 +427,9 @@ static int connect_client(struct discovery *d, const struct strv *endpoints, str
         err = client_create(&conf, &d->client);
         if (err != 0) {
             buf_printf(error, "--discovery-endpoints=%s: %s", d->endpoints,
-                       err == ERR_UNSUPPORTED ? "the first one decides about TLS for all"
-                                              : "not all of them are addresses");
+                       err == ERR_UNSUPPORTED
+                           ? "all endpoints must use the same scheme, http:// or https://"
+                           : "an endpoint is not a valid address");
         }
     }
     mem_free(list);

@@ -223,7 +223,7 @@ static int thread_setup(void *arg, struct env *env)
         net_server_destroy(s->net);
         return err;
     }
-    log_warn("failpoints are served: this member is under test",
+    log_warn("serving failpoints; use this only for testing",
              LOG_STR("address", net_listener_name(listener)));
     return 0;
 }
@@ -248,8 +248,8 @@ static int arm_or_log(void *arg, struct slice name, struct slice terms)
 {
     int err = arm_one(arg, name, terms);
     if (err != 0) {
-        log_error("a failpoint was not armed", LOG_SLICE("name", name), LOG_SLICE("terms", terms),
-                  LOG_STR("error", os_failpoint_error_text(err)));
+        log_error("failed to enable a failpoint", LOG_SLICE("name", name),
+                  LOG_SLICE("terms", terms), LOG_STR("error", os_failpoint_error_text(err)));
     }
     return 0; /* as in gofail, the other failpoints are still armed */
 }

@@ -21,8 +21,9 @@ static void set_pressure(struct server_memory *m, bool is_under_pressure, uint64
     uint64_t now_ms = env_mono_ms(m->env);
     if (is_under_pressure && (m->last_log_ms == 0 || now_ms >= m->last_log_ms + LOG_INTERVAL_MS)) {
         m->last_log_ms = now_ms;
-        log_warn("memory is above its limit: clients that hold much get no more",
-                 LOG_U64("bytes", bytes), LOG_U64("memory-limit", m->limit));
+        log_warn(
+            "memory usage exceeds the limit; rejecting requests from the clients that use the most",
+            LOG_U64("bytes", bytes), LOG_U64("memory-limit", m->limit));
     }
     m->is_under_pressure = is_under_pressure;
     net_server_set_memory_pressure(m->parts->net, is_under_pressure);

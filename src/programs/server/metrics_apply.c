@@ -45,7 +45,7 @@ static const struct {
 /* Returns NULL for request types that etcd does not time. */
 static struct metric_series *series_of(struct server *s, uint32_t which, bool is_ok)
 {
-    _Static_assert(ARRAY_LEN(ops) <= SERVER_OPS_MAX, "a series each");
+    _Static_assert(ARRAY_LEN(ops) <= SERVER_OPS_MAX, "one series for each");
     for (size_t i = 0; i < ARRAY_LEN(ops); i++) {
         if (ops[i].which != which) {
             continue;

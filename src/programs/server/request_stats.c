@@ -109,8 +109,8 @@ static bool may_log(struct server *s)
     uint64_t now_ms = env_mono_ms(s->config.member.env);
     if (now_ms >= s->slow.since_ms + 1000) {
         if (s->slow.count > SLOW_LINES_MAX) {
-            log_warn("more requests were slow than are told one by one",
-                     LOG_U64("not-told", s->slow.count - SLOW_LINES_MAX));
+            log_warn("suppressed log lines about slow requests",
+                     LOG_U64("suppressed", s->slow.count - SLOW_LINES_MAX));
         }
         s->slow.since_ms = now_ms;
         s->slow.count = 0;

@@ -18,7 +18,8 @@ enum { FD_LIMIT_MIN = 150 };
 int server_run_failed(const struct server_run *r, const char *etcd_message, const char *text)
 {
     const struct config *c = &r->config;
-    struct buf shown = BUF_INIT;
+    struct buf shown = BUF_INIT, backup_to = BUF_INIT;
+    redact_urls(flag_text(r->flags, FLAG_ID_BACKUP_TO), &backup_to);
     redact_urls(text, &shown);
     text = buf_cstr(&shown);
     const struct startup_error facts = {
@@ -27,6 +28,8 @@ int server_run_failed(const struct server_run *r, const char *etcd_message, cons
         .data_dir = c->data_dir,
         .initial_cluster = c->initial_cluster == NULL ? "" : c->initial_cluster,
         .advertise_peer = c->advertise_peer == NULL ? "" : c->advertise_peer,
+        .backup_to = buf_cstr(&backup_to),
+        .wal_dir = flag_text(r->flags, FLAG_ID_WAL_DIR),
     };
     struct buf problem = BUF_INIT, next = BUF_INIT;
     if (!r->is_etcd) {
@@ -42,6 +45,7 @@ int server_run_failed(const struct server_run *r, const char *etcd_message, cons
     }
     buf_deinit(&problem);
     buf_deinit(&next);
+    buf_deinit(&backup_to);
     buf_deinit(&shown);
     return SERVER_RUN_ERROR;
 }
@@ -306,12 +310,18 @@ static const struct {
     const char *name;
     int (*run)(struct server_run *r);
 } steps[] = {
-    {"configuration", make_config}, {"data directory", check_data_dir},
-    {"peer TLS", open_peer_tls},    {"client TLS", open_client_tls},
-    {"addresses", probe_addresses}, {"descriptors", raise_fd_limit},
-    {"name servers", discover_srv}, {"cluster", check_cluster},
-    {"memory", lock_memory},        {"registry", discover_v3},
-    {"revival", auto_restore},      {"members", join_cluster},
+    {"configuration", make_config},
+    {"data directory", check_data_dir},
+    {"peer TLS", open_peer_tls},
+    {"client TLS", open_client_tls},
+    {"addresses", probe_addresses},
+    {"descriptors", raise_fd_limit},
+    {"SRV discovery", discover_srv},
+    {"cluster", check_cluster},
+    {"memory", lock_memory},
+    {"v3 discovery", discover_v3},
+    {"automatic restore", auto_restore},
+    {"members", join_cluster},
     {"member", open_member},
 };
 

@@ -97,11 +97,11 @@ static void set_connection_limits(struct node_config *mc, uint64_t fds)
     mc->peer_connections_max = peers > PEER_CONNS_MAX ? PEER_CONNS_MAX : peers;
     uint64_t clients = left - mc->peer_connections_max;
     mc->client_connections_max = clients > LIMIT_CONNECTIONS ? LIMIT_CONNECTIONS : clients;
-    log_info("files that may be open", LOG_U64("open-files-max", fds),
+    log_info("open file limit", LOG_U64("open-files-max", fds),
              LOG_U64("client-connections-max", mc->client_connections_max));
     if (clients < CLIENT_CONNS_WARN) {
-        log_warn("few files may be open, so few clients can be connected: raise the limit (ulimit "
-                 "-n, LimitNOFILE)");
+        log_warn("a low open file limit restricts the number of client connections; raise it "
+                 "(ulimit -n, LimitNOFILE)");
     }
 }
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "os/os.h"
+#include "state_machine/db_generation.h"
 
 /* Returns the text after `pattern`, up to any character of `ends`. */
 static struct slice text_after(const char *error, const char *pattern, const char *ends)
@@ -47,29 +48,31 @@ static struct slice path_of(const char *error)
 static void port_in_use(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
     unsigned port = port_of(f->error);
-    buf_printf(problem, "port %u is taken by ", port);
+    buf_printf(problem, "port %u is in use by ", port);
     os_port_owner(port, problem);
-    buf_append_cstr(next, "stop it, or choose another port with " LISTEN_FLAGS);
+    buf_append_cstr(next, "stop that process, or choose another port with " LISTEN_FLAGS);
 }
 
 static void no_such_address(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
     buf_append_cstr(problem, "this machine does not have the address ");
     buf_append_slice(problem, address_of(f->error));
-    buf_append_cstr(next, "`ip address` shows those it has; set " LISTEN_FLAGS);
+    buf_append_cstr(
+        next,
+        "run `ip address` to list this machine's addresses, and use one of them in " LISTEN_FLAGS);
 }
 
 static void no_such_port(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
-    buf_append_cstr(problem, "there is no such port: ");
+    buf_append_cstr(problem, "invalid port: ");
     buf_append_slice(problem, address_of(f->error));
-    buf_append_cstr(next, "ports go from 1 to 65535; set " LISTEN_FLAGS);
+    buf_append_cstr(next, "use a port from 1 to 65535 in " LISTEN_FLAGS);
 }
 
 static void privileged_port(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
-    buf_printf(problem, "port %u is for root alone", port_of(f->error));
-    buf_append_cstr(next, "choose one from 1024 on with " LISTEN_FLAGS);
+    buf_printf(problem, "port %u requires root privileges", port_of(f->error));
+    buf_append_cstr(next, "use port 1024 or higher in " LISTEN_FLAGS);
 }
 
 /* Returns the data directory, or the path in the error if that is outside it. */
@@ -86,9 +89,9 @@ static void permission_denied(const struct startup_error *f, struct buf *problem
     struct slice path = affected_path(f, &is_data);
     buf_append_cstr(problem, "user ");
     os_user_name(problem);
-    buf_append_cstr(problem, " may not use ");
+    buf_append_cstr(problem, " has no permission to access ");
     buf_append_slice(problem, path);
-    buf_append_cstr(next, is_data ? "as root: chown -R " : "as root: chown ");
+    buf_append_cstr(next, is_data ? "run as root: chown -R " : "run as root: chown ");
     os_user_name(next);
     buf_append_cstr(next, ": ");
     buf_append_slice(next, path);
@@ -98,66 +101,106 @@ static void read_only(const struct startup_error *f, struct buf *problem, struct
 {
     bool is_data;
     buf_append_slice(problem, affected_path(f, &is_data));
-    buf_append_cstr(problem, " may only be read");
-    buf_append_cstr(next,
-                    "under systemd the unit says where a member may write: `systemctl edit cairn`, "
-                    "and there [Service] and ReadWritePaths=; elsewhere `dmesg` says why the disk "
-                    "is mounted read-only");
+    buf_append_cstr(problem, " is on a read-only file system");
+    buf_append_cstr(
+        next,
+        "under systemd, run `systemctl edit cairn` and add the path to ReadWritePaths= in the "
+        "[Service] section; otherwise, check `dmesg` for why the disk is mounted read-only");
 }
 
 static void no_such_file(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
-    buf_append_cstr(problem, "there is no file ");
+    buf_append_cstr(problem, "file not found: ");
     buf_append_slice(problem, path_of(f->error));
-    buf_append_cstr(next, "is its name right in the flags, in ETCD_... or in the --config-file?");
+    buf_append_cstr(
+        next, "check the path in the flags, the environment variables and the configuration file");
 }
 
 static void data_dir_locked(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
-    buf_printf(problem, "another member runs on the data directory %s", f->data_dir);
-    buf_append_cstr(next, "stop it first, or give this one a --data-dir of its own");
+    buf_printf(problem, "another member is using the data directory %s", f->data_dir);
+    buf_append_cstr(next, "stop that member first, or use a different --data-dir");
 }
 
 static void no_such_name(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
-    buf_printf(problem, "--initial-cluster does not name this member, %s: %s", f->name,
+    buf_printf(problem, "--initial-cluster does not contain this member's name %s: %s", f->name,
                f->initial_cluster);
-    buf_printf(next, "set --name to one that stands there, or add %s=%s to it, on all members",
+    buf_printf(next,
+               "set --name to one of those names, or add %s=%s to --initial-cluster on all members",
                f->name, f->advertise_peer);
 }
 
 static void already_bootstrapped(const struct startup_error *f, struct buf *problem,
                                  struct buf *next)
 {
-    buf_printf(problem, "this disk is new, but the cluster knows member %s from before: it has ",
+    buf_printf(problem,
+               "member %s lost its Raft state and cannot rejoin with the same ID: ", f->name);
+    buf_append_cstr(problem, "its data directory is empty, but it has run in this cluster before");
+    buf_printf(next,
+               "run `cairnctl member replace %s` against a healthy member; it prints the settings "
+               "for this machine",
                f->name);
-    buf_append_cstr(problem, "promised what only its old disk knew");
-    buf_printf(
-        next,
-        "where cairnctl reaches the others: `cairnctl member replace %s`; it prints what to do "
-        "here",
-        f->name);
 }
 
 static void cluster_unreachable(const struct startup_error *f, struct buf *problem,
                                 struct buf *next)
 {
-    buf_printf(problem, "no member of the cluster answers: %s", f->initial_cluster);
-    buf_append_cstr(next, "--initial-cluster-state=existing joins a cluster that runs: start the "
-                          "others first; a cluster that begins now wants =new on all members");
+    buf_printf(problem, "cannot reach any member of the cluster: %s", f->initial_cluster);
+    buf_append_cstr(
+        next,
+        "--initial-cluster-state=existing joins a running cluster, so start the other members "
+        "first; to create a new cluster, set --initial-cluster-state=new on all members");
 }
 
 static void not_added(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
-    buf_printf(problem, "the cluster that runs does not have the members of --initial-cluster: %s",
+    buf_printf(problem, "--initial-cluster does not match the members of the running cluster: %s",
                f->initial_cluster);
     buf_printf(next,
-               "on a member that runs: `cairnctl member add %s --peer-urls=%s`; it prints the "
-               "right --initial-cluster for this one",
+               "run `cairnctl member add %s --peer-urls=%s` against a healthy member; it prints "
+               "the correct --initial-cluster for this member",
                f->name, f->advertise_peer);
 }
 
-/* The first matching pattern wins. */
+static void incompatible_cluster(const struct startup_error *f, struct buf *problem,
+                                 struct buf *next)
+{
+    (void)f;
+    buf_append_cstr(problem, "cannot join the cluster: its version is unknown or not supported");
+    buf_append_cstr(
+        next,
+        "check the preceding warnings and run `cairnctl endpoint status --cluster`. If no member "
+        "reported its version, make their peer URLs reachable from this machine and start again. "
+        "If the cluster is newer than etcd 3.7, upgrade Cairn or downgrade the cluster");
+}
+
+static void too_many_learners(const struct startup_error *f, struct buf *problem, struct buf *next)
+{
+    (void)f;
+    buf_append_cstr(problem, "the cluster has more learners than --max-learners allows");
+    buf_append_cstr(next, "set --max-learners to the value that the other members use, or promote "
+                          "or remove a learner (`cairnctl member list` shows them)");
+}
+
+/* The membership is stored in the unusable database, so the advice covers both cases. */
+static void unusable_database(const struct startup_error *f, struct buf *problem, struct buf *next)
+{
+    if (f->backup_to[0] == 0) {
+        return;
+    }
+    bool has_wal_dir = f->wal_dir[0] != 0;
+    buf_printf(problem, "the database in %s is unusable", f->data_dir);
+    buf_printf(next,
+               "if this is the only member, restore it from its backup: rename %s%s%s and keep the "
+               "files, run `cairnutl backup restore '%s' --name %s --data-dir %s%s%s` as the "
+               "member's user, and start the member. If the cluster has other members, follow the "
+               "advice in the error instead",
+               f->data_dir, has_wal_dir ? " and " : "", f->wal_dir, f->backup_to, f->name,
+               f->data_dir, has_wal_dir ? " --wal-dir " : "", f->wal_dir);
+}
+
+/* The first matching pattern that has an explanation wins. */
 static const struct {
     const char *pattern;
     void (*explain)(const struct startup_error *f, struct buf *problem, struct buf *next);
@@ -169,19 +212,21 @@ static const struct {
     {"ermission denied", permission_denied},
     {"ead-only file system", read_only},
     {"is in use: another process", data_dir_locked},
+    {DB_GENERATION_RECOVERY_HINT, unusable_database},
     {": no such file or directory", no_such_file},
     {"couldn't find local name", no_such_name},
     {"has already been bootstrapped", already_bootstrapped},
     {"could not retrieve cluster information", cluster_unreachable},
     {"error validating peerURLs", not_added},
+    {"incompatible with current running cluster", incompatible_cluster},
+    {"too many learner members", too_many_learners},
 };
 
 void startup_error_explain(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
-    for (size_t i = 0; i < ARRAY_LEN(causes); i++) {
+    for (size_t i = 0; problem->len == 0 && i < ARRAY_LEN(causes); i++) {
         if (strstr(f->error, causes[i].pattern) != NULL) {
             causes[i].explain(f, problem, next);
-            return;
         }
     }
 }

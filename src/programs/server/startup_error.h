@@ -21,9 +21,11 @@ struct startup_error {
     const char *data_dir;
     const char *initial_cluster;
     const char *advertise_peer; /* comma-separated */
+    const char *backup_to;      /* without credentials; "": no backup */
+    const char *wal_dir;        /* "": inside the data directory */
 };
 
-/* Appends the explanation to `problem` and the next step to `next`. Appends nothing for an unknown
+/* Appends the explanation to `problem` and the next step to `next`; both must be empty. Appends nothing for an unknown
  * error. */
 void startup_error_explain(const struct startup_error *f, struct buf *problem, struct buf *next);
 

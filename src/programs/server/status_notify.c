@@ -24,7 +24,7 @@ static struct core *core_of(const struct status_notify *s)
 static const char *name_of(const struct status_notify *s, uint64_t id)
 {
     const struct member *m = membership_find(core_members(core_of(s)), id);
-    return m == NULL || m->name[0] == '\0' ? "a member that was not started yet" : m->name;
+    return m == NULL || m->name[0] == '\0' ? "an unstarted member" : m->name;
 }
 
 /* ---- systemd ---- */
@@ -52,15 +52,16 @@ static void report_leader(struct status_notify *s, uint64_t leader)
     const struct core *core = core_of(s);
     bool is_own = leader == core_member_id(core);
     if (leader != s->leader) {
-        log_info(is_own ? "this member leads the cluster" : "the cluster has a leader",
+        log_info(is_own ? "this member is the leader" : "the cluster has a leader",
                  LOG_STR("leader", name_of(s, leader)), LOG_HEX("leader-member-id", leader),
                  LOG_U64("term", core_term(core)));
     }
     s->leader = leader;
     s->leaderless_ms = s->last_log_ms = 0;
-    buf_printf(&status, "%s%s", is_own ? "leads" : "follows ", is_own ? "" : name_of(s, leader));
+    buf_printf(&status, "%s%s", is_own ? "leader" : "follower of ",
+               is_own ? "" : name_of(s, leader));
     if (node_stage(s->member) < NODE_SERVING) {
-        buf_append_cstr(&status, ", catches up before clients come in");
+        buf_append_cstr(&status, ", catching up before serving clients");
     }
     set_status(s, &status);
 }
@@ -77,7 +78,7 @@ static void append_unreachable(const struct status_notify *s, uint64_t id, struc
     }
     buf_printf(out, "; %s %s: %s", name_of(s, id),
                urls == NULL || urls->count == 0 ? "" : urls->items[0],
-               st.last_error[0] == '\0' ? "no answer yet" : st.last_error);
+               st.last_error[0] == '\0' ? "no response yet" : st.last_error);
 }
 
 /* Appends text such as "waiting for quorum: 1 of 3; m2 https://10.0.0.2:2380: connection refused;
@@ -110,7 +111,7 @@ static void report_waiting(struct status_notify *s, uint64_t now_ms)
     }
     struct buf text = BUF_INIT;
     append_waiting(s, &text);
-    log_warn(buf_cstr(&text), LOG_NS("for", (now_ms - s->leaderless_ms) * 1000000));
+    log_warn(buf_cstr(&text), LOG_NS("duration", (now_ms - s->leaderless_ms) * 1000000));
     s->last_log_ms = now_ms;
     s->leader = 0;
     set_status(s, &text);

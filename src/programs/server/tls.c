@@ -546,7 +546,7 @@ bool server_tls_is_used(const struct server_tls *t)
 
 const char *server_tls_context_name(const struct server_tls *t, size_t i)
 {
-    static const char *const own[SERVER_TLS_CONTEXTS] = {"client", "peer", "peer dialling"};
+    static const char *const own[SERVER_TLS_CONTEXTS] = {"client", "peer", "outgoing peer"};
     return t->names != NULL ? t->names[i] : own[i];
 }
 
@@ -560,7 +560,7 @@ void server_tls_reload(struct server_tls *t, bool is_forced)
             continue;
         }
         if (tls_context_reload(t->contexts[i], is_forced, &is_changed, &error) != 0) {
-            log_error("TLS files were not reloaded; the ones in use stay",
+            log_error("failed to reload TLS files; keeping the current ones",
                       LOG_STR("endpoint", name), LOG_STR("error", buf_cstr(&error)));
         } else if (is_changed) {
             check_separation(t);

@@ -306,7 +306,7 @@ static int check_page(struct check *c, struct page_ref ref, struct bounds bounds
     if (err == 0 && f != NULL && ref.checksum != 0 &&
         page_checksum(f->data, f->len) != ref.checksum) {
         /* bbolt has no such message */
-        msg_printf(c, "page %llu: is not what was written there", (unsigned long long)id);
+        msg_printf(c, "page %llu: checksum mismatch", (unsigned long long)id);
         msg_emit_with_stack(c);
     }
     if (err == 0 && f != NULL && check_extent(c, f, &is_new)) {

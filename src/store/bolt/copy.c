@@ -182,7 +182,8 @@ static int copy_bucket(struct compact *c, struct bolt_bucket *src)
                 err = open_path(c, &dst); /* the nested copy may have committed */
             }
         } else if (dst == NULL) {
-            err = db_report(c->src->db, c->src, ERR_CORRUPT, "a key in the root that is no bucket");
+            err = db_report(c->src->db, c->src, ERR_CORRUPT,
+                            "the root bucket contains a key that is not a bucket");
         } else {
             err = bolt_bucket_put(dst, item.key, item.value);
             c->pairs++;

@@ -219,7 +219,7 @@ static int read_metas(struct bolt_db *db)
     }
     int err = meta_choose(page[0], page[1], &db->meta);
     if (err != 0) {
-        return db_report(db, NULL, err, "both meta pages are bad: %s", meta_error_text(err));
+        return db_report(db, NULL, err, "both meta pages are invalid: %s", meta_error_text(err));
     }
     err = meta_extension_load(page[0], page[1], &db->meta);
     if (err != 0) {
@@ -231,7 +231,7 @@ static int read_metas(struct bolt_db *db)
     struct buf error = BUF_INIT;
     err = meta_validate(&db->meta, db->file_bytes, &error);
     if (err == 0 && db->meta.page_size != db->page_size) {
-        err = error_append(&error, ERR_CORRUPT, "the meta pages name different page sizes");
+        err = error_append(&error, ERR_CORRUPT, "the meta pages have different page sizes");
     }
     err = err == 0 ? 0 : db_report(db, NULL, err, "%s", buf_cstr(&error));
     buf_deinit(&error);
@@ -254,7 +254,7 @@ static int load_meta(struct bolt_db *db)
         return db_report(db, NULL, err, "%s", meta_error_text(err));
     }
     if (!meta_page_size_is_usable(page_size)) {
-        return db_report(db, NULL, ERR_CORRUPT, "page size %u is not usable", page_size);
+        return db_report(db, NULL, ERR_CORRUPT, "invalid page size %u", page_size);
     }
     db->page_size = page_size;
     return read_metas(db);

@@ -66,7 +66,7 @@ static int mark_freelist(struct rebuild *r)
     int err = pager_read_raw(r->tx, db->meta.freelist, &error, &f);
     if (err == 0 && page_flags(f->data) != PAGE_FREELIST) {
         frame_unpin(f);
-        err = error_append(&error, ERR_CORRUPT, "is no freelist page");
+        err = error_append(&error, ERR_CORRUPT, "is not a freelist page");
     }
     if (err == ERR_CORRUPT) {
         err = db_report_page(r->tx, db->meta.freelist, buf_cstr(&error));

@@ -15,8 +15,9 @@ enum {
     META_EXT_HAS_FREE = 2,
 };
 
-_Static_assert((int)META_EXT_BYTES <= (int)BOLT_PAGE_SIZE_MIN, "in the page, and in its sector");
-_Static_assert(META_EXT_BYTES <= 512, "torn with the meta, or not at all");
+_Static_assert((int)META_EXT_BYTES <= (int)BOLT_PAGE_SIZE_MIN,
+               "fits in the page and in its first sector");
+_Static_assert(META_EXT_BYTES <= 512, "written atomically with the meta fields");
 _Static_assert(META_OFFSET + META_CHECKSUMMED_BYTES + 8 == META_PAGE_BYTES,
                "checksum is the last field");
 
@@ -87,7 +88,7 @@ int meta_validate(const struct meta *m, uint64_t file_bytes, struct buf *error)
 {
     uint64_t size = m->page_size;
     if (!meta_page_size_is_usable(m->page_size)) {
-        return error_append(error, ERR_CORRUPT, "page size %u is not usable", m->page_size);
+        return error_append(error, ERR_CORRUPT, "invalid page size %u", m->page_size);
     }
     if (m->hwm > file_bytes / size) {
         return error_append(
@@ -99,7 +100,7 @@ int meta_validate(const struct meta *m, uint64_t file_bytes, struct buf *error)
                             (unsigned long long)m->root, (unsigned long long)m->hwm);
     }
     if (m->txid > META_TXID_MAX) {
-        return error_append(error, ERR_CORRUPT, "transaction %llu cannot be followed by another",
+        return error_append(error, ERR_CORRUPT, "transaction ID %llu is at its maximum",
                             (unsigned long long)m->txid);
     }
     if (m->freelist != META_NO_FREELIST && (m->freelist < 2 || m->freelist >= m->hwm)) {

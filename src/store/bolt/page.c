@@ -161,7 +161,7 @@ int page_validate_header(const uint8_t *p, uint64_t id, uint64_t hwm, struct buf
 {
     unsigned flags = page_flags(p);
     if (page_id(p) != id) {
-        return error_append(error, ERR_CORRUPT, "says it is page %llu",
+        return error_append(error, ERR_CORRUPT, "header has page ID %llu",
                             (unsigned long long)page_id(p));
     }
     if (flags != PAGE_BRANCH && flags != PAGE_LEAF && flags != PAGE_META &&
@@ -184,7 +184,7 @@ static int validate_inline(struct slice image, struct buf *error)
         return error_append(error, ERR_CORRUPT, "inline bucket of %zu bytes", image.len);
     }
     if (page_flags(image.data) != PAGE_LEAF) {
-        return error_append(error, ERR_CORRUPT, "inline bucket is no leaf, flags 0x%x",
+        return error_append(error, ERR_CORRUPT, "inline bucket is not a leaf, flags 0x%x",
                             page_flags(image.data));
     }
     return validate_leaf_bounds(image.data, image.len, true, error);
@@ -285,7 +285,8 @@ int page_validate_elements(const uint8_t *p, size_t len, struct buf *error)
     default: {
         char type[16];
         page_type_text(page_flags(p), type);
-        return error_append(error, ERR_CORRUPT, "a %s page where a tree page should be", type);
+        return error_append(error, ERR_CORRUPT, "found a %s page instead of a branch or leaf page",
+                            type);
     }
     }
 }

@@ -130,7 +130,7 @@ static int read_raw(struct bolt_tx *tx, enum read_mode mode, struct page_ref ref
     }
     int err = ref.pages > 0 ? read_known_length(tx, mode, ref, error, out)
                             : read_unknown_length(tx, mode, ref.id, error, out);
-    return err == ERR_TRUNCATED ? error_append(error, ERR_CORRUPT, "behind the end of the file")
+    return err == ERR_TRUNCATED ? error_append(error, ERR_CORRUPT, "beyond the end of the file")
                                 : err;
 }
 
@@ -146,8 +146,7 @@ static int verify_checksum(const struct bolt_frame *f, uint32_t checksum, struct
 {
     uint32_t found = checksum != 0 ? page_checksum(f->data, f->len) : 0;
     if (found != checksum) {
-        return error_append(error, ERR_CORRUPT,
-                            "is not what was written there (checksum %08x instead of %08x)", found,
+        return error_append(error, ERR_CORRUPT, "checksum mismatch (%08x instead of %08x)", found,
                             checksum);
     }
     return 0;

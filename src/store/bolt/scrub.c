@@ -64,7 +64,7 @@ static int scrub_extent(struct scrub_step *step, struct page_ref ref, struct sli
 {
     struct bolt_frame *f;
     if (depth > BOLT_DEPTH_MAX) {
-        return db_report_page(step->tx, ref.id, "its tree is too deep, or leads back to itself");
+        return db_report_page(step->tx, ref.id, "its tree is too deep or contains a cycle");
     }
     thread_yield();
     bool rebuilds_freelist = step->scrub->rebuilds_freelist;

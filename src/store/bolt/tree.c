@@ -71,7 +71,7 @@ uint32_t page_node_branch_search(const struct page_node *p, struct slice key)
 
 int tree_report_depth(const struct bolt_bucket *b)
 {
-    return db_report_page(b->tx, b->root, "its tree is too deep, or leads back to itself");
+    return db_report_page(b->tx, b->root, "its tree is too deep or contains a cycle");
 }
 
 int tree_find(const struct bolt_bucket *b, unsigned read_flags, struct slice key,

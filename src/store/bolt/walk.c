@@ -92,7 +92,7 @@ static int walk_page(const struct walk *w, struct page_ref ref, struct walk_posi
 {
     ensure(at.depth > 0);
     if (at.depth > BOLT_DEPTH_MAX || at.nesting > BOLT_NEST_MAX) {
-        return db_report_page(w->tx, ref.id, "its tree is too deep, or leads back to itself");
+        return db_report_page(w->tx, ref.id, "its tree is too deep or contains a cycle");
     }
     struct bolt_frame *f;
     int err = pager_pin(w->tx, ref, BOLT_READ_SCAN, &f);

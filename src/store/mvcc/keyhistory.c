@@ -4,8 +4,8 @@
 #include "base/assert.h"
 #include "base/buf.h"
 
-_Static_assert(sizeof(struct keyrev) == 16, "a base takes the place of one revision");
-_Static_assert(sizeof(struct keyhistory) == 32, "100 bytes a key");
+_Static_assert(sizeof(struct keyrev) == 16, "a base has the size of one revision");
+_Static_assert(sizeof(struct keyhistory) == 32, "100 bytes per key");
 
 /* Create revision and version of the first revision. Stored in slots[0]. */
 struct keybase {

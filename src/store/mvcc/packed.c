@@ -3,8 +3,9 @@
 
 enum { REV_BYTES = sizeof(struct keyrev), MAIN_WIDTH_MAX = 7 };
 
-_Static_assert(REV_BYTES == 16, "older revisions");
-_Static_assert(KEYVIEW_REVS_MAX - 1 < PACKED_IS_POINTER >> 13, "a record is told by their number");
+_Static_assert(REV_BYTES == 16, "revision size");
+_Static_assert(KEYVIEW_REVS_MAX - 1 < PACKED_IS_POINTER >> 13,
+               "the count identifies the record type");
 
 const uint64_t packed_masks[9] = {
     0,

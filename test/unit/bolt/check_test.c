@@ -240,7 +240,7 @@ static const struct {
                  "unexpected page type (flags: 10) for pgId:6\n"},
     /* Cairn only. */
     {branch_loop, "page 4: multiple references (stack: [4 4])\n"},
-    {wrong_id, "page 6: says it is page 66 (stack: [4 6])\n"},
+    {wrong_id, "page 6: header has page ID 66 (stack: [4 6])\n"},
     {outside, "page 99: out of bounds: 9 (stack: [4 99])\n"},
     {unknown_flags, "page 6: unknown type, flags 0x22 (stack: [4 6])\n"},
     {empty_key, "page 5: element 0 has a key of 0 bytes (stack: [4 5])\n"},

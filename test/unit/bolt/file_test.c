@@ -302,7 +302,7 @@ static void checker_reports_problems(void **state)
     expect_problem(m, "page 3: multiple references");
     m = valid_db_file();
     store_le64(db_file_page(&m, 5), 55);
-    expect_problem(m, "page 5: says it is page 55");
+    expect_problem(m, "page 5: header has page ID 55");
 }
 
 /* Opening for writing rejects what the checker reports, except for problems in the stored freelist,
@@ -395,7 +395,7 @@ static void compact_rejects_value_in_root(void **state)
     assert_int_equal(bolt_compact_to(tx, to, 100), ERR_CORRUPT);
     struct buf error = BUF_INIT;
     bolt_tx_error(tx, &error);
-    assert_non_null(strstr(buf_cstr(&error), "no bucket"));
+    assert_non_null(strstr(buf_cstr(&error), "not a bucket"));
     buf_deinit(&error);
     bolt_tx_rollback(tx);
     bolt_db_close(db);

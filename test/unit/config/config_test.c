@@ -119,7 +119,7 @@ static void validation_errors_match_etcd(void **state)
         enum log_level level;
         int err = config_check_log(&f, &level, &error);
         if (err == 0) {
-            err = config_check(&f, &error);
+            err = config_check(&f, true, &error);
         }
         assert_string_equal(buf_cstr(&error), check_cases[i].error);
         assert_int_equal(err == 0, check_cases[i].error[0] == 0);

@@ -559,7 +559,7 @@ static void help_lists_every_flag(void **state)
 {
     (void)state;
     struct buf help = BUF_INIT, man = BUF_INIT, line = BUF_INIT;
-    flags_help(&help);
+    flags_help(&help, 0);
     flags_man(SLICE_LIT(".SH COMMANDS\n"), &man);
     for (size_t i = 0; i < FLAG_COUNT; i++) {
         buf_clear(&line);

@@ -213,11 +213,12 @@ static void quota_changes_at_run_time(void **state)
 static void on_log(void *arg, const struct log_line *line)
 {
     struct buf *out = arg;
-    for (size_t i = 0; strstr(line->msg, "near its quota") != NULL && i < line->count; i++) {
+    for (size_t i = 0;
+         strstr(line->msg, "approaching its storage quota") != NULL && i < line->count; i++) {
         const struct log_field *f = &line->fields[i];
-        if (strcmp(f->key, "full-in") == 0) {
+        if (strcmp(f->key, "time-to-quota") == 0) {
             buf_printf(out, "%s; ", (const char *)f->ptr);
-        } else if (strcmp(f->key, "largest") == 0) {
+        } else if (strcmp(f->key, "largest-prefixes") == 0) {
             buf_append(out, f->ptr, (size_t)f->num);
             buf_append_byte(out, '\n');
         }

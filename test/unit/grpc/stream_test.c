@@ -327,8 +327,8 @@ static void incomplete_request_times_out(void **state)
     fake_env_advance(b.f, 2 * SWEEP_MS);
     assert_int_equal(grpc_conn_partial_bytes(b.conn), 0);
     settle(&b);
-    expect(&silent, GRPC_DEADLINE_EXCEEDED, "grpc: the request was begun and did not go on");
-    expect(&half, GRPC_DEADLINE_EXCEEDED, "grpc: the request was begun and did not go on");
+    expect(&silent, GRPC_DEADLINE_EXCEEDED, "grpc: timed out waiting for the rest of the request");
+    expect(&half, GRPC_DEADLINE_EXCEEDED, "grpc: timed out waiting for the rest of the request");
     assert_false(whole.is_done); /* no timeout applies while the server owes the response */
     grpc_call_finish_unary(b.svc.held, SLICE_LIT("y"));
     settle(&b);
@@ -378,7 +378,8 @@ static void a_trickle_is_no_progress(void **state)
 {
     (void)state;
     send_slow_request(LIMIT_REQUEST_PROGRESS_BYTES, GRPC_OK, "");
-    send_slow_request(1, GRPC_DEADLINE_EXCEEDED, "grpc: the request was begun and did not go on");
+    send_slow_request(1, GRPC_DEADLINE_EXCEEDED,
+                      "grpc: timed out waiting for the rest of the request");
 }
 
 static void stream_may_idle_between_messages(void **state)
@@ -396,7 +397,7 @@ static void stream_may_idle_between_messages(void **state)
     assert_string_equal(buf_cstr(&r.got), "a");
     fake_env_advance(b.f, LIMIT_FIRST_MESSAGE_MS);
     settle(&b);
-    expect(&never, GRPC_DEADLINE_EXCEEDED, "grpc: the request was begun and did not go on");
+    expect(&never, GRPC_DEADLINE_EXCEEDED, "grpc: timed out waiting for the rest of the request");
     grpc_client_call_send(call, SLICE_LIT("b")); /* no timeout applies between messages */
     grpc_client_call_half_close(call);
     settle(&b);

@@ -215,7 +215,7 @@ static void rejection_log_is_rate_limited(void **state)
     const char *second = strchr(buf_cstr(&lines), '\n') + 1;
     assert_non_null(strstr(buf_cstr(&lines), "\"remote-address\":\"10.0.0.9\""));
     assert_non_null(strstr(buf_cstr(&lines), "--max-concurrent-streams"));
-    assert_non_null(strstr(second, "\"refused\":10000,"));
+    assert_non_null(strstr(second, "\"rejections\":10000,"));
     assert_string_equal(strchr(second, '\n'), "\n"); /* exactly two lines */
     client_quota_leave(&c);
     client_quota_table_destroy(s);

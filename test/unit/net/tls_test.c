@@ -436,8 +436,8 @@ static void scheme_mismatch_is_reported(void **state)
     assert_int_equal(c.ups, 0);
     assert_string_equal(
         c.error, "connection error: desc = \"transport: authentication handshake failed: EOF\"");
-    assert_int_equal(count_in_log("the client speaks TLS (https://), this address is plain text"),
-                     1);
+    assert_int_equal(
+        count_in_log("the client uses TLS (https://), but this address serves plain HTTP"), 1);
     net_channel_destroy(c.ch);
     bed_free(&b);
     tls_fixture_deinit(&s);

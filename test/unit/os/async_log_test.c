@@ -192,14 +192,14 @@ static void test_rejects_unsafe_paths(void **state)
     assert_non_null(f);
     (void)fclose(f);
     assert_int_equal(symlink(file, test_path("link")), 0);
-    check_rejected(test_path("link"), "it is a link");
+    check_rejected(test_path("link"), "it is a symbolic link");
     assert_int_equal(link(file, test_path("second")), 0);
-    check_rejected(file, "another name");
+    check_rejected(file, "more than one hard link");
     assert_int_equal(mkdir(test_path("dir"), 0700), 0);
     check_rejected(test_path("dir"), "a directory");
     assert_int_equal(mkfifo(test_path("pipe"), 0600), 0);
-    check_rejected(test_path("pipe"), "no regular file");
-    check_rejected(test_path("file/x"), "no directory");
+    check_rejected(test_path("pipe"), "not a regular file");
+    check_rejected(test_path("file/x"), "not a directory");
 }
 
 static int setup(void **state)

@@ -328,7 +328,7 @@ static void changed_files_are_reloaded(void **state)
     run_reload_check(&w, &watch);
     assert_string_equal(
         buf_cstr(&log_text),
-        "TLS files were not reloaded; the ones in use stay|client|tls: failed to find "
+        "failed to reload TLS files; keeping the current ones|client|tls: failed to find "
         "any PEM data in key input\n");
     run_reload_check(&w, &watch);
     assert_int_equal(log_text.len, 0);
@@ -336,7 +336,7 @@ static void changed_files_are_reloaded(void **state)
     server_tls_watch_trigger(&watch);
     assert_int_equal(watch.timer.heap.position, 0);
     run_reload_check(&w, &watch);
-    assert_non_null(strstr(buf_cstr(&log_text), "TLS files were not reloaded"));
+    assert_non_null(strstr(buf_cstr(&log_text), "failed to reload TLS files"));
     watch.timer.fire(&watch.timer);
     server_tls_watch_trigger(&watch);
     timer_stop(&w.exec, &watch.timer);

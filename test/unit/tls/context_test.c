@@ -176,8 +176,8 @@ static void invalid_files_are_reported_once(void **state)
 }
 
 #define PEER_LOCKOUT_ERROR                                                                         \
-    "the new CAs in ca.crt do not verify the certificate \"alice\" of 1 live connection(s); the "  \
-    "files that are in use stay (add the new CA beside the old one first)"
+    "the new CAs in ca.crt do not verify the certificate \"alice\" of 1 live connection(s); "      \
+    "keeping the current files (add the new CA to the bundle before you remove the old one)"
 
 static void reload_does_not_lock_out_live_peers(void **state)
 {
