@@ -67,6 +67,14 @@ def test_writes_are_logged_without_values(t):
     assert stat.S_IMODE(s.audit.stat().st_mode) == 0o600
 
 
+def test_doctor_without_a_backup_is_not_logged(t):
+    s = audited(t)
+    assert json.loads(s.ctl('doctor', '-w', 'json', ok=False)[0])['members'] == 1
+    s.ctl('put', 'a', '1')
+    s.stop()
+    assert [x['op'] for x in lines(s)] == ['KV/Put'], lines(s)
+
+
 def test_users_are_logged_without_passwords(t):
     s = audited(t, '--audit-log-reads')
     populate(s.ctl)
@@ -252,9 +260,7 @@ def test_unwritable_file_drops_counts_and_reports(t):
     assert 'cannot write the audit log' in s.log() and not (t.dir / 'elsewhere').exists(), s.log()
     expect_condition(s, 'audit_log_failing')
     s.audit.unlink()
-    # `doctor` causes an audit line of its own, which is lost too if it is written before the link is removed.
-    until('the file records the loss',
-          lambda: s.audit.exists() and lines(s, lost=metric(s, 'cairn_audit_lost_lines_total')))
+    until('the file records the loss', lambda: s.audit.exists() and lines(s, lost=3))
     expect_cleared(s, 'audit_log_failing')
 
 

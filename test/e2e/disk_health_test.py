@@ -92,7 +92,7 @@ def test_cpu_starvation_is_reported(t):
         until('the warning', lambda: 'this member is starved of CPU' in s.log())
         expect_condition(s, 'cpu_starved', ctl=lambda *a, **kw: s.ctl(*a, '--command-timeout', '30s', **kw))
         status, body = s.get('/readyz')
-        assert status == 503 and f'[-]work failed: cairn: {warning}' in body, body
+        assert status == 503 and '[-]work failed: cairn: this member is starved of CPU' in body, body
         out, err, rc = s.ctl('endpoint', 'health', '--command-timeout', '30s', ok=False)
         assert rc != 0 and warning in out + err, (out, err)
         assert s.get('/livez') == (200, 'ok\n')  # a restart would not give it more CPU

@@ -12,8 +12,10 @@ import tarfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from cairn_test import Skip, free_port, main, until  # noqa: E402
+import auto_restore_test  # noqa: E402
+from cairn_test import ROOT, Skip, free_port, main, until  # noqa: E402
 from cluster import Cluster, Member  # noqa: E402
+from conditions import DOCTOR_PAGE, TABLE, doctor_entries  # noqa: E402
 from failpoint_test import failpoint_request  # noqa: E402
 from tls_test import Certs, TlsServer  # noqa: E402
 
@@ -113,8 +115,21 @@ def doctor(c, *args, members=None):
     assert 'Error' not in err, err
     report = json.loads(out)
     assert rc == worst(report), (rc, report)
+    for f in report['findings']:
+        assert f['doc'] == f'{DOCTOR_PAGE}#{f["identifier"]}' and f['identifier'] in doctor_entries(), f
     report['findings'] = [f for f in report['findings'] if f['check'] not in SLOW_MACHINE]
     return worst(report), {(f['check'], f.get('member')): f['severity'] for f in report['findings']}, report
+
+
+def test_every_finding_has_an_entry(t):
+    checks = re.findall(r'\{"[\w-]+",\s+DOCTOR_\w+,\s+("\w+")?', (ROOT / 'src/programs/ctl/doctor_checks.c').read_text())
+    assert checks and all(checks), 'a check has no identifier'
+    problems = re.findall(r'^PROBLEM\(\w+,\s+"([\w-]+)"', (ROOT / 'src/member/backup/problems.def').read_text(), re.M)
+    identifiers = {c.strip('"') for c in checks} | set(TABLE) | set(problems)
+    entries = doctor_entries()
+    assert identifiers == set(entries), f'no entry: {identifiers - set(entries)}; no finding: {set(entries) - identifiers}'
+    for name, text in entries.items():
+        assert '**Confirm:**' in text and '**Fix:**' in text, name
 
 
 def test_healthy_cluster_has_no_findings(t):
@@ -186,11 +201,11 @@ def test_time_and_certificates(t):
     c.start()
     rc, found, report = doctor(c)
     assert (rc, found) == (1, {('clock', 'm2'): 'warning'}), report
-    assert re.fullmatch(r'its clock is (59|60|61) s off', report['findings'][0]['what']), report
+    assert re.fullmatch(r'its clock is off by (59|60|61) s', report['findings'][0]['what']), report
     certs = Certs(t).cert('server', 'server', 'IP:127.0.0.1', 'serverAuth,clientAuth', days=5).cert('client', 'root')
     s = TlsServer(t, certs, name='secure').start()
     out, _, rc = s.tool('doctor', ok=False)
-    assert rc == 2 and out.startswith('critical  secure: its certificate ends in 5 days\n'), out
+    assert rc == 2 and out.startswith('critical  secure: its server certificate expires in 5 days\n'), out
 
 
 def test_failing_backup(t):
@@ -200,6 +215,7 @@ def test_failing_backup(t):
     s.ctl('put', 'a', '1')
     out, _, rc = s.ctl('doctor', ok=False)
     assert rc != 0 and 'cannot use the backup repository' in out and f'{t.dir}/missing' in out, out
+    assert f'See {DOCTOR_PAGE}#no-access\n' in out, out
 
 
 def test_unstarted_members_and_learners(t):
@@ -215,6 +231,60 @@ def test_unstarted_members_and_learners(t):
     until('m2 is a learner', lambda: doctor(c, members=[first])[1] == {('learner', 'm2'): 'note'})
     c.ctl('member', 'promote', 'm2', members=[first])
     until('m2 is a voter', lambda: doctor(c, members=[first])[1] == {('voters', None): 'note'})
+
+
+def test_endpoints_of_different_clusters(t):
+    c = Cluster(t).start()
+    other = Cluster(t.part('other'), size=1, token='other').start()
+    ids = [f'{x.json("get", "a")["header"]["cluster_id"]:x}' for x in (other, c)]
+    stranger = other.members[0]
+    rc, found, report = doctor(c, members=[stranger, *c.members])
+    assert (rc, found) == (2, {('cluster-id', ''): 'critical'}), report
+    finding, = report['findings']
+    assert finding['endpoint'] == stranger.url and re.search('.*'.join(ids), finding['what']), report
+    # The other cluster now responds at the client URL of m3.
+    m3 = c.members[2]
+    m3.stop()
+    stranger.stop()
+    stranger.client_port = m3.client_port
+    other.start()
+    for members in (c.members[:1], c.members):
+        rc, found, report = doctor(c, members=members)
+        found.pop(('peer_unreachable', None), None)  # reported after a few seconds
+        assert (rc, found) == (2, {('cluster-id', 'm3'): 'critical'}), report
+
+
+def test_restore_in_progress(t):
+    c, _ = auto_restore_test.cluster(t, is_tls=True)
+    c.start().ctl('backup', 'wait')
+    auto_restore_test.lose(c.members)
+    m1 = c.members[0]
+    m1.env = {'CAIRN_RESTORE': 'latest'}
+    m1.start()
+    auto_restore_test.wait_for(m1, 'RESTORE_WITHOUT')
+    for args in ([], ['--user=root:secret']):
+        rc, found, report = doctor(c, *args, members=[m1])
+        assert (rc, found) == (2, {('restore', ''): 'critical'}), report
+        assert 'm3' in report['findings'][0]['what'], report
+
+
+def test_member_being_replaced(t):
+    """The stopped endpoint and the two remaining voters are part of the replacement, not problems of their own."""
+    c = Cluster(t).start()
+    m3 = c.members[2]
+    auto_restore_test.lose([m3])
+    script = c.ctl('member', 'replace', 'm3')[0]
+    rc, found, report = doctor(c)
+    assert (rc, found) == (1, {('unstarted', ''): 'warning'}), report
+    finding, = report['findings']
+    assert finding['identifier'] == 'learner_not_started' and m3.peer_url in finding['what'], report
+    assert 'member promote' in finding['mend'] and 'member remove' not in finding['mend'], report
+    # One member explains only one endpoint, and only on its own host.
+    for extra, members in ((f'127.0.0.1:{free_port()}', c.members), (f'127.0.0.2:{free_port()}', c.members[:2])):
+        assert doctor(c, '--endpoints', extra, members=members)[1][('endpoint', '')] == 'critical'
+    m3.initial = ('existing', re.search(r'ETCD_INITIAL_CLUSTER="(\S+)"', script)[1])
+    m3.start()
+    until('m3 is a learner', lambda: doctor(c)[1] == {('learner', 'm3'): 'note'})
 
 
 def test_downgrade_and_mixed_versions(t):

@@ -242,7 +242,7 @@ def test_a_fenced_leader_does_not_vote(t):
     assert 'etcd_server_is_leader 0' in leader.get('/metrics')[1]
     for endpoint in (first, leader):
         out = endpoint.ctl('doctor', ok=False)[0]
-        assert f'{leader.name}: the data files of this member' in out and f'{leader.name}: knows no leader' not in out, out
+        assert f'{leader.name}: the data files of this member' in out and f'{leader.name}: has no leader' not in out, out
     second.kill()
     expect_condition(first, 'no_leader')
     expect_rejected(first, 'put', 'a', '2')

@@ -190,11 +190,11 @@ def test_unrepairable_page_is_reported_and_fixed_by_a_restart(t):
     until('the member reports that repair failed', lambda: 'restart this member' in m.log(), 2 * HANG_S)
     status, text = http.get('/readyz')[:2]
     assert status == 503 and 'restart this one' in text and http.get('/livez')[0] == 200 and metric(http, LOST) == 1, text
-    assert 'damaged its database' in ''.join(c.ctl('endpoint', 'health', members=[m], ok=False)[:2])
+    assert 'has corrupt pages that could not be repaired' in ''.join(c.ctl('endpoint', 'health', members=[m], ok=False)[:2])
     member_args = {'http': http, 'ctl': lambda *a, **kw: c.ctl(*a, members=[m], **kw)}
     expect_condition(m, 'corrupt_pages_unrepaired', **member_args)
     expect_condition(m, 'corrupt_pages_found', **member_args)
-    assert 'has lost 1 place(s)' in c.ctl('doctor', ok=False)[0]
+    assert 'has 1 corrupt database page(s) that are not repaired' in c.ctl('doctor', ok=False)[0]
     _, err, rc = c.ctl('snapshot', 'save', str(saved), ctl='etcdctl', members=[m], ok=False)
     assert rc != 0 and 'use another member' in err and not saved.exists(), err
     c.ctl('snapshot', 'save', str(saved), ctl='etcdctl')  # with all three endpoints

@@ -8,6 +8,14 @@ from cairn_test import HANG_S, ROOT, until
 DOCTOR_CHECKS = re.findall(r'\{"([\w-]+)", DOCTOR_\w+,[^{}]*?\.covers = "(\w+)"',
                            (ROOT / 'src/programs/ctl/doctor_checks.c').read_text()) + [('backup', 'backup_')]
 SEVERITIES = ['note', 'warning', 'critical']
+DOCTOR_PAGE = 'docs/troubleshooting/doctor.md'
+
+
+def doctor_entries():
+    """Returns {identifier: text} for the entries of DOCTOR_PAGE."""
+    entries = re.findall(r'^### (.*)\n((?:(?!##).*\n)*)', (ROOT / DOCTOR_PAGE).read_text(), re.M)
+    assert len(dict(entries)) == len(entries), 'a heading occurs twice'
+    return dict(entries)
 
 
 def read_table():
@@ -41,7 +49,7 @@ def expect_condition(server, name, http=None, ctl=None, secs=HANG_S):
     active = until(f'condition {name}', lambda: (now := active_conditions(http)) & {name} and now, secs)
     # A busy machine can add a stalled disk or a starved CPU at any moment.
     probes = {probe for other in active for probe in TABLE[other]['probes']}
-    is_busy = re.compile('stalled|STALLED|starves').search
+    is_busy = re.compile('stalled|STALLED|starved').search
 
     assert (http.get('/livez')[0] == 503) == ('livez' in probes), http.get('/livez')
     status, body = http.get('/readyz?exclude=linearizable_read')
@@ -56,6 +64,7 @@ def expect_condition(server, name, http=None, ctl=None, secs=HANG_S):
     out, _, rc = ctl('doctor', '-w', 'json', ok=False)
     checks = {name} | {check for check, prefix in DOCTOR_CHECKS if name.startswith(prefix)}
     findings = [f for f in json.loads(out)['findings'] if f['check'] in checks]
+    assert all(f['doc'] == f'{DOCTOR_PAGE}#{f["identifier"]}' and f['identifier'] in doctor_entries() for f in findings), out
     assert findings and rc >= SEVERITIES.index(row['severity']), (rc, out)
     return findings
 

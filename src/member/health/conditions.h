@@ -37,7 +37,7 @@ enum condition_probe {
 };
 
 struct condition {
-    const char *name; /* stable: the metric's label and the `check` of `doctor -w json` */
+    const char *name; /* stable: the metric's label, and the identifier that `doctor` prints */
     enum condition_severity severity;
     unsigned probes;     /* enum condition_probe bits */
     const char *summary; /* a clause without a final period */

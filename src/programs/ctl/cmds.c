@@ -414,7 +414,7 @@ static const struct cli_flag quota_flags[] = {
 };
 
 static const struct cli_flag doctor_flags[] = {
-    {"bundle", 0, CLI_STRING, NULL, "also pack what was seen for a bug report: FILE.tar.gz"},
+    {"bundle", 0, CLI_STRING, NULL, "also write an archive for a bug report to FILE.tar.gz"},
     FLAGS_END,
 };
 
@@ -429,17 +429,17 @@ static const struct cli_flag top_flags[] = {
 
 static const struct cli_cmd root_cmds[] = {
     {.use = "doctor [options]",
-     .brief = "Say what is wrong with the cluster, and how to mend it",
-     .detail = "Looks at every member: leader, versions, disk, network, clock, certificates, "
-               "space, alarms,\n"
-               "and at the backup. Each finding comes with the command that mends it.\n\n"
-               "Exit status: 0 nothing found, or notes only; 1 warnings; 2 something is broken. "
-               "With -w json\n"
-               "the findings are one object.\n\n"
-               "--bundle packs what the members say of themselves. It holds addresses and names of "
-               "members,\n"
-               "but no keys, no values and no secrets.",
+     .brief = "Diagnose the cluster and print the next step for each problem",
+     .detail = "Checks every member: quorum, leader, versions, disk and network latency, clocks, "
+               "certificates, quota, alarms and the backup. One reachable endpoint is enough, and "
+               "no quorum is needed. Each finding links to its entry in "
+               "docs/troubleshooting/doctor.md.\n\n"
+               "Exit status: 0 for no findings or only notes, 1 for warnings, 2 for critical "
+               "findings. With -w json, the findings are printed as one JSON object.\n\n"
+               "--bundle also writes an archive for a bug report. It contains member names, "
+               "addresses, status and metrics, but no keys, values or secrets.",
      .example = "  @ doctor --endpoints=10.0.0.1:2379\n"
+                "  @ doctor -w json\n"
                 "  @ doctor --bundle=report.tar.gz",
      .group = "cluster",
      .flags = doctor_flags,

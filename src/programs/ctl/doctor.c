@@ -144,13 +144,20 @@ static void put_lost_disk_advice(struct buf *out, const struct doctor_state *s,
     size_t responding;
     size_t voters = doctor_voters(s, &responding);
     if (responding > voters / 2) {
-        buf_printf(out,
-                   "If its disk is lost: `cairnctl member replace %s` puts a new one in its place.",
-                   m->name);
+        buf_printf(out, "If its disk is lost, run `cairnctl member replace %s`.", m->name);
     } else {
-        buf_append_cstr(out,
-                        "If so many disks are lost that no quorum comes back: `cairnutl recover "
-                        "DATA-DIR` on a machine whose disk is there.");
+        buf_append_cstr(out, "If a majority of the disks is permanently lost, see " DOCTOR_PAGE
+                             "#quorum_lost.");
+    }
+}
+
+/* Commands accept either form. A member has no name until it has joined. */
+static void put_name_or_id(struct buf *out, const struct doctor_member *m)
+{
+    if (m->name[0] != '\0') {
+        buf_append_cstr(out, m->name);
+    } else {
+        buf_printf(out, "%" PRIx64, m->id);
     }
 }
 
@@ -158,7 +165,7 @@ static void put_placeholder(struct buf *out, const struct doctor_state *s,
                             const struct doctor_finding *f, char letter)
 {
     static const struct doctor_member no_member = {
-        .name = "", .failure = "", .advice = "", .endpoint = "", .version = ""};
+        .name = "", .peer_url = "", .failure = "", .advice = "", .endpoint = "", .version = ""};
     const struct doctor_member *m = f->member != NULL ? f->member : &no_member;
     switch (letter) {
     case 'V': put_value(out, f); break;
@@ -167,7 +174,8 @@ static void put_placeholder(struct buf *out, const struct doctor_state *s,
     case 'L': put_lost_disk_advice(out, s, m); break;
     case 'E': buf_append_cstr(out, m->endpoint); break;
     case 'W': buf_append_cstr(out, m->version); break;
-    case 'N': buf_append_cstr(out, m->name); break;
+    case 'N': put_name_or_id(out, m); break;
+    case 'P': buf_append_cstr(out, m->peer_url); break;
     case 'I': buf_printf(out, "%" PRIx64, m->id); break;
     case 'X': buf_printf(out, "3.%.0f", doctor_newest_minor(s)); break;
     case 'D': buf_append_cstr(out, s->downgrade); break;
@@ -228,27 +236,40 @@ static void put_wrapped(struct buf *out, struct slice text)
 static void put_member_prefix(struct buf *out, const struct doctor_member *m)
 {
     if (m != NULL && m->id != 0) {
-        buf_printf(out, "%s: ", m->name[0] != '\0' ? m->name : "unnamed member");
+        buf_append_cstr(out, m->name[0] != '\0' ? "" : "member ");
+        put_name_or_id(out, m);
+        buf_append_cstr(out, ": ");
     }
 }
 
-/* A remedy shared by consecutive findings is printed once, after the last. */
-static bool is_same_as_next_remedy(const struct doctor_state *s, const struct doctor_findings *f,
-                                   size_t i, struct slice remedy)
+/* A remedy and a link that consecutive findings share are printed once, after the last. */
+static bool shares_remedy_with_next(const struct doctor_state *s, const struct doctor_findings *f,
+                                    size_t i, struct slice remedy)
 {
-    struct buf next = BUF_INIT;
-    if (i + 1 < f->count) {
-        expand_template(&next, s, &f->items[i + 1], f->items[i + 1].check->remedy);
+    if (i + 1 == f->count ||
+        strcmp(f->items[i].check->identifier, f->items[i + 1].check->identifier) != 0) {
+        return false;
     }
+    struct buf next = BUF_INIT;
+    expand_template(&next, s, &f->items[i + 1], f->items[i + 1].check->remedy);
     bool is_same = slice_equal(buf_slice(&next), remedy);
     buf_deinit(&next);
     return is_same;
 }
 
+static void put_remedy(struct buf *out, const struct doctor_check *check, struct slice remedy)
+{
+    if (remedy.len > 0) {
+        buf_printf(out, "%*s", INDENT, "");
+        put_wrapped(out, remedy);
+    }
+    buf_printf(out, "%*sSee " DOCTOR_PAGE "#%s\n", INDENT, "", check->identifier);
+}
+
 void doctor_print(const struct doctor_state *s, const struct doctor_findings *f, struct buf *out)
 {
     if (f->count == 0) {
-        buf_append_cstr(out, "nothing found\n");
+        buf_append_cstr(out, "no problems found\n");
     }
     for (size_t i = 0; i < f->count; i++) {
         const struct doctor_finding *finding = &f->items[i];
@@ -259,9 +280,8 @@ void doctor_print(const struct doctor_state *s, const struct doctor_findings *f,
         put_wrapped(out, buf_slice(&text));
         buf_clear(&text);
         expand_template(&text, s, finding, finding->check->remedy);
-        if (text.len > 0 && !is_same_as_next_remedy(s, f, i, buf_slice(&text))) {
-            buf_printf(out, "%*s", INDENT, "");
-            put_wrapped(out, buf_slice(&text));
+        if (!shares_remedy_with_next(s, f, i, buf_slice(&text))) {
+            put_remedy(out, finding->check, buf_slice(&text));
         }
         buf_deinit(&text);
     }
@@ -294,6 +314,10 @@ static void put_finding(struct buf *out, const struct doctor_state *s,
     buf_clear(&text);
     expand_template(&text, s, f, f->check->remedy);
     put_field(out, "mend", buf_slice(&text));
+    put_field(out, "identifier", slice_cstr(f->check->identifier));
+    buf_clear(&text);
+    buf_printf(&text, DOCTOR_PAGE "#%s", f->check->identifier);
+    put_field(out, "doc", buf_slice(&text));
     buf_append_byte(out, '}');
     buf_deinit(&text);
 }

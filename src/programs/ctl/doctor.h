@@ -8,6 +8,9 @@
  * for a member, so the more severe row comes first. The conditions that members report about
  * themselves are added unless a finding of at least the same severity covers them.
  *
+ * Every finding has an identifier, which is the heading of its entry in DOCTOR_PAGE. A check that
+ * finds the same problem as a condition uses the condition's name.
+ *
  * The caller owns all strings, which must outlive the findings. Findings beyond DOCTOR_FINDINGS_MAX
  * are dropped.
  *
@@ -22,6 +25,8 @@
 
 #include "base/buf.h"
 
+#define DOCTOR_PAGE "docs/troubleshooting/doctor.md"
+
 enum { DOCTOR_FINDINGS_MAX = 256 };
 
 enum doctor_severity { DOCTOR_NOTE, DOCTOR_WARNING, DOCTOR_CRITICAL };
@@ -30,21 +35,30 @@ struct doctor_check;
 
 enum doctor_alarm { DOCTOR_NOSPACE = 1, DOCTOR_CORRUPT = 2 };
 
+/* Why a member or an endpoint has no status. */
+enum doctor_absence {
+    DOCTOR_UNREACHABLE,
+    DOCTOR_RESTORING,     /* an automatic restore is in progress there */
+    DOCTOR_OTHER_CLUSTER, /* it responded with another cluster ID */
+};
+
 /* Facts about one member. Unknown numbers are NAN. */
 struct doctor_member {
     uint64_t id;          /* 0 for an endpoint whose member is unknown */
     const char *name;     /* "" before its first start */
     const char *endpoint; /* where it was queried */
-    const char *failure;  /* why it did not respond, or "" */
+    const char *peer_url; /* its first peer URL, or "" */
+    const char *failure;  /* details of `absence`, or "" */
     const char *advice;   /* remedy for `failure` */
     const char *version;  /* as reported, such as "3.7.1" */
-    bool is_started;      /* it has published its client URLs */
+    bool is_started;      /* it has published its client URLs, or it responded */
     bool is_learner;
-    bool has_status; /* it responded to Status */
-    unsigned alarms; /* mask of enum doctor_alarm, for this member */
-    uint64_t leader; /* as seen by this member; 0 for none */
-    double minor;    /* X of the highest version 3.X that its binary supports */
-    double lag;      /* entries by which it trails another member's earlier applied index */
+    bool has_status;             /* it responded to Status */
+    enum doctor_absence absence; /* only meaningful without has_status */
+    unsigned alarms;             /* mask of enum doctor_alarm, for this member */
+    uint64_t leader;             /* as seen by this member; 0 for none */
+    double minor;                /* X of the highest version 3.X that its binary supports */
+    double lag; /* entries by which it trails another member's earlier applied index */
     double db_bytes;
     double in_use_bytes;
     double quota_bytes;
@@ -107,8 +121,9 @@ void doctor_print_json(const struct doctor_state *s, const struct doctor_finding
 enum doctor_unit { DOCTOR_COUNT, DOCTOR_FRACTION, DOCTOR_SECONDS };
 
 struct doctor_check {
-    const char *name;
+    const char *name; /* `check` in JSON; rows may share it */
     enum doctor_severity severity;
+    const char *identifier; /* stable: the heading in DOCTOR_PAGE */
     /* Exactly one of the two is set. A value above `limit` is a finding. */
     double (*measure_member)(const struct doctor_state *s, const struct doctor_member *m);
     double (*measure_cluster)(const struct doctor_state *s);
@@ -116,8 +131,8 @@ struct doctor_check {
     bool is_below; /* a value below `limit` is a finding instead */
     enum doctor_unit unit;
     /* Templates. $V is the value, $R why the member did not respond, $A the advice for that, $L the
-     * advice for a lost disk, $N the member's name, $I its ID, $E its endpoint, $W its version, $X
-     * the newest version, and $D the downgrade target. */
+     * advice for a lost disk, $N the member's name (its ID if it has none), $I its ID, $E its
+     * endpoint, $P its peer URL, $W its version, $X the newest version, and $D the downgrade target. */
     const char *message;
     const char *remedy;
     bool is_verbatim; /* the two texts are not templates */

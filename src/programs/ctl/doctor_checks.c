@@ -38,22 +38,44 @@ static double as_value(bool condition)
     return condition ? 1 : 0;
 }
 
+static bool is_absent(const struct doctor_member *m, enum doctor_absence reason)
+{
+    return !m->has_status && m->absence == reason;
+}
+
 static double is_unreachable(const struct doctor_state *s, const struct doctor_member *m)
 {
     (void)s;
-    return as_value(m->id != 0 && m->is_started && !m->has_status);
+    return as_value(m->id != 0 && m->is_started && is_absent(m, DOCTOR_UNREACHABLE));
 }
 
 static double is_unknown_endpoint(const struct doctor_state *s, const struct doctor_member *m)
 {
     (void)s;
-    return as_value(m->id == 0);
+    return as_value(m->id == 0 && is_absent(m, DOCTOR_UNREACHABLE));
+}
+
+static double is_restoring(const struct doctor_state *s, const struct doctor_member *m)
+{
+    (void)s;
+    return as_value(is_absent(m, DOCTOR_RESTORING));
+}
+
+static double is_in_other_cluster(const struct doctor_state *s, const struct doctor_member *m)
+{
+    (void)s;
+    return as_value(is_absent(m, DOCTOR_OTHER_CLUSTER));
 }
 
 static double is_unstarted(const struct doctor_state *s, const struct doctor_member *m)
 {
     (void)s;
     return as_value(m->id != 0 && !m->is_started);
+}
+
+static double is_unstarted_learner(const struct doctor_state *s, const struct doctor_member *m)
+{
+    return m->is_learner ? is_unstarted(s, m) : 0;
 }
 
 static double is_leaderless(const struct doctor_state *s, const struct doctor_member *m)
@@ -94,6 +116,11 @@ static double lag(const struct doctor_state *s, const struct doctor_member *m)
 {
     (void)s;
     return m->lag;
+}
+
+static double learner_lag(const struct doctor_state *s, const struct doctor_member *m)
+{
+    return m->is_learner ? lag(s, m) : NAN;
 }
 
 static double quota_usage(const struct doctor_state *s, const struct doctor_member *m)
@@ -206,8 +233,14 @@ static double is_member_list_missing(const struct doctor_state *s)
     return as_value(s->is_member_list_missing);
 }
 
+/* While there is a learner, a member is being added or replaced, and the count is temporary. */
 static double even_voter_count(const struct doctor_state *s)
 {
+    for (size_t i = 0; i < s->count; i++) {
+        if (s->members[i].is_learner) {
+            return 0;
+        }
+    }
     size_t responding;
     size_t voters = doctor_voters(s, &responding);
     return voters % 2 == 0 ? (double)voters : 0;
@@ -250,124 +283,163 @@ static double are_passwords_unencrypted(const struct doctor_state *s)
 /* ---- the table ---- */
 
 #define FREE_SPACE                                                                                 \
-    "Forget old revisions (`cairnctl compaction REVISION`; `get x -w fields` tells the newest; "   \
-    "--auto-compaction-retention=1h does it from then on), and delete before that what nobody "    \
-    "needs: the room comes back by itself. Or allow more: `cairnctl quota --set 16GiB`."
-#define REPLACE "`cairnctl member replace $N` puts a new one in its place."
-#define RENEW                                                                                      \
-    "Renew the files of --cert-file and --key-file there; they are read again by themselves."
-#define SLOW_DISK                                                                                  \
-    "Every write waits for it: give the member a faster disk, or one that nobody else writes to."
-#define SET_CLOCK "`timedatectl set-ntp true`, and look whether a time server is reached."
+    "Delete unneeded keys and run `cairnctl compaction REVISION` (`cairnctl get x -w fields` "     \
+    "shows the current revision), or raise the quota with `cairnctl quota --set SIZE`."
+#define RENEW_CERTIFICATE                                                                          \
+    "Clients cannot connect after that. Replace the member's --cert-file and --key-file; they "    \
+    "are reloaded without a restart."
+#define SET_CLOCK                                                                                  \
+    "Certificate checks and log timestamps depend on it. Run `timedatectl set-ntp true` on that "  \
+    "machine, and check that it reaches a time server."
 
 const struct doctor_check doctor_checks[] = {
-    {"quorum", DOCTOR_CRITICAL, .measure_cluster = missing_votes, .unit = DOCTOR_COUNT,
-     .message = "no quorum: $V more member(s) would have to answer, nothing can be written",
-     .remedy =
-         "Start the members below. `cairnctl snapshot save FILE` of one that answers comes before "
-         "anything else is stopped."},
-    {"endpoint", DOCTOR_CRITICAL, .measure_member = is_unknown_endpoint, .message = "$R",
-     .remedy = "$A"},
-    {"member", DOCTOR_WARNING, .measure_member = is_unreachable, .covers = "peer_unreachable",
-     .message = "does not answer: $R", .remedy = "$A $L"},
-    {"member-list", DOCTOR_WARNING, .measure_cluster = is_member_list_missing,
+    {"cluster-id", DOCTOR_CRITICAL, "cluster_id_mismatch", .measure_member = is_in_other_cluster,
+     .message = "$E belongs to a different cluster: $R",
+     .remedy = "Clients that use both clusters see different data. Check --endpoints. If it is "
+               "correct, find out which cluster has the right data before you change any member."},
+    {"restore", DOCTOR_CRITICAL, "restore_in_progress", .measure_member = is_restoring,
+     .message = "$E does not serve yet, because an automatic restore is in progress: $R",
+     .remedy = "Leave it running, and start every machine that it is waiting for. It serves when "
+               "all machines have restored the same recovery point."},
+    {"quorum", DOCTOR_CRITICAL, "quorum_lost", .measure_cluster = missing_votes,
+     .unit = DOCTOR_COUNT,
+     .message = "too few voting members respond for a quorum ($V more needed); without a quorum, "
+                "writes fail",
+     .remedy = "Start the unreachable members. Before you stop any member, run `cairnctl snapshot "
+               "save FILE` against one that responds."},
+    {"endpoint", DOCTOR_CRITICAL, "endpoint_unreachable", .measure_member = is_unknown_endpoint,
+     .message = "$R", .remedy = "$A"},
+    {"member", DOCTOR_WARNING, "member_unreachable", .measure_member = is_unreachable,
+     .covers = "peer_unreachable", .message = "is unreachable: $R", .remedy = "$A $L"},
+    {"member-list", DOCTOR_WARNING, "member_list_unavailable",
+     .measure_cluster = is_member_list_missing,
      .message = "no endpoint returned the member list, so only the given endpoints were checked",
-     .remedy = "Add a voting member to --endpoints."},
-    {"unstarted", DOCTOR_WARNING, .measure_member = is_unstarted,
-     .message = "was added, but never started",
-     .remedy = "Start it with --initial-cluster-state=existing, or `cairnctl member remove $I`."},
-    {"leader", DOCTOR_CRITICAL, .measure_member = is_leaderless, .covers = "no_leader",
-     .message = "knows no leader",
+     .remedy = "Add a voting member to --endpoints. If authentication is enabled, add --user."},
+    {"unstarted", DOCTOR_WARNING, "learner_not_started", .measure_member = is_unstarted_learner,
+     .message = "a new or replacement member at $P has not joined yet",
      .remedy =
-         "Its log names the members that it cannot reach; look at the peer port between them."},
-    {"corrupt", DOCTOR_CRITICAL, .measure_member = is_corrupt, .covers = "alarm_corrupt",
-     .message = "holds other data than the others",
-     .remedy = REPLACE " Then `cairnctl alarm disarm`."},
-    {"nospace", DOCTOR_CRITICAL, .measure_member = has_no_space, .covers = "alarm_nospace",
-     .message = "has reached its quota (alarm NOSPACE): the cluster takes no writes",
+         "Start it with the settings that `cairnctl member replace` or `member add` printed. If it "
+         "is running, wait until it has copied the data. Then run `cairnctl member promote $I`."},
+    {"unstarted", DOCTOR_WARNING, "member_not_started", .measure_member = is_unstarted,
+     .message = "the voting member at $P has not joined yet, but already counts toward the quorum",
+     .remedy = "Start it with the settings that `cairnctl member add` printed, or run `cairnctl "
+               "member remove $I`."},
+    {"leader", DOCTOR_CRITICAL, "no_leader", .measure_member = is_leaderless, .covers = "no_leader",
+     .message = "has no leader, so its writes and linearizable reads fail",
+     .remedy = "Its log names the members that it cannot reach. Check those members and their peer "
+               "ports."},
+    {"corrupt", DOCTOR_CRITICAL, "alarm_corrupt", .measure_member = is_corrupt,
+     .covers = "alarm_corrupt",
+     .message = "its data differs from the other members' (CORRUPT alarm), so the cluster rejects "
+                "requests",
+     .remedy = "Run `cairnctl member replace $N`, then `cairnctl alarm disarm`."},
+    {"nospace", DOCTOR_CRITICAL, "alarm_nospace", .measure_member = has_no_space,
+     .covers = "alarm_nospace",
+     .message = "has reached its quota (NOSPACE alarm), so the cluster rejects writes",
      .remedy =
-         FREE_SPACE " The alarm goes then; that of an etcd, or of a quota below 64 MiB, after "
-                    "`cairnctl defrag --cluster` and `cairnctl alarm disarm`."},
-    {"quota", DOCTOR_CRITICAL, .measure_member = quota_usage, .covers = "quota_nearly_full",
-     .limit = 0.95, .unit = DOCTOR_FRACTION,
-     .message = "$V of its quota is used; new keys are refused, or soon will be",
+         FREE_SPACE " The alarm then clears automatically. For an etcd member or a quota below 64 "
+                    "MiB, also run `cairnctl defrag --cluster` and `cairnctl alarm disarm`."},
+    {"quota", DOCTOR_CRITICAL, "quota_nearly_full", .measure_member = quota_usage,
+     .covers = "quota_nearly_full", .limit = 0.95, .unit = DOCTOR_FRACTION,
+     .message = "uses $V of its quota; new keys are rejected, or soon will be",
      .remedy = FREE_SPACE},
-    {"quota", DOCTOR_WARNING, .measure_member = quota_usage, .limit = 0.80, .unit = DOCTOR_FRACTION,
-     .message = "$V of its quota is used; new keys will be refused near the end of it",
+    {"quota", DOCTOR_WARNING, "quota_usage_high", .measure_member = quota_usage, .limit = 0.80,
+     .unit = DOCTOR_FRACTION,
+     .message = "uses $V of its quota; new keys are rejected when it is nearly full",
      .remedy = FREE_SPACE},
-    {"space", DOCTOR_NOTE, .measure_member = unused_fraction, .limit = 0.50,
-     .unit = DOCTOR_FRACTION, .message = "$V of its database file is empty",
-     .remedy = "`cairnctl --endpoints=$E defrag`"},
-    {"stall", DOCTOR_CRITICAL, .measure_member = stalled_s, .covers = "disk_stalled", .limit = 1,
-     .unit = DOCTOR_SECONDS, .message = "its disk has stood still for $V",
-     .remedy = "Look at the disk (`dmesg`), or move the member."},
-    {"damage", DOCTOR_CRITICAL, .measure_member = unrepaired_extents, .covers = "corrupt_pages",
-     .unit = DOCTOR_COUNT,
-     .message = "its disk has lost $V place(s) of the database, which have not come back",
-     .remedy = "If that stays so for a minute, restart it: it gets another member's database then. "
-               "Where that "
-               "fails, " REPLACE " The only member needs a backup."},
-    {"damage", DOCTOR_WARNING, .measure_member = corrupt_extents, .covers = "corrupt_pages",
-     .unit = DOCTOR_COUNT,
-     .message = "its disk has damaged $V place(s) of the database; they were mended",
-     .remedy = "Replace the disk before it loses more. This is told until a start without "
-               "`member/cairn/db.damaged`, the file that a repair has set aside."},
-    {"disk", DOCTOR_WARNING, .measure_member = fsync_p99_s, .limit = 0.1, .unit = DOCTOR_SECONDS,
-     .message = "one sync of its log in a hundred takes longer than $V", .remedy = SLOW_DISK},
-    {"network", DOCTOR_WARNING, .measure_member = round_trip_p99_s, .limit = 0.15,
+    {"space", DOCTOR_NOTE, "database_fragmented", .measure_member = unused_fraction, .limit = 0.50,
+     .unit = DOCTOR_FRACTION, .message = "$V of its database file is unused",
+     .remedy = "To release the disk space now, run `cairnctl --endpoints=$E defrag`."},
+    {"stall", DOCTOR_CRITICAL, "disk_stalled", .measure_member = stalled_s,
+     .covers = "disk_stalled", .limit = 1, .unit = DOCTOR_SECONDS,
+     .message = "its disk has completed no write for $V, so it cannot acknowledge writes",
+     .remedy =
+         "Check the disk (`dmesg`), or move the member. It resumes when the disk responds again."},
+    {"damage", DOCTOR_CRITICAL, "corrupt_pages_unrepaired", .measure_member = unrepaired_extents,
+     .covers = "corrupt_pages", .unit = DOCTOR_COUNT,
+     .message = "has $V corrupt database page(s) that are not repaired; reads that need them fail",
+     .remedy = "If this lasts for a minute, restart the member, so that it fetches another "
+               "member's database. If that fails, run `cairnctl member replace $N`. Restore a "
+               "single-member cluster from a backup."},
+    {"damage", DOCTOR_WARNING, "corrupt_pages_found", .measure_member = corrupt_extents,
+     .covers = "corrupt_pages", .unit = DOCTOR_COUNT,
+     .message = "its disk returned $V corrupt database page(s), which were repaired",
+     .remedy =
+         "Replace the disk before it corrupts more data. To clear this warning, delete "
+         "`member/cairn/db.damaged` in the data directory if it exists, and restart the member."},
+    {"disk", DOCTOR_WARNING, "disk_slow", .measure_member = fsync_p99_s, .limit = 0.1,
+     .unit = DOCTOR_SECONDS, .message = "its p99 WAL fsync latency is $V, which slows down writes",
+     .remedy =
+         "Move the data directory to a faster disk, or to one that no other program writes to."},
+    {"network", DOCTOR_WARNING, "network_slow", .measure_member = round_trip_p99_s, .limit = 0.15,
      .unit = DOCTOR_SECONDS,
-     .message = "one round trip to another member in a hundred takes longer than $V",
-     .remedy = "Every write waits for it. Over long distances raise --heartbeat-interval and "
-               "--election-timeout on all members."},
-    {"lag", DOCTOR_WARNING, .measure_member = lag, .limit = 1000, .unit = DOCTOR_COUNT,
-     .message = "is $V entries behind the others",
-     .remedy = "Look at its disk, its CPU and its way to the leader. Stop one that "
-               "never gets there: " REPLACE},
-    {"clock", DOCTOR_WARNING, .measure_member = clock_error, .limit = 2, .unit = DOCTOR_SECONDS,
-     .message = "its clock is $V off", .remedy = "There: " SET_CLOCK},
-    {"certificate", DOCTOR_CRITICAL, .measure_member = certificate_left_s, .limit = 7 * DAY_S,
-     .is_below = true, .unit = DOCTOR_SECONDS, .message = "its certificate ends in $V",
-     .remedy = RENEW},
-    {"certificate", DOCTOR_WARNING, .measure_member = certificate_left_s, .limit = 21 * DAY_S,
-     .is_below = true, .unit = DOCTOR_SECONDS, .message = "its certificate ends in $V",
-     .remedy = RENEW},
-    {"descriptors", DOCTOR_WARNING, .measure_member = fd_usage, .limit = 0.8,
-     .unit = DOCTOR_FRACTION, .message = "$V of its descriptors are open",
-     .remedy = "Raise LimitNOFILE of the service, or find out "
-               "who opens so many connections."},
-    {"version", DOCTOR_WARNING, .measure_member = version_gap,
-     .message = "is $W and can be no more, while others can be $X",
-     .remedy = "Replace its program; until then it holds the cluster at its version."},
-    {"learner", DOCTOR_NOTE, .measure_member = is_learner, .covers = "learner",
-     .message = "is a learner: it has no vote", .remedy = "`cairnctl member promote $N`"},
-    {"conditions", DOCTOR_WARNING, .measure_member = has_unread_conditions,
-     .message = "did not return its list of problems",
-     .remedy = "Run `doctor` again, and read its log."},
-    {"metrics", DOCTOR_NOTE, .measure_member = lacks_metrics,
-     .message = "its /metrics cannot be read: disk, network and clock were not looked at",
-     .remedy = "Ask from a machine, or as a user, that may read http(s)://$E/metrics."},
-    {"elections", DOCTOR_WARNING, .measure_cluster = elections, .limit = 3, .unit = DOCTOR_COUNT,
-     .message = "the leader changes $V times an hour",
-     .remedy =
-         "Each change stops writes for a moment: look at disks, network and CPU of the members."},
-    {"passwords", DOCTOR_WARNING, .measure_cluster = are_passwords_unencrypted,
-     .message = "authentication is on, and passwords travel without TLS",
-     .remedy =
-         "Give the members --cert-file and --key-file, and https:// in --listen-client-urls."},
-    {"certificate", DOCTOR_WARNING, .measure_cluster = own_certificate_left_s, .limit = 21 * DAY_S,
-     .is_below = true, .unit = DOCTOR_SECONDS,
-     .message = "your own certificate (--cert) ends in $V", .remedy = "Have a new one made."},
-    {"clock", DOCTOR_WARNING, .measure_cluster = own_clock_error, .limit = 2,
-     .unit = DOCTOR_SECONDS, .message = "the clock of this machine is $V off", .remedy = SET_CLOCK},
-    {"downgrade", DOCTOR_NOTE, .measure_cluster = is_downgrading,
-     .message = "a downgrade to $D is under way",
-     .remedy = "Replace the programs one by one, or `cairnctl downgrade cancel`."},
-    {"level", DOCTOR_NOTE, .measure_cluster = pending_upgrades,
-     .message = "all members could be one version higher than the cluster is",
-     .remedy = "`cairnctl upgrade finish`, when nobody wants to go back."},
-    {"voters", DOCTOR_NOTE, .measure_cluster = even_voter_count, .unit = DOCTOR_COUNT,
-     .message = "$V voters survive no more failures than one voter less",
-     .remedy = "Add one member, or remove one."},
+     .message = "its p99 round-trip time to another member is $V, which slows down writes",
+     .remedy = "Check the network between the members. If they are far apart, raise "
+               "--heartbeat-interval and --election-timeout on all members."},
+    {"lag", DOCTOR_WARNING, "learner_catching_up", .measure_member = learner_lag, .limit = 1000,
+     .unit = DOCTOR_COUNT,
+     .message = "is a learner that is still $V Raft entries behind, so it cannot vote yet",
+     .remedy = "Wait. If the number does not fall, check its disk, CPU and network."},
+    {"lag", DOCTOR_WARNING, "member_lagging", .measure_member = lag, .limit = 1000,
+     .unit = DOCTOR_COUNT, .message = "is $V Raft entries behind, so its reads are slow or stale",
+     .remedy = "Check its disk, its CPU and its connection to the leader. If it never catches up, "
+               "stop it and run `cairnctl member replace $N`."},
+    {"clock", DOCTOR_WARNING, "clock_skew", .measure_member = clock_error, .limit = 2,
+     .unit = DOCTOR_SECONDS, .message = "its clock is off by $V", .remedy = SET_CLOCK},
+    {"certificate", DOCTOR_CRITICAL, "certificate_expiring", .measure_member = certificate_left_s,
+     .limit = 7 * DAY_S, .is_below = true, .unit = DOCTOR_SECONDS,
+     .message = "its server certificate expires in $V", .remedy = RENEW_CERTIFICATE},
+    {"certificate", DOCTOR_WARNING, "certificate_expiring", .measure_member = certificate_left_s,
+     .limit = 21 * DAY_S, .is_below = true, .unit = DOCTOR_SECONDS,
+     .message = "its server certificate expires in $V", .remedy = RENEW_CERTIFICATE},
+    {"descriptors", DOCTOR_WARNING, "file_descriptors_high", .measure_member = fd_usage,
+     .limit = 0.8, .unit = DOCTOR_FRACTION,
+     .message = "uses $V of its file descriptor limit and may soon reject connections",
+     .remedy = "Raise LimitNOFILE in the systemd unit, or find the client that opens too many "
+               "connections."},
+    {"version", DOCTOR_WARNING, "version_mismatch", .measure_member = version_gap,
+     .message = "supports only etcd version $W, while other members support $X",
+     .remedy = "Upgrade this member. Until then, the cluster version cannot be raised."},
+    {"learner", DOCTOR_NOTE, "learner", .measure_member = is_learner, .covers = "learner",
+     .message = "is a learner and does not vote",
+     .remedy = "To finish adding or replacing it, run `cairnctl member promote $N`."},
+    {"conditions", DOCTOR_WARNING, "conditions_unavailable",
+     .measure_member = has_unread_conditions,
+     .message = "did not return its list of problems, so this report may be incomplete",
+     .remedy = "If authentication is enabled, add --user. Otherwise run `cairnctl doctor` again, "
+               "and read the member's log."},
+    {"metrics", DOCTOR_NOTE, "metrics_unavailable", .measure_member = lacks_metrics,
+     .message = "its /metrics is not readable, so disk latency, network latency and leader changes "
+                "were not checked",
+     .remedy = "Run `cairnctl doctor` from a machine that can read /metrics at $E."},
+    {"elections", DOCTOR_WARNING, "frequent_leader_changes", .measure_cluster = elections,
+     .limit = 3, .unit = DOCTOR_COUNT,
+     .message = "the leader changes $V times per hour, and each change pauses writes",
+     .remedy = "Check the members' disk latency, network and CPU."},
+    {"passwords", DOCTOR_WARNING, "passwords_without_tls",
+     .measure_cluster = are_passwords_unencrypted,
+     .message = "authentication is enabled without TLS, so passwords cross the network unencrypted",
+     .remedy = "Set --cert-file and --key-file on every member, and use https:// client URLs."},
+    {"certificate", DOCTOR_WARNING, "client_certificate_expiring",
+     .measure_cluster = own_certificate_left_s, .limit = 21 * DAY_S, .is_below = true,
+     .unit = DOCTOR_SECONDS, .message = "your client certificate (--cert) expires in $V",
+     .remedy = "Members reject it after that. Issue a new client certificate."},
+    {"clock", DOCTOR_WARNING, "clock_skew", .measure_cluster = own_clock_error, .limit = 2,
+     .unit = DOCTOR_SECONDS, .message = "the clock of the machine that runs cairnctl is off by $V",
+     .remedy = SET_CLOCK},
+    {"downgrade", DOCTOR_NOTE, "downgrade_in_progress", .measure_cluster = is_downgrading,
+     .message = "a downgrade to $D is in progress",
+     .remedy = "Restart the members one at a time (etcd members with the older binary), or run "
+               "`cairnctl downgrade cancel`."},
+    {"level", DOCTOR_NOTE, "upgrade_not_finished", .measure_cluster = pending_upgrades,
+     .message = "all members support a higher compatibility version than the cluster uses",
+     .remedy = "When you no longer need to return to the older etcd version, run `cairnctl upgrade "
+               "finish`."},
+    {"voters", DOCTOR_NOTE, "even_voter_count", .measure_cluster = even_voter_count,
+     .unit = DOCTOR_COUNT,
+     .message =
+         "the cluster has $V voting members, which tolerate no more failures than one member fewer",
+     .remedy = "Add or remove one member, so that the number is odd."},
 };
 
 const size_t doctor_check_count = ARRAY_LEN(doctor_checks);

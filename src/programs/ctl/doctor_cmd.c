@@ -81,11 +81,12 @@ static int write_bundle(struct doctor_collector *col, const struct doctor_findin
     if (!bundle_finish(&b, &file)) {
         rc = cli_fail(&c->fail, CLI_RC_ERROR, "%s", err_text(ERR_NOMEM));
     } else if (env_write_file(c->env->disk, path, buf_slice(&file), BUNDLE_MODE) != 0) {
-        rc = cli_fail(&c->fail, CLI_RC_ERROR, "cannot write %s: ", path);
+        rc = cli_fail(&c->fail, CLI_RC_ERROR, "cannot write the bundle %s: ", path);
         os_append_errno(&c->fail.text);
     } else {
         buf_printf(&c->err,
-                   "%s: what the members say of themselves; no keys, no values, no secrets\n",
+                   "Wrote %s. It contains member names, addresses, status and metrics, but no "
+                   "keys, values or secrets.\n",
                    path);
     }
     buf_deinit(&text);

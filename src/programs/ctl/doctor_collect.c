@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/doctor_collect.h"
 
+#include <inttypes.h>
 #include <math.h>
 
 #include "base/gocompat.h"
@@ -46,57 +47,33 @@ static const Etcdserverpb__StatusResponse *fetch_status(struct ctl *c, struct cl
     return err == 0 && st->header != NULL ? st : NULL;
 }
 
-static struct doctor_probe *probe_endpoint(struct doctor_collector *col, const struct slice *urls,
-                                           size_t count)
-{
-    struct ctl *c = col->c;
-    struct doctor_probe *s = &col->probes[col->probe_count++];
-    *s = (struct doctor_probe){
-        .endpoint = ctl_cstr(c, urls[0]), .failure = "", .advice = "", .clock_offset_s = NAN};
-    buf_clear(&c->advice);
-    if (ctl_connect_to(c, urls, count, &s->client) != 0) {
-        s->client = NULL;
-        s->failure = arena_copy_text(c, &c->fail.text);
-    } else if ((s->status = fetch_status(c, s->client)) == NULL) {
-        ctl_explain_error(c, s->client, STATUS);
-        s->failure = arena_copy_text(c, &c->error.text);
-    }
-    s->advice = arena_copy_text(c, &c->advice);
-    return s;
-}
-
-/* ---- /metrics ---- */
-
-struct metrics_fetch {
-    struct ctl *c;
-    struct doctor_probe *probe;
-    int64_t started_ns;
-    bool is_done;
-};
-
 static int64_t wall_ns(struct ctl *c)
 {
     return c->env->clock->ops->wall_ns(c->env->clock);
 }
 
-/* The Date header is truncated to seconds, so 0.5 s is added on average. */
-static void on_metrics(void *arg, const struct net_response *a)
+struct http_fetch {
+    struct ctl *c;
+    int status; /* 0 if there was no response */
+    struct slice body;
+    int64_t date_s; /* the Date header; 0 if there is none */
+    bool is_done;
+};
+
+static void on_http_response(void *arg, const struct net_response *response)
 {
-    struct metrics_fetch *p = arg;
-    int64_t date_s = a->err == 0 ? http_date_parse(a->date) : 0;
-    if (a->err == 0 && a->status == 200) {
-        p->probe->metrics = arena_copy(p->c, a->body);
+    struct http_fetch *f = arg;
+    if (response->err == 0) {
+        f->status = response->status;
+        f->body = arena_copy(f->c, response->body);
+        f->date_s = http_date_parse(response->date);
     }
-    if (date_s > 0) {
-        double local_s = (double)(p->started_ns / 2 + wall_ns(p->c) / 2) / 1e9;
-        p->probe->clock_offset_s = (double)date_s + 0.5 - local_s;
-    }
-    p->is_done = true;
-    p->c->runner.stop(p->c->runner.arg);
+    f->is_done = true;
+    f->c->runner.stop(f->c->runner.arg);
 }
 
 /* Builds the base URL of the connected endpoint. Returns false if the connection is down. */
-static bool metrics_url(struct doctor_probe *s, struct buf *out)
+static bool base_url(struct doctor_probe *s, struct buf *out)
 {
     for (size_t i = 0; i < client_endpoint_count(s->client); i++) {
         struct client_endpoint_state e = client_endpoint_at(s->client, i);
@@ -111,31 +88,140 @@ static bool metrics_url(struct doctor_probe *s, struct buf *out)
     return false;
 }
 
-static void fetch_metrics(struct doctor_collector *col, struct doctor_probe *s)
+static struct http_fetch http_get(struct ctl *c, struct doctor_probe *s, const char *path)
 {
-    struct ctl *c = col->c;
+    struct http_fetch f = {.c = c};
     struct buf url = BUF_INIT;
     struct strv urls = {0};
     struct net_tls_profile tls;
-    if (metrics_url(s, &url)) {
+    if (base_url(s, &url)) {
         net_tls_profile_init(&tls, c->tls.context);
         tls.alpn = "http/1.1";
         strv_add(&urls, buf_slice(&url));
-        struct metrics_fetch p = {.c = c, .probe = s, .started_ns = wall_ns(c)};
         (void)net_request_start(&(struct net_request){.env = c->env,
                                                       .tls = s->is_tls ? &tls.factory : NULL,
                                                       .urls = &urls,
                                                       .method = "GET",
-                                                      .path = "/metrics",
+                                                      .path = path,
+                                                      .accepts_any_status = true,
                                                       .url_timeout_ms = PROBE_TIMEOUT_MS,
-                                                      .on_response = on_metrics,
-                                                      .arg = &p});
-        while (!p.is_done) {
+                                                      .on_response = on_http_response,
+                                                      .arg = &f});
+        while (!f.is_done) {
             c->runner.run(c->runner.arg);
         }
         strv_deinit(&urls);
     }
     buf_deinit(&url);
+    return f;
+}
+
+/* A restoring machine fails gRPC calls with UNAVAILABLE, which the client retries until its
+ * deadline. /readyz has the reason (auto_restore/handlers.c). */
+static void detect_restore(struct ctl *c, struct doctor_probe *s)
+{
+    struct slice prefix = SLICE_LIT("[-]restore failed: ");
+    struct http_fetch f = http_get(c, s, "/readyz");
+    if (f.status == 503 && slice_has_prefix(f.body, prefix)) {
+        s->absence = DOCTOR_RESTORING;
+        s->failure = ctl_cstr(c, slice_skip(f.body, prefix.len));
+    }
+}
+
+/* A restoring machine cannot serve a login either, so this uses a client without one. */
+static void detect_restore_without_login(struct ctl *c, struct doctor_probe *s,
+                                         const struct slice *urls, size_t count)
+{
+    const char *user = c->user;
+    c->user = NULL;
+    if (ctl_connect_to(c, urls, count, &s->client) == 0 && fetch_status(c, s->client) == NULL) {
+        detect_restore(c, s);
+    }
+    c->user = user;
+}
+
+static struct doctor_probe *probe_endpoint(struct doctor_collector *col, const struct slice *urls,
+                                           size_t count)
+{
+    struct ctl *c = col->c;
+    struct doctor_probe *s = &col->probes[col->probe_count++];
+    *s = (struct doctor_probe){
+        .endpoint = ctl_cstr(c, urls[0]), .failure = "", .advice = "", .clock_offset_s = NAN};
+    buf_clear(&c->advice);
+    if (ctl_connect_to(c, urls, count, &s->client) != 0) {
+        s->client = NULL;
+        s->failure = arena_copy_text(c, &c->fail.text);
+    } else if ((s->status = fetch_status(c, s->client)) == NULL) {
+        ctl_explain_error(c, s->client, STATUS);
+        s->failure = arena_copy_text(c, &c->error.text);
+        detect_restore(c, s);
+    }
+    /* The hint for a timeout is to run `doctor`, which is no help here. */
+    s->advice = strstr(buf_cstr(&c->advice), "cairnctl doctor") == NULL
+                    ? arena_copy_text(c, &c->advice)
+                    : "Read its log, and check the CPU and the disk of its machine.";
+    if (s->client == NULL && c->user != NULL && c->fail.rc == CLI_RC_BAD_CONNECTION &&
+        (c->error.code == GRPC_DEADLINE_EXCEEDED || c->error.code == GRPC_UNAVAILABLE)) {
+        detect_restore_without_login(c, s, urls, count);
+    }
+    return s;
+}
+
+/* ---- cluster ID ---- */
+
+static uint64_t cluster_of(const struct doctor_probe *s)
+{
+    return s->status != NULL ? s->status->header->cluster_id : 0;
+}
+
+/* Discards the status of an endpoint that belongs to another cluster. */
+static void check_cluster(struct doctor_collector *col, struct doctor_probe *s)
+{
+    if (s->status == NULL || cluster_of(s) == col->cluster_id) {
+        return;
+    }
+    struct buf text = BUF_INIT;
+    buf_printf(&text, "its cluster ID is %" PRIx64 ", and this report is about cluster %" PRIx64,
+               cluster_of(s), col->cluster_id);
+    s->absence = DOCTOR_OTHER_CLUSTER;
+    s->failure = arena_copy_text(col->c, &text);
+    s->status = NULL;
+    buf_deinit(&text);
+}
+
+static void select_cluster(struct doctor_collector *col)
+{
+    size_t most = 0;
+    for (size_t i = 0; i < col->probe_count; i++) {
+        size_t count = 0;
+        for (size_t k = 0; k < col->probe_count; k++) {
+            count += col->probes[k].status != NULL &&
+                     cluster_of(&col->probes[k]) == cluster_of(&col->probes[i]);
+        }
+        if (count > most) {
+            most = count;
+            col->cluster_id = cluster_of(&col->probes[i]);
+        }
+    }
+    for (size_t i = 0; i < col->probe_count; i++) {
+        check_cluster(col, &col->probes[i]);
+    }
+}
+
+/* ---- /metrics ---- */
+
+/* The Date header is truncated to seconds, so 0.5 s is added on average. */
+static void fetch_metrics(struct ctl *c, struct doctor_probe *s)
+{
+    int64_t started_ns = wall_ns(c);
+    struct http_fetch f = http_get(c, s, "/metrics");
+    if (f.status == 200) {
+        s->metrics = f.body;
+    }
+    if (f.date_s > 0) {
+        double local_s = (double)(started_ns / 2 + wall_ns(c) / 2) / 1e9;
+        s->clock_offset_s = (double)f.date_s + 0.5 - local_s;
+    }
 }
 
 static void metrics_facts(struct slice metrics, double now_s, struct doctor_member *m)
@@ -148,8 +234,11 @@ static void metrics_facts(struct slice metrics, double now_s, struct doctor_memb
     m->round_trip_p99_s = metrics_parse_quantile(
         metrics, "etcd_network_peer_round_trip_time_seconds", 0.99, ROUND_TRIP_SAMPLES_MIN);
     m->stalled_s = metrics_parse_max(metrics, "cairn_disk_stalled_seconds");
-    m->corrupt_extents = metrics_parse_max(metrics, "cairn_db_damaged_runs_total");
-    m->unrepaired_extents = metrics_parse_max(metrics, "cairn_db_lost_runs");
+    /* The second name of each pair is that of Cairn 0.2.0. */
+    m->corrupt_extents = fmax(metrics_parse_max(metrics, "cairn_db_corrupt_pages_total"),
+                              metrics_parse_max(metrics, "cairn_db_damaged_runs_total"));
+    m->unrepaired_extents = fmax(metrics_parse_max(metrics, "cairn_db_unrepaired_pages"),
+                                 metrics_parse_max(metrics, "cairn_db_lost_runs"));
     m->fd_usage = metrics_parse_max(metrics, "process_open_fds") /
                   metrics_parse_max(metrics, "process_max_fds");
     /* Count at least one hour, so that the first elections after a start are no finding. */
@@ -181,6 +270,7 @@ static int condition_decode(struct ctl *c, struct slice msg, struct doctor_check
     buf_printf(&what, "%s%s%s", texts[3], texts[4][0] != '\0' ? ": " : "", texts[4]);
     *out = (struct doctor_check){
         .name = texts[1],
+        .identifier = texts[1],
         .severity =
             numbers[2] < DOCTOR_CRITICAL ? (enum doctor_severity)numbers[2] : DOCTOR_CRITICAL,
         .message = arena_copy_text(c, &what),
@@ -277,6 +367,7 @@ static void member_init(struct doctor_member *m, struct doctor_probe *s)
 {
     *m = (struct doctor_member){.name = "",
                                 .endpoint = "",
+                                .peer_url = "",
                                 .failure = "",
                                 .advice = "",
                                 .version = "",
@@ -298,6 +389,7 @@ static void member_init(struct doctor_member *m, struct doctor_probe *s)
                                 .elections_per_hour = NAN};
     if (s != NULL) {
         m->endpoint = s->endpoint;
+        m->absence = s->absence;
         m->failure = s->failure;
         m->advice = s->advice;
     }
@@ -316,9 +408,10 @@ static void add_member(struct doctor_collector *col, const Etcdserverpb__Member 
         col->c->targets_one_member = true;
         s = probe_endpoint(col, urls, member->n_clienturls);
         col->c->targets_one_member = false;
+        check_cluster(col, s);
         /* Two members advertise the same address. */
         if (s->status != NULL && s->status->header->member_id != member->id) {
-            s->failure = "another member answers there";
+            s->failure = "a different member responds at its client URL";
             s->status = NULL;
         }
     }
@@ -326,7 +419,8 @@ static void add_member(struct doctor_collector *col, const Etcdserverpb__Member 
     m->id = member->id;
     m->name = member->name;
     m->is_learner = member->islearner;
-    m->is_started = member->n_clienturls > 0;
+    m->peer_url = member->n_peerurls > 0 ? member->peerurls[0] : "";
+    m->is_started = member->n_clienturls > 0 || s != NULL;
 }
 
 static bool is_url_of(const Etcdserverpb__MemberListResponse *list, const char *endpoint)
@@ -348,6 +442,37 @@ static bool is_url_of(const Etcdserverpb__MemberListResponse *list, const char *
     return is_found;
 }
 
+static bool is_same_host(const char *url, const char *other_url)
+{
+    struct client_endpoint one = {0}, other = {0};
+    bool is_same = false;
+    if (client_endpoint_parse(slice_cstr(url), &one) != 0) {
+        return false;
+    }
+    if (client_endpoint_parse(slice_cstr(other_url), &other) == 0) {
+        const char *port = strrchr(one.addr, ':');
+        is_same = port != NULL && strncmp(one.addr, other.addr, (size_t)(port + 1 - one.addr)) == 0;
+        client_endpoint_deinit(&other);
+    }
+    client_endpoint_deinit(&one);
+    return is_same;
+}
+
+/* A member that has not joined, such as a replacement, has no client URL yet. One unreachable
+ * endpoint on the host of its peer URL is taken to be that URL. Returns true if `s` was assigned. */
+static bool assign_to_unstarted(struct doctor_collector *col, const struct doctor_probe *s)
+{
+    for (size_t i = 0; i < col->state.count && s->absence == DOCTOR_UNREACHABLE; i++) {
+        struct doctor_member *m = &col->members[i];
+        if (!m->is_started && m->endpoint[0] == '\0' && is_same_host(m->peer_url, s->endpoint)) {
+            m->endpoint = s->endpoint;
+            m->failure = s->failure;
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Adds every listed member, and every unreachable endpoint that is not the URL of a listed
  * member. */
 static void collect_members(struct doctor_collector *col)
@@ -366,7 +491,8 @@ static void collect_members(struct doctor_collector *col)
         add_member(col, list.members[i]);
     }
     for (size_t i = 0; i < given; i++) {
-        if (col->probes[i].status == NULL && !is_url_of(&list, col->probes[i].endpoint)) {
+        if (col->probes[i].status == NULL && !is_url_of(&list, col->probes[i].endpoint) &&
+            !assign_to_unstarted(col, &col->probes[i])) {
             member_init(&col->members[col->state.count++], &col->probes[i]);
         } else if (col->probes[i].status != NULL && !has_list) { /* a learner rejects MemberList */
             struct doctor_member *m = &col->members[col->state.count++];
@@ -444,6 +570,7 @@ static void add_backup_findings(struct doctor_collector *col, const struct backu
         buf_clear(&text);
         backup_finding_text(&s->findings[i], &text);
         rows[i] = (struct doctor_check){.name = "backup",
+                                        .identifier = p->name,
                                         .severity = p->severity == BACKUP_CRITICAL ? DOCTOR_CRITICAL
                                                     : p->severity == BACKUP_WARNING ? DOCTOR_WARNING
                                                                                     : DOCTOR_NOTE,
@@ -540,10 +667,11 @@ int doctor_collect(struct doctor_collector *col, struct ctl *c)
             }
         }
     }
+    select_cluster(col);
     collect_members(col);
     for (size_t i = 0; i < col->probe_count; i++) {
         if (col->probes[i].status != NULL) {
-            fetch_metrics(col, &col->probes[i]);
+            fetch_metrics(c, &col->probes[i]);
         }
     }
     for (size_t i = 0; i < col->state.count; i++) {

@@ -8,6 +8,9 @@
  * requests with a timeout of 2 s. A failed request becomes an unknown fact or a finding, and does
  * not stop the collection.
  *
+ * The facts are about one cluster: the one to which most of the given endpoints belong, or in a tie
+ * the first. An endpoint of another cluster counts as having no status.
+ *
  * Strings and responses live in the CLI's arena.
  *
  * Thread: main.
@@ -23,6 +26,7 @@ struct doctor_probe {
     const char *endpoint;
     struct client *client;                      /* NULL if it could not be created */
     const Etcdserverpb__StatusResponse *status; /* NULL if there was no response */
+    enum doctor_absence absence;                /* why `status` is NULL */
     const char *failure;                        /* "" if `status` is set */
     const char *advice;
     struct slice metrics;  /* body of /metrics; empty if unavailable */
@@ -34,6 +38,7 @@ struct doctor_collector {
     struct ctl *c;
     struct doctor_probe *probes;
     size_t probe_count;
+    uint64_t cluster_id;      /* 0 if no endpoint responded */
     struct slice member_list; /* encoded MemberListResponse; empty if unavailable */
     struct doctor_member *members;
     struct doctor_state state;

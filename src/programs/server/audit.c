@@ -386,6 +386,14 @@ static void write_failure(struct server *s, struct record *r, struct grpc_call *
                   grpc_call_status_message(call));
 }
 
+/* "No backup is configured" is the result of a status query, although it is sent as an error.
+ * `doctor` and the console cause it on every healthy member that has no backup. */
+static bool is_answered(struct grpc_call *call, enum grpc_code code)
+{
+    return code == GRPC_OK ||
+           slice_equal(grpc_call_status_message(call), slice_cstr(err_text(ERR_RPC_NO_BACKUP)));
+}
+
 void server_audit_end(struct server *s, struct grpc_call *call, enum grpc_code code)
 {
     struct record *r = *grpc_call_hook_data(call);
@@ -393,7 +401,7 @@ void server_audit_end(struct server *s, struct grpc_call *call, enum grpc_code c
         return;
     }
     *grpc_call_hook_data(call) = NULL;
-    if (code == GRPC_OK && !r->is_change && !r->is_logged_read && !s->audit.has_reads) {
+    if (is_answered(call, code) && !r->is_change && !r->is_logged_read && !s->audit.has_reads) {
         record_free(r);
         return;
     }

@@ -13,6 +13,8 @@
 
 #include "ctl/doctor.h"
 
+#define SEE "          See docs/troubleshooting/doctor.md#"
+
 enum { DAY_S = 86400 };
 
 static struct doctor_member members[4];
@@ -27,6 +29,7 @@ static void make_healthy(void)
         members[i] = (struct doctor_member){.id = 0xa0 + i,
                                             .name = names[i],
                                             .endpoint = "10.0.0.1:2379",
+                                            .peer_url = "",
                                             .failure = "",
                                             .advice = "",
                                             .version = "3.7.1",
@@ -98,7 +101,13 @@ static void unavailable_members_are_reported(void **s)
     members[2].has_status = false;
     expect("critical endpoint m3\nnote voters -\n", 2);
     members[2].is_learner = true;
-    expect("note learner m3\nnote voters -\n", 0);
+    expect("note learner m3\n", 0);
+    members[2].has_status = false;
+    members[2].absence = DOCTOR_RESTORING;
+    expect("critical restore m3\n", 2);
+    members[2].has_status = false;
+    members[2].absence = DOCTOR_OTHER_CLUSTER;
+    expect("critical cluster-id m3\n", 2);
     state.count = 4;
     expect("note voters -\n", 0);
 }
@@ -192,16 +201,19 @@ static void backup_findings_are_reported(void **s)
     (void)s;
     make_healthy();
     /* backup/status_test.c covers the conditions themselves. */
-    const struct doctor_check rows[] = {
-        {"backup", DOCTOR_WARNING, .message = "cannot write $HOME", .remedy = "",
-         .is_verbatim = true},
-        {"backup", DOCTOR_CRITICAL, .message = "stopped", .remedy = "", .is_verbatim = true}};
+    const struct doctor_check rows[] = {{"backup", DOCTOR_WARNING, "no-access",
+                                         .message = "cannot write $HOME", .remedy = "",
+                                         .is_verbatim = true},
+                                        {"backup", DOCTOR_CRITICAL, "log-stopped",
+                                         .message = "stopped", .remedy = "", .is_verbatim = true}};
     struct buf out = BUF_INIT;
     state.reported = rows;
     state.reported_count = ARRAY_LEN(rows);
     doctor_evaluate(&state, &found);
     doctor_print(&state, &found, &out);
-    assert_string_equal(buf_cstr(&out), "critical  stopped\nwarning   cannot write $HOME\n");
+    assert_string_equal(buf_cstr(&out),
+                        "critical  stopped\n" SEE "log-stopped\nwarning   cannot write $HOME\n" SEE
+                        "no-access\n");
     expect("critical backup -\nwarning backup -\n", 2);
     buf_deinit(&out);
 }
@@ -210,10 +222,12 @@ static void member_conditions_are_reported(void **s)
 {
     (void)s;
     static const struct doctor_check reported[] = {
-        {"disk_full", DOCTOR_CRITICAL, .message = "costs $1", .remedy = "", .is_verbatim = true},
-        {"disk_stalled", DOCTOR_CRITICAL, .message = "", .remedy = "", .is_verbatim = true},
-        {"alarm_corrupt", DOCTOR_CRITICAL, .message = "", .remedy = "", .is_verbatim = true,
-         .is_cluster_wide = true},
+        {"disk_full", DOCTOR_CRITICAL, "disk_full", .message = "costs $1", .remedy = "",
+         .is_verbatim = true},
+        {"disk_stalled", DOCTOR_CRITICAL, "disk_stalled", .message = "", .remedy = "",
+         .is_verbatim = true},
+        {"alarm_corrupt", DOCTOR_CRITICAL, "alarm_corrupt", .message = "", .remedy = "",
+         .is_verbatim = true, .is_cluster_wide = true},
     };
     make_healthy();
     for (size_t i = 0; i < 2; i++) {
@@ -226,11 +240,11 @@ static void member_conditions_are_reported(void **s)
     expect("warning conditions m2\n", 1);
 
     struct buf out = BUF_INIT;
-    members[0].conditions = reported;
+    members[0].conditions = reported; /* its text is not a template */
     members[0].condition_count = 1;
     doctor_evaluate(&state, &found);
     doctor_print(&state, &found, &out);
-    assert_string_equal(buf_cstr(&out), "critical  m1: costs $1\n"); /* not a template */
+    assert_string_equal(buf_cstr(&out), "critical  m1: costs $1\n" SEE "disk_full\n");
     buf_deinit(&out);
 }
 
@@ -242,8 +256,9 @@ static void findings_print_as_text_and_json(void **s)
     doctor_evaluate(&state, &found);
     doctor_print(&state, &found, &out);
     doctor_print_json(&state, &found, &out);
-    assert_string_equal(buf_cstr(&out),
-                        "nothing found\n{\"members\":3,\"severity\":\"none\",\"findings\":[]}\n");
+    assert_string_equal(
+        buf_cstr(&out),
+        "no problems found\n{\"members\":3,\"severity\":\"none\",\"findings\":[]}\n");
     buf_clear(&out);
     members[1].minor = 6;
     members[1].version = "3.6.9";
@@ -252,11 +267,13 @@ static void findings_print_as_text_and_json(void **s)
     doctor_print(&state, &found, &out);
     assert_string_equal(
         buf_cstr(&out),
-        "critical  m3: its certificate ends in 36 hours\n"
-        "          Renew the files of --cert-file and --key-file there; they are read again by "
-        "themselves.\n"
-        "warning   m2: is 3.6.9 and can be no more, while others can be 3.7\n"
-        "          Replace its program; until then it holds the cluster at its version.\n");
+        "critical  m3: its server certificate expires in 36 hours\n"
+        "          Clients cannot connect after that. Replace the member's --cert-file and "
+        "--key-file; they\n"
+        "          are reloaded without a restart.\n" SEE "certificate_expiring\n"
+        "warning   m2: supports only etcd version 3.6.9, while other members support 3.7\n"
+        "          Upgrade this member. Until then, the cluster version cannot be raised.\n" SEE
+        "version_mismatch\n");
     buf_clear(&out);
     found.items[0] = found.items[1];
     found.count = 1;
@@ -265,9 +282,10 @@ static void findings_print_as_text_and_json(void **s)
         buf_cstr(&out),
         "{\"members\":3,\"severity\":\"warning\",\"findings\":[{\"check\":\"version\",\"severity\":"
         "\"warning\",\"member\":\"m2\",\"id\":\"a1\",\"endpoint\":\"10.0.0.1:2379\",\"value\":1,"
-        "\"what\":\"is 3.6.9 and can be no more, while others can be 3.7\",\"mend\":\"Replace its "
-        "program; "
-        "until then it holds the cluster at its version.\"}]}\n");
+        "\"what\":\"supports only etcd version 3.6.9, while other members support 3.7\","
+        "\"mend\":\"Upgrade this member. Until then, the cluster version cannot be raised.\","
+        "\"identifier\":\"version_mismatch\","
+        "\"doc\":\"docs/troubleshooting/doctor.md#version_mismatch\"}]}\n");
     buf_deinit(&out);
 }
 
