@@ -94,7 +94,7 @@ def test_cpu_starvation_is_reported(t):
         status, body = s.get('/readyz')
         assert status == 503 and '[-]work failed: cairn: this member is starved of CPU' in body, body
         out, err, rc = s.ctl('endpoint', 'health', '--command-timeout', '30s', ok=False)
-        assert rc != 0 and warning in out + err, (out, err)
+        assert rc != 0 and 'this member is starved of CPU' in out + err, (out, err)
         assert s.get('/livez') == (200, 'ok\n')  # a restart would not give it more CPU
     finally:
         done.set()
