@@ -35,7 +35,7 @@ SAVED = 'snapshot.db'
 STALLS, BUSY_STALLS = 'cairn_loop_stalls_total', 'cairn_loop_busy_stalls_total'
 JOBS = ('compaction', 'defragmentation', 'snapshot')
 # Jobs that only Cairn has. Each begins at startup and ends with this log message.
-OWN_JOBS = {'scrub': 'rebuilt the freelist of the database', 'backup': 'an image of the database is in the backup'}
+OWN_JOBS = {'scrub': 'rebuilt the freelist of the database', 'backup': 'base backup completed'}
 Second = collections.namedtuple('Second', 'puts stolen stalls busy_stalls')
 
 

@@ -20,7 +20,7 @@
 #include "schema/schema.h"
 
 #define SNAPSHOT "snapshot.db"
-#define INCOMPLETE_TEXT "has not come to its end"
+#define INCOMPLETE_TEXT "restore again"
 
 enum { FILE_BYTES_MAX = 1 << 24 };
 

@@ -84,7 +84,7 @@ def test_restore_after_losing_all_disks(t):
     status, text = https_get(m1, '/readyz')
     assert status == 503 and 'm3' in text, text
     err = c.ctl('member', 'list', members=[m1], ok=False)[1]  # the waiting member also responds to gRPC
-    assert 'comes back from the backup' in err, err
+    assert 'is restoring from the backup' in err, err
     m1.kill()  # the staged restore survives a restart
     m1.start()
     m3.start()
@@ -121,7 +121,7 @@ def test_restore_must_be_requested(t):
     wait_for_revision(t, url, put)
     lose([m])
     output = failed_start_log(m)
-    assert f'holds a backup up to revision {put}' in output and 'ETCD_RESTORE=latest' in output, output
+    assert f'contains a backup up to revision {put}' in output and 'CAIRN_RESTORE=latest' in output, output
     m.env = {'ETCD_RESTORE': str(put)}
     c.start()
     assert c.ctl('get', 'a', '--print-value-only')[0].strip() == '1'
@@ -137,7 +137,7 @@ def test_unreachable_repository_fails_the_first_start(t):
     m = c.members[0]
     (t.dir / 'store').rmdir()
     output = failed_start_log(m)
-    assert 'cannot be seen' in output and str(t.dir / 'store') in output and 'ETCD_RESTORE=none' in output, output
+    assert 'repository cannot be read' in output and str(t.dir / 'store') in output and 'CAIRN_RESTORE=none' in output, output
     m.env = {'ETCD_RESTORE': 'none'}
     c.start()
     m.stop()
@@ -156,7 +156,7 @@ def test_encrypted(t):
     lose([m])
     m.env = {'ETCD_RESTORE': 'latest'}
     output = failed_start_log(m)
-    assert 'it is encrypted: give the private key with ETCD_RESTORE_KEY_FILE' in output, output[-3000:]
+    assert 'it is encrypted: provide the private key with CAIRN_RESTORE_KEY_FILE' in output, output[-3000:]
     m.env['ETCD_RESTORE_KEY_FILE'] = str(t.dir / 'missing.key')
     output = failed_start_log(m)
     assert f'ETCD_RESTORE_KEY_FILE: cannot read {t.dir}/missing.key' in output, output[-3000:]
@@ -223,7 +223,7 @@ def test_a_surviving_member_aborts_the_restore(t):
         wait_for(m, 'ETCD_RESTORE_WITHOUT=m3')
     survivor.start()
     for m in rest:
-        assert m.process.wait(HANG_S) == 1 and 'the cluster lives' in m.log(), m.log()[-3000:]
+        assert m.process.wait(HANG_S) == 1 and 'the cluster is still running' in m.log(), m.log()[-3000:]
         assert not m.data_dir.exists()
 
 

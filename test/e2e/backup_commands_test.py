@@ -34,7 +34,7 @@ def test_the_clusters_repository_over_tls_and_encrypted(t):
     assert c.ctl('get', 'a', '--print-value-only')[0] == '1\n'
     c.members[0].stop()
     _, err, rc = c.ctl('backup', 'ls', '--command-timeout=1s', ok=False)
-    assert rc != 0 and 'give the repository as an argument' in err, err
+    assert rc != 0 and 'pass the repository URL as an argument' in err, err
     for tool in ('cairnctl', 'cairnutl'):  # no cluster is needed with a URL
         for flag in ('--backup-key', '--key'):
             t.run([str(t.bin(tool)), 'backup', 'get', f'{tool}{flag}.db', url, flag, str(key)])
@@ -90,7 +90,7 @@ def test_rollback_after_a_revision_bump(t):
         s.ctl('put', 'b', '2')
         s.ctl('del', 'a')
         s.ctl('backup', 'wait')
-        assert '1 to add, 0 to change back, 0 the same' in s.ctl('backup', 'undelete', '--match=*', f'--to={revision}')[0]
+        assert '1 to add, 0 to revert, 0 unchanged' in s.ctl('backup', 'undelete', '--match=*', f'--to={revision}')[0]
         s.ctl('backup', 'rollback', f'--to={revision}', '--apply')
         assert s.ctl('get', '', '--prefix')[0] == 'a\n1\n'
 

@@ -56,8 +56,8 @@ def test_only_the_key_reads_it(t):
         file = t.dir / f'{key.name}.db'
         utl(t, 'get', file, url, '--key', key)
         t.run([str(t.bin('etcdutl')), 'snapshot', 'status', str(file)])
-    for args, want in (((), 'it is encrypted: give the private key with --backup-key'),
-                       (('--key', other_key), f'it is encrypted, and not to the key in {other_key}'),
+    for args, want in (((), 'it is encrypted: provide the private key with --backup-key'),
+                       (('--key', other_key), f'it is encrypted to a different key than the one in {other_key}'),
                        (('--key', t.dir / 'missing'), 'No such file')):
         _, err, rc = utl(t, 'get', t.dir / 'none.db', url, *args, ok=False)
         assert rc != 0 and want in err, err
@@ -96,7 +96,7 @@ def test_never_falls_back_to_plaintext(t):
     assert s.process.wait(HANG_S) == 1 and f'cannot read {t.dir}/missing.crt' in s.log(), s.log()
     s = t.server(name='plain', args=['--backup-to', url]).start()
     lines = [json.loads(x) for x in s.log().splitlines() if x.startswith('{') and 'is not encrypted' in x]
-    assert len(lines) == 1 and lines[0]['level'] == 'warn' and lines[0]['store'] == url, lines
+    assert len(lines) == 1 and lines[0]['level'] == 'warn' and lines[0]['repository'] == url, lines
     s.stop()
 
 

@@ -92,7 +92,7 @@ def test_cleanup_removes_only_its_own_files(t):
     s.stop()
     m = BackupServer(t, url)
     err = utl(t, 'serve', url, '--listen', f'127.0.0.1:{free_port()}', ok=False)
-    assert err[2] != 0 and 'another command works in' in err[1], err
+    assert err[2] != 0 and 'another command is using' in err[1], err
     err = utl(t, 'serve', url, '--listen', f'127.0.0.1:{m.port}', '--dir', 'other', ok=False)
     assert err[2] != 0 and 'address already in use' in err[1] and not (t.dir / 'other').exists(), err
     m.end(signal.SIGKILL)
@@ -106,7 +106,7 @@ def test_cleanup_removes_only_its_own_files(t):
     (t.dir / 'full/copy').mkdir()
     (t.dir / 'full/copy/precious').write_text('x')
     err = utl(t, 'serve', url, '--listen', f'127.0.0.1:{free_port()}', '--dir', 'full', ok=False)
-    assert err[2] != 0 and 'is there already' in err[1] and (t.dir / 'full/copy/precious').exists(), err
+    assert err[2] != 0 and 'already exists' in err[1] and (t.dir / 'full/copy/precious').exists(), err
 
 
 def test_uses_the_users_of_the_recovery_point(t):
@@ -179,8 +179,8 @@ def test_bad_input(t):
     s, url = start_with_backup(t)
     wait_for_revision(t, url, s.json('put', 'a', '1')['header']['revision'])
     s.stop()
-    for args, text in (([url, '--listen', 'nowhere'], '--listen wants'), ([url, '--to', 'noon'], 'neither a revision nor'),
-                       ([url, '--to', '999'], 'is not in the backup'), ([], 'say where the backup is'),
+    for args, text in (([url, '--listen', 'nowhere'], '--listen requires'), ([url, '--to', 'noon'], 'not a valid recovery target'),
+                       ([url, '--to', '999'], 'is not in the backup'), ([], 'no backup repository specified'),
                        ([f'file://{t.dir}/missing'], 'missing')):
         if '--listen' not in args:
             args = [*args, '--listen', f'127.0.0.1:{free_port()}']
@@ -188,7 +188,7 @@ def test_bad_input(t):
         assert rc != 0 and text in err, (args, out, err, rc)
         assert not (t.dir / 'backup-mount.tmp').exists(), args
     log = utl(t, 'log', 'a', url)[0]
-    assert re.search(r'put +\S+ +revision \d+, version 1, 1 bytes', log) and 'since the first image' in log, log
+    assert re.search(r'put +\S+ +revision \d+, version 1, 1 bytes', log) and 'since the oldest base backup' in log, log
     assert utl(t, 'log', ok=False)[2] != 0
 
 

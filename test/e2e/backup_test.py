@@ -99,7 +99,7 @@ def restore_all(c, url, *args):
     cluster_ids = set()
     for m in c.members:
         out = utl(c.t, 'restore', url, '--name', m.name, '--data-dir', m.data_dir, *args)[0]
-        cluster_ids.add(re.search(r'cluster id ([0-9a-f]+)', out)[1])
+        cluster_ids.add(re.search(r'cluster ID ([0-9a-f]+)', out)[1])
     assert len(cluster_ids) == 1, cluster_ids
     return cluster_ids.pop()
 
@@ -196,7 +196,7 @@ def test_shutdown_uploads_the_last_writes(t):
 def test_missing_repository(t):
     s = t.server(args=['--backup-to', f'file://{t.dir}/missing', '--backup-interval', '1s'])
     s.start(wait=False)  # on the first start, the member cannot tell whether a backup exists
-    assert s.process.wait(HANG_S) == 1 and 'ETCD_RESTORE=none' in s.log(), s.log()
+    assert s.process.wait(HANG_S) == 1 and 'CAIRN_RESTORE=none' in s.log(), s.log()
     s.env = {'ETCD_RESTORE': 'none'}
     s.start()
     s.ctl('put', 'a', '1')

@@ -17,7 +17,7 @@ from backup_serve_test import start_with_backup  # noqa: E402
 from backup_test import utl, wait_for_revision  # noqa: E402
 from cairn_test import HANG_S, free_port, main, until  # noqa: E402
 
-SUMMARY = re.compile(r'(\d+) to add, (\d+) to change back, (?:(\d+) to delete, )?(\d+) the same')
+SUMMARY = re.compile(r'(\d+) to add, (\d+) to revert, (?:(\d+) to delete, )?(\d+) unchanged')
 
 
 def put(s, key, value):
@@ -75,16 +75,16 @@ def test_undelete_a_namespace(t):
     assert len(before - state(s)) == 1  # x of production
     assert summary_counts(s.ctl(*args)[0]) == [0, 0, 0, 7]
     log = utl(t, 'log', ns, url)[0]
-    assert log.count('being deleted') == 2 and 'gone' in log, log
+    assert log.count(', terminating') == 2 and '  delete  ' in log, log
     # Undelete a single key, then a key whose value is encrypted.
     s.ctl('del', ns)
     encrypted = put(s, 'sealed', 'k8s:enc:aescbc:v1:key1:xyz')
     s.ctl('del', 'sealed')
     wait_for_revision(t, url, put(s, 'later', '2'))
-    assert '1 done' in s.ctl('backup', 'undelete', url, '--before-delete', ns, '--apply')[0]
+    assert '1 applied' in s.ctl('backup', 'undelete', url, '--before-delete', ns, '--apply')[0]
     err = s.ctl('backup', 'undelete', url, '--before-delete', 'sealed', ok=False)
-    assert err[2] != 0 and 'encrypted by Kubernetes' in err[1], err
-    assert '1 done' in s.ctl('backup', 'undelete', url, '--to', str(encrypted), '--prefix', 'sealed', '--apply')[0]
+    assert err[2] != 0 and 'Kubernetes encrypts the values' in err[1], err
+    assert '1 applied' in s.ctl('backup', 'undelete', url, '--to', str(encrypted), '--prefix', 'sealed', '--apply')[0]
     assert not (t.dir / 'backup-undo.tmp').exists()
 
 
@@ -102,7 +102,7 @@ def test_roll_back_in_place(t):
     wait_for_revision(t, url, put(s, 'k0700', 'now'))
     args = ['backup', 'rollback', url, '--to', str(rev)]
     out = s.ctl(*args)[0]
-    assert summary_counts(out) == [100, 1, 2, 600] and '1 with leases' in out, out
+    assert summary_counts(out) == [100, 1, 2, 600] and '1 skipped because they have leases' in out, out
     assert '103 done' in s.ctl(*args, '--apply')[0]
     assert len(state(s) ^ before) == 2  # the leased key
     assert s.json('get', 'a')['header']['revision'] > rev
@@ -142,13 +142,13 @@ def test_concurrent_writes_are_preserved(t):
     ctl = subprocess.Popen([t.bin('cairnctl'), '--endpoints', s.endpoint, 'backup', 'undelete', url, '--to', str(rev),
                             '--prefix', 'k', '--apply'], cwd=t.dir, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     t.processes.append(ctl)
-    assert 'beside revision' in ctl.stdout.readline()
+    assert 'comparing revision' in ctl.stdout.readline()
     others = set(keys[::100])
     put_many(s, ((k, 'new') for k in others))
     s.ctl('del', keys[1])
     out, err = ctl.communicate(timeout=HANG_S)
-    assert out.count('changed meanwhile') == 91 and '8909 done' in out, out[-2000:]
-    assert ctl.returncode == 1 and '91 keys were changed by somebody else' in err, err
+    assert out.count('skipped, modified concurrently') == 91 and '8909 applied' in out, out[-2000:]
+    assert ctl.returncode == 1 and '91 keys were skipped' in err, err
     want = {(k, 'new' if k in others else 'then') for k in keys if k != keys[1]}
     assert {(base64.b64decode(k).decode(), base64.b64decode(v).decode()) for k, v in state(s, 'k')} == want
 
@@ -158,13 +158,13 @@ def test_bad_input(t):
     wait_for_revision(t, url, put(s, 'a', '1'))
     before = state(s)
     undelete, rollback = ['backup', 'undelete'], ['backup', 'rollback']
-    for args, text in ((undelete + [url, '--prefix', 'a'], 'say as of when'),
-                       (undelete + [url, '--to', '2', '--before-delete', 'a', '--prefix', 'a'], 'say as of when'),
-                       (undelete + [url, '--to', '2'], 'say which keys'),
-                       (undelete + [url, '--to', '2', '--prefix', 'a', '--match', 'b'], 'say which keys'),
-                       (undelete + [url, '--to', 'noon', '--prefix', 'a'], 'neither a revision nor a time'),
-                       (undelete + [url, '--before-delete', 'a'], 'was never deleted'),
-                       (undelete + [url, 'x', '--to', '2', '--prefix', 'a'], 'one argument'),
+    for args, text in ((undelete + [url, '--prefix', 'a'], 'specify either --to'),
+                       (undelete + [url, '--to', '2', '--before-delete', 'a', '--prefix', 'a'], 'specify either --to'),
+                       (undelete + [url, '--to', '2'], 'specify either --prefix'),
+                       (undelete + [url, '--to', '2', '--prefix', 'a', '--match', 'b'], 'specify either --prefix'),
+                       (undelete + [url, '--to', 'noon', '--prefix', 'a'], 'not a valid recovery target'),
+                       (undelete + [url, '--before-delete', 'a'], 'was not deleted'),
+                       (undelete + [url, 'x', '--to', '2', '--prefix', 'a'], 'too many arguments'),
                        (rollback + [url], 'required flag'),
                        (rollback + [url, '--to', '99999'], 'is not in the backup'),
                        (rollback + [f'file://{t.dir}/missing', '--to', '2'], 'missing')):

@@ -83,8 +83,8 @@ def check_uploader_failover(t, is_tls):
     assert rc == 1 and f'{second.name}: cannot use the backup repository' in out, out
     (t.dir / f'mount{c.members.index(second) + 1}').symlink_to(t.dir / 'store')
     out, err, rc = until('a recent recovery point', lambda: (r := status(c))[2] == 0 and r)
-    assert re.search(r'^repository +ok: file://\S+, timeline 1\nchange log +ok: revision \d+ of 20[-\d]{8}T[:\d]{8}Z, \d+ s ago, '
-                     r'by m\d\nbase backup +ok: 20\S+\nverification +', out), out
+    assert re.search(r'^repository +ok: file://\S+, timeline 1\nchange log +ok: revision \d+ \(20[-\d]{8}T[:\d]{8}Z\), \d+ s ago, '
+                     r'uploaded by m\d\nbase backup +ok: 20\S+\nverification +', out), out
     seen = json.loads(c.ctl('backup', 'status', '-w', 'json', ok=False)[0])
     assert seen['life'] == 1 and seen['revision'] > 0 and seen['shipper'] == third.name, seen
     # `backup wait` returns only after all earlier writes are in the repository.
@@ -110,7 +110,7 @@ def test_repository_that_is_not_shared(t):
     rev = c.json('put', 'a', '1')['header']['revision']
     for i, m in enumerate(c.members):  # each member uploads to its own directory until an operator fixes the setup
         wait_for_revision(t, f'file://{t.dir}/mount{i + 1}', rev)
-        until('the warning', lambda m=m: 'goes to another place than ours' in m.log())
+        until('the warning', lambda m=m: 'another member uses a different backup repository' in m.log())
 
 
 def test_restore_while_the_old_cluster_runs(t):
@@ -129,9 +129,9 @@ def test_restore_while_the_old_cluster_runs(t):
     assert '"parent":"0001-' in next(repository.glob('0002-*/origin')).read_text()
     old.stop()
     old.start()
-    until('the old cluster detects the restore', lambda: 'this cluster was restored elsewhere' in old.log())
+    until('the old cluster detects the restore', lambda: 'a cluster restored from this backup' in old.log())
     assert re.search(r'cairn_backup_superseded\{[^}]*\} 1\n', old.get('/metrics')[1])
-    assert 'restored elsewhere' not in new.log() and 'another cluster writes' not in new.log(), new.log()[-3000:]
+    assert 'cluster restored from' not in new.log() and 'unrelated cluster writes' not in new.log(), new.log()[-3000:]
 
 
 def test_status_without_a_backup(t):
@@ -143,7 +143,7 @@ def test_status_without_a_backup(t):
     s.env = {'ETCD_RESTORE': 'none'}  # on the first start, the member cannot tell whether a backup exists
     s.start()
     out, err, rc = s.ctl('backup', 'status', ok=False)
-    assert rc == 1 and 'nothing is uploaded yet' in out, (out, err, rc)
+    assert rc == 1 and 'nothing uploaded yet' in out, (out, err, rc)
     (t.dir / 'missing').mkdir()
     until('a healthy status', lambda: s.ctl('backup', 'status', ok=False)[2] == 0)
     s.stop()

@@ -51,7 +51,7 @@ def test_automatic_verification_and_corrupt_segment(t):
     for m in c.members:
         m.stop()
     out, _, _ = utl(t, 'check', url)
-    assert 'is what a majority of the members had' in out and f'up to revision {rev}' in out, out
+    assert 'matches a majority of the members' in out and f'up to revision {rev}' in out, out
     changed = next(f for f in sorted(repository.glob('*/log/*')) if int(f.name.split('-')[0]) == rev)
     b = bytearray(changed.read_bytes())
     b[-9] ^= 1
@@ -76,8 +76,8 @@ def test_without_the_key_only_checksums_are_verified(t):
     assert re.search(r'^cairn_backup_checked_timestamp_seconds{store="\S+"} 0$', s.get('/metrics')[1], re.M)
     wait_for_revision(t, url, s.json('put', 'a', '2')['header']['revision'])
     s.stop()
-    assert 'are there and unchanged' in utl(t, 'check', url)[0]
-    assert 'is what a majority of the members had' in utl(t, 'check', url, '--key', key)[0]
+    assert 'are present and unchanged' in utl(t, 'check', url)[0]
+    assert 'matches a majority of the members' in utl(t, 'check', url, '--key', key)[0]
     last = max(repository.glob('*/log/*'))
     b = bytearray(last.read_bytes())
     b[len(b) // 2] ^= 4

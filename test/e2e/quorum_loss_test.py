@@ -18,15 +18,15 @@ def test_recover_from_the_surviving_disk(t):
     c = Cluster(t).start()
     survivor, revision = lose(c)
     out = utl(t, 'recover', survivor.data_dir)[0]
-    assert 'of the cluster ' in out and 'm1, m2, m3' in out and 'Nothing was changed' in out, out
-    assert 'disks of 2 of the 3 members' in out and 'highest term' in out, out
+    assert 'of cluster ' in out and 'm1, m2, m3' in out and 'Nothing was changed' in out, out
+    assert 'directories of 2 of the 3 members' in out and 'highest term' in out, out
     assert f'\n  cairnutl recover {survivor.data_dir} recovered.db\n' in out, out
     seen, report = recover(t, survivor.data_dir, t.dir / 'recovered.db')
     assert seen['name'] == survivor.name and sorted(m['name'] for m in seen['members']) == ['m1', 'm2', 'm3'], seen
     assert seen['index'] > seen['committed'] and 'last_write' in seen, seen
     assert (report['certain_revision'], report['revision']) == (revision, revision + 1), (report, revision)
     text = utl(t, 'recover', survivor.data_dir, 'again.db')[0]
-    assert f'certain    up to revision {revision}:' in text and 'possible   what is behind it' in text, text
+    assert f'committed    up to revision {revision}\n' in text and 'unconfirmed  later revisions' in text, text
     for r in report['restore']:
         assert f"on {r['name']}:\n  {r['command']}\n".replace(str(t.dir / 'recovered.db'), 'again.db') in text, text
     restore(t, c, report)
@@ -61,8 +61,8 @@ def test_separate_wal_dir(t):
         s.ctl('put', 'k', str(i))
     s.kill()
     _, err, rc = utl(t, 'recover', s.data_dir, ok=False)
-    assert rc == 1 and 'name its directory by --wal-dir' in err, err
-    assert 'just start it' in utl(t, 'recover', s.data_dir, '--wal-dir', t.dir / 'log')[0]
+    assert rc == 1 and 'Set --wal-dir to its directory' in err, err
+    assert 'can start without the others' in utl(t, 'recover', s.data_dir, '--wal-dir', t.dir / 'log')[0]
     log = files_of(t.dir / 'log')
     _, report = recover(t, s.data_dir, t.dir / 'x.db', '--wal-dir', t.dir / 'log')
     assert files_of(t.dir / 'log') == log
@@ -76,25 +76,25 @@ def expect_error(t, rc, text, *args):
 
 
 def test_invalid_input(t):
-    expect_error(t, 128, 'recover needs the data directory of a member that does not run')
+    expect_error(t, 128, 'recover requires the data directory of a stopped member')
     expect_error(t, 1, 'cannot read nothing: ', 'nothing')
     (t.dir / 'empty').mkdir()
-    expect_error(t, 1, 'empty is no data directory of a member', 'empty')
+    expect_error(t, 1, "empty is not a member's data directory", 'empty')
     s = t.server(name='m1').start()
     s.ctl('put', 'a', 'b')
-    expect_error(t, 1, f'a member runs on {s.data_dir}: stop it first', s.data_dir, 'x.db')
+    expect_error(t, 1, f'{s.data_dir} is in use by a running member', s.data_dir, 'x.db')
     s.kill()
     before = files_of(s.data_dir)
-    expect_error(t, 1, 'give the directory above it', s.data_dir / 'member')
-    expect_error(t, 1, 'where nothing is to be changed', s.data_dir, s.data_dir / 'x.db')
-    expect_error(t, 1, 'where nothing is to be changed', f'{s.data_dir}/', s.data_dir / 'x.db')
+    expect_error(t, 1, 'use the parent directory', s.data_dir / 'member')
+    expect_error(t, 1, 'which must not be modified', s.data_dir, s.data_dir / 'x.db')
+    expect_error(t, 1, 'which must not be modified', f'{s.data_dir}/', s.data_dir / 'x.db')
     expect_error(t, 1, 'cannot make /proc/x.db.part', s.data_dir, '/proc/x.db')
     (t.dir / 'there.db').write_text('dear')
-    expect_error(t, 1, 'there.db is there already', s.data_dir, 'there.db')
+    expect_error(t, 1, 'there.db already exists', s.data_dir, 'there.db')
     assert (t.dir / 'there.db').read_text() == 'dear'
     (t.dir / 'mine.db.part').mkdir()
     (t.dir / 'mine.db.part' / 'letters').write_text('dear')
-    expect_error(t, 1, 'not from a `recover`', s.data_dir, 'mine.db')
+    expect_error(t, 1, 'not created by `recover`', s.data_dir, 'mine.db')
     assert (t.dir / 'mine.db.part' / 'letters').read_text() == 'dear'
     expect_error(t, 4, 'table not supported', s.data_dir, '-w', 'table')
     assert files_of(s.data_dir) == before
@@ -110,7 +110,7 @@ def test_invalid_input(t):
             for at in (300, 4096 + 300) if name == 'wal' else (20, 4096 + 20):
                 f.seek(at)
                 f.write(b'\xff' * 8)
-        expect_error(t, 1, f'cannot read the {"log" if name == "wal" else "database"}', bad, 'x.db')
+        expect_error(t, 1, f'cannot read the {"WAL" if name == "wal" else "database"}', bad, 'x.db')
     assert not list(t.dir.glob('x.db*'))
 
 
@@ -124,7 +124,7 @@ def test_interrupted_recover(t):
     (left / 'member' / 'snap' / 'db').write_bytes(b'half')
     with open(left / 'recovering', 'w') as marker:
         fcntl.lockf(marker, fcntl.LOCK_EX)
-        expect_error(t, 1, 'another `recover` is writing', s.data_dir, t.dir / 'x.db')
+        expect_error(t, 1, 'another `recover` command is writing', s.data_dir, t.dir / 'x.db')
     assert (left / 'member' / 'snap' / 'db').read_bytes() == b'half'
     _, report = recover(t, s.data_dir, t.dir / 'x.db')
     assert report['revision'] == 2 and not left.exists(), report
@@ -140,7 +140,7 @@ def test_a_full_disk(t):
     script = 'mount -t tmpfs -o size=1m none "$0" && ("$@"; rc=$?; ls "$0"; exit $rc)'
     out, err, rc = t.run(['unshare', '-m', 'sh', '-c', script, str(t.dir / 'small'), str(t.bin('cairnutl')), 'recover',
                           str(s.data_dir), str(t.dir / 'small' / 'x.db')], ok=False)
-    assert rc == 1 and out == '' and 'are free there: name a file on another disk' in err, (out, err)
+    assert rc == 1 and out == '' and 'are free. Choose an output file on another disk' in err, (out, err)
 
 
 if __name__ == '__main__':

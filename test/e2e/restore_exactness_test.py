@@ -118,7 +118,7 @@ def test_a_missing_log_object_fails_the_restore(t):
         err = restore_error(t, url, '--to', target)
         assert f'gap from revision {first + 1}' in err and f'restore revision {first} explicitly' in err, err
     r = restored(t, url, '--to', first)
-    assert keys(r) == ['a'] and f'revision {first} of' in r.output, r.output
+    assert keys(r) == ['a'] and f'revision {first} (' in r.output, r.output
 
 
 def test_a_late_mount_does_not_mix_two_clusters(t):
@@ -174,7 +174,7 @@ def test_a_drill_makes_latest_ambiguous(t):
     time.sleep(1)  # object names have a resolution of 1 s
     s.ctl('put', 'b', 'value')
     s.stop()
-    assert 'restore drill' in restore_error(t, url) and 'restore drill' in restore_error(t, url, '--to', first)
+    assert 'test restore' in restore_error(t, url) and 'test restore' in restore_error(t, url, '--to', first)
     assert keys(restored(t, url, '--timeline', '1')) == ['a', 'b']
 
 
@@ -356,7 +356,7 @@ def test_a_member_with_another_key_is_reported(t):
     for m, key in zip(c.members, 'aab'):
         (t.dir / key).write_text(key * 32)
         m.args = ['--backup-auth-key-file', str(t.dir / key)]
-    status_shows(c.start(), 'signs with a key that this one lacks')
+    status_shows(c.start(), 'uses an authentication key that this member lacks')
 
 
 def test_a_repository_of_0_2_0_is_restored_and_continued(t):

@@ -73,7 +73,7 @@ def test_empty_repository(t):
     m = c.members[0]
     for point in ('latest', '1:latest', '7', '2026-01-01T00:00:00Z'):
         log = failed_start_log(m, ETCD_RESTORE=point)
-        assert f'{url} is empty' in log and 'ETCD_RESTORE=ask' in log, log
+        assert f'{url} is empty' in log and 'CAIRN_RESTORE=refuse' in log, log
     assert files(t.dir / 'store') == []
     (t.dir / 'store' / 'lost+found').mkdir()
     (t.dir / 'store' / 'probe').touch()
@@ -117,7 +117,7 @@ def test_one_machine_without_its_mount(t):
     lose([m1])
     m2.env = {'ETCD_RESTORE': 'latest'}
     m2.start()
-    wait_for(m2, 'waiting for the others')
+    wait_for(m2, 'waiting for the other members')
     assert 'is restoring this cluster' in failed_start_log(m1)
 
 
@@ -152,7 +152,7 @@ def test_a_point_that_was_restored_before(t):
     lose([m])
     for point in (f'1:{timestamp}', f'1:{revision}', '1:latest'):
         log = failed_start_log(m, ETCD_RESTORE=point)
-        assert 'timeline 2 was already restored from it' in log and 'ETCD_RESTORE_ABANDON=2' in log, log
+        assert 'timeline 2 was already restored from it' in log and 'CAIRN_RESTORE_ABANDON=2' in log, log
     for point in (timestamp, str(revision)):
         failed_start_log(m, ETCD_RESTORE=point)
     origin, = (t.dir / 'store').glob('0002-*/origin')
@@ -205,7 +205,7 @@ def test_the_old_cluster_uploads_to_a_later_timeline(t):
     m.start()
     # The third message comes after 20 s, and the quiet period is 8 s.
     until('the member waits or starts',
-          lambda: m.log().count('the old cluster may still write') >= 3 or 'ready to serve' in m.log())
+          lambda: m.log().count('the old cluster may still be writing') >= 3 or 'ready to serve' in m.log())
     assert 'ready to serve' not in m.log()
     old.kill()
     new.wait()
@@ -223,7 +223,7 @@ def test_relative_times_are_rejected(t):
 
 def restore_with_cairnutl(t, url, name, directory, *args):
     out = utl(t, 'restore', url, '--name', name, '--data-dir', t.dir / directory / name, *args)[0]
-    return re.search(r'cluster id ([0-9a-f]+)', out)[1], int(re.search(r'revisions go on at (\d+)', out)[1])
+    return re.search(r'cluster ID ([0-9a-f]+)', out)[1], int(re.search(r'starts at revision (\d+)', out)[1])
 
 
 def test_restore_twice(t):
@@ -267,7 +267,7 @@ def test_a_plan_that_another_restore_has_overtaken(t):
     m1, m2 = c.members
     m1.env = m2.env = {'ETCD_RESTORE': 'latest'}
     m1.start()
-    wait_for(m1, 'waiting for the others')
+    wait_for(m1, 'waiting for the other members')
     (t.dir / 'other').mkdir()
     cluster_id, first_revision = restore_with_cairnutl(t, url, 'm1', 'other')
     m2.start()
@@ -286,13 +286,13 @@ def test_read_only_repository(t):
     (t.dir / 'store').chmod(0o500)
     t.at_end.append(lambda: (t.dir / 'store').chmod(0o700))
     log = failed_start_log(m, ETCD_RESTORE='latest')
-    assert 'cannot record the restore' in log and 'ETCD_RESTORE_START_REVISION' in log, log
+    assert 'cannot record the restore' in log and 'CAIRN_RESTORE_START_REVISION' in log, log
     command = [*become, str(t.bin('cairnutl')), 'backup', 'restore', url, '--name', 'm1', '--data-dir', 'by-hand']
     _, err, rc = t.run(command, ok=False)
     assert rc != 0 and '--start-revision' in err and not list(t.dir.glob('by-hand*')), err
     assert 'too low' in t.run([*command, '--start-revision', '1000'], ok=False)[1]
     out = t.run([*command, '--start-revision', '5000000000'])[0]
-    assert 'revisions go on at 5000000000' in out and re.search(r'recovery point is \d+ s old', out), out
+    assert 'starts at revision 5000000000' in out and re.search(r'from timeline 1 and is \S+ old', out), out
     assert 'too low' in failed_start_log(m, ETCD_RESTORE='latest', ETCD_RESTORE_START_REVISION='1000')
     start(c, ETCD_RESTORE='latest', ETCD_RESTORE_START_REVISION='7000000000')
     assert get(c, 'a') == '1' and identity(c)[1] == 7000000000
@@ -321,7 +321,7 @@ def test_clone_of_a_running_cluster(t):
         m.env = {'ETCD_RESTORE_FROM': url}
         wait_for_revision(t, url, put(production, 'tick', m.name))
         m.start()
-        wait_for(m, 'waiting for the others')
+        wait_for(m, 'waiting for the other members')
     staging.wait()
     staging.assert_equal()
     assert get(staging, 'a') == '1' and get(staging, 'tick') == 's3'
@@ -332,7 +332,7 @@ def test_clone_of_a_running_cluster(t):
     assert len(newest(t, url)) == 1 and not list((t.dir / 'store').glob('restore-*'))
     lose(staging.members)
     log = failed_start_log(staging.members[0], ETCD_RESTORE_FROM=url)
-    assert 'already holds a backup' in log and 'ETCD_RESTORE_ABANDON=1' in log, log
+    assert 'already contains a backup' in log and 'CAIRN_RESTORE_ABANDON=1' in log, log
     start(staging, ETCD_RESTORE='latest')
     assert get(staging, 'a') == 'staging'
 
@@ -347,7 +347,7 @@ def test_clone_of_an_idle_cluster_has_its_newest_users(t):
         production.ctl('--command-timeout', '30s', 'backup', 'wait')
         m.env = {'ETCD_RESTORE_FROM': url}
         m.start()
-        wait_for(m, 'waiting for the others')
+        wait_for(m, 'waiting for the other members')
     staging.wait()
     for m in staging.members:
         assert staging.ctl('role', 'list', members=[m])[0].split() == ['before-s1', 'before-s2']
@@ -358,7 +358,7 @@ def test_rename_and_shrink_in_place(t):
     del c.members[1]
     m = c.members[0]
     m.name = 'renamed'
-    assert 'set ETCD_RESTORE_FROM' in failed_start_log(m, ETCD_RESTORE='latest')
+    assert 'set CAIRN_RESTORE_FROM' in failed_start_log(m, ETCD_RESTORE='latest')
     start(c, ETCD_RESTORE_FROM=url + '/')
     assert get(c, 'a') == '1' and [m['name'] for m in c.json('member', 'list')['members']] == ['renamed']
     wait_for_revision(t, url, put(c, 'a', '2'), timeline=1)

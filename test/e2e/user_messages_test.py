@@ -217,7 +217,7 @@ def test_tools_at_a_terminal(t):
                     '--initial-cluster', 'm1=http://localhost:2380', tool='cairnutl')
     assert 'cairn --data-dir r --name m1\n' in restored and '{' not in restored, restored
     assert '--data-dir=NEW' in output_of('snapshot', 'restore', 'b.db', '--data-dir', 'r', tool='cairnutl', rc=1)
-    assert '│' in output_of('hashkv', 'r', tool='cairnutl') and 'start a member' not in output_of(
+    assert '│' in output_of('hashkv', 'r', tool='cairnutl') and 'start the member' not in output_of(
         'snapshot', 'restore', 'b.db', '--data-dir', 'other', tool='etcdutl')
     assert 'https://10.0.0.2:2380' in output_of('member', 'add', 'm2', '--peer-urls=127.0.0.1:1', rc=1)
     assert 'nothing can be written' in output_of('member', 'add', 'm2', '--peer-urls=http://127.0.0.1:1')

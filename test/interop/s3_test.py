@@ -153,7 +153,7 @@ def check_pagination(store):
 def test_errors_are_actionable(t):
     store = Store(t)
     line = store.request('get x', bucket='nobodys')[0]
-    assert line.startswith('ERR_NET ') and 'make the bucket' in line, line
+    assert line.startswith('ERR_NET ') and 'create the bucket' in line, line
     text = store.credentials.read_text().splitlines()
     secret = text[2].split(' = ')[1]
     wrong = t.dir / 'wrong'

@@ -92,7 +92,7 @@ def test_both_versions_share_a_repository(t):
             for reader in programs:
                 file = t.dir / f'{name}-{n}-{programs.index(reader)}.db'
                 out = t.run([str(reader.with_name('cairnutl')), 'backup', 'get', str(file), f'file://{repository}', *decrypt])[0]
-                assert f'revision {revision} of' in out, out
+                assert f'revision {revision} (' in out or f'revision {revision} of' in out, out  # 0.2.0 prints "of"
         assert len(list(repository.glob('0*'))) == 1
 
 

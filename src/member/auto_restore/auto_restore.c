@@ -59,7 +59,7 @@ static int mode_parse(struct auto_restore *ar)
     }
     ar->mode = RESTORE_MODE_RESTORE;
     if (ar->options.abandon > BACKUP_TIMELINES_MAX) {
-        buf_printf(ar->error, "--restore-abandon=%" PRIu64 " is not the number of a timeline",
+        buf_printf(ar->error, "--restore-abandon=%" PRIu64 " is not a valid timeline number",
                    ar->options.abandon);
         return ERR_INVALID;
     }
@@ -72,7 +72,8 @@ static int mode_parse(struct auto_restore *ar)
     struct buf error = BUF_INIT;
     int err = backup_target_parse(text, &ar->target, &error);
     if (err != 0) {
-        buf_printf(ar->error, "--restore: %s; or ask, or none", buf_cstr(&error));
+        buf_printf(ar->error, "--restore: %s; the values refuse and none are also valid",
+                   buf_cstr(&error));
     }
     buf_deinit(&error);
     return err;
@@ -91,7 +92,7 @@ static void newest_describe(const struct auto_restore *ar, struct buf *out)
     if (newest != NULL) {
         char time[BACKUP_RFC3339_BYTES];
         backup_time_rfc3339(newest->time_s, time);
-        buf_printf(out, "revision %lld of %s", (long long)newest->revision, time);
+        buf_printf(out, "revision %lld (%s)", (long long)newest->revision, time);
     }
 }
 
@@ -118,8 +119,8 @@ static enum restore_repo_state repository_inspect(struct auto_restore *ar, struc
                                                   struct buf *detail)
 {
     if (ar->fetch.store == NULL) {
-        buf_append_cstr(detail, "ETCD_RESTORE is set, but neither ETCD_BACKUP_TO nor "
-                                "ETCD_RESTORE_FROM names a repository");
+        buf_append_cstr(detail, "CAIRN_RESTORE is set, but neither CAIRN_BACKUP_TO nor "
+                                "CAIRN_RESTORE_FROM names a repository");
         return RESTORE_REPO_UNREACHABLE;
     }
     ar->fetch.call.timeout_ms = ar->destination.call.timeout_ms = FIRST_CALL_MS;
@@ -218,7 +219,8 @@ static void on_progress(void *arg, size_t done, size_t count)
     buf_clear(&ar->status);
     buf_printf(&ar->status, "restoring from the backup, %zu of %zu objects", done, count);
     if (status_report(ar, "")) {
-        log_info("restoring from the backup", LOG_U64("objects", done), LOG_U64("of", count));
+        log_info("restoring from the backup", LOG_U64("objects", done),
+                 LOG_U64("total-objects", count));
     }
 }
 
@@ -226,8 +228,8 @@ static void waiting_report(struct auto_restore *ar, struct buf *error)
 {
     buf_clear(&ar->status);
     buf_append_slice(&ar->status, buf_slice(error));
-    if (status_report(ar, "restored, waiting for ")) {
-        log_warn("restored, and waiting", LOG_STR("for", buf_cstr(error)));
+    if (status_report(ar, "restored, waiting to start: ")) {
+        log_warn("restored data is ready; waiting to start", LOG_STR("reason", buf_cstr(error)));
     }
 }
 
@@ -237,7 +239,7 @@ static void success_report(const struct auto_restore *ar)
     int64_t now_s = ar->env->clock->ops->wall_ns(ar->env->clock) / 1000000000;
     char time[BACKUP_RFC3339_BYTES];
     backup_time_rfc3339(p->time_s, time);
-    log_info("restored", LOG_I64("revision", p->revision), LOG_STR("time", time),
+    log_info("restore completed", LOG_I64("revision", p->revision), LOG_STR("time", time),
              LOG_I64("age-seconds", now_s - p->time_s), LOG_U64("timeline", ar->staged.timeline),
              LOG_U64("next-revision", ar->staged.start_revision),
              LOG_HEX("cluster-id", p->cluster_id), LOG_SLICE("members", p->members));
@@ -270,7 +272,7 @@ static bool is_outdated(struct auto_restore *ar)
         return false;
     }
     if (auto_restore_list(ar, &error) != 0) {
-        log_warn("the backup cannot be seen; the restore waits for it",
+        log_warn("cannot read the backup repository; the restore waits until it is available",
                  LOG_STR("error", buf_cstr(&error)));
         ar->last_end_ms = ar->listed_ms = now;
     }
@@ -279,8 +281,10 @@ static bool is_outdated(struct auto_restore *ar)
     if (e == NULL) {
         /* The repository is probably unmounted. An empty directory does not show that the old
          * cluster has stopped. */
-        log_warn("the restored timeline is missing from the repository; the restore waits for it",
-                 LOG_STR("store", ar->fetch.store->url), LOG_U64("timeline", ar->staged.timeline));
+        log_warn("the restored timeline is missing from the repository; the restore waits until it "
+                 "is available. Check the mount",
+                 LOG_STR("repository", ar->fetch.store->url),
+                 LOG_U64("timeline", ar->staged.timeline));
         ar->last_end_ms = ar->listed_ms;
         return false;
     }
@@ -341,7 +345,7 @@ static int reserve(struct auto_restore *ar, struct buf *error)
     int err = backup_reservation_claim(auto_restore_reservation_repo(ar), &r, error);
     if (err != 0 && err != ERR_EXISTS && ar->options.start_revision == r.start_revision) {
         log_warn("the restore is not recorded in the repository; use a higher "
-                 "ETCD_RESTORE_START_REVISION for the next restore",
+                 "CAIRN_RESTORE_START_REVISION for the next restore",
                  LOG_STR("error", buf_cstr(error)));
         return 0;
     }
@@ -362,7 +366,7 @@ static int refuse(struct auto_restore *ar, struct buf *error)
 /* Restores again. Returns ERR_AGAIN when the new plan is staged. */
 static int rebuild(struct auto_restore *ar, struct buf *error, struct backup_target target)
 {
-    log_warn("restoring again", LOG_STR("reason", buf_cstr(error)));
+    log_warn("restarting the restore", LOG_STR("reason", buf_cstr(error)));
     int err = auto_restore_stage(ar, target);
     return err == 0 ? ERR_AGAIN : err == ERR_AGAIN ? ERR_IO : err;
 }
@@ -388,7 +392,7 @@ static int reconcile(struct auto_restore *ar, const struct restore_barrier *r, s
      * leases differ, a revision cannot select them, and `latest` is fetched again. */
     const struct backup_target pinned = {.kind = BACKUP_TO_REVISION, .at = newer->revision};
     buf_clear(error);
-    buf_append_cstr(error, "another machine has restored a newer point");
+    buf_append_cstr(error, "another machine has restored a newer recovery point");
     return rebuild(ar, error, newer->revision > r->plan.revision ? pinned : ar->target);
 }
 
@@ -419,7 +423,7 @@ static int barrier_step(struct auto_restore *ar, struct buf *error)
     }
     if (can_rebuild && was_overtaken) {
         buf_clear(error);
-        buf_append_cstr(error, "the old cluster has written to the backup since");
+        buf_append_cstr(error, "the old cluster has written to the backup since the restore began");
         return rebuild(ar, error, ar->target);
     }
     return can_rebuild ? reconcile(ar, &r, error) : ERR_AGAIN;

@@ -88,7 +88,7 @@ static void on_call(void *arg, struct grpc_error *e)
 {
     struct auto_restore *ar = arg;
     const char *status = buf_cstr(&ar->status);
-    grpc_error_set(e, GRPC_UNAVAILABLE, "cairn: this member comes back from the backup: %.*s",
+    grpc_error_set(e, GRPC_UNAVAILABLE, "cairn: this member is restoring from the backup: %.*s",
                    (int)strcspn(status, ";"), status);
 }
 

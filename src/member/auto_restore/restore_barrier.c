@@ -12,23 +12,23 @@
 static void disk_lost_describe(const struct restore_startup *s, struct buf *error)
 {
     const struct restore_live_peer *l = &s->live_peer;
-    buf_printf(error, "the cluster lives (%s answers), and this machine has no data", l->url);
+    buf_printf(error, "the cluster is still running (%s responds), but this machine has no data",
+               l->url);
     if (l->member_id != 0) {
-        buf_printf(
-            error,
-            ": its disk is lost, not the cluster.  With the endpoints of the others: cairnctl "
-            "member replace %s; it prints what to do here",
-            s->name);
+        buf_printf(error,
+                   ". Replace this member instead of restoring: run `cairnctl member replace %s` "
+                   "against the other members and follow its instructions",
+                   s->name);
     } else {
-        buf_printf(
-            error,
-            " and is not a member.  With the endpoints of the others: cairnctl member add %s "
-            "--peer-urls=%s; then start this one with ETCD_INITIAL_CLUSTER_STATE=existing and the "
-            "ETCD_INITIAL_CLUSTER that it printed",
-            s->name, s->peer_urls);
+        buf_printf(error,
+                   " and is not a member. Run `cairnctl member add %s --peer-urls=%s` against the "
+                   "other members, then start this one with ETCD_INITIAL_CLUSTER_STATE=existing "
+                   "and the ETCD_INITIAL_CLUSTER that the command prints",
+                   s->name, s->peer_urls);
     }
-    buf_append_cstr(error, ".  If the others have no majority any more: \"Losing the quorum\" in "
-                           "docs/operations.md");
+    buf_append_cstr(
+        error,
+        ". If the other members have lost quorum, see docs/how-to/recover-from-quorum-loss.md");
 }
 
 /* A peer is running. Allows the start only if its cluster expects this machine to be empty. */
@@ -43,14 +43,13 @@ static enum restore_action decide_with_live_peer(const struct restore_startup *s
         return RESTORE_ACTION_START;
     }
     if (is_bootstrapping) {
-        buf_printf(
-            error,
-            "%s is starting a new, empty cluster, but this machine %s. To restore, stop that "
-            "member, remove its data directory, and check its ETCD_RESTORE and its "
-            "repository. To create a new cluster, start once with ETCD_RESTORE=none",
-            l->url,
-            s->mode == RESTORE_MODE_RESTORE ? "is set to restore a backup"
-                                            : "does not see an empty backup repository");
+        buf_printf(error,
+                   "%s is starting a new, empty cluster, but this machine %s. To restore, stop "
+                   "that member, remove its data directory, and check its CAIRN_RESTORE and its "
+                   "repository. To create a new cluster, start once with CAIRN_RESTORE=none",
+                   l->url,
+                   s->mode == RESTORE_MODE_RESTORE ? "is set to restore a backup"
+                                                   : "does not see an empty backup repository");
         return RESTORE_ACTION_EXIT;
     }
     disk_lost_describe(s, error);
@@ -64,18 +63,18 @@ static enum restore_action decide_without_backup(const struct restore_startup *s
         buf_printf(error,
                    "this machine has no data, and %s has no usable recovery point although it is "
                    "not empty (it contains %s). Check the URL and the keys with `cairnutl backup "
-                   "ls`. To create a new cluster anyway, start once with ETCD_RESTORE=none",
+                   "ls`. To create a new cluster anyway, start once with CAIRN_RESTORE=none",
                    s->repo_url, s->repo_detail);
     } else if (s->mode == RESTORE_MODE_RESTORE) {
         buf_printf(error,
                    "this machine has no data and is set to restore a backup, but %s is empty. "
                    "Check that the file system is mounted and the URL is correct. To create a new "
-                   "cluster, start once with ETCD_RESTORE=ask and without ETCD_RESTORE_FROM",
+                   "cluster, start once with CAIRN_RESTORE=refuse and without CAIRN_RESTORE_FROM",
                    s->repo_url);
     } else if (s->restoring_url != NULL) {
         buf_printf(error,
                    "%s is restoring this cluster from a backup, but on this machine %s is empty. "
-                   "Check that the file system is mounted, and set the same ETCD_RESTORE here",
+                   "Check that the file system is mounted, and set the same CAIRN_RESTORE here",
                    s->restoring_url, s->repo_url);
     } else {
         return RESTORE_ACTION_START;
@@ -93,24 +92,22 @@ enum restore_action restore_startup_decide(const struct restore_startup *s, stru
         return is_ordinary ? RESTORE_ACTION_START : decide_with_live_peer(s, error);
     }
     if (s->repo_state == RESTORE_REPO_UNREACHABLE) {
-        buf_printf(
-            error,
-            "this machine has no data, nobody else answers, and whether there is a backup to "
-            "restore cannot be seen: %s.  To begin a new cluster without looking: "
-            "ETCD_RESTORE=none, for this one start",
-            s->repo_detail);
+        buf_printf(error,
+                   "this machine has no data, no other member responds, and the backup repository "
+                   "cannot be read: %s. Fix access to the repository. To create a new cluster "
+                   "without this check, start once with CAIRN_RESTORE=none",
+                   s->repo_detail);
         return RESTORE_ACTION_EXIT;
     }
     if (s->repo_state != RESTORE_REPO_HAS_BACKUP) {
         return decide_without_backup(s, error);
     }
     if (s->mode == RESTORE_MODE_REFUSE) {
-        buf_printf(
-            error,
-            "this machine has no data, nobody else answers, and %s holds a backup up to %s.  "
-            "To bring it back: ETCD_RESTORE=latest on every machine.  For a new cluster: "
-            "another ETCD_BACKUP_TO",
-            s->repo_url, s->newest);
+        buf_printf(error,
+                   "this machine has no data, no other member responds, and %s contains a backup "
+                   "up to %s. To restore it, set CAIRN_RESTORE=latest on every machine. To create "
+                   "a new cluster, set CAIRN_BACKUP_TO to a different repository",
+                   s->repo_url, s->newest);
         return RESTORE_ACTION_EXIT;
     }
     return RESTORE_ACTION_RESTORE;
@@ -127,7 +124,7 @@ static void point_describe(const struct restore_barrier_plan *p, struct buf *err
 {
     char time[BACKUP_RFC3339_BYTES];
     backup_time_rfc3339(p->time_s, time);
-    buf_printf(error, "revision %" PRId64 " of %s", p->revision, time);
+    buf_printf(error, "revision %" PRId64 " (%s)", p->revision, time);
 }
 
 static bool is_same_point(const struct restore_barrier_plan *a,
@@ -149,26 +146,26 @@ static void wait_describe(const struct restore_barrier *r, const struct restore_
     peer_describe(o, error);
     if (o->state == BARRIER_PEER_UNREACHABLE) {
         buf_printf(error,
-                   "no answer; if that machine is lost for good: ETCD_RESTORE_WITHOUT=%s on the "
-                   "others",
+                   "no response; if that machine is permanently lost, set CAIRN_RESTORE_WITHOUT=%s "
+                   "on the others",
                    o->name);
     } else if (o->state == BARRIER_PEER_FORBIDDEN) {
-        buf_append_cstr(error, "tells only members, and cannot see that this is one: with TLS "
-                               "ETCD_PEER_CLIENT_CERT_AUTH=true on all machines, without it "
-                               "ETCD_BACKUP_PLAIN_PEERS=true");
+        buf_append_cstr(error, "cannot authenticate this machine as a member; with peer TLS, set "
+                               "ETCD_PEER_CLIENT_CERT_AUTH=true on all machines, otherwise set "
+                               "CAIRN_PEER_ALLOW_INSECURE_EXTENSIONS=true");
     } else if (o->plan.cluster_id == 0) {
-        buf_printf(error, "still restores, %" PRIu64 " of %" PRIu64 " objects", o->objects_done,
+        buf_printf(error, "still restoring, %" PRIu64 " of %" PRIu64 " objects", o->objects_done,
                    o->objects_total);
     } else if (!is_same_point(&o->plan, &r->plan)) {
-        buf_append_cstr(error, "restores ");
+        buf_append_cstr(error, "is restoring ");
         point_describe(&o->plan, error);
-        buf_append_cstr(error, ", this machine ");
+        buf_append_cstr(error, ", but this machine is restoring ");
         point_describe(&r->plan, error);
-        buf_append_cstr(error, "; ETCD_RESTORE must be the same on all");
+        buf_append_cstr(error, "; set the same CAIRN_RESTORE on all machines");
     } else {
         buf_printf(error,
-                   "restores a cluster of %.*s, this machine one of %.*s; ETCD_RESTORE_WITHOUT and "
-                   "ETCD_INITIAL_CLUSTER must be the same on all",
+                   "is restoring a cluster with the members %.*s, but this machine expects %.*s; "
+                   "set the same CAIRN_RESTORE_WITHOUT and ETCD_INITIAL_CLUSTER on all machines",
                    (int)o->plan.members.len, (const char *)o->plan.members.data,
                    (int)r->plan.members.len, (const char *)r->plan.members.data);
     }
@@ -188,17 +185,18 @@ enum restore_barrier_decision restore_barrier_evaluate(const struct restore_barr
             buf_clear(error);
             peer_describe(o, error);
             buf_printf(error,
-                       "lives in cluster %" PRIx64
-                       ", which is not the restored one: not all of it was lost",
+                       "is running in cluster %" PRIx64
+                       ", which is not the restored cluster. Part of the old cluster has survived; "
+                       "see docs/how-to/disaster-recovery.md",
                        o->plan.cluster_id);
             return BARRIER_REFUSE;
         }
         if (o->has_seen_us_serve) {
             buf_clear(error);
             peer_describe(o, error);
-            buf_append_cstr(error,
-                            "has had this machine in the restored cluster: its disk was lost "
-                            "again, and with it votes that it gave");
+            buf_append_cstr(error, "has already seen this member run in the restored cluster. This "
+                                   "member lost its Raft state again and cannot rejoin with the "
+                                   "same ID. Replace it with `cairnctl member replace`");
             return BARRIER_REFUSE;
         }
         has_running_peer = true;
@@ -212,10 +210,11 @@ enum restore_barrier_decision restore_barrier_evaluate(const struct restore_barr
         }
     }
     if (r->quiet_ms < r->quiet_min_ms) {
-        buf_printf(error,
-                   "%sthe old cluster may still write to the backup: %" PRIu64
-                   " s more without anything new are needed",
-                   error->len > 0 ? "; " : "", (r->quiet_min_ms - r->quiet_ms + 999) / 1000);
+        buf_printf(
+            error,
+            "%sthe old cluster may still be writing to the backup: waiting for another %" PRIu64
+            " s without new uploads",
+            error->len > 0 ? "; " : "", (r->quiet_min_ms - r->quiet_ms + 999) / 1000);
     }
     return error->len > 0 ? BARRIER_WAIT : BARRIER_PROCEED;
 }

@@ -155,7 +155,7 @@ static int cluster_derive(struct auto_restore *ar, const char *file, const struc
     if (err == ERR_INVALID && !ar->options.has_restore_from) {
         buf_printf(ar->error,
                    ". To rename or resize the cluster to the members of ETCD_INITIAL_CLUSTER, set "
-                   "ETCD_RESTORE_FROM to the URL of the repository, %s",
+                   "CAIRN_RESTORE_FROM to the URL of the repository, %s",
                    ar->fetch.store->url);
     }
     if (err == 0 && ar->options.is_clone) {
@@ -205,7 +205,7 @@ static int member_stage(struct auto_restore *ar, const char *file, const struct 
     }
     ar->is_staged = err == 0;
     if (err == 0) {
-        log_info("restored from the backup; waiting for the others",
+        log_info("restored from the backup; waiting for the other members",
                  LOG_I64("revision", p->revision), LOG_I64("next-revision", cluster.start_revision),
                  LOG_HEX("cluster-id", cluster.cluster.cluster_id),
                  LOG_STR("members", buf_cstr(&cluster.cluster.members)));
@@ -240,9 +240,9 @@ static int destination_check(struct auto_restore *ar)
         return 0;
     }
     buf_printf(ar->error,
-               "refusing to restore from %s: ETCD_BACKUP_TO, %s, already holds a backup, which may "
-               "have newer data. To restore that one, remove ETCD_RESTORE_FROM and set "
-               "ETCD_RESTORE=latest. To abandon it, set ETCD_RESTORE_ABANDON=%" PRIu32,
+               "refusing to restore from %s: CAIRN_BACKUP_TO, %s, already contains a backup, which "
+               "may have newer data. To restore that one, remove CAIRN_RESTORE_FROM and set "
+               "CAIRN_RESTORE=latest. To abandon it, set CAIRN_RESTORE_ABANDON=%" PRIu32,
                ar->fetch.store->url, ar->destination.store->url, ar->destination_timeline);
     return ERR_EXISTS;
 }
@@ -254,8 +254,9 @@ static int start_revision_check(struct auto_restore *ar)
     int err = 0;
     if (ar->options.start_revision != 0 && ar->options.start_revision < ar->min_start_revision) {
         buf_printf(ar->error,
-                   "ETCD_RESTORE_START_REVISION=%" PRId64 " is too low: clients may have seen such "
-                   "revisions. Remove the setting, or use at least %" PRId64,
+                   "CAIRN_RESTORE_START_REVISION=%" PRId64
+                   " is too low: clients may have seen such revisions. Remove the setting, or use "
+                   "at least %" PRId64,
                    ar->options.start_revision, ar->min_start_revision);
         err = ERR_EXISTS;
     } else if (ar->options.start_revision == 0 && !ar->is_writable) {
@@ -264,8 +265,8 @@ static int start_revision_check(struct auto_restore *ar)
         if (err != 0) {
             buf_printf(ar->error,
                        "cannot record the restore in the repository: %s. A later restore could "
-                       "then reuse its revisions and cluster ID. Allow writing, or set the same "
-                       "ETCD_RESTORE_START_REVISION on every machine: at least %" PRId64
+                       "then reuse its revisions and cluster ID. Grant write access, or set the "
+                       "same CAIRN_RESTORE_START_REVISION on every machine: at least %" PRId64
                        ", and above every revision of earlier restores",
                        buf_cstr(&text), ar->min_start_revision);
         }
@@ -286,16 +287,16 @@ static int reuse_check(struct auto_restore *ar, size_t from, const struct backup
     if (e == NULL) {
         return 0;
     }
-    buf_printf(ar->error,
-               "refusing ETCD_RESTORE=%s (revision %" PRId64 " of timeline %" PRIu32
-               "): timeline %" PRIu32 " %s and has moved on. To restore the newest data, set "
-               "ETCD_RESTORE=latest. To go back to this point and abandon that timeline, also set "
-               "ETCD_RESTORE_ABANDON=%" PRIu32,
-               ar->options.restore, p->revision, ar->timelines[from].timeline.number,
-               e->timeline.number,
-               e->has_origin ? "was already restored from it"
-                             : "may have been restored from it (its origin cannot be read)",
-               e->timeline.number);
+    buf_printf(
+        ar->error,
+        "refusing CAIRN_RESTORE=%s (revision %" PRId64 " of timeline %" PRIu32
+        "): timeline %" PRIu32
+        " %s and has newer writes. To restore the newest data, set CAIRN_RESTORE=latest. To return "
+        "to this recovery point and abandon that timeline, also set CAIRN_RESTORE_ABANDON=%" PRIu32,
+        ar->options.restore, p->revision, ar->timelines[from].timeline.number, e->timeline.number,
+        e->has_origin ? "was already restored from it"
+                      : "may have been restored from it (its origin cannot be read)",
+        e->timeline.number);
     return ERR_EXISTS;
 }
 
@@ -307,8 +308,9 @@ static int point_fetch(struct auto_restore *ar, size_t from, struct backup_targe
     char time[BACKUP_RFC3339_BYTES];
     backup_time_rfc3339(ar->end_at_download.time_s, time);
     log_warn("this member has no data; restoring it from the backup",
-             LOG_STR("store", ar->fetch.store->url), LOG_STR("asked", ar->options.restore),
-             LOG_STR("newest", time), LOG_I64("newest-revision", ar->end_at_download.revision));
+             LOG_STR("repository", ar->fetch.store->url), LOG_STR("target", ar->options.restore),
+             LOG_STR("newest-time", time),
+             LOG_I64("newest-revision", ar->end_at_download.revision));
     return backup_fetch_point(&ar->fetch, ar->timelines[from].timeline, target, file, out,
                               ar->error);
 }
@@ -318,7 +320,8 @@ static int timeline_choose(struct auto_restore *ar, size_t *out)
     int err =
         backup_timeline_choose(ar->timelines, ar->timeline_count, ar->timeline, out, ar->error);
     if (err != 0) {
-        buf_append_cstr(ar->error, "; --timeline 2 is ETCD_RESTORE=2:latest here");
+        buf_append_cstr(ar->error, ". On a server, put the timeline number in CAIRN_RESTORE, as in "
+                                   "CAIRN_RESTORE=2:latest");
         return err;
     }
     ar->end_at_download = ar->last_end = ar->timelines[*out];

@@ -90,9 +90,9 @@ static void find_origin(const struct backup_agent *b, struct backup_origin *out)
     int err = b->options.data_dir == NULL ? ERR_NOT_FOUND
                                           : backup_origin_load(disk, b->options.data_dir, out);
     if (err != 0 && err != ERR_NOT_FOUND) {
-        log_warn("member/origin cannot be read: the backup will not say which one this cluster was "
-                 "made of",
-                 LOG_ERR(err));
+        log_warn(
+            "cannot read member/origin; the backup will not record this cluster's parent timeline",
+            LOG_ERR(err));
     }
 }
 
@@ -166,9 +166,10 @@ static int load_recipients(struct backup_agent *b, const struct objstore_options
                            struct buf *error)
 {
     if (b->options.encrypt_to == NULL || b->options.encrypt_to[0] == '\0') {
-        log_warn("the backup is not encrypted: whoever can read the store reads every key, Secrets "
-                 "of Kubernetes among them; --backup-encrypt-to=CERT.pem changes that",
-                 LOG_STR("store", o->url));
+        log_warn(
+            "the backup is not encrypted; anyone who can read the repository can read all data, "
+            "including Kubernetes Secrets. Set --backup-encrypt-to=CERT.pem to encrypt it",
+            LOG_STR("repository", o->url));
         return 0;
     }
     struct buf text = BUF_INIT;

@@ -175,7 +175,7 @@ static void decide(struct agent_election *e)
     bool is_uploader = is_elected(e);
     if (is_uploader != was_uploader) {
         e->token = is_uploader ? ++e->last_token : 0;
-        log_debug("the turn to ship the backup", LOG_BOOL("is-ours", is_uploader));
+        log_debug("backup uploader role changed", LOG_BOOL("is-uploader", is_uploader));
     }
 }
 
@@ -186,9 +186,10 @@ static void compare_repository(struct agent_election *e, struct election_peer *p
     bool has_other_repo =
         p->state.repo_id != 0 && e->probe->repo_id != 0 && p->state.repo_id != e->probe->repo_id;
     if (has_other_repo && !p->has_other_repo) {
-        log_error("another member's backup goes to another place than ours: a folder must be one "
-                  "share, mounted on every member; until then each of them writes a whole one",
-                  LOG_STR("store", e->probe->store->url), LOG_HEX("remote-peer-id", p->id));
+        log_error(
+            "another member uses a different backup repository; each member uploads a separate "
+            "backup. Give all members the same bucket or network file system in --backup-to",
+            LOG_STR("repository", e->probe->store->url), LOG_HEX("remote-peer-id", p->id));
     }
     p->has_other_repo = has_other_repo;
 }

@@ -33,10 +33,10 @@ static void add_uploader_problems(const struct backup_agent *b,
     }
     if (b->quorum_check.lacks_majority) {
         add_if(r, BACKUP_PROBLEM_VERIFICATION_BLOCKED,
-               "no majority of the members returned the same hash");
+               "the members did not return a majority of equal hashes");
     }
     if (st->has_point && r->state.verification.time_s == 0 && st->uploading_ms > UNVERIFIED_MS) {
-        add_if(r, BACKUP_PROBLEM_VERIFICATION_OLD, "it was never verified");
+        add_if(r, BACKUP_PROBLEM_VERIFICATION_OLD, "it has never been verified");
     }
 }
 
@@ -48,12 +48,13 @@ static void add_key_mismatch(const struct backup_agent *b, struct backup_report 
             p->state.recipients_id != b->election.recipients_id) {
             add_if(r, BACKUP_PROBLEM_ENCRYPTION_MISMATCH,
                    b->recipients == NULL ? "this member uploads plaintext"
-                                         : "the certificates differ");
+                                         : "the encryption certificates differ");
         }
         if (p->has_state && !backup_trust_accepts(&b->trust, p->state.auth_key_id)) {
             add_if(r, BACKUP_PROBLEM_KEY_MISMATCH,
-                   p->state.auth_key_id == 0 ? "that member has no authentication key"
-                                             : "that member signs with a key that this one lacks");
+                   p->state.auth_key_id == 0
+                       ? "that member has no authentication key"
+                       : "that member uses an authentication key that this member lacks");
         }
     }
 }

@@ -208,7 +208,7 @@ static void gap_describe(const struct backup_chain *c, const struct backup_plan 
         e->has_previous ? backup_chain_find(c, &e->previous) : NULL;
     if (!e->is_valid || (previous != NULL && !previous->is_valid)) {
         backup_segment_name(&p->timeline, e->is_valid ? &e->previous : &e->name, name);
-        buf_printf(error, "the change log object %s cannot be used", name);
+        buf_printf(error, "the change log object %s is invalid", name);
     } else if (e->has_previous) {
         backup_segment_name(&p->timeline, &e->previous, name);
         buf_printf(error, "the change log has a gap: %s is missing or was replaced", name);

@@ -38,7 +38,7 @@ static const char *ssl_error_text(void)
     unsigned long code = ERR_peek_last_error();
     const char *text = code == 0 ? NULL : ERR_reason_error_string(code);
     ERR_clear_error();
-    return text == NULL ? "no reason was given" : text;
+    return text == NULL ? "unknown OpenSSL error" : text;
 }
 
 static BIO *bio_over(struct slice bytes)
@@ -101,7 +101,7 @@ static int file_read(struct env_disk *disk, const char *file, struct buf *out, s
 {
     int err = env_read_file(disk, file, CMS_FILE_BYTES_MAX, out);
     if (err == ERR_TOO_LARGE) {
-        buf_printf(error, "%s is too large for certificates or a key", file);
+        buf_printf(error, "%s is too large to be a certificate or key file", file);
     } else if (err != 0) {
         buf_printf(error, "cannot read %s: ", file);
         env_disk_error(disk, error);
@@ -143,11 +143,11 @@ static int certs_add(struct cms_recipients *r, const char *file, struct slice pe
     BIO_free(in);
     ERR_clear_error(); /* the loop ends with a "no start line" error */
     if (r->count == CMS_READERS_MAX) {
-        buf_printf(error, "%s: more than %d certificates", file, CMS_READERS_MAX - 1);
+        buf_printf(error, "%s contains more than %d certificates", file, CMS_READERS_MAX - 1);
         return ERR_LIMIT;
     }
     if (r->count == before) {
-        buf_printf(error, "%s holds no certificate in PEM", file);
+        buf_printf(error, "%s contains no PEM certificate", file);
         return ERR_INVALID;
     }
     return 0;
@@ -160,9 +160,10 @@ static int file_add(struct cms_recipients *r, struct env_disk *disk, const char 
     int err = file_read(disk, file, &pem, error);
     err = err != 0 ? err : certs_add(r, file, buf_slice(&pem), error);
     if (err == 0 && memmem(pem.data, pem.len, "PRIVATE KEY-----", 16) != NULL) {
-        log_warn("this file has the private key too: with it whoever breaks into this machine "
-                 "reads all backups; leave only the certificate here",
-                 LOG_STR("file", file));
+        log_warn(
+            "the backup certificate file also contains a private key; an attacker on this machine "
+            "could decrypt all backups. Remove the key from the file and store it elsewhere",
+            LOG_STR("file", file));
     }
     if (pem.len > 0) {
         OPENSSL_cleanse(pem.data, pem.len);
@@ -182,10 +183,10 @@ static int recipients_check(const struct cms_recipients *r, struct buf *error)
         if (err != 0) {
             char name[SSL_TEXT_BYTES];
             (void)X509_NAME_oneline(X509_get_subject_name(r->certs[i]), name, sizeof(name));
-            buf_printf(error,
-                       "nothing can be encrypted to the certificate of %s: take one with an RSA "
-                       "or an EC key",
-                       name);
+            buf_printf(
+                error,
+                "cannot encrypt to the certificate of %s: use a certificate with an RSA or EC key",
+                name);
             return ERR_INVALID;
         }
     }
@@ -246,8 +247,7 @@ int cms_encrypt(const struct cms_recipients *r, struct rcbuf **object)
     if (is_ok) {
         object_replace(object, out);
     } else {
-        log_error("an object of the backup cannot be encrypted",
-                  LOG_STR("error", ssl_error_text()));
+        log_error("cannot encrypt a backup object", LOG_STR("error", ssl_error_text()));
     }
     CMS_ContentInfo_free(cms);
     BIO_free(in);
@@ -284,13 +284,13 @@ static EVP_PKEY *key_parse(const char *file, struct slice pem, struct buf *error
     ERR_clear_error();
     if (key == NULL && needs_passphrase) {
         buf_printf(error,
-                   "%s has a passphrase: take it off for this, with `openssl pkey -in %s -out "
-                   "plain.pem`",
+                   "%s is protected by a passphrase, which is not supported. Create an unprotected "
+                   "copy with `openssl pkey -in %s -out plain.pem`",
                    file, file);
     } else if (key == NULL) {
-        buf_printf(error, "%s holds no private key in PEM%s", file,
+        buf_printf(error, "%s contains no PEM private key%s", file,
                    memmem(pem.data, pem.len, "CERTIFICATE-----", 16) != NULL
-                       ? ": it is the certificate, and reading needs the key that belongs to it"
+                       ? ": it is a certificate. Use the private key that belongs to it"
                        : "");
     }
     return key;
@@ -310,7 +310,7 @@ int cms_key_load(struct env_disk *disk, const char *file, struct cms_key **out, 
         return err != 0 ? err : ERR_INVALID;
     }
     if (disk->ops->stat(disk, file, &st) == 0 && (st.mode & MODE_OTHERS) != 0) {
-        log_warn("others on this machine can read the key of the backups: chmod 600",
+        log_warn("other local users can read the backup decryption key; run chmod 600 on it",
                  LOG_STR("file", file));
     }
     struct cms_key *k = mem_zalloc(sizeof(*k));
@@ -498,7 +498,7 @@ static int decrypt_with_key(const struct cms_key *k, CMS_ContentInfo *cms, struc
      * padding oracle attacks, but no attacker can query this code. */
     (void)CMS_decrypt(cms, NULL, NULL, NULL, NULL, CMS_DEBUG_DECRYPT);
     if (CMS_decrypt_set1_pkey(cms, k->key, NULL) != 1) {
-        buf_printf(error, "it is encrypted, and not to the key in %s", k->file);
+        buf_printf(error, "it is encrypted to a different key than the one in %s", k->file);
         return ERR_ACCESS;
     }
     BIO *out = bio_empty();
@@ -506,7 +506,7 @@ static int decrypt_with_key(const struct cms_key *k, CMS_ContentInfo *cms, struc
     if (is_ok) {
         object_replace(object, out);
     } else {
-        buf_append_cstr(error, "it is damaged: what is encrypted there was changed");
+        buf_append_cstr(error, "it is corrupt: the encrypted data was modified");
     }
     BIO_free(out);
     return is_ok ? 0 : ERR_CORRUPT;
@@ -520,11 +520,11 @@ int cms_decrypt(const struct cms_key *k, struct rcbuf **object, struct buf *erro
         return 0;
     }
     if (in.len > LIMIT_OBJECT_BYTES || !checksum_strip(&in)) {
-        buf_append_cstr(error, "it is damaged: it is not what was written there");
+        buf_append_cstr(error, "it is corrupt: its content differs from what was written");
         return ERR_CORRUPT;
     }
     if (!envelope_parse(in, &envelope)) {
-        buf_append_cstr(error, "it is damaged: neither plain nor encrypted as Cairn does it");
+        buf_append_cstr(error, "it is corrupt: its format is not recognized");
         return ERR_CORRUPT;
     }
     if (k == NULL) {
@@ -535,7 +535,7 @@ int cms_decrypt(const struct cms_key *k, struct rcbuf **object, struct buf *erro
     CMS_ContentInfo *cms = d2i_CMS_ContentInfo(NULL, &at, (long)in.len);
     int err = ERR_CORRUPT;
     if (cms == NULL) {
-        buf_append_cstr(error, "it is damaged: it cannot be taken apart");
+        buf_append_cstr(error, "it is corrupt: the encryption envelope is malformed");
     } else {
         err = decrypt_with_key(k, cms, object, error);
     }

@@ -120,7 +120,7 @@ int backup_builder_open(const struct backup_builder_options *o, struct backup_bu
                               .error = &cause};
     int err = bolt_db_open(&bo, &b->db);
     if (err != 0) {
-        buf_printf(error, "the image is no database: %s", error_cstr(&cause, err));
+        buf_printf(error, "the base backup is not a valid database: %s", error_cstr(&cause, err));
         buf_deinit(&cause);
         mem_free(b);
         return err;
@@ -131,7 +131,7 @@ int backup_builder_open(const struct backup_builder_options *o, struct backup_bu
     err = tx_begin(b);
     err = err != 0 ? err : schema_tx_clear_alarms(b->tx);
     if (err != 0) {
-        (void)fail(b, err, "cannot change the image", error);
+        (void)fail(b, err, "cannot modify the restored database", error);
         backup_builder_close(b);
         return err;
     }
@@ -326,7 +326,7 @@ int backup_builder_add(struct backup_builder *b, const struct backup_plan_segmen
         return err;
     }
     if (err == ERR_VERSION) {
-        buf_append_cstr(error, "it was made by a newer release of Cairn: take that one");
+        buf_append_cstr(error, "it was written by a newer release of Cairn; use that release");
         return err;
     }
     return err == 0 ? 0 : fail(b, err, "cannot apply its changes", error);
@@ -427,7 +427,7 @@ int backup_builder_finish(struct backup_builder *b, int64_t *out_last, struct bu
         err = err != 0 ? err : committed;
     }
     if (err != 0) {
-        (void)fail(b, err, "cannot finish the database", error);
+        (void)fail(b, err, "cannot finalize the restored database", error);
     }
     backup_builder_close(b);
     return err;

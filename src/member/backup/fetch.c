@@ -99,7 +99,8 @@ static void hint_add(const struct backup_fetch *f, const struct backup_trust *tr
     lenient = *trust;
     lenient.requires_encryption = false;
     if (backup_seal_verify(&lenient, name, rcbuf_slice(f->call.bytes), &seal, NULL) != 0) {
-        buf_printf(error, ". Give its key with %s, or accept it unauthenticated with %s",
+        buf_printf(error,
+                   ". Provide its authentication key with %s, or skip authentication with %s",
                    n->auth_key, n->allow_unauthenticated);
     }
 }
@@ -136,7 +137,7 @@ int backup_fetch_decrypt(struct backup_fetch *f, const char *name, struct buf *e
     if (err != 0) {
         buf_printf(error, "%s/%s: %s", f->store->url, name, buf_cstr(&text));
         if (err == ERR_ACCESS && f->key == NULL) {
-            buf_printf(error, ": give the private key with %s", f->key_setting);
+            buf_printf(error, ": provide the private key with %s", f->key_setting);
         }
     }
     buf_deinit(&text);

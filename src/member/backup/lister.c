@@ -51,7 +51,7 @@ static void on_last_piece(struct backup_read *r)
         r->seal.bytes_before + r->bytes != (uint64_t)base->bytes) {
         r->call.err = ERR_CORRUPT;
         (void)snprintf(r->call.error, sizeof(r->call.error),
-                       "%s: an earlier piece of this base backup has the wrong size", r->name);
+                       "%s: an earlier part of this base backup has the wrong size", r->name);
     }
     if (r->call.err == 0) {
         l->base_seal = r->seal;
@@ -100,7 +100,8 @@ static void on_names(struct objstore_call *c)
     for (size_t i = 0; c->err == 0 && i < c->count; i++) {
         c->err = backup_list_add(&l->list, c->entries[i].name, c->entries[i].bytes);
         if (c->err != 0) {
-            (void)snprintf(c->error, sizeof(c->error), "too many objects in the backup");
+            (void)snprintf(c->error, sizeof(c->error),
+                           "the repository contains too many objects to list");
         }
     }
     if (c->err != 0) {
@@ -114,8 +115,8 @@ static void on_names(struct objstore_call *c)
             list_next_page(l);
             return;
         }
-        (void)snprintf(c->error, sizeof(c->error), "an object with a name that is not ours: %s",
-                       last);
+        (void)snprintf(c->error, sizeof(c->error),
+                       "the repository contains an object with an unrecognized name: %s", last);
         c->err = ERR_MALFORMED;
     }
     if (c->err != 0 || l->is_in_log) {

@@ -25,7 +25,7 @@ static void problem_set(const struct backup_presence_check *a, char problem[OBJS
                         const char *text, const char *message)
 {
     if (text[0] != '\0' && problem[0] == '\0') {
-        log_error(message, LOG_STR("store", a->repo->store->url), LOG_STR("error", text));
+        log_error(message, LOG_STR("repository", a->repo->store->url), LOG_STR("error", text));
     }
     (void)snprintf(problem, OBJSTORE_ERROR_BYTES, "%s", text);
 }
@@ -59,9 +59,10 @@ static void run_end(struct backup_presence_check *a, const char *corruption, boo
     problem_set(a, a->corruption, corruption,
                 "the newest recovery point of the backup cannot be restored");
     problem_set(a, a->rejected, is_corrupt ? "" : r->rejected,
-                "the backup repository holds an invalid object, which restores ignore");
+                "the backup repository contains an invalid object, which restores ignore");
     if (is_corrupt && is_repairable) {
-        log_warn("starting a new base backup; objects of the last days must not be removed",
+        log_warn("starting a new base backup to replace missing or invalid objects; check that "
+                 "nothing else deletes objects from the repository",
                  LOG_I64("revision", r->position.revision));
         backup_uploader_force_base(a->uploader);
     }

@@ -34,9 +34,8 @@ static void results_end(struct backup_presence_check *a)
     a->has_results = true;
     a->is_busy = false;
     if (is_new && a->has_failed) {
-        log_error(
-            "a verification found the backup damaged; run `cairnctl backup check` for details",
-            LOG_STR("store", a->repo->store->url), LOG_I64("revision", r->revision));
+        log_error("backup verification found corruption; run `cairnctl backup check` for details",
+                  LOG_STR("repository", a->repo->store->url), LOG_I64("revision", r->revision));
         /* otherwise a newer base backup already exists */
         if (r->time_s >= a->run.position.base_s) {
             backup_uploader_force_base(a->uploader);
@@ -61,7 +60,8 @@ static void on_result(struct objstore_call *c)
         backup_seal_json_verify(&a->repo->trust, name, rcbuf_slice(c->bytes)).is_accepted) {
         result_accept(a, r);
     } else if (r->time_s > a->last_result_s) {
-        log_warn("a verification result is not authentic and is ignored", LOG_STR("object", name));
+        log_warn("ignoring a backup verification result that failed authentication",
+                 LOG_STR("object", name));
     }
     authenticate_next(a);
 }

@@ -41,7 +41,7 @@ static void finish_failed(struct backup_prune *s, const struct objstore_call *ca
 {
     if (call->err != ERR_ACCESS || !s->was_denied) {
         log_warn("cannot delete expired backups; retrying after the next base backup",
-                 LOG_STR("store", s->repo->store->url), LOG_STR("error", call->error));
+                 LOG_STR("repository", s->repo->store->url), LOG_STR("error", call->error));
     }
     s->was_denied = s->was_denied || call->err == ERR_ACCESS;
     finish(s);
@@ -139,7 +139,7 @@ static void on_piece(struct backup_read *r)
         /* Pieces are uploaded in order.  With the last one there, the listing may be wrong. */
         base->is_rejected = r->call.err != ERR_NOT_FOUND;
     } else if (r->call.err != 0 || (s->requires_encryption && !r->seal.is_encrypted)) {
-        log_warn("a base backup failed verification, so it justifies no deletion",
+        log_warn("a base backup failed verification; older backups are not deleted in its favor",
                  LOG_STR("object", r->name),
                  LOG_STR("error", r->call.err != 0 ? r->call.error : "it is not encrypted"));
         base->is_rejected = true;

@@ -32,9 +32,9 @@ static void finish_round(struct quorum_check *c)
     }
     c->lacks_majority = !backup_quorum_hash_find(c->hashes, c->hash_count, c->member_count, &hash);
     if (c->lacks_majority) {
-        log_warn("no majority of the members says the same of this revision, so there is no proof "
-                 "for the backup yet; they are asked again",
-                 LOG_I64("revision", c->revision), LOG_U64("answers", c->hash_count),
+        log_warn("cannot record a hash for backup verification: the members did not return a "
+                 "majority of equal hashes; retrying",
+                 LOG_I64("revision", c->revision), LOG_U64("responses", c->hash_count),
                  LOG_U64("members", c->member_count));
         c->next_ms = now + QUORUM_CHECK_RETRY_MS;
         return;

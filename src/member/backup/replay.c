@@ -95,7 +95,7 @@ static int segment_load(struct replay *r, const struct backup_segment *segment,
     *out_is_valid = err == 0;
     /* A segment encrypted to another key may precede the base backup. The chain decides. */
     if (is_rejection(err) || (err == ERR_ACCESS && r->f->call.err == 0)) {
-        log_warn("a change log object is rejected", LOG_STR("error", buf_cstr(&text)));
+        log_warn("rejected a change log object", LOG_STR("error", buf_cstr(&text)));
         buf_append_slice(&r->rejected, r->rejected.len == 0 ? buf_slice(&text) : SLICE_NULL);
         err = 0;
     } else {
@@ -172,7 +172,8 @@ static int pieces_join(struct replay *r, struct backup_base_join *j)
             return err;
         }
         if (base.piece > 1 && seal.previous.hash != previous_hash) {
-            return fail_object(r, name, "it does not follow the piece before it", r->error);
+            return fail_object(r, name, "it does not continue the previous part of the base backup",
+                               r->error);
         }
         err = backup_base_join_add(j, rcbuf_slice(r->f->call.bytes), &base);
         if (err == ERR_CORRUPT || err == ERR_MALFORMED) {
@@ -260,11 +261,12 @@ static int state_decide(struct replay *r, struct backup_builder *b,
     *out_applies_state = err == 0 && current < mark.auth_version;
     if (*out_applies_state &&
         segment->time_s - mark.time_s - BACKUP_TIME_PRECISION_S > (int64_t)h->interval_s) {
-        buf_printf(r->error,
-                   "the users and roles of that point are not in the backup: they changed at an "
-                   "unknown time while uploads were interrupted. The nearest recovery points are "
-                   "revision %" PRId64 " and ",
-                   segment->from);
+        buf_printf(
+            r->error,
+            "the users and roles at that point are not in the backup: they changed at an unknown "
+            "time while uploads were interrupted. The nearest recovery points are revision %" PRId64
+            " and ",
+            segment->from);
         backup_point_describe(r->error, segment->to, segment->time_s);
         return ERR_NOT_FOUND;
     }
@@ -388,8 +390,9 @@ static int free_space_check(struct replay *r)
     int err = f->disk_free(dir, &left) == 0 && left < need ? ERR_NO_SPACE : 0;
     if (err != 0) {
         buf_printf(r->error,
-                   "%s has %" PRIu64 " MB free, and this needs at least %" PRIu64 " MB there", dir,
-                   left / MB, need / MB);
+                   "not enough disk space: %s has %" PRIu64 " MB free, but at least %" PRIu64
+                   " MB are needed",
+                   dir, left / MB, need / MB);
     }
     mem_free(dir);
     return err;
@@ -398,8 +401,7 @@ static int free_space_check(struct replay *r)
 /* Excludes `base` from the target and returns ERR_AGAIN. `error` says why it was rejected. */
 static int base_exclude(struct replay *r, const struct backup_base *base, struct buf *error)
 {
-    log_warn("a base backup is rejected; trying the one before it",
-             LOG_STR("error", buf_cstr(error)));
+    log_warn("rejected a base backup; trying the previous one", LOG_STR("error", buf_cstr(error)));
     buf_append_slice(&r->rejected, r->rejected.len == 0 ? buf_slice(error) : SLICE_NULL);
     r->target.before_base = *base;
     return ERR_AGAIN;
@@ -496,8 +498,8 @@ int backup_fetch_point(struct backup_fetch *f, struct backup_timeline timeline,
         return err;
     }
     if (!out->is_chained) {
-        log_warn("this recovery point uses unchained objects of version 0.2.0; their checksums are "
-                 "good, but a removed change of users or roles would go unnoticed");
+        log_warn("this recovery point uses unchained objects written by version 0.2.0; their "
+                 "checksums are valid, but a missing change to users or roles cannot be detected");
     }
     ensure(target.kind != BACKUP_TO_REVISION || out->revision == target.at);
     return 0;

@@ -44,13 +44,15 @@ static void foreign_timeline_log(const struct backup_probe *s, const struct back
     backup_timeline_name(&b->timeline, name);
     backup_time_rfc3339(b->origin.time_s, time);
     if (is_child) {
-        log_error("this cluster was restored elsewhere, and the restored one writes a backup too; "
-                  "if both serve clients, stop one of them; give a drill its own --backup-to",
-                  LOG_STR("store", s->store->url), LOG_STR("life", name), LOG_STR("since", time),
-                  LOG_I64("revision", b->origin.revision));
+        log_error("a cluster restored from this backup writes to the same repository; if both "
+                  "clusters serve clients, stop one. If the restored cluster is a test, give it a "
+                  "different --backup-to",
+                  LOG_STR("repository", s->store->url), LOG_STR("timeline", name),
+                  LOG_STR("since", time), LOG_I64("revision", b->origin.revision));
     } else {
-        log_error("another cluster writes its backup to the same place: give each one of its own",
-                  LOG_STR("store", s->store->url), LOG_STR("life", name));
+        log_error("an unrelated cluster writes to the same backup repository; give each cluster "
+                  "its own --backup-to",
+                  LOG_STR("repository", s->store->url), LOG_STR("timeline", name));
     }
 }
 
@@ -83,11 +85,11 @@ static void finish(struct backup_probe *s, bool is_failing)
 {
     ensure(s->is_busy && !s->timer.is_active);
     if (is_failing && !s->is_failing) {
-        log_error("this member cannot use the backup repository", LOG_STR("store", s->store->url),
-                  LOG_STR("error", s->call.error));
+        log_error("this member cannot use the backup repository",
+                  LOG_STR("repository", s->store->url), LOG_STR("error", s->call.error));
     } else if (s->is_failing && !is_failing) {
         log_info("this member can use the backup repository again",
-                 LOG_STR("store", s->store->url));
+                 LOG_STR("repository", s->store->url));
     }
     memcpy(s->error, s->call.error, sizeof(s->error));
     s->is_failing = is_failing;
@@ -248,7 +250,7 @@ static void repo_id_update(struct backup_probe *s, struct slice about)
         s->swaps++;
         s->swap_ms = env_mono_ms(s->env);
         log_error("the backup repository was replaced or emptied; check the mount or the bucket",
-                  LOG_STR("store", s->store->url));
+                  LOG_STR("repository", s->store->url));
     }
 }
 

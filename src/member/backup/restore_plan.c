@@ -160,8 +160,8 @@ int backup_target_parse(const char *text, struct backup_target *out, struct buf 
         return 0;
     }
     buf_printf(error,
-               "\"%s\" is neither a revision nor a time: write it as 2026-12-19T22:44:03Z, or as "
-               "latest",
+               "\"%s\" is not a valid recovery target: use latest, a revision, or a time such as "
+               "2026-12-19T22:44:03Z",
                text);
     return ERR_INVALID;
 }
@@ -202,7 +202,7 @@ void backup_point_describe(struct buf *out, int64_t revision, int64_t time_s)
 {
     char time[BACKUP_RFC3339_BYTES];
     backup_time_rfc3339(time_s, time);
-    buf_printf(out, "revision %" PRId64 " of %s", revision, time);
+    buf_printf(out, "revision %" PRId64 " (%s)", revision, time);
 }
 
 static void target_describe(struct buf *error, struct backup_target t)

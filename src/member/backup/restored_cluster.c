@@ -115,7 +115,9 @@ static int reserve_at(const struct backup_fetch *f, const struct backup_restored
     int err = backup_restored_init(spec, start, out, error);
     int claim_err = err != 0 ? 0 : claim_for(f, out, claim, &text);
     if (claim_err == ERR_EXISTS) {
-        buf_printf(error, "--start-revision %" PRId64 " was used before: %s. Choose a higher one",
+        buf_printf(error,
+                   "--start-revision %" PRId64
+                   " was used by an earlier restore: %s. Choose a higher value",
                    start, buf_cstr(&text));
         err = claim_err;
     } else if (claim_err != 0) {
@@ -144,7 +146,7 @@ static int reserve_from(const struct backup_fetch *f, const struct backup_restor
     if (claim_err != 0) {
         buf_printf(error,
                    "cannot record the restore in the repository: %s. A later restore could then "
-                   "reuse its revisions and cluster ID. Allow writing, or pass the same "
+                   "reuse its revisions and cluster ID. Grant write access, or pass the same "
                    "--start-revision on every machine: at least %" PRId64
                    ", and above every revision of earlier restores",
                    buf_cstr(&text), out->start_revision);

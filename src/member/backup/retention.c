@@ -47,9 +47,9 @@ int backup_retention_parse(const char *text, struct backup_retention *out, struc
     }
     if (points == 0 || *at != '\0') {
         buf_printf(error,
-                   "--backup-keep=%s does not say what to keep: 7d,30d,12w,12m is every point for "
-                   "7 days, then an "
-                   "image a day for 30 days, a week for 12 weeks, a month for 12 months; or all",
+                   "invalid --backup-retention=%s: use `all` or a policy such as 7d,30d,12w,12m, "
+                   "which keeps every recovery point for 7 days, daily base backups for 30 days, "
+                   "weekly ones for 12 weeks and monthly ones for 12 months",
                    text);
         return ERR_INVALID;
     }

@@ -139,7 +139,7 @@ static bool is_conflicting(const struct backup_timeline_info *timelines, size_t 
     if (was_written_after(other, newest)) {
         buf_printf(error,
                    "timeline %" PRIu32 " was written after timeline %" PRIu32
-                   " began, as in a restore drill",
+                   " began, as happens after a test restore",
                    other->timeline.number, newest->timeline.number);
         return true;
     }
@@ -158,8 +158,9 @@ int backup_timeline_choose(const struct backup_timeline_info *timelines, size_t 
         }
     }
     if (newest == count) {
-        buf_append_cstr(error, number == 0 ? "this repository has no recovery point yet"
-                                           : "that timeline has no recovery point here");
+        buf_append_cstr(error, number == 0
+                                   ? "this repository has no recovery point yet"
+                                   : "that timeline has no recovery point in this repository");
         timelines_describe(timelines, count, error);
         return ERR_NOT_FOUND;
     }

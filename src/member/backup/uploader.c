@@ -138,7 +138,7 @@ static void on_upload_origin(struct objstore_call *c)
     } else if (c->err == 0 || c->err == ERR_NOT_FOUND || c->err == ERR_TOO_LARGE) {
         log_error("the timeline that this cluster was writing is no longer in the backup "
                   "repository; check that the right file system is mounted",
-                  LOG_STR("store", s->options.repo->store->url),
+                  LOG_STR("repository", s->options.repo->store->url),
                   LOG_U64("timeline", s->timeline.number));
         /* Without a base backup it may just have lost a race to create this timeline. */
         s->vanished_id = s->vanished_id != 0 || s->base_s == 0 ? s->vanished_id : s->timeline_id;
@@ -203,9 +203,9 @@ static void gap_record(struct backup_uploader *s)
     s->has_base = false;
     s->stats.gaps++;
     uploader_unpin(s);
-    log_warn("a compaction removed what was not in the backup yet: a new image follows, points "
-             "before it are missing",
-             LOG_I64("revision", s->rev), LOG_I64("compacted", mvcc_history_rev(s->mvcc)));
+    log_warn("compaction removed revisions before they were backed up; the backup has a gap until "
+             "the next base backup, which starts now",
+             LOG_I64("revision", s->rev), LOG_I64("compacted-revision", mvcc_history_rev(s->mvcc)));
 }
 
 static void head_advance(struct backup_uploader *s)

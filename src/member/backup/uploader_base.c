@@ -92,8 +92,8 @@ static void copy_done(struct env_job *job)
         backend_view_unpin(i->view);
         i->view = NULL;
     } else if (s->job_err != 0) {
-        log_warn("no copy of the database can be made for the backup: it is sent from the file "
-                 "itself, which cannot give back its free pages meanwhile",
+        log_warn("cannot create a temporary copy of the database for the base backup; uploading "
+                 "from the live file, which may grow until the upload ends",
                  LOG_STR("path", s->copy_path), LOG_ERR(s->job_err));
         s->must_copy = false;
         copy_drop(s);
@@ -188,9 +188,8 @@ static void base_complete(struct backup_uploader *s)
         s->has_base = true;
         s->point_ms = i->start_ms;
     }
-    log_info("an image of the database is in the backup",
-             LOG_I64("revision", i->writer.name.revision), LOG_U64("compressed-bytes", i->bytes),
-             LOG_U64("pieces", i->writer.name.piece_count),
+    log_info("base backup completed", LOG_I64("revision", i->writer.name.revision),
+             LOG_U64("compressed-bytes", i->bytes), LOG_U64("parts", i->writer.name.piece_count),
              LOG_NS("took", (uploader_now_ms(s) - i->start_ms) * 1000000));
     uploader_base_release(s);
     prune_request(s);
@@ -207,10 +206,11 @@ static void base_abandon(struct backup_uploader *s)
 static void base_time_out(struct backup_uploader *s)
 {
     const struct uploader_base *i = &s->base;
-    log_warn("an image was given up, because it would hold pages of the database for too long; "
-             "another one follows",
-             LOG_STR("store", s->options.repo->store->url), LOG_U64("piece", i->writer.name.piece),
-             LOG_U64("of", i->writer.name.piece_count));
+    log_warn("base backup canceled because it blocked the reuse of database pages for too long; a "
+             "new one will start",
+             LOG_STR("repository", s->options.repo->store->url),
+             LOG_U64("part", i->writer.name.piece),
+             LOG_U64("total-parts", i->writer.name.piece_count));
     base_abandon(s);
 }
 
@@ -223,10 +223,11 @@ void uploader_on_no_space(struct backup_uploader *s)
                                                                        : s->base_backoff_ms;
     s->next_base_ms = uploader_now_ms(s) + s->base_backoff_ms;
     if (i->is_open) {
-        log_warn("the store has no room for another image: what is there of it is removed, the log "
-                 "goes on; make room there, or keep backups for a shorter time (--backup-keep)",
-                 LOG_STR("store", s->options.repo->store->url),
-                 LOG_U64("piece", i->writer.name.piece), LOG_U64("of", i->writer.name.piece_count));
+        log_warn("base backup canceled because the repository is full; change log upload "
+                 "continues. Free space in the repository, or shorten --backup-retention",
+                 LOG_STR("repository", s->options.repo->store->url),
+                 LOG_U64("part", i->writer.name.piece),
+                 LOG_U64("total-parts", i->writer.name.piece_count));
         base_abandon(s);
     }
     prune_request(s);
@@ -327,9 +328,9 @@ static void progress_log(struct backup_uploader *s, uint64_t now)
     struct uploader_base *i = &s->base;
     if (!s->has_base && now - i->progress_log_ms >= UPLOADER_PROGRESS_MS) {
         i->progress_log_ms = now;
-        log_info("an image of the database is on its way into the backup; nothing new can be "
-                 "restored before all of it is there",
-                 LOG_U64("piece", i->writer.name.piece), LOG_U64("of", i->writer.name.piece_count));
+        log_info("uploading base backup; the current state cannot be restored until it completes",
+                 LOG_U64("part", i->writer.name.piece),
+                 LOG_U64("total-parts", i->writer.name.piece_count));
     }
 }
 

@@ -59,21 +59,21 @@ void uploader_failure_set(struct backup_uploader *s, enum uploader_call_kind kin
     struct uploader_failure *f = &s->failures[kind];
     uint64_t now = uploader_now_ms(s);
     bool is_first = f->why[0] == '\0';
-    (void)snprintf(f->why, sizeof(f->why), "%s", why[0] != '\0' ? why : "no reason was given");
+    (void)snprintf(f->why, sizeof(f->why), "%s", why[0] != '\0' ? why : "unknown error");
     f->since_ms = is_first ? now : f->since_ms;
     if (is_first || now - f->logged_ms >= UPLOADER_ERROR_LOG_MS) {
         f->logged_ms = now;
         log_error(kind == UPLOADER_CALL_BASE
                       ? "base backup upload is failing"
                       : "backup upload is failing; recent writes are not backed up",
-                  LOG_STR("store", s->options.repo->store->url), LOG_STR("error", f->why),
-                  LOG_NS("for", (now - f->since_ms) * 1000000), LOG_I64("revision", s->rev));
+                  LOG_STR("repository", s->options.repo->store->url), LOG_STR("error", f->why),
+                  LOG_NS("duration", (now - f->since_ms) * 1000000), LOG_I64("revision", s->rev));
     }
 }
 
 void uploader_read_failed(struct backup_uploader *s, enum uploader_call_kind kind)
 {
-    log_error("the database cannot be read for the backup", LOG_ERR(s->job_err));
+    log_error("cannot read the database for the backup", LOG_ERR(s->job_err));
     uploader_failure_set(s, kind, "the member cannot read its database");
     s->retry_ms = uploader_now_ms(s) + UPLOADER_RETRY_MAX_MS;
 }
@@ -82,8 +82,8 @@ void uploader_failure_clear(struct backup_uploader *s, enum uploader_call_kind k
 {
     if (s->failures[kind].why[0] != '\0') {
         s->failures[kind].why[0] = '\0';
-        log_info(kind == UPLOADER_CALL_BASE ? "base backup upload works again"
-                                            : "backup upload works again",
-                 LOG_STR("store", s->options.repo->store->url));
+        log_info(kind == UPLOADER_CALL_BASE ? "base backup upload recovered"
+                                            : "backup upload recovered",
+                 LOG_STR("repository", s->options.repo->store->url));
     }
 }

@@ -94,8 +94,8 @@ static void on_origin_confirmed(struct objstore_call *c)
         state_set(s, UPLOADER_ACTIVE);
         uploader_known_add(s, s->timeline_id);
         backup_timeline_name(&s->timeline, name);
-        log_info("a backup begins", LOG_STR("store", s->options.repo->store->url),
-                 LOG_STR("life", name));
+        log_info("starting backup on a new timeline",
+                 LOG_STR("repository", s->options.repo->store->url), LOG_STR("timeline", name));
     } else if (has_succeeded) { /* another member created this timeline first */
         s->must_restart = true;
         s->retry_ms = uploader_now_ms(s) + UPLOADER_RETRY_MS;
@@ -167,10 +167,10 @@ static void timeline_begin(struct backup_uploader *s, struct backup_origin origi
 static void root_begin(struct backup_uploader *s)
 {
     if (s->search.catalog.count > 0 && s->options.origin.parent.number == 0) {
-        log_error("the backup repository holds the history of another cluster; this cluster starts "
-                  "an unrelated timeline, and `latest` cannot be restored without choosing one. If "
-                  "this cluster started empty by mistake, stop it and restore the backup",
-                  LOG_STR("store", s->options.repo->store->url));
+        log_error("the backup repository contains the history of another cluster; this cluster "
+                  "starts an unrelated timeline, so a restore must select a timeline. If this "
+                  "cluster started empty by mistake, stop it and restore the backup",
+                  LOG_STR("repository", s->options.repo->store->url));
     }
     timeline_begin(s, s->options.origin);
 }
@@ -199,9 +199,10 @@ static void child_begin(struct backup_uploader *s, const char *reason, bool is_s
                        "timeline %" PRIu32 " was not continued: %s", parent.timeline.number,
                        reason);
         s->timeline_note_ms = uploader_now_ms(s);
-        log_warn("the backup starts a new timeline; earlier recovery points stay in its parent",
-                 LOG_STR("reason", s->timeline_note), LOG_I64("backup-revision", parent.revision),
-                 LOG_I64("revision", mvcc_rev(s->mvcc)));
+        log_warn(
+            "cannot continue the previous backup timeline; its recovery points remain available",
+            LOG_STR("reason", s->timeline_note), LOG_I64("backup-revision", parent.revision),
+            LOG_I64("revision", mvcc_rev(s->mvcc)));
     }
     origin.parent_id = parent.id;
     origin.parent_end_revision = parent.revision;
@@ -524,7 +525,7 @@ static void timeline_continue(struct backup_uploader *s)
     uploader_known_add(s, e->id);
     uploader_search_reset(s);
     state_set(s, UPLOADER_ACTIVE);
-    log_info("the backup goes on", LOG_STR("store", s->options.repo->store->url),
+    log_info("resuming backup", LOG_STR("repository", s->options.repo->store->url),
              LOG_I64("revision", s->rev));
 }
 

@@ -167,7 +167,7 @@ static void on_problem(void *arg, const char *text)
 {
     struct buf *error = arg;
     if (error->len == 0) {
-        buf_printf(error, "the database that was built is damaged: %s", text);
+        buf_printf(error, "the restored database is corrupt: %s", text);
     }
 }
 
@@ -187,8 +187,8 @@ static int file_compare(struct verifier *c, struct bolt_tx *tx)
     }
     if (err == 0 && actual.hash != p->hash) {
         buf_printf(c->error,
-                   "revision %" PRId64 " out of the backup has the hash %" PRIu32
-                   ", and a majority of the members had %" PRIu32,
+                   "hash mismatch at revision %" PRId64 ": the backup has %" PRIu32
+                   ", but a majority of the members had %" PRIu32,
                    p->revision, actual.hash, p->hash);
         err = ERR_CORRUPT;
     }
@@ -201,15 +201,14 @@ static int file_check(struct verifier *c)
     struct bolt_tx *tx;
     int err = bolt_open_readonly(c->f->disk, c->path, &cause, &tx);
     if (err != 0) {
-        buf_printf(c->error, "cannot open the database that was built: %s",
-                   error_cstr(&cause, err));
+        buf_printf(c->error, "cannot open the restored database: %s", error_cstr(&cause, err));
         buf_deinit(&cause);
         return err;
     }
     err = file_compare(c, tx);
     bolt_close_readonly(tx);
     if (err != 0 && c->error->len == 0) {
-        buf_printf(c->error, "cannot read the database that was built: %s", err_text(err));
+        buf_printf(c->error, "cannot read the restored database: %s", err_text(err));
     }
     return err;
 }
@@ -239,9 +238,10 @@ static void incomplete_describe(const struct backup_list *l, struct buf *error)
     const struct backup_base *last = l->base_count == 0 ? NULL : &l->bases[l->base_count - 1].name;
     if (last != NULL && last->piece < last->piece_count) {
         buf_printf(error,
-                   "the newest image, of revision %" PRId64 ", has %" PRIu32 " of %" PRIu32
-                   " pieces: a member is writing it, or somebody removed the others; then members "
-                   "that back up begin another one within ten minutes",
+                   "the newest base backup (revision %" PRId64 ") is incomplete: it has %" PRIu32
+                   " of %" PRIu32
+                   " parts. Either the upload is in progress or parts were deleted; in that case a "
+                   "running cluster starts a new base backup within 10 minutes",
                    last->revision, last->piece, last->piece_count);
     }
 }
@@ -267,8 +267,8 @@ static int plan_find(struct verifier *c, const struct backup_target *t, struct b
         buf_clear(c->error);
         buf_append_cstr(c->error, incomplete.len > 0
                                       ? buf_cstr(&incomplete)
-                                      : "there is nothing to compare with yet: members write "
-                                        "a proof behind each new image");
+                                      : "the backup has no hash to compare with yet; the members "
+                                        "record one after each base backup. Try again later");
         err = ERR_END;
     } else if (is_first) {
         c->out->revision = p->revision;
@@ -303,7 +303,8 @@ static int base_verify(struct verifier *c, struct backup_target *t)
     if (t->before_base.revision != 0 && c->out->quorum_hash.revision == 0 &&
         (is_corruption(err) || err == ERR_ACCESS)) {
         buf_clear(c->error);
-        buf_append_cstr(c->error, "the newest base backup has no hash to compare with yet");
+        buf_append_cstr(c->error,
+                        "the newest base backup has no hash to compare with yet. Try again later");
         err = ERR_END;
     }
     if (err == ERR_AGAIN || err == ERR_RPC_COMPACTED) {

@@ -53,7 +53,7 @@ int restore_members_read(struct env_disk *disk, const char *file, struct buf *ou
     err = members_text(tx, out);
     bolt_close_readonly(tx);
     if (err != 0 || out->len == 0) {
-        buf_append_cstr(error, "the backup does not say who was in the cluster");
+        buf_append_cstr(error, "the backup does not contain the cluster's member list");
         return ERR_INVALID;
     }
     return 0;
@@ -76,7 +76,7 @@ static int exclude_members(const struct initial_cluster *ic, const char *exclude
     strv_split(&names, excluded, ',');
     for (size_t i = 0; excluded[0] != '\0' && i < names.count; i++) {
         if (initial_cluster_find(ic, names.items[i]) == NULL) {
-            buf_printf(error, "no member is called \"%s\"; the members are ", names.items[i]);
+            buf_printf(error, "no member is named \"%s\"; the members are ", names.items[i]);
             initial_cluster_format(error, ic);
             err = ERR_INVALID;
             break;
@@ -178,7 +178,7 @@ int restore_new_cluster_init(struct slice members, const char *point, const char
     int err = initial_cluster_parse(buf_cstr(&out->members), &ic, error);
     const struct initial_member *own = err == 0 ? initial_cluster_find(&ic, name) : NULL;
     if (err == 0 && own == NULL) {
-        buf_printf(error, "no member is called %s; the members are %s", name,
+        buf_printf(error, "no member is named %s; the members are %s", name,
                    buf_cstr(&out->members));
         err = ERR_INVALID;
     }

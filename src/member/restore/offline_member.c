@@ -47,13 +47,16 @@ static int check_data_dir(struct dir_reader *r)
     }
     if (err != 0) {
         char *inner = env_path_join(dir, "snap/db");
-        buf_printf(r->error, "%s is no data directory of a member: there is no %s%s", dir,
-                   r->db_path, env_exists(disk, inner) ? "; give the directory above it" : "");
+        buf_printf(r->error, "%s is not a member's data directory: %s does not exist%s", dir,
+                   r->db_path, env_exists(disk, inner) ? "; use the parent directory" : "");
         mem_free(inner);
         return ERR_INVALID;
     }
     if (snap_is_placeholder(disk, r->db_path)) {
-        buf_printf(r->error, "a `snapshot restore` into %s has not come to its end", dir);
+        buf_printf(r->error,
+                   "a `snapshot restore` into %s did not finish. Remove the directory's contents "
+                   "and restore again",
+                   dir);
         return ERR_INVALID;
     }
     return 0;
@@ -67,7 +70,8 @@ static int db_open_readonly(struct dir_reader *r, const char *path, struct bolt_
     struct env_disk *disk = r->dirs->disk;
     int err = bolt_open_readonly(disk, path, &cause, out);
     if (err == ERR_LOCKED) {
-        buf_printf(r->error, "a member runs on %s: stop it first", r->dirs->data_dir);
+        buf_printf(r->error, "%s is in use by a running member. Stop the member first",
+                   r->dirs->data_dir);
     } else if (err != 0) {
         buf_printf(r->error, "cannot read the database %s: %s", path, error_cstr(&cause, err));
     }
@@ -115,7 +119,7 @@ static int read_received_snapshot(struct dir_reader *r)
 
 static int report_wal_error(struct dir_reader *r, int err, const char *text)
 {
-    buf_printf(r->error, "cannot read the log in %s: %s", r->wal_dir,
+    buf_printf(r->error, "cannot read the WAL in %s: %s", r->wal_dir,
                text[0] != '\0' ? text : err_text(err));
     return err;
 }
@@ -125,11 +129,10 @@ static int snapshot_find(struct dir_reader *r)
     struct buf cause = BUF_INIT;
     const struct wal_options o = {.disk = r->dirs->disk, .dir = r->wal_dir, .error = &cause};
     if (!wal_exists(o.disk, o.dir)) {
-        buf_printf(
-            r->error,
-            "there is no log in %s: name its directory by --wal-dir; if it is lost, what the "
-            "database holds by itself can be had by `snapshot restore --skip-hash-check %s`",
-            r->wal_dir, r->db_path);
+        buf_printf(r->error,
+                   "no WAL found in %s. Set --wal-dir to its directory. If the WAL is lost, "
+                   "restore the database alone with `snapshot restore --skip-hash-check %s`",
+                   r->wal_dir, r->db_path);
         return ERR_NOT_FOUND;
     }
     int err = wal_newest_snapshot(&o, &r->snap);
@@ -176,7 +179,7 @@ static int read_wal(struct dir_reader *r)
         err = report_wal_error(r, err, buf_cstr(&cause));
         buf_deinit(&cause);
     } else if (!c.has_metadata) {
-        err = report_wal_error(r, ERR_CORRUPT, "it does not say whose it is");
+        err = report_wal_error(r, ERR_CORRUPT, "it contains no member ID");
     } else {
         (void)wal_contents_drop_stale(&c, r->snap.term);
         summarize_wal(r->out, &c, &r->snap);
@@ -219,8 +222,8 @@ static int read_all(struct dir_reader *r)
     }
     if (err == 0 && s->last.index < s->index) {
         buf_printf(r->error,
-                   "the database holds entry %" PRIu64 ", but the log in %s ends at %" PRIu64
-                   ": files of the log are missing",
+                   "the database has applied entry %" PRIu64
+                   ", but the WAL in %s ends at entry %" PRIu64 ": WAL files are missing",
                    s->index, r->wal_dir, s->last.index);
         err = ERR_CORRUPT;
     }

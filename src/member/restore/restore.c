@@ -329,7 +329,7 @@ static int write_db(struct restore *r)
             buf_deinit(&cause);
         }
     } else {
-        err = fail_err(r, err, "cannot change the database");
+        err = fail_err(r, err, "cannot modify the database");
     }
     bolt_db_close(db);
     return err;
@@ -375,7 +375,7 @@ static int write_wal(struct restore *r)
     }
     member_bootstrap_deinit(&b);
     if (err != 0) {
-        buf_printf(r->error, "cannot write the log: %s", error_cstr(&cause, err));
+        buf_printf(r->error, "cannot write the WAL: %s", error_cstr(&cause, err));
         buf_deinit(&cause);
     }
     return err;

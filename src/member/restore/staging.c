@@ -79,8 +79,9 @@ static int check_entry_name(void *arg, const char *name)
             return 0;
         }
     }
-    buf_printf(error, "%s is in %s, where a restore keeps its files: move it away", name,
-               RESTORE_STAGING_DIR);
+    buf_printf(error,
+               "unexpected file %s in %s, the staging directory for restores. Move it elsewhere",
+               name, RESTORE_STAGING_DIR);
     return ERR_EXISTS;
 }
 
@@ -122,8 +123,9 @@ static int remove_empty_member_dir(const struct restore_staging *b, const char *
     if (err == 0 || err == ERR_NOT_FOUND) {
         return 0;
     }
-    err = fail(b, error, err, "put a restored member in place of", member);
-    buf_append_cstr(error, "; if a volume is mounted there: cairnutl backup restore, by hand");
+    err = fail(b, error, err, "replace the directory", member);
+    buf_append_cstr(error,
+                    "; if it is a mount point, restore manually with `cairnutl backup restore`");
     return err;
 }
 
@@ -138,7 +140,7 @@ int restore_staging_begin(const struct restore_staging *b, char **out_file, stru
     err = remove_empty_member_dir(b, p.member, error); /* fail before gigabytes are downloaded */
     if (err == 0) {
         err = env_mkdir_all(b->disk, p.top, DIR_MODE);
-        err = err == 0 ? 0 : fail(b, error, err, "make", p.top);
+        err = err == 0 ? 0 : fail(b, error, err, "create", p.top);
     }
     *out_file = err == 0 ? mem_strdup(p.point) : NULL;
     paths_deinit(&p);
@@ -235,7 +237,7 @@ static int wal_move(const struct restore_staging *b, const struct paths *p, stru
     err = err == 0 ? env_sync_parent(b->disk, b->wal_dir) : err;
     err = err == 0 ? env_remove_all(b->disk, p->new_wal) : err;
     err = err == 0 ? b->disk->ops->sync_dir(b->disk, p->new_member) : err;
-    return err == 0 ? 0 : fail(b, error, err, "write the log to", b->wal_dir);
+    return err == 0 ? 0 : fail(b, error, err, "write the WAL to", b->wal_dir);
 }
 
 int restore_staging_install(const struct restore_staging *b, struct buf *error)
@@ -249,7 +251,7 @@ int restore_staging_install(const struct restore_staging *b, struct buf *error)
         err = disk->ops->rename(disk, p.new_member, p.member);
         err = err == 0 ? disk->ops->sync_dir(disk, p.staged) : err;
         err = err == 0 ? env_sync_parent(disk, p.member) : err;
-        err = err == 0 ? 0 : fail(b, error, err, "put the restored member in its place", p.member);
+        err = err == 0 ? 0 : fail(b, error, err, "move the restored data to", p.member);
     }
     paths_deinit(&p);
     return err == 0 ? restore_staging_clear(b, error) : err;

@@ -184,9 +184,10 @@ int restore_target_dir_check(struct restore_target_dir *p, struct buf *error)
         gocompat_quote(error, slice_cstr(p->data_dir));
         buf_append_cstr(error, " not empty or could not be read");
         if (snap_is_placeholder(p->disk, p->db_path)) {
-            buf_append_cstr(error, ": a restore into it has not come to its end; if none is "
-                                   "running any more, remove what is in it and in the wal-dir, "
-                                   "and restore again");
+            buf_append_cstr(
+                error,
+                ": an earlier restore into it did not finish. If no restore is running, remove the "
+                "contents of the data directory and the WAL directory, then restore again");
         }
         return ERR_NOT_EMPTY;
     }

@@ -66,8 +66,8 @@ static void on_timeout(struct objstore_pending *p)
     struct file_store *s = j->store;
     struct objstore_call *c = objstore_pending_detach(p);
     (void)objstore_result_fail(c, ERR_NET,
-                               "%s: the share does not answer; look at its server and its mount "
-                               "(everything but backups goes on)",
+                               "%s: the file system does not respond; check the file server and "
+                               "the mount (only backups are affected)",
                                s->url);
     if (j->run == NULL) {
         job_free(j);
@@ -194,8 +194,8 @@ int objstore_file_open(struct env *env, const char *path, struct objstore **out,
     }
     if (path[0] != '/' || len == 0 || strpbrk(path, "?#%") != NULL) {
         buf_printf(error,
-                   "\"file://%s\" names no folder: it is file:// and an absolute path without "
-                   "'?', '#' or '%%', as in file:///mnt/backups/prod",
+                   "invalid repository URL \"file://%s\": use file:// followed by an absolute path "
+                   "without '?', '#' or '%%', such as file:///mnt/backups/prod",
                    path);
         return ERR_INVALID;
     }

@@ -118,7 +118,7 @@ static int entry_stat(struct directory *f, struct entry *e)
     e->exists = err == 0;
     /* ERR_INVALID: a symbolic link loop */
     bool is_gone = err == ERR_NOT_FOUND || err == ERR_INVALID;
-    return err == 0 || is_gone ? 0 : file_task_fail(f->task, err, "look at", e->name);
+    return err == 0 || is_gone ? 0 : file_task_fail(f->task, err, "stat", e->name);
 }
 
 static int item_visit(struct directory *f, const struct item *i)

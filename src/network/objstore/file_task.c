@@ -19,27 +19,27 @@ struct advice {
 };
 
 static const struct advice advice_table[] = {
-    {ERR_NO_SPACE, ERR_NO_SPACE, "make room there, or keep backups for a shorter time"},
+    {ERR_NO_SPACE, ERR_NO_SPACE, "free space in the repository, or shorten --backup-retention"},
     {ERR_ACCESS, ERR_ACCESS,
      "this user needs read and write access (under systemd, add the directory to ReadWritePaths=); "
      "members with different uids need a common group that owns the directory, with mode 2770"},
-    {ERR_NET, ERR_NET, "look at the share's server, then mount it again"},
-    {ERR_TIMED_OUT, ERR_NET, "look at the share's server"},
-    {ERR_REFUSED, ERR_NET, "look at the share's server"},
-    {ERR_CLOSED, ERR_NET, "look at the share's server"},
+    {ERR_NET, ERR_NET, "check the file server, then mount the file system again"},
+    {ERR_TIMED_OUT, ERR_NET, "check the file server"},
+    {ERR_REFUSED, ERR_NET, "check the file server"},
+    {ERR_CLOSED, ERR_NET, "check the file server"},
 };
 
 int file_task_fail(struct file_task *t, int err, const char *action, const char *name)
 {
     struct env_disk *disk = t->env->disk;
-    struct advice a = {err, ERR_IO, "look at the share, its mount and the kernel's log"};
+    struct advice a = {err, ERR_IO, "check the file system, its mount and the kernel log"};
     for (size_t i = 0; i < ARRAY_LEN(advice_table); i++) {
         a = advice_table[i].disk_err == err ? advice_table[i] : a;
     }
     struct buf cause = BUF_INIT;
     env_disk_error(disk, &cause);
     err = objstore_result_fail(&t->result, a.err, "%s: cannot %s %s: %s; %s", t->url, action,
-                               name[0] == '\0' ? "the folder" : name, buf_cstr(&cause), a.text);
+                               name[0] == '\0' ? "the directory" : name, buf_cstr(&cause), a.text);
     buf_deinit(&cause);
     return err;
 }
@@ -49,11 +49,10 @@ int file_task_root_check(struct file_task *t)
     struct env_stat st;
     int err = t->env->disk->ops->stat(t->env->disk, t->root, &st);
     if (err == ERR_NOT_FOUND || (err == 0 && !st.is_dir)) {
-        return objstore_result_fail(
-            &t->result, ERR_NET,
-            "%s: there is no folder %s: mount the share, or make the folder "
-            "if it is to be new",
-            t->url, t->root);
+        return objstore_result_fail(&t->result, ERR_NET,
+                                    "%s: directory %s does not exist; mount the file system, or "
+                                    "create the directory for a new repository",
+                                    t->url, t->root);
     }
     return err == 0 ? 0 : file_task_fail(t, err, "open", "");
 }
@@ -132,8 +131,9 @@ static int dirs_create(struct file_task *t)
                 t, buf_cstr(&path)); /* first, so that the next level inherits the group */
             err = env_sync_parent_of_copy(disk, buf_cstr(&path));
         }
-        err = err == 0 || err == ERR_EXISTS ? 0
-                                            : file_task_fail(t, err, "make the folder of", t->name);
+        err = err == 0 || err == ERR_EXISTS
+                  ? 0
+                  : file_task_fail(t, err, "create the directory for", t->name);
     }
     buf_deinit(&path);
     return err;
@@ -193,7 +193,7 @@ static int put_as(struct file_task *t, const char *tmp, const char *path)
         err = file_publish(t, tmp, path);
     }
     if (err == ERR_EXISTS) {
-        (void)objstore_result_fail(&t->result, err, "%s: %s is there already", t->url, t->name);
+        (void)objstore_result_fail(&t->result, err, "%s: %s already exists", t->url, t->name);
     } else if (err != 0) {
         err = file_task_fail(t, err, "write", t->name);
     }
@@ -213,7 +213,7 @@ static void put_existing(struct file_task *t, const char *tmp, const char *path,
     } else if (err != 0) {
         (void)file_task_fail(t, err, "write", t->name);
     } else {
-        (void)objstore_result_fail(&t->result, ERR_EXISTS, "%s: %s is there already", t->url,
+        (void)objstore_result_fail(&t->result, ERR_EXISTS, "%s: %s already exists", t->url,
                                    t->name);
     }
     (void)disk->ops->unlink(disk, tmp);
@@ -250,14 +250,15 @@ static int file_read(struct file_task *t, struct env_file *f)
     }
     if (size > LIMIT_OBJECT_BYTES) {
         return objstore_result_fail(&t->result, ERR_TOO_LARGE,
-                                    "%s: %s has %" PRIu64 " bytes, none of ours has more than %u",
+                                    "%s: %s has %" PRIu64
+                                    " bytes, which exceeds the object size limit of %u",
                                     t->url, t->name, size, LIMIT_OBJECT_BYTES);
     }
     struct rcbuf *bytes = rcbuf_try_create((size_t)size);
     if (bytes == NULL) {
         return objstore_result_fail(&t->result, ERR_IO,
-                                    "%s: no memory for the %" PRIu64 " bytes of %s", t->url, size,
-                                    t->name);
+                                    "%s: cannot allocate %" PRIu64 " bytes to read %s", t->url,
+                                    size, t->name);
     }
     err = f->ops->read_at(f, bytes->data, (size_t)size, 0, &bytes->len);
     if (err != 0) {
@@ -281,7 +282,7 @@ void file_task_get(struct file_task *t)
     } else if (err != ERR_NOT_FOUND) {
         (void)file_task_fail(t, err, "read", t->name);
     } else if (file_task_root_check(t) == 0) {
-        (void)objstore_result_fail(&t->result, ERR_NOT_FOUND, "%s: there is no %s", t->url,
+        (void)objstore_result_fail(&t->result, ERR_NOT_FOUND, "%s: %s does not exist", t->url,
                                    t->name);
     }
     buf_deinit(&path);

@@ -175,7 +175,7 @@ int objstore_open(const struct objstore_options *o, struct objstore **out, struc
         return objstore_s3_open(o, out, error);
     }
     /* Do not repeat the URL, which may contain a password. */
-    buf_append_cstr(error, "the URL of a store begins with file:// or s3://");
+    buf_append_cstr(error, "a repository URL must begin with file:// or s3://");
     return ERR_INVALID;
 }
 

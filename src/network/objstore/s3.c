@@ -87,11 +87,10 @@ static void on_timeout(struct objstore_pending *p)
 {
     struct s3_store *s = container_of(p, struct s3_call, pending)->store;
     struct objstore_call *c = call_abandon(p);
-    (void)objstore_result_fail(
-        c, ERR_NET,
-        "%s: no answer from %s in time; look at the way there (everything but "
-        "backups goes on)",
-        s->base.url, buf_cstr(&s->route));
+    (void)objstore_result_fail(c, ERR_NET,
+                               "%s: the request to %s timed out; check the network and the "
+                               "endpoint (only backups are affected)",
+                               s->base.url, buf_cstr(&s->route));
     c->on_done(c);
 }
 
@@ -147,7 +146,7 @@ static void put_mode_adopt(struct s3_store *s, const struct s3_call *call)
                      ? "the S3 server rejects If-None-Match; each upload now checks first that its "
                        "name is free, which does not protect against a simultaneous writer"
                      : "the S3 server rejects x-amz-checksum-sha256; uploads continue without it",
-                 LOG_STR("store", s->base.url));
+                 LOG_STR("repository", s->base.url));
     }
     if (call->was_unsupported) {
         s->put_mode_until_ms = env_mono_ms(s->env) + S3_PUT_FALLBACK_MS;
@@ -164,7 +163,7 @@ static bool process_list_page(struct s3_call *call)
     struct slice xml = call->http.response == NULL ? SLICE_NULL : rcbuf_slice(call->http.response);
     if (s3_xml_parse_list(xml, &call->page, &call->result) != 0) {
         (void)objstore_result_fail(&call->result, ERR_IO,
-                                   "%s: %s answers, but not as S3 does; is the endpoint right?",
+                                   "%s: %s did not return a valid S3 response; check the endpoint",
                                    call->store->base.url, call->store->endpoint.addr);
         return true;
     }
@@ -184,7 +183,7 @@ static void on_response(struct objstore_http_request *req, int err)
         s3_fail_unreachable(call, err);
     } else if (req->status / 100 == 2) {
         if (call->is_checking_existence) {
-            (void)objstore_result_fail(&call->result, ERR_EXISTS, "%s: %s is there already",
+            (void)objstore_result_fail(&call->result, ERR_EXISTS, "%s: %s already exists",
                                        call->store->base.url, call->name);
         } else if (call->op == S3_PUT) {
             put_mode_adopt(call->store, call);
@@ -237,8 +236,8 @@ static void on_credentials(struct s3_credential_waiter *w, const struct s3_crede
         return;
     }
     (void)objstore_result_fail(&call->result, ERR_ACCESS,
-                               "%s: there are no credentials: no file and no AWS_ACCESS_KEY_ID is "
-                               "set, and who gives them out here does not: %s",
+                               "%s: no credentials found: neither a credentials file nor "
+                               "AWS_ACCESS_KEY_ID is set, and the credential provider failed: %s",
                                call->store->base.url, error);
     call_end(call);
 }

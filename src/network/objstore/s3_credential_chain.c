@@ -73,8 +73,8 @@ static int file_read(const struct s3_credential_chain *chain, const char *file, 
         struct buf cause = BUF_INIT;
         env_disk_error(disk, &cause);
         err = objstore_result_fail(result, ERR_ACCESS,
-                                   "%s: cannot read the credentials in %s: %s; the user of "
-                                   "this process must be able to",
+                                   "%s: cannot read the credentials in %s: %s; check that the file "
+                                   "exists and that this user can read it",
                                    chain->url, file, buf_cstr(&cause));
         buf_deinit(&cause);
     }
@@ -108,8 +108,8 @@ int s3_credential_chain_read(const struct s3_credential_chain *chain, struct s3_
     }
     if (chain->provider == NULL) {
         return objstore_result_fail(result, ERR_ACCESS,
-                                    "%s: there are no credentials: name a file with them, or set "
-                                    "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+                                    "%s: no credentials found: set CAIRN_BACKUP_CREDENTIALS_FILE, "
+                                    "or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
                                     chain->url);
     }
     const char *file = s3_credential_provider_token_file(chain->provider);

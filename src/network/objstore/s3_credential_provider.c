@@ -149,7 +149,8 @@ static void notify_waiters(struct s3_credential_provider *p, const char *error)
         struct s3_credential_waiter *w =
             LIST_ENTRY(list_first(&waiters), struct s3_credential_waiter, node);
         list_remove(&w->node);
-        w->on_credentials(w, credentials, error == NULL ? "they have ended already" : error);
+        w->on_credentials(w, credentials,
+                          error == NULL ? "the credentials have already expired" : error);
     }
 }
 
@@ -174,7 +175,7 @@ static void on_timeout(struct env_timer *t)
         request_role(p);
         return;
     }
-    (void)snprintf(error, sizeof(error), "no answer from %s", p->host);
+    (void)snprintf(error, sizeof(error), "no response from %s", p->host);
     notify_waiters(p, error);
 }
 
@@ -245,7 +246,7 @@ static void process_credentials(struct s3_credential_provider *p, struct slice t
 {
     int err = p->kind == KIND_WEB_IDENTITY ? s3_credentials_parse_xml(text, &p->credentials)
                                            : s3_credentials_parse_json(text, &p->credentials);
-    notify_waiters(p, err == 0 ? NULL : "the answer has no credentials in it");
+    notify_waiters(p, err == 0 ? NULL : "the response contains no credentials");
 }
 
 static void on_end(struct objstore_http_request *req, int err)
@@ -259,12 +260,12 @@ static void on_end(struct objstore_http_request *req, int err)
     } else if (err != 0 || req->status != 200) {
         struct s3_error e;
         s3_xml_parse_error(text, &e);
-        (void)snprintf(error, sizeof(error), "%s says %d %s", p->host, req->status, e.code);
+        (void)snprintf(error, sizeof(error), "%s returned %d %s", p->host, req->status, e.code);
         notify_waiters(p, err != 0 ? err_text(err) : error);
     } else if (p->step == STEP_CREDENTIALS) {
         process_credentials(p, text);
     } else if (!is_printable(text)) {
-        notify_waiters(p, "this machine has no role");
+        notify_waiters(p, "this machine has no IAM role");
     } else if (p->step == STEP_TOKEN) {
         buf_clear(&p->token);
         buf_append_slice(&p->token, text);
@@ -297,7 +298,7 @@ void s3_credential_provider_get(struct s3_credential_provider *p, struct slice i
         p->token.len--;
     }
     if (p->token.len > 0 && !is_printable(buf_slice(&p->token))) {
-        notify_waiters(p, "the token is not one line of plain text");
+        notify_waiters(p, "the token is not a single line of printable text");
     } else if (p->kind == KIND_WEB_IDENTITY) {
         p->step = STEP_CREDENTIALS;
         send_sts_request(p);

@@ -87,10 +87,9 @@ static int parameters_read(struct slice query, struct parameters *out, struct bu
                            : slice_equal_cstr(name, "sse-kms-key-id") ? &out->sse_key_id
                                                                       : NULL;
         if (to == NULL) {
-            buf_printf(
-                error,
-                "an s3:// URL has the parameters region, endpoint, style, sse and sse-kms-key-id; "
-                "credentials belong into a file or into AWS_* variables");
+            buf_printf(error,
+                       "an s3:// URL accepts only the parameters region, endpoint, style, sse and "
+                       "sse-kms-key-id; put credentials in a file or in AWS_* variables");
             return ERR_INVALID;
         }
         *to = value;
@@ -196,8 +195,8 @@ int s3_endpoint_resolve(const char *url, const struct s3_endpoint_defaults *defa
     struct parameters given = {.region = SLICE_NULL};
     struct slice query = slice_cstr(url), base = cut(&query, '?');
     if (memchr(url, '@', strlen(url)) != NULL) {
-        buf_printf(error, "a URL of a store has no user and no password: credentials belong into a "
-                          "file or into AWS_* variables");
+        buf_printf(error, "a repository URL must not contain a user or password; put credentials "
+                          "in a file or in AWS_* variables");
         return ERR_INVALID;
     }
     int err = parameters_read(query, &given, error);
@@ -211,28 +210,29 @@ int s3_endpoint_resolve(const char *url, const struct s3_endpoint_defaults *defa
     given.style = or_default(given.style, given.endpoint.len == 0 ? defaults->style : NULL);
     given.endpoint = or_default(given.endpoint, defaults->endpoint);
     if (!encryption_fill(&p, &given)) {
-        return reject(
-            &p, error,
-            "sse is AES256, aws:kms or aws:kms:dsse; sse-kms-key-id needs one of the last two");
+        return reject(&p, error,
+                      "sse must be AES256, aws:kms or aws:kms:dsse; sse-kms-key-id requires one of "
+                      "the last two");
     }
     if (bucket.len < 3 || bucket.len > BUCKET_BYTES_MAX || !has_only(bucket, "-._") ||
         bucket.data[0] == '.') {
-        return reject(&p, error, "that is no name of a bucket; it is s3://bucket/prefix");
+        return reject(&p, error, "invalid bucket name; use s3://bucket/prefix");
     }
     if (!prefix_fill(&p, prefix)) {
-        return reject(&p, error, "a prefix has only letters, digits, '-', '_', '.' and '/'");
+        return reject(&p, error,
+                      "the prefix may contain only letters, digits, '-', '_', '.' and '/'");
     }
     if (p.region[0] == '\0' || !has_only(slice_cstr(p.region), "-")) {
-        return reject(&p, error, "a region is a name as eu-central-1");
+        return reject(&p, error, "invalid region; use a name such as eu-central-1");
     }
     if (given.style.len > 0 && !slice_equal_cstr(given.style, "virtual") &&
         !slice_equal_cstr(given.style, "path")) {
-        return reject(&p, error, "the style is path or virtual");
+        return reject(&p, error, "style must be path or virtual");
     }
     if (given.endpoint.len == 0) {
         amazon_fill(&p, given.style);
     } else if (!endpoint_fill(&p, &given)) {
-        return reject(&p, error, "an endpoint is https://host:port, without a path");
+        return reject(&p, error, "endpoint must have the form https://host:port, without a path");
     }
     location_fill(&p, &given);
     *out = p;

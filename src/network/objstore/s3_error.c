@@ -13,43 +13,46 @@ struct error_rule {
 
 /* The first matching rule applies. */
 static const struct error_rule error_rules[] = {
-    {0, "NoSuchBucket", ERR_NET, "make the bucket, or correct its name"},
-    {0, "NoSuchKey", ERR_NOT_FOUND, "it was never there, or somebody has removed it"},
-    {0, "InvalidAccessKeyId", ERR_ACCESS, "this key is not known there: renew the credentials"},
-    {0, "SignatureDoesNotMatch", ERR_ACCESS,
-     "the secret does not belong to the key, or the region is another"},
+    {0, "NoSuchBucket", ERR_NET, "create the bucket, or correct its name"},
+    {0, "NoSuchKey", ERR_NOT_FOUND, "the object was deleted or never existed"},
+    {0, "InvalidAccessKeyId", ERR_ACCESS,
+     "the server does not know this access key; check the credentials"},
+    {0, "SignatureDoesNotMatch", ERR_ACCESS, "check the secret access key and the region"},
     {0, "ExpiredToken", ERR_ACCESS, "renew the credentials"},
     {0, "InvalidToken", ERR_ACCESS, "renew the credentials"},
-    {0, "RequestTimeTooSkewed", ERR_ACCESS, "set the clock of this machine"},
+    {0, "RequestTimeTooSkewed", ERR_ACCESS, "synchronize this machine's clock"},
     {0, "AccessDenied", ERR_ACCESS, NULL}, /* uses permission_advice */
-    {0, "QuotaExceeded", ERR_NO_SPACE, "make room there, or keep backups for a shorter time"},
-    {0, "XMinioStorageFull", ERR_NO_SPACE, "make room there, or keep backups for a shorter time"},
-    {507, NULL, ERR_NO_SPACE, "make room there, or keep backups for a shorter time"},
-    {412, NULL, ERR_EXISTS, "it was left as it is"},
+    {0, "QuotaExceeded", ERR_NO_SPACE,
+     "free space in the repository, or shorten --backup-retention"},
+    {0, "XMinioStorageFull", ERR_NO_SPACE,
+     "free space in the repository, or shorten --backup-retention"},
+    {507, NULL, ERR_NO_SPACE, "free space in the repository, or shorten --backup-retention"},
+    {412, NULL, ERR_EXISTS, "the existing object was not overwritten"},
     {413, NULL, ERR_IO,
      "a proxy or the server limits the request body size; allow 64 MiB (nginx: "
      "client_max_body_size)"},
-    {407, NULL, ERR_ACCESS, "the proxy wants credentials: put them into HTTP_PROXY"},
+    {407, NULL, ERR_ACCESS, "the proxy requires credentials; add them to HTTP_PROXY"},
     {501, NULL, ERR_IO, "the server does not support this request; check sse= in the URL"},
-    {409, NULL, ERR_NET, "something else happens to the same name; it will be tried again"},
-    {404, NULL, ERR_NET, "there is no S3 at this address: look at the endpoint"},
+    {409, NULL, ERR_NET, "a concurrent request conflicts with this one; it will be retried"},
+    {404, NULL, ERR_NET, "no S3 service was found at this address; check the endpoint"},
     {401, NULL, ERR_ACCESS, "renew the credentials"},
-    {403, NULL, ERR_ACCESS, "look at the credentials and at the policy of the bucket"},
-    {408, NULL, ERR_NET, "it will be tried again"},
-    {429, NULL, ERR_NET, "the store has too much to do; it will be tried again"},
-    {500, NULL, ERR_NET, "the store has a problem of its own; it will be tried again"},
-    {502, NULL, ERR_NET, "the store has a problem of its own; it will be tried again"},
-    {503, NULL, ERR_NET, "the store has too much to do; it will be tried again"},
-    {504, NULL, ERR_NET, "the store has a problem of its own; it will be tried again"},
-    {0, NULL, ERR_IO, "is this S3?"},
+    {403, NULL, ERR_ACCESS, "check the credentials and the bucket policy"},
+    {408, NULL, ERR_NET, "the request will be retried"},
+    {429, NULL, ERR_NET, "the S3 server is overloaded; the request will be retried"},
+    {500, NULL, ERR_NET, "the S3 server failed; the request will be retried"},
+    {502, NULL, ERR_NET, "the S3 server failed; the request will be retried"},
+    {503, NULL, ERR_NET, "the S3 server is overloaded; the request will be retried"},
+    {504, NULL, ERR_NET, "the S3 server failed; the request will be retried"},
+    {0, NULL, ERR_IO, "check that the endpoint is an S3 service"},
 };
 
 static const char *const permission_advice[] = {
     [S3_PUT] = "the policy must allow s3:PutObject; if it requires encryption, add sse= to the URL",
-    [S3_GET] = "the policy must allow s3:GetObject, and s3:ListBucket to say that one is missing",
+    [S3_GET] = "the policy must allow s3:GetObject, and s3:ListBucket so that missing objects can "
+               "be detected",
     [S3_LIST] = "the policy must allow s3:ListBucket",
-    [S3_REMOVE] =
-        "the policy must allow s3:DeleteObject; a locked object stays until its time is over",
+    [S3_REMOVE] = "the policy must allow s3:DeleteObject; a locked object cannot be deleted until "
+                  "its retention period ends",
 };
 
 static const char *op_name(const struct s3_call *call)
@@ -63,17 +66,16 @@ void s3_fail_unreachable(struct s3_call *call, int err)
     struct s3_store *s = call->store;
     if (err == ERR_TOO_LARGE) {
         (void)objstore_result_fail(&call->result, ERR_TOO_LARGE,
-                                   "%s: %s is larger than anything that we have put there",
-                                   s->base.url, call->name);
+                                   "%s: %s exceeds the object size limit", s->base.url, call->name);
         return;
     }
-    (void)objstore_result_fail(&call->result, ERR_NET,
-                               "%s: cannot reach %s: %s; look at the way there (everything but "
-                               "backups goes on)",
-                               s->base.url, buf_cstr(&s->route),
-                               call->http.tls_error[0] != '\0' ? call->http.tls_error
-                               : err == ERR_NOT_FOUND          ? "no such host"
-                                                               : err_text(err));
+    (void)objstore_result_fail(
+        &call->result, ERR_NET,
+        "%s: cannot reach %s: %s; check the network and the endpoint (only backups are affected)",
+        s->base.url, buf_cstr(&s->route),
+        call->http.tls_error[0] != '\0' ? call->http.tls_error
+        : err == ERR_NOT_FOUND          ? "no such host"
+                                        : err_text(err));
 }
 
 void s3_fail_rejected(struct s3_call *call, const struct s3_error *e)
@@ -83,9 +85,8 @@ void s3_fail_rejected(struct s3_call *call, const struct s3_error *e)
     if (req->region[0] != '\0' && strcmp(req->region, s->endpoint.region) != 0) {
         (void)objstore_result_fail(
             &call->result, ERR_ACCESS,
-            "%s: the bucket is in the region %s, not in %s: say region=%s in "
-            "the URL",
-            s->base.url, req->region, s->endpoint.region, req->region);
+            "%s: the bucket is in region %s, not %s; set region=%s in the URL", s->base.url,
+            req->region, s->endpoint.region, req->region);
         return;
     }
     const struct error_rule *r = error_rules;

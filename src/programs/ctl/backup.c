@@ -59,8 +59,8 @@ static void show_findings(const struct backup_status *s, enum backup_severity mi
 static void show_verification(const struct backup_verify_record *r, struct buf *out)
 {
     static const char *const found[] = {
-        [BACKUP_DIFFERS] = "damaged",
-        [BACKUP_EQUAL] = "equal to the cluster",
+        [BACKUP_DIFFERS] = "corrupt",
+        [BACKUP_EQUAL] = "matches the cluster",
         [BACKUP_INTACT] = "encrypted; all objects are present and unchanged",
     };
     char time[BACKUP_RFC3339_BYTES];
@@ -81,12 +81,12 @@ static void show(const struct backup_status *s, struct buf *out)
                area_state(s, BACKUP_AREA_LOG));
     if (w->revision > 0) {
         backup_time_rfc3339(w->point_s, time);
-        buf_printf(out, "revision %" PRId64 " of %s", w->revision, time);
+        buf_printf(out, "revision %" PRId64 " (%s)", w->revision, time);
     } else {
-        buf_append_cstr(out, "nothing is uploaded yet");
+        buf_append_cstr(out, "nothing uploaded yet");
     }
     if (s->uploader != NULL && w->revision > 0) {
-        buf_printf(out, ", %" PRIu64 " s ago, by ", w->lag_ms / 1000);
+        buf_printf(out, ", %" PRIu64 " s ago, uploaded by ", w->lag_ms / 1000);
         buf_append_slice(out, r->name);
     }
     buf_printf(out, "\nbase backup   %s", area_state(s, BACKUP_AREA_BASE));
@@ -202,7 +202,7 @@ int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t max_ms)
     }
     return cli_fail(&c->fail, CLI_RC_ERROR,
                     "revision %" PRId64 " is not in the backup after %" PRIu64
-                    " s: `backup status` shows why",
+                    " s. Run `cairnctl backup status` to find the cause",
                     revision, max_ms / 1000);
 }
 

@@ -217,8 +217,7 @@ static void add_timeouts(struct ctl_backup *b, uint64_t waited_ms)
         struct backup_report *r = &b->reports[i];
         if (r->interval_ms != 0 && r->access_age_ms > waited_ms + FRESH_MS &&
             !backup_report_has(r, BACKUP_PROBLEM_NO_ACCESS)) {
-            backup_report_add(r, BACKUP_PROBLEM_NO_ACCESS,
-                              SLICE_LIT("its access check did not finish in time"));
+            backup_report_add(r, BACKUP_PROBLEM_NO_ACCESS, SLICE_LIT("its access check timed out"));
         }
     }
     backup_status_evaluate(b->reports, count, true, &b->status);

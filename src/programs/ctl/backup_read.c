@@ -81,8 +81,8 @@ int ctl_backup_prepare(struct ctl *c, size_t url_index)
         client_destroy(client);
     }
     if (rc != 0) {
-        buf_append_cstr(&c->advice, "  Without a cluster, give the repository as an argument: "
-                                    "file:///... or s3://...\n");
+        buf_append_cstr(&c->advice, "  If the cluster is unavailable, pass the repository URL as "
+                                    "an argument: file:///... or s3://...\n");
     }
     return rc;
 }

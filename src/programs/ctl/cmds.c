@@ -352,11 +352,12 @@ static const struct cli_cmd upgrade_cmds[] = {
     "*/prod/"                                                                                      \
     "*'"
 #define UNDELETE_EXAMPLE                                                                           \
-    "  # Somebody deleted the namespace prod: what would come back?\n"                             \
-    "  @ backup undelete " PROD_ARGS "\n"                                                          \
-    "  \n"                                                                                         \
-    "  # The same again, for real\n"                                                               \
-    "  @ backup undelete " PROD_ARGS " --apply"
+    "# Show what would be restored after the Kubernetes namespace prod was deleted\n"              \
+    "@ backup undelete " PROD_ARGS "\n"                                                            \
+    "# Restore it\n"                                                                               \
+    "@ backup undelete " PROD_ARGS " --apply\n"                                                    \
+    "# Restore a prefix to its state of 10 minutes ago\n"                                          \
+    "@ backup undelete --prefix /config/ --to -10m --apply"
 
 static const struct cli_flag backup_flags[] = {
     BACKUP_CMD_FLAGS,
@@ -366,37 +367,40 @@ static const struct cli_flag backup_flags[] = {
 static const struct cli_cmd backup_cmds[] = {
     {.use = "status",
      .brief = "Show the state of the backup and its problems",
-     .detail = "Shows the repository, the change log, base backups and verification, after every\n"
-               "member has checked its access. Exit status 1 on a warning or a critical finding.",
+     .detail =
+         "Makes every member check its access to the repository. Then shows the state of the\n"
+         "repository, the change log, base backups and verification. Exits with status 1 if\n"
+         "there is a warning or a critical finding.",
+     .example = "@ backup status",
      .run = ctl_run_backup_status},
     {.use = "wait",
-     .brief = "Return when everything written until now is in the backup",
-     .detail = "Uploads pending changes immediately. Use it in pipelines and before dangerous "
-               "work. If the\n"
-               "repository is unavailable, it waits up to an hour.",
+     .brief = "Wait until all writes so far are in the backup",
+     .detail = "Uploads pending changes immediately. Use it in scripts and before risky changes.\n"
+               "If the repository is unavailable, it waits for up to one hour.",
+     .example = "@ backup wait",
      .run = ctl_run_backup_wait},
     {.use = "undelete [URL] --before-delete {key} --match {pattern}",
-     .brief = "Bring deleted or changed keys back out of the backup",
-     .detail =
-         "Compares keys of the cluster with what they were at a point of the backup, and shows "
-         "what\n"
-         "is missing or different. With --apply it puts that back, by ordinary transactions: what\n"
-         "somebody else writes meanwhile stays, and nothing is ever deleted. Keys with leases are\n"
-         "left out.\n\n"
-         "--before-delete finds the point by itself: the last one at which the key was not being\n"
-         "deleted yet. A namespace of Kubernetes is emptied first, and goes last.",
+     .brief = "Restore deleted or modified keys from the backup",
+     .detail = "Compares the selected keys with a recovery point and lists those that are missing\n"
+               "or different. With --apply, restores them with ordinary transactions. It never\n"
+               "deletes a key. It skips keys with leases and keys that another client modifies\n"
+               "concurrently.\n\n"
+               "--before-delete selects the last recovery point before the deletion of a key\n"
+               "began. For a Kubernetes namespace, that is before its objects were deleted.",
      .example = UNDELETE_EXAMPLE,
      .flags = ctl_undelete_flags,
      .run = ctl_run_backup_undelete},
     {.use = "rollback [URL] --to {time or revision}",
-     .brief = "Bring all keys back to a point of the backup, in place",
-     .detail = "As undelete, for all keys, and those that were not there then are deleted. "
-               "Members, users,\n"
-               "roles and leases stay as they are; revisions go on. It is done in many "
-               "transactions: stop\n"
-               "first whoever writes, the apiservers of Kubernetes above all, and start them "
-               "afterwards.\n"
-               "Without --apply it only shows what it would do.",
+     .brief = "Revert all keys of the running cluster to a recovery point",
+     .detail = "Point-in-time recovery in place. Works like undelete for all keys, and also\n"
+               "deletes keys that were created after the recovery point. Members, users, roles\n"
+               "and leases do not change, and revisions keep increasing.\n\n"
+               "The rollback is not atomic. Stop all writers first, especially Kubernetes API\n"
+               "servers, and start them again afterward. Without --apply, it is a dry run.",
+     .example = "# Show what a rollback by 10 minutes would change, and the exact time\n"
+                "@ backup rollback --to -10m\n"
+                "# Roll back to that time\n"
+                "@ backup rollback --to 2026-12-19T22:44:03Z --apply",
      .flags = ctl_rollback_flags,
      .run = ctl_run_backup_rollback},
 #define BACKUP_CMD(function, url_at, ...)                                                          \
@@ -472,12 +476,11 @@ static const struct cli_cmd root_cmds[] = {
      .run = ctl_run_top,
      .is_cairn_only = true},
     {.use = "backup <subcommand>",
-     .brief = "The backup that runs by itself, and going back to it. See `@ backup --help`",
-     .detail =
-         "Continuous backup and point-in-time recovery. Without a URL argument, commands use\n"
-         "CAIRN_BACKUP_TO or ETCD_BACKUP_TO, and otherwise the cluster's repository. With a URL, "
-         "only\n"
-         "undelete and rollback need a cluster. --backup-key decrypts an encrypted backup.",
+     .brief = "Manage the continuous backup and restore from it",
+     .detail = "Continuous backup, point-in-time recovery and disaster recovery. Without a URL\n"
+               "argument, the commands use CAIRN_BACKUP_TO or, if it is not set, the cluster's\n"
+               "repository. With a URL, only undelete and rollback need a running cluster.",
+     .example = "@ backup status",
      .persistent = backup_flags,
      .group = "cluster",
      .subs = backup_cmds,

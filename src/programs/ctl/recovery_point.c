@@ -45,7 +45,7 @@ static int file_open(struct ctl_recovery_point *s, struct backup_cmd *b)
         s->reader = err == 0 ? s->reader : NULL;
     }
     if (err != 0) {
-        buf_printf(b->error, "cannot read what the backup gave: %s", error_cstr(&cause, err));
+        buf_printf(b->error, "cannot read the restored database: %s", error_cstr(&cause, err));
         buf_deinit(&cause);
     }
     return err;
@@ -68,14 +68,14 @@ static int find_deletion(struct ctl_recovery_point *s, struct backup_cmd *b, str
                                  b->error);
     if (err == 0) {
         gocompat_quote(b->error, key);
-        buf_append_cstr(b->error,
-                        " was never deleted, as far as the backup goes back in this timeline");
+        buf_append_cstr(b->error, " was not deleted in the period that this timeline covers. Check "
+                                  "the key with `cairnctl backup log`");
         return ERR_NOT_FOUND;
     }
     if (err == FOUND) {
         s->revision = v.rev.main - 1;
         backup_time_rfc3339(v.time_s, time);
-        buf_printf(b->out, "it was deleted at revision %" PRId64 ", %s\n", v.rev.main, time);
+        buf_printf(b->out, "the key was deleted at revision %" PRId64 " (%s)\n", v.rev.main, time);
         err = 0;
     }
     return err;
@@ -91,19 +91,19 @@ static int find_version_before_deletion(struct ctl_recovery_point *s, struct bac
         int err = mvcc_offline_get(s->reader, key, s->revision, &r);
         if (err != 0) {
             gocompat_quote(b->error, key);
-            buf_printf(b->error, err == ERR_NOT_FOUND
-                                     ? " was being deleted in each version that the backup has"
-                                     : ": cannot read what the backup gave");
+            buf_printf(b->error, err == ERR_NOT_FOUND ? " is already terminating in every version "
+                                                        "that the backup contains. Use --to instead"
+                                                      : ": cannot read the restored database");
             return err;
         }
         enum kube_state state = kube_state_of(r.kv.value);
         int64_t written = r.kv.mod_revision;
         mvcc_offline_release(&r);
         if (state == KUBE_ENCRYPTED) {
-            buf_append_cstr(b->error,
-                            "the values are encrypted by Kubernetes, so nobody can see here when "
-                            "its deletion began: look at `cairnutl backup log`, and give --to a "
-                            "revision before that");
+            buf_append_cstr(
+                b->error,
+                "cannot determine when the deletion began, because Kubernetes encrypts the values. "
+                "Find an earlier revision with `cairnctl backup log` and pass it to --to");
             return ERR_UNSUPPORTED;
         }
         if (state != KUBE_TERMINATING) {

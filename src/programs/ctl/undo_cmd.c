@@ -22,17 +22,20 @@ enum { PAGE_KEYS = 256, OUT_BYTES = 64 << 10 };
 #define POINT_FLAGS                                                                                \
     BACKUP_CMD_TIMELINE_FLAG,                                                                      \
         {"dir", 0, CLI_STRING, "backup-undo.tmp",                                                  \
-         "folder to make for a copy of the database; removed again"},                              \
+         "temporary directory for a copy of the database; removed afterward"},                     \
     {                                                                                              \
-        "apply", 0, CLI_BOOL, NULL, "do it; without this flag it is only shown"                    \
+        "apply", 0, CLI_BOOL, NULL,                                                                \
+            "apply the changes; without this flag, the command is a dry run"                       \
     }
 
 const struct cli_flag ctl_undelete_flags[] = {
-    {"to", 0, CLI_STRING, NULL, "as they were then: " BACKUP_CMD_TO_HELP},
+    {"to", 0, CLI_STRING, NULL, BACKUP_CMD_TO_HELP},
     {"before-delete", 0, CLI_STRING, NULL,
-     "as they were before somebody began to delete this key, which comes back too"},
-    {"prefix", 0, CLI_STRING, NULL, "keys that begin with this"},
-    {"match", 0, CLI_STRING, NULL, "keys like this: * stands for any text, / too; ? for one byte"},
+     "restore this key and the selected keys to their state before its deletion began"},
+    {"prefix", 0, CLI_STRING, NULL, "select keys with this prefix"},
+    {"match", 0, CLI_STRING, NULL,
+     "select keys that match this pattern: * matches any text, including /, and ? matches one "
+     "byte"},
     POINT_FLAGS,
     {.name = NULL},
 };
@@ -95,7 +98,7 @@ static int on_old_key(void *arg, struct slice key)
     }
     int err = mvcc_offline_get(u->old.reader, key, u->old.revision, &r);
     if (err != 0) {
-        return cli_fail(&u->c->fail, CLI_RC_ERROR, "cannot read what the backup gave: %s",
+        return cli_fail(&u->c->fail, CLI_RC_ERROR, "cannot read the restored database: %s",
                         err_text(err));
     }
     bool exists = u->next != NULL && slice_equal(u->next->key, key);
@@ -119,7 +122,8 @@ static void show(struct undo *u)
     struct ctl *c = u->c;
     const struct undo_plan *p = &u->plan;
     buf_printf(&c->out,
-               "revision %" PRId64 " of the backup beside revision %" PRId64 " of the cluster\n",
+               "comparing revision %" PRId64 " of the backup with revision %" PRId64
+               " of the cluster\n",
                u->old.revision, u->current.revision);
     for (size_t i = 0; i < p->count; i++) {
         undo_step_format(&p->steps[i], &c->out);
@@ -127,14 +131,14 @@ static void show(struct undo *u)
             ctl_flush(c);
         }
     }
-    buf_printf(&c->out, "%zu to add, %zu to change back, ", p->kind_counts[UNDO_ADD],
+    buf_printf(&c->out, "%zu to add, %zu to revert, ", p->kind_counts[UNDO_ADD],
                p->kind_counts[UNDO_CHANGE]);
     if (p->has_deletions) {
         buf_printf(&c->out, "%zu to delete, ", p->kind_counts[UNDO_DELETE]);
     }
-    buf_printf(&c->out, "%zu the same\n", p->unchanged);
+    buf_printf(&c->out, "%zu unchanged\n", p->unchanged);
     if (p->leased > 0) {
-        buf_printf(&c->out, "%zu with leases are left as they are\n", p->leased);
+        buf_printf(&c->out, "%zu skipped because they have leases\n", p->leased);
     }
 }
 
@@ -165,7 +169,7 @@ static int txn_send(struct undo *u, const struct undo_step *steps, size_t count,
         }
     }
     int rc = err != 0
-                 ? cli_fail(&u->c->fail, CLI_RC_ERROR, "cannot read what the backup gave: %s",
+                 ? cli_fail(&u->c->fail, CLI_RC_ERROR, "cannot read the restored database: %s",
                             err_text(err))
                  : ctl_rpc(u->c, u->run.client, "/etcdserverpb.KV/Txn", 0, buf_slice(&body), raw);
     buf_deinit(&body);
@@ -191,7 +195,7 @@ static int batch_apply(struct undo *u, struct undo_step *steps, size_t count)
             int err = undo_partition_conflicts(steps, count, &resp, &remaining);
             rc = err != 0 ? ctl_bad_reply(u->c, err) : 0;
             for (size_t i = remaining; rc == 0 && i < count; i++) {
-                buf_append_cstr(&u->c->out, "changed meanwhile, left as it is: ");
+                buf_append_cstr(&u->c->out, "skipped, modified concurrently: ");
                 undo_step_format(&steps[i], &u->c->out);
                 u->conflicts++;
             }
@@ -213,13 +217,12 @@ static int apply(struct undo *u)
         rc = batch_apply(u, p->steps + at, n);
         at += n;
     }
-    buf_printf(&u->c->out, "%zu done\n", u->done);
+    buf_printf(&u->c->out, "%zu applied\n", u->done);
     if (rc == 0 && u->conflicts > 0) {
-        rc =
-            cli_fail(&u->c->fail, CLI_RC_ERROR,
-                     "%zu keys were changed by somebody else meanwhile, and left as they are: look "
-                     "at them, and give the command again if they are to go back too",
-                     u->conflicts);
+        rc = cli_fail(&u->c->fail, CLI_RC_ERROR,
+                      "%zu keys were skipped because another client modified them concurrently. "
+                      "Review them, and run the command again to revert them too",
+                      u->conflicts);
     }
     return rc;
 }
@@ -249,7 +252,8 @@ static int compare_and_apply(struct undo *u)
         if (cli_bool(c->cli, "apply")) {
             rc = apply(u);
         } else if (u->plan.count > 0) {
-            buf_append_cstr(&c->out, "nothing was changed: the same with --apply does it\n");
+            buf_append_cstr(&c->out,
+                            "dry run: nothing was changed. Add --apply to make these changes\n");
         }
     }
     ctl_range_pager_deinit(&u->current);
@@ -262,7 +266,8 @@ static int undo_run(struct undo *u)
     struct backup_cmd b = {.env = c->env, .ctx = c->cli, .out = &c->out, .error = &c->fail.text};
     struct client *client;
     if (c->cli->arg_count > 1) {
-        return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "one argument is taken: the URL of the backup");
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
+                        "too many arguments: the only argument is the repository URL");
     }
     int rc = ctl_backup_prepare(c, 0);
     rc = rc != 0 ? rc : ctl_connect(c, &client);
@@ -303,12 +308,13 @@ int ctl_run_backup_undelete(struct cli_ctx *ctx)
                      .key = cli_text(ctx, "before-delete")};
     bool has_both = u.prefix.len > 0 && u.match.len > 0;
     if ((u.key.len > 0) == (cli_text(ctx, "to").len > 0)) {
-        return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
-                        "say as of when: either --to a time or revision, or --before-delete a key");
+        return cli_fail(
+            &c->fail, CLI_RC_BAD_ARGS,
+            "specify either --to with a time or revision, or --before-delete with a key");
     }
     if (has_both || (u.key.len == 0 && u.prefix.len == 0 && u.match.len == 0)) {
         return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
-                        "say which keys: either --prefix or --match; --match '*' is all of them");
+                        "specify either --prefix or --match; use --match '*' to select all keys");
     }
     u.range = u.match.len > 0 ? undo_match_prefix(u.match) : u.prefix.len > 0 ? u.prefix : u.key;
     u.range = u.key.len > 0 ? common_prefix(u.range, u.key) : u.range;

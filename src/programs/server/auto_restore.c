@@ -46,13 +46,13 @@ static int repository_open(struct server_run *r, const char *flag, const char *u
 /* The one place that sets how the server reads a backup. */
 static int fetch_init(struct server_run *r, struct backup_fetch *out)
 {
-    static const struct backup_setting_names names = {"ETCD_BACKUP_AUTH_KEY_FILE",
-                                                      "ETCD_RESTORE_ALLOW_UNAUTHENTICATED=true",
-                                                      "ETCD_RESTORE_ALLOW_PLAINTEXT=true"};
+    static const struct backup_setting_names names = {"CAIRN_BACKUP_AUTH_KEY_FILE",
+                                                      "CAIRN_RESTORE_ALLOW_UNAUTHENTICATED=true",
+                                                      "CAIRN_RESTORE_ALLOW_PLAINTEXT=true"};
     const struct flags *f = r->flags;
     *out = (struct backup_fetch){.disk = r->env->disk,
                                  .wait = os_wait(r->env),
-                                 .key_setting = "ETCD_RESTORE_KEY_FILE",
+                                 .key_setting = "CAIRN_RESTORE_KEY_FILE",
                                  .allows_plaintext = flag_bool(f, FLAG_ID_RESTORE_ALLOW_PLAINTEXT),
                                  .trust.allows_unauthenticated =
                                      flag_bool(f, FLAG_ID_RESTORE_ALLOW_UNAUTHENTICATED),

@@ -35,8 +35,8 @@ static const char *problem_of(const struct os_exit *status)
     switch (status->code) {
     case SERVER_VERIFY_DONE: return "";
     case SERVER_VERIFY_NO_SPACE: return "it needs free disk space of three times the database size";
-    case SERVER_VERIFY_NO_MEMORY: return "too little memory is free";
-    default: return "the verification process failed; the member's log has the reason";
+    case SERVER_VERIFY_NO_MEMORY: return "not enough free memory";
+    default: return "the verification process failed; see the member's log";
     }
 }
 
@@ -56,9 +56,9 @@ static void on_timer(struct env_timer *t)
     if (status.signo != 0) {
         struct buf text = BUF_INIT;
         os_exit_text(&status, &text);
-        log_warn("the backup verification process was killed, possibly for lack of memory; run "
-                 "`cairnutl backup check` on another machine",
-                 LOG_STR("exit-status", buf_cstr(&text)));
+        log_warn("backup verification was killed, possibly for lack of memory; run `cairnutl "
+                 "backup check` on another machine",
+                 LOG_STR("status", buf_cstr(&text)));
         buf_deinit(&text);
     } else if (status.code != 0) { /* the child has logged the reason */
         arm(c, RETRY_MS);
@@ -104,7 +104,7 @@ static void start_child(struct server_verifier *c)
         c->pid = 0;
         struct buf cause = BUF_INIT;
         os_append_errno(&cause);
-        log_warn("failed to verify the backup", LOG_STR("error", buf_cstr(&cause)));
+        log_warn("cannot start backup verification", LOG_STR("error", buf_cstr(&cause)));
         buf_deinit(&cause);
         node_verification_ended(c->member, "the verification process could not be started");
     }

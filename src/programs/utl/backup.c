@@ -25,26 +25,27 @@
 /* Flags of all backup commands. */
 const struct cli_flag utl_backup_flags[] = {
     BACKUP_CMD_FLAGS,
-    {"key", 0, CLI_STRING, NULL, "the same as --backup-key", .is_hidden = true},
+    {"key", 0, CLI_STRING, NULL, "deprecated alias of --backup-key", .is_hidden = true},
     {.name = NULL},
 };
 
 const struct cli_flag utl_backup_get_flags[] = {
     {"to", 0, CLI_STRING, "latest", BACKUP_CMD_TO_HELP},
     BACKUP_CMD_TIMELINE_FLAG,
-    {"without-auth", 0, CLI_BOOL, NULL, "switch authentication off in the file"},
+    {"without-auth", 0, CLI_BOOL, NULL, "disable authentication in the snapshot file"},
     {.name = NULL},
 };
 
 const struct cli_flag utl_backup_log_flags[] = {
     BACKUP_CMD_TIMELINE_FLAG,
-    {"limit", 0, CLI_INT, "20", "so many versions at most"},
+    {"limit", 0, CLI_INT, "20", "maximum number of versions to show"},
     {.name = NULL},
 };
 
 const struct cli_flag utl_backup_check_flags[] = {
     BACKUP_CMD_TIMELINE_FLAG,
-    {"file", 0, CLI_STRING, "backup-check.tmp", "file to build; removed again"},
+    {"file", 0, CLI_STRING, "backup-check.tmp",
+     "temporary file for the restored database; removed afterward"},
     {.name = NULL},
 };
 
@@ -52,10 +53,11 @@ const struct cli_flag utl_backup_restore_flags[] = {
     {"to", 0, CLI_STRING, "latest", BACKUP_CMD_TO_HELP},
     BACKUP_CMD_TIMELINE_FLAG,
     {"name", 0, CLI_STRING, NULL, "name of this member", .is_required = true},
-    {"data-dir", 0, CLI_STRING, NULL, "data directory to make (default: <name>.etcd)"},
-    {"wal-dir", 0, CLI_STRING, NULL, "directory of the log (default: inside the data directory)"},
+    {"data-dir", 0, CLI_STRING, NULL, "data directory to create (default: <name>.etcd)"},
+    {"wal-dir", 0, CLI_STRING, NULL, "WAL directory (default: inside the data directory)"},
     {"initial-cluster", 0, CLI_STRING, NULL,
-     "members of the new cluster: name=URL, comma separated (default: those of the backup)"},
+     "members of the new cluster, as comma-separated name=URL pairs (default: the members in the "
+     "backup)"},
     {"start-revision", 0, CLI_UINT64, NULL,
      "first revision of the new cluster; required if the repository is read-only"},
     {.name = NULL},
@@ -70,11 +72,14 @@ static int cmd_open(struct backup_cmd *c, struct cli_ctx *ctx, size_t url_arg_in
 
 /* ---- ls ---- */
 
-static void print_point(struct buf *out, const char *what, int64_t revision, int64_t time_s)
+enum { LS_LABEL_WIDTH = 11, LOG_LABEL_WIDTH = 6 };
+
+static void print_point(struct buf *out, const char *label, int label_width, int64_t revision,
+                        int64_t time_s)
 {
     char time[BACKUP_RFC3339_BYTES];
     backup_time_rfc3339(time_s, time);
-    buf_printf(out, "  %-6s  %s  revision %" PRId64, what, time, revision);
+    buf_printf(out, "  %-*s  %s  revision %" PRId64, label_width, label, time, revision);
 }
 
 static void print_newest(struct buf *out, const struct backup_list *l)
@@ -82,7 +87,7 @@ static void print_newest(struct buf *out, const struct backup_list *l)
     int64_t revision, time_s;
     struct buf error = BUF_INIT;
     if (backup_list_newest(l, &revision, &time_s, &error) == 0) {
-        print_point(out, "newest", revision, time_s);
+        print_point(out, "newest", LS_LABEL_WIDTH, revision, time_s);
     } else {
         buf_printf(out, "  %s", buf_cstr(&error));
     }
@@ -101,17 +106,17 @@ static int print_timeline(struct backup_cmd *c, const struct backup_timeline_inf
         return err;
     }
     backup_timeline_name(&info->timeline, name);
-    buf_printf(out, "%s\n", name);
+    buf_printf(out, "timeline %" PRIu32 " (%s)\n", info->timeline.number, name);
     if (info->has_origin && info->origin.parent.number != 0) {
         backup_timeline_name(&info->origin.parent, name);
-        buf_printf(out, "  parent  %s at revision %" PRId64 "\n", name, info->origin.revision);
+        buf_printf(out, "  parent       %s at revision %" PRId64 "\n", name, info->origin.revision);
     }
     for (size_t i = 0; i < l.base_count; i++) {
         const struct backup_base *base = &l.bases[i].name;
-        print_point(out, "image", base->revision, base->time_s);
+        print_point(out, "base backup", LS_LABEL_WIDTH, base->revision, base->time_s);
         buf_printf(out, ", %" PRId64 " bytes", l.bases[i].bytes);
         if (base->piece < base->piece_count) {
-            buf_printf(out, ", not complete: %u of %u pieces", base->piece, base->piece_count);
+            buf_printf(out, ", incomplete: %u of %u parts", base->piece, base->piece_count);
         }
         buf_append_byte(out, '\n');
     }
@@ -130,7 +135,7 @@ int utl_run_backup_ls(struct cli_ctx *ctx)
         err = print_timeline(&c, &c.timelines[i]);
     }
     if (err == 0 && c.timeline_count == 0) {
-        buf_append_cstr(c.out, "there is no backup here yet\n");
+        buf_append_cstr(c.out, "the repository contains no backup\n");
     }
     return backup_cmd_close(&c, err);
 }
@@ -149,7 +154,7 @@ static int on_version(void *arg, const struct backup_key_version *v)
     static const char *const notes[] = {
         [KUBE_OTHER] = "",
         [KUBE_LIVE] = "",
-        [KUBE_TERMINATING] = ", being deleted",
+        [KUBE_TERMINATING] = ", terminating",
         [KUBE_ENCRYPTED] = ", encrypted by Kubernetes",
     };
     struct key_log *l = arg;
@@ -159,7 +164,8 @@ static int on_version(void *arg, const struct backup_key_version *v)
     if (err != 0) {
         return err;
     }
-    print_point(out, v->rev.is_tombstone ? "gone" : "put", v->rev.main, v->time_s);
+    print_point(out, v->rev.is_tombstone ? "delete" : "put", LOG_LABEL_WIDTH, v->rev.main,
+                v->time_s);
     if (!v->rev.is_tombstone) {
         buf_printf(out, ", version %" PRId64 ", %zu bytes%s", kv.version, kv.value.len,
                    notes[kube_state_of(kv.value)]);
@@ -173,7 +179,7 @@ int utl_run_backup_log(struct cli_ctx *ctx)
     struct key_log l = {.remaining = cli_number(ctx, "limit")};
     if (ctx->arg_count == 0 || ctx->args[0].len == 0 || l.remaining <= 0) {
         return cli_fail(&((struct utl *)ctx->user)->fail, CLI_RC_BAD_ARGS,
-                        "backup log needs a key, and a --limit above 0");
+                        "backup log requires a key, and --limit must be greater than 0");
     }
     int err = cmd_open(&l.c, ctx, 1);
     err = err != 0 ? err : backup_cmd_choose_timeline(&l.c);
@@ -182,8 +188,8 @@ int utl_run_backup_log(struct cli_ctx *ctx)
                                         ctx->args[0], on_version, &l, l.c.error);
     if (err == 0) {
         buf_append_cstr(l.c.out, l.remaining < cli_number(ctx, "limit")
-                                     ? "nothing else was written to it since the first image\n"
-                                     : "nothing was written to it since the first image\n");
+                                     ? "no other changes to this key since the oldest base backup\n"
+                                     : "no changes to this key since the oldest base backup\n");
     }
     return backup_cmd_close(&l.c, err == LIMIT_REACHED ? 0 : err);
 }
@@ -196,7 +202,7 @@ int utl_run_backup_get(struct cli_ctx *ctx)
     struct backup_point point;
     if (ctx->arg_count == 0) {
         return cli_fail(&((struct utl *)ctx->user)->fail, CLI_RC_BAD_ARGS,
-                        "backup get needs the name of the file to write");
+                        "backup get requires the name of the snapshot file to create");
     }
     const char *path = cli_cstr(ctx, ctx->args[0]);
     int err = cmd_open(&c, ctx, 1);
@@ -221,25 +227,26 @@ static int verify_report(struct backup_cmd *c, const struct backup_verify_result
     }
     int err = backup_verify_publish(&c->fetch, info->timeline, v, now_s, &text);
     if (err != 0) { /* a user with read-only access still gets the result */
-        log_warn("the result cannot be written into the store, so the members' metrics will not "
-                 "show it",
+        log_warn("cannot write the verification result to the repository; the members' status and "
+                 "metrics will not show it",
                  LOG_STR("error", buf_cstr(&text)));
     }
     buf_deinit(&text);
     if (v->outcome == BACKUP_EQUAL) {
         buf_printf(c->out,
-                   "revision %" PRId64 " is what a majority of the members had; the log is good up "
-                   "to revision %" PRId64 "\n",
+                   "backup verified: the hash at revision %" PRId64
+                   " matches a majority of the members, and the change log is valid up to revision "
+                   "%" PRId64 "\n",
                    v->quorum_hash.revision, v->revision);
     } else if (v->outcome == BACKUP_INTACT) {
         buf_printf(c->out,
                    "all objects up to revision %" PRId64
-                   " are there and unchanged; what is in them "
-                   "is encrypted: with --backup-key it is compared with what the members had\n",
+                   " are present and unchanged. Their content is encrypted and was not verified; "
+                   "add --backup-key to compare it with the members' hash\n",
                    v->revision);
     } else {
-        buf_append_cstr(c->error, err == 0 ? "; a member that backs up learns of it within ten "
-                                             "minutes and sends a new image"
+        buf_append_cstr(c->error, err == 0 ? "; a running cluster reads this result within 10 "
+                                             "minutes and starts a new base backup"
                                            : "");
     }
     return v->outcome == BACKUP_DIFFERS ? ERR_CORRUPT : 0;
@@ -279,7 +286,7 @@ static int members_find(struct backup_cmd *c, const char *path, struct buf *out)
     buf_append_slice(out, given);
     int err = given.len > 0 ? 0 : restore_members_read(c->env->disk, path, out, c->error);
     if (err != 0) {
-        buf_append_cstr(c->error, ": give --initial-cluster");
+        buf_append_cstr(c->error, ": set --initial-cluster");
         return err;
     }
     return restore_members_resolve(out, "", "", c->error);
@@ -323,16 +330,15 @@ static int directory_create(struct backup_cmd *c, const char *file, const char *
         if (backup_origin_save(disk, dir, &cluster.origin) != 0) {
             struct buf cause = BUF_INIT;
             os_append_errno(&cause);
-            log_warn("cannot write member/origin: the new backup will not say what it was made of",
+            log_warn("cannot write member/origin; the new cluster's backup will not record its "
+                     "parent timeline",
                      LOG_STR("error", buf_cstr(&cause)));
             buf_deinit(&cause);
         }
         backup_cmd_print_point(c, p, dir);
-        buf_printf(c->out, "the recovery point is %" PRId64 " s old\n",
-                   c->env->clock->ops->wall_ns(c->env->clock) / 1000000000 - p->time_s);
         buf_printf(c->out,
-                   "revisions go on at %" PRId64 "\ncluster id %" PRIx64
-                   ", which must be the same on every machine\n",
+                   "the new cluster starts at revision %" PRId64 "\ncluster ID %" PRIx64
+                   " (must be the same on every machine)\n",
                    cluster.start_revision, cluster.cluster.cluster_id);
     } else {
         backup_reservation_release(&c->fetch, &claim);

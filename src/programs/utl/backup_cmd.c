@@ -19,7 +19,7 @@ static void on_progress(void *arg, size_t done, size_t count)
     c->progress_log_ms = c->progress_log_ms == 0 ? now : c->progress_log_ms;
     if (now - c->progress_log_ms >= PROGRESS_MS) {
         c->progress_log_ms = now;
-        log_info("reading the backup", LOG_U64("objects", done), LOG_U64("of", count));
+        log_info("reading the backup", LOG_U64("objects", done), LOG_U64("total-objects", count));
     }
 }
 
@@ -81,13 +81,14 @@ int backup_cmd_resolve_time(struct env *env, struct cli_ctx *ctx, struct buf *er
         return 0;
     }
     if (!seconds_parse(slice_skip(to->text, 1), &ago_s) || ago_s > now_s) {
-        buf_printf(error, "--to %s is not a relative time: write it as -90s, -10m, -1h30m or -2d",
+        buf_printf(error,
+                   "--to %s is not a relative time: use a form such as -90s, -10m, -1h30m or -2d",
                    cli_cstr(ctx, to->text));
         return ERR_INVALID;
     }
     backup_time_rfc3339(now_s - ago_s, time);
-    log_info("resolved a relative time by this machine's clock; use the result to select the same "
-             "point again or on other machines",
+    log_info("resolved a relative time with this machine's clock; pass the result to --to to "
+             "select the same recovery point again or on other machines",
              LOG_SLICE("to", to->text), LOG_STR("time", time));
     to->text = slice_cstr(cli_cstr(ctx, slice_cstr(time)));
     return 0;
@@ -123,8 +124,8 @@ int backup_cmd_open(struct backup_cmd *c, size_t url_arg_index)
         .get_env = os_getenv,
     };
     if (o.url == NULL || o.url[0] == '\0') {
-        buf_append_cstr(c->error,
-                        "say where the backup is: file:///... or s3://..., or by ETCD_BACKUP_TO");
+        buf_append_cstr(c->error, "no backup repository specified: pass a file:///... or s3://... "
+                                  "URL, or set CAIRN_BACKUP_TO");
         return ERR_INVALID;
     }
     int err = backup_cmd_resolve_time(c->env, c->ctx, c->error);
@@ -158,7 +159,7 @@ int backup_cmd_fetch_point(struct backup_cmd *c, const char *path, struct backup
     struct backup_target target;
     int err = backup_target_parse(cli_cstr(c->ctx, cli_text(c->ctx, "to")), &target, c->error);
     if (err != 0) {
-        buf_append_cstr(c->error, ", or as a relative time such as -10m");
+        buf_append_cstr(c->error, ", or a relative time such as -10m");
     }
     err = err != 0 ? err : backup_cmd_choose_timeline(c);
     if (err == 0 && cli_number(c->ctx, "timeline") == 0) {
@@ -174,7 +175,7 @@ void backup_cmd_print_point(struct backup_cmd *c, const struct backup_point *p, 
 {
     char time[BACKUP_RFC3339_BYTES];
     backup_time_rfc3339(p->time_s, time);
-    buf_printf(c->out, "revision %" PRId64 " of %s is in %s\n", p->revision, time, where);
+    buf_printf(c->out, "restored revision %" PRId64 " (%s) to %s\n", p->revision, time, where);
     int64_t age_s = c->env->clock->ops->wall_ns(c->env->clock) / 1000000000 - p->time_s;
     buf_printf(c->out, "this recovery point is from timeline %" PRIu32 " and is ",
                p->timeline.number);

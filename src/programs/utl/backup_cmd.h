@@ -21,9 +21,9 @@
 /* The flags of every command that reads a repository, under cairnctl and cairnutl. */
 /* clang-format off */
 #define BACKUP_CMD_FLAGS                                                                           \
-    {"backup-key", 0, CLI_STRING, NULL, "private key in PEM, if the backup is encrypted"},         \
+    {"backup-key", 0, CLI_STRING, NULL, "PEM private key that decrypts an encrypted backup"},         \
     {"backup-auth-key-file", 0, CLI_STRING, NULL,                                                  \
-     "authentication key files, comma separated (default: ETCD_BACKUP_AUTH_KEY_FILE)"},            \
+     "comma-separated authentication key files (default: CAIRN_BACKUP_AUTH_KEY_FILE)"},            \
     {"allow-unauthenticated", 0, CLI_BOOL, NULL, "accept objects without checking their HMAC"},    \
     {"allow-plaintext", 0, CLI_BOOL, NULL, "with --backup-key, accept plaintext objects too"}
 /* clang-format on */
@@ -34,7 +34,9 @@
             "timeline number, as listed by `backup ls`; omit it to select one automatically",      \
             .old_name = "life"                                                                     \
     }
-#define BACKUP_CMD_TO_HELP "revision, time as 2026-12-19T22:44:03Z, or relative time as -10m"
+#define BACKUP_CMD_TO_HELP                                                                         \
+    "recovery target: latest, a revision, a time such as 2026-12-19T22:44:03Z, or a relative "     \
+    "time such as -10m"
 
 struct backup_cmd {
     struct env *env;

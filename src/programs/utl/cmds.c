@@ -175,18 +175,20 @@ static const struct cli_flag defrag_flags[] = {
 static const struct cli_flag migrate_flags[] = {
     {"data-dir", 0, CLI_STRING, NULL, "data directory of a stopped member", .is_required = true},
     {"target-version", 0, CLI_STRING, NULL,
-     "version of etcd that is to open the directory, as 3.6; not below 3.5", .is_required = true},
-    {"force", 0, CLI_BOOL, NULL, "write the version even if the files say that it is wrong"},
+     "etcd version that will open the data directory, such as 3.6 (minimum 3.5)",
+     .is_required = true},
+    {"force", 0, CLI_BOOL, NULL, "set the storage version even if the migration checks fail"},
     {.name = NULL},
 };
 
 static const struct cli_flag hashkv_flags[] = {
-    {"rev", 0, CLI_INT64, NULL, "highest revision to hash, 0 for the latest"},
+    {"rev", 0, CLI_INT64, NULL, "highest revision to hash (default: the latest revision)"},
     {.name = NULL},
 };
 
 static const struct cli_flag root_flags[] = {
-    {"timeout", 0, CLI_DURATION, "10s", "wait so long for the lock of the file, 0 for ever"},
+    {"timeout", 0, CLI_DURATION, "10s",
+     "how long to wait for the database file lock; 0 waits indefinitely"},
     {"write-out", 'w', CLI_STRING, "simple",
      "output format (fields, json, protobuf, simple, table)",
      .choices = "fields json protobuf simple table"},
@@ -195,12 +197,21 @@ static const struct cli_flag root_flags[] = {
 
 static const struct cli_cmd snapshot_cmds[] = {
     {.use = "restore <filename> --data-dir {output dir} [options]",
-     .brief = "Make a member's data directory from a snapshot file",
+     .brief = "Create a member's data directory from a snapshot file",
+     .example = "# Restore a single member\n"
+                "@ snapshot restore snapshot.db --data-dir /var/lib/cairn/default\n"
+                "# Restore member m1 of a Kubernetes cluster; repeat for m2 and m3\n"
+                "@ snapshot restore snapshot.db --name m1 --data-dir /var/lib/cairn/default "
+                "--initial-cluster m1=https://m1:2380,m2=https://m2:2380,m3=https://m3:2380 "
+                "--initial-advertise-peer-urls https://m1:2380 --bump-revision 1000000000 "
+                "--mark-compacted",
      .flags = utl_restore_flags,
      .run = utl_run_snapshot_restore},
     {.use = "status <filename>",
-     .brief = "Show what is in a snapshot file",
-     .detail = "Simple format, comma separated: hash, revision, total keys, total size, version.",
+     .brief = "Show the hash, revision, key count and size of a snapshot file",
+     .example = "@ snapshot status snapshot.db -w table",
+     .detail = "The simple format prints comma-separated values: hash, revision, total keys, total "
+               "size and storage version.",
      .run = utl_run_snapshot_status},
     {.use = NULL},
 };
@@ -214,51 +225,70 @@ static const struct cli_cmd backup_cmds[] = {
 
 static const struct cli_cmd root_cmds[] = {
     {.use = "backup <subcommand>",
-     .brief = "What a server with --backup-to has written",
-     .detail = "Reads a backup repository without a cluster. Without a URL: CAIRN_BACKUP_TO or\n"
-               "ETCD_BACKUP_TO. `cairnctl backup` has the same commands and more.",
+     .brief = "Inspect, verify and restore a continuous backup",
+     .example = "@ backup ls file:///srv/backups/prod",
+     .detail =
+         "Reads a backup repository, for disaster recovery or point-in-time recovery. No running "
+         "cluster is needed. Without a URL argument, the commands use CAIRN_BACKUP_TO. `cairnctl "
+         "backup` has the same commands, and also status, wait, undelete and rollback.",
      .persistent = utl_backup_flags,
      .subs = backup_cmds,
      .is_cairn_only = true},
     {.use = "recover <data-dir> [filename]",
-     .brief = "Bring back a cluster that lost its quorum, from a disk that is left",
-     .detail =
-         "Without a filename: tells how far the log of this stopped member goes, to find the disk\n"
-         "that has the most. With one: writes all that it has as a snapshot file, also what\n"
-         "nobody can say to be committed any more, and says how to go on. The data directory is\n"
-         "never changed.",
-     .example = "  @ recover /var/lib/cairn/default\n"
-                "  @ recover /var/lib/cairn/default recovered.db",
+     .brief = "Recover from quorum loss with the data of a surviving member",
+     .detail = "Without a filename, shows the last Raft entry of a stopped member, so that you can "
+               "find the member with the newest data.\n\n"
+               "With a filename, writes all of the member's data to a snapshot file and prints the "
+               "restore command for each machine. The snapshot includes entries that are not known "
+               "to be committed.\n\n"
+               "The data directory is never modified.",
+     .example = "# Show the last Raft entry of this member\n"
+                "@ recover /var/lib/cairn/default\n"
+                "# Write its data to a snapshot file\n"
+                "@ recover /var/lib/cairn/default recovered.db",
      .flags = utl_recover_flags,
      .run = utl_run_recover,
      .is_cairn_only = true},
     {.use = "defrag",
-     .brief = "Give unused space of a stopped member's database file back",
+     .brief = "Defragment the database of a stopped member to release unused disk space",
+     .example = "@ defrag --data-dir /var/lib/cairn/default",
      .flags = defrag_flags,
      .run = utl_run_defrag},
-    {.use = "snapshot <subcommand>", .brief = "Snapshot files", .subs = snapshot_cmds},
+    {.use = "snapshot <subcommand>",
+     .brief = "Inspect and restore snapshot files",
+     .example = "@ snapshot status snapshot.db",
+     .subs = snapshot_cmds},
     {.use = "hashkv <filename>",
-     .brief = "Print the hash of the key history in a file",
+     .brief = "Print the hash of the key-value history in a database file",
+     .example = "@ hashkv /var/lib/cairn/default/member/snap/db",
      .flags = hashkv_flags,
      .run = utl_run_hashkv,
      .args = CLI_ARGS_ONE},
     {.use = "migrate",
-     .brief = "Prepare a stopped member's files for another version of etcd",
+     .brief = "Migrate the data directory of a stopped member to another etcd version",
+     .example = "@ migrate --data-dir /var/lib/cairn/default --target-version 3.6",
      .flags = migrate_flags,
      .run = utl_run_migrate},
-    {.use = "version", .brief = "Print the version of @", .run = utl_run_version},
+    {.use = "version",
+     .brief = "Print the version of @",
+     .example = "@ version",
+     .run = utl_run_version},
     {.use = "completion [bash|zsh|fish|powershell]",
-     .brief = "Print a completion script for a shell",
+     .brief = "Print a shell completion script",
+     .example = "source <(@ completion bash)",
      .run = utl_run_completion,
      .args = CLI_ARGS_SHELL,
      .is_without_flags = true},
-    {.use = "help [command]", .brief = "Help about any command", .is_help = true},
+    {.use = "help [command]",
+     .brief = "Help about any command",
+     .example = "@ help snapshot restore",
+     .is_help = true},
     {.use = NULL},
 };
 
 const struct cli_cmd utl_root = {
     .use = "@",
-    .brief = "Works on snapshot files and on the data of stopped members.",
+    .brief = "Offline administration of snapshot files, backups and data directories.",
     .persistent = root_flags,
     .subs = root_cmds,
 };

@@ -73,7 +73,7 @@ static int directory_add(struct member_copy *c, const char *from, const char *to
     c->to_dir = to;
     int err = env_mkdir_all(disk, to, DIR_MODE);
     if (err != 0) {
-        return fail(c, err, "make", to);
+        return fail(c, err, "create", to);
     }
     err = disk->ops->list(disk, from, on_name, c);
     return err != 0 && c->error->len == 0 ? fail(c, err, "read", from) : err;
@@ -90,11 +90,12 @@ static int free_space_check(struct member_copy *c, const char *path)
         return 0; /* if the free space is unknown, a write fails later */
     }
     char *dir = env_path_dir(path);
-    buf_append_cstr(c->error, "a copy of the member's files needs ");
+    buf_append_cstr(c->error,
+                    "not enough disk space: a temporary copy of the member's files needs ");
     gocompat_size(c->error, needed);
-    buf_printf(c->error, " in %s, and ", dir);
+    buf_printf(c->error, " in %s, but only ", dir);
     gocompat_size(c->error, free_bytes);
-    buf_append_cstr(c->error, " are free there: name a file on another disk");
+    buf_append_cstr(c->error, " are free. Choose an output file on another disk");
     mem_free(dir);
     return ERR_NO_SPACE;
 }
@@ -106,7 +107,8 @@ static void on_bytes(void *arg, size_t n)
     c->done += n;
     if (now - c->progress_log_ms >= PROGRESS_MS) {
         c->progress_log_ms = now;
-        log_info("copying the member's files", LOG_U64("bytes", c->done), LOG_U64("of", c->bytes));
+        log_info("copying the member's files", LOG_U64("copied-bytes", c->done),
+                 LOG_U64("total-bytes", c->bytes));
     }
 }
 

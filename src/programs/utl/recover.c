@@ -34,7 +34,7 @@ enum {
 #define LOCK_NAME "recovering" /* lock file in the working directory */
 
 const struct cli_flag utl_recover_flags[] = {
-    {"wal-dir", 0, CLI_STRING, NULL, "directory of the log (default: inside the data directory)"},
+    {"wal-dir", 0, CLI_STRING, NULL, "WAL directory (default: inside the data directory)"},
     {.name = NULL},
 };
 
@@ -146,14 +146,13 @@ static void show_summary(struct recover *r)
 {
     const struct offline_member *s = &r->member;
     struct buf *out = &r->u->out;
-    buf_printf(out, "member       %s (%" PRIx64 ") of the cluster %" PRIx64 ": ", name_of(r),
+    buf_printf(out, "member       %s (%" PRIx64 ") of cluster %" PRIx64 ": ", name_of(r),
                s->ids.node_id, s->ids.cluster_id);
     put_members(out, &s->members);
     buf_printf(out,
                "\nlast entry   term %" PRIu64 ", index %" PRIu64
-               "\ncommitted    up to index %" PRIu64 ", as far as it was told\n"
-               "revision     %" PRId64 " in the database, which has the log up to index %" PRIu64
-               "\n",
+               "\ncommitted    up to index %" PRIu64 ", as known to this member\n"
+               "revision     %" PRId64 " in the database, applied up to index %" PRIu64 "\n",
                s->last.term, s->last.index, s->committed, s->revision, s->index);
     if (s->last_write_ms > 0) {
         buf_append_cstr(out, "last write   ");
@@ -166,21 +165,22 @@ static void show_next_steps(struct recover *r)
 {
     struct buf *out = &r->u->out;
     size_t voters = membership_voter_count(&r->member.members);
-    buf_append_cstr(out, "\nNothing was changed. ");
+    buf_append_cstr(out, "\nNothing was changed.\n\n");
     if (voters == 1) {
-        buf_append_cstr(out, "It is the only one that votes: it needs nobody else, just start it.\n"
-                             "If it does not start, this writes all that it has:\n\n");
+        buf_append_cstr(out, "This is the only voting member, so it can start without the others.\n"
+                             "If it does not start, write its data to a snapshot file:\n\n");
     } else {
         if (voters > 1) {
             buf_printf(out,
-                       "If the disks of %zu of the %zu members are there, do not go on: start "
-                       "them,\nand nothing is lost. Else ",
+                       "If the data directories of %zu of the %zu members are intact, stop here\n"
+                       "and start those members. No data is lost in that case.\n\n",
                        voters / 2 + 1, voters);
         }
-        buf_append_cstr(out,
-                        "run this for every disk that is left. The one to take is that\n"
-                        "whose last entry has the highest term, and of equal terms the highest "
-                        "index; there:\n\n");
+        buf_append_cstr(
+            out,
+            "To recover, run this command on every surviving member. Choose the member whose last "
+            "entry has the\n"
+            "highest term; if terms are equal, choose the highest index. On that member, run:\n\n");
     }
     buf_printf(out, "  %s recover", r->u->cli->app->name);
     if (r->paths.wal_dir[0] != '\0') {
@@ -255,17 +255,17 @@ static void show_certainty(struct recover *r)
 {
     struct buf *out = &r->u->out;
     int64_t certain = r->replayed.committed.revision, all = r->replayed.all.revision;
-    buf_printf(out, "%s has everything that %s had, up to revision %" PRId64 ".\n", r->file,
+    buf_printf(out, "%s contains all data of %s, up to revision %" PRId64 ".\n", r->file,
                name_of(r), all);
     if (certain == all) {
-        buf_append_cstr(out, "certain    all of it: it was committed\n");
+        buf_append_cstr(out, "committed    all revisions\n");
         return;
     }
     buf_printf(out,
-               "certain    up to revision %" PRId64 ": it was committed\n"
-               "possible   what is behind it: written here, and nobody is left to say whether a "
-               "majority had\n"
-               "           it. It is kept, because clients may have been told that it is safe.\n",
+               "committed    up to revision %" PRId64
+               "\nunconfirmed  later revisions. They may or may not have reached a majority. They "
+               "are included\n"
+               "             because clients may have received an acknowledgment.\n",
                certain);
 }
 
@@ -283,13 +283,14 @@ static int show_result(struct recover *r)
     }
     show_certainty(r);
     buf_printf(out,
-               "\nBring %s to every machine, move the old data directory away there, and make "
-               "a new one:\n\n",
+               "\nCopy %s to every machine. On each one, move the old data directory aside and "
+               "create a new one:\n\n",
                r->file);
     int err = put_commands(r, out);
-    buf_append_cstr(out, "\nThen give the directories to the user that the members run as, and "
-                         "start all. Revisions go on far\nabove the old ones and old watches are "
-                         "told to start anew; disks of the old cluster are refused.\n");
+    buf_append_cstr(out, "\nThen make the members' user the owner of the new directories, and "
+                         "start all members. Revisions\n"
+                         "continue far above the old ones, so watchers must list again. Members of "
+                         "the old cluster cannot join.\n");
     return err;
 }
 
@@ -302,7 +303,7 @@ static void on_progress(void *arg, raft_index applied, raft_index last)
     if (now - r->progress_log_ms >= PROGRESS_MS) {
         r->progress_log_ms = now;
         log_level_set(LOG_INFO);
-        log_info("applying the log", LOG_U64("index", applied), LOG_U64("of", last));
+        log_info("replaying the WAL", LOG_U64("index", applied), LOG_U64("last-index", last));
         log_level_set(LOG_WARN);
     }
 }
@@ -322,7 +323,7 @@ static int wal_apply(struct recover *r, const char *dir)
     int err = wal_replay_run(&conf, &r->replayed, &cause);
     log_level_set(LOG_INFO);
     if (err != 0) {
-        buf_printf(r->error, "cannot bring the log into the database (of a copy in %s): %s", dir,
+        buf_printf(r->error, "cannot replay the WAL on the temporary copy in %s: %s", dir,
                    error_cstr(&cause, err));
     }
     buf_deinit(&cause);
@@ -363,12 +364,13 @@ static int output_path_check(struct recover *r)
     if (is_inside(r->file, r->paths.data_dir)) {
         buf_printf(
             r->error,
-            "%s is in the data directory, where nothing is to be changed: name another place",
+            "%s is inside the data directory, which must not be modified. Choose another path",
             r->file);
         return ERR_INVALID;
     }
     if (env_exists(disk, r->file)) {
-        buf_printf(r->error, "%s is there already: name another file, or move it away", r->file);
+        buf_printf(r->error, "%s already exists. Choose another file name, or move the file",
+                   r->file);
         return ERR_EXISTS;
     }
     return 0;
@@ -401,11 +403,11 @@ static int lock_acquire(struct recover *r, const char *dir, struct env_file **ou
     mem_free(lock_path);
     if (err != 0) {
         *out = NULL;
-        buf_printf(r->error, "cannot write into %s: ", dir);
+        buf_printf(r->error, "cannot write to %s: ", dir);
         os_append_errno(r->error);
     } else if ((*out)->ops->lock(*out, ENV_LOCK_OFD) == ERR_LOCKED) {
         err = ERR_LOCKED;
-        buf_printf(r->error, "another `recover` is writing %s", r->file);
+        buf_printf(r->error, "another `recover` command is writing %s", r->file);
     }
     return err;
 }
@@ -423,12 +425,13 @@ static int work_dir_acquire(struct recover *r, const char *dir, struct env_file 
         bool is_ours = err == 0 && (leftovers.count == 0 || strv_contains(&leftovers, LOCK_NAME));
         if (!is_ours) {
             buf_printf(r->error,
-                       "%s is there, and not from a `recover`: move it away, or name another file",
+                       "%s already exists and was not created by `recover`. Move it, or choose "
+                       "another file name",
                        dir);
             err = ERR_EXISTS;
         }
     } else if (err != 0) {
-        buf_printf(r->error, "cannot make %s: ", dir);
+        buf_printf(r->error, "cannot create %s: ", dir);
         os_append_errno(r->error);
     }
     err = err != 0 ? err : lock_acquire(r, dir, out);
@@ -451,7 +454,7 @@ static int recover(struct recover *r)
         if (env_remove_all(r->u->env->disk, buf_cstr(&dir)) != 0) {
             struct buf cause = BUF_INIT;
             os_append_errno(&cause);
-            log_warn("cannot remove the copy", LOG_STR("path", buf_cstr(&dir)),
+            log_warn("cannot remove the temporary copy", LOG_STR("path", buf_cstr(&dir)),
                      LOG_STR("error", buf_cstr(&cause)));
             buf_deinit(&cause);
         }
@@ -470,10 +473,10 @@ static int settings_read(struct recover *r, struct cli_ctx *ctx)
     struct utl *u = r->u;
     struct printer p = {.out = &u->out};
     if (ctx->arg_count == 0 || ctx->arg_count > 2) {
-        return cli_fail(&u->fail, CLI_RC_BAD_ARGS,
-                        "recover needs the data directory of a member that does not run, as "
-                        "/var/lib/cairn/default, and then it only looks; with the name of a file "
-                        "behind it, it writes a snapshot there");
+        return cli_fail(
+            &u->fail, CLI_RC_BAD_ARGS,
+            "recover requires the data directory of a stopped member, such as "
+            "/var/lib/cairn/default, and optionally the name of a snapshot file to create");
     }
     if (!print_format_parse(cli_text(ctx, "write-out"), &p.format)) {
         return cli_fail(&u->fail, CLI_RC_BAD_FEATURE, "unsupported output format");

@@ -14,19 +14,24 @@
 #include "wire/kv.h"
 
 const struct cli_flag utl_restore_flags[] = {
-    {"data-dir", 0, CLI_STRING, NULL, "data directory to make"},
-    {"wal-dir", 0, CLI_STRING, NULL, "directory of the log (default: inside the data directory)"},
+    {"data-dir", 0, CLI_STRING, NULL, "data directory to create (default: <name>.etcd)"},
+    {"wal-dir", 0, CLI_STRING, NULL, "WAL directory (default: inside the data directory)"},
     {"initial-cluster", 0, CLI_STRING, "default=http://localhost:2380",
-     "members of the new cluster: name=URL, comma separated"},
-    {"initial-cluster-token", 0, CLI_STRING, "etcd-cluster", "token that enters the ids"},
+     "members of the new cluster, as comma-separated name=URL pairs"},
+    {"initial-cluster-token", 0, CLI_STRING, "etcd-cluster",
+     "token from which the new cluster ID and member IDs are derived"},
     {"initial-advertise-peer-urls", 0, CLI_STRING, "http://localhost:2380",
-     "peer URLs of this member, comma separated"},
+     "comma-separated peer URLs of this member"},
     {"name", 0, CLI_STRING, "default", "name of this member"},
-    {"skip-hash-check", 0, CLI_BOOL, NULL, "take a file without checksum (a copied database file)"},
-    {"initial-memory-map-size", 0, CLI_UINT64, "10737418240", "taken for etcd's sake, not used"},
-    {"bump-revision", 0, CLI_UINT64, NULL, "raise the latest revision by so much"},
+    {"skip-hash-check", 0, CLI_BOOL, NULL,
+     "accept a file without a checksum, such as a copy of a database file"},
+    {"initial-memory-map-size", 0, CLI_UINT64, "10737418240",
+     "accepted for compatibility with etcdutl; has no effect"},
+    {"bump-revision", 0, CLI_UINT64, NULL,
+     "amount to add to the latest revision; use 1000000000 for Kubernetes (requires "
+     "--mark-compacted)"},
     {"mark-compacted", 0, CLI_BOOL, NULL,
-     "mark all revisions up to the raised one as compacted (needs --bump-revision)"},
+     "mark all revisions up to the bumped one as compacted (requires --bump-revision)"},
     {.name = NULL},
 };
 
@@ -41,7 +46,7 @@ static const char *flag_cstr(struct cli_ctx *ctx, const char *flag)
 static void next_step_log(const struct restore_conf *conf)
 {
     struct buf next = BUF_INIT;
-    buf_append_cstr(&next, "start a member on it, as the user who owns it: cairn");
+    buf_append_cstr(&next, "start the member as the owner of the directory: cairn");
     if (conf->data_dir[0] != '\0') {
         buf_printf(&next, " --data-dir %s", conf->data_dir);
     }
@@ -109,8 +114,8 @@ int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, str
     if ((bump_by > 0) != is_mark_compacted) {
         buf_append_cstr(error, is_etcd_name
                                    ? "--mark-compacted required if --revision-bump > 0"
-                                   : "--bump-revision and --mark-compacted go together: give both "
-                                     "when somebody watches, as Kubernetes does, else none");
+                                   : "--bump-revision and --mark-compacted must be used together. "
+                                     "Set both if clients watch keys, as Kubernetes does");
         return CLI_RC_BAD_ARGS;
     }
     struct restore_conf conf = {
@@ -130,7 +135,7 @@ int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, str
     };
     int err = restore_snapshot(&conf, error);
     if (err == ERR_NOT_EMPTY && !is_etcd_name) {
-        buf_append_cstr(error, "\n  What is restored gets a directory of its own: --data-dir=NEW");
+        buf_append_cstr(error, "\n  Restore into a new or empty directory: --data-dir=NEW");
     }
     if (err != 0) {
         return CLI_RC_ERROR;

@@ -42,13 +42,12 @@ const struct cli_flag utl_backup_serve_flags[] = {
     {"to", 0, CLI_STRING, "latest", BACKUP_CMD_TO_HELP},
     BACKUP_CMD_TIMELINE_FLAG,
     {"listen", 0, CLI_STRING, NULL,
-     "serve on this TCP address instead of a private socket, as 127.0.0.1:12379; every user who "
-     "can "
-     "connect can read everything"},
+     "listen on this TCP address, such as 127.0.0.1:12379, instead of a private Unix socket; "
+     "anyone who can connect can read the data"},
     {"dir", 0, CLI_STRING, "backup-mount.tmp",
-     "folder to make for the copy, with room for twice the database; removed again"},
+     "temporary directory for the copy; needs twice the database size and is removed afterward"},
     {"without-auth", 0, CLI_BOOL, NULL,
-     "nobody has to log in; else users and passwords are those of that time"},
+     "disable authentication; by default, the users and passwords of the recovery point apply"},
     {.name = NULL},
 };
 
@@ -76,16 +75,17 @@ static void print_instructions(struct backup_server *m)
     struct buf out = BUF_INIT;
     backup_time_rfc3339(m->point.time_s, time);
     buf_printf(&out,
-               "serving revision %" PRId64 " of %s at %s\n"
+               "serving revision %" PRId64 " (%s) read-only at %s\n"
                "in another terminal: ETCDCTL_ENDPOINTS=%s cairnctl get --prefix KEY\n"
-               "`get --rev` works from revision %" PRId64 " on; nothing can be changed\n",
+               "`get --rev` can read revision %" PRId64 " and later\n",
                m->point.revision, time, m->url, m->url, m->point.base);
     if (has_console(m)) {
-        buf_printf(&out, "for a browser: %s/console\n", m->url);
+        buf_printf(&out, "web console: %s/console\n", m->url);
     } else if (url_is_unix(m->url)) {
-        buf_append_cstr(&out, "only you can open this socket; a browser needs --listen\n");
+        buf_append_cstr(&out,
+                        "only your user can open this socket; use --listen for the web console\n");
     }
-    buf_append_cstr(&out, "ctrl-C ends it and removes the copy\n");
+    buf_append_cstr(&out, "press Ctrl-C to stop the server and remove the copy\n");
     (void)!os_write(OS_STDOUT, buf_slice(&out));
     buf_deinit(&out);
 }
@@ -221,7 +221,9 @@ static int socket_choose(struct backup_server *m)
     }
     if (m->url == NULL) {
         buf_printf(m->cmd.error,
-                   "%s cannot be the address of a socket: give a shorter, simpler --dir", path);
+                   "cannot use %s as a socket path. Choose a shorter --dir without spaces or "
+                   "special characters",
+                   path);
     }
     buf_deinit(&url);
     mem_free(absolute);
@@ -253,14 +255,15 @@ static int address_check(struct backup_server *m)
     buf_deinit(&url);
     buf_deinit(&normalized);
     if (err != 0) {
-        buf_append_cstr(m->cmd.error, ": --listen wants an address and a port, as 127.0.0.1:12379");
+        buf_append_cstr(m->cmd.error,
+                        ": --listen requires an address and a port, such as 127.0.0.1:12379");
         return err;
     }
     hosts_allow(m);
     configure(m);
     err = node_probe_ports(&m->config, &m->member_error);
     if (err != 0) {
-        buf_printf(m->cmd.error, "cannot listen at %s: ", m->url);
+        buf_printf(m->cmd.error, "cannot listen on %s: ", m->url);
         os_append_errno(m->cmd.error);
     }
     os_loop_run_for(m->cmd.env, 1); /* the test socket closes in the next loop iteration */

@@ -39,8 +39,8 @@ int tmpdir_open(struct tmpdir *s, struct env *env, const char *dir, struct buf *
     int err = disk->ops->mkdir(disk, dir, DIR_MODE);
     if (err == ERR_EXISTS && !env_exists(disk, lock_path)) {
         buf_printf(error,
-                   "%s is there already, and not from a command that was killed: give another "
-                   "folder with --dir",
+                   "%s already exists and was not created by this command. Choose another "
+                   "directory with --dir",
                    dir);
     } else {
         err = err == ERR_EXISTS ? 0 : err;
@@ -48,9 +48,10 @@ int tmpdir_open(struct tmpdir *s, struct env *env, const char *dir, struct buf *
         err = err != 0 ? err : env_remove_all(disk, s->copy);
         err = err != 0 ? err : disk->ops->mkdir(disk, s->copy, DIR_MODE);
         if (err == ERR_LOCKED) {
-            buf_printf(error, "another command works in %s: give another folder with --dir", dir);
+            buf_printf(error, "another command is using %s. Choose another directory with --dir",
+                       dir);
         } else if (err != 0) {
-            buf_printf(error, "cannot make %s: ", dir);
+            buf_printf(error, "cannot create %s: ", dir);
             env_disk_error(disk, error);
         }
     }

@@ -270,13 +270,13 @@ static void invalid_key_files_have_clear_errors(void **state)
         {false, "missing.crt", "cannot read missing.crt"},
         {false, "rsa.crt,missing.crt", "cannot read missing.crt"},
         {false, "rsa.crt,", "cannot read "},
-        {false, "rsa.key", "rsa.key holds no certificate in PEM"},
-        {false, "empty", "empty holds no certificate in PEM"},
-        {false, "signing.crt", "take one with an RSA or an EC key"},
+        {false, "rsa.key", "rsa.key contains no PEM certificate"},
+        {false, "empty", "empty contains no PEM certificate"},
+        {false, "signing.crt", "use a certificate with an RSA or EC key"},
         {true, "missing.key", "cannot read missing.key"},
-        {true, "rsa.crt", "it is the certificate, and reading needs the key"},
-        {true, "locked.key", "has a passphrase: take it off"},
-        {true, "empty", "empty holds no private key in PEM"},
+        {true, "rsa.crt", "it is a certificate. Use the private key"},
+        {true, "locked.key", "is protected by a passphrase"},
+        {true, "empty", "empty contains no PEM private key"},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct cms_key *k;

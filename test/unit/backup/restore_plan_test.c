@@ -42,16 +42,16 @@ static const struct row rows[] = {
     {"i100@50 l120<90@60 l150<120@70", "120", "100: 120>100: 120", NULL},
     {"i100@50 l120<90@60 l150<120@70", "100", "100:: 100", NULL},
     {"i100@50 l120<90@60", "99", NULL,
-     "first recovery point is revision 100 of 1970-01-01T00:00:50Z"},
+     "first recovery point is revision 100 (1970-01-01T00:00:50Z)"},
     {"i100@50 l120<90@60", "121", NULL,
-     "newest recovery point is revision 120 of 1970-01-01T00:01:00Z"},
+     "newest recovery point is revision 120 (1970-01-01T00:01:00Z)"},
     /* a gap: (120, 130) was compacted before it was uploaded */
     {"i100@50 i130@80 l120<90@60 l150<130@90", "latest", "130: 150>130: 150", NULL},
     {"i100@50 i130@80 l120<90@60 l150<130@90", "120", "100: 120>100: 120", NULL},
     {"i100@50 i130@80 l120<90@60 l150<130@90", "125", NULL,
-     "gap from revision 121 to 130. The nearest recovery points are revision 120 of "
-     "1970-01-01T00:01:00Z and "
-     "revision 130 of 1970-01-01T00:01:20Z"},
+     "gap from revision 121 to 130. The nearest recovery points are revision 120 "
+     "(1970-01-01T00:01:00Z) and "
+     "revision 130 (1970-01-01T00:01:20Z)"},
     {"i100@50 l120<90@60 l150<130@90", "latest", NULL,
      "gap from revision 121 to 130. The nearest recovery point is revision 120"},
     {"i100@50 i130@80! l120<90@60 l150<130@90", "latest", NULL, "gap from revision 121 to 130"},
@@ -63,13 +63,13 @@ static const struct row rows[] = {
     /* segments without writes may still change users */
     {"i100@50 l100<100@60 l100<100@70 l101<100@80", "latest", "100: 100- 100- 101>100: 101", NULL},
     /* invalid targets */
-    {"i100@50", "yesterday", NULL, "neither a revision nor a time"},
-    {"i100@50", "2026-06-31T00:00:00Z", NULL, "neither a revision nor a time"},
-    {"i100@50", "2026-06-30T00:00:00", NULL, "neither a revision nor a time"},
+    {"i100@50", "yesterday", NULL, "not a valid recovery target"},
+    {"i100@50", "2026-06-31T00:00:00Z", NULL, "not a valid recovery target"},
+    {"i100@50", "2026-06-30T00:00:00", NULL, "not a valid recovery target"},
     /* relative times differ between machines */
-    {"i100@50", "10m", NULL, "neither a revision nor a time"},
-    {"i100@50", "0", NULL, "neither a revision nor a time"},
-    {"i100@50", "", NULL, "neither a revision nor a time"},
+    {"i100@50", "10m", NULL, "not a valid recovery target"},
+    {"i100@50", "0", NULL, "not a valid recovery target"},
+    {"i100@50", "", NULL, "not a valid recovery target"},
 };
 
 static void add_base(struct backup_list *l, const char *at)

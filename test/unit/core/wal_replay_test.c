@@ -252,17 +252,17 @@ static void unusable_data_directory_is_rejected(void **state)
     struct sim_disk *disk = f.members[0].disk;
     struct env_disk *env = sim_disk_env(disk);
     assert_int_equal(cf_put(&f, 0, "a", "1"), 0);
-    expect_open_error(disk, ERR_LOCKED, "a member runs on d: stop it first");
+    expect_open_error(disk, ERR_LOCKED, "d is in use by a running member");
     cf_stop(&f, 0);
     assert_int_equal(sim_disk_flip_bit(disk, segment, 300 * 8), 0);
-    expect_open_error(disk, ERR_CHECKSUM, "cannot read the log in d/member/wal");
+    expect_open_error(disk, ERR_CHECKSUM, "cannot read the WAL in d/member/wal");
     assert_int_equal(env->ops->rename(env, "d/member/wal", "d/member/gone"), 0);
-    expect_open_error(disk, ERR_NOT_FOUND, "name its directory by --wal-dir");
+    expect_open_error(disk, ERR_NOT_FOUND, "Set --wal-dir to its directory");
     assert_int_equal(sim_disk_flip_bit(disk, "d/member/snap/db", 16 * 8), 0);
     assert_int_equal(sim_disk_flip_bit(disk, "d/member/snap/db", (4096 + 16) * 8), 0);
     expect_open_error(disk, ERR_CORRUPT, "cannot read the database d/member/snap/db");
     assert_int_equal(env->ops->unlink(env, "d/member/snap/db"), 0);
-    expect_open_error(disk, ERR_INVALID, "d is no data directory of a member");
+    expect_open_error(disk, ERR_INVALID, "d is not a member's data directory");
     assert_int_equal(env->ops->rename(env, "d", "e"), 0);
     expect_open_error(disk, ERR_NOT_FOUND, "cannot read d: ");
 }

@@ -78,7 +78,7 @@ static void missing_root_is_never_created(void **state)
     struct env_disk *disk = bed->env->disk;
     assert_int_equal(disk->ops->rmdir(disk, "/mnt/prod"), 0);
     assert_int_equal(bed_put(bed, "about", "x"), ERR_NET);
-    assert_non_null(strstr(bed->call.error, "mount the share"));
+    assert_non_null(strstr(bed->call.error, "mount the file system"));
     assert_int_equal(bed_put(bed, "a/b/c", "x"), ERR_NET);
     assert_int_equal(bed_get(bed, "a"), ERR_NET);
     assert_int_equal(bed_list(bed, "", NULL, false), ERR_NET);
@@ -99,12 +99,12 @@ static void disk_errors_are_reported_and_leave_no_object(void **state)
 {
     (void)state;
     static const struct fault faults[] = {
-        {SIM_OP_BIT(SIM_OP_WRITE), ERR_NO_SPACE, ERR_NO_SPACE, "make room"},
+        {SIM_OP_BIT(SIM_OP_WRITE), ERR_NO_SPACE, ERR_NO_SPACE, "free space"},
         {SIM_OP_BIT(SIM_OP_CREATE), ERR_ACCESS, ERR_ACCESS, "ReadWritePaths="},
         {SIM_OP_BIT(SIM_OP_MKDIR), ERR_ACCESS, ERR_ACCESS, "ReadWritePaths="},
-        {SIM_OP_BIT(SIM_OP_SYNC), ERR_IO, ERR_IO, "kernel's log"},
+        {SIM_OP_BIT(SIM_OP_SYNC), ERR_IO, ERR_IO, "kernel log"},
         {SIM_OP_BIT(SIM_OP_RENAME), ERR_NET, ERR_NET, "server"},
-        {SIM_OP_BIT(SIM_OP_SYNC_DIR), ERR_IO, ERR_IO, "kernel's log"},
+        {SIM_OP_BIT(SIM_OP_SYNC_DIR), ERR_IO, ERR_IO, "kernel log"},
     };
     struct sim_disk *disk = sim_disk_of(bed->env);
     for (size_t i = 0; i < ARRAY_LEN(faults); i++) {
@@ -125,7 +125,7 @@ static void mkdir_error_names_the_whole_object(void **state)
     sim_disk_fail_match(sim_disk_of(bed->env), SIM_OP_BIT(SIM_OP_MKDIR), "mnt/prod*", 1, false,
                         ERR_ACCESS);
     assert_int_equal(bed_put(bed, "0001-9f2c/log/1", "x"), ERR_ACCESS);
-    assert_non_null(strstr(bed->call.error, " of 0001-9f2c/log/1: "));
+    assert_non_null(strstr(bed->call.error, " for 0001-9f2c/log/1: "));
 }
 
 /* Cuts the power after each disk operation of a put. An acknowledged object must be intact. An
@@ -182,7 +182,7 @@ static void hung_file_system_costs_one_timeout(void **state)
     sim_worker_hold(bed->env, ENV_THREAD_BACKUP, true);
     uint64_t begin = sim_now_ns(sim);
     assert_int_equal(bed_put(bed, "log/1", "x"), ERR_NET);
-    assert_non_null(strstr(bed->call.error, "does not answer"));
+    assert_non_null(strstr(bed->call.error, "does not respond"));
     assert_int_equal(sim_now_ns(sim) - begin, UINT64_C(1000000) * LIMIT_OBJECT_CALL_MS);
     begin = sim_now_ns(sim);
     assert_int_equal(bed_put(bed, "log/1", "x"), ERR_NET);

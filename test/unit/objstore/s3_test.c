@@ -132,17 +132,18 @@ static void errors_suggest_a_remedy(void **state)
 {
     (void)state;
     static const struct error_case rows[] = {
-        {404, "<Error><Code>NoSuchBucket</Code></Error>", NULL, ERR_NET, "make the bucket"},
-        {403, "<Error><Code>InvalidAccessKeyId</Code></Error>", NULL, ERR_ACCESS, "renew"},
+        {404, "<Error><Code>NoSuchBucket</Code></Error>", NULL, ERR_NET, "create the bucket"},
+        {403, "<Error><Code>InvalidAccessKeyId</Code></Error>", NULL, ERR_ACCESS,
+         "check the credentials"},
         {403, "<Error><Code>AccessDenied</Code></Error>", "us-east-1", ERR_ACCESS, "s3:PutObject"},
         {301, "<Error><Code>PermanentRedirect</Code></Error>", "eu-west-1", ERR_ACCESS,
          "region=eu-west-1"},
-        {403, "", NULL, ERR_ACCESS, "cannot write a: 403; look"},
-        {507, "", NULL, ERR_NO_SPACE, "make room"},
-        {409, "<Error><Code>ConditionalRequestConflict</Code></Error>", NULL, ERR_NET, "again"},
-        {503, "<Error><Code>SlowDown</Code></Error>", NULL, ERR_NET, "too much to do"},
-        {502, "<html>Bad Gateway", NULL, ERR_NET, "a problem of its own"},
-        {418, "", NULL, ERR_IO, "is this S3?"},
+        {403, "", NULL, ERR_ACCESS, "cannot write a: 403; check"},
+        {507, "", NULL, ERR_NO_SPACE, "free space"},
+        {409, "<Error><Code>ConditionalRequestConflict</Code></Error>", NULL, ERR_NET, "retried"},
+        {503, "<Error><Code>SlowDown</Code></Error>", NULL, ERR_NET, "is overloaded"},
+        {502, "<html>Bad Gateway", NULL, ERR_NET, "the S3 server failed"},
+        {418, "", NULL, ERR_IO, "endpoint is an S3 service"},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         fake->injected_count = 1;
@@ -175,7 +176,7 @@ static void html_response_is_not_a_listing(void **state)
     fake->injected_status = 200;
     fake->injected_body = "<html>Please log in</html>";
     assert_int_equal(bed_list(bed, "", NULL, false), ERR_IO);
-    assert_non_null(strstr(bed->call.error, "is the endpoint right"));
+    assert_non_null(strstr(bed->call.error, "not return a valid S3 response"));
 }
 
 static void connections_that_were_closed_are_replaced(void **state)
@@ -344,7 +345,7 @@ static void missing_credentials_suggest_a_remedy(void **state)
     assert_non_null(strstr(bed->call.error, "AWS_ACCESS_KEY_ID"));
     reopen_store(disabled);
     assert_int_equal(bed_get(bed, "a"), ERR_ACCESS);
-    assert_non_null(strstr(bed->call.error, "name a file"));
+    assert_non_null(strstr(bed->call.error, "set CAIRN_BACKUP_CREDENTIALS_FILE"));
 }
 
 int main(void)

@@ -33,7 +33,7 @@ static const struct row rows[] = {
      "m1=http://a:1,m2=http://b:1", NULL},
     {"m1=http://a:1,m2=http://b:1", "rubbish", "", "m1=http://a:1,m2=http://b:1", NULL},
     {"m1=http://a:1,m2=http://b:1,m3=http://c:1", "", "m3,m2", "m1=http://a:1", NULL},
-    {"m1=http://a:1,m2=http://b:1", "", "m3", NULL, "no member is called \"m3\""},
+    {"m1=http://a:1,m2=http://b:1", "", "m3", NULL, "no member is named \"m3\""},
 };
 
 static void test_member_list_is_resolved(void **state)
@@ -80,7 +80,7 @@ static void test_cluster_id_is_deterministic(void **state)
     assert_true(id != id_of("m1=http://a:1", "life 100", "m1"));
     assert_int_not_equal(restore_new_cluster_init(slice_cstr(both), "life 100", "m3", &s, &error),
                          0);
-    assert_non_null(strstr(buf_cstr(&error), "no member is called m3"));
+    assert_non_null(strstr(buf_cstr(&error), "no member is named m3"));
     buf_deinit(&error);
 }
 
