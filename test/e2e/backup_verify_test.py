@@ -70,7 +70,7 @@ def test_without_the_key_only_checksums_are_verified(t):
     s.ctl('put', 'a', '1')
     found = wait_for(lambda: list(repository.glob('*/check/*')), s.log, 2)
     assert found[0].name.endswith('-intact'), found
-    assert 'only `cairnctl backup check --backup-key` can say' in s.log()
+    assert 'to verify their contents, run `cairnctl backup check --backup-key`' in s.log()
     wait_for(lambda: re.search(r'^cairn_backup_intact_timestamp_seconds{store="\S+"} [1-9]', s.get('/metrics')[1], re.M),
              s.log, 2)
     assert re.search(r'^cairn_backup_checked_timestamp_seconds{store="\S+"} 0$', s.get('/metrics')[1], re.M)

@@ -109,7 +109,7 @@ def test_watch(t):
     out, err, rc = s.ctl('watch', 'k', '--rev', '2', ok=False)
     assert (out, rc) == ('', 5), (out, rc)
     assert 'watch was canceled (etcdserver: mvcc: required revision has been compacted)\n' in err, err
-    assert err.endswith('Error: watch is canceled by the server\n'), err
+    assert err.split('  Compaction has removed')[0].endswith('Error: watch is canceled by the server\n'), err
 
 
 def test_watch_resumes_after_a_restart(t):

@@ -55,13 +55,13 @@ def test_connection_error_hints(t):
     """The error names the cause, the endpoint and the remedy, without the caller setting a timeout."""
     dead = f'127.0.0.1:{free_port()}'
     err = fails(t, '--endpoints', dead)
-    assert err.startswith(f'Error: {dead}: nothing listens there (connection refused)\n') and 'systemctl' in err, err
+    assert err.startswith(f'Error: {dead}: no server is listening (connection refused)\n') and 'systemctl' in err, err
     err = fails(t, '--endpoints', f'{dead},{dead}')
-    assert err.startswith('Error: none of 2 endpoints can be used\n') and err.count('systemctl') == 1, err
-    assert 'nothing listens there' in fails(t, '--endpoints', dead, '--user=a:b', rc=2)
-    assert 'no machine is known by this name' in fails(t, '--endpoints', 'nowhere.invalid:2379')
+    assert err.startswith('Error: cannot connect to any of the 2 endpoints\n') and err.count('systemctl') == 1, err
+    assert 'no server is listening' in fails(t, '--endpoints', dead, '--user=a:b', rc=2)
+    assert 'cannot resolve the host name' in fails(t, '--endpoints', 'nowhere.invalid:2379')
     out, err, rc = t.run([str(t.bin('cairnctl')), '--endpoints', dead, 'watch', 'a'], ok=False)
-    assert rc == 1 and 'nothing listens there' in err, (out, err, rc)
+    assert rc == 1 and 'no server is listening' in err, (out, err, rc)
     # Under the name etcdctl, the output ends with etcd's error and has no hint.
     err = fails(t, '--endpoints', dead, '--command-timeout=500ms', ctl='etcdctl')
     assert err.endswith('\nError: context deadline exceeded\n'), err
@@ -73,14 +73,14 @@ def test_tls_error_hints(t):
     plain = t.server(name='plain').start()
     s = TlsServer(t, certs, name='secure').start()
     ca, own = ['--cacert', certs.path('ca.crt')], certs.flags()
-    assert 'a TLS port does with plain text' in fails(t, '--endpoints', s.endpoint)
-    assert 'it does not speak TLS' in fails(t, '--endpoints', f'https://{plain.endpoint}', *ca)
-    assert 'authority unknown here' in fails(t, '--endpoints', s.url, '--cacert', others.path('ca.crt'))
-    assert 'it wants a certificate from you' in fails(t, '--endpoints', s.url, *ca)
-    assert 'does not trust your certificate' in fails(
+    assert 'may require TLS' in fails(t, '--endpoints', s.endpoint)
+    assert 'the server does not use TLS' in fails(t, '--endpoints', f'https://{plain.endpoint}', *ca)
+    assert 'signed by an untrusted CA' in fails(t, '--endpoints', s.url, '--cacert', others.path('ca.crt'))
+    assert 'the server requires a client certificate' in fails(t, '--endpoints', s.url, *ca)
+    assert 'does not trust the client certificate' in fails(
         t, '--endpoints', s.url, *ca, '--cert', others.path('client.crt'), '--key', others.path('client.key'))
     env = clock_ahead(t, 800 * 86400)
-    assert 'its certificate is out of date' in fails(t, '--endpoints', s.url, *own, env=env)
+    assert 'certificate has expired or is not yet valid' in fails(t, '--endpoints', s.url, *own, env=env)
 
 
 def test_auth_error_hints(t):
@@ -166,7 +166,7 @@ def test_lagging_and_dead_members(t):
     lagging.kill()
     rc, found, report = doctor(c)
     assert (rc, found) == (1, {('member', lagging.name): 'warning'}), report
-    assert 'nothing listens there' in report['findings'][0]['what'], report
+    assert 'no server is listening' in report['findings'][0]['what'], report
     other.kill()
     until('the leader steps down', lambda: c.status([leader])[leader.url].get('leader', 0) == 0)
     rc, found, report = doctor(c)

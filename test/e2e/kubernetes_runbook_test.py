@@ -130,7 +130,7 @@ def test_runbook_works_unchanged(t):
     out, err, _ = d.at('etcd-1', f'etcdctl {FLAGS} snapshot save /var/backups/snap-$(date +%Y%m%d).db')
     today = d.at('etcd-1', 'date +%Y%m%d')[0].strip()
     assert out.startswith(f'Snapshot saved at /var/backups/snap-{today}.db\n'), out
-    logged_ip, = re.findall(r'the snapshot is taken from one","endpoint":"https://([0-9.]+):2379"', err)
+    logged_ip, = re.findall(r'several endpoints for the snapshot","endpoint":"https://([0-9.]+):2379"', err)
     assert logged_ip in MEMBERS.values() and logged_ip != d.leader_ip(), err
     assert d.at('etcd-1', 'ls /var/backups | grep snap-')[0] == f'snap-{today}.db\n'
     out, err, _ = d.at('etcd-1', 'etcdctl --write-out=table snapshot status /var/backups/snap-$(date +%Y%m%d).db')

@@ -44,11 +44,11 @@ def test_a_lost_member(t):
     c.ctl('put', 'a', '1')
     lost, rest = c.members[2], c.members[:2]
     out, err, rc = c.ctl('member', 'replace', 'm3', ok=False)
-    assert (out, rc) == ('', 1) and 'm3 still runs: it answers at' in err and 'stop it first' in err, err
+    assert (out, rc) == ('', 1) and 'm3: it is still running at' in err and 'stop it first' in err, err
     lose(lost)
     # Any endpoint works, even if the lost member is listed first.
     script, err, _ = c.ctl('member', 'replace', 'm3', members=[lost, rest[0]])
-    assert 'removing m3' in err, err
+    assert 'removing member m3' in err, err
     again = c.ctl('member', 'replace', 'm3', members=rest[1:])[0]
     assert again == script, again
     added = json.loads(c.ctl('member', 'replace', 'm3', '-w', 'json', members=rest)[0])
@@ -63,7 +63,7 @@ def test_interrupted_replace_can_be_repeated(t):
     lose(lost)
     run = subprocess.Popen([str(t.bin('cairnctl')), *c.flags(rest), 'member', 'replace', 'm3'],
                            stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
-    assert b'removing m3' in run.stderr.readline()
+    assert b'removing member m3' in run.stderr.readline()
     run.kill()
     run.wait()
     variables = settings(c.ctl('member', 'replace', 'm3', f'--peer-urls={lost.peer_url}', members=rest)[0])
@@ -75,7 +75,7 @@ def test_interrupted_replace_can_be_repeated(t):
     time.sleep(1)  # member IDs are derived from the URLs and the time in seconds
     assert 'removed from' in c.ctl('member', 'remove', 'm3', members=rest)[0]
     err = c.ctl('member', 'replace', 'm3', members=rest, ok=False)[1]
-    assert 'no member is called m3' in err and '--peer-urls=' in err, err
+    assert 'no member is named m3' in err and '--peer-urls=' in err, err
     start_replacement(c, lost, settings(c.ctl('member', 'replace', 'm3', f'--peer-urls={lost.peer_url}', members=rest)[0]))
 
 
@@ -87,12 +87,12 @@ def test_replace_never_breaks_the_quorum(t):
     c.members[1].kill()
     c.wait(c.members[:1])
     out, err, rc = c.ctl('member', 'replace', 'm3', members=c.members[:1], ok=False)
-    assert (out, rc) == ('', 1) and 'there would be no quorum: 1 of the 2 others answer' in err, err
-    assert 'm2 does not answer' in err, err
+    assert (out, rc) == ('', 1) and 'there would be no quorum, because only 1 of the 2 other voting members' in err, err
+    assert 'm2 is unreachable' in err, err
     assert len(c.json('member', 'list', members=c.members[:1])['members']) == 3
     one = t.server(name='alone').start()
     err = one.ctl('member', 'replace', 'alone', ok=False)[1]
-    assert 'alone still runs' in err, err
+    assert 'alone: it is still running' in err, err
     assert 'replace' not in one.ctl('member', '--help', ctl='etcdctl')[0]
 
 

@@ -58,7 +58,7 @@ def test_member_commands(t):
     expect_error(s, 'etcdserver: can only promote a learner member which is in sync with leader',
             'member', 'promote', new)
     expect_error(s, 'etcdserver: member not found', 'member', 'promote', '99')
-    assert 'no member is called "nobody"' in s.ctl('member', 'promote', 'nobody', ok=False)[1]
+    assert 'no member is named "nobody"' in s.ctl('member', 'promote', 'nobody', ok=False)[1]
     out = s.ctl('member', 'update', new, '--peer-urls=http://127.0.0.1:4')[0]
     assert out == f'Member {new:>16} updated in cluster {cluster:>16}\n', out
     expect_error(s, 'etcdserver: Peer URLs already exists', 'member', 'update', new, f'--peer-urls={peer}')
@@ -69,7 +69,7 @@ def test_member_commands(t):
     expect_error(s, 'etcdserver: re-configuration failed due to not enough started members',
             'member', 'remove', own_id)
     expect_error(s, 'etcdserver: bad leader transferee', 'move-leader', '99')
-    assert s.ctl('move-leader', own_id)[0] == f'{own_id} leads already\n'
+    assert s.ctl('move-leader', own_id)[0] == f'{own_id} is already the leader\n'
     s.stop()
     s.start()
     assert [i for i, _ in ids(s)] == [own_id]
@@ -162,7 +162,7 @@ def test_downgrade_and_upgrade(t):
     s.start()
     assert s.ctl('endpoint', 'status')[0].split(', ')[2].startswith('3.7.')
     assert s.ctl('get', 'a')[0] == 'a\nb\n'
-    expect_error(s, '--to takes 3.6 or 3.7, not "3.8"', 'upgrade', 'finish', '--to', '3.8', rc=128, ctl='cairnctl')
+    expect_error(s, '--to must be 3.6 or 3.7, not "3.8"', 'upgrade', 'finish', '--to', '3.8', rc=128, ctl='cairnctl')
     _, err, rc = s.ctl('upgrade', 'finish', ctl='etcdctl', ok=False)
     assert rc == 1 and err.startswith('Error: unknown command "upgrade" for "etcdctl"\n'), err
 

@@ -76,9 +76,9 @@ def test_a_very_small_quota_raises_nospace(t):
     line = next(x for x in s.log().splitlines() if 'raised the NOSPACE alarm' in x)
     assert 'alarm disarm' in line, line
     used = json.loads(line)['used-bytes']
-    assert 'no room for new keys' in s.ctl('quota', '--set', str(used + used // 32))[0]
+    assert 'out of space: new writes are rejected' in s.ctl('quota', '--set', str(used + used // 32))[0]
     assert s.json('quota')['full']
-    assert 'no room' not in s.ctl('quota', '--set', '128MiB')[0]
+    assert 'out of space' not in s.ctl('quota', '--set', '128MiB')[0]
 
 
 def test_quota_is_not_set_while_a_member_is_down(t):
@@ -86,9 +86,9 @@ def test_quota_is_not_set_while_a_member_is_down(t):
     c.members[2].kill()
     c.wait(c.members[:2])
     _, err, rc = c.ctl('quota', '--set', '16GiB', members=c.members[:2], ok=False)
-    assert rc != 0 and '(m3) does not answer, so nothing was changed' in err and '--running-only' in err, err
+    assert rc != 0 and '(m3) is unreachable, so no quota was changed' in err and '--running-only' in err, err
     out = c.ctl('quota', members=c.members[:2])[0]
-    assert out.count(' of 2.1 GB used') == 2 and 'm3: does not answer' in out, out
+    assert out.count(' of 2.1 GB used') == 2 and 'm3: unreachable' in out, out
     out = c.ctl('quota', '--set', '16GiB', '--running-only', '-w', 'json', members=c.members[:2])[0]
     assert {r['name']: r.get('quota_bytes') for r in map(json.loads, out.splitlines())} == {'m1': 16 << 30, 'm2': 16 << 30, 'm3': None}, out
 
@@ -97,9 +97,9 @@ def test_quota_with_an_unstarted_member(t):
     s = t.server().start()
     added = s.json('member', 'add', 'new', '--learner', '--peer-urls=http://127.0.0.1:1')['member']['ID']
     _, err, rc = s.ctl('quota', '--set', '16GiB', ok=False)
-    assert rc != 0 and '(unstarted) does not answer, so nothing was changed' in err, err
+    assert rc != 0 and '(unstarted) is unreachable, so no quota was changed' in err, err
     out = s.ctl('quota')[0]
-    assert ' of 2.1 GB used' in out and f'{added:x} (unstarted): does not answer' in out, out
+    assert ' of 2.1 GB used' in out and f'{added:x} (unstarted): unreachable' in out, out
     assert ' of 17 GB used' in s.ctl('quota', '--set', '16GiB', '--running-only')[0]
 
 

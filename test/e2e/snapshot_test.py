@@ -59,7 +59,7 @@ def save(c, endpoints, *flags, ctl='etcdctl', ok=True):
     if r[2] == 0:
         c.t.run([str(c.t.bin('etcdutl')), 'snapshot', 'restore', str(path), '--data-dir', str(c.t.dir / 'r')])
         c.t.run(['rm', '-r', str(c.t.dir / 'r'), str(path)])
-    return re.findall(r'taken from one","endpoint":"([^"]+)"', r[1]), *r
+    return re.findall(r'endpoints for the snapshot","endpoint":"([^"]+)"', r[1]), *r
 
 
 def fill(c):
@@ -96,9 +96,9 @@ def test_endpoint_selection(t):
     # Only the leader is reachable, and then no member at all.
     dead = f'http://127.0.0.1:{free_port()}'
     chosen, _, err, _ = save(c, [dead, leader.url])
-    assert chosen == [leader.url] and f'endpoint does not answer","endpoint":"{dead}"' in err, err
+    assert chosen == [leader.url] and f'endpoint is unreachable","endpoint":"{dead}"' in err, err
     _, out, err, rc = save(c, [dead, dead], ok=False)
-    assert (out, rc) == ('', 5) and f'Error: none of these endpoints answers: [{dead} {dead}]\n' in err, err
+    assert (out, rc) == ('', 5) and f'Error: no endpoint is reachable: [{dead} {dead}]\n' in err, err
     # A learner may lag, so it is used only as a last resort.
     learner = Member(c, 'm4')
     add = 'member', 'add', 'm4', '--learner', f'--peer-urls={learner.peer_url}'
@@ -122,7 +122,7 @@ def test_failover_to_the_next_endpoint(t):
     cut = FailingRelay(first, 300_000)
     relay_url = f'http://127.0.0.1:{cut.port}'
     chosen, _, err, _ = save(c, [relay_url, leader.url, second.url])
-    assert chosen == [relay_url, second.url] and 'the next endpoint is asked, from the start' in err, err
+    assert chosen == [relay_url, second.url] and 'restarting it from the next endpoint' in err, err
     cut = FailingRelay(first, 300_000)
     _, out, err, rc = save(c, [f'http://127.0.0.1:{cut.port}', f'http://127.0.0.1:{free_port()}'], ok=False)
     assert (out, rc) == ('', 5) and 'Error: could not write snapshot: ' in err, err

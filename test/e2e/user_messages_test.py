@@ -194,18 +194,18 @@ def test_tools_at_a_terminal(t):
         assert code == rc, (args, code, text)
         return text
 
-    assert 'ctrl-D' in output_of('put', 'a', typed=b'typed\n\x04') and s.ctl('get', 'a')[0] == 'a\ntyped\n\n'
+    assert 'Ctrl-D' in output_of('put', 'a', typed=b'typed\n\x04') and s.ctl('get', 'a')[0] == 'a\ntyped\n\n'
     for command in (['member', 'list'], ['endpoint', 'status'], ['endpoint', 'hashkv']):
         assert '│' in output_of(*command) and \
             '│' not in output_of(*command, '-w', 'simple') + output_of(*command, tool='etcdctl'), command
-    assert 'no such key' in output_of('get', 'none') and 'no such keys' in output_of('get', 'none', '--prefix')
+    assert 'Key not found' in output_of('get', 'none') and 'No keys found' in output_of('get', 'none', '--prefix')
     assert output_of('get', 'none', tool='etcdctl') == ''
     assert 'one of simple, table' in output_of('get', 'a', '-w', 'tabel', rc=4) and 'user add root' in output_of('auth', 'enable', rc=1)
     assert 'cairnctl get --help' in output_of('get', rc=128) and '--help' not in output_of('get', tool='etcdctl', rc=128)
     assert 'endpoint hashkv' in output_of('compaction', '999', rc=1)
     assert 'unknown command "lst" for "cairnctl backup"' in output_of('backup', 'lst', rc=1)
     assert 'unknown' not in output_of('member', 'ls', tool='etcdctl')
-    assert s.ctl('move-leader', 'default')[0] == 'default leads already\n'
+    assert s.ctl('move-leader', 'default')[0] == 'default is already the leader\n'
     # In cairnctl a flag overrides the environment variable. etcdctl rejects the conflict.
     text, code = run_in_terminal(t, [t.bin('cairnctl'), '--endpoints', s.endpoint, 'get', 'a'], ETCDCTL_ENDPOINTS='127.0.0.1:1')
     assert code == 0 and 'typed' in text, text
@@ -220,7 +220,86 @@ def test_tools_at_a_terminal(t):
     assert '│' in output_of('hashkv', 'r', tool='cairnutl') and 'start the member' not in output_of(
         'snapshot', 'restore', 'b.db', '--data-dir', 'other', tool='etcdutl')
     assert 'https://10.0.0.2:2380' in output_of('member', 'add', 'm2', '--peer-urls=127.0.0.1:1', rc=1)
-    assert 'nothing can be written' in output_of('member', 'add', 'm2', '--peer-urls=http://127.0.0.1:1')
+    assert 'no quorum until it runs' in output_of('member', 'add', 'm2', '--peer-urls=http://127.0.0.1:1')
+
+
+def error_of(t, *args, tool='cairnctl'):
+    """Runs a command that must fail. Returns its standard error."""
+    _, err, code = t.run([str(t.bin(tool)), *map(str, args)], ok=False)
+    assert code != 0, (args, err)
+    return err
+
+
+def assert_contains(text, *parts):
+    assert all(part in text for part in parts), (parts, text)
+
+
+def test_peer_port_as_endpoint(t):
+    """The error names the client URL of the member whose peer port was given."""
+    c = Cluster(t, size=2).start()
+    m = c.members[1]
+    peer = f'--endpoints=127.0.0.1:{m.peer_port}'
+    for command in (['get', 'a'], ['--user=a:b', 'get', 'a'], ['endpoint', 'health'], ['endpoint', 'status'],
+                    ['watch', 'a'], ['lease', 'keep-alive', '1'], ['snapshot', 'save', t.dir / 'x.db']):
+        assert_contains(error_of(t, peer, *command), 'this is a peer port', f'--endpoints={m.url}\n')
+    # No peer URL has this host name, so all client URLs are listed.
+    assert_contains(error_of(t, f'--endpoints=localhost:{m.peer_port}', 'get', 'a'), *(x.url for x in c.members))
+    assert 'peer port' not in error_of(t, peer, '--command-timeout=300ms', 'get', 'a', tool='etcdctl')
+    assert_contains(error_of(t, f'--endpoints=https://{m.endpoint}', 'get', 'a'), 'does not use TLS', 'Use http://')
+
+
+def test_tls_errors_give_next_steps(t):
+    c = Cluster(t, size=1, is_tls=True).start()
+    m, d = c.members[0], c.certs
+    ca, own = [f'--cacert={d}/ca.crt'], [f'--cert={d}/client.crt', f'--key={d}/client.key']
+    for url, flags, *expected in (
+            (m.peer_url, ca + own, 'this is a peer port', f'--endpoints={m.url}\n'),
+            (m.peer_url, ca, 'probably a peer port', '--advertise-client-urls'),
+            (f'http://{m.endpoint}', ca + own, 'may require TLS', 'use https://'),
+            (m.url, own, 'untrusted CA', '--cacert=FILE'),
+            (m.url, [f'--cacert={d}/peer-ca.crt', *own], 'untrusted CA', '--cacert=FILE'),
+            (m.url, ca, 'requires a client certificate', '--cert=FILE --key=FILE'),
+            (m.url, [*ca, f'--cert={d}/peer.crt', f'--key={d}/peer.key'], 'client certificate', '--trusted-ca-file'),
+            (m.url, [f'--cacert={d}/missing.crt'], 'no such file', 'Check --cacert'),
+            (m.url, [*ca, own[0], f'--key={d}/peer.key'], 'does not match', 'matching pair')):
+        assert_contains(error_of(t, f'--endpoints={url}', *flags, 'get', 'a'), *expected)
+
+
+def test_server_errors_give_next_steps(t):
+    """etcd's error text is kept. Only cairnctl adds the next step."""
+    s = t.server().start()
+
+    def check(command, error, step):
+        args = ['--endpoints', s.endpoint, *command.split()]
+        assert_contains(error_of(t, *args), error, step)
+        as_etcd = error_of(t, *args, tool='etcdctl')
+        assert error in as_etcd and step not in as_etcd, as_etcd
+
+    s.ctl('member', 'add', 'm2', '--learner', '--peer-urls=http://127.0.0.1:1')
+    check('member add m3 --learner --peer-urls=http://127.0.0.1:2', 'too many learner members', 'member promote NAME')
+    check(f'member add m3 --peer-urls=http://127.0.0.1:{s.peer_port}', 'Peer URLs already exists', 'member replace NAME')
+    check('member remove 1234', 'member not found', 'member list')
+    for value in 'xy':
+        s.ctl('put', 'a', value)
+    s.ctl('compaction', '3')
+    check('get a --rev=2', 'has been compacted', 'omit --rev')
+    check('watch a --rev=2', 'has been compacted', 'omit --rev')
+    check('put a b --lease=12', 'lease not found', 'lease list')
+    for command in ('user add root:pw', 'user grant-role root root', 'user add alice:pw', 'auth enable'):
+        s.ctl(*command.split())
+    check('get a', 'user name is empty', '--user=NAME')
+    check('--user=alice:wrong get a', 'authentication failed', 'user passwd NAME')
+    check('--user=alice:pw get a', 'permission denied', 'role grant-permission')
+    s = t.server(name='small', args=['--quota-backend-bytes=1']).start()
+    check('put a b', 'database space exceeded', 'cairnctl quota --set')
+
+
+def test_lost_quorum_gives_next_steps(t):
+    c = Cluster(t, size=2).start()
+    c.members[1].kill()
+    put = ['--endpoints', c.members[0].url, '--command-timeout=500ms', 'put', 'a', 'b']
+    until('the leader steps down', lambda: 'no leader' in error_of(t, *put))
+    assert_contains(error_of(t, *put), 'no quorum', 'cairnctl doctor', 'cairnutl recover')
 
 
 def test_journal_and_reload(t):

@@ -48,7 +48,7 @@ def upgraded_cluster(t, version):
     c = MixedCluster(t, version, 'ecc', how='dir').up()
     later = NEXT[version]
     err = c.ctl('upgrade', 'finish', ok=False)[1]
-    assert f'is etcd {version} and holds the cluster at {version}' in err, err
+    assert f'runs etcd {version}, which keeps the cluster version at {version}' in err, err
     c.programs = reference.programs(t.build, later)
     c.version = later
     c.members[0].stop()

@@ -379,7 +379,7 @@ static int print_compact_status(struct printer *p, const struct print_status *ro
         buf_printf(print_cell(&t, i, 8), "%" PRIu64, s->raftappliedindex);
         join(notes, s->errors, s->n_errors, ", ");
         if (d != NULL && d->enabled) {
-            buf_printf(notes, "%sgoes down to %s", notes->len > 0 ? ", " : "", d->targetversion);
+            buf_printf(notes, "%sdowngrading to %s", notes->len > 0 ? ", " : "", d->targetversion);
         }
     }
     return table_or_simple(p, &t);

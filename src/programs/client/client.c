@@ -188,6 +188,7 @@ struct client_endpoint_state client_endpoint_at(const struct client *c, size_t i
         .addr = l->endpoint.addr,
         .failure = l->failure.len == 0 ? "" : (const char *)l->failure.data,
         .is_up = is_up,
+        .tls = c->conf.tls,
         .cert_expiry_s = is_up ? net_channel_peer_cert_expiry_s(l->channel) : 0,
     };
 }

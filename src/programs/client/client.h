@@ -142,6 +142,7 @@ struct client_endpoint_state {
     bool is_up;
     /* expiry of the server's certificate (Unix time); 0 if not connected or none */
     int64_t cert_expiry_s;
+    const struct net_tls_factory *tls; /* client_conf.tls */
 };
 /* Returns the number of endpoints. */
 size_t client_endpoint_count(const struct client *c);

@@ -39,7 +39,8 @@ static const struct cli_flag cluster_flag[] = {
 };
 
 static const struct cli_flag compaction_flags[] = {
-    {"physical", 0, CLI_BOOL, NULL, "wait until old revisions are gone from the database file"},
+    {"physical", 0, CLI_BOOL, NULL,
+     "wait until the compacted revisions are removed from the database file"},
     FLAGS_END,
 };
 
@@ -54,42 +55,43 @@ static const struct cli_flag hashkv_flags[] = {
 };
 
 static const struct cli_flag keep_alive_flags[] = {
-    {"once", 0, CLI_BOOL, NULL, "renew it once and end"},
+    {"once", 0, CLI_BOOL, NULL, "renew the lease once and exit"},
     FLAGS_END,
 };
 
 static const struct cli_flag time_to_live_flags[] = {
-    {"keys", 0, CLI_BOOL, NULL, "also list the keys of the lease"},
+    {"keys", 0, CLI_BOOL, NULL, "also list the keys attached to the lease"},
     FLAGS_END,
 };
 
 static const struct cli_flag member_add_flags[] = {
-    {"peer-urls", 0, CLI_STRING, NULL, "peer URLs of the new member, comma separated"},
-    {"learner", 0, CLI_BOOL, NULL, "add it as a learner, without a vote"},
+    {"peer-urls", 0, CLI_STRING, NULL, "comma-separated peer URLs of the new member"},
+    {"learner", 0, CLI_BOOL, NULL, "add the member as a non-voting learner"},
     FLAGS_END,
 };
 
 static const struct cli_flag member_update_flags[] = {
-    {"peer-urls", 0, CLI_STRING, NULL, "new peer URLs of the member, comma separated"},
+    {"peer-urls", 0, CLI_STRING, NULL, "new comma-separated peer URLs of the member"},
     FLAGS_END,
 };
 
 static const struct cli_flag member_replace_flags[] = {
     {"peer-urls", 0, CLI_STRING, NULL,
-     "peer URLs of the new member, comma separated; without it those of the old one"},
+     "comma-separated peer URLs of the new member (default: those of the old member)"},
     FLAGS_END,
 };
 
 static const struct cli_flag member_list_flags[] = {
-    {"consistency", 0, CLI_STRING, "l", "l: linearizable, s: serializable (from one member)",
-     .choices = "l s"},
+    {"consistency", 0, CLI_STRING, "l",
+     "l for linearizable, s for serializable (needs no quorum, may be stale)", .choices = "l s"},
     FLAGS_END,
 };
 
 static const struct cli_flag user_add_flags[] = {
-    {"interactive", 0, CLI_BOOL, "true", "ask for the password; false: take a word from stdin"},
+    {"interactive", 0, CLI_BOOL, "true", "prompt for the password; if false, read it from stdin"},
     {"new-user-password", 0, CLI_STRING, NULL, "password of the new user"},
-    {"no-password", 0, CLI_BOOL, NULL, "a user known by the common name of its certificate only"},
+    {"no-password", 0, CLI_BOOL, NULL,
+     "create a user without a password, identified by the common name of its client certificate"},
     FLAGS_END,
 };
 
@@ -99,23 +101,24 @@ static const struct cli_flag user_get_flags[] = {
 };
 
 static const struct cli_flag user_passwd_flags[] = {
-    {"interactive", 0, CLI_BOOL, "true", "ask for the password; false: take a word from stdin"},
+    {"interactive", 0, CLI_BOOL, "true", "prompt for the password; if false, read it from stdin"},
     FLAGS_END,
 };
 
 static const struct cli_flag permission_flags[] = {
-    {"prefix", 0, CLI_BOOL, NULL, "all keys that begin with <key>"},
-    {"from-key", 0, CLI_BOOL, NULL, "all keys from <key> on, in byte order"},
+    {"prefix", 0, CLI_BOOL, NULL, "apply to all keys with the prefix <key>"},
+    {"from-key", 0, CLI_BOOL, NULL,
+     "apply to all keys greater than or equal to <key>, in byte order"},
     FLAGS_END,
 };
 
 static const struct cli_flag lock_flags[] = {
-    {"ttl", 0, CLI_INT, "10", "seconds after which the lock of a holder that has gone is free"},
+    {"ttl", 0, CLI_INT, "10", "seconds after which the lock is released if its holder disappears"},
     FLAGS_END,
 };
 
 static const struct cli_flag elect_flags[] = {
-    {"listen", 'l', CLI_BOOL, NULL, "print who leads, and every change"},
+    {"listen", 'l', CLI_BOOL, NULL, "observe the election and print each new leader"},
     FLAGS_END,
 };
 
@@ -124,117 +127,169 @@ static const struct cli_flag elect_flags[] = {
      0,                                                                                            \
      CLI_STRING,                                                                                   \
      "s",                                                                                          \
-     "size of the load: s(mall), m(edium), l(arge), xl (xLarge)",                                  \
+     "workload size: s (small), m (medium), l (large) or xl (xLarge)",                             \
      .choices = "small medium large xLarge"},                                                      \
         {"prefix", 0, CLI_STRING, prefix, "prefix of the keys to write"},                          \
-        {"auto-compact", 0, CLI_BOOL, NULL, "compact up to the last revision afterwards"},         \
-        {"auto-defrag", 0, CLI_BOOL, NULL, "defragment the members afterwards"}, FLAGS_END
+        {"auto-compact", 0, CLI_BOOL, NULL,                                                        \
+         "compact the history up to the latest revision after the test"},                          \
+        {"auto-defrag", 0, CLI_BOOL, NULL, "defragment the members after the test"}, FLAGS_END
 
 static const struct cli_flag check_perf_flags[] = {CHECK_FLAGS("/etcdctl-check-perf/")};
 static const struct cli_flag check_datascale_flags[] = {CHECK_FLAGS("/etcdctl-check-datascale/")};
 
 static const struct cli_flag mirror_flags[] = {
-    {"prefix", 0, CLI_STRING, NULL, "copy the keys that begin with this alone"},
-    {"rev", 0, CLI_INT64, NULL, "copy what happened from this revision on, 0 for everything"},
-    {"max-txn-ops", 0, CLI_UINT64, "128", "most changes in one transaction"},
-    {"dest-prefix", 0, CLI_STRING, NULL, "prefix that takes the place of --prefix there"},
-    {"no-dest-prefix", 0, CLI_BOOL, NULL, "cut the prefix off there"},
+    {"prefix", 0, CLI_STRING, NULL, "mirror only the keys with this prefix"},
+    {"rev", 0, CLI_INT64, NULL,
+     "mirror the changes from this revision on; 0 copies all current keys first"},
+    {"max-txn-ops", 0, CLI_UINT64, "128", "maximum number of operations per transaction"},
+    {"dest-prefix", 0, CLI_STRING, NULL,
+     "prefix that replaces --prefix in the destination cluster"},
+    {"no-dest-prefix", 0, CLI_BOOL, NULL,
+     "remove --prefix from the keys in the destination cluster"},
     {"dest-cert", 0, CLI_STRING, NULL, "TLS certificate file for the destination"},
     {"dest-key", 0, CLI_STRING, NULL, "TLS key file for the destination"},
-    {"dest-cacert", 0, CLI_STRING, NULL, "authorities that the destination is checked against"},
+    {"dest-cacert", 0, CLI_STRING, NULL,
+     "CA bundle that verifies the destination's server certificates"},
     {"dest-insecure-transport", 0, CLI_BOOL, "true",
-     "no TLS to the destination unless a file or its URL asks for it"},
+     "connect to the destination without TLS, unless its URL or a TLS flag requires it"},
     {"dest-user", 0, CLI_STRING, NULL,
-     "name[:password] for the destination; asks when there is no password"},
+     "name[:password] for the destination cluster; prompts if the password is omitted"},
     {"dest-password", 0, CLI_STRING, NULL,
-     "password for the destination (--dest-user is then the whole name)"},
+     "password for the destination cluster (--dest-user is then only the name)"},
     FLAGS_END,
 };
 
 static const struct cli_cmd check_cmds[] = {
     {.use = "perf [options]",
-     .brief = "Measure whether the cluster keeps up with a load",
+     .brief = "Test the cluster's write throughput and latency for 60 seconds",
+     .example =
+         "  # Run the small workload. It writes test keys, so avoid a busy production cluster.\n"
+         "  @ check perf --load=s",
      .flags = check_perf_flags,
      .run = ctl_run_check_perf},
     {.use = "datascale [options]",
-     .brief = "Measure how much memory a member takes for a number of keys",
-     .detail = "Writes keys and compares the memory of the first endpoint before and after.",
+     .brief = "Measure the memory that a member uses for a number of keys",
+     .detail = "Writes test keys and reports how much the memory usage of the first endpoint grew.",
+     .example = "  @ check datascale --load=s",
      .flags = check_datascale_flags,
      .run = ctl_run_check_datascale},
     END,
 };
 
 static const struct cli_cmd alarm_cmds[] = {
-    {.use = "disarm", .brief = "Take back all alarms", CALL(alarm_disarm)},
-    {.use = "list", .brief = "List the alarms", CALL(alarm_list)},
+    {.use = "disarm",
+     .brief = "Clear all alarms",
+     .example = "  # Clear the alarms after you have fixed their cause\n"
+                "  @ alarm disarm",
+     CALL(alarm_disarm)},
+    {.use = "list",
+     .brief = "List the active alarms",
+     .example = "  # Empty output means no alarms\n"
+                "  @ alarm list",
+     CALL(alarm_list)},
     END,
 };
 
 static const struct cli_cmd endpoint_cmds[] = {
     {.use = "health",
-     .brief = "Check that every endpoint of `--endpoints` can serve a request",
+     .brief = "Check the health of each endpoint in `--endpoints`",
+     .example = "  # Check all members of the cluster\n"
+                "  @ endpoint health --cluster",
      .run = ctl_run_endpoint_health},
     {.use = "status",
-     .brief = "Show version, size and raft state of every endpoint of `--endpoints`",
-     .detail =
-         "Shows the state of every endpoint.\n"
-         "Simple format, comma separated: endpoint, ID, version, storage version, db size, in "
-         "use, percentage not in use, quota, is leader, is learner, raft term, raft index, "
-         "raft applied index, errors, downgrade target version, downgrade enabled.",
+     .brief = "Show the version, database size and Raft state of each endpoint in `--endpoints`",
+     .detail = "Shows the status of each endpoint.\n\n"
+               "The simple format has these comma-separated fields: endpoint, ID, version, storage "
+               "version,\n"
+               "db size, in use, percentage not in use, quota, is leader, is learner, raft term, "
+               "raft index,\n"
+               "raft applied index, errors, downgrade target version, downgrade enabled.",
+     .example = "  @ endpoint status --cluster -w table",
      .run = ctl_run_endpoint_status},
     {.use = "hashkv",
-     .brief = "Show the hash of the key history of every endpoint of `--endpoints`",
+     .brief = "Show the hash of the key-value history of each endpoint in `--endpoints`",
+     .example = "  # Compare the members' data at the same revision\n"
+                "  @ endpoint hashkv --cluster --rev=1000",
      .persistent = hashkv_flags,
      .run = ctl_run_endpoint_hashkv},
     END,
 };
 
 static const struct cli_cmd lease_cmds[] = {
-    {.use = "grant <ttl>", .brief = "Make a lease of so many seconds", CALL(lease_grant)},
-    {.use = "revoke <leaseID>", .brief = "End a lease and delete its keys", CALL(lease_revoke)},
+    {.use = "grant <ttl>",
+     .brief = "Create a lease with a time to live (TTL) in seconds",
+     .example = "  # Create a lease that expires after 60 seconds\n"
+                "  @ lease grant 60",
+     CALL(lease_grant)},
+    {.use = "revoke <leaseID>",
+     .brief = "Revoke a lease and delete its keys",
+     .example = "  @ lease revoke 694d7f3c1a2b4e05",
+     CALL(lease_revoke)},
     {.use = "timetolive <leaseID> [options]",
-     .brief = "Show the remaining time of a lease",
+     .brief = "Show the remaining time to live of a lease",
+     .example = "  @ lease timetolive 694d7f3c1a2b4e05 --keys",
      .flags = time_to_live_flags,
      CALL(lease_time_to_live)},
-    {.use = "list", .brief = "List the ids of all leases", CALL(lease_list)},
+    {.use = "list",
+     .brief = "List the IDs of all leases",
+     .example = "  @ lease list",
+     CALL(lease_list)},
     {.use = "keep-alive [options] <leaseID>",
-     .brief = "Renew a lease again and again",
+     .brief = "Keep renewing a lease until interrupted",
+     .example = "  @ lease keep-alive 694d7f3c1a2b4e05",
      .flags = keep_alive_flags,
      .run = ctl_run_lease_keep_alive},
     END,
 };
 
 #define REPLACE_DETAIL                                                                             \
-    "Removes a member whose disk is lost or holds other data than the others, and adds it again "  \
-    "as\na learner with the same name and peer URLs. What it prints is a script for the new "      \
-    "member's\nmachine. When that runs, `@ member promote` gives it its vote.\n\n"                 \
-    "Nothing is done when the member answers, or when those that are left could not write any "    \
-    "more.\nA run that was cut off is simply given again; behind the removal it wants "            \
-    "--peer-urls."
+    "Removes a member whose data is lost or corrupt, and adds it again as a learner with the "     \
+    "same name and peer URLs. Prints a shell script to run on the new member's machine. When the " \
+    "new member has caught up, make it a voting member with `@ member promote`.\n\n"               \
+    "The command changes nothing if the member is still running without a CORRUPT alarm, or if "   \
+    "the remaining members would have no quorum.\n\n"                                              \
+    "If interrupted, run the command again. Add --peer-urls if the member was already removed."
 
 static const struct cli_cmd member_cmds[] = {
     {.use = "add <memberName> [options]",
      .brief = "Add a member to the cluster",
+     .example =
+         "  # Add m4 as a learner. Then start it with the printed settings, and promote it.\n"
+         "  @ member add m4 --learner --peer-urls=https://10.0.0.4:2380",
      .flags = member_add_flags,
      CALL(member_add)},
-    {.use = "remove <memberID>", .brief = "Remove a member from the cluster", CALL(member_remove)},
+    {.use = "remove <memberID>",
+     .brief = "Remove a member from the cluster",
+     .example = "  # Identify the member by name or by ID\n"
+                "  @ member remove m3\n"
+                "  @ member remove 8e9e05c52164694d",
+     CALL(member_remove)},
     {.use = "update <memberID> [options]",
      .brief = "Change the peer URLs of a member",
+     .example = "  @ member update m3 --peer-urls=https://10.0.0.13:2380",
      .flags = member_update_flags,
      CALL(member_update)},
     {.use = "list",
      .brief = "List the members of the cluster",
-     .detail = "Lists the members.\n"
-               "Simple format, comma separated: ID, status, name, peer URLs, client URLs, is "
-               "learner.",
+     .detail = "Lists the members of the cluster.\n\n"
+               "The simple format has these comma-separated fields: ID, status, name, peer URLs, "
+               "client URLs,\n"
+               "is learner.",
      .flags = member_list_flags,
+     .example = "  @ member list -w table\n\n"
+                "  # List the members when the cluster has no quorum\n"
+                "  @ member list --consistency=s",
      CALL(member_list)},
-    {.use = "promote <memberID>", .brief = "Give a learner a vote", CALL(member_promote)},
+    {.use = "promote <memberID>",
+     .brief = "Promote a learner to a voting member",
+     .example = "  @ member promote m4",
+     CALL(member_promote)},
     {.use = "replace <name or memberID> [options]",
-     .brief = "Put a new member in the place of one that is lost",
+     .brief = "Replace a failed member",
      .detail = REPLACE_DETAIL,
-     .example = "  @ member replace m3\n"
-                "  @ member replace m3 | ssh m3 sudo sh\n"
+     .example = "  # Replace m3 and run the printed script on its machine\n"
+                "  @ member replace m3 | ssh m3 sudo sh\n\n"
+                "  # When the new member has caught up\n"
                 "  @ member promote m3",
      .flags = member_replace_flags,
      .run = ctl_run_member_replace,
@@ -243,27 +298,30 @@ static const struct cli_cmd member_cmds[] = {
 };
 
 #define SNAPSHOT_EXAMPLE                                                                           \
-    "  # Save the state of one member\n"                                                           \
+    "  # Save a snapshot of one member\n"                                                          \
     "  @ snapshot save --endpoints=127.0.0.1:2379 /backup/etcd.db\n"                               \
     "  \n"                                                                                         \
-    "  # As a user, and with a time limit\n"                                                       \
+    "  # With authentication and a timeout\n"                                                      \
     "  @ --user=root --password=secret --command-timeout=60s snapshot save /backup/etcd.db"
 
 static const struct cli_cmd snapshot_cmds[] = {
     {.use = "save <filename>",
-     .brief = "Save the state of one member to a file",
-     .detail = "Saves the state of one member to a file. Of several endpoints one is taken that "
-               "answers,\na follower if there is one.",
+     .brief = "Save a snapshot of the database to a file",
+     .detail = "Saves a snapshot of one member's database to a file. If several endpoints are "
+               "given, a reachable\n"
+               "member is chosen, preferably a follower. To restore the file, use `snapshot "
+               "restore` of cairnutl\n"
+               "or etcdutl.",
      .example = SNAPSHOT_EXAMPLE,
      .is_etcd_example = true,
      .run = ctl_run_snapshot_save},
     /* Hidden commands of etcdctl 3.5, which scripts still call. */
     {.use = "status <filename>",
-     .brief = "Show what is in a snapshot file (moved to the offline tool)",
+     .brief = "Show the status of a snapshot file (deprecated: use cairnutl or etcdutl)",
      .run = ctl_run_snapshot_status,
      .is_hidden = true},
     {.use = "restore <filename> [options]",
-     .brief = "Make a data directory from a snapshot file (moved to the offline tool)",
+     .brief = "Restore a data directory from a snapshot file (deprecated: use cairnutl or etcdutl)",
      .flags = utl_restore_flags,
      .run = ctl_run_snapshot_restore,
      .is_hidden = true},
@@ -271,47 +329,82 @@ static const struct cli_cmd snapshot_cmds[] = {
 };
 
 static const struct cli_cmd auth_cmds[] = {
-    {.use = "enable", .brief = "Switch authentication on", .run = ctl_run_auth_enable},
-    {.use = "disable", .brief = "Switch authentication off", CALL(auth_disable)},
-    {.use = "status", .brief = "Show whether authentication is on", CALL(auth_status)},
+    {.use = "enable",
+     .brief = "Enable authentication and role-based access control (RBAC)",
+     .example = "  # The user root must exist first\n"
+                "  @ user add root\n"
+                "  @ user grant-role root root\n"
+                "  @ auth enable",
+     .run = ctl_run_auth_enable},
+    {.use = "disable",
+     .brief = "Disable authentication",
+     .example = "  @ --user=root auth disable",
+     CALL(auth_disable)},
+    {.use = "status",
+     .brief = "Show whether authentication is enabled",
+     .example = "  @ auth status",
+     CALL(auth_status)},
     END,
 };
 
 static const struct cli_cmd user_cmds[] = {
     {.use = "add <user name or user:password> [options]",
      .brief = "Add a user",
+     .example = "  # Prompt for the password\n"
+                "  @ user add alice\n\n"
+                "  # Add a user that authenticates with a client certificate\n"
+                "  @ user add kube-apiserver --no-password",
      .flags = user_add_flags,
      CALL(user_add)},
-    {.use = "delete <user name>", .brief = "Delete a user", CALL(user_delete)},
+    {.use = "delete <user name>",
+     .brief = "Delete a user",
+     .example = "  @ user delete alice",
+     CALL(user_delete)},
     {.use = "get <user name> [options]",
      .brief = "Show the roles of a user",
+     .example = "  @ user get alice --detail",
      .flags = user_get_flags,
      CALL(user_get)},
-    {.use = "list", .brief = "List all users", CALL(user_list)},
+    {.use = "list", .brief = "List all users", .example = "  @ user list", CALL(user_list)},
     {.use = "passwd <user name> [options]",
      .brief = "Change the password of a user",
+     .example = "  @ user passwd alice",
      .flags = user_passwd_flags,
      CALL(user_passwd)},
     {.use = "grant-role <user name> <role name>",
-     .brief = "Give a role to a user",
+     .brief = "Grant a role to a user",
+     .example = "  @ user grant-role alice app",
      CALL(user_grant_role)},
     {.use = "revoke-role <user name> <role name>",
-     .brief = "Take a role from a user",
+     .brief = "Revoke a role from a user",
+     .example = "  @ user revoke-role alice app",
      CALL(user_revoke_role)},
     END,
 };
 
 static const struct cli_cmd role_cmds[] = {
-    {.use = "add <role name>", .brief = "Add a role", CALL(role_add)},
-    {.use = "delete <role name>", .brief = "Delete a role", CALL(role_delete)},
-    {.use = "get <role name>", .brief = "Show the permissions of a role", CALL(role_get)},
-    {.use = "list", .brief = "List all roles", CALL(role_list)},
+    {.use = "add <role name>",
+     .brief = "Add a role",
+     .example = "  @ role add app",
+     CALL(role_add)},
+    {.use = "delete <role name>",
+     .brief = "Delete a role",
+     .example = "  @ role delete app",
+     CALL(role_delete)},
+    {.use = "get <role name>",
+     .brief = "Show the permissions of a role",
+     .example = "  @ role get app",
+     CALL(role_get)},
+    {.use = "list", .brief = "List all roles", .example = "  @ role list", CALL(role_list)},
     {.use = "grant-permission [options] <role name> <permission type> <key> [endkey]",
-     .brief = "Let a role read or write keys",
+     .brief = "Grant a role read, write or readwrite permission on keys",
+     .example = "  # Allow the role to read and write all keys under /app/\n"
+                "  @ role grant-permission app readwrite /app/ --prefix",
      .flags = permission_flags,
      CALL(role_grant)},
     {.use = "revoke-permission <role name> <key> [endkey]",
-     .brief = "Take a permission from a role",
+     .brief = "Revoke a permission from a role",
+     .example = "  @ role revoke-permission app /app/ --prefix",
      .flags = permission_flags,
      CALL(role_revoke)},
     END,
@@ -319,28 +412,38 @@ static const struct cli_cmd role_cmds[] = {
 
 static const struct cli_cmd downgrade_cmds[] = {
     {.use = "validate <TARGET_VERSION>",
-     .brief = "Check that the cluster can go down to a version",
+     .brief = "Check whether the cluster can be downgraded to a version",
+     .example = "  @ downgrade validate 3.6",
      CALL(downgrade_validate)},
     {.use = "enable <TARGET_VERSION>",
-     .brief = "Begin to go down to a version",
+     .brief = "Start a downgrade to a version",
+     .example = "  @ downgrade enable 3.6",
      CALL(downgrade_enable)},
-    {.use = "cancel", .brief = "Stop going down", CALL(downgrade_cancel)},
+    {.use = "cancel",
+     .brief = "Cancel the downgrade in progress",
+     .example = "  @ downgrade cancel",
+     CALL(downgrade_cancel)},
     END,
 };
 
 static const struct cli_flag upgrade_flags[] = {
-    {"to", 0, CLI_STRING, "3.7", "version at which to stop", .choices = "3.6 3.7"},
+    {"to", 0, CLI_STRING, "3.7", "cluster version to upgrade to", .choices = "3.6 3.7"},
     FLAGS_END,
 };
 
 static const struct cli_cmd upgrade_cmds[] = {
     {.use = "finish",
-     .brief = "Raise the cluster to the newest version that all members can be",
-     .detail =
-         "Raises every Cairn member by one minor version, waits until the leader has raised the\n"
-         "cluster, and goes on until --to is reached.\n\n"
-         "From then on members of the older version cannot join, and going back takes\n"
-         "`@ downgrade enable`.  Nothing is done while a member is down, or runs an older etcd.",
+     .brief = "Raise the cluster version after all members have been upgraded",
+     .detail = "Raises the compatibility version of each Cairn member by one minor version and "
+               "waits until the leader has raised the cluster version. Repeats this until the "
+               "version in --to is reached.\n\n"
+               "Afterwards, members of an older version cannot join the cluster. To go back, use "
+               "`@ downgrade enable`.\n\n"
+               "The command stops if a member is down or runs an etcd that is too old for the next "
+               "version.",
+     .example = "  @ upgrade finish\n\n"
+                "  # Stop at cluster version 3.6\n"
+                "  @ upgrade finish --to=3.6",
      .flags = upgrade_flags,
      .run = ctl_run_upgrade_finish},
     END,
@@ -412,8 +515,8 @@ static const struct cli_cmd backup_cmds[] = {
 };
 
 static const struct cli_flag quota_flags[] = {
-    {"set", 0, CLI_STRING, NULL, "a new quota for all members: 16GiB, 500MB"},
-    {"running-only", 0, CLI_BOOL, NULL, "with --set: pass over members that do not answer"},
+    {"set", 0, CLI_STRING, NULL, "set this quota on all members, such as 16GiB or 500MB"},
+    {"running-only", 0, CLI_BOOL, NULL, "with --set, skip unreachable members"},
     FLAGS_END,
 };
 
@@ -423,10 +526,10 @@ static const struct cli_flag doctor_flags[] = {
 };
 
 static const struct cli_flag top_flags[] = {
-    {"cluster", 0, CLI_BOOL, NULL, "ask all members of the cluster, and add them up"},
-    {"interval", 0, CLI_DURATION, "2s", "time between two looks"},
-    {"rows", 0, CLI_INT, "10", "most rows of a table; on a terminal as many as fit"},
-    {"sort", 0, CLI_STRING, "cpu", "what comes first: cpu, requests, in or out",
+    {"cluster", 0, CLI_BOOL, NULL, "query all members of the cluster and sum their statistics"},
+    {"interval", 0, CLI_DURATION, "2s", "sampling interval"},
+    {"rows", 0, CLI_INT, "10", "maximum rows per table; a terminal shows as many as fit"},
+    {"sort", 0, CLI_STRING, "cpu", "sort by cpu, requests, in (bytes received) or out (bytes sent)",
      .choices = "cpu requests in out"},
     FLAGS_END,
 };
@@ -450,26 +553,25 @@ static const struct cli_cmd root_cmds[] = {
      .run = ctl_run_doctor,
      .is_cairn_only = true},
     {.use = "top [options]",
-     .brief = "Show who costs the cluster what: methods, clients, prefixes; the slowest requests",
+     .brief = "Show the load by method, client and key prefix, and the slowest requests",
      .detail =
-         "Shows what members do, and for whom, until it is interrupted. In a pipe, and with -w "
-         "json, it looks\nat one interval.\n\n"
-         "CPU is time of a member's main loop, the one thread that serves all requests: 100 % is "
-         "the most\nthere is. A member counts the requests that came to it; with --cluster they "
-         "are "
-         "added up.\n\n"
-         "Of the slowest requests of the last ten minutes it says where their time went:\n"
-         "  QUEUE   until the request was in the log: its bytes on the way, or there was no "
-         "leader\n"
-         "  LOG     until this member's disk had it; long: a slow disk\n"
-         "  PEERS   until a majority had it; long: the network, or the others' disks\n"
-         "  APPLY   until it was carried out; long: a large request, or one behind a large one\n"
-         "  ANSWER  until the answer was made\n\n"
-         "With authentication on it needs a user with the role root.",
-     .example = "  # What the members do, and for whom\n"
-                "  @ top --cluster\n"
-                "  \n"
-                "  # The client that is sent most, for a script\n"
+         "On a terminal, the display refreshes until you press Ctrl-C. In a pipe or with -w json, "
+         "the command prints one interval and exits.\n\n"
+         "CPU is the usage of the member's main loop, the single thread that serves all requests, "
+         "so the maximum is 100 % per member. Each member counts only the requests that it "
+         "received. Use --cluster to sum all members.\n\n"
+         "For the slowest requests of the last 10 minutes, the latency is split into stages:\n"
+         "  QUEUE   Waiting to enter the Raft log. High if the upload was slow or there was no "
+         "leader.\n"
+         "  LOG     Writing to this member's WAL. High if the disk is slow.\n"
+         "  PEERS   Replicating to a majority. High if the network or the other members' disks are "
+         "slow.\n"
+         "  APPLY   Executing the request. High if this or an earlier request was large.\n"
+         "  ANSWER  Building the response.\n\n"
+         "If authentication is enabled, the user needs the root role.",
+     .example = "  # Show the load on the whole cluster\n"
+                "  @ top --cluster\n\n"
+                "  # Find the client that receives the most data\n"
                 "  @ top --sort=out -w json | jq '.clients[0]'",
      .group = "cluster",
      .flags = top_flags,
@@ -486,13 +588,14 @@ static const struct cli_cmd root_cmds[] = {
      .subs = backup_cmds,
      .is_cairn_only = true},
     {.use = "quota [options]",
-     .brief = "Show how much of its quota each member uses, or change the quota",
-     .detail =
-         "Shows how much of its quota each member uses, and when it will be full.\n\n"
-         "--set gives all members another one, at once and for their next starts, as long as\n"
-         "their --quota-backend-bytes stays what it is. All must answer, or nothing is changed.\n\n"
-         "With -w json each member has a line; \"kept\": false says that a restart brings the old "
-         "quota.",
+     .brief = "Show or change the storage quota of the members",
+     .detail = "Shows each member's database usage and quota, and estimates when the quota will be "
+               "reached.\n\n"
+               "--set changes the quota of all members without a restart. A member keeps the new "
+               "quota across restarts until its --quota-backend-bytes changes. If a member is "
+               "unreachable, nothing is changed, unless you add --running-only.\n\n"
+               "With -w json, the output has one line per member. \"kept\": false means that the "
+               "member could not save the quota, and returns to the old one when it restarts.",
      .example = "  @ quota\n"
                 "  @ quota --set 16GiB",
      .group = "cluster",
@@ -506,121 +609,157 @@ static const struct cli_cmd root_cmds[] = {
      .subs = upgrade_cmds,
      .is_cairn_only = true},
     {.use = "get [options] <key> [range_end]",
-     .brief = "Read a key or a range of keys",
+     .brief = "Get a key or a range of keys",
+     .example = "  @ get /app/config\n\n"
+                "  # List the keys under a prefix\n"
+                "  @ get /app/ --prefix --keys-only\n\n"
+                "  # Read the value at an earlier revision\n"
+                "  @ get /app/config --rev=1000",
      .group = "kv",
      .flags = ctl_get_flags,
      .run = ctl_run_get},
     {.use = "put [options] <key> <value> (<value> can also be given from stdin)",
      .brief = "Store a value under a key",
      .detail = "Stores a value under a key.\n\n"
-               "Without <value>, and without --ignore-value, the value is all of standard input.\n"
-               "A key or value that begins with '-' needs '--' before it: @ put -- <key> <value>",
+               "If <value> is omitted and --ignore-value is not set, the value is read from "
+               "standard input.\n"
+               "Put '--' before a key or value that starts with '-': @ put -- <key> <value>",
+     .example = "  @ put /app/mode active\n\n"
+                "  # Read the value from a file\n"
+                "  @ put /app/config < config.json",
      .group = "kv",
      .flags = ctl_put_flags,
      CALL(put)},
     {.use = "del [options] <key> [range_end]",
      .brief = "Delete a key or the range of keys [key, range_end)",
+     .example = "  @ del /app/mode\n\n"
+                "  # Delete all keys under a prefix\n"
+                "  @ del /app/cache/ --prefix",
      .group = "kv",
      .flags = ctl_del_flags,
      CALL(del)},
     {.use = "txn [options]",
      .brief = "Run several requests as one transaction",
-     .detail =
-         "Reads a transaction from standard input and runs it: three sections, each ended by an\n"
-         "empty line.  The first holds conditions; if all are true the requests of the second\n"
-         "section run, otherwise those of the third.\n\n"
-         "  mod(\"key1\") > \"0\"\n\n"
-         "  put key1 \"changed\"\n\n"
-         "  put key1 \"created\"\n"
-         "  get key2\n\n"
-         "Conditions compare create, mod, version, value or lease of a key by =, !=, < or >.",
+     .detail = "Reads a transaction from standard input and runs it atomically. The input has "
+               "three sections,\n"
+               "each ended by an empty line: the conditions, the requests to run if all conditions "
+               "are true,\n"
+               "and the requests to run otherwise.\n\n"
+               "  mod(\"key1\") > \"0\"\n\n"
+               "  put key1 \"changed\"\n\n"
+               "  put key1 \"created\"\n"
+               "  get key2\n\n"
+               "A condition compares the create, mod, version, value or lease of a key with =, !=, "
+               "< or >.",
+     .example = "  # Prompt for each section\n"
+                "  @ txn --interactive\n\n"
+                "  # Read the transaction from a file\n"
+                "  @ txn < transaction.txt",
      .group = "kv",
      .flags = txn_flags,
      .run = ctl_run_txn},
     {.use = "compaction [options] <revision>",
-     .brief = "Forget the history before a revision",
+     .brief = "Compact the history: discard the revisions before <revision>",
+     .example = "  # Keep revision 1000 and all later ones\n"
+                "  @ compaction 1000",
      .group = "kv",
      .flags = compaction_flags,
      CALL(compaction)},
     {.use = "alarm <subcommand>",
-     .brief = "Alarms. See `@ alarm --help`",
-     .detail = "Alarms",
+     .brief = "List and clear alarms. See `@ alarm --help`",
+     .detail = "List and clear alarms",
      .group = "cluster",
      .subs = alarm_cmds},
     {.use = "defrag",
-     .brief = "Give unused space of the members' database files back",
+     .brief = "Defragment the members' database files to release unused disk space",
+     .example = "  # Defragment all members, one at a time\n"
+                "  @ defrag --cluster",
      .group = "cluster",
      .persistent = cluster_flag,
      .run = ctl_run_defrag},
     {.use = "endpoint <subcommand>",
-     .brief = "State of the members behind the endpoints. See `@ endpoint --help`",
-     .detail = "State of the members behind the endpoints",
+     .brief = "Check the health and status of members. See `@ endpoint --help`",
+     .detail = "Check the health and status of members",
      .group = "cluster",
      .persistent = cluster_flag,
      .subs = endpoint_cmds},
     {.use = "move-leader <transferee-member-id>",
-     .brief = "Hand the leadership to another member",
+     .brief = "Transfer leadership to another member",
+     .example = "  # The endpoints must include the current leader\n"
+                "  @ --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 move-leader m2",
      .group = "cluster",
      .run = ctl_run_move_leader},
     {.use = "watch [options] [key or prefix] [range_end] [--] [exec-command arg1 arg2 ...]",
      .brief = "Watch keys for changes",
-     .detail = "Prints every change of a key, a range or a prefix, and runs a command for each.",
+     .detail = "Prints each change to a key, a range or a prefix. If a command is given, runs it "
+               "for each event.",
+     .example = "  @ watch /app/ --prefix\n\n"
+                "  # Run a command after each change\n"
+                "  @ watch /app/config -- systemctl reload app",
      .group = "kv",
      .flags = ctl_watch_flags,
      .run = ctl_run_watch_cmd},
     {.use = "version",
      .brief = "Print the version of @",
+     .example = "  @ version",
      .group = "utility",
      .run = ctl_run_version},
     {.use = "lease <subcommand>",
-     .brief = "Leases. See `@ lease --help`",
-     .detail = "Leases",
+     .brief = "Manage leases. See `@ lease --help`",
+     .detail = "Manage leases",
      .group = "kv",
      .subs = lease_cmds},
     {.use = "member <subcommand>",
-     .brief = "Members of the cluster. See `@ member --help`",
-     .detail = "Members of the cluster",
+     .brief = "Manage cluster membership. See `@ member --help`",
+     .detail = "Manage cluster membership",
      .group = "cluster",
      .subs = member_cmds},
     {.use = "snapshot <subcommand>",
-     .brief = "Copies of a member's state",
+     .brief = "Back up the database to a snapshot file",
      .example = SNAPSHOT_EXAMPLE,
      .is_etcd_example = true,
      .group = "cluster",
      .subs = snapshot_cmds},
     {.use = "make-mirror [options] <destination>",
-     .brief = "Copy keys to another cluster, and every change from then on",
+     .brief = "Continuously mirror keys to another cluster",
+     .example = "  @ make-mirror --prefix=/app/ 10.1.0.1:2379",
      .group = "utility",
      .flags = mirror_flags,
      .run = ctl_run_make_mirror},
     {.use = "lock <lockname> [exec-command arg1 arg2 ...]",
-     .brief = "Take a lock, hold it until a signal or until a command ends",
+     .brief = "Acquire a lock and hold it until interrupted or until a command exits",
+     .example = "  # Run a script while holding the lock\n"
+                "  @ lock migration ./migrate.sh",
      .group = "concurrency",
      .flags = lock_flags,
      .run = ctl_run_lock},
     {.use = "elect <election-name> [proposal]",
-     .brief = "Take part in an election, or watch one",
+     .brief = "Campaign in a leader election, or observe one",
+     .example = "  # Campaign as node1\n"
+                "  @ elect scheduler node1\n\n"
+                "  # Print each new leader\n"
+                "  @ elect --listen scheduler",
      .group = "concurrency",
      .flags = elect_flags,
      .run = ctl_run_elect},
     {.use = "auth <enable or disable>",
-     .brief = "Switch authentication on or off. See `@ auth --help`",
-     .detail = "Switch authentication on or off",
+     .brief = "Enable or disable authentication. See `@ auth --help`",
+     .detail = "Enable or disable authentication",
      .group = "auth",
      .subs = auth_cmds},
     {.use = "user <subcommand>",
-     .brief = "Users. See `@ user --help`",
-     .detail = "Users",
+     .brief = "Manage users. See `@ user --help`",
+     .detail = "Manage users",
      .group = "auth",
      .subs = user_cmds},
     {.use = "role <subcommand>",
-     .brief = "Roles. See `@ role --help`",
-     .detail = "Roles",
+     .brief = "Manage roles and their permissions. See `@ role --help`",
+     .detail = "Manage roles and their permissions",
      .group = "auth",
      .subs = role_cmds},
     {.use = "check <subcommand>",
-     .brief = "Measurements of the cluster. See `@ check --help`",
-     .detail = "Measurements of the cluster",
+     .brief = "Test the cluster's performance. See `@ check --help`",
+     .detail = "Test the cluster's performance",
      .group = "utility",
      .subs = check_cmds},
     {.use = "completion [bash|zsh|fish|powershell]",
@@ -630,58 +769,70 @@ static const struct cli_cmd root_cmds[] = {
                "  zsh:         @ completion zsh > \"${fpath[1]}/_@\"\n"
                "  fish:        @ completion fish > ~/.config/fish/completions/@.fish\n"
                "  powershell:  @ completion powershell | Out-String | Invoke-Expression",
+     .example = "  @ completion bash > /etc/bash_completion.d/@",
      .group = "utility",
      .run = ctl_run_completion,
      .args = CLI_ARGS_SHELL,
      .is_without_flags = true},
     {.use = "downgrade <TARGET_VERSION>",
-     .brief = "Go down to an older version. See `@ downgrade --help`",
-     .detail = "Go down to an older version",
+     .brief = "Downgrade the cluster version. See `@ downgrade --help`",
+     .detail = "Downgrade the cluster version",
      .group = "cluster",
      .subs = downgrade_cmds},
     {.use = "options",
-     .brief = "Show the flags that every command takes",
+     .brief = "Show the global flags, which apply to every command",
+     .example = "  @ options",
      .group = "utility",
      .run = ctl_run_options},
     {.use = "help [command]",
      .brief = "Help about any command",
      .detail = "Shows the help of a command: @ help <command> [subcommand]",
+     .example = "  @ help member add",
      .group = "utility",
      .is_help = true},
     END,
 };
 
 static const struct cli_flag root_flags[] = {
-    {"endpoints", 0, CLI_STRINGS, "127.0.0.1:2379", "addresses of the members, comma separated"},
-    {"debug", 0, CLI_BOOL, NULL, "print all settings on stderr"},
+    {"endpoints", 0, CLI_STRINGS, "127.0.0.1:2379",
+     "comma-separated client URLs or HOST:PORT addresses of the members"},
+    {"debug", 0, CLI_BOOL, NULL, "print the effective global settings to stderr"},
     {"write-out", 'w', CLI_STRING, "simple",
      "output format (fields, json, protobuf, simple, table)",
      .choices = "fields json protobuf simple table"},
-    {"hex", 0, CLI_BOOL, NULL, "print keys, values and ids in hexadecimal"},
-    {"dial-timeout", 0, CLI_DURATION, "2s", "time limit of the login"},
-    {"command-timeout", 0, CLI_DURATION, "5s", "time limit of one request"},
-    {"keepalive-time", 0, CLI_DURATION, "2s", "pause between pings of a connection"},
-    {"keepalive-timeout", 0, CLI_DURATION, "6s", "wait for the answer to a ping"},
-    {"max-request-bytes", 0, CLI_INT, NULL, "largest request to send, 0 for 2 MiB"},
-    {"max-recv-bytes", 0, CLI_INT, NULL, "largest answer to take, 0 for 2147483647"},
-    {"insecure-transport", 0, CLI_BOOL, "true", "no TLS unless an endpoint or a flag asks for it"},
-    {"insecure-discovery", 0, CLI_BOOL, "true", "take http endpoints from SRV records as well"},
+    {"hex", 0, CLI_BOOL, NULL, "print keys, values and IDs in hexadecimal"},
+    {"dial-timeout", 0, CLI_DURATION, "2s", "timeout for connecting and logging in with --user"},
+    {"command-timeout", 0, CLI_DURATION, "5s", "timeout for each request"},
+    {"keepalive-time", 0, CLI_DURATION, "2s", "interval between keepalive pings"},
+    {"keepalive-timeout", 0, CLI_DURATION, "6s", "timeout for the response to a keepalive ping"},
+    {"max-request-bytes", 0, CLI_INT, NULL, "maximum request size in bytes; 0 means 2 MiB"},
+    {"max-recv-bytes", 0, CLI_INT, NULL, "maximum response size in bytes; 0 means 2147483647"},
+    {"insecure-transport", 0, CLI_BOOL, "true",
+     "connect without TLS, unless an endpoint or a TLS flag requires it"},
+    {"insecure-discovery", 0, CLI_BOOL, "true", "accept http:// endpoints from DNS SRV records"},
     {"insecure-skip-tls-verify", 0, CLI_BOOL, NULL,
-     "TLS without checking the server's certificate (for tests)"},
-    {"cert", 0, CLI_STRING, NULL, "TLS certificate file of this client"},
-    {"key", 0, CLI_STRING, NULL, "TLS key file of this client"},
-    {"cacert", 0, CLI_STRING, NULL, "file of the authorities that servers are checked against"},
-    {"auth-jwt-token", 0, CLI_STRING, NULL, "token to send instead of a login"},
-    {"user", 0, CLI_STRING, NULL, "name[:password] for the login; asks when there is no password"},
-    {"password", 0, CLI_STRING, NULL, "password for the login (--user is then the whole name)"},
-    {"discovery-srv", 'd', CLI_STRING, NULL, "domain whose SRV records name the endpoints"},
-    {"discovery-srv-name", 0, CLI_STRING, NULL, "suffix of the service name in SRV records"},
+     "do not verify the server's certificate (insecure; for tests only)"},
+    {"cert", 0, CLI_STRING, NULL, "client certificate file for TLS"},
+    {"key", 0, CLI_STRING, NULL, "client key file for TLS"},
+    {"cacert", 0, CLI_STRING, NULL, "CA bundle that verifies the server's certificate"},
+    {"auth-jwt-token", 0, CLI_STRING, NULL, "JWT to authenticate with, instead of --user"},
+    {"user", 0, CLI_STRING, NULL,
+     "name[:password] to authenticate with; prompts if the password is omitted"},
+    {"password", 0, CLI_STRING, NULL,
+     "password to authenticate with (--user is then only the name)"},
+    {"discovery-srv", 'd', CLI_STRING, NULL, "domain whose DNS SRV records list the endpoints"},
+    {"discovery-srv-name", 0, CLI_STRING, NULL, "suffix of the service name in DNS SRV records"},
     FLAGS_END,
 };
 
 const struct cli_cmd ctl_root = {
     .use = "@",
     .brief = "A command line client for etcd and Cairn.",
+    .example = "  @ put greeting hello\n"
+               "  @ get greeting\n\n"
+               "  # Diagnose a cluster that uses TLS\n"
+               "  @ --endpoints=https://10.0.0.1:2379 --cacert=ca.crt --cert=client.crt "
+               "--key=client.key doctor",
     .persistent = root_flags,
     .subs = root_cmds,
 };

@@ -176,7 +176,9 @@ int ctl_load_settings(struct ctl *c)
         rc = cli_fail(&c->fail, CLI_RC_BAD_FEATURE, "unsupported output format");
         buf_append_cstr(
             &c->advice,
-            c->is_etcd_name ? "" : "  -w is one of simple, table, json, fields, protobuf.\n");
+            c->is_etcd_name
+                ? ""
+                : "  --write-out (-w) must be one of simple, table, json, fields, protobuf.\n");
     }
     c->printer.is_hex = cli_bool(c->cli, "hex");
     c->printer.is_interactive = !c->is_etcd_name && os_is_tty(OS_STDOUT);
@@ -201,6 +203,12 @@ static int open_tls(struct ctl *c, const struct ctl_target *t, const struct net_
     int rc = 0;
     if (client_tls_open(t->tls, c->env, &o, out, &error) != 0) {
         rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "%s", buf_cstr(&error));
+    }
+    if (rc != 0 && !c->is_etcd_name && t->tls == &c->tls) {
+        buf_clear(&c->advice);
+        buf_append_cstr(&c->advice, "  Check --cacert, --cert and --key, or their ETCDCTL_* "
+                                    "variables. Each must be a readable\n"
+                                    "  PEM file, and --cert and --key must be a matching pair.\n");
     }
     buf_deinit(&error);
     return rc;
@@ -249,8 +257,9 @@ static int create(struct ctl *c, const struct slice *endpoints, size_t count,
     int err = client_create(&conf, out);
     if (err == ERR_UNSUPPORTED) {
         return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
-                        "an endpoint with https:// behind a first one with http://: the first "
-                        "decides for all, and nothing is sent to it in plain text");
+                        "cannot use an https:// endpoint after a first endpoint without TLS: the "
+                        "first endpoint decides whether all connections use TLS. Use the same "
+                        "scheme for all of --endpoints.");
     }
     return err == 0
                ? 0

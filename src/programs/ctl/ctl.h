@@ -121,11 +121,14 @@ MUST_USE int ctl_rpc_pb(struct ctl *c, struct client *client, const char *method
                         ProtobufCMessage *resp, struct buf *raw);
 /* Explains the failure in c->error. As cairnctl, it replaces c->error.text with the cause, if it
  * knows one, and sets c->advice. After a timeout it first requests the member's status, for up to
- * 1 s. As etcdctl, it only logs a timeout. */
+ * 1 s. It also probes endpoints that may be peer ports (peer_port.h). As etcdctl, it only logs a timeout. */
 void ctl_explain_error(struct ctl *c, struct client *client, const char *method);
 /* Like ctl_explain_error, for an asynchronous call. Appends the error text to `out`. */
 void ctl_explain_status(struct ctl *c, const struct client *client, const char *method,
                         const struct client_status *status, struct buf *out);
+/* Completes ctl_explain_status for a client with one endpoint, after the event loop has returned.
+ * If the endpoint may be a peer port, probes it and replaces `text` and c->advice. */
+void ctl_explain_unreachable(struct ctl *c, const struct client *client, struct buf *text);
 /* Fails with exit status 1 if no endpoint is reachable, for commands that would otherwise wait
  * forever. As etcdctl, it always succeeds, because etcdctl waits. */
 MUST_USE int ctl_check_reachable(struct ctl *c, struct client *client);

@@ -175,6 +175,23 @@ static bool has_unhealthy(const struct health *health)
     return false;
 }
 
+/* Adds the explanations that cannot be found from inside a callback. */
+static void explain_unreachable(struct health *health)
+{
+    for (size_t i = 0; i < health->count; i++) {
+        struct probe *p = &health->probes[i];
+        if (p->client == NULL || p->step != STEP_READ) {
+            continue;
+        }
+        ctl_explain_unreachable(health->c, p->client, &p->error);
+        for (size_t k = 0; k < health->count; k++) {
+            if (health->rows[k].endpoint == p->row.endpoint) {
+                health->rows[k].error = buf_cstr(&p->error);
+            }
+        }
+    }
+}
+
 int ctl_run_endpoint_health(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
@@ -189,6 +206,9 @@ int ctl_run_endpoint_health(struct cli_ctx *ctx)
     rc = health_start(&health, endpoints);
     while (rc == 0 && health.done < health.count) {
         c->runner.run(c->runner.arg);
+    }
+    if (rc == 0) {
+        explain_unreachable(&health);
     }
     rc = rc != 0
              ? rc

@@ -134,7 +134,7 @@ static void sort(struct ctl_endpoint_selector *p)
 static int fail_all_unreachable(struct ctl_endpoint_selector *p)
 {
     struct buf *text = &p->c->fail.text;
-    (void)cli_fail(&p->c->fail, CLI_RC_ERROR, "none of these endpoints answers: [");
+    (void)cli_fail(&p->c->fail, CLI_RC_ERROR, "no endpoint is reachable: [");
     for (size_t i = 0; i < p->row_count; i++) {
         buf_printf(text, "%s%s", i > 0 ? " " : "", p->rows[i].endpoint);
     }
@@ -147,7 +147,7 @@ static void log_unreachable(struct ctl_endpoint_selector *p)
     for (size_t i = 0; i < p->row_count; i++) {
         struct ctl_candidate *row = &p->rows[i];
         if (row->rank == CTL_RANK_UNREACHABLE) {
-            log_warn("endpoint does not answer", LOG_STR("endpoint", row->endpoint),
+            log_warn("endpoint is unreachable", LOG_STR("endpoint", row->endpoint),
                      LOG_STR("error", buf_cstr(&row->error)));
         } else {
             p->count++;
@@ -193,7 +193,7 @@ void ctl_endpoint_selector_deinit(struct ctl_endpoint_selector *p)
 
 const char *ctl_endpoint_rank_text(enum ctl_endpoint_rank rank)
 {
-    static const char *const texts[] = {"follower", "leader", "learner or far behind",
-                                        "without a leader or corrupt", "silent"};
+    static const char *const texts[] = {"follower", "leader", "learner or lagging",
+                                        "leaderless or corrupt", "unreachable"};
     return texts[rank];
 }

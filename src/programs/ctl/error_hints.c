@@ -13,47 +13,53 @@ struct cause {
     const char *advice; /* lines of at most 100 columns */
 };
 
-#define START "  Start the server there: `systemctl start cairn`.\n"
-#define ANOTHER "  Or name a member that runs: --endpoints=HOST:PORT\n"
+#define START "  Start the member on that machine: `systemctl start cairn`.\n"
+#define ANOTHER "  Or connect to a running member: --endpoints=HOST:PORT\n"
 #define OWN_CERTIFICATE                                                                            \
-    "  Give a certificate that the server's authority has signed: --cert=FILE --key=FILE\n"
-#define CLOSES_AT_ONCE "it closes the connection at once, as a TLS port does with plain text"
-#define SPEAK_TLS "  If it speaks TLS: https:// in --endpoints, and --cacert=FILE\n"
-#define PLAIN_TEXT "  Write http:// in --endpoints, and leave out --cacert, --cert and --key.\n"
+    "  Pass a client certificate signed by a CA in the server's --trusted-ca-file:\n"              \
+    "  --cert=FILE --key=FILE\n"
+#define CLOSES_AT_ONCE "the server closed the connection and may require TLS"
+#define SPEAK_TLS "  If the server uses TLS, use https:// in --endpoints and pass --cacert=FILE.\n"
+#define PLAIN_TEXT "  Use http:// in --endpoints, and omit --cacert, --cert and --key.\n"
 
 /* The first match wins. */
 static const struct cause causes[] = {
-    {"connection refused", "nothing listens there", START},
-    {"no such file or directory", "there is no such socket", START},
-    {": not found", "no machine is known by this name",
-     "  Is it written right in --endpoints?  `getent hosts NAME` asks the same name server.\n"},
-    {": invalid argument", "this is no endpoint",
-     "  Write it as HOST:PORT: --endpoints=127.0.0.1:2379\n"},
-    {"first record does not look like a TLS", "it speaks plain text, not TLS", PLAIN_TEXT},
-    {"authentication handshake failed: EOF", "it does not speak TLS", PLAIN_TEXT},
+    {"connection refused", "no server is listening", START},
+    {"no such file or directory", "the socket does not exist", START},
+    {": not found", "cannot resolve the host name",
+     "  Check the host name in --endpoints. To test name resolution, run `getent hosts NAME`.\n"},
+    {": invalid argument", "invalid endpoint",
+     "  Use HOST:PORT, http://HOST:PORT or https://HOST:PORT: --endpoints=127.0.0.1:2379\n"},
+    {"first record does not look like a TLS", "the server does not use TLS", PLAIN_TEXT},
+    {"authentication handshake failed: EOF", "the server does not use TLS", PLAIN_TEXT},
     /* The server closed the connection without reading the TLS hello. */
-    {"authentication handshake failed: read: connection reset", "it does not speak TLS",
+    {"authentication handshake failed: read: connection reset", "the server does not use TLS",
      PLAIN_TEXT},
     {"certificate signed by unknown authority",
-     "its certificate is signed by an authority unknown here",
-     "  Name the authority's file: --cacert=FILE\n"},
-    {"certificate has expired or is not yet valid", "its certificate is out of date",
-     "  Renew the server's certificate (it is read again by itself); or is the clock here "
-     "wrong?\n"},
-    {"certificate is valid for", "its certificate has other names",
-     "  Use one of those names in --endpoints, or make a certificate that has this one too.\n"},
-    {"cannot validate certificate for", "its certificate does not have this address",
-     "  Use a name that it has in --endpoints, or make a certificate that has this address too.\n"},
-    {"certificate required", "it wants a certificate from you", OWN_CERTIFICATE},
-    {"tls: unknown certificate authority", "it does not trust your certificate", OWN_CERTIFICATE},
-    {"tls: expired certificate", "your certificate is out of date", OWN_CERTIFICATE},
-    {"tls: bad certificate", "it refuses your certificate", OWN_CERTIFICATE},
+     "the server's certificate is signed by an untrusted CA",
+     "  Pass the certificate of the CA that signed the server's certificate: --cacert=FILE\n"},
+    {"certificate has expired or is not yet valid",
+     "the server's certificate has expired or is not yet valid",
+     "  Renew the server's certificate, which it reloads automatically, or correct this machine's "
+     "clock.\n"},
+    {"certificate is valid for", "the server's certificate does not match the host name",
+     "  Use one of those names in --endpoints, or reissue the certificate with this name.\n"},
+    {"cannot validate certificate for", "the server's certificate does not include this IP address",
+     "  Use a name from the certificate in --endpoints, or reissue it with this IP address.\n"},
+    {"certificate required", "the server requires a client certificate", OWN_CERTIFICATE},
+    {"tls: unknown certificate authority", "the server does not trust the client certificate",
+     OWN_CERTIFICATE},
+    {"tls: expired certificate", "the client certificate has expired", OWN_CERTIFICATE},
+    {"tls: bad certificate", "the server rejected the client certificate", OWN_CERTIFICATE},
+    /* gRPC needs HTTP/2, and peer ports offer only HTTP/1.1. */
+    {"tls: no application protocol", "the port does not serve gRPC and is probably a peer port",
+     "  Use the member's client URL (--advertise-client-urls, usually port 2379) in "
+     "--endpoints.\n"},
     {"server preface: EOF", CLOSES_AT_ONCE, SPEAK_TLS},
     {"server preface: read: connection reset", CLOSES_AT_ONCE, SPEAK_TLS},
-    {"timed out", "no answer",
-     "  Is the machine up, and the port open in its firewall?  A member that waits for others says "
-     "so\n"
-     "  in its log.\n"},
+    {"timed out", "no response",
+     "  Check that the machine is up and that its firewall allows the port.\n"
+     "  Check the member's log: it may be waiting for quorum.\n"},
 };
 
 /* An endpoint that is neither up nor failed is still connecting. */
@@ -107,6 +113,34 @@ void error_hint_connection_failure(const char *failure, struct buf *out)
     buf_append_cstr(out, cause != NULL ? ")" : "");
 }
 
+bool error_hint_may_be_peer_port(const char *failure)
+{
+    return strstr(failure, "server preface") != NULL ||
+           strstr(failure, "no application protocol") != NULL ||
+           strstr(failure, "connection closed by the server") != NULL;
+}
+
+static void describe_endpoint(const struct error_hint_endpoint *e, struct buf *out)
+{
+    buf_printf(out, "%s: ", e->addr);
+    if (e->client_urls != NULL) {
+        buf_append_cstr(out, "this is a peer port, which does not serve clients");
+    } else {
+        error_hint_connection_failure(failure_of(e), out);
+    }
+}
+
+/* Warns about etcd's default peer port, if the member did not confirm that it is one. */
+static void advise_default_peer_port(const struct error_hint_endpoint *e, struct buf *advice)
+{
+    static const char text[] =
+        "  Port 2380 is normally the peer port. Clients normally connect to port 2379.\n";
+    const char *port = strrchr(e->addr, ':');
+    if (port != NULL && strcmp(port, ":2380") == 0 && strstr(buf_cstr(advice), text) == NULL) {
+        buf_append_cstr(advice, text);
+    }
+}
+
 /* Adds each piece of advice only once. */
 static void advise(const char *failure, bool targets_one_member, struct buf *advice)
 {
@@ -122,80 +156,112 @@ static void explain_unreachable(const struct error_hint_input *t, struct buf *te
                                 struct buf *advice)
 {
     if (t->count == 1) {
-        buf_printf(text, "%s: ", t->endpoints[0].addr);
-        error_hint_connection_failure(failure_of(&t->endpoints[0]), text);
+        describe_endpoint(&t->endpoints[0], text);
     } else {
-        buf_printf(text, "none of %zu endpoints can be used", t->count);
+        buf_printf(text, "cannot connect to any of the %zu endpoints", t->count);
         for (size_t i = 0; i < t->count; i++) {
-            buf_printf(advice, "  %s: ", t->endpoints[i].addr);
-            error_hint_connection_failure(failure_of(&t->endpoints[i]), advice);
+            buf_append_cstr(advice, "  ");
+            describe_endpoint(&t->endpoints[i], advice);
             buf_append_byte(advice, '\n');
         }
     }
     for (size_t i = 0; i < t->count; i++) {
-        advise(failure_of(&t->endpoints[i]), t->targets_one_member, advice);
+        const struct error_hint_endpoint *e = &t->endpoints[i];
+        if (e->client_urls != NULL) {
+            buf_printf(advice, "  Use the client port instead: --endpoints=%s\n", e->client_urls);
+        } else {
+            advise_default_peer_port(e, advice);
+            advise(failure_of(e), t->targets_one_member, advice);
+        }
     }
 }
 
 /* ---- server errors ---- */
 
 #define QUORUM                                                                                     \
-    "  More than half of the members have to run and reach each other: `cairnctl doctor` names "   \
-    "those\n"                                                                                      \
-    "  that do not.\n"
+    "  A majority of the members must be running and connected to each other.\n"                   \
+    "  Run `cairnctl doctor` to find the unreachable members, and start them.\n"                   \
+    "  If a majority is permanently lost, see `cairnutl recover --help`.\n"
 #define SHOW_PERMISSIONS                                                                           \
-    "  `cairnctl --user=root user get NAME --detail` shows what a user may do.\n"
+    "  Show the user's permissions: `cairnctl --user=root user get NAME --detail`.\n"              \
+    "  To add one, see `cairnctl role grant-permission --help`. Administration needs the root "    \
+    "role.\n"
 
 static const struct {
     int err;
     const char *advice;
 } server_errors[] = {
     {ERR_RPC_PERMISSION_DENIED, SHOW_PERMISSIONS},
-    {ERR_RPC_USER_NOT_FOUND,
-     "  `cairnctl --user=root user list` shows the users. Without --user, the caller is the\n"
-     "  common name of the client certificate.\n"},
-    {ERR_RPC_AUTH_FAILED, "  Name or password of --user is wrong; `cairnctl --user=root user "
-                          "passwd NAME` sets a new one.\n"},
-    {ERR_RPC_ROOT_USER_NOT_EXIST,
-     "  Somebody has to be able to switch it off again: `cairnctl user add root`\n"},
-    {ERR_RPC_ROOT_ROLE_NOT_EXIST, "  `cairnctl user grant-role root root` gives it.\n"},
-    {ERR_RPC_USER_EMPTY, "  Authentication is on here: say who you are with --user=NAME\n"},
+    {ERR_RPC_USER_NOT_FOUND, "  List the users with `cairnctl --user=root user list`. Without "
+                             "--user, the user name is the\n"
+                             "  common name of the client certificate.\n"},
+    {ERR_RPC_AUTH_FAILED, "  Check the name and password in --user.\n"
+                          "  To reset a password, run `cairnctl --user=root user passwd NAME`.\n"},
+    {ERR_RPC_ROOT_USER_NOT_EXIST, "  Create the root user first: `cairnctl user add root`.\n"},
+    {ERR_RPC_ROOT_ROLE_NOT_EXIST,
+     "  Grant the role first: `cairnctl user grant-role root root`.\n"},
+    {ERR_RPC_USER_EMPTY, "  Authentication is enabled. Log in with --user=NAME.\n"},
     {ERR_RPC_INVALID_AUTH_TOKEN,
-     "  The token is not known here, or too old: log in with --user=NAME\n"},
+     "  The token is invalid or has expired. Log in with --user=NAME.\n"},
     {ERR_RPC_NO_SPACE,
-     "  The database is as large as its quota allows; `cairnctl doctor` says how to make room.\n"
-     "  Once there is room, writes go on within some ten seconds.\n"},
+     "  The database has reached its quota. `cairnctl quota` shows the usage.\n"
+     "  Raise the quota with `cairnctl quota --set=SIZE`, or delete keys and compact the history.\n"
+     "  Writes resume about 10 s after space is available. If they do not, run `cairnctl "
+     "doctor`.\n"},
     {ERR_RPC_NO_BACKUP,
-     "  Tell all members the same place, ETCD_BACKUP_TO=file:///SHARE/NAME or s3://BUCKET/NAME,\n"
-     "  and restart one after the other.\n"},
+     "  Set the same repository on all members, CAIRN_BACKUP_TO=file:///PATH or s3://BUCKET/NAME,\n"
+     "  and restart them one at a time.\n"},
     {ERR_RPC_REQUEST_TOO_LARGE,
-     "  A request may have 1.5 MiB, unless --max-request-bytes of the members says otherwise.\n"
-     "  Large files are better kept elsewhere, and their address here.\n"},
+     "  The limit is the members' --max-request-bytes (default 1.5 MiB).\n"
+     "  Raise it, or store large values elsewhere and keep only a reference in the cluster.\n"},
     {ERR_RPC_TOO_MANY_REQUESTS,
-     "  Ask for less at a time. `cairnctl top` shows who takes most, and the member's log whose\n"
-     "  part is used up, and of what.\n"},
+     "  Reduce the request rate or size, and retry. `cairnctl top` shows the most expensive "
+     "clients.\n"
+     "  The member's log names the client and the limit that it exceeded.\n"},
     {ERR_RPC_CORRUPT,
-     "  Members hold different data: `cairnctl doctor` names the one to replace.\n"},
+     "  The members' data has diverged. Run `cairnctl doctor` to find the member to replace.\n"},
+    {ERR_RPC_TOO_MANY_LEARNERS,
+     "  The cluster allows --max-learners learners (default 1). `cairnctl member list` shows "
+     "them.\n"
+     "  Promote one with `cairnctl member promote NAME`, or remove it with\n"
+     "  `cairnctl member remove ID`. Then run the command again.\n"},
+    {ERR_RPC_MEMBER_NOT_ENOUGH_STARTED,
+     "  This change would leave too few started members for a quorum. Start or remove the members\n"
+     "  that `cairnctl member list` shows as unstarted, or add the new member with --learner.\n"},
+    {ERR_RPC_PEER_URL_EXISTS, "  Another member has this peer URL: see `cairnctl member list`.\n"
+                              "  To replace that member, run `cairnctl member replace NAME`.\n"},
+    {ERR_RPC_MEMBER_NOT_FOUND,
+     "  Run `cairnctl member list` for the names and IDs of the members.\n"},
+    {ERR_RPC_MEMBER_NOT_LEARNER,
+     "  The member is already a voting member: see `cairnctl member list`.\n"},
+    {ERR_RPC_NOT_SUPPORTED_FOR_LEARNER, "  This endpoint is a learner. Use a voting member in "
+                                        "--endpoints: see `cairnctl member list`.\n"},
+    {ERR_RPC_BAD_TRANSFEREE,
+     "  The new leader must be a voting member: see `cairnctl member list`.\n"},
+    {ERR_RPC_LEASE_NOT_FOUND,
+     "  The lease has expired or was revoked. `cairnctl lease list` shows the active leases.\n"},
+    {ERR_RPC_ROLE_NOT_FOUND,
+     "  List the roles with `cairnctl role list`, or create one with `cairnctl role add NAME`.\n"},
+    {ERR_RPC_TOO_MANY_OPS,
+     "  Split the transaction, or raise the members' --max-txn-ops (default 128).\n"},
     {ERR_RPC_NO_LEADER, QUORUM},
     {ERR_RPC_TIMEOUT, QUORUM},
     {ERR_RPC_TIMEOUT_LEADER_FAIL, QUORUM},
     {ERR_RPC_TIMEOUT_CONN_LOST, QUORUM},
     {ERR_RPC_UNHEALTHY,
-     "  Members are changed when all have been connected for five seconds: right after a start "
-     "give\n"
-     "  the command again. Otherwise `cairnctl doctor` names those that are away.\n"},
-    {ERR_RPC_FUTURE_REV,
-     "  The cluster has not come that far: `cairnctl endpoint hashkv` shows its "
-     "newest revision.\n"},
+     "  Membership changes require that all members have been connected for 5 s.\n"
+     "  If a member has just started, retry. Otherwise run `cairnctl doctor` to find unreachable "
+     "members.\n"},
+    {ERR_RPC_FUTURE_REV, "  The cluster has not reached that revision. `cairnctl endpoint hashkv` "
+                         "shows the current one.\n"},
     {ERR_RPC_COMPACTED,
-     "  That revision is forgotten already. A read without --rev gets the newest; "
-     "a backup may\n"
-     "  have the old one: `cairnutl backup serve --help`\n"},
-    {ERR_RPC_LEARNER_NOT_READY, "  It is still copying the data, or does not run: its log says "
-                                "which. Then ask again.\n"},
+     "  Compaction has removed that revision. Use a later one, or omit --rev for the latest.\n"
+     "  To read it from a continuous backup, see `cairnctl backup serve --help`.\n"},
+    {ERR_RPC_LEARNER_NOT_READY,
+     "  The learner is still catching up or is not running. Check its log, then retry.\n"},
 };
 
-static void advise_server_error(int err, struct buf *advice)
+void error_hint_server_error(int err, struct buf *advice)
 {
     for (size_t i = 0; i < ARRAY_LEN(server_errors); i++) {
         if (server_errors[i].err == err) {
@@ -213,18 +279,17 @@ void error_hint_explain(const struct error_hint_input *t, struct buf *text, stru
         up = t->endpoints[i].is_up ? &t->endpoints[i] : NULL;
     }
     if (t->err != 0 && t->err != ERR_RPC_CONTEXT_DEADLINE) {
-        advise_server_error(t->err, advice);
+        error_hint_server_error(t->err, advice);
     } else if (up == NULL && t->count > 0) {
         explain_unreachable(t, text, advice);
     } else if (up != NULL && t->has_no_leader) {
-        buf_printf(text, "%s answers, but the cluster has no leader: no quorum (%s)", up->addr,
+        buf_printf(text, "%s is reachable, but the cluster has no leader: no quorum (%s)", up->addr,
                    err_text(ERR_RPC_CONTEXT_DEADLINE));
         buf_append_cstr(advice, QUORUM);
     } else if (up != NULL && t->is_deadline) {
-        buf_printf(text, "%s is there, but did not answer in time (context deadline exceeded)",
+        buf_printf(text, "%s is reachable, but the request timed out (context deadline exceeded)",
                    up->addr);
-        buf_append_cstr(advice,
-                        "  `cairnctl doctor` looks for the cause; --command-timeout=30s waits "
-                        "longer.\n");
+        buf_append_cstr(advice, "  Run `cairnctl doctor` to find the cause, or wait longer with "
+                                "--command-timeout=30s.\n");
     }
 }

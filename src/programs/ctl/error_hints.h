@@ -21,6 +21,7 @@ struct error_hint_endpoint {
     const char *addr;
     const char *failure; /* error of its latest connection, or "" */
     bool is_up;
+    const char *client_urls; /* comma-separated, if `addr` is known to be a peer port; else NULL */
 };
 
 struct error_hint_input {
@@ -35,8 +36,12 @@ struct error_hint_input {
 /* Clears both buffers and fills them. `text` gets the cause as one line without a newline, or stays
  * empty if the original error should be kept. `advice` gets complete lines. */
 void error_hint_explain(const struct error_hint_input *t, struct buf *text, struct buf *advice);
-/* Appends the explanation of one connection error, such as "nothing listens there (connection
+/* Appends the explanation of one connection error, such as "no server is listening (connection
  * refused)". */
 void error_hint_connection_failure(const char *failure, struct buf *out);
+/* Appends the advice for the server's ERR_RPC_* code `err`, if there is any, as complete lines. */
+void error_hint_server_error(int err, struct buf *advice);
+/* Returns true if a peer port can cause this connection error. */
+bool error_hint_may_be_peer_port(const char *failure);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include "ctl/ctl.h"
 #include "ctl/error_hints.h"
+#include "ctl/peer_port.h"
 
 #define STATUS "/etcdserverpb.Maintenance/Status"
 #define CAIRN_PREFIX "cairn: "
@@ -31,9 +32,10 @@ static bool has_no_leader(struct ctl *c, struct client *client)
     return is_leaderless;
 }
 
-/* Leaves `text` empty if the original error should be kept. */
+/* Leaves `text` empty if the original error should be kept. `may_block` allows probing for peer
+ * ports, which runs the event loop. */
 static void explain(struct ctl *c, const struct client *client, struct slice server_text,
-                    struct error_hint_input *t, struct buf *text)
+                    bool may_block, struct error_hint_input *t, struct buf *text)
 {
     t->err = err_rpc_from_text((const char *)server_text.data, server_text.len);
     t->targets_one_member = c->targets_one_member;
@@ -41,7 +43,15 @@ static void explain(struct ctl *c, const struct client *client, struct slice ser
     struct error_hint_endpoint *list = arena_alloc(&c->cli->arena, t->count * sizeof(*list));
     for (size_t i = 0; i < t->count; i++) {
         struct client_endpoint_state s = client_endpoint_at(client, i);
-        list[i] = (struct error_hint_endpoint){s.addr, s.failure, s.is_up};
+        /* A copy, because the client keeps reconnecting during a probe. */
+        list[i] = (struct error_hint_endpoint){s.addr, ctl_cstr(c, slice_cstr(s.failure)), s.is_up};
+        may_block = may_block && !s.is_up;
+    }
+    for (size_t i = 0; i < t->count && may_block; i++) {
+        if (error_hint_may_be_peer_port(list[i].failure)) {
+            list[i].client_urls =
+                ctl_peer_port_probe(c, list[i].addr, client_endpoint_at(client, i).tls);
+        }
     }
     t->endpoints = list;
     error_hint_explain(t, text, &c->advice);
@@ -60,7 +70,7 @@ void ctl_explain_error(struct ctl *c, struct client *client, const char *method)
     if (!c->is_etcd_name) {
         struct error_hint_input t = {.is_deadline = is_timeout,
                                      .has_no_leader = is_timeout && has_no_leader(c, client)};
-        explain(c, client, buf_slice(&e->desc), &t, &text);
+        explain(c, client, buf_slice(&e->desc), true, &t, &text);
     } else if (e->is_deadline) {
         client_log_failure(client, method);
     }
@@ -78,7 +88,7 @@ void ctl_explain_status(struct ctl *c, const struct client *client, const char *
     if (!c->is_etcd_name) {
         struct error_hint_input t = {.is_deadline = status->is_deadline ||
                                                     status->code == GRPC_DEADLINE_EXCEEDED};
-        explain(c, client, status->text, &t, &text);
+        explain(c, client, status->text, false, &t, &text);
     } else if (status->is_deadline) {
         client_log_failure(client, method);
     }
@@ -88,6 +98,20 @@ void ctl_explain_status(struct ctl *c, const struct client *client, const char *
         client_status_text(status, out);
     }
     buf_deinit(&text);
+}
+
+void ctl_explain_unreachable(struct ctl *c, const struct client *client, struct buf *text)
+{
+    struct client_endpoint_state s = client_endpoint_at(client, 0);
+    if (!c->is_etcd_name && !s.is_up && error_hint_may_be_peer_port(s.failure)) {
+        struct buf cause = BUF_INIT;
+        explain(c, client, SLICE_LIT(""), true, &(struct error_hint_input){0}, &cause);
+        if (cause.len > 0) {
+            buf_clear(text);
+            buf_append_slice(text, buf_slice(&cause));
+        }
+        buf_deinit(&cause);
+    }
 }
 
 int ctl_check_reachable(struct ctl *c, struct client *client)

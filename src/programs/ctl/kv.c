@@ -125,8 +125,8 @@ static void hint_if_empty(struct ctl *c, const struct wire_range_req *req,
     if (c->printer.is_default_format && resp->count == 0) {
         buf_append_cstr(&c->err,
                         req->range_end.len > 0
-                            ? "There are no such keys.\n"
-                            : "There is no such key; --prefix finds those that begin with it.\n");
+                            ? "No keys found.\n"
+                            : "Key not found. Add --prefix to find keys that start with it.\n");
     }
 }
 
@@ -171,9 +171,7 @@ static bool value_from_stdin(void *arg, struct slice *out)
     struct stdin_value *input = arg;
     struct buf *text = &input->text;
     if (!input->c->is_etcd_name && os_is_tty(OS_STDIN) && os_is_tty(OS_STDERR)) {
-        (void)!os_write(
-            OS_STDERR,
-            SLICE_LIT("The value is what you type now; ctrl-D in a new line ends it.\n"));
+        (void)!os_write(OS_STDERR, SLICE_LIT("Type the value, then press Ctrl-D on a new line.\n"));
     }
     if (os_read_stdin(text, CTL_STDIN_MAX) != 0 || text->len == 0) {
         return false;

@@ -173,7 +173,12 @@ static void on_lost(void *arg)
 
 static int keep_alive_until_lost(struct ctl *c, struct client *client, int64_t id)
 {
-    struct keep_alive_loop k = {.c = c};
+    /* Otherwise a wrong endpoint would be reported as an expired lease. */
+    struct keep_alive_loop k = {.c = c, .rc = ctl_check_reachable(c, client)};
+    if (k.rc != 0) {
+        return k.rc;
+    }
+    buf_clear(&c->advice);
     int64_t dial_ns = cli_number(c->cli, "dial-timeout");
     uint64_t dial_ms = dial_ns > 0 ? (uint64_t)dial_ns / 1000000 : 0;
     struct client_session *s =

@@ -182,7 +182,7 @@ int ctl_run_move_leader(struct cli_ctx *ctx)
             !c->is_etcd_name && leader == target && c->printer.format == PRINT_SIMPLE;
         if (rc == 0 && is_already_leader) {
             buf_append_slice(&c->out, ctx->args[0]);
-            buf_append_cstr(&c->out, " leads already\n");
+            buf_append_cstr(&c->out, " is already the leader\n");
         } else if (rc == 0) {
             rc = move_to(c, client, leader, target);
         }

@@ -39,8 +39,9 @@ static int check_urls(struct ctl *c, char *const *urls, size_t count)
     int err = urls_check(&given, &checked, &error);
     int rc = err == 0 ? 0 : cli_fail(&c->fail, CLI_RC_ERROR, "%s", buf_cstr(&error));
     if (err != 0 && !c->is_etcd_name) {
-        buf_append_cstr(&c->advice,
-                        "  The address of a peer is written as https://10.0.0.2:2380\n");
+        buf_append_cstr(
+            &c->advice,
+            "  A peer URL needs a scheme and a port: --peer-urls=https://10.0.0.2:2380\n");
     }
     strv_deinit(&given);
     strv_deinit(&checked);
@@ -112,11 +113,9 @@ static void print_start_hint(struct ctl *c, const Etcdserverpb__MemberAddRespons
         voters += !m->islearner;
         started += !m->islearner && m->name[0] != '\0';
     }
-    buf_append_cstr(
-        &c->err,
-        started > voters / 2
-            ? "Start it now, with these settings.\n"
-            : "Start it now, with these settings: until it runs nothing can be written.\n");
+    buf_append_cstr(&c->err, started > voters / 2 ? "Start the new member with these settings.\n"
+                                                  : "Start the new member with these settings now: "
+                                                    "the cluster has no quorum until it runs.\n");
 }
 
 static int show_add(struct ctl *c, struct ctl_exchange *x)
@@ -157,8 +156,8 @@ static int fill_id(struct ctl *c, struct ctl_exchange *x)
                  ? cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                             "bad member ID arg (%s), expecting ID in Hex", buf_cstr(&reason))
                  : cli_fail(&c->fail, CLI_RC_BAD_ARGS,
-                            "no member is called \"%s\" (one that was never started has no name "
-                            "yet): `member list` shows names and ids",
+                            "no member is named \"%s\". Run `cairnctl member list` for names and "
+                            "IDs. A member that was never started has only an ID.",
                             ctl_cstr(c, c->cli->args[0]));
     }
     buf_deinit(&reason);

@@ -63,8 +63,9 @@ int ctl_fetch_started_members(struct ctl *c, Etcdserverpb__MemberListResponse *o
     client_destroy(client);
     for (size_t i = 0; rc == 0 && i < out->n_members; i++) {
         if (out->members[i]->n_clienturls == 0) {
-            rc = ctl_fail_member(c, out->members[i],
-                                 "has not been started: start it, or remove it, first");
+            rc = ctl_fail_member(
+                c, out->members[i],
+                "has never been started. Start it or remove it, then run the command again.");
         }
     }
     return rc;

@@ -69,13 +69,14 @@ static int check_stopped(struct replace *r)
         return 0;
     }
     if (m->is_learner) {
-        buf_printf(&c->advice,
-                   "  It is a learner: `cairnctl member promote %s` gives it its vote.\n", r->name);
+        buf_printf(
+            &c->advice,
+            "  It is a learner. To make it a voting member, run `cairnctl member promote %s`.\n",
+            r->name);
     } else {
-        buf_append_cstr(&c->advice,
-                        "  To put another one in its place all the same, stop it first.\n");
+        buf_append_cstr(&c->advice, "  To replace it anyway, stop it first.\n");
     }
-    return cli_fail(&c->fail, CLI_RC_ERROR, "%s still runs: it answers at %s", r->name,
+    return cli_fail(&c->fail, CLI_RC_ERROR, "cannot replace %s: it is still running at %s", r->name,
                     m->endpoint);
 }
 
@@ -93,17 +94,23 @@ static int check_quorum(struct replace *r)
         others++;
         responding += m->has_status;
         if (!m->has_status) {
-            buf_printf(&c->advice, "  %s does not answer: %s\n", m->name, m->failure);
+            buf_printf(&c->advice, "  %s is unreachable: %s\n", m->name, m->failure);
         }
     }
     if (others == 0) {
-        buf_append_cstr(&c->advice, "  Its data comes back from a backup, or out of its disk: "
-                                    "`cairnutl recover DATA-DIR`.\n");
-        return cli_fail(&c->fail, CLI_RC_ERROR, "%s is the only member with a vote", r->name);
+        buf_append_cstr(
+            &c->advice,
+            "  Restore it from a backup, or recover its data with `cairnutl recover DATA-DIR`.\n");
+        return cli_fail(&c->fail, CLI_RC_ERROR, "cannot replace %s: it is the only voting member",
+                        r->name);
     }
     if (!r->old->islearner && responding < others / 2 + 1) {
+        buf_append_cstr(
+            &c->advice,
+            "  Start the unreachable members. If they are lost, see `cairnutl recover --help`.\n");
         return cli_fail(&c->fail, CLI_RC_ERROR,
-                        "without %s there would be no quorum: %zu of the %zu others answer",
+                        "cannot replace %s: there would be no quorum, because only %zu of the %zu "
+                        "other voting members are reachable",
                         r->name, responding, others);
     }
     buf_clear(&c->advice);
@@ -117,8 +124,9 @@ static int remove_old(struct replace *r, struct client *client)
     struct ctl *c = r->c;
     Etcdserverpb__MemberRemoveRequest req = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
     Etcdserverpb__MemberRemoveResponse resp;
-    buf_printf(&c->err, "removing %s, %" PRIx64 ", to add it again at %s\n", r->name, r->old->id,
-               r->urls[0]);
+    buf_printf(&c->err,
+               "removing member %s (%" PRIx64 "); it will be added again with peer URL %s\n",
+               r->name, r->old->id, r->urls[0]);
     ctl_flush(c); /* after an interruption, the user needs this URL */
     req.id = r->old->id;
     return ctl_rpc_pb(c, client, SERVICE "MemberRemove", 0, &req.base,
@@ -136,7 +144,7 @@ static int add_new(struct replace *r, struct client *client, Etcdserverpb__Membe
                         &etcdserverpb__member_add_response__descriptor, &out->base, NULL);
     if (rc != 0) {
         buf_printf(&c->advice,
-                   "  %s is removed, but not added again. Go on with:\n"
+                   "  %s was removed but not added again. To continue, run:\n"
                    "  cairnctl member replace %s --peer-urls=%s",
                    r->name, r->name, r->urls[0]);
         for (size_t i = 1; i < r->url_count; i++) {
@@ -192,18 +200,17 @@ static Etcdserverpb__Member *find_unstarted(const struct replace *r)
 static int fail_unknown(struct replace *r)
 {
     struct ctl *c = r->c;
-    buf_append_cstr(&c->advice, "  There are:");
+    buf_append_cstr(&c->advice, "  Members:");
     for (size_t i = 0; i < r->list.n_members; i++) {
         const Etcdserverpb__Member *m = r->list.members[i];
-        buf_printf(&c->advice, " %s",
-                   m->name[0] == '\0' ? "(one that was never started)" : m->name);
+        buf_printf(&c->advice, " %s", m->name[0] == '\0' ? "(unstarted)" : m->name);
     }
-    buf_printf(
-        &c->advice,
-        "\n  If it has been removed already, say where it will be: cairnctl member replace %s "
-        "--peer-urls=https://HOST:2380\n",
-        r->name);
-    return cli_fail(&c->fail, CLI_RC_ERROR, "no member is called %s", r->name);
+    buf_printf(&c->advice,
+               "\n"
+               "  If it was already removed, run: cairnctl member replace %s "
+               "--peer-urls=https://HOST:2380\n",
+               r->name);
+    return cli_fail(&c->fail, CLI_RC_ERROR, "no member is named %s", r->name);
 }
 
 static int replace(struct replace *r, Etcdserverpb__MemberAddResponse *out)
@@ -238,9 +245,9 @@ static void print_script(struct replace *r, const Etcdserverpb__MemberAddRespons
         buf_printf(&urls, "%s%s", i > 0 ? "," : "", added->member->peerurls[i]);
     }
     buf_printf(out,
-               "# %s has a successor, %" PRIx64
-               ", that waits for its start. On its machine, as root;\n"
-               "# the rest of /etc/default/cairn is as on the other members:\n"
+               "# The replacement for %s was added with ID %" PRIx64
+               ". Run this script as root on its machine.\n"
+               "# The other settings in /etc/default/cairn must match those of the other members.\n"
                "systemctl stop cairn\n"
                "if [ -e /var/lib/cairn/default ]; then mv /var/lib/cairn/default "
                "/var/lib/cairn/old-$(date +%%s); fi\n"
@@ -249,7 +256,7 @@ static void print_script(struct replace *r, const Etcdserverpb__MemberAddRespons
     print_member_settings(out, added, slice_cstr(r->name), buf_slice(&urls));
     buf_append_cstr(out, "EOF\nsystemctl enable --now cairn\n");
     if (added->member->islearner && (r->old == NULL || !r->old->islearner)) {
-        buf_printf(out, "# Then, from here, for its vote: cairnctl member promote %s\n", r->name);
+        buf_printf(out, "# Then make it a voting member: cairnctl member promote %s\n", r->name);
     }
     buf_deinit(&urls);
 }
@@ -291,7 +298,9 @@ static int run(struct replace *r)
     r->old = ctl_member_find(&r->list, c->cli->args[0]);
     r->name = r->old == NULL ? ctl_cstr(c, c->cli->args[0]) : r->old->name;
     if (r->old != NULL && r->old->name[0] == '\0') {
-        return ctl_fail_member(c, r->old, "waits for its first start: there is nothing to replace");
+        return ctl_fail_member(c, r->old,
+                               "has never been started, so there is nothing to replace. Start it, "
+                               "or remove it with `cairnctl member remove`.");
     }
     rc = replace(r, &added);
     return rc != 0 ? rc : show(r, &added);
@@ -301,7 +310,7 @@ int ctl_run_member_replace(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
     struct replace r = {.c = c};
-    int rc = ctl_require_args(c, 1, "name or ID of the member is not provided");
+    int rc = ctl_require_args(c, 1, "member name or ID is not provided");
     rc = rc != 0 ? rc : ctl_load_settings(c);
     if (rc == 0 && cli_is_changed(ctx, "peer-urls")) {
         rc = ctl_parse_peer_urls(c, &r.urls, &r.url_count);

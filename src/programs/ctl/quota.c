@@ -53,7 +53,9 @@ static int call_member(struct ctl *c, const Etcdserverpb__Member *m, int64_t new
     rc = ctl_rpc(c, client, new_quota == 0 ? SPACE "Status" : SPACE "SetQuota", CTL_RETRYABLE,
                  buf_slice(&body), &reply);
     if (rc != 0 && c->error.code == GRPC_UNIMPLEMENTED) {
-        rc = ctl_fail_member(c, m, "runs an etcd: its quota is the flag it was started with");
+        rc = ctl_fail_member(c, m,
+                             "runs etcd, which does not support this command. Set its "
+                             "--quota-backend-bytes and restart it.");
     }
     rc = rc != 0 ? rc : space_decode(c, buf_slice(&reply), out);
     client_destroy(client);
@@ -70,7 +72,7 @@ static void show(struct ctl *c, const Etcdserverpb__Member *m, const struct spac
         buf_printf(&c->out, "%s: ", m->name);
     }
     if (s->is_unreachable) {
-        buf_append_cstr(&c->out, "does not answer, and keeps the quota that it has\n");
+        buf_append_cstr(&c->out, "unreachable; its quota is unchanged\n");
         return;
     }
     gocompat_size(&c->out, s->used);
@@ -82,14 +84,14 @@ static void show(struct ctl *c, const Etcdserverpb__Member *m, const struct spac
         buf_printf(&c->out, " used, %.0f %%", 100.0 * (double)s->used / (double)s->quota);
     }
     if (s->is_full) {
-        buf_append_cstr(&c->out, ", no room for new keys");
+        buf_append_cstr(&c->out, ", out of space: new writes are rejected");
     } else if (s->full_in_ms > 0) {
-        buf_printf(&c->out, ", at the last hour's rate full within %" PRIu64 " h",
+        buf_printf(&c->out, ", at the last hour's growth rate full within %" PRIu64 " h",
                    s->full_in_ms / 3600000 + 1);
     }
     buf_append_cstr(
         &c->out,
-        s->is_volatile ? "; it could not be written down: a restart brings the old quota\n" : "\n");
+        s->is_volatile ? "; the quota could not be saved and reverts at the next restart\n" : "\n");
 }
 
 /* One line per member, so that the members before a failure are still reported. */
@@ -123,7 +125,8 @@ static int check_new_quota(struct ctl *c, const Etcdserverpb__Member *m, int64_t
     struct buf what = BUF_INIT;
     buf_append_cstr(&what, "uses ");
     gocompat_size(&what, s->used);
-    buf_append_cstr(&what, " already: a smaller quota would refuse all writes");
+    buf_append_cstr(&what,
+                    " already, so this quota would reject all writes. Choose a larger quota.");
     int rc = ctl_fail_member(c, m, buf_cstr(&what));
     buf_deinit(&what);
     return rc;
@@ -145,10 +148,11 @@ static int fetch_space(struct ctl *c, const Etcdserverpb__Member *m, bool may_be
         c->fail.rc = 0;
         return 0;
     }
-    buf_append_cstr(&c->advice,
-                    "  Start it. Or give the others theirs now, with --running-only, and repeat\n"
-                    "  the command as soon as it is back.\n");
-    return ctl_fail_member(c, m, "does not answer, so nothing was changed");
+    buf_append_cstr(
+        &c->advice,
+        "  Start the member. Or add --running-only to change the other members now, and\n"
+        "  repeat the command when this member is back.\n");
+    return ctl_fail_member(c, m, "is unreachable, so no quota was changed");
 }
 
 int ctl_run_quota(struct cli_ctx *ctx)
@@ -156,10 +160,11 @@ int ctl_run_quota(struct cli_ctx *ctx)
     struct ctl *c = ctl_of(ctx);
     Etcdserverpb__MemberListResponse list;
     int64_t new_quota = 0;
-    int rc = ctl_require_args(c, 0, "quota command accepts no arguments: --set changes it");
+    int rc = ctl_require_args(
+        c, 0, "quota command accepts no arguments. To change the quota, use --set=SIZE.");
     if (rc == 0 && cli_is_changed(ctx, "set") &&
         size_parse(cli_text(ctx, "set"), &new_quota) != 0) {
-        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--set takes a size like 16GiB, not \"%s\"",
+        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--set must be a size such as 16GiB, not \"%s\"",
                       ctl_cstr(c, cli_text(ctx, "set")));
     }
     struct client *client;

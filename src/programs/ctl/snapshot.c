@@ -127,6 +127,10 @@ static int fetch(struct save *s, struct client *client)
     }
     if (c->error.code != GRPC_OK) {
         s->is_final = c->error.is_deadline;
+        if (!c->is_etcd_name && !s->has_begun && c->error.code == GRPC_UNAVAILABLE) {
+            ctl_explain_error(c, client, req.method);
+            return cli_fail(&c->fail, CLI_RC_INTERRUPTED, "%s", buf_cstr(&c->error.text));
+        }
         if (c->error.code == GRPC_FAILED_PRECONDITION || c->error.code == GRPC_PERMISSION_DENIED) {
             /* adds advice for a caller without the root role */
             ctl_explain_error(c, client, req.method);
@@ -159,9 +163,9 @@ static int verify_pages(struct save *s)
     int rc = 0;
     if (err == ERR_CORRUPT) { /* other errors do not prove corruption */
         buf_append_cstr(&s->c->advice,
-                        "  Take it from another member, and look at this one's disk.\n");
+                        "  Save the snapshot from another member, and check this member's disk.\n");
         rc = cli_fail(&s->c->fail, CLI_RC_INTERRUPTED,
-                      "the database of %s is damaged, and this snapshot could not be restored: %s",
+                      "the database of %s is corrupt, so the snapshot would not be restorable: %s",
                       s->endpoint, buf_cstr(&cause));
     }
     buf_deinit(&cause);
@@ -251,7 +255,7 @@ static int save_from_any(struct save *s)
     for (size_t i = 0; i < selector.count; i++) {
         const struct ctl_candidate *from = &selector.rows[i];
         log_at_(from->rank <= CTL_RANK_LEADER ? LOG_INFO : LOG_WARN, NULL,
-                "several endpoints were given; the snapshot is taken from one",
+                "selected one of several endpoints for the snapshot",
                 LOG_STR("endpoint", from->endpoint),
                 LOG_STR("role", ctl_endpoint_rank_text(from->rank)));
         s->endpoint = from->endpoint;
@@ -260,7 +264,7 @@ static int save_from_any(struct save *s)
         if (rc == 0 || s->is_final) {
             break;
         }
-        log_warn("the snapshot broke off; the next endpoint is asked, from the start",
+        log_warn("snapshot download failed; restarting it from the next endpoint",
                  LOG_STR("endpoint", from->endpoint), LOG_STR("error", buf_cstr(&c->fail.text)));
     }
     ctl_endpoint_selector_deinit(&selector);

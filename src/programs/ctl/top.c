@@ -303,7 +303,7 @@ static void stages_of(const Cairnpb__TopSlow *s, uint64_t out[TOP_STAGES])
 static void print_slow(const struct top *t, unsigned columns, size_t max, struct buf *out)
 {
     static const char *const names[] = {"TOOK", "QUEUE", "LOG", "PEERS", "APPLY", "ANSWER"};
-    put_heading(out, names, ARRAY_LEN(names), "SLOWEST OF 10 MINUTES");
+    put_heading(out, names, ARRAY_LEN(names), "SLOWEST (LAST 10 MIN)");
     for (size_t i = 0; i < t->slow_count && i < max; i++) {
         const Cairnpb__TopSlow *s = t->slow[i].request;
         uint64_t stages[TOP_STAGES];

@@ -45,7 +45,9 @@ static int take_sample(struct poller *w, struct polled_member *m)
     struct arena *a = &m->arenas[w->round & 1];
     int rc = ctl_rpc(c, m->client, "/cairnpb.Top/Look", CTL_RETRYABLE, buf_slice(&w->body), &reply);
     if (rc != 0 && c->error.code == GRPC_UNIMPLEMENTED) {
-        rc = cli_fail(&c->fail, rc, "%s does not count this: it is an etcd, or an older Cairn",
+        rc = cli_fail(&c->fail, rc,
+                      "%s does not support top: it runs etcd or an older Cairn. Use --endpoints to "
+                      "select other members.",
                       m->endpoint);
     }
     arena_reset(a);
@@ -149,13 +151,13 @@ static int check_flags(struct ctl *c, enum top_order *out_order)
 {
     int rc = ctl_require_args(c, 0, "top command accepts no arguments");
     if (rc == 0 && cli_number(c->cli, "interval") < INTERVAL_MS_MIN * INT64_C(1000000)) {
-        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--interval takes 100ms or more");
+        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--interval must be at least 100ms");
     }
     if (rc == 0 && cli_number(c->cli, "rows") < 1) {
-        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--rows takes 1 or more");
+        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--rows must be at least 1");
     }
     if (!order_of(cli_text(c->cli, "sort"), out_order) && rc == 0) {
-        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--sort takes cpu, requests, in or out");
+        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--sort must be cpu, requests, in or out");
     }
     return rc;
 }

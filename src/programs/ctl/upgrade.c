@@ -121,7 +121,7 @@ static int query_all(struct upgrade *u)
         rc = call_member(c, m, NULL);
         if (rc != 0) {
             struct buf what = BUF_INIT;
-            buf_printf(&what, "cannot be asked: %s", buf_cstr(&c->fail.text));
+            buf_printf(&what, "did not report its version: %s", buf_cstr(&c->fail.text));
             rc = ctl_fail_member(c, m->member, buf_cstr(&what));
             buf_deinit(&what);
         } else if (m->is_cairn) {
@@ -158,7 +158,8 @@ static int check_members(struct upgrade *u, struct semver next)
         if (!m->is_cairn && semver_compare(m->version, next) < 0) {
             struct buf what = BUF_INIT;
             buf_printf(&what,
-                       "is etcd %u.%u and holds the cluster at %u.%u: replace its program first",
+                       "runs etcd %u.%u, which keeps the cluster version at %u.%u. Upgrade that "
+                       "member first.",
                        m->version.major, m->version.minor, u->cluster.major, u->cluster.minor);
             int rc = ctl_fail_member(u->c, m->member, buf_cstr(&what));
             buf_deinit(&what);
@@ -210,8 +211,8 @@ static int wait_for_cluster(struct upgrade *u, struct semver next)
         ctl_sleep(c, UPGRADE_POLL_MS);
     }
     return cli_fail(&c->fail, CLI_RC_ERROR,
-                    "the cluster version is still %u.%u after a minute: look for \"failed to get "
-                    "version\" in the leader's log, then run this again",
+                    "the cluster version is still %u.%u after 60 s. Search the leader's log for "
+                    "\"failed to get version\", then run the command again.",
                     u->cluster.major, u->cluster.minor);
 }
 
@@ -224,8 +225,8 @@ static int finish(struct upgrade *u, struct semver target)
     rc = rc != 0 ? rc : query_all(u);
     if (rc == 0 && !u->has_cairn) {
         return cli_fail(&c->fail, CLI_RC_ERROR,
-                        "no member runs Cairn: an etcd cluster rises by itself when all of its "
-                        "programs are replaced");
+                        "no member runs Cairn. An etcd cluster raises its version automatically "
+                        "after all members are upgraded.");
     }
     if (rc == 0 && semver_compare(u->cluster, target) >= 0) {
         buf_printf(&c->out, "Cluster version is %u.%u: nothing to raise\n", u->cluster.major,
@@ -252,7 +253,7 @@ int ctl_run_upgrade_finish(struct cli_ctx *ctx)
     enum compat_version level;
     int rc = ctl_require_args(c, 0, "upgrade finish command accepts no arguments");
     if (rc == 0 && compat_from_semver(target, &level) != 0) {
-        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--to takes 3.6 or 3.7, not \"%s\"",
+        rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--to must be 3.6 or 3.7, not \"%s\"",
                       ctl_cstr(c, to));
     }
     return rc != 0 ? rc : finish(&u, target);

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "ctl/error_hints.h"
 #include "ctl/runtime.h"
 #include "ctl/watch_req.h"
 #include "cli/print_text.h"
@@ -88,6 +89,11 @@ static int show(struct watch_cmd *w, const struct client_watch_response *a)
         buf_append_cstr(&c->err, "watch was canceled (");
         buf_append_slice(&c->err, buf_slice(&a->error));
         buf_append_cstr(&c->err, ")\n");
+    }
+    if (a->is_end && !c->is_etcd_name) {
+        buf_clear(&c->advice);
+        error_hint_server_error(err_rpc_from_text((const char *)a->error.data, a->error.len),
+                                &c->advice);
     }
     if (client_watch_is_progress(a)) {
         buf_printf(&c->out, "progress notify: %" PRId64 "\n", a->resp.header.revision);

@@ -10,11 +10,12 @@
 #define ZERO_KEY slice_make("", 1)
 
 const struct cli_flag ctl_watch_flags[] = {
-    {"interactive", 'i', CLI_BOOL, NULL, "read watches from stdin, a line each"},
-    {"prefix", 0, CLI_BOOL, NULL, "watch all keys that begin with <key>"},
-    {"rev", 0, CLI_INT64, NULL, "revision to start at, 0 for now"},
-    {"prev-kv", 0, CLI_BOOL, NULL, "also print the pair that an event replaced"},
-    {"progress-notify", 0, CLI_BOOL, NULL, "let the server tell its revision from time to time"},
+    {"interactive", 'i', CLI_BOOL, NULL, "read watch requests from stdin, one per line"},
+    {"prefix", 0, CLI_BOOL, NULL, "watch all keys with the prefix <key>"},
+    {"rev", 0, CLI_INT64, NULL, "revision to start from; 0 watches only new changes"},
+    {"prev-kv", 0, CLI_BOOL, NULL, "also print the previous key-value pair of each event"},
+    {"progress-notify", 0, CLI_BOOL, NULL,
+     "request periodic progress notifications from the server"},
     {.name = NULL},
 };
 

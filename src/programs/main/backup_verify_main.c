@@ -56,10 +56,10 @@ static bool has_disk_space(struct child *c)
     err = err != 0 ? err : os_disk_free(dir, &free_bytes);
     bool is_enough = err == 0 && free_bytes / DISK_SPACE_FACTOR >= st.size;
     if (!is_enough) {
-        log_warn("the backup is not checked yet: that needs three times the size of the database "
-                 "free; it is tried again each hour, or run `cairnutl backup check` on another "
-                 "machine",
-                 LOG_STR("path", dir), LOG_U64("free", free_bytes), LOG_U64("database", st.size));
+        log_warn(
+            "backup verification postponed: it needs free disk space of three times the database "
+            "size; retrying hourly, or run `cairnutl backup check` on another machine",
+            LOG_STR("path", dir), LOG_U64("free", free_bytes), LOG_U64("database", st.size));
     }
     mem_free(db);
     mem_free(dir);
@@ -70,8 +70,8 @@ static bool limit_memory(void)
 {
     uint64_t bytes = os_memory_available() / 2;
     if (bytes < MEMORY_MIN_BYTES) {
-        log_warn("the backup is not checked yet: memory is short; it is tried again each hour, or "
-                 "run `cairnutl backup check` on another machine",
+        log_warn("backup verification postponed: not enough free memory; retrying hourly, or run "
+                 "`cairnutl backup check` on another machine",
                  LOG_U64("free", 2 * bytes));
         return false;
     }
@@ -82,15 +82,16 @@ static bool limit_memory(void)
 static void log_result(const struct backup_verify_result *v, struct buf *error)
 {
     if (v->outcome == BACKUP_EQUAL) {
-        log_info("the backup was restored on trial: it is what a majority of the members had",
+        log_info("backup verified: a test restore matches the hash of a majority of the members",
                  LOG_I64("revision", v->quorum_hash.revision),
                  LOG_U64("hash", v->quorum_hash.hash));
     } else if (v->outcome == BACKUP_INTACT) {
-        log_info("all objects of the encrypted backup are there and unchanged; whether they hold "
-                 "what the members had only `cairnctl backup check --backup-key` can say",
+        log_info("encrypted backup verified: all objects are present and intact; to verify their "
+                 "contents, run `cairnctl backup check --backup-key`",
                  LOG_I64("revision", v->revision));
     } else {
-        log_error("the backup is damaged; a new image follows, from which points are good again",
+        log_error("backup verification found corruption; a new base backup will be taken, and "
+                  "recovery points after it will be valid",
                   LOG_STR("error", buf_cstr(error)));
     }
 }
@@ -176,7 +177,7 @@ int backup_verify_main(int argc, char **argv)
         os_env_destroy(c.env);
     }
     if (reason.len > 0) {
-        log_warn("the backup could not be checked; it is tried again in an hour",
+        log_warn("backup verification could not be completed; retrying in one hour",
                  LOG_STR("error", buf_cstr(&reason)));
     }
     buf_deinit(&reason);

@@ -29,20 +29,20 @@ static void suggest_flag_name(struct slice word, struct buf *hint)
 static void describe_flag_value(const struct flag_spec *s, struct buf *hint)
 {
     static const char *const expected[] = {
-        [FLAG_BOOL] = "true or false, behind an =",
-        [FLAG_INT] = "a whole number",
-        [FLAG_UINT] = "a whole number",
-        [FLAG_UINT32] = "a whole number",
-        [FLAG_DURATION] = "a time with its unit: 100ms, 5s, 1h",
-        [FLAG_URLS] = "addresses as http://10.0.0.1:2379, with commas between them",
-        [FLAG_GATES] = "names with true or false: Name=true,Other=false",
+        [FLAG_BOOL] = "true or false, written as --flag=true",
+        [FLAG_INT] = "an integer",
+        [FLAG_UINT] = "an integer",
+        [FLAG_UINT32] = "an integer",
+        [FLAG_DURATION] = "a duration with a unit, such as 100ms, 5s or 1h",
+        [FLAG_URLS] = "a comma-separated list of URLs, such as http://10.0.0.1:2379",
+        [FLAG_GATES] = "a list of feature gates, such as Name=true,Other=false",
     };
     if (s->type == FLAG_CHOICE) {
-        buf_printf(hint, "--%s is one of %s", s->name, s->choices);
+        buf_printf(hint, "--%s must be one of %s", s->name, s->choices);
     } else if ((size_t)s->type < ARRAY_LEN(expected) && expected[s->type] != NULL) {
         bool is_bytes = strstr(s->name, "bytes") != NULL;
-        buf_printf(hint, "--%s is %s%s", s->name, expected[s->type],
-                   is_bytes ? " of bytes: 8 GiB are 8589934592" : "");
+        buf_printf(hint, "--%s must be %s%s", s->name, expected[s->type],
+                   is_bytes ? " in bytes, such as 8589934592 for 8 GiB" : "");
     }
 }
 
@@ -68,12 +68,11 @@ void server_error_hint(const char *error, struct buf *hint)
     if (strncmp(error, NOT_DEFINED, strlen(NOT_DEFINED)) == 0) {
         suggest_flag_name(slice_cstr(error + strlen(NOT_DEFINED)), hint);
     } else if (strstr(error, " is not a valid flag") != NULL) {
-        buf_append_cstr(hint, "a member starts without a word: `cairn --data-dir=DIR`; the "
-                              "commands for a cluster are cairnctl's");
+        buf_append_cstr(hint, "start a member with flags only: `cairn --data-dir=DIR`; to manage a "
+                              "cluster, use cairnctl");
     } else if (strncmp(error, "--advertise-client-urls is required", 35) == 0) {
-        buf_append_cstr(
-            hint, "add --advertise-client-urls, the addresses by which clients reach this member: "
-                  "often the same");
+        buf_append_cstr(hint, "add --advertise-client-urls with the URLs at which clients reach "
+                              "this member, often the same as --listen-client-urls");
     } else if (s != NULL) {
         describe_flag_value(s, hint);
     }

@@ -10,18 +10,22 @@
 #include "utl/cmds.h"
 
 static const char ctl_intro[] =
-    "@ talks to the members of an etcd or Cairn cluster. Commands, flags, outputs and exit "
-    "statuses "
-    "are those of etcdctl. Command names may be shortened as long as they stay unambiguous.\n.PP\n"
-    "Global flags can also be given as environment variables: ETCDCTL_ and the flag's name in "
-    "upper "
-    "case with underscores, such as ETCDCTL_ENDPOINTS.\n.PP\n"
-    "Exit status: 0 success; 1 the request failed; 2 no connection; 3 bad input of txn; 4 a format "
-    "or option that is not supported; 5 snapshot save failed; 128 bad arguments.";
+    "@ is the command-line client for Cairn and etcd clusters. It has the commands, flags, output "
+    "formats and exit codes of etcdctl, and adds doctor, top, backup, quota, upgrade and member "
+    "replace. A command name can be abbreviated to any unique prefix.\n"
+    ".PP\n"
+    "Each global flag can also be set with an environment variable: ETCDCTL_ followed by the "
+    "flag's name in upper case with underscores, such as ETCDCTL_ENDPOINTS. A flag overrides its "
+    "variable.\n"
+    ".PP\n"
+    "Exit codes: 0 success; 1 the request failed; 2 connection or login failed; 3 invalid txn "
+    "input; 4 unsupported output format or option; 5 snapshot save or watch was interrupted; 128 "
+    "invalid arguments.";
 
 static const char utl_intro[] =
-    "@ works on files of etcd and Cairn: snapshot files and the data directories of stopped "
-    "members. Commands, flags and outputs are those of etcdutl.";
+    "@ works offline on the files of Cairn and etcd: snapshot files, backup repositories and the "
+    "data directories of stopped members. It has the commands, flags and output formats of "
+    "etcdutl, and adds backup and recover.";
 
 int main(int argc, char **argv)
 {

@@ -61,7 +61,7 @@ static int usage_error(struct buf *error, bool is_etcd)
         flags_usage(error, is_etcd, 0);
     } else {
         buf_printf(error, hint.len > 0 ? "  %s\n" : "%s", buf_cstr(&hint));
-        buf_append_cstr(error, "  All flags: cairn --help\n");
+        buf_append_cstr(error, "  For all flags, run `cairn --help`.\n");
     }
     write_and_clear(OS_STDERR, error);
     buf_deinit(&hint);
@@ -314,7 +314,7 @@ static void reload_quota(struct program *p)
     if (config_load_file(&reloaded, p->env->disk, p->config_file, &error) == RC_CONTINUE) {
         server_quota_reload(p->run.server, flag_int(&reloaded, FLAG_ID_QUOTA_BACKEND_BYTES));
     } else {
-        log_warn("the configuration file cannot be read again: the quota stays",
+        log_warn("cannot reload the configuration file; the quota is unchanged",
                  LOG_STR("path", p->config_file), LOG_STR("error", buf_cstr(&error)));
     }
     flags_deinit(&reloaded);
@@ -348,7 +348,7 @@ static void log_console_url(const struct config *c)
         c->advertise_client_urls.count > 0) {
         struct buf url = BUF_INIT;
         buf_printf(&url, "%s/console", c->advertise_client_urls.items[0]);
-        log_info("a browser can look at this member", LOG_STR("url", buf_cstr(&url)));
+        log_info("web console is available", LOG_STR("url", buf_cstr(&url)));
         buf_deinit(&url);
     }
 }
@@ -360,10 +360,11 @@ static void on_serving(void *run)
     struct program *p = container_of(run, struct program, run);
     if (os_signal_watch(p->env, SIGTERM, on_signal, p) != 0 ||
         os_signal_watch(p->env, SIGINT, on_signal, p) != 0) {
-        log_warn("signals cannot be watched: a stop will be like a crash");
+        log_warn(
+            "cannot handle SIGTERM and SIGINT; the member will stop without a graceful shutdown");
     }
     if (os_signal_watch(p->env, SIGHUP, on_hangup, p) != 0) {
-        log_warn("SIGHUP cannot be watched: TLS files are reloaded by time only");
+        log_warn("cannot handle SIGHUP; TLS files are only reloaded periodically");
     }
     log_console_url(&p->run.config);
 }
@@ -405,8 +406,7 @@ static int run(struct program *p, int argc, char **argv)
         return RC_ERROR;
     }
     if (rc == RC_CONTINUE && failpoint_open(p->env, &p->failpoints, &p->error) != 0) {
-        log_at_(LOG_FATAL, NULL, "failpoints cannot be used",
-                LOG_STR("error", buf_cstr(&p->error)));
+        log_at_(LOG_FATAL, NULL, "cannot enable failpoints", LOG_STR("error", buf_cstr(&p->error)));
         return RC_ERROR;
     }
     if (rc != RC_CONTINUE) {

@@ -22,44 +22,51 @@ static const struct {
     const char *text;
     const char *hint;
 } reasons[] = {
-    {DIAL "[::1]:2379: connection refused\"", "nothing listens there (connection refused)",
+    {DIAL "[::1]:2379: connection refused\"", "no server is listening (connection refused)",
      "systemctl start"},
-    {DIAL "nowhere.invalid:2379: not found\"", "no machine is known by this name (not found)",
+    {DIAL "nowhere.invalid:2379: not found\"", "cannot resolve the host name (not found)",
      "getent"},
-    {"nowhere: invalid argument", "this is no endpoint (nowhere: invalid argument)", "HOST:PORT"},
-    {HANDSHAKE "EOF\"", "it does not speak TLS (EOF)", "http://"},
+    {"nowhere: invalid argument", "invalid endpoint (nowhere: invalid argument)", "HOST:PORT"},
+    {HANDSHAKE "EOF\"", "the server does not use TLS (EOF)", "http://"},
     {HANDSHAKE "read: connection reset by peer\"",
-     "it does not speak TLS (read: connection reset by peer)", "http://"},
+     "the server does not use TLS (read: connection reset by peer)", "http://"},
     {PREFACE "read: connection reset by peer\"",
-     "it closes the connection at once, as a TLS port does with plain text (read: connection reset "
+     "the server closed the connection and may require TLS (read: connection reset "
      "by peer)",
      "https://"},
     {HANDSHAKE "tls: first record does not look like a TLS handshake\"",
-     "it speaks plain text, not TLS (tls: first record does not look like a TLS handshake)",
+     "the server does not use TLS (tls: first record does not look like a TLS handshake)",
      "http://"},
-    {PREFACE "EOF\"", "it closes the connection at once, as a TLS port does with plain text (EOF)",
-     "https://"},
+    {PREFACE "EOF\"", "the server closed the connection and may require TLS (EOF)", "https://"},
     {PREFACE "remote error: tls: certificate required\"",
-     "it wants a certificate from you (remote error: tls: certificate required)", "--cert=FILE"},
+     "the server requires a client certificate (remote error: tls: certificate required)",
+     "--cert=FILE"},
     {PREFACE "remote error: tls: unknown certificate authority\"",
-     "it does not trust your certificate (remote error: tls: unknown certificate authority)",
+     "the server does not trust the client certificate (remote error: tls: unknown certificate "
+     "authority)",
      "--cert=FILE"},
     {HANDSHAKE "tls: failed to verify certificate: x509: certificate signed by unknown authority\"",
-     "its certificate is signed by an authority unknown here (x509: certificate signed by unknown "
+     "the server's certificate is signed by an untrusted CA (x509: certificate signed by unknown "
      "authority)",
      "--cacert=FILE"},
     {HANDSHAKE
      "tls: failed to verify certificate: x509: certificate has expired or is not yet valid: "
      "current time "
      "2026-12-20T11:00:00Z is after 2026-12-19T11:00:00Z\"",
-     "its certificate is out of date (x509: certificate has expired or is not yet valid: current "
+     "the server's certificate has expired or is not yet valid (x509: certificate has expired or "
+     "is not yet valid: current "
      "time "
      "2026-12-20T11:00:00Z is after 2026-12-19T11:00:00Z)",
      "Renew"},
     {HANDSHAKE "tls: failed to verify certificate: x509: certificate is valid for a, not b\"",
-     "its certificate has other names (x509: certificate is valid for a, not b)",
+     "the server's certificate does not match the host name (x509: certificate is valid for a, not "
+     "b)",
      "one of those names"},
-    {"", "no answer (timed out)", "firewall"},
+    {"", "no response (timed out)", "firewall"},
+    {HANDSHAKE "remote error: tls: no application protocol\"",
+     "the port does not serve gRPC and is probably a peer port (remote error: tls: no application "
+     "protocol)",
+     "client URL"},
     {"something new", "something new", ""},
 };
 
@@ -89,9 +96,10 @@ static void several_endpoints_share_one_hint(void **state)
         {.addr = "a:1", .failure = DIAL "a:1: connection refused\""},
         {.addr = "b:1", .failure = DIAL "b:1: connection refused\""}};
     error_hint_explain(&(struct error_hint_input){.endpoints = e, .count = 2}, &text, &hint);
-    assert_string_equal(buf_cstr(&text), "none of 2 endpoints can be used");
-    assert_non_null(strstr(buf_cstr(&hint), "  a:1: nothing listens there (connection refused)\n"
-                                            "  b:1: nothing listens there (connection refused)\n"));
+    assert_string_equal(buf_cstr(&text), "cannot connect to any of the 2 endpoints");
+    assert_non_null(strstr(buf_cstr(&hint),
+                           "  a:1: no server is listening (connection refused)\n"
+                           "  b:1: no server is listening (connection refused)\n"));
     const char *once = strstr(buf_cstr(&hint), "systemctl");
     assert_non_null(once);
     assert_null(strstr(once + 1, "systemctl"));
@@ -102,6 +110,21 @@ static void several_endpoints_share_one_hint(void **state)
         &hint);
     assert_non_null(strstr(buf_cstr(&hint), "systemctl"));
     assert_null(strstr(buf_cstr(&hint), "--endpoints="));
+    buf_deinit(&text);
+    buf_deinit(&hint);
+}
+
+static void default_peer_port_is_pointed_out(void **state)
+{
+    (void)state;
+    struct buf text = BUF_INIT, hint = BUF_INIT;
+    struct error_hint_endpoint e = {.addr = "a:2380", .failure = PREFACE "EOF\""};
+    const struct error_hint_input t = {.endpoints = &e, .count = 1};
+    error_hint_explain(&t, &text, &hint);
+    assert_non_null(strstr(buf_cstr(&hint), "port 2379"));
+    e.addr = "a:23800";
+    error_hint_explain(&t, &text, &hint);
+    assert_null(strstr(buf_cstr(&hint), "port 2379"));
     buf_deinit(&text);
     buf_deinit(&hint);
 }
@@ -119,8 +142,9 @@ static void server_errors_get_hints(void **state)
     t = (struct error_hint_input){
         .endpoints = &e, .count = 1, .is_deadline = true, .has_no_leader = true};
     error_hint_explain(&t, &text, &hint);
-    assert_string_equal(buf_cstr(&text), "a:1 answers, but the cluster has no leader: no quorum "
-                                         "(context deadline exceeded)");
+    assert_string_equal(buf_cstr(&text),
+                        "a:1 is reachable, but the cluster has no leader: no quorum "
+                        "(context deadline exceeded)");
     t.has_no_leader = false;
     error_hint_explain(&t, &text, &hint);
     assert_non_null(strstr(buf_cstr(&text), "context deadline exceeded"));
@@ -139,6 +163,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(connection_errors_are_explained),
         cmocka_unit_test(several_endpoints_share_one_hint),
+        cmocka_unit_test(default_peer_port_is_pointed_out),
         cmocka_unit_test(server_errors_get_hints),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
