@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 """Tests the help of every command of cairnctl and cairnutl: its width, its examples and its man page entry."""
 import functools
+import itertools
 import os
 import pathlib
 import re
+import shlex
 import subprocess
 import sys
 
@@ -30,6 +32,7 @@ def subcommands(t, command):
     return re.findall(r'^  ([a-z][\w-]*) ', ''.join(lists), re.M)
 
 
+@functools.cache
 def commands(t, tools=TOOLS):
     """Returns every command as a tuple of words, including the programs and the groups such as `cairnctl member`."""
     found = [(tool,) for tool in tools]
@@ -54,6 +57,48 @@ def test_etcd_names_keep_their_layout(t):
         text = help_of(t, command)
         assert text == help_of(t, command, 40), command
         assert ('Examples:' in text) == (command in (('etcdctl', 'snapshot'), ('etcdctl', 'snapshot', 'save'))), command
+
+
+def examples_of(t, command, columns=None):
+    """Returns the example commands as lists of words, as a shell would read them."""
+    section = re.search(r'^Examples:\n((?:  .*\n|\n)+)', help_of(t, command, columns), re.M)
+    lines = section[1].replace('\\\n', '').splitlines() if section else []
+    return [words for line in lines if (words := shlex.split(line, comments=True))]
+
+
+def check_example(t, words):
+    """Checks the commands and flags in each part of a pipeline that runs one of the tools. Returns those commands."""
+    found = []
+    for start in (i for i, word in enumerate(words) if word in TOOLS):
+        args = list(itertools.takewhile(lambda word: word not in ('|', '<', '>', '&&', '--'), words[start + 1:]))
+        # With --help, the parser resolves the command and parses every flag and value, but runs nothing.
+        text = output_of(t.build, (words[start], *args, '--help'))
+        usage = re.search(r'^Usage:\n  (.*)', text, re.M)[1].split()
+        command = max((c for c in commands(t) if list(c) == usage[:len(c)]), key=len)
+        assert not subcommands(t, command) and all(name in args for name in command[1:]), (words, command)
+        for flag in (arg.split('=')[0] for arg in args if arg.startswith('--')):  # hidden aliases also parse
+            assert re.search(rf' {flag}\s', text.split('Flags:', 1)[1] + output_of(t.build, ('cairnctl', 'options'))), (words, flag)
+        found.append(command)
+    return found
+
+
+def test_every_command_has_a_valid_example(t):
+    missing = []
+    for command in commands(t):
+        examples = examples_of(t, command)
+        assert examples == examples_of(t, command, 60), command
+        shown = [c for words in examples for c in check_example(t, words)]
+        if not subcommands(t, command) and command not in shown:
+            missing.append(' '.join(command))
+    assert not missing, missing
+
+
+def test_man_pages_have_the_examples(t):
+    for tool in TOOLS:
+        page = (t.build / 'src/programs/main' / f'{tool}.1').read_text().replace('\\-', '-')
+        sections = page.split('\n.SS ')[1:]
+        assert len(sections) == sum(not subcommands(t, c) for c in commands(t, (tool,)))
+        assert [s.split('\n')[0] for s in sections if '\nExamples:\n' not in s] == []
 
 
 if __name__ == '__main__':
