@@ -50,7 +50,7 @@ export async function call(path, body = {}, { origin = '', ms = REQUEST_TIMEOUT_
       signal: AbortSignal.timeout(ms),
     });
   } catch (e) {
-    throw new ApiError(e.name === 'TimeoutError' ? `no answer within ${ms / 1000} s` : 'no answer', 0);
+    throw new ApiError(e.name === 'TimeoutError' ? `no response within ${ms / 1000} s` : 'no response', 0);
   }
   if (!response.ok) throw await errorOf(response);
   return response.json();
@@ -69,6 +69,14 @@ export function logOut() {
 export async function about() {
   const response = await fetch('/console/about', { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
   return response.ok ? response.json() : { writes: false };
+}
+
+// Fetches the member's counters of the last hour, oldest first: [{at, writes, reads, fsyncs, fsyncSeconds}].
+export async function history() {
+  const response = await fetch('/console/history', { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
+  const now = Date.now();
+  return (await response.json()).samples.map(([ageMs, writes, reads, fsyncs, fsyncUs]) => (
+    { at: now - ageMs, writes, reads, fsyncs, fsyncSeconds: fsyncUs / 1e6 }));
 }
 
 // Opens a watch and passes each response to onMessage. Resolves when the stream ends, and throws if it fails.
@@ -102,7 +110,7 @@ export async function metrics(origin = '') {
   try {
     response = await fetch(`${origin}/metrics`, { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
   } catch {
-    throw new ApiError('no answer', 0);
+    throw new ApiError('no response', 0);
   }
   if (!response.ok) throw await errorOf(response);
   const families = new Map();

@@ -1,22 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A line chart over the time since the page was opened. It supports mouse, touch and screen readers.
+// A line chart of up to one hour. It supports mouse, touch and screen readers.
 import { clock, el, svg } from './dom.js';
 
 const W = 320;
 const H = 72;
 const POINTS = 160;
 
-// Averages adjacent points, so that at most POINTS remain. A value is null if all of its samples failed.
+// Averages the points of equal time slots, so that about POINTS remain. A value is null if all of its samples are.
 function downsample(points) {
-  const step = Math.max(1, Math.ceil(points.length / POINTS));
-  const out = [];
-  for (let i = 0; i < points.length; i += step) {
-    const some = points.slice(i, i + step);
-    const seen = some.filter((p) => p.value !== null);
-    out.push({ at: some[0].at, value: seen.length ? seen.reduce((a, p) => a + p.value, 0) / seen.length : null });
+  if (points.length <= POINTS) return points;
+  const slotMs = Math.ceil((points[points.length - 1].at - points[0].at) / POINTS / 1000) * 1000;
+  const slots = new Map();
+  for (const p of points) {
+    const slot = Math.floor(p.at / slotMs);
+    if (!slots.has(slot)) slots.set(slot, []);
+    slots.get(slot).push(p);
   }
-  return out;
+  return [...slots.values()].map((some) => {
+    const seen = some.filter((p) => p.value !== null);
+    return { at: some[0].at, value: seen.length ? seen.reduce((a, p) => a + p.value, 0) / seen.length : null };
+  });
 }
 
 function ceiling(max) {
@@ -36,7 +40,7 @@ function paths(points, x, y) {
       return;
     }
     const at = `${x(p)},${y(p)}`;
-    line += (start === null ? 'M' : 'L') + at;
+    line += start === null ? `M${at}h0` : `L${at}`; // h0 draws an isolated point as a dot
     area += start === null ? `M${x(p)},${H}L${at}` : `L${at}`;
     start = i;
   });
@@ -74,7 +78,7 @@ export class Chart {
     const seen = this.points.filter((p) => p.value !== null);
     this.last = last && last.value !== null ? this.format(last.value) : '–';
     if (!this.isHovered) this.now.textContent = this.last;
-    if (seen.length < 2) return;
+    if (seen.length === 0 || this.points.length < 2) return;
     const first = this.points[0].at;
     const length = this.points[this.points.length - 1].at - first;
     const top = ceiling(Math.max(...seen.map((p) => p.value)));
@@ -102,7 +106,7 @@ export class Chart {
     const near = this.points.reduce((a, b) => (Math.abs(this.x(a) - at) <= Math.abs(this.x(b) - at) ? a : b));
     this.mark.setAttribute('x1', this.x(near));
     this.mark.setAttribute('x2', this.x(near));
-    this.now.textContent = near.value === null ? 'no answer' : this.format(near.value);
+    this.now.textContent = near.value === null ? 'no data' : this.format(near.value);
     this.when.textContent = clock(near.at);
   }
 }

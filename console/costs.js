@@ -4,11 +4,10 @@
 // The server returns cumulative counters, so rates need two samples. With authentication enabled, only the root role
 // may read them.
 import { bytesOf, call, keyText } from './api.js';
-import { count, el, rate, size, span } from './dom.js';
+import { count, el, pathNodes, rate, size, span } from './dom.js';
 
 const ROWS = 6;
-const STAGES = [['queue', 'in the queue'], ['log', 'on the disk'], ['peers', 'at the other members'], ['apply', 'carrying it out'],
-  ['answer', 'making the answer']];
+const STAGES = [['queue', 'queue'], ['log', 'WAL fsync'], ['peers', 'replication'], ['apply', 'apply'], ['answer', 'response']];
 
 const clientText = (c = {}) => [c.address, c.user, c.certificate && c.certificate !== c.user ? `(${c.certificate})` : '']
   .filter(Boolean).join(' ');
@@ -24,7 +23,7 @@ function ratesOf(before, now, name, text) {
 }
 
 const cell = (title, ...content) => el('td', { 'data-title': title }, ...content);
-const name = (text) => el('th', { scope: 'row' }, el('span', { class: 'mono' }, text));
+const name = (text) => el('th', { scope: 'row' }, el('span', { class: 'mono', title: text }, pathNodes(text)));
 
 function table(title, hint, heads, rows, none) {
   return [el('h2', {}, title), rows.length
@@ -37,7 +36,7 @@ export class Costs {
     this.render = render;
     [this.prefixes, this.clients, this.sizes] = [0, 1, 2].map(() => el('article', { class: 'card' }));
     this.slow = el('div', { class: 'card wide' });
-    this.node = el('div', { class: 'costs' }, el('div', { class: 'grid three' }, this.prefixes, this.clients, this.sizes), this.slow);
+    this.node = el('div', { class: 'costs grid' }, this.prefixes, this.clients, this.sizes, this.slow);
   }
 
   async refresh() {
@@ -54,15 +53,14 @@ export class Costs {
   }
 
   draw(before, now) {
-    const busy = (node, title, rows, none) => this.render(node, rows, () => table(title, 'Of the main loop\'s time, which is one core.',
-      ['', 'Loop', 'Requests', 'Bytes'], rows.map((r) => el('tr', {}, name(r.text), cell('Loop', `${(r.cpu * 100).toFixed(1)} %`),
-        cell('Requests', `${rate(r.requests)}/s`), cell('Bytes', `${size(r.bytes)}/s`))), none));
-    busy(this.prefixes, 'Busiest prefixes', ratesOf(before, now, 'prefixes', (r) => keyText(bytesOf(r.prefix)) || '(digits)'),
-      'No key is asked for at the moment.');
-    busy(this.clients, 'Busiest clients', ratesOf(before, now, 'clients', (r) => clientText(r.client)), 'Nobody asks at the moment.');
+    const busy = (node, title, head, rows) => this.render(node, rows, () => table(title, 'CPU is the share of the event loop, which uses one core.',
+      [head, 'CPU', 'Requests', 'Traffic'], rows.map((r) => el('tr', {}, name(r.text), cell('CPU', `${(r.cpu * 100).toFixed(1)} %`),
+        cell('Requests', `${rate(r.requests)}/s`), cell('Traffic', `${size(r.bytes)}/s`))), 'No recent requests.'));
+    busy(this.prefixes, 'Busiest prefixes', 'Prefix', ratesOf(before, now, 'prefixes', (r) => keyText(bytesOf(r.prefix)) || '(digits)'));
+    busy(this.clients, 'Busiest clients', 'Client', ratesOf(before, now, 'clients', (r) => clientText(r.client)));
     const sizes = (now.sizes || []).slice(0, ROWS).map((s) => [keyText(bytesOf(s.prefix)) || '(all others)', Number(s.keys), Number(s.bytes)]);
-    this.render(this.sizes, sizes, () => table('Largest prefixes', 'Newest revisions, with their keys.', ['', 'Keys', 'Size'],
-      sizes.map(([p, keys, bytes]) => el('tr', {}, name(p), cell('Keys', count(keys)), cell('Size', size(bytes)))), 'There are no keys.'));
+    this.render(this.sizes, sizes, () => table('Largest prefixes', 'Keys and their current values, without history.', ['Prefix', 'Keys', 'Size'],
+      sizes.map(([p, keys, bytes]) => el('tr', {}, name(p), cell('Keys', count(keys)), cell('Size', size(bytes)))), 'No keys.'));
     this.drawSlow(now.slowest || []);
   }
 
@@ -70,10 +68,10 @@ export class Costs {
     const slowest = [...all].sort((a, b) => Number(b.took_ns) - Number(a.took_ns)).slice(0, ROWS);
     // The age of a request is not part of the compared data, so it causes no redraw.
     this.render(this.slow, slowest.map((s) => [s.took_ns, s.key]), () => table('Slowest requests',
-      'Of the last ten minutes, at this member.', ['Request', 'Took', 'Most of it', 'Client'], slowest.map((s) => {
+      'On this member, in the last 10 minutes.', ['Request', 'Latency', 'Slowest stage', 'Client'], slowest.map((s) => {
         const [part, text] = STAGES.reduce((a, b) => (Number(s[`${b[0]}_ns`] || 0) > Number(s[`${a[0]}_ns`] || 0) ? b : a));
-        return el('tr', {}, name(`${s.method} ${keyText(bytesOf(s.key))}`), cell('Took', span(Number(s.took_ns) / 1e9)),
-          cell('Most of it', `${span(Number(s[`${part}_ns`] || 0) / 1e9)} ${text}`), cell('Client', clientText(s.client)));
-      }), 'There were none.'));
+        return el('tr', {}, name(`${s.method} ${keyText(bytesOf(s.key))}`), cell('Latency', span(Number(s.took_ns) / 1e9)),
+          cell('Slowest stage', `${text}, ${span(Number(s[`${part}_ns`] || 0) / 1e9)}`), cell('Client', clientText(s.client)));
+      }), 'No requests in the last 10 minutes.'));
   }
 }

@@ -17,6 +17,18 @@ function fill(node, props, children) {
 export const el = (tag, props, ...children) => fill(document.createElement(tag), props, children);
 export const svg = (tag, props, ...children) => fill(document.createElementNS(SVG, tag), props, children);
 
+const SEGMENTS_MAX = 64;
+
+// Returns nodes for a key, prefix or path that wraps after a slash or before '#'. A segment breaks or is shortened only
+// if it is wider than a whole line.
+export function pathNodes(text) {
+  const segments = text.match(/[/#]*[^/#]+\/*|[/#]+/g) || [];
+  return segments.length > SEGMENTS_MAX ? [text] : segments.map((s) => el('span', { class: 'segment' }, s));
+}
+
+// Returns nodes for a text in which backticks enclose commands.
+export const withCode = (text) => text.split('`').map((part, i) => (i % 2 ? el('code', {}, part) : part));
+
 const counts = new Intl.NumberFormat('en');
 const shorts = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 });
 
@@ -44,3 +56,6 @@ export function span(s) {
 }
 
 export const clock = (ms) => new Date(ms).toLocaleTimeString('en-GB');
+
+// Formats a time in UTC, in the form that the backup commands accept.
+export const dateTime = (ms) => new Date(ms).toISOString().replace(/\.\d+/, '');

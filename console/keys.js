@@ -3,7 +3,7 @@
 // The key browser. Keys that share a prefix up to the next '/' are shown as one directory row, and the next request
 // starts after that directory. The number of requests per page is therefore bounded, however many keys there are.
 import { base64Of, bytesOf, call, idText, keyOf, keyText, prefixEnd } from './api.js';
-import { count, el, span } from './dom.js';
+import { count, el, pathNodes, span } from './dom.js';
 import { valueBox } from './value.js';
 
 const PAGE = 100;
@@ -68,17 +68,17 @@ export class Keys {
     this.context = context;
     this.field = el('input', {
       id: 'prefix', type: 'search', placeholder: 'All keys', autocapitalize: 'none', autocomplete: 'off',
-      spellcheck: 'false', 'aria-label': 'Keys that begin with',
+      spellcheck: 'false', 'aria-label': 'Key prefix',
     });
     this.flat = el('input', { type: 'checkbox', onchange: () => this.list() });
-    this.up = el('button', { type: 'button', class: 'quiet', onclick: () => this.goUp(), 'aria-label': 'One folder up' }, '↑');
+    this.up = el('button', { type: 'button', class: 'quiet', onclick: () => this.goUp(), 'aria-label': 'Parent prefix' }, '↑');
     this.total = el('p', { class: 'muted total', role: 'status' });
     this.rows = el('ul', { class: 'keys', onkeydown: (e) => this.move(e) });
     this.more = el('button', { type: 'button', hidden: true, onclick: () => this.addPage() }, 'Show more');
     this.detail = el('article', { class: 'card detail', tabindex: -1 });
     root.append(
       el('form', { class: 'row search', onsubmit: (e) => this.search(e) }, this.up, this.field,
-        el('button', {}, 'Show'), el('label', { class: 'check' }, this.flat, 'as one list'),
+        el('button', {}, 'Show'), el('label', { class: 'check' }, this.flat, 'Flat list'),
         context.writes && el('button', { type: 'button', onclick: () => this.create() }, 'New key')),
       el('div', { class: 'split' }, el('div', { class: 'card list' }, this.total, this.rows, this.more), this.detail));
     this.detail.addEventListener('keydown', (e) => {
@@ -138,7 +138,7 @@ export class Keys {
       this.more.hidden = !page.next;
       countDirectories(page.rows.filter((r) => r.dir)).catch(() => {}); // the key counts are optional
     } catch (e) {
-      this.total.textContent = e.isDenied ? 'You may not read these keys: type a prefix that is yours.'
+      this.total.textContent = e.isDenied ? 'Permission denied. Enter a prefix that your roles can read.'
         : e.wantsLogin ? 'Log in to see keys.' : e.message;
       if (!e.isDenied) this.context.onError(e);
     }
@@ -150,8 +150,8 @@ export class Keys {
     const name = keyText(bytes.slice(this.prefix.length)) || keyText(bytes);
     r.note = el('span', { class: 'muted' }, r.kv ? `rev ${r.kv.mod_revision}` : '');
     return el('li', {}, el('a', {
-      class: r.dir ? 'folder' : 'key', href: r.dir ? hashOf(r.dir) : hashOf(this.prefix, r.key),
-    }, el('span', { class: 'name' }, name), r.note));
+      class: r.dir ? 'directory' : 'key', href: r.dir ? hashOf(r.dir) : hashOf(this.prefix, r.key),
+    }, el('span', { class: 'name' }, pathNodes(name)), r.note));
   }
 
   move(event) {
@@ -168,7 +168,7 @@ export class Keys {
 
   empty() {
     this.key = null;
-    this.detail.replaceChildren(el('p', { class: 'empty' }, 'Choose a key to see its value and its history.'));
+    this.detail.replaceChildren(el('p', { class: 'empty' }, 'Select a key to see its value and history.'));
   }
 
   async open(key) {
@@ -181,7 +181,7 @@ export class Keys {
       if (this.key !== key) return;
       const kv = (response.kvs || [])[0];
       if (kv) this.drawKey(kv);
-      else this.detail.replaceChildren(this.title(key), el('p', { class: 'empty' }, 'There is no such key now.'));
+      else this.detail.replaceChildren(this.title(key), el('p', { class: 'empty' }, 'This key does not exist.'));
       if (matchMedia('(max-width: 800px)').matches) this.detail.focus();
     } catch (e) {
       this.detail.replaceChildren(this.title(key), el('p', { class: 'error' }, e.message));
@@ -191,8 +191,8 @@ export class Keys {
 
   title(key) {
     return el('header', { class: 'row' },
-      el('button', { type: 'button', class: 'quiet back', onclick: () => this.close(), 'aria-label': 'Back to the keys' }, '←'),
-      el('h2', { class: 'mono' }, keyText(key)));
+      el('button', { type: 'button', class: 'quiet back', onclick: () => this.close(), 'aria-label': 'Back to the key list' }, '←'),
+      el('h2', { class: 'mono' }, pathNodes(keyText(key))));
   }
 
   drawKey(kv) {
@@ -204,7 +204,7 @@ export class Keys {
     this.older = el('button', { type: 'button', onclick: () => this.addVersions() }, 'Older versions');
     this.oldest = kv;
     this.detail.replaceChildren(this.title(key), el('dl', { class: 'across' },
-      el('dt', {}, 'Changed'), el('dd', {}, `rev ${kv.mod_revision}`),
+      el('dt', {}, 'Modified'), el('dd', {}, `rev ${kv.mod_revision}`),
       el('dt', {}, 'Created'), el('dd', {}, `rev ${kv.create_revision}`),
       el('dt', {}, 'Version'), el('dd', {}, count(Number(kv.version))), el('dt', {}, 'Lease'), lease),
     this.value, el('div', { class: 'row actions' },
@@ -214,13 +214,13 @@ export class Keys {
     this.addVersion(kv);
     this.choose(kv);
     this.older.hidden = kv.version === '1';
-    if (kv.version === '1') this.endHistory('Created here.');
+    if (kv.version === '1') this.endHistory('This is the first version.');
   }
 
   async drawLease(id, node) {
     try {
       const response = await call('lease/timetolive', { ID: id });
-      node.textContent = `${idText(id)}, ends in ${span(Number(response.TTL || 0))}`;
+      node.textContent = `${idText(id)}, expires in ${span(Number(response.TTL || 0))}`;
     } catch { /* keep showing only the lease ID */ }
   }
 
@@ -253,9 +253,9 @@ export class Keys {
         [this.oldest] = response.kvs;
         this.addVersion(this.oldest);
       }
-      if (this.oldest.version === '1') this.endHistory('Created here.');
+      if (this.oldest.version === '1') this.endHistory('This is the first version.');
     } catch (e) {
-      if (/compacted/.test(e.message)) this.endHistory('What was before has been compacted.');
+      if (/compacted/.test(e.message)) this.endHistory('Older versions were compacted.');
       else this.context.onError(e);
     }
     this.older.disabled = false;
@@ -266,7 +266,7 @@ export class Keys {
   async change(kv, key, success) {
     const compare = kv ? { target: 'MOD', mod_revision: kv.mod_revision } : { target: 'CREATE', create_revision: '0' };
     const response = await call('kv/txn', { compare: [{ key: base64Of(key), result: 'EQUAL', ...compare }], success: [success] });
-    if (!response.succeeded) throw new Error(kv ? 'Somebody has changed this key meanwhile: open it again.' : 'This key exists.');
+    if (!response.succeeded) throw new Error(kv ? 'Another client changed this key. Open it again.' : 'This key already exists.');
   }
 
   writeButtons(kv) {
@@ -274,7 +274,7 @@ export class Keys {
     const remove = async (event) => {
       const button = event.target;
       if (button.textContent === 'Delete') {
-        button.textContent = 'Really delete?';
+        button.textContent = 'Confirm deletion';
         return;
       }
       try {
@@ -291,7 +291,7 @@ export class Keys {
   edit(kv, key) {
     const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytesOf(kv.value));
     if (text.includes('\ufffd')) {
-      this.context.onError(new Error('This value is no text: the page cannot edit it.'));
+      this.context.onError(new Error('The console cannot edit binary values. Use cairnctl put.'));
       return;
     }
     this.value.nextSibling.hidden = true;

@@ -71,7 +71,7 @@ dialog.querySelector('form').addEventListener('submit', async (event) => {
 
 function onError(e) {
   if (e.code === 0) {
-    at('live').textContent = 'No answer';
+    at('live').textContent = 'No response';
     at('live').className = 'live bad';
     return;
   }
@@ -131,8 +131,9 @@ document.addEventListener('keydown', (event) => {
   event.preventDefault();
 });
 
-const { writes } = await about().catch(() => ({ writes: false }));
-const context = { writes, onError, onResponse };
+const { writes, version } = await about().catch(() => ({ writes: false }));
+at('version').textContent = version || '';
+const context = { writes, version, onError, onResponse };
 pages = {
   overview: new Overview(at('overview'), context),
   keys: new Keys(at('keys'), context),

@@ -56,9 +56,9 @@ function readable(bytes) {
 function viewsOf(bytes) {
   const text = utf8(bytes);
   if (text === null || /[\u0000-\u0008\u000e-\u001f]/.test(text)) {
-    return { Readable: () => readable(bytes), Bytes: () => hexRows(bytes) };
+    return { Printable: () => readable(bytes), Hex: () => hexRows(bytes) };
   }
-  const views = { Text: () => text, Bytes: () => hexRows(bytes) };
+  const views = { Text: () => text, Hex: () => hexRows(bytes) };
   return isJson(text) ? { JSON: () => indent(text), ...views } : views;
 }
 

@@ -2,7 +2,7 @@
 //
 // The watch page: a live list of events. It redraws at most once per animation frame and keeps ROWS_MAX events.
 import { base64Of, bytesOf, idText, keyOf, keyText, prefixEnd, watch } from './api.js';
-import { clock, count, el } from './dom.js';
+import { clock, count, el, pathNodes } from './dom.js';
 import { valueBox } from './value.js';
 
 const ROWS_MAX = 300;
@@ -23,11 +23,11 @@ export class Watch {
     this.one = el('input', { type: 'checkbox' });
     this.from = el('input', { inputmode: 'numeric', pattern: '[0-9]*', placeholder: 'now', 'aria-label': 'From revision', size: 10 });
     this.button = el('button', { class: 'main' }, 'Watch');
-    this.status = el('p', { class: 'muted total', role: 'status' }, 'Nothing is watched.');
+    this.status = el('p', { class: 'muted total', role: 'status' }, 'No watch is running.');
     this.rows = el('ol', { class: 'stream' });
     root.append(el('form', { class: 'row search', onsubmit: (e) => this.toggle(e) }, this.field,
-      el('label', { class: 'check' }, this.one, 'this key only'),
-      el('label', { class: 'check' }, 'from revision', this.from), this.button),
+      el('label', { class: 'check' }, this.one, 'Exact key'),
+      el('label', { class: 'check' }, 'From revision', this.from), this.button),
     el('div', { class: 'card list' }, this.status, this.rows));
   }
 
@@ -67,7 +67,7 @@ export class Watch {
     this.status.textContent = 'Waiting for changes…';
     try {
       await watch(create, (m) => this.onMessage(m, abort), abort.signal);
-      this.end(abort, 'The member has ended the watch.');
+      this.end(abort, 'The member closed the watch.');
     } catch (e) {
       this.end(abort, e.message);
       if (!abort.signal.aborted) this.context.onError(e);
@@ -83,8 +83,8 @@ export class Watch {
   onMessage(message, abort) {
     if (message.canceled) {
       this.end(abort, message.compact_revision
-        ? `Revisions up to ${message.compact_revision} have been compacted: start behind it.`
-        : message.cancel_reason || 'The member has refused the watch.');
+        ? `That revision was compacted. Start from revision ${message.compact_revision} or later.`
+        : message.cancel_reason || 'The member rejected the watch.');
       return;
     }
     const at = Date.now();
@@ -105,18 +105,18 @@ export class Watch {
   row({ at, event }) {
     const { kv, prev_kv: old } = event;
     const isDelete = event.type === 'DELETE';
-    const kind = isDelete ? 'deleted' : kv.version === '1' ? 'created' : 'changed';
+    const kind = isDelete ? 'deleted' : kv.version === '1' ? 'created' : 'modified';
     const value = bytesOf(isDelete ? old && old.value : kv.value);
     const more = el('div', { class: 'more' });
     const open = (e) => {
       if (!e.target.open || more.firstChild) return;
       more.append(el('p', { class: 'muted' }, `Revision ${count(Number(kv.mod_revision))}${
-        kv.lease ? `, lease ${idText(kv.lease)}` : ''}`), valueBox(value, isDelete ? ', before it was deleted' : ''));
-      if (old && !isDelete) more.append(valueBox(bytesOf(old.value), ', before'));
+        kv.lease ? `, lease ${idText(kv.lease)}` : ''}`), valueBox(value, isDelete ? ', before deletion' : ''));
+      if (old && !isDelete) more.append(valueBox(bytesOf(old.value), ', previous value'));
     };
     return el('li', {}, el('details', { ontoggle: open }, el('summary', {},
       el('time', {}, clock(at)), el('span', { class: `kind ${kind}` }, kind),
-      el('span', { class: 'mono name' }, keyText(bytesOf(kv.key))),
+      el('span', { class: 'mono name' }, pathNodes(keyText(bytesOf(kv.key)))),
       el('span', { class: 'mono muted snippet' }, snippet(value))), more));
   }
 }

@@ -1,7 +1,10 @@
-# Alerts for clusters of Cairn and etcd.  README.md says how to use them and what each asks of you.
+# Prometheus alerts for Cairn and etcd clusters. See README.md for the setup.
 #
-# A cluster is what has one job, and one label `cluster` where that is set.  Alerts that etcd users know have the
-# names they know (etcd...); those on what only Cairn exports begin with cairn.
+# The labels `job` and, if present, `cluster` identify a cluster. Alerts named etcd* keep the names of etcd's alerts.
+# The annotation `runbook` is a path in Cairn's source repository.
+#
+# Version 0.2.0 exports three metrics only under their old names, so their rules read "new or old". `or` ignores the
+# metric name, so a member that exports both counts once.
 groups:
   - name: members
     rules:
@@ -12,8 +15,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: {{ $value }} member(s) do not answer"
-          description: "Nothing is lost while a quorum is left. Start them again, or replace them before another one fails."
+          summary: "{{ $labels.job }}: {{ $value }} member(s) are down"
+          description: "The cluster tolerates fewer failures. Start or replace the members before another one fails."
+          runbook: docs/troubleshooting/alerts.md#etcdmembersdown
       - alert: etcdInsufficientMembers
         expr: >-
           sum by (cluster, job) (up{job=~".*(etcd|cairn).*"})
@@ -22,16 +26,18 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: only {{ $value }} member(s) left, no quorum"
-          description: "Nothing can be written. Save a snapshot of a member that is left before anything else is stopped."
+          summary: "{{ $labels.job }}: quorum lost, only {{ $value }} member(s) are up"
+          description: "Writes and linearizable reads fail. Start the other members. Save a snapshot from a running member before you stop it."
+          runbook: docs/troubleshooting/alerts.md#etcdinsufficientmembers
       - alert: etcdNoLeader
         expr: etcd_server_has_leader{job=~".*(etcd|cairn).*"} == 0
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} knows no leader"
-          description: "It takes no writes and no linearizable reads. Its log names the peers that it cannot reach."
+          summary: "{{ $labels.job }}: {{ $labels.instance }} has no leader"
+          description: "Its writes and linearizable reads fail. Its log names the members that it cannot reach."
+          runbook: docs/troubleshooting/alerts.md#etcdnoleader
       - alert: etcdHighNumberOfLeaderChanges
         expr: >-
           max by (cluster, job) (increase(etcd_server_leader_changes_seen_total{job=~".*(etcd|cairn).*"}[15m])) >= 4
@@ -40,15 +46,17 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }}: the leader changed {{ $value | humanize }} times in 15 minutes"
-          description: "Each change stops writes for a moment. Causes are slow disks, a network that loses packets, or too little CPU."
+          description: "Each election pauses writes. Check disk latency, packet loss and CPU on all members."
+          runbook: docs/troubleshooting/alerts.md#etcdhighnumberofleaderchanges
       - alert: etcdHighNumberOfFailedProposals
         expr: increase(etcd_server_proposals_failed_total{job=~".*(etcd|cairn).*"}[15m]) > 5
         for: 15m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: {{ $value | humanize }} writes failed at {{ $labels.instance }} in 15 minutes"
-          description: "They found no leader, or no quorum in time."
+          summary: "{{ $labels.job }}: {{ $value | humanize }} proposals failed on {{ $labels.instance }} in 15 minutes"
+          description: "Writes found no leader or did not reach a quorum in time. Run `cairnctl doctor`."
+          runbook: docs/troubleshooting/alerts.md#etcdhighnumberoffailedproposals
       - alert: etcdMemberCommunicationSlow
         expr: >-
           histogram_quantile(0.99, sum by (cluster, job, instance, To, le)
@@ -57,15 +65,17 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: from {{ $labels.instance }} to {{ $labels.To }} and back takes {{ $value | humanizeDuration }}"
-          description: "Every write waits for that. Longer distances need longer --heartbeat-interval and --election-timeout."
+          summary: "{{ $labels.job }}: p99 round-trip time from {{ $labels.instance }} to {{ $labels.To }} is {{ $value | humanizeDuration }}"
+          description: "Peer latency slows down writes. Check the network. For distant members, raise --heartbeat-interval and --election-timeout."
+          runbook: docs/troubleshooting/alerts.md#etcdmembercommunicationslow
       - alert: cairnAlarmRaised
         expr: sum by (cluster, job, alarm_type) (etcd_debugging_server_alarms{job=~".*(etcd|cairn).*"}) > 0
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: alarm {{ $labels.alarm_type }}, writes are refused"
-          description: "NOSPACE: delete what nobody needs and compact, or `cairnctl quota --set SIZE`; for an etcd then defragment and disarm. CORRUPT: replace the member that differs first."
+          summary: "{{ $labels.job }}: the {{ $labels.alarm_type }} alarm is raised, so the cluster rejects writes"
+          description: "NOSPACE: delete unneeded keys and compact, or run `cairnctl quota --set SIZE`. CORRUPT: replace the member that `cairnctl alarm list` names, then disarm the alarm."
+          runbook: docs/troubleshooting/alerts.md#cairnalarmraised
       - alert: cairnFewDescriptorsLeft
         expr: >-
           process_open_fds{job=~".*(etcd|cairn).*"} / process_max_fds{job=~".*(etcd|cairn).*"} > 0.8
@@ -73,8 +83,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} has {{ $value | humanizePercentage }} of its descriptors open"
-          description: "At the end idle clients are put off. Raise LimitNOFILE, or find who opens so many connections."
+          summary: "{{ $labels.job }}: {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptor limit"
+          description: "At the limit, idle clients are disconnected. Raise LimitNOFILE, or find the client that opens too many connections."
+          runbook: docs/troubleshooting/alerts.md#cairnfewdescriptorsleft
 
   # One alert for each row of Cairn's table of conditions. The labels carry the texts, so a new row needs no new rule.
   # The excluded conditions have a rule of their own in this file.
@@ -87,7 +98,8 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }}: {{ $labels.summary }}"
-          description: "{{ $labels.action }}"
+          description: "{{ $labels.action }} See docs/troubleshooting/doctor.md#{{ $labels.condition }}"
+          runbook: docs/troubleshooting/alerts.md#cairncondition
 
   - name: requests
     rules:
@@ -101,8 +113,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of {{ $labels.grpc_method }} fail at {{ $labels.instance }}"
-          description: "Counted are endings that are the cluster's doing, not a client's."
+          summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of {{ $labels.grpc_method }} requests fail on {{ $labels.instance }}"
+          description: "Check grpc_server_handled_total for the status code, and run `cairnctl doctor`."
+          runbook: docs/troubleshooting/alerts.md#etcdhighnumberoffailedgrpcrequests
       - alert: etcdHighNumberOfFailedGRPCRequests
         expr: >-
           sum by (cluster, job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total{job=~".*(etcd|cairn).*",
@@ -113,8 +126,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of {{ $labels.grpc_method }} fail at {{ $labels.instance }}"
-          description: "Counted are endings that are the cluster's doing, not a client's."
+          summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of {{ $labels.grpc_method }} requests fail on {{ $labels.instance }}"
+          description: "Check grpc_server_handled_total for the status code, and run `cairnctl doctor`."
+          runbook: docs/troubleshooting/alerts.md#etcdhighnumberoffailedgrpcrequests
       - alert: etcdGRPCRequestsSlow
         expr: >-
           histogram_quantile(0.99, sum by (cluster, job, instance, grpc_service, grpc_method, le)
@@ -124,8 +138,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: one {{ $labels.grpc_method }} in a hundred takes {{ $value | humanizeDuration }} at {{ $labels.instance }}"
-          description: "Look at the disk's and the peers' latencies first, then for clients that read very much at once."
+          summary: "{{ $labels.job }}: p99 latency of {{ $labels.grpc_method }} is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
+          description: "Check disk and peer latency. `cairnctl top` shows the slowest requests and the most expensive clients."
+          runbook: docs/troubleshooting/alerts.md#etcdgrpcrequestsslow
 
   - name: disk
     rules:
@@ -137,8 +152,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: syncing the log takes {{ $value | humanizeDuration }} at {{ $labels.instance }}"
-          description: "Every write waits for it. The disk is too slow or shared with somebody who writes much."
+          summary: "{{ $labels.job }}: p99 WAL fsync latency is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
+          description: "Slow fsyncs delay writes and can cause elections. Move the data directory to a faster or dedicated disk."
+          runbook: docs/troubleshooting/alerts.md#etcdhighfsyncdurations
       - alert: etcdHighFsyncDurations
         expr: >-
           histogram_quantile(0.99, sum by (cluster, job, instance, le)
@@ -147,8 +163,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: syncing the log takes {{ $value | humanizeDuration }} at {{ $labels.instance }}"
-          description: "Leaders are lost at this point. Move the member to another disk."
+          summary: "{{ $labels.job }}: p99 WAL fsync latency is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
+          description: "Slow fsyncs delay writes and can cause elections. Move the data directory to a faster or dedicated disk."
+          runbook: docs/troubleshooting/alerts.md#etcdhighfsyncdurations
       - alert: etcdHighCommitDurations
         expr: >-
           histogram_quantile(0.99, sum by (cluster, job, instance, le)
@@ -157,30 +174,34 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: writing the database takes {{ $value | humanizeDuration }} at {{ $labels.instance }}"
-          description: "The disk is too slow, or shared with somebody who writes much."
+          summary: "{{ $labels.job }}: p99 database commit latency is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
+          description: "The disk is too slow, or another program writes heavily to it. Move the data directory to a faster or dedicated disk."
+          runbook: docs/troubleshooting/alerts.md#etcdhighcommitdurations
       - alert: cairnDiskStalled
         expr: cairn_disk_stalled_seconds > 5
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} has stood still for {{ $value | humanizeDuration }}"
-          description: "Nothing written to {{ $labels.data_dir }} becomes durable. The member goes on by itself when the disk does."
+          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} has been stalled for {{ $value | humanizeDuration }}"
+          description: "No write to {{ $labels.data_dir }} becomes durable. Check the disk. The member resumes when the disk responds again."
+          runbook: docs/troubleshooting/alerts.md#cairndiskstalled
       - alert: cairnDiskDamages
-        expr: cairn_db_damaged_runs_total > 0
+        expr: (cairn_db_corrupt_pages_total or cairn_db_damaged_runs_total) > 0
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} has damaged {{ $value }} places of the database"
-          description: "The member mends what it can. Replace the disk of {{ $labels.data_dir }} before it loses more."
+          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} returned {{ $value }} corrupt database page(s)"
+          description: "The member repairs pages automatically where possible. Replace the disk of {{ $labels.data_dir }} before it corrupts more data."
+          runbook: docs/troubleshooting/alerts.md#cairndiskdamages
       - alert: cairnDatabaseLost
-        expr: cairn_db_lost_runs > 0
+        expr: (cairn_db_unrepaired_pages or cairn_db_lost_runs) > 0
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: {{ $value }} places of the database of {{ $labels.instance }} are lost and do not come back"
-          description: "Reads of them fail. Restart the member: it gets another one's database. The only member needs a backup."
+          summary: "{{ $labels.job }}: {{ $labels.instance }} has {{ $value }} corrupt database page(s) that are not repaired"
+          description: "Reads that need them fail. Restart the member, so that it fetches another member's database. Restore a single-member cluster from a backup."
+          runbook: docs/troubleshooting/alerts.md#cairndatabaselost
 
   - name: space
     rules:
@@ -192,8 +213,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of the quota is used at {{ $labels.instance }}"
-          description: "At 100 % writes are refused. Delete what nobody needs and compact, or allow more: `cairnctl quota --set SIZE`."
+          summary: "{{ $labels.job }}: the database of {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its quota"
+          description: "Writes are rejected when the quota is full. Delete unneeded keys and compact, or raise the quota with `cairnctl quota --set SIZE`."
+          runbook: docs/troubleshooting/alerts.md#etcddatabasequotalowspace
       - alert: etcdExcessiveDatabaseGrowth
         expr: >-
           predict_linear(etcd_mvcc_db_total_size_in_bytes{job=~".*(etcd|cairn).*"}[4h], 4 * 3600)
@@ -202,8 +224,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} will reach its quota within four hours"
-          description: "It grows as fast as in the last four. `cairnctl get PREFIX --prefix --count-only` finds who writes."
+          summary: "{{ $labels.job }}: the database of {{ $labels.instance }} will reach its quota within 4 hours"
+          description: "The forecast uses the growth of the last 4 hours. Find the writing client with `cairnctl top`, and check that compaction runs."
+          runbook: docs/troubleshooting/alerts.md#etcdexcessivedatabasegrowth
       - alert: etcdDatabaseHighFragmentationRatio
         expr: >-
           last_over_time(etcd_mvcc_db_total_size_in_use_in_bytes{job=~".*(etcd|cairn).*"}[5m])
@@ -213,48 +236,57 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: only {{ $value | humanizePercentage }} of the file of {{ $labels.instance }} is in use"
-          description: "On Cairn the rest comes back by itself within an hour or two, unless somebody reads an old state for as long; on etcd `etcdctl defrag` does it."
+          summary: "{{ $labels.job }}: only {{ $value | humanizePercentage }} of the database file of {{ $labels.instance }} is in use"
+          description: "Cairn normally shrinks the file automatically. To release the space now, or on etcd, run `cairnctl defrag` against this member."
+          runbook: docs/troubleshooting/alerts.md#etcddatabasehighfragmentationratio
 
-  # Where --backup-to is set.  One member ships; it knows best.
+  # These metrics exist only with --backup-to. One member, the uploader, reports the lag.
   - name: backup
     rules:
-      # The findings of `cairnctl backup status`; docs/operations.md explains each `problem`.
+      # The findings of `cairnctl backup status`; docs/troubleshooting/doctor.md explains each `problem`.
       - alert: cairnBackupProblem
         expr: max by (cluster, job, problem, severity) (cairn_backup_problems{severity!="note"}) > 0
         for: 5m
         annotations:
           summary: "{{ $labels.job }}: backup problem {{ $labels.problem }}"
-          description: "`cairnctl backup status` shows the member, the reason and what to do."
+          description: "Run `cairnctl backup status` to see the member, the cause and the next step. See docs/troubleshooting/doctor.md#{{ $labels.problem }}"
+          runbook: docs/troubleshooting/alerts.md#cairnbackupproblem
       - alert: cairnBackupLate
-        # Members of 0.2.0 only.  Newer ones take --backup-interval into account and report log-stopped.
+        # Members of 0.2.0 only. Newer ones take --backup-interval into account and report log-stopped.
         expr: max by (cluster, job, store) (cairn_backup_lag_seconds unless on (instance) cairn_backup_problems) > 300
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: the backup is {{ $value | humanizeDuration }} behind"
-          description: "What was written since would be lost with the cluster. The log of the member that ships names the cause."
+          summary: "{{ $labels.job }}: the newest recovery point is {{ $value | humanizeDuration }} old"
+          description: "Newer writes are not backed up. Run `cairnctl backup status`, and check the uploader's log."
+          runbook: docs/troubleshooting/alerts.md#cairnbackuplate
       - alert: cairnBackupStopped
         expr: sum by (cluster, job, store) (cairn_backup_is_shipping) == 0
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: no member backs up to {{ $labels.store }}"
-          description: "One of them should. Is there a leader, and does the store answer?"
+          summary: "{{ $labels.job }}: no member uploads the backup to {{ $labels.store }}"
+          description: "New writes are not backed up. Check that the cluster has a leader and that the repository is reachable."
+          runbook: docs/troubleshooting/alerts.md#cairnbackupstopped
       - alert: cairnBackupImageOld
         expr: time() - max by (cluster, job, store) (cairn_backup_image_timestamp_seconds > 0) > 2 * 86400
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: the newest image in {{ $labels.store }} is {{ $value | humanizeDuration }} old"
-          description: "There should be one a day. Remove nothing from the store until there is a new one."
+          summary: "{{ $labels.job }}: the newest base backup in {{ $labels.store }} is {{ $value | humanizeDuration }} old"
+          description: "A base backup is expected every day. Run `cairnctl backup status`. Delete nothing from the repository until a new one is complete."
+          runbook: docs/troubleshooting/alerts.md#cairnbackupimageold
       - alert: cairnBackupHole
-        expr: sum by (cluster, job, store) (increase(cairn_backup_holes_total[1h])) > 0
+        # Filter first: after an upgrade, only the old name may include a recent gap.
+        expr: >-
+          sum by (cluster, job, store)
+            (increase(cairn_backup_gaps_total[1h]) > 0 or increase(cairn_backup_holes_total[1h]) > 0)
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: some points of time are missing in {{ $labels.store }}"
-          description: "A compaction removed what had not been backed up yet. Newer points are whole again; compact less often."
+          summary: "{{ $labels.job }}: the backup in {{ $labels.store }} has a gap"
+          description: "Compaction removed revisions before they were backed up, so they cannot be restored. A new base backup follows automatically. Check it with `cairnctl backup status`."
+          runbook: docs/troubleshooting/alerts.md#cairnbackuphole

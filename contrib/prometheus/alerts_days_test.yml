@@ -1,8 +1,8 @@
-# What takes days to fire; looked at seldom, so that the test does not.
+# Tests of alerts that take days to fire. The long evaluation interval keeps them fast.
 rule_files: [alerts.yml]
 evaluation_interval: 30m
 tests:
-  - name: a backup that is late, has stopped, is old, has a hole
+  - name: the backup is late, has stopped, or has an old base backup
     interval: 1m
     input_series:
       - {series: 'cairn_backup_lag_seconds{job="cairn", instance="m1", store="late"}', values: '3600x3600'}

@@ -1,9 +1,9 @@
-# What fires when: `promtool test rules alerts_test.yml`.  Each case is a cluster in one state; at its time exactly the
-# alerts that it names fire.
+# Unit tests of the alerts: `promtool test rules alerts_test.yml`. Each case describes a cluster and lists all alerts
+# that must fire.
 rule_files: [alerts.yml]
 evaluation_interval: 1m
 tests:
-  - name: a healthy cluster says nothing
+  - name: a healthy cluster raises no alert
     interval: 1m
     input_series:
       - {series: 'up{job="cairn", instance="m1"}', values: '1x300'}
@@ -62,7 +62,7 @@ tests:
           - {labels: '{alertname="etcdInsufficientMembers", severity="critical"}', value: 1}
           - {labels: '{alertname="etcdNoLeader", severity="critical"}', value: 1}
 
-  - name: two of four are no quorum, three are
+  - name: a quorum of four members is three
     interval: 1m
     input_series:
       - {series: 'up{job="etcd", cluster="a", instance="m1"}', values: '1x60'}
@@ -79,7 +79,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="etcdInsufficientMembers", cluster="a"}', value: 1}
 
-  - name: leaders come and go, writes fail, peers are far, an alarm is raised, descriptors run out
+  - name: leader changes, failed proposals, slow peers, an alarm and few file descriptors
     interval: 1m
     input_series:
       - {series: 'etcd_server_leader_changes_seen_total{job="cairn", instance="m1"}', values: '0+1x60'}
@@ -121,20 +121,28 @@ tests:
           - {labels: '{alertname="etcdHighNumberOfFailedGRPCRequests", grpc_method="Txn", severity="critical"}', value: 1}
           - {labels: '{alertname="etcdGRPCRequestsSlow", grpc_method="Range", severity="critical"}', value: 1}
 
-  - name: a disk whose damage is mended, and one whose is not
+  - name: corrupt pages; m1 exports both names, m2 only those of 0.2.0, m3 only the new ones
     interval: 1m
     input_series:
       - {series: 'cairn_db_damaged_runs_total{job="cairn", instance="m1"}', values: '3x20'}
       - {series: 'cairn_db_lost_runs{job="cairn", instance="m1"}', values: '0x8 3 0x10'}
+      - {series: 'cairn_db_corrupt_pages_total{job="cairn", instance="m1"}', values: '3x20'}
+      - {series: 'cairn_db_unrepaired_pages{job="cairn", instance="m1"}', values: '0x8 3 0x10'}
+      - {series: 'cairn_db_damaged_runs_total{job="cairn", instance="m2"}', values: '1x20'}
       - {series: 'cairn_db_lost_runs{job="cairn", instance="m2"}', values: '1x20'}
+      - {series: 'cairn_db_corrupt_pages_total{job="cairn", instance="m3"}', values: '1x20'}
+      - {series: 'cairn_db_unrepaired_pages{job="cairn", instance="m3"}', values: '1x20'}
     promql_expr_test:
       - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing"})
         eval_time: 9m
         exp_samples:
           - {labels: '{alertname="cairnDiskDamages", instance="m1", severity="warning"}', value: 1}
+          - {labels: '{alertname="cairnDiskDamages", instance="m2", severity="warning"}', value: 1}
           - {labels: '{alertname="cairnDatabaseLost", instance="m2", severity="critical"}', value: 1}
+          - {labels: '{alertname="cairnDiskDamages", instance="m3", severity="warning"}', value: 1}
+          - {labels: '{alertname="cairnDatabaseLost", instance="m3", severity="critical"}', value: 1}
 
-  - name: a slow disk, and one that stands still
+  - name: slow and stalled disks
     interval: 1m
     input_series:
       - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="cairn", instance="m1", le="0.512"}', values: '0+90x60'}
@@ -157,15 +165,15 @@ tests:
           - {labels: '{alertname="etcdHighCommitDurations", instance="m1", severity="warning"}', value: 1}
           - {labels: '{alertname="cairnDiskStalled", instance="m3", severity="critical"}', value: 1}
 
-  - name: space runs out, or is held for nothing
+  - name: full, growing and fragmented databases
     interval: 1m
     input_series:
       - {series: 'etcd_mvcc_db_total_size_in_bytes{job="cairn", instance="full"}', values: '960x300'}
       - {series: 'etcd_server_quota_backend_bytes{job="cairn", instance="full"}', values: '1000x300'}
       - {series: 'etcd_mvcc_db_total_size_in_bytes{job="cairn", instance="grows"}', values: '100+1x300'}
       - {series: 'etcd_server_quota_backend_bytes{job="cairn", instance="grows"}', values: '500x300'}
-      - {series: 'etcd_mvcc_db_total_size_in_bytes{job="cairn", instance="holes"}', values: '500000000x300'}
-      - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="cairn", instance="holes"}', values: '200000000x300'}
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{job="cairn", instance="fragmented"}', values: '500000000x300'}
+      - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="cairn", instance="fragmented"}', values: '200000000x300'}
       - {series: 'etcd_mvcc_db_total_size_in_bytes{job="cairn", instance="small"}', values: '5000x300'}
       - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="cairn", instance="small"}', values: '2000x300'}
     promql_expr_test:
@@ -174,7 +182,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="etcdDatabaseQuotaLowSpace", instance="full"}', value: 1}
           - {labels: '{alertname="etcdExcessiveDatabaseGrowth", instance="grows"}', value: 1}
-          - {labels: '{alertname="etcdDatabaseHighFragmentationRatio", instance="holes"}', value: 1}
+          - {labels: '{alertname="etcdDatabaseHighFragmentationRatio", instance="fragmented"}', value: 1}
 
   - name: backup findings fire with their own severity, notes do not
     interval: 1m
@@ -189,13 +197,14 @@ tests:
         exp_samples:
           - {labels: '{alertname="cairnBackupProblem", problem="no-access", severity="warning"}', value: 1}
 
-  - name: a hole in the backup
+  - name: a gap in the backup, under the old and the new metric name
     interval: 1m
     input_series:
       - {series: 'cairn_backup_holes_total{job="cairn", instance="m1", store="s"}', values: '0x30 1x90'}
+      - {series: 'cairn_backup_gaps_total{job="cairn", instance="m2", store="new"}', values: '0x30 1x90'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples:
-          - {labels: '{alertname="cairnBackupHole"}', value: 1}
+          - {labels: '{alertname="cairnBackupHole"}', value: 2}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 110m, exp_samples: []}

@@ -7,6 +7,7 @@ usage: test/e2e/console_test.py --build build [--pictures]     (regenerates docs
 import base64
 import json
 import pathlib
+import re
 import subprocess
 import sys
 import time
@@ -14,9 +15,10 @@ import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 from browser import Browser  # noqa: E402
-from cairn_test import ROOT, main, until  # noqa: E402
+from cairn_test import ROOT, free_port, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from http_raw import request  # noqa: E402
+from tls_test import Certs, TlsServer  # noqa: E402
 
 MARKUP = '<script>window.hacked = 1</script><img src=x onerror="window.hacked = 2">'
 PHONE = (390, 844)
@@ -69,6 +71,7 @@ def test_foreign_host_and_origin_are_rejected(t):
                          ('evil.example', 421), (f'127.0.0.1.evil.example:{s.client_port}', 421), ('', 421)):
         a = fetch(s, Host=host)
         assert a.status == status, (host, a)
+    assert fetch(s, '/console/history', Host='evil.example').status == 421
     assert fetch(s, Origin=s.url).status == 200
     assert fetch(s, Origin='http://evil.example').status == 403
     s = t.server(name='named', args=['--host-whitelist', 'store.example,127.0.0.1']).start()
@@ -80,7 +83,7 @@ def test_flags_that_enable_the_console(t):
             ('etcd', 'etcd', [], 404), ('asked', 'etcd', ['--console=read'], 200), ('off', 'cairn', ['--console=off'], 404),
             ('gateway', 'cairn', ['--enable-grpc-gateway=false'], 404)):
         s = t.server(name=name, binary=t.bin(binary), args=args).start()
-        assert fetch(s).status == status, name
+        assert fetch(s).status == fetch(s, '/console/history').status == status, name
         if status == 200:
             until('the console URL is logged', lambda s=s: f'"url":"{s.url}/console"' in s.log())
     for name, args, status in (('open', [], 404), ('read', ['--console', 'read'], 200)):
@@ -111,16 +114,89 @@ def test_overview(t):
     rows = b.wait("[...document.querySelectorAll('tbody tr')].map((r) => r.innerText).join('|')")
     assert all(m.name in rows and m.url in rows for m in c.members) and rows.count('Leader') == 1, rows
     b.wait("[...document.querySelectorAll('.dot.up')].length === 3")
-    b.wait_text(f'{leader.name} leads 3 voting members. 1 more can fail without harm.')
+    b.wait_text(f'{leader.name} is the leader of 3 voting members. The cluster tolerates 1 failure.')
     put(s, 'a', 'b')
     b.wait("document.querySelector('.chart .line').getAttribute('d')")
     leader.kill()
-    b.wait_text(f'{leader.name} does not answer')
+    b.wait_text(f'{leader.name}: is unreachable', '.findings')
+    b.wait_text('docs/troubleshooting/doctor.md#member_unreachable', '.findings')
+    assert not b.run("document.querySelector('h1').classList.contains('good')")
     b.wait("document.querySelectorAll('.events li').length > 1")
     next(m for m in c.members if m not in (s, leader)).kill()
     b.wait_text('No leader')
+    b.wait_text('Quorum lost', 'h1')
     s.kill()
-    b.wait_text('This member does not answer')
+    b.wait_text('This member is not responding')
+
+
+def test_findings(t):
+    """Derives doctor's findings from the metrics of Cairn, Cairn 0.2.0 and etcd members."""
+    b = open_console(t, t.server().start())
+
+    def findings(values, errors=(), backup=None):
+        """`values` maps metric names to the value, or to (value, labels)."""
+        rows = [[name, [dict(zip(('value', 'labels'), v if isinstance(v, tuple) else (v, {})))]] for name, v in values.items()]
+        return b.run(f"""import('/console/findings.js').then(({{ findingsOf }}) => findingsOf({{
+          members: [{{ name: 'm1', state: 'up', status: {{}}, families: new Map([['up', []], ...{json.dumps(rows)}]) }}],
+          own: {{ errors: {json.dumps(errors)} }}, backup: {json.dumps(backup)}, nameOf: () => 'm1', nowS: 1000,
+        }}).map((f) => `${{f.severity}} ${{f.name}}`))""")
+    expiry = 'cairn_certificate_expiry_timestamp_seconds'
+    quota = {'etcd_server_quota_backend_bytes': 100, 'etcd_mvcc_db_total_size_in_bytes': 99}
+    cairn = {**quota, 'go_info': (1, {'version': 'gcc-compatible'})}
+    backup_problem = {'cairn_condition': (1, {'condition': 'backup_problem', 'severity': 'warning'})}
+    for values, expected in (
+            ({expiry: 30 * 86400}, []), ({expiry: 10 * 86400}, ['warning certificate_expiring']),
+            ({expiry: 86400}, ['critical certificate_expiring']),
+            (quota, ['critical quota_nearly_full']), (cairn, []),
+            ({**cairn, 'cairn_db_used_bytes': 85}, ['warning quota_usage_high']),
+            ({'cairn_db_corrupt_pages_total': 1, 'cairn_db_unrepaired_pages': 0}, ['warning corrupt_pages_found']),
+            ({'cairn_db_damaged_runs_total': 1, 'cairn_db_lost_runs': 1}, ['critical corrupt_pages_unrepaired']),
+            (backup_problem, ['warning backup_problem'])):
+        assert findings(values) == expected, values
+    assert findings({}, errors=['memberID:1 alarm:NOSPACE ']) == ['critical alarm_nospace']
+    stopped = {'findings': [{'problem': 'log-stopped', 'severity': 'critical'}]}
+    assert findings(backup_problem, backup=stopped) == ['critical log-stopped']
+
+
+def test_findings_have_doctors_names(t):
+    names = set(re.findall(r"(?:name: |\[)'([a-z]+_[a-z_]+)'", (ROOT / 'console/findings.js').read_text()))
+    doctor = (ROOT / 'src/programs/ctl/doctor_checks.c').read_text()
+    assert len(names) > 15 and not {name for name in names if f'"{name}"' not in doctor}, names
+
+
+def test_certificate_expiry_metric(t):
+    certs = Certs(t).cert('server', 'server', 'IP:127.0.0.1', 'serverAuth,clientAuth', days=5).cert('client', 'root')
+    url = f'http://127.0.0.1:{free_port()}'
+    TlsServer(t, certs, args=['--listen-metrics-urls', url]).start()
+    with urllib.request.urlopen(f'{url}/metrics') as r:
+        end = re.search(r'^cairn_certificate_expiry_timestamp_seconds\{certificate="server"\} (\S+)', r.read().decode(), re.M)
+    assert round((float(end[1]) - time.time()) / 86400) == 5, end
+
+
+def test_history_version_and_recovery_window(t):
+    """The charts include writes from before the page was opened."""
+    (t.dir / 'repository').mkdir()
+    s = t.server(args=[f'--backup-to=file://{t.dir}/repository', '--backup-interval=1s']).start()
+    for i in range(20):
+        put(s, 'k', str(i))
+    until('a sample has the writes', lambda: any(row[1] == 20 for row in fetch(s, '/console/history').json['samples'][:-1]))
+    b = open_console(t, s)
+    label = b.wait("document.querySelector('.chart svg').getAttribute('aria-label')")
+    assert float(re.search(r'at most ([\d.]+)', label)[1]) > 0, label
+    b.wait_text(fetch(s, '/console/about').json['version'], '.brand')
+    oldest, newest = b.wait("/Oldest\\s+(\\S+Z)\\s+Newest\\s+(\\S+Z)/.exec(document.querySelector('.window').innerText).slice(1)")
+    assert oldest <= newest and oldest in s.ctl('backup', 'ls')[0], (oldest, newest)
+
+
+def test_prefixes_wrap_only_at_slashes(t):
+    s = t.server().start()
+    put(s, '/registry/validating-webhook-configurations/a', 'v')
+    b = open_console(t, s)
+    for width in (1200, PHONE[0]):
+        b.size(width, 900)
+        b.wait_text('validating-webhook', '.costs article:nth-child(3)')
+        heights = b.run("[...document.querySelectorAll('.costs .segment')].map((e) => e.offsetHeight)")
+        assert len(set(heights)) == 1, heights
 
 
 def test_overview_after_a_restart(t):
@@ -231,7 +307,7 @@ def test_compacted_history(t):
     s.ctl('compaction', '4')
     b = open_console(t, s, '#keys//k')
     b.click_text('Older versions')
-    b.wait_text('What was before has been compacted.')
+    b.wait_text('Older versions were compacted.')
     assert b.run("document.querySelectorAll('.versions li').length") == 3
 
 
@@ -244,7 +320,7 @@ def test_login(t):
                     'user grant-role alice r', 'user grant-role root root', 'auth enable'):
         s.ctl(*command.split())
     b = open_console(t, s, '#keys')
-    for password, text in (('wrong', 'authentication failed'), ('apw', 'You may not read these keys')):
+    for password, text in (('wrong', 'authentication failed'), ('apw', 'Permission denied. Enter a prefix')):
         b.wait("document.querySelector('dialog').open")
         b.run("document.querySelector('[name=name]').value = 'alice'")
         b.run("document.querySelector('[name=password]').focus()")
@@ -273,7 +349,7 @@ def test_write(t):
     put(s, 'k', 'two')  # a concurrent write
     b.run("document.querySelector('textarea').value = 'three'")
     b.click_text('Save')
-    b.wait_text('Somebody has changed this key meanwhile')
+    b.wait_text('Another client changed this key')
     assert s.ctl('get', 'k', '--print-value-only')[0] == 'two\n'
     b.click_text('New key')
     b.wait("document.querySelector('.detail input')")
@@ -282,7 +358,7 @@ def test_write(t):
     b.wait_text('ü', '.value')
     assert s.ctl('get', 'new', '--print-value-only')[0] == 'ü\n'
     b.click_text('Delete')
-    b.click_text('Really delete?')
+    b.click_text('Confirm deletion')
     b.wait_text('1 key', '.total')
     assert s.ctl('get', 'new')[0] == ''
 
@@ -311,7 +387,8 @@ def test_phone_layout_and_dark_theme(t):
 
 def screenshots(t):
     """Writes docs/console.png and docs/console-keys.png from a cluster under load."""
-    c = Cluster(t).start()
+    (t.dir / 'prod').mkdir()
+    c = Cluster(t, args=[f'--backup-to=file://{t.dir}/prod']).start()
     s = c.members[0]
     for i in range(12):
         put(s, f'config/service-{i:02}', json.dumps({'name': f'service-{i}', 'replicas': i, 'hosts': ['a.example', 'b.example']}))
@@ -324,11 +401,12 @@ def screenshots(t):
              '--connections', '4', '--streams', '8', '--keys', '5000', '--prefix', 'orders/'], stdout=subprocess.DEVNULL))
     time.sleep(40)  # collect data for the charts
     b.wait("document.querySelectorAll('.dot.up').length === 3")
-    b.size(1200, 850)
+    b.size(1200, 1090)
     b.screenshot(ROOT / 'docs' / 'console.png')
+    b.size(1200, 850)
     b.run("location.hash = '#keys/config%2F/config%2Fservice-03'")
     b.click_text('Older versions')
-    b.wait_text('Created here.')
+    b.wait_text('This is the first version.')
     b.screenshot(ROOT / 'docs' / 'console-keys.png')
 
 

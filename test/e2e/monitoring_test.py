@@ -5,6 +5,7 @@ metric that they use, and every dashboard query returns data from a Prometheus t
 
 Without Prometheus (tools/prometheus.sh), only the metric names are checked.
 """
+import collections
 import json
 import os
 import pathlib
@@ -21,10 +22,13 @@ from cairn_test import HANG_S, ROOT, Skip, free_port, main, until  # noqa: E402
 from cluster import Cluster  # noqa: E402
 
 RULES = ROOT / 'contrib/prometheus/alerts.yml'
+RUNBOOK = 'docs/troubleshooting/alerts.md'
 DASHBOARD = ROOT / 'contrib/grafana/cairn.json'
 METRIC = re.compile(r'\b(?:etcd|cairn|process|grpc_server)_\w+')
-# exported only after the first corruption; page_repair_test.py checks both
-CORRUPTION_METRICS = {'cairn_db_damaged_runs_total', 'cairn_db_lost_runs'}
+# exported only after the first corruption; page_repair_test.py checks the new names, metrics_test.c the old ones
+CORRUPTION_METRICS = {'cairn_db_corrupt_pages_total', 'cairn_db_unrepaired_pages', 'cairn_db_damaged_runs_total',
+                      'cairn_db_lost_runs'}
+PANEL_SERIES_MAX = 15
 
 
 def program(t, name):
@@ -76,6 +80,15 @@ def test_rules(t):
     assert not untested, untested
 
 
+def test_every_alert_has_a_runbook_entry(t):
+    entries = dict(re.findall(r'^### (\w+)\n(.*?)(?=^#|\Z)', (ROOT / RUNBOOK).read_text(), re.M | re.S))
+    rules = [(rule.split()[0], rule) for rule in RULES.read_text().split('- alert: ')[1:]]
+    assert {name for name, _ in rules} == set(entries)
+    for name, rule in rules:
+        assert f'runbook: {RUNBOOK}#{name.lower()}\n' in rule, name
+        assert re.findall(r'^- \*\*(\w+):', entries[name], re.M) == ['Meaning', 'Impact', 'Diagnosis', 'Fix'], name
+
+
 def test_every_metric_is_exported(t):
     c = eventful_cluster(t)
     expressions = re.findall(r'expr: (?:>-\n)?(.*?)\n +(?:for|labels):', RULES.read_text(), re.S)
@@ -116,7 +129,7 @@ def start_prometheus(t, members):
 
 
 def test_dashboard(t):
-    """Variables are substituted as Grafana does. NaN (0 / 0) counts as no data."""
+    """Variables are substituted as Grafana does. NaN (0 / 0) counts as no data, but as a series."""
     program(t, 'prometheus')
     c = eventful_cluster(t)
     prometheus_get = start_prometheus(t, c.members)
@@ -124,12 +137,12 @@ def test_dashboard(t):
                              stdout=subprocess.DEVNULL)
     t.processes.append(watch)
 
-    def has_data(expression):
+    def series(expression):
         for variable, value in [('$__rate_interval', '10s'), ('$job', 'cairn')]:
             expression = expression.replace(variable, value)
         assert '$' not in expression, expression
         found = prometheus_get('query', query=expression)
-        return found and any(r['value'][1] != 'NaN' for r in found['result'])
+        return found['result'] if found else []
     left = queries()
     assert len(left) > 25
     end = time.monotonic() + HANG_S
@@ -137,7 +150,10 @@ def test_dashboard(t):
         assert time.monotonic() < end, f'no data: {left}\n' + (t.dir / 'prometheus.log').read_text()[-2000:]
         for m in c.members:
             put(m, m.name)
-        left = [(title, e) for title, e in left if not has_data(e)]
+        left = [(title, e) for title, e in left if all(r['value'][1] == 'NaN' for r in series(e))]
+    until('all members are scraped', lambda: len(series('up == 1')) == 3)
+    per_panel = collections.Counter(title for title, e in queries() for _ in series(e))
+    assert max(per_panel.values()) <= PANEL_SERIES_MAX, per_panel.most_common(3)
     rules = until('rules', lambda: [r for g in (prometheus_get('rules') or {'groups': []})['groups'] for r in g['rules']])
     until('all rules are evaluated',
           lambda: all(r['health'] != 'unknown' for g in prometheus_get('rules')['groups'] for r in g['rules']))
@@ -160,7 +176,7 @@ def test_dashboard_structure(t):
         occupied |= cells
         assert p['type'] in ('row', 'stat', 'timeseries') and p['title'], p
         if p['type'] != 'row':
-            assert p['targets'] and p['datasource']['uid'] == '${datasource}', p['title']
+            assert p['description'] and p['targets'] and p['datasource']['uid'] == '${datasource}', p['title']
             used = set(re.findall(r'\$\{?(\w+)', json.dumps(p['targets']))) - {'__rate_interval'}
             assert used <= names, used
 

@@ -19,7 +19,7 @@ from conditions import expect_condition  # noqa: E402
 
 FLIPS, WRITES = 1000, 200
 KEYS, VALUE, LEASES = 40_000, 1000, 60
-DAMAGED, LOST = 'cairn_db_damaged_runs_total', 'cairn_db_lost_runs'
+DAMAGED, LOST = 'cairn_db_corrupt_pages_total', 'cairn_db_unrepaired_pages'
 
 
 def lose(run, other, _):

@@ -315,7 +315,7 @@ void backup_agent_collect(const struct backup_agent *b, struct metrics *m)
         {METRIC_BACKUP_CHECK_FAILED, b->presence_check.has_failed},
         {METRIC_BACKUP_CHECKED_TIMESTAMP_SECONDS, (double)b->presence_check.equal_s},
         {METRIC_BACKUP_FAILURES_TOTAL, (double)st.failures},
-        {METRIC_BACKUP_HOLES_TOTAL, (double)st.gaps},
+        {METRIC_BACKUP_GAPS_TOTAL, (double)st.gaps},
         {METRIC_BACKUP_IMAGE_TIMESTAMP_SECONDS, (double)st.base_s},
         {METRIC_BACKUP_INTACT_TIMESTAMP_SECONDS, (double)b->presence_check.intact_s},
         {METRIC_BACKUP_IS_SHIPPING, st.is_uploading},

@@ -77,6 +77,9 @@ static void own_report(const struct backup_agent *b, struct backup_report *r)
         if (b->probe.swaps > 0 && env_mono_ms(b->probe.env) - b->probe.swap_ms < st.uploading_ms) {
             r->state.has_point = false;
         }
+        if (b->presence_check.run.position.timeline.number == st.timeline) {
+            r->oldest_s = b->presence_check.oldest_s;
+        }
         add_uploader_problems(b, &st, r);
     } else if (r->state.is_failing && !b->probe.is_failing) {
         /* It passes the access check, but has just handed over because its uploads failed. */

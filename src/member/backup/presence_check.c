@@ -322,6 +322,7 @@ static void on_catalog(struct backup_catalog *c)
         return;
     }
     conflict_check(a, own);
+    a->oldest_s = own->first_time_s;
     r->lister = (struct backup_lister){.store = a->repo->store,
                                        .timeline = r->position.timeline,
                                        .target = {.kind = BACKUP_LATEST},
@@ -338,6 +339,7 @@ static void run_start(struct backup_presence_check *a,
     ensure(!a->is_busy);
     if (position->timeline_id != a->run.position.timeline_id) {
         backup_chain_deinit(&a->verified);
+        a->oldest_s = 0;
     }
     a->is_busy = true;
     a->run = (struct presence_check_run){.position = *position};
@@ -353,6 +355,7 @@ static void results_reset(struct backup_presence_check *a)
 {
     ensure(!a->is_busy);
     a->conflict[0] = a->corruption[0] = a->rejected[0] = '\0';
+    a->oldest_s = 0;
     a->equal_s = 0;
     a->intact_s = 0;
     a->has_failed = false;

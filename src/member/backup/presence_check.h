@@ -59,6 +59,8 @@ struct backup_presence_check {
     char corruption[OBJSTORE_ERROR_BYTES]; /* why its newest recovery point cannot be restored */
     char rejected[OBJSTORE_ERROR_BYTES];   /* an invalid object that no restore needs */
     uint64_t runs;                         /* that completed */
+    /* Out: time of the timeline's oldest complete base backup at the last run; 0: unknown. */
+    int64_t oldest_s;
     /* Out: results of verifications. Times are by the repository's clock. */
     int64_t equal_s;  /* last BACKUP_EQUAL result; 0: none yet */
     int64_t intact_s; /* last BACKUP_EQUAL or BACKUP_INTACT result */

@@ -89,6 +89,7 @@ struct backup_report {
     uint64_t interval_ms;   /* --backup-interval; 0: unknown (0.2.0, or no report was received) */
     uint64_t access_age_ms; /* since its last completed access check began; UINT64_MAX: none yet */
     int64_t base_s;         /* uploader: time of the newest base backup; 0: unknown */
+    int64_t oldest_s;       /* uploader: time of the oldest recovery point; 0: unknown */
     uint64_t problems;      /* bit i: enum backup_problem_id i */
     struct slice details[BACKUP_PROBLEM_COUNT];
 };

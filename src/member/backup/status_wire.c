@@ -17,7 +17,8 @@ enum report_field {
     R_ACCESS_AGE,
     R_BASE,
     R_PROBLEM,
-    R_LOCATION
+    R_LOCATION,
+    R_OLDEST,
 };
 enum problem_field { P_NAME = 1, P_DETAIL };
 enum finding_field { F_PROBLEM = 1, F_SEVERITY, F_TEXT, F_ADVICE };
@@ -38,6 +39,7 @@ enum status_field {
     S_REPORT,
     S_FINDING,
     S_BASE,
+    S_OLDEST,
 };
 
 enum { INTERVAL_MAX_MS = 86400000 };
@@ -55,6 +57,7 @@ void backup_report_encode(const struct backup_report *r, struct buf *out)
     wire_append_u64(out, R_INTERVAL, r->interval_ms);
     wire_append_u64(out, R_ACCESS_AGE, r->access_age_ms);
     wire_append_u64(out, R_BASE, (uint64_t)r->base_s);
+    wire_append_u64(out, R_OLDEST, (uint64_t)r->oldest_s);
     for (enum backup_problem_id id = 0; id < BACKUP_PROBLEM_COUNT; id++) {
         if (backup_report_has(r, id)) {
             start = out->len;
@@ -110,10 +113,12 @@ int backup_report_decode(struct slice in, struct backup_report *out)
             r.interval_ms = s.field == R_INTERVAL ? s.number : r.interval_ms;
             r.access_age_ms = s.field == R_ACCESS_AGE ? s.number : r.access_age_ms;
             r.base_s = s.field == R_BASE ? (int64_t)s.number : r.base_s;
+            r.oldest_s = s.field == R_OLDEST ? (int64_t)s.number : r.oldest_s;
         }
     }
     if (err != 0 || s.err != 0 || backup_member_state_decode(state, &r.state) != 0 ||
-        r.interval_ms > INTERVAL_MAX_MS || r.base_s < 0 || r.base_s > INT64_MAX / 1000) {
+        r.interval_ms > INTERVAL_MAX_MS || r.base_s < 0 || r.base_s > INT64_MAX / 1000 ||
+        r.oldest_s < 0 || r.oldest_s > INT64_MAX / 1000) {
         return ERR_MALFORMED;
     }
     if (state.data == in.data) {
@@ -163,6 +168,7 @@ void backup_status_encode(const struct backup_status *s, struct buf *out)
         finding_encode(&s->findings[i], out);
     }
     wire_append_u64(out, S_BASE, (uint64_t)r->base_s);
+    wire_append_u64(out, S_OLDEST, (uint64_t)r->oldest_s);
 }
 
 /* A 0.2.0 member sends only a summary of the uploader's state. */

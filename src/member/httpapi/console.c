@@ -3,11 +3,12 @@
  * Serves the web console: the files of console/, embedded at build time, with headers that isolate
  * the page from other sites.
  *
- * The console fetches all of its data from the JSON gateway like any other client, so this file
- * grants no additional access.
+ * The console fetches its data from the JSON gateway and /metrics like any other client.
+ * /console/history holds only earlier values of /metrics, so this file grants no additional access.
  */
 #include "base/url.h"
 #include "base/version.h"
+#include "core/db_access.h"
 #include "membership/member.h"
 #include "httpapi/internal.h"
 
@@ -111,6 +112,49 @@ static void respond(const struct httpapi *api, struct net_http_req *req, const c
     buf_deinit(&policy);
 }
 
+/* ---- history ---- */
+
+static struct history_sample sample_now(const struct httpapi *api)
+{
+    const struct mvcc_counts *ops = core_op_counts(driver_core(api->o.driver));
+    const struct metric_series *fsync =
+        metrics_at(api->o.metrics, METRIC_DISK_WAL_FSYNC_DURATION_SECONDS);
+    struct history_sample sample = {.mono_ms = env_mono_ms(api->o.env),
+                                    .writes = ops->puts + ops->deletes,
+                                    .reads = ops->ranges,
+                                    .fsync_us = (uint64_t)(fsync->value * 1e6)};
+    for (size_t i = 0; i <= fsync->bound_count; i++) {
+        sample.fsyncs += fsync->counts[i];
+    }
+    return sample;
+}
+
+static void on_history_timer(struct env_timer *t)
+{
+    struct httpapi *api = container_of(t, struct httpapi, history_timer);
+    const struct history_sample sample = sample_now(api);
+    history_add(api->history, &sample);
+    api->o.env->exec->ops->timer_start(api->o.env->exec, t, HISTORY_INTERVAL_MS);
+}
+
+void httpapi_start(struct httpapi *api)
+{
+    ensure(!api->history_timer.is_active);
+    if (api->history != NULL) {
+        api->history_timer.fire = on_history_timer;
+        on_history_timer(&api->history_timer);
+    }
+}
+
+static void respond_history(const struct httpapi *api, struct net_http_req *req)
+{
+    const struct history_sample now = sample_now(api);
+    struct buf body = BUF_INIT;
+    history_write_json(api->history, &now, &body);
+    respond(api, req, "application/json", buf_slice(&body));
+    buf_deinit(&body);
+}
+
 /* ---- access checks ---- */
 
 /* Browsers send Origin with requests made by scripts. Only the console's own origin is accepted. */
@@ -127,15 +171,16 @@ static bool reject_untrusted(const struct httpapi *api, struct net_http_req *req
     if (!httpapi_is_trusted_host(api, req)) {
         httpapi_respond_text(
             req, 421,
-            SLICE_LIT(
-                "The console is not served under this host name, to prevent DNS rebinding.\nUse an "
-                "IP address, localhost, a name from --advertise-client-urls, or https.\n"),
+            SLICE_LIT("The console rejects this host name to prevent DNS rebinding attacks.\n"
+                      "Use HTTPS, an IP address, localhost, or a name from --advertise-client-urls "
+                      "or --host-whitelist.\n"),
             true);
         return true;
     }
     if (!is_same_origin(req)) {
         httpapi_respond_text(
-            req, 403, SLICE_LIT("The console rejects requests from other web sites.\n"), true);
+            req, 403,
+            SLICE_LIT("The console rejects cross-origin requests. Open its URL directly.\n"), true);
         return true;
     }
     return false;
@@ -154,6 +199,8 @@ void httpapi_console(void *arg, struct net_http_req *req)
         respond(api, req, "application/json",
                 writes ? SLICE_LIT("{\"version\":\"" VERSION_CAIRN "\",\"writes\":true}")
                        : SLICE_LIT("{\"version\":\"" VERSION_CAIRN "\",\"writes\":false}"));
+    } else if (slice_equal_cstr(name, "history")) {
+        respond_history(api, req);
     } else if (a != NULL) {
         respond(api, req, a->type, a->bytes);
     } else {

@@ -166,6 +166,7 @@ static void add_gateway(struct httpapi *api)
         add_handler(api, httpapi_gateway_handler(api->gateway, "/v3beta/"), false);
     }
     if (o.grpc != NULL && api->o.console != HTTPAPI_CONSOLE_OFF) {
+        api->history = mem_zalloc(sizeof(*api->history));
         add_endpoint(api, "/console", false, httpapi_console);
         add_endpoint(api, "/console/", false, httpapi_console);
     }
@@ -201,6 +202,10 @@ void httpapi_destroy(struct httpapi *api)
     if (api->gateway != NULL) {
         httpapi_gateway_destroy(api->gateway);
     }
+    if (api->history_timer.is_active) {
+        api->o.env->exec->ops->timer_stop(api->o.env->exec, &api->history_timer);
+    }
+    mem_free(api->history);
     net_response_cache_deinit(&api->metrics_cache);
     mem_free(api->origins);
     mem_free(api);

@@ -55,7 +55,10 @@ struct httpapi_options {
 
 /* Creates the API and its handler tables. Copies the options and borrows what they point to. */
 struct httpapi *httpapi_create(const struct httpapi_options *opts);
-/* Frees the API. */
+/* Starts sampling for the console's charts, if the console is enabled. Call it once, when the
+ * member begins to serve. */
+void httpapi_start(struct httpapi *api);
+/* Stops sampling and frees the API. */
 void httpapi_destroy(struct httpapi *api);
 /* Returns the handlers for --listen-client-urls. The array belongs to `api`. */
 const struct net_http_handler *httpapi_handlers(struct httpapi *api, size_t *out_count);

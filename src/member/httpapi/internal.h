@@ -7,6 +7,7 @@
 
 #include "net/response_cache.h"
 #include "httpapi/gateway.h"
+#include "httpapi/history.h"
 #include "httpapi/httpapi.h"
 
 enum { HTTPAPI_HANDLERS_MAX = 14 };
@@ -35,6 +36,8 @@ struct httpapi {
     size_t metrics_handler_count;
     struct net_response_cache metrics_cache;
     struct httpapi_probe serializable_probe, linearizable_probe;
+    struct history *history; /* NULL if the console is disabled */
+    struct env_timer history_timer;
 };
 
 /* Responds with 405 and returns true unless the method is GET. */

@@ -1,5 +1,6 @@
 console_files = []
-foreach name : ['style.css', 'icon.svg', 'api.js', 'dom.js', 'charts.js', 'costs.js', 'overview.js', 'value.js', 'keys.js', 'watch.js', 'main.js']
+foreach name : ['style.css', 'icon.svg', 'api.js', 'dom.js', 'charts.js', 'costs.js', 'metrics.js', 'findings.js',
+    'overview.js', 'value.js', 'keys.js', 'watch.js', 'main.js']
   console_files += meson.project_source_root() / 'console' / name
 endforeach
 
@@ -19,7 +20,7 @@ console_def = custom_target('web_console', output: 'console.def', capture: true,
   input: [meson.project_source_root() / 'console/index.html'] + console_files)
 
 # The part that does not depend on a member, for unit tests and the fuzz target.
-httpapi_json_lib = static_library('cairn_web_json', files('grpc_mapping.c', 'gateway.c', 'desc.c', 'json_in.c',
+httpapi_json_lib = static_library('cairn_web_json', files('grpc_mapping.c', 'gateway.c', 'desc.c', 'history.c', 'json_in.c',
     'json_in_v1.c', 'json_out.c', 'json_scan.c', 'json_text.c', 'path.c'), messages_def,
   include_directories: inc, dependencies: [net_dep, grpc_dep])
 httpapi_json_dep = declare_dependency(link_with: httpapi_json_lib, sources: messages_def,

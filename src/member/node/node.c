@@ -31,6 +31,7 @@ static void advance(struct node *n, enum node_stage stage)
 static void serve(struct node *n)
 {
     advance(n, NODE_SERVING);
+    httpapi_start(n->httpapi);
     node_listeners_pause(n, false);
     corruption_checker_start(n->checker);
     service_start(n->parts.service);

@@ -234,7 +234,7 @@ static void metrics_facts(struct slice metrics, double now_s, struct doctor_memb
     m->round_trip_p99_s = metrics_parse_quantile(
         metrics, "etcd_network_peer_round_trip_time_seconds", 0.99, ROUND_TRIP_SAMPLES_MIN);
     m->stalled_s = metrics_parse_max(metrics, "cairn_disk_stalled_seconds");
-    /* The second name of each pair is that of Cairn 0.2.0. */
+    /* Version 0.2.0 exports only the second name of each pair. fmax ignores NAN. */
     m->corrupt_extents = fmax(metrics_parse_max(metrics, "cairn_db_corrupt_pages_total"),
                               metrics_parse_max(metrics, "cairn_db_damaged_runs_total"));
     m->unrepaired_extents = fmax(metrics_parse_max(metrics, "cairn_db_unrepaired_pages"),

@@ -109,9 +109,10 @@ static void collect_scrub(const struct server *s, struct metrics *m)
     const struct driver_stats *st = driver_stats(s->parts->driver);
     const char *labels[] = {s->config.member.driver.data_dir};
     if (st->corrupt_pages > 0) {
-        metric_set(metrics_with(m, METRIC_DB_DAMAGED_RUNS_TOTAL, labels),
+        metric_set(metrics_with(m, METRIC_DB_CORRUPT_PAGES_TOTAL, labels),
                    (double)st->corrupt_pages);
-        metric_set(metrics_with(m, METRIC_DB_LOST_RUNS, labels), (double)st->unrepaired_pages);
+        metric_set(metrics_with(m, METRIC_DB_UNREPAIRED_PAGES, labels),
+                   (double)st->unrepaired_pages);
     }
     if (st->scrubbed_ms > 0) {
         uint64_t age_ms = env_mono_ms(driver_env(s->parts->driver)) - st->scrubbed_ms;
@@ -383,6 +384,20 @@ static void collect_audit(const struct server *s, struct metrics *m)
     }
 }
 
+static void collect_certificates(const struct server *s, struct metrics *m)
+{
+    /* In the order of server_tls.contexts. Label values are stable, unlike the names in the log. */
+    static const char *const names[SERVER_TLS_CONTEXTS] = {"server", "peer", "peer-client"};
+    const struct server_tls *tls = s->config.tls;
+    for (size_t i = 0; tls != NULL && i < SERVER_TLS_CONTEXTS; i++) {
+        int64_t end_s = tls->contexts[i] != NULL ? tls_context_cert_expiry_s(tls->contexts[i]) : 0;
+        if (end_s != 0) {
+            metric_set(metrics_with(m, METRIC_CERTIFICATE_EXPIRY_TIMESTAMP_SECONDS, &names[i]),
+                       (double)end_s);
+        }
+    }
+}
+
 static void collect(void *arg, struct metrics *m)
 {
     struct server *s = arg;
@@ -398,6 +413,7 @@ static void collect(void *arg, struct metrics *m)
     collect_process(s, m);
     collect_grpc(s, m);
     collect_audit(s, m);
+    collect_certificates(s, m);
 }
 
 void server_metrics_init(struct server *s)

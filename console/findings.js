@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Derives the findings of the overview's headline. Names, severities and limits are those of `cairnctl doctor`
+// (src/programs/ctl/doctor_checks.c), and each name is a heading of docs/troubleshooting/doctor.md.
+import { count, span } from './dom.js';
+import { max, quantileOf, sum } from './metrics.js';
+
+const ALARM = /memberID:(\d+) alarm:(\w+)/;
+const SEVERITIES = ['critical', 'warning', 'note'];
+const DAY_S = 86400;
+const FREE_SPACE = 'Delete unneeded keys and compact, or raise the quota with `cairnctl quota --set SIZE`.';
+const RENEW = 'Replace the certificate and key files. They are reloaded without a restart.';
+
+const percent = (fraction) => `${Math.round(fraction * 100)} %`;
+
+// Returns the p99 of a histogram since the member started, or null with fewer than `least` observations.
+const p99 = (m, name, least) => (sum(m.families, `${name}_count`) >= least ? quantileOf(new Map(), m.families, name, 0.99) : null);
+
+// Cairn counts only the data against the quota, and etcd counts the whole file.
+function quotaUsage({ families }) {
+  const quota = max(families, 'etcd_server_quota_backend_bytes');
+  const isCairn = families.get('go_info')?.some((r) => !r.labels.version.startsWith('go'));
+  const used = isCairn ? max(families, 'cairn_db_used_bytes') : max(families, 'etcd_mvcc_db_total_size_in_bytes');
+  return quota > 0 ? used / quota : null;
+}
+
+// Counts at least one hour, so that the first elections after a start are no finding.
+const electionsPerHour = (m, c) => sum(m.families, 'etcd_server_leader_changes_seen_total')
+  / Math.max(1, (c.nowS - sum(m.families, 'process_start_time_seconds')) / 3600);
+
+function certificateLeft(m, c) {
+  const ends = (m.families.get('cairn_certificate_expiry_timestamp_seconds') || []).map((r) => r.value - c.nowS);
+  return ends.length && Math.min(...ends) > 0 ? Math.min(...ends) : null; // afterwards the member reports certificate_expired
+}
+
+const minorOf = (m) => (m.status?.version ? Number(m.status.version.split('.')[1]) : null);
+const isAbsent = (m) => m.state === 'down' || m.state === 'new';
+
+// The checks of one member. `measure(member, cluster)` returns a number, a boolean, or null if it is unknown. A check
+// applies above `above` (default 0) or below `below`. Only the first check of a `group` that applies is reported.
+// `text(value)` follows the member's name.
+const CHECKS = [
+  { name: 'member_unreachable', severity: 'warning', measure: (m) => m.state === 'down', text: () => 'is unreachable',
+    action: 'Start it, or check its log and the network. If it is permanently lost, run `cairnctl member replace NAME`.' },
+  { name: 'learner_not_started', group: 'unstarted', severity: 'warning', measure: (m) => m.state === 'new' && m.isLearner,
+    text: () => 'is a new or replacement member that has not joined yet',
+    action: 'Start it with the settings that `cairnctl member replace` or `member add` printed.' },
+  { name: 'member_not_started', group: 'unstarted', severity: 'warning', measure: (m) => m.state === 'new',
+    text: () => 'has not joined yet, but already counts toward the quorum',
+    action: 'Start it with the settings that `cairnctl member add` printed, or remove it.' },
+  { name: 'no_leader', severity: 'critical', measure: (m) => Boolean(m.status?.header && !m.status.leader)
+      || max(m.families, 'etcd_server_has_leader') === 0,
+    text: () => 'has no leader, so its writes and linearizable reads fail',
+    action: 'Its log names the members that it cannot reach. Check those members and their peer ports.' },
+  { name: 'quota_nearly_full', group: 'quota', severity: 'critical', measure: quotaUsage, above: 0.95,
+    text: (v) => `uses ${percent(v)} of its quota`, action: FREE_SPACE },
+  { name: 'quota_usage_high', group: 'quota', severity: 'warning', measure: quotaUsage, above: 0.8,
+    text: (v) => `uses ${percent(v)} of its quota`, action: FREE_SPACE },
+  { name: 'disk_stalled', severity: 'critical', measure: (m) => max(m.families, 'cairn_disk_stalled_seconds'), above: 1,
+    text: () => 'has a stalled disk and cannot acknowledge writes', action: 'Check the disk (`dmesg`), or move the member.' },
+  // Version 0.2.0 exports only the second name of each pair.
+  { name: 'corrupt_pages_unrepaired', group: 'pages', severity: 'critical',
+    measure: (m) => max(m.families, 'cairn_db_unrepaired_pages', 'cairn_db_lost_runs'),
+    text: (v) => `has ${count(v)} corrupt database page(s) that are not repaired`,
+    action: 'If this lasts for a minute, restart the member, so that it fetches another member\'s database. '
+      + 'Restore a single-member cluster from a backup.' },
+  { name: 'corrupt_pages_found', group: 'pages', severity: 'warning',
+    measure: (m) => max(m.families, 'cairn_db_corrupt_pages_total', 'cairn_db_damaged_runs_total'),
+    text: (v) => `has repaired ${count(v)} corrupt database page(s)`, action: 'Replace the disk before it corrupts more data.' },
+  { name: 'disk_slow', severity: 'warning', measure: (m) => p99(m, 'etcd_disk_wal_fsync_duration_seconds', 100), above: 0.1,
+    text: (v) => `has a p99 WAL fsync latency of ${span(v)}`,
+    action: 'Move the data directory to a faster disk, or to one that no other program writes to.' },
+  { name: 'network_slow', severity: 'warning', measure: (m) => p99(m, 'etcd_network_peer_round_trip_time_seconds', 20),
+    above: 0.15, text: (v) => `has a p99 peer round-trip time of ${span(v)}`, action: 'Check the network between the members.' },
+  { name: 'member_lagging', severity: 'warning', above: 1000,
+    measure: (m, c) => (m.status?.raftAppliedIndex ? Number(c.own.raftIndex) - Number(m.status.raftAppliedIndex) : null),
+    text: (v) => `is ${count(v)} Raft entries behind`, action: 'Check its disk, its CPU and its connection to the leader.' },
+  { name: 'certificate_expiring', group: 'certificate', severity: 'critical', measure: certificateLeft, below: 7 * DAY_S,
+    text: (v) => `has a TLS certificate that expires in ${span(v)}`, action: RENEW },
+  { name: 'certificate_expiring', group: 'certificate', severity: 'warning', measure: certificateLeft, below: 21 * DAY_S,
+    text: (v) => `has a TLS certificate that expires in ${span(v)}`, action: RENEW },
+  { name: 'file_descriptors_high', severity: 'warning', above: 0.8,
+    measure: (m) => max(m.families, 'process_open_fds') / max(m.families, 'process_max_fds'),
+    text: (v) => `uses ${percent(v)} of its file descriptor limit`,
+    action: 'Raise LimitNOFILE in the systemd unit, or find the client that opens too many connections.' },
+  { name: 'frequent_leader_changes', severity: 'warning', measure: electionsPerHour, above: 3,
+    text: () => 'saw more than 3 leader changes per hour', action: 'Check the members\' disk latency, network and CPU.' },
+  { name: 'version_mismatch', severity: 'warning',
+    measure: (m, c) => minorOf(m) !== null && c.members.some((other) => minorOf(other) > minorOf(m)),
+    text: () => 'supports an older etcd version than other members', action: 'Upgrade this member.' },
+  { name: 'metrics_unavailable', severity: 'note', measure: (m) => !isAbsent(m) && m.families.size === 0,
+    text: () => 'was not checked, because this browser cannot read its metrics',
+    action: 'Run `cairnctl doctor`, or open the console of that member.' },
+];
+
+const ALARMS = {
+  NOSPACE: ['alarm_nospace', 'has reached its quota (NOSPACE alarm), so the cluster rejects writes',
+    `${FREE_SPACE} If the alarm then remains, defragment etcd members and disarm it.`],
+  CORRUPT: ['alarm_corrupt', 'has data that differs from the other members\' (CORRUPT alarm), so the cluster rejects requests',
+    'Replace that member with `cairnctl member replace NAME`, then disarm the alarm.'],
+};
+
+function memberFindings(m, cluster) {
+  const groups = new Set();
+  return CHECKS.flatMap((check) => {
+    const value = check.measure(m, cluster);
+    const applies = value !== null && ('below' in check ? value < check.below : value > (check.above ?? 0));
+    if (!applies || groups.has(check.group ?? check.name)) return [];
+    groups.add(check.group ?? check.name);
+    return [{ name: check.name, severity: check.severity, member: m.name || m.id, text: check.text(value), action: check.action }];
+  });
+}
+
+// The problems that a member reports about itself (src/member/health/conditions.def).
+function conditionFindings(m) {
+  return (m.families.get('cairn_condition') || []).filter((r) => r.value > 0).map(({ labels: l }) => (
+    { name: l.condition, severity: l.severity, member: m.name, text: l.summary, action: l.action }));
+}
+
+function alarmFindings({ own, nameOf }) {
+  return (own.errors || []).map((e) => ALARM.exec(e)).filter((a) => a && ALARMS[a[2]]).map(([, id, type]) => {
+    const [name, text, action] = ALARMS[type];
+    return { name, severity: 'critical', member: nameOf(id), text, action, alarm: { memberID: id, alarm: type } };
+  });
+}
+
+// Returns how many more voting members may fail. It is negative if the quorum is lost.
+export function failuresTolerated(members) {
+  const voters = members.filter((m) => !m.isLearner);
+  return voters.filter((m) => !isAbsent(m)).length - (Math.floor(voters.length / 2) + 1);
+}
+
+// Returns [{name, severity, members, text, action, alarm?}], the most severe first. Members that have the same finding
+// share one entry.
+//
+// cluster.members  [{id, name, isLearner, state, status, families}]; `families` is empty if /metrics was not readable.
+// cluster.own      the status of the member that served the page.
+// cluster.backup   its backup status, or null.
+// cluster.nameOf   returns the name for a decimal member ID.
+// cluster.nowS     the current Unix time.
+export function findingsOf(cluster) {
+  const { members, backup } = cluster;
+  const alarms = alarmFindings(cluster);
+  const backups = (backup?.findings || []).map((f) => ({ name: f.problem, severity: f.severity, text: f.text, action: f.advice }));
+  const derived = members.flatMap((m) => memberFindings(m, cluster));
+  // A condition is omitted if a more specific finding describes the same problem.
+  const isCovered = (c) => alarms.some((f) => f.name === c.name)
+    || derived.some((f) => f.name === c.name && f.member === c.member)
+    || (c.name === 'peer_unreachable' && members.some(isAbsent))
+    || (c.name === 'backup_problem' && backups.some((f) => f.severity !== 'note'));
+  const all = [...alarms, ...derived, ...members.flatMap(conditionFindings).filter((c) => !isCovered(c)), ...backups];
+  if (failuresTolerated(members) < 0) {
+    all.unshift({ name: 'quorum_lost', severity: 'critical', text: 'too few voting members respond for a quorum, so writes fail',
+      action: 'Start the unreachable members. Before you stop any member, run `cairnctl snapshot save FILE` against one that responds.' });
+  }
+  const merged = new Map();
+  for (const { member, ...f } of all) {
+    const key = JSON.stringify(f);
+    if (!merged.has(key)) merged.set(key, { ...f, members: [] });
+    if (member) merged.get(key).members.push(member);
+  }
+  return [...merged.values()].sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));
+}
