@@ -78,10 +78,11 @@ unit: all
 e2e: all
 	@$(if $(SLOW_MS),SLOW_DISK_SYNC_MS=$(SLOW_MS) LD_PRELOAD=$(abspath $(BUILD))/test/bench/libcairn_slow_disk.so) tools/run_tests.py --build $(BUILD) --only first,e2e
 
-## systemd  run the commands of docs/operations.md on machines booted with systemd (needs root; about 5 minutes)
+## systemd  run the commands of the how-to pages on machines booted with systemd (needs root; about 10 minutes)
 systemd: all
 	@tools/deps.sh cluster test
 	@CAIRN_SYSTEMD=1 python3 test/e2e/operations_test.py --build $(BUILD) $(ARGS)
+	@CAIRN_SYSTEMD=1 python3 test/e2e/recovery_docs_test.py --build $(BUILD) $(ARGS)
 
 ## sim      simulate a cluster with one seed: make sim SEED=7 [STEPS=100000] [SCENARIO=name]; trace in build/sim/trace.txt
 sim: all

@@ -12,7 +12,7 @@
  * Invariant: the second history writes only in terms that the first never used. Otherwise two
  * different entries could have the same term and index, and no follower could tell them apart.
  *
- * See docs/operations.md, "A disk from the past".
+ * See docs/how-to/disaster-recovery.md, "Recover from a rolled-back disk".
  */
 #include <inttypes.h>
 

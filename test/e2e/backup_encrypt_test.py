@@ -17,14 +17,14 @@ SECRET = 'the-password-of-everything-' * 8
 
 
 def key_pair(t, name, kind):
-    """Creates a certificate and its key as described in docs/operations.md."""
+    """Creates a certificate and its key as described in docs/how-to/encrypt-backups.md."""
     t.run(['openssl', 'req', '-x509', '-newkey', *kind, '-nodes', '-days', '3650', '-subj', f'/CN={name}',
            '-keyout', f'{name}.key', '-out', f'{name}.crt'])
     return t.dir / f'{name}.crt', t.dir / f'{name}.key'
 
 
 def decrypt_with_openssl(t, key, files):
-    """Decrypts and decompresses the files with the command from docs/backup-format.md. Returns the output path."""
+    """Decrypts and decompresses the files with the command from docs/reference/backup-format.md. Returns the output path."""
     out = t.dir / 'by-hand'
     line = f'for f in {" ".join(map(str, files))}; do openssl cms -decrypt -inform DER -inkey {key} -in $f; done'
     t.run(['sh', '-ec', f'({line}) | zstd -d > {out}'])

@@ -104,7 +104,7 @@ def test_disputed_data_is_not_copied(t):
     until('the snapshot is withheld', lambda: 'not sending a snapshot' in diverged.log() + correct.log())
     assert 'sending database snapshot' not in diverged.log() + correct.log()
 
-    diverged.stop()  # the recovery procedure in operations.md
+    diverged.stop()  # "Resolve a dispute" in docs/how-to/repair-corruption.md
     correct.stop()
     correct.start(wait=False)
     c.wait([correct, late]).assert_equal([correct, late])

@@ -214,20 +214,6 @@ def test_certificate_rotation(t):
     r.assert_equal()
 
 
-def add_one(r, name='m4'):
-    """Runs the section "Add one" for the machine `name`, which is installed but not yet configured."""
-    add, start, promote = r.section('Add one', 3)
-    r.settle()
-    printed = r.run(add)
-    settings, _, _ = r.section('The first start', 3)
-    r.run(settings, on=[name])
-    lines = '\n'.join(line for line in printed.splitlines() if line.startswith('ETCD_'))
-    assert lines.count('\n') == 3, printed
-    r.at(name, f"cat >> /etc/default/cairn <<'EOF'\n{lines}\nEOF")
-    r.run(start)
-    r.run(promote)
-
-
 @covers('how-to/add-member.md', 'how-to/remove-member.md', 'how-to/change-peer-address.md')
 def test_membership_changes(t):
     r = Run(t, names=('m1', 'm2', 'm3', 'm4'))
@@ -288,81 +274,6 @@ def test_single_member_and_discovery(t):
     assert r.member_names() == ['m1', 'm2', 'm3']
     registered = r.admin('cairnctl --endpoints=https://10.0.0.4:2379 get /_etcd/registry/my-token/members --prefix')[0]
     assert registered.count(':2380') == 3, registered
-
-
-def test_losing_a_member(t):
-    r = Run(t)
-    r.start_all()
-    start, change, rejoin, promote = r.section('Losing a member', 4)
-    r.site['m3'].kill()
-    # As in etcd, a request forwarded to a dead leader is lost, so the client retries.
-    r.admin('until cairnctl put /registry/two-of-three 3; do sleep 1; done')
-    r.run(start)
-    r.wait_healthy()
-    r.assert_equal()
-    r.site['m3'].kill()
-    r.at('m3', 'rm -rf /var/lib/cairn')
-    r.admin('until cairnctl put /registry/two-of-three 4; do sleep 1; done')
-    r.at('m3', 'install -d -m 0700 -o cairn -g cairn /var/lib/cairn')
-    r.settle()
-    r.run(change)
-    r.run(rejoin)
-    r.run(promote)
-    r.wait_healthy()
-    assert r.member_names() == ['m1', 'm2', 'm3']
-    assert 'true' not in r.admin('cairnctl member list')[0], 'still a learner'
-    r.assert_equal()
-
-
-def test_losing_the_quorum(t):
-    r = Run(t, names=('m1', 'm2', 'm3', 'm4'))
-    r.members.remove('m4')
-    r.start_all()
-    force, = r.section('Losing the quorum', 1)
-    r.admin('cairnctl put /registry/kept 1')
-    r.assert_equal()
-    r.site['m2'].kill()
-    r.site['m3'].kill()
-    refused = r.admin('cairnctl put x 1 --command-timeout=3s', ok=False)
-    assert refused[2] != 0 and ('deadline exceeded' in refused[1] or 'timed out' in refused[1]), refused
-    assert r.admin('cairnctl get /registry/kept --consistency=s --print-value-only')[0] == '1\n'
-    r.run(force)
-    assert r.member_names() == ['m1']
-    assert r.admin('cairnctl get /registry/kept --print-value-only')[0] == '1\n'
-    r.at('m1', 'systemctl restart cairn')
-    assert r.at('m1', 'tr "\\0" "\\n" < /proc/$(systemctl show -P MainPID cairn)/environ | grep FORCE', ok=False)[0] == ''
-    # Then the others, as in "Add one".
-    install, = r.section('Install', 1)
-    r.at('m4', install.text, cwd=str(operations.ROOT))
-    _, pair, _ = r.section('Certificates', 3)
-    r.run(pair, on=['m4'])
-    add_one(r)
-    assert r.member_names() == ['m1', 'm4']
-    assert r.admin('cairnctl get /registry/kept --print-value-only')[0] == '1\n'
-    r.assert_equal()
-
-
-def test_recovery_from_a_surviving_disk(t):
-    r = Run(t)
-    r.start_all()
-    inspect, recover, move_aside, start = r.section('Quorum lost, disks there', 4)
-    r.admin('for i in $(seq 20); do cairnctl put /registry/pod-$i $i; done')
-    r.assert_equal()
-    before = r.admin('cairnctl get /registry/ --prefix')[0]
-    for name in r.members:
-        r.site[name].kill()
-    for name in ('m2', 'm3'):
-        r.at(name, 'rm -rf /var/lib/cairn/default')
-    assert 'last entry ' in r.run(inspect)
-    printed = r.run(recover)
-    r.run(move_aside)
-    for name in r.members:
-        r.at(name, printed.split(f'\non {name}:\n')[1].splitlines()[0])
-    r.run(start)
-    r.wait_healthy()
-    assert r.admin('cairnctl get /registry/ --prefix')[0] == before
-    assert r.member_names() == ['m1', 'm2', 'm3']
-    r.assert_equal()
 
 
 # The manifest that kubeadm 1.34 writes for m1.
@@ -459,63 +370,6 @@ cat > /etc/kubernetes/manifests/etcd.yaml <<'EOF'
     assert r.at('m1', f'{variables.text}\ncairnctl get a')[0] == 'a\n1\n'
     r.run(revert)
     assert run_pod(r) == MANIFEST
-
-
-def test_backup_and_restore(t):
-    r = Run(t)
-    r.start_all()
-    save, restore, start = r.section('Backup and restore', 3)
-    r.admin('for i in $(seq 20); do cairnctl put /registry/pod-$i $i; done')
-    before = r.admin('cairnctl get /registry/ --prefix')[0]
-    r.run(save)
-    r.admin('cairnctl put /registry/after-the-backup 1')
-    revision = int(r.admin('cairnctl get x -w json')[0].split('"revision":')[1].split(',')[0])
-    for name in r.members:
-        r.site[name].kill()
-        r.at(name, 'rm -rf /var/lib/cairn/default')
-    r.run(restore, on=r.members)
-    r.run(start)
-    r.wait_healthy()
-    assert r.admin('cairnctl get /registry/ --prefix')[0] == before
-    now = int(r.admin('cairnctl get x -w json')[0].split('"revision":')[1].split(',')[0])
-    assert now > revision + 900_000_000, (revision, now)
-    old_read = r.admin(f'cairnctl get /registry/ --prefix --rev {revision}', ok=False)
-    assert old_read[2] != 0 and 'compacted' in old_read[1], old_read
-    r.assert_equal()
-
-
-def test_continuous_backup(t):
-    r = Run(t)
-    r.start_all()
-    make_directory, settings, backup_ls, backup_wait, auto_restore, undelete = r.section('A backup that runs by itself', 6)
-    r.run(make_directory)
-    r.run(settings)
-    for name in r.members:
-        r.at(name, 'systemctl restart cairn')
-        r.wait_healthy()
-    namespace = 'cairnctl put /registry/namespaces/prod'
-    r.admin(f"""for i in $(seq 20); do cairnctl put /registry/pods/prod/$i $i; done; {namespace} '{{"metadata":{{}}}}'""")
-    before = r.admin('cairnctl get /registry/ --prefix')[0]
-    revision = int(r.admin('cairnctl get x -w json')[0].split('"revision":')[1].split(',')[0])
-    end = time.monotonic() + operations.HANG_S
-    while f'revision {revision}\n' not in r.run(backup_ls):
-        assert time.monotonic() < end, r.run(backup_ls)
-        time.sleep(0.5)
-    assert 'in the backup' in r.run(backup_wait)
-    r.admin(f"""{namespace} '{{"metadata":{{"deletionTimestamp":"2026-12-19T22:44:03Z"}}}}'
-                cairnctl del /registry/pods/prod/ --prefix; cairnctl del /registry/namespaces/prod; cairnctl backup wait""")
-    assert '21 done' in r.run(undelete)
-    assert r.admin('cairnctl get /registry/ --prefix')[0] == before
-    r.run(backup_wait)
-    for name in r.members:
-        r.site[name].kill()
-        r.at(name, 'rm -rf /var/lib/cairn/default')
-    r.site.everywhere(lambda m: r.run(auto_restore, on=[m.name]), r.members)
-    r.wait_healthy()
-    assert r.admin('cairnctl get /registry/ --prefix')[0] == before
-    now = int(r.admin('cairnctl get x -w json')[0].split('"revision":')[1].split(',')[0])
-    assert now >= 2_000_000_000 > revision, (revision, now)
-    r.assert_equal()
 
 
 if __name__ == '__main__':

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that a restore returns exactly the requested state or fails (docs/backup-format.md, Guarantees).
+"""Tests that a restore returns exactly the requested state or fails (docs/reference/backup-format.md, Guarantees).
 
 Uses real processes and a file repository. Every test checks the restored data, or that the restore left no files.
 """

@@ -98,22 +98,6 @@ def untested():
                        for key in sorted({*untitled, *_excused}) if untitled[key] != _excused.get(key, 0)]
 
 
-def read_old_page():
-    """Returns the blocks of docs/operations.md."""
-    blocks, section, mark, lines = [], '', None, []
-    for line in (DOCS / 'operations.md').read_text().splitlines():
-        if mark is None and line.startswith('#'):
-            section = line.lstrip('#').strip()
-        elif mark is None and line.startswith('```'):
-            mark, lines = line.split()[1], []
-        elif mark is not None and line.startswith('```'):
-            blocks.append(Block('operations.md', section, len(blocks), mark, '\n'.join(lines)))
-            mark = None
-        elif mark is not None:
-            lines.append(line)
-    return blocks
-
-
 def for_member(text, name):
     """Rewrites m1's commands with the name and address of another member. The list of all members is unchanged."""
     if name == 'm1':
@@ -171,14 +155,6 @@ class Run:
         """
         blocks = titled(page, heading)
         assert len(blocks) == count, f'{page}, {heading}: {len(blocks)} blocks, but the test expects {count}: {blocks}'
-        return blocks
-
-    def section(self, title, count):
-        """Returns the blocks of the section, and asserts their number so that the test notices changes to the
-        document.
-        """
-        blocks = [b for b in read_old_page() if b.section == title]
-        assert len(blocks) == count, f'"{title}" has {len(blocks)} blocks, the test expects {count}: {blocks}'
         return blocks
 
     def at(self, name, text, ok=True, cwd='/srv'):

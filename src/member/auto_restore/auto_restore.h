@@ -14,7 +14,8 @@
  *   (backup/reservation.c), unless the operator chose the start revision. A restore that fails or
  *   is still waiting reserves nothing.
  *
- * See docs/restore.md; test/e2e/auto_restore_test.py, test/e2e/restore_guard_test.py,
+ * See docs/how-to/restore-lost-cluster.md; test/e2e/auto_restore_test.py,
+ * test/e2e/restore_guard_test.py,
  * sim/disaster_recovery.c.
  */
 #ifndef AUTO_RESTORE_AUTO_RESTORE_H

@@ -11,7 +11,7 @@
  *
  * Without a repository, all functions may still be called, but no backup runs.
  *
- * Thread: main. See docs/operations.md, Backup; test/unit/backup/uploader_test.c.
+ * Thread: main. See docs/how-to/continuous-backup.md; test/unit/backup/uploader_test.c.
  */
 #ifndef BACKUP_AGENT_H
 #define BACKUP_AGENT_H

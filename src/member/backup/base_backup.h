@@ -8,7 +8,7 @@
  * One piece is in memory at a time.
  *
  * Thread: any, one at a time. Blocks on the disk.
- * See docs/backup-format.md; test/unit/backup/db_builder_test.c.
+ * See docs/reference/backup-format.md; test/unit/backup/db_builder_test.c.
  */
 #ifndef BACKUP_BASE_BACKUP_H
 #define BACKUP_BASE_BACKUP_H

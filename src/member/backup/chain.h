@@ -13,7 +13,7 @@
  * and the presence check share this code, so they agree.
  *
  * Thread: any. No I/O.
- * See docs/backup-format.md; test/unit/backup/model_test.c.
+ * See docs/reference/backup-format.md; test/unit/backup/model_test.c.
  */
 #ifndef BACKUP_CHAIN_H
 #define BACKUP_CHAIN_H

@@ -15,7 +15,8 @@
  * - I2: The caller ensures that no record in the range was compacted (mvcc_history_rev <= from).
  *
  * Thread: any. Blocks on the disk.
- * See docs/backup-format.md; test/unit/backup/db_builder_test.c, test/fuzz/backup_object_fuzz.c.
+ * See docs/reference/backup-format.md; test/unit/backup/db_builder_test.c,
+ * test/fuzz/backup_object_fuzz.c.
  */
 #ifndef BACKUP_CHANGE_LOG_H
 #define BACKUP_CHANGE_LOG_H

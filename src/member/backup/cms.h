@@ -13,7 +13,7 @@
  *
  * On error, the reason is appended to `error`.
  * Thread: any. Loading blocks on the disk. Encryption and decryption may run concurrently.
- * See docs/backup-format.md; test/unit/backup/cms_test.c, test/fuzz/backup_cms_fuzz.c.
+ * See docs/reference/backup-format.md; test/unit/backup/cms_test.c, test/fuzz/backup_cms_fuzz.c.
  */
 #ifndef BACKUP_CMS_H
 #define BACKUP_CMS_H

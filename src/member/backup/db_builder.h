@@ -20,7 +20,7 @@
  *
  * Memory: 16 MiB per transaction, a page cache, and a map of all keys in the change log.
  * Thread: any, one at a time. Blocks on the disk.
- * See docs/backup-format.md; test/unit/backup/db_builder_test.c.
+ * See docs/reference/backup-format.md; test/unit/backup/db_builder_test.c.
  */
 #ifndef BACKUP_DB_BUILDER_H
 #define BACKUP_DB_BUILDER_H

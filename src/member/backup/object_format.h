@@ -17,7 +17,7 @@
  * Errors: ERR_MALFORMED (not an object), ERR_CORRUPT, ERR_VERSION (the format is too new),
  * ERR_LIMIT (more than BACKUP_MARKS_MAX marks), or an error of the protobuf scanner.
  * Thread: any.
- * See docs/backup-format.md; test/unit/backup, test/fuzz/backup_object_fuzz.c.
+ * See docs/reference/backup-format.md; test/unit/backup, test/fuzz/backup_object_fuzz.c.
  */
 #ifndef BACKUP_OBJECT_FORMAT_H
 #define BACKUP_OBJECT_FORMAT_H

@@ -15,7 +15,7 @@
  * Unix seconds by the repository's clock.
  *
  * Thread: any.
- * See docs/backup-format.md; test/unit/backup, test/fuzz/backup_name_fuzz.c.
+ * See docs/reference/backup-format.md; test/unit/backup, test/fuzz/backup_name_fuzz.c.
  */
 #ifndef BACKUP_OBJECT_NAME_H
 #define BACKUP_OBJECT_NAME_H

@@ -17,7 +17,7 @@
  *
  * Ownership: the repository, probe and uploader are borrowed until backup_presence_check_stop.
  * Thread: main.
- * See docs/operations.md, Backup; test/unit/backup/verify_test.c, model_test.c.
+ * See docs/how-to/continuous-backup.md; test/unit/backup/verify_test.c, model_test.c.
  */
 #ifndef BACKUP_PRESENCE_CHECK_H
 #define BACKUP_PRESENCE_CHECK_H

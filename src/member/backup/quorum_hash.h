@@ -8,7 +8,7 @@
  * (backup/verify.c) restores that revision and compares.
  *
  * Thread: any. No I/O.
- * See docs/backup-format.md; test/unit/backup/verify_test.c.
+ * See docs/reference/backup-format.md; test/unit/backup/verify_test.c.
  */
 #ifndef BACKUP_QUORUM_HASH_H
 #define BACKUP_QUORUM_HASH_H

@@ -16,7 +16,7 @@
  *
  * Ownership: the object store is borrowed until backup_probe_stop.
  * Thread: main.
- * See docs/operations.md, Backup; test/unit/backup/prune_test.c.
+ * See docs/how-to/continuous-backup.md; test/unit/backup/prune_test.c.
  */
 #ifndef BACKUP_REPO_PROBE_H
 #define BACKUP_REPO_PROBE_H

@@ -24,7 +24,7 @@
  * Errors: those of objstore/objstore.h, with the text appended to `error`. ERR_NET and ERR_IO are
  * tried up to five times.
  * Thread: as in backup/fetch.h; the calls block.
- * See docs/backup-format.md; test/e2e/restore_guard_test.py; sim/disaster_recovery.c.
+ * See docs/reference/backup-format.md; test/e2e/restore_guard_test.py; sim/disaster_recovery.c.
  */
 #include "backup/restored_cluster.h"
 #include "backup/fetch_internal.h"

@@ -14,7 +14,7 @@
  *
  * Lists and plans own their arrays.
  * Thread: any. No I/O.
- * See docs/backup-format.md; test/unit/backup/restore_plan_test.c.
+ * See docs/reference/backup-format.md; test/unit/backup/restore_plan_test.c.
  */
 #ifndef BACKUP_RESTORE_PLAN_H
 #define BACKUP_RESTORE_PLAN_H

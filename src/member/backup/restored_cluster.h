@@ -11,7 +11,8 @@
  *
  * Thread: functions that take a struct backup_fetch block as described in backup/fetch.h, and
  * append the repository's error to `error`. The others run on any thread.
- * See restore/new_cluster.h, docs/backup-format.md; test/unit/backup/restored_cluster_test.c.
+ * See restore/new_cluster.h, docs/reference/backup-format.md;
+ * test/unit/backup/restored_cluster_test.c.
  */
 #ifndef BACKUP_RESTORED_CLUSTER_H
 #define BACKUP_RESTORED_CLUSTER_H

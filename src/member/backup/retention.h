@@ -13,7 +13,7 @@
  * cannot expire everything.
  *
  * Thread: any. No I/O.
- * See docs/operations.md, Backup; test/unit/backup/retention_test.c.
+ * See docs/how-to/continuous-backup.md; test/unit/backup/retention_test.c.
  */
 #ifndef BACKUP_RETENTION_H
 #define BACKUP_RETENTION_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Writes and verifies seals. The byte layout is in docs/backup-format.md.
+ * Writes and verifies seals. The byte layout is in docs/reference/backup-format.md.
  */
 #include "backup/seal.h"
 

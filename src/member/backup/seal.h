@@ -11,7 +11,7 @@
  * Version 0.2.0 ignores the seal and writes none. Its objects are "unchained".
  *
  * Thread: any.
- * See docs/backup-format.md; test/unit/backup/seal_test.c, test/fuzz/backup_seal_fuzz.c.
+ * See docs/reference/backup-format.md; test/unit/backup/seal_test.c, test/fuzz/backup_seal_fuzz.c.
  */
 #ifndef BACKUP_SEAL_H
 #define BACKUP_SEAL_H

@@ -14,7 +14,7 @@
  *
  * BACKUP_MARK_HISTORY_MAX covers over two hours of continuous writes. Older marks are dropped.
  * Thread: any, one at a time. No I/O.
- * See docs/backup-format.md; test/unit/backup/time_marks_test.c.
+ * See docs/reference/backup-format.md; test/unit/backup/time_marks_test.c.
  */
 #ifndef BACKUP_TIME_MARKS_H
 #define BACKUP_TIME_MARKS_H

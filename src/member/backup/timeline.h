@@ -9,7 +9,7 @@
  * The functions for other modules are declared in backup/fetch.h and backup/restored_cluster.h.
  *
  * Thread: any. No I/O.
- * See docs/backup-format.md; test/unit/backup/restore_plan_test.c.
+ * See docs/reference/backup-format.md; test/unit/backup/restore_plan_test.c.
  */
 #ifndef BACKUP_TIMELINE_H
 #define BACKUP_TIMELINE_H

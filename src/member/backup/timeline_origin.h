@@ -14,7 +14,7 @@
  * local directories instead of one network file system.
  *
  * Thread: any. backup_origin_save and backup_origin_load block on the disk.
- * See docs/backup-format.md; test/unit/backup/timeline_origin_test.c,
+ * See docs/reference/backup-format.md; test/unit/backup/timeline_origin_test.c,
  * test/fuzz/backup_origin_fuzz.c.
  */
 #ifndef BACKUP_TIMELINE_ORIGIN_H

@@ -7,7 +7,7 @@
  * backups (the database at one revision) and a change log of segments. Times are Unix seconds by
  * the repository's clock.
  *
- * Thread: any. Only backup_trust_load does I/O. See docs/backup-format.md.
+ * Thread: any. Only backup_trust_load does I/O. See docs/reference/backup-format.md.
  */
 #ifndef BACKUP_TYPES_H
 #define BACKUP_TYPES_H

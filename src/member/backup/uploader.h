@@ -32,7 +32,8 @@
  *
  * Thread: main. The database is read on the worker pool, one piece at a time. The repository's own
  * thread may hang, and a view waiting there would keep free pages from being reused.
- * See docs/operations.md, Backup; docs/backup-format.md; test/unit/backup/uploader_test.c;
+ * See docs/how-to/continuous-backup.md; docs/reference/backup-format.md;
+ * test/unit/backup/uploader_test.c;
  * sim/backup_checker.c, sim/backup_faults.c.
  */
 #ifndef BACKUP_UPLOADER_H

@@ -12,7 +12,8 @@
  * are present and unchanged.
  *
  * Thread: as in backup/fetch.h; the calls block.
- * See docs/backup-format.md; test/unit/backup/verify_test.c, test/e2e/backup_verify_test.py.
+ * See docs/reference/backup-format.md; test/unit/backup/verify_test.c,
+ * test/e2e/backup_verify_test.py.
  */
 #include "backup/fetch_internal.h"
 
