@@ -23,7 +23,7 @@ ETCD_NAMES ?= yes
 ARCH ?=
 
 .DEFAULT_GOAL := all
-.PHONY: all programs help deps run cluster test test-all test-rest unit e2e systemd sim sim-marathon sim-mutants corruption backup-model sim-asan check format bench whole instructions size drill failover swarm fuzz fuzz-cost interop install image dist deb asan tsan cov cov-sim clean
+.PHONY: all programs help deps run cluster test test-all test-rest unit e2e systemd sim sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop install image dist deb asan tsan cov cov-sim clean
 
 all: $(BUILD)/build.ninja
 	@ninja -C $(BUILD) -j $(JOBS)
@@ -66,7 +66,7 @@ test-all:
 	@.ci/run
 
 test-rest: all
-	@tools/deps.sh build test fuzz
+	@tools/deps.sh build test fuzz docs
 	@tools/prometheus.sh $(BUILD)/prometheus
 	@tools/run_tests.py --build $(BUILD) --set rest
 
@@ -115,6 +115,21 @@ check:
 ## format   run clang-format over the tree
 format:
 	@git ls-files '*.c' '*.h' | xargs clang-format -i
+
+## docs     build the documentation site in build/site/ and check its links (the first run downloads MkDocs from PyPI)
+docs:
+	@tools/deps.sh docs
+	@tools/docs.sh $(BUILD) build
+
+## docs-serve  serve the documentation, with search, on http://127.0.0.1:8000 (ARGS="-a 127.0.0.1:9000")
+docs-serve:
+	@tools/deps.sh docs
+	@exec tools/docs.sh $(BUILD) serve $(ARGS)
+
+## docs-reference  regenerate docs/reference/ from the tables of flags, commands and metrics
+docs-reference: $(BUILD)/build.ninja
+	@ninja -C $(BUILD) -j $(JOBS) bin/cairn.1 src/programs/main/cairnctl.1 src/programs/main/cairnutl.1
+	@tools/docs_reference.py --build $(BUILD)
 
 ## bench    compare throughput, latency, CPU and memory with etcd, in alternating runs (ARGS=--quick)
 bench: all whole

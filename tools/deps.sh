@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the missing Debian packages that a make target needs. Prints nothing if all are installed.
-# usage: tools/deps.sh GROUP...   (build cluster test check bench fuzz deb cov arm64)
+# usage: tools/deps.sh GROUP...   (build cluster test check bench fuzz deb cov docs arm64)
 set -eu
 
 is_installed() {
@@ -36,6 +36,7 @@ packages() {
         ;;
     deb) echo "dpkg-dev debhelper" ;;
     cov) echo gcovr ;;
+    docs) echo "python3 python3-venv" ;;
     *) echo "deps.sh: unknown group $1" >&2; exit 2 ;;
     esac
 }

@@ -69,13 +69,14 @@ def test_session(t):
 
 
 def test_program(t):
-    """Builds the C example with the flags from pkg-config and runs it."""
+    """Builds the example of the C client reference with the flags from pkg-config, and runs it."""
     if not all(shutil.which(p) for p in ('cc', 'pkg-config')):
         raise Skip('no compiler, or no pkg-config')
     s = t.server().start()
     s.ctl('put', 'greeting', 'hello')
-    (t.dir / 'hello.c').write_text(re.search(r'```c\n(.*?)```', README, re.S)[1].replace('127.0.0.1:2379', s.endpoint))
-    line = re.search(r'`(cc hello.c .*?)`', README)[1]
+    page = (ROOT / 'docs/reference/c-client.md').read_text()
+    (t.dir / 'hello.c').write_text(re.search(r'```c\n(.*?)```', page, re.S)[1].replace('127.0.0.1:2379', s.endpoint))
+    line = re.search(r'`(cc hello.c .*?)`', page)[1]
     t.run(['sh', '-c', line], env={'PKG_CONFIG_PATH': str(t.build / 'meson-uninstalled')})
     assert t.run(['./a.out'], env={'LD_LIBRARY_PATH': str(t.build / 'src/programs/client')})[0] == 'hello\n'
 
@@ -86,7 +87,7 @@ def test_cluster(t):
     """
     start = f'{sys.executable} {ROOT}/tools/cluster.py --bin build/bin --dir cluster.etcd'
     results = shell(t, [
-        'export ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCD_NAME=other ETCD_BACKUP_TO=file://$PWD/new/backup',
+        'export ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCD_NAME=other CAIRN_BACKUP_TO=file://$PWD/new/backup',
         f'{start} > first & until grep -q "members are up" first; do kill -0 $! || break; sleep 0.1; done',
         f'{start} 2>&1',
         'kill -TERM $!; wait $!; cat first'])
@@ -98,9 +99,13 @@ def test_cluster(t):
 
 def test_make_targets_exist(t):
     """Every `make TARGET` in the README exists in the Makefile."""
-    verbs = set(re.findall(r'make ([a-z][a-z-]*)', README))
+    verbs = set(re.findall(r'(?:^    |`|=\S+ )make ([a-z][a-z-]*)', README, re.M))
     known = set(re.findall(r'^([a-z][a-z-]*):', (ROOT / 'Makefile').read_text(), re.M))
     assert {'run', 'test'} <= verbs <= known, verbs - known
+
+
+def test_length(t):
+    assert len(README.splitlines()) <= 150, 'README.md is limited to 150 lines; move details to docs/'
 
 
 if __name__ == '__main__':

@@ -1,0 +1,121 @@
+# The documentation site: `make docs` builds it, and `make docs-serve` shows it.
+# The site must work without a network, so it has no web fonts, no repo_url and no Mermaid diagrams.
+site_name: Cairn
+site_description: A replicated key-value store that is a drop-in replacement for etcd
+site_dir: build/site
+use_directory_urls: false
+exclude_docs: requirements.txt
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+theme:
+  name: material
+  font: false
+  features: [content.code.copy, navigation.footer, navigation.top, search.highlight, toc.integrate]
+  palette:
+    - {media: "(prefers-color-scheme: light)", scheme: default, primary: blue grey}
+    - {media: "(prefers-color-scheme: dark)", scheme: slate, primary: blue grey}
+extra:
+  generator: false
+extra_css: [site.css]
+extra_javascript: [site.js]
+hooks: [tools/docs_hooks.py]
+
+plugins:
+  - search:
+      # Splits flags, metric names, paths and JSON log lines into words.
+      separator: '[\s\-_,:;!=\[\]{}()"`/]+|\.(?!\d)|&[lg]t;'
+
+markdown_extensions:
+  - tables
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+      toc_depth: 3
+      # The same anchors as in the repository's Markdown view.
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
+
+nav:
+  - Home: index.md
+  - Get started:
+      - get-started/install.md
+      - get-started/single-member.md
+      - get-started/tls-cluster.md
+      - get-started/coming-from-etcd.md
+  - Troubleshooting:
+      - troubleshooting/index.md
+      - troubleshooting/messages.md
+      - troubleshooting/doctor.md
+      - troubleshooting/alerts.md
+  - Recovery:
+      - how-to/disaster-recovery.md
+      - how-to/replace-member.md
+      - how-to/recover-from-quorum-loss.md
+      - how-to/restore-lost-cluster.md
+      - how-to/point-in-time-recovery.md
+      - how-to/undelete.md
+      - how-to/repair-corruption.md
+      - how-to/clone-cluster.md
+  - Backup:
+      - how-to/snapshot-backup-and-restore.md
+      - how-to/continuous-backup.md
+      - how-to/backup-to-s3.md
+      - how-to/encrypt-backups.md
+      - how-to/verify-backups.md
+  - Operations:
+      - how-to/add-member.md
+      - how-to/remove-member.md
+      - how-to/change-peer-address.md
+      - how-to/maintenance.md
+      - how-to/upgrade.md
+      - how-to/quota.md
+      - how-to/monitoring.md
+      - how-to/find-expensive-clients.md
+      - how-to/console.md
+  - Security:
+      - how-to/certificates.md
+      - how-to/authentication.md
+      - how-to/audit-log.md
+  - Deployment and migration:
+      - how-to/migrate-from-etcd.md
+      - how-to/return-to-etcd.md
+      - how-to/kubeadm.md
+      - how-to/containers.md
+      - how-to/hardware-and-tuning.md
+      - how-to/proxy.md
+      - how-to/discovery.md
+  - Reference:
+      - reference/flags.md
+      - reference/cairnctl.md
+      - reference/cairnutl.md
+      - reference/metrics.md
+      - reference/exit-codes.md
+      - reference/http-endpoints.md
+      - reference/c-client.md
+      - reference/backup-format.md
+      - reference/backup-failures.md
+      - reference/differences.md
+      - reference/support.md
+      - glossary.md
+  - Internals:
+      - internals/architecture.md
+      - internals/storage.md
+      - internals/consensus.md
+      - internals/backup.md
+      - internals/integrity.md
+      - internals/fairness.md
+      - internals/simulator.md
+      - internals/benchmarks.md
+      - internals/failpoints.md
+      - style.md
+  - etcd specification:
+      - Overview: etcd/README.md
+      - Client API: etcd/client-api.md
+      - Command lines: etcd/cli.md
+      - Peer protocol: etcd/peer-protocol.md
+      - Storage formats: etcd/storage-formats.md

@@ -1,0 +1,156 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Builds the documentation site, which checks its links, and compares docs/reference/ with the programs.
+
+usage: test/e2e/docs_test.py --build build
+"""
+import pathlib
+import re
+import signal
+import socket
+import subprocess
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
+from browser import Browser  # noqa: E402
+from cairn_test import HANG_S, ROOT, Skip, free_port, main, until  # noqa: E402
+from http_raw import request  # noqa: E402
+
+sys.path.insert(0, str(ROOT / 'tools'))
+import docs_reference  # noqa: E402
+
+NOT_FOUND = '404 page not found\n'
+
+
+def table(page, heading):
+    """Returns the cells of the first table under a heading of a reference page, without backticks."""
+    text = (docs_reference.PAGES / page).read_text().split(f'\n## {heading}\n')[1]
+    lines = re.search(r'(?:^\|.*\n)+', text, re.M)[0].splitlines()[2:]
+    return [[cell.strip(' `') for cell in line.split('|')[1:-1]] for line in lines]
+
+
+def paths(heading):
+    return {row[0] for row in table('http-endpoints.md', heading)}
+
+
+def in_source(pattern, *files):
+    return {match for file in files for match in re.findall(pattern, docs_reference.source(f'src/{file}'))}
+
+
+def build_site(t, *args):
+    """Returns the site's directory, and the log and exit status of the build. The first call installs MkDocs."""
+    site = t.dir / 'site'
+    _, log, rc = t.run([str(ROOT / 'tools/docs.sh'), str(t.build), 'build', '--site-dir', str(site), *args], ok=False)
+    if rc == 77:
+        raise Skip(log.strip().splitlines()[-1])
+    return site, log, rc
+
+
+def test_site_builds_and_needs_no_network(t):
+    """The strict build fails on a broken link or anchor, and on a page that is missing from the navigation."""
+    site, log, rc = build_site(t)
+    assert rc == 0, f'`make docs` fails:\n{log}'
+    pages = {path: path.read_text() for path in site.rglob('*.html')}
+    for path, html in pages.items():
+        remote = re.findall(r'<(?:script|link|img|iframe)\b[^>]*(?:src|href)="(?:https?:)?//[^"]*|class="mermaid"', html)
+        assert not remote, f'{path} loads from the network: {remote}'
+        assert not re.search(r'class="filename">(admin|all|m\d)<', html), f'{path} has an unexplained block title'
+    assert any('Run on machine m1' in html for html in pages.values())
+
+
+def test_search_finds_a_flag(t):
+    """Without docs/site.js, a query that starts with dashes finds nothing."""
+    b = Browser(t)
+    site, log, rc = build_site(t, '--no-strict')
+    assert rc == 0, log
+    port = free_port()
+    t.processes.append(subprocess.Popen([sys.executable, '-m', 'http.server', str(port), '-b', '127.0.0.1', '-d', site],
+                                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+
+    def is_listening():
+        with socket.socket() as s:
+            return s.connect_ex(('127.0.0.1', port)) == 0
+
+    until('the web server listens', is_listening)
+    b.open(f'http://127.0.0.1:{port}/index.html?q=--backup-interval')
+    b.wait("""document.querySelector('.md-search-result a[href$="#--backup-interval"]')""")
+
+
+def test_links_of_the_readme(_):
+    for target in re.findall(r'\]\(([^)#]+)', (ROOT / 'README.md').read_text()):
+        assert (ROOT / target).exists(), f'README.md links to {target}, which does not exist'
+
+
+def test_index_links_to_every_page(_):
+    """docs/index.md is the table of contents in the repository. docs/etcd/ has its own."""
+    docs = ROOT / 'docs'
+    linked = set(re.findall(r'\]\(([^)#]+)', (docs / 'index.md').read_text()))
+    pages = {str(path.relative_to(docs)) for path in docs.rglob('*.md') if path.parent.name != 'etcd'}
+    assert pages - linked == {'index.md'}, f'docs/index.md lacks {sorted(pages - linked - {"index.md"})}'
+
+
+def test_reference_is_current(t):
+    out, log, rc = t.run([sys.executable, str(ROOT / 'tools/docs_reference.py'), '--build', str(t.build), '--check'],
+                         ok=False)
+    assert rc == 0, out + log
+
+
+def test_generator_misses_nothing(t):
+    """The generator parses C sources, so compare its results with what the programs report."""
+    def headings(page):
+        return set(re.findall(r'^#+ `(.*)`$', (docs_reference.PAGES / page).read_text(), re.M))
+
+    flags = set(re.findall(r'^  (--[\w-]+)', t.run([str(t.bin('cairn')), '--help'])[0], re.M))
+    assert flags == {h for h in headings('flags.md') if h.startswith('--')}, flags ^ headings('flags.md')
+    served = set(re.findall(r'^# TYPE (\w+)', t.server().start().get('/metrics')[1], re.M))
+    assert served and served <= headings('metrics.md'), served - headings('metrics.md')
+    exported = set(re.findall(r'^CAIRN_API [^(]*?(\w+)\(', (ROOT / 'include/cairn/client.h').read_text(), re.M))
+    assert exported and {f'{name}()' for name in exported} <= headings('c-client.md'), exported
+
+
+def test_http_endpoints_match_the_handler_tables(_):
+    client = in_source(r'(?:_endpoint\(api|_handler\(api->gateway), "(/[^"]+)"', 'member/httpapi/httpapi.c')
+    client = {path for path in client if path.rstrip('/') not in client - {path}}  # /livez/ belongs to /livez
+    assert client == paths('Client and metrics ports'), client ^ paths('Client and metrics ports')
+    peer = in_source(r'(?:\.prefix = |SLICE_LIT\(|_PATH )"(/[^"]+)"', 'member/peer/endpoints.c', 'member/peer/endpoints.h',
+                     'member/peer/internal.h')
+    peer |= in_source(r'\.prefix = "(/[^"]+)"', 'member/peer/handlers.c', 'member/auto_restore/handlers.c')
+    peer -= {'/cairn/'} | client - {'/version'}
+    assert peer == paths('Peer port'), peer ^ paths('Peer port')
+    assert in_source(r'\.prefix = "(/[^"]+)"', 'programs/proxy/http_handlers.c') == paths('gRPC proxy')
+
+
+def test_http_endpoints_are_served_on_the_documented_ports(t):
+    metrics_port = free_port()
+    s = t.server(args=['--enable-pprof', '--listen-metrics-urls', f'http://127.0.0.1:{metrics_port}']).start()
+    assert s.get('/no-such-path') == (404, NOT_FOUND)
+    for path, on_metrics_port, _ in table('http-endpoints.md', 'Client and metrics ports'):
+        path += {'/v3/': 'kv/range', '/v3beta/': 'kv/range', '/debug/pprof/': 'cmdline'}.get(path, '')
+        assert s.get(path)[0] != 404, path
+        assert request(metrics_port, 'GET', path).status == (200 if on_metrics_port == 'yes' else 404), path
+
+
+def test_exit_codes(t):
+    """Provokes each documented exit code of the tools and the server."""
+    def documented(heading):
+        return {int(code) for row in table('exit-codes.md', heading) for code in row[0].split(',')}
+
+    s = t.server().start()
+    cases = {0: ['get', 'absent'], 1: ['get', 'a', '--rev', '1000'], 2: ['lease', 'list', '--endpoints='], 3: ['txn'],
+             4: ['get', 'a', '--order', 'sideways'], 5: ['snapshot', 'save', 'no/such/directory'], 128: ['put']}
+    defined = {int(code) for code in in_source(r'CLI_RC_\w+ = (\d+)', 'programs/cli/failure.h')}
+    assert set(cases) == defined == documented('cairnctl and cairnutl')
+    for code, args in cases.items():
+        endpoints = [] if '--endpoints=' in args else ['--endpoints', s.endpoint]
+        result = t.run([str(t.bin('cairnctl')), *endpoints, *args], ok=False, input='nonsense\n\n\n\n')
+        assert result[2] == code, (args, result)
+    seen = {t.run([str(t.bin('cairn')), arg], ok=False)[2] for arg in ('--help', '--heartbeat-interval=0', '--unknown')}
+    for number in (signal.SIGINT, signal.SIGTERM):
+        member = t.server(name=number.name).start()
+        member.process.send_signal(number)
+        seen.add(128 - member.process.wait(HANG_S))
+    assert seen == documented('cairn'), seen
+
+
+if __name__ == '__main__':
+    main(globals())
