@@ -4,7 +4,7 @@
  * documented guarantee.
  *
  * A scenario fixes some run options, such as cluster size, faults and workload. The seed chooses
- * the rest. docs/simulator.md lists them.
+ * the rest. scenario.c lists them.
  */
 #ifndef SIM_SCENARIO_H
 #define SIM_SCENARIO_H
