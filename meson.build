@@ -38,7 +38,7 @@ if get_option('fuzz')
 endif
 
 # Layers and their modules, lowest first. A module may include only modules that are listed before it
-# (docs/architecture.md); tools/layers.py enforces this.
+# (docs/internals/architecture.md); tools/layers.py enforces this.
 layers = {
   'common': ['base', 'env', 'wire', 'metrics', 'os'],
   'network': ['tls', 'http', 'grpc', 'net', 'objstore'],

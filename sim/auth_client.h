@@ -8,7 +8,7 @@
  * valid if the reference model gives the same result in at least one possible state. Writes need no
  * such search, because the outcome of their entry is recorded (auth_model_find).
  *
- * Thread: single-threaded. See client-api 2.6.3-2.6.5 and docs/simulator.md.
+ * Thread: single-threaded. See client-api 2.6.3-2.6.5 and docs/internals/simulator.md.
  */
 #ifndef SIM_AUTH_CLIENT_H
 #define SIM_AUTH_CLIENT_H

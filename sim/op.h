@@ -8,7 +8,7 @@
  * sent and the one committed when the response arrives. A history that satisfies this is
  * linearizable in revision order.
  *
- * Thread: single-threaded. See docs/simulator.md and test/unit/sim/model_test.c.
+ * Thread: single-threaded. See docs/internals/simulator.md and test/unit/sim/model_test.c.
  */
 #ifndef SIM_OP_H
 #define SIM_OP_H

@@ -19,7 +19,7 @@
  * Checkers report through run_fail. The first failure ends the run, and run_execute returns false.
  *
  * Invariant: every random choice derives from the seed. Nothing is read from the real machine.
- * Thread: the simulator is single-threaded. See docs/simulator.md and sim/README.md.
+ * Thread: the simulator is single-threaded. See docs/internals/simulator.md and sim/README.md.
  */
 #ifndef SIM_RUN_H
 #define SIM_RUN_H

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""make check: rejects includes that violate the layering described in docs/architecture.md.
+"""make check: rejects includes that violate the layering described in docs/internals/architecture.md.
 
 A module may include its own headers and those of modules that have a lower rank and are in its own or an earlier
 layer of LAYERS. ONLY, NEVER, RESTRICTED and PUBLIC add stricter rules. Prints each violation, and exits with 1 if there

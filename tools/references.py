@@ -3,7 +3,7 @@
 
     storage-formats 2.6, 2.7            sections of docs/etcd/storage-formats.md (also client-api, peer-protocol,
     cli)
-    architecture.md, Threads            a heading of docs/architecture.md
+    architecture.md, Threads            a heading of docs/internals/architecture.md
     test/unit/raft                      a file or directory of the repository
     `test/unit/wal/wal_test.c: words`   in documents only: text that must occur in that file
 
@@ -54,7 +54,7 @@ def main():
     files = [n for n in names if n.endswith(TEXT) and (ROOT / n).exists()
              and not n.startswith(('test/data/', 'test/fuzz/corpus/', 'tools/references.py'))]
     known = {name: chapters(name) for name in SPECS}
-    titles = headings('docs/architecture.md')
+    titles = headings('docs/internals/architecture.md')
     generated = {pathlib.Path(n).stem for n in names if n.endswith('.proto')}
     bad = []
     count = 0
@@ -68,7 +68,7 @@ def main():
         for m in HEADING.finditer(text):
             count += 1
             if not any(m[1].startswith(t) for t in titles):
-                bad.append(f'{name}: docs/architecture.md has no heading "{m[1].strip()}"')
+                bad.append(f'{name}: docs/internals/architecture.md has no heading "{m[1].strip()}"')
         for m in WORDS.finditer(text) if name.endswith('.md') else ():
             count += 1
             target = ROOT / m[1]

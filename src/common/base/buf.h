@@ -83,6 +83,7 @@ static inline void buf_append_byte(struct buf *b, uint8_t byte)
 static inline void buf_append(struct buf *b, const void *data, size_t len)
 {
     if (len > 0) {
+        /* NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker): len > 0 implies storage. */
         memcpy(buf_extend(b, len), data, len);
     }
 }

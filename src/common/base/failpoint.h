@@ -11,7 +11,7 @@
  * context that could carry it.
  *
  * Thread: any. The handler runs on the thread that reached the failpoint.
- * See docs/failpoints.md and test/unit/os/failpoint_test.c.
+ * See docs/internals/failpoints.md and test/unit/os/failpoint_test.c.
  */
 #ifndef BASE_FAILPOINT_H
 #define BASE_FAILPOINT_H

@@ -20,7 +20,7 @@
 #define LIMIT_APPLY_GAP_REVOKE 10000
 #define LIMIT_LEASE_TTL_S 9000000000
 
-/* Backend (architecture.md, Storage). */
+/* Backend (docs/internals/storage.md). */
 #define LIMIT_QUOTA_BYTES_DEFAULT 2147483648
 /* smaller quotas are assumed to be tests and follow etcd's rules */
 #define LIMIT_QUOTA_FLOOR_BYTES (64u << 20)
@@ -67,7 +67,7 @@
 #define LIMIT_COMMIT_MS 30000    /* a backend commit that takes longer counts as stalled */
 #define LIMIT_STALL_LOG_MS 10000 /* minimum interval between log lines about a stall */
 
-/* Reads (architecture.md, Life of a range). */
+/* Reads (architecture.md, Read path). */
 /* Size of one uncached read job, and of one burst of a streamed response. */
 #define LIMIT_PLAN_CHUNK_BYTES (1u << 20)
 #define LIMIT_PLAN_PIN_MS 60000   /* a reader that takes longer is reset */

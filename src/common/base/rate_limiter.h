@@ -22,7 +22,7 @@
  * - P2 No second grants more than the maximum rate plus one step's worth per user.
  *
  * The limiter is deterministic. Thread: main.
- * See architecture.md, Storage; test/unit/base/rate_limiter_test.c.
+ * See docs/internals/storage.md; test/unit/base/rate_limiter_test.c.
  */
 #ifndef BASE_RATE_LIMITER_H
 #define BASE_RATE_LIMITER_H

@@ -14,7 +14,7 @@
  * failpoint is not armed.
  *
  * Thread: any, but no other thread may reach a failpoint during create or destroy.
- * See docs/failpoints.md; github.com/etcd-io/gofail, runtime/terms.go; test/unit/os.
+ * See docs/internals/failpoints.md; github.com/etcd-io/gofail, runtime/terms.go; test/unit/os.
  */
 #ifndef OS_FAILPOINT_H
 #define OS_FAILPOINT_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Disk stall detection (architecture.md, When things go wrong).
+ * Disk stall detection (architecture.md, Failure handling).
  *
  * A write that hangs returns no error, and a leader with a stalled disk blocks the whole cluster.
  * The disk counts as stalled when writes are pending and none has completed for two election

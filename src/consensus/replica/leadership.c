@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tracks the current leader and transfers leadership: on a client's request, at shutdown, and when
- * the local disk is stalled or full (architecture.md, When things go wrong).
+ * the local disk is stalled or full (architecture.md, Failure handling).
  *
  * Losing a leader blocks writes for an election timeout, and a transfer avoids that. At shutdown
  * the target is the voter that has been connected longest, with at most two attempts. For disk

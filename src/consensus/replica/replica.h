@@ -24,7 +24,7 @@
  * ERR_CORRUPT means that the local log conflicts with what the cluster committed. The member must
  * stop. Times ending in _ms use the monotonic clock.
  * Thread: main.
- * See architecture.md, Among others; peer-protocol 5; storage-formats 4; test/unit/replica.
+ * See docs/internals/consensus.md; peer-protocol 5; storage-formats 4; test/unit/replica.
  */
 #ifndef REPLICA_REPLICA_H
 #define REPLICA_REPLICA_H

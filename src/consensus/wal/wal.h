@@ -174,8 +174,7 @@ void wal_prealloc_run(struct wal_prealloc_job *job);
 /* Completes `job` and takes its file. Must follow every successful wal_prealloc_begin().
  *
  * Returns the job's error, which does not fail the WAL. ERR_NO_SPACE means that the active segment
- * is the last one and the member must stop accepting writes (architecture.md, When things go
- * wrong). */
+ * is the last one and the member must stop accepting writes (architecture.md, Failure handling). */
 int wal_prealloc_end(struct wal *w, struct wal_prealloc_job *job);
 /* Returns true from a preallocation that failed with ERR_NO_SPACE until one succeeds. */
 bool wal_is_short_of_space(const struct wal *w);

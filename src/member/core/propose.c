@@ -3,8 +3,7 @@
  * Turns requests into Raft entries, and matches applied entries to their waiters.
  *
  * One loop iteration can carry thousands of writes, so a write costs neither its own allocation nor
- * its own Raft step. An entry is an InternalRaftRequest around the client's bytes (architecture.md,
- * Life of a put), and many entries share one slab.
+ * its own Raft step. An entry is an InternalRaftRequest around the client's bytes (architecture.md, Write path), and many entries share one slab.
  *
  * Queued proposals go to Raft in batches while a leader is reachable and less than
  * CORE_PROPOSED_BYTES_MAX is outstanding. The limit provides backpressure: an accepted entry delays

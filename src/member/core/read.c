@@ -2,8 +2,7 @@
  *
  * Linearizable reads with ReadIndex (Raft thesis 6.4), and the stepwise execution of all reads.
  *
- * All reads that arrive between two Readys share one ReadIndex round (architecture.md, Life of a
- * range). A response confirms its own round and all earlier ones. An unconfirmed round is sent
+ * All reads that arrive between two Readys share one ReadIndex round (architecture.md, Read path). A response confirms its own round and all earlier ones. An unconfirmed round is sent
  * again with a new ID after CORE_READ_RETRY_TICKS.
  *
  * A round's context has two parts. Its ID comes from the request ID generator, so it differs from

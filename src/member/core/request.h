@@ -39,7 +39,7 @@ enum core_kind {
     CORE_CONF_CHANGE,     /* core_member_change; no timeout */
     CORE_TRANSFER_LEADER, /* core_transfer; no timeout */
     /* core_request: raises the compatibility version to one minor version above the cluster version
-     * (architecture.md, Levels) */
+     * (architecture.md, Compatibility version) */
     CORE_RAISE_COMPAT_VERSION,
     CORE_LEASE_RENEW, /* core_renewal; no timeout while it waits for a revocation */
     CORE_INTERNAL,    /* private: proposed by the member itself */

@@ -5,7 +5,7 @@
  * A member with a version that the cluster does not support crashes etcd members or is stopped by
  * them. The leader's decision on the cluster version is in core/version.c.
  *
- * Thread: any. See peer-protocol 6.2, 6.4, 6.5; architecture.md, Levels;
+ * Thread: any. See peer-protocol 6.2, 6.4, 6.5; architecture.md, Compatibility version;
  * test/unit/membership/version_test.c.
  */
 #ifndef MEMBER_VERSION_H

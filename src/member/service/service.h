@@ -6,7 +6,7 @@
  * A message is validated in place and becomes a core_request, and the core's reply becomes the
  * response. Requests come from a pool, so a Put allocates nothing in steady state. Small range
  * responses are written at once. Large ones are produced as HTTP/2 flow control allows
- * (architecture.md, Life of a range). Errors are sent to the client (api/errors.def).
+ * (architecture.md, Read path). Errors are sent to the client (api/errors.def).
  *
  * Call order: service_create, service_register, service_start, service_stop, service_drain,
  * service_destroy. The service must outlive the last call of the grpc_server.

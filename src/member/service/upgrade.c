@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * cairnpb.Upgrade, a Cairn extension that reports and raises this member's compatibility version
- * (architecture.md, Levels). `cairnctl upgrade finish` uses it.
+ * (architecture.md, Compatibility version). `cairnctl upgrade finish` uses it.
  *
  *     Status {}                  -> State
  *     Raise  {1: target, "3.7"}  -> State

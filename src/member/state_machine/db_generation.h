@@ -10,7 +10,7 @@
  *
  * Ownership: the caller that opened it. The state machine uses the newest generation.
  * Thread: open and load on any thread, one at a time; everything else on the main thread.
- * See architecture.md, Storage; storage-formats 4.4, 4.5.
+ * See docs/internals/storage.md; storage-formats 4.4, 4.5.
  */
 #ifndef STATE_MACHINE_DB_GENERATION_H
 #define STATE_MACHINE_DB_GENERATION_H

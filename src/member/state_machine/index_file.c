@@ -24,7 +24,7 @@
  * - N3: Old files are deleted before the next is started, unless a compaction is waiting for it.
  *   Files therefore do not accumulate.
  *
- * See docs/architecture.md, Storage; test/unit/state_machine; the simulator, with index files of a
+ * See docs/internals/storage.md; test/unit/state_machine; the simulator, with index files of a
  * few KB.
  */
 #include "base/bytes.h"

@@ -20,7 +20,7 @@
  * thread.
  * Errors: ERR_COLD means that a worker must read values first, ERR_AGAIN that the call must be
  * repeated, and ERR_RPC_* is for the client. Any other error must stop the member.
- * See architecture.md, Storage; apply/apply.h; state_machine/db_generation.h;
+ * See docs/internals/storage.md; apply/apply.h; state_machine/db_generation.h;
  * test/unit/state_machine.
  */
 #ifndef STATE_MACHINE_STATE_MACHINE_H

@@ -471,7 +471,7 @@ static void push_prefix(struct grpc_call *call, bool is_compressed, size_t len)
     push_copied(call, slice_make(head, sizeof(head)));
 }
 
-/* A gzip request gets gzip responses up to GRPC_GZIP_MAX (architecture.md, Life of a range). */
+/* A gzip request gets gzip responses up to GRPC_GZIP_MAX (architecture.md, Read path). */
 static void queue_message(struct grpc_call *call, struct slice msg)
 {
     struct buf compressed = BUF_INIT;

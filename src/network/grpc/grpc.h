@@ -27,7 +27,7 @@
  * Limits: grpc_server_options.recv_bytes_max per request message; GRPC_CALL_OUT_BYTES of queued
  * output per stream and LIMIT_RESPONSE_BUFFER_BYTES over all calls.
  * Thread: main.
- * See client-api 3.3, 4.3-4.5; architecture.md, Life of a range.
+ * See client-api 3.3, 4.3-4.5; architecture.md, Read path.
  */
 #ifndef GRPC_GRPC_H
 #define GRPC_GRPC_H

@@ -544,7 +544,7 @@ static uint32_t frame_header_error(const struct h2_session *s)
 /* ---- DATA ---- */
 
 /* Replenishes the connection window on arrival, so that one slow stream never blocks another
- * (architecture.md, When things go wrong, overload). */
+ * (architecture.md, Failure handling, overload). */
 static void conn_consume(struct h2_session *s, uint32_t n)
 {
     s->conn_consumed += n;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * `upgrade finish`: raises the cluster one minor version at a time, to the newest version that all
- * members support (architecture.md, Levels). Not available as etcdctl.
+ * members support (architecture.md, Compatibility version). Not available as etcdctl.
  *
  * Each step queries all members, raises those below the next version, and waits until the leader
  * has raised the cluster version. Nothing is raised while a member is unreachable or runs an older

@@ -415,7 +415,7 @@ static int run(struct program *p, int argc, char **argv)
     server_run_init(&p->run, p->env, &p->flags);
     /* Started as etcd, the member is a drop-in replacement: the cluster version rises
      * automatically, as with etcd, once the last member is upgraded. Started as cairn, it rises
-     * only on request (architecture.md, Levels). */
+     * only on request (architecture.md, Compatibility version). */
     p->run.is_etcd = p->is_etcd;
     p->run.on_serving = on_serving;
     return server_run(&p->run);

@@ -11,7 +11,7 @@
  * can still be disarmed. A PUT takes effect only after its response is sent, so that a client that
  * arms a panic still gets the response.
  *
- * Thread: main, before other threads start and after they have ended. See docs/failpoints.md;
+ * Thread: main, before other threads start and after they have ended. See docs/internals/failpoints.md;
  * github.com/etcd-io/gofail, runtime/http.go; test/e2e.
  */
 #ifndef SERVER_FAILPOINT_H

@@ -33,7 +33,7 @@
  * LIMIT_BATCH_INTERVAL_MS.
  * Errors: a failed commit is fatal. ERR_COLD means that a page is not cached; repeat the read on a
  * worker thread with backend_view_record_get.
- * See architecture.md, Storage; storage-formats 1, 2.
+ * See docs/internals/storage.md; storage-formats 1, 2.
  */
 #ifndef BACKEND_BACKEND_H
 #define BACKEND_BACKEND_H

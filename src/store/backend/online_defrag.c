@@ -27,7 +27,7 @@
  *
  * Thread: main, except for online_defrag_run, which runs on the backend thread while its batch owns
  * the relocation state.
- * See architecture.md, Storage; test/unit/backend/online_defrag_test.c.
+ * See docs/internals/storage.md; test/unit/backend/online_defrag_test.c.
  */
 #include "backend/internal.h"
 #include "base/bytes.h"

@@ -24,7 +24,7 @@
  * Ownership: the caller owns a struct mvcc_index_file from begin to end.
  * Thread: begin and pack on the main thread, write on the worker pool, never concurrently; load on
  * any thread.
- * See docs/architecture.md, Storage; state_machine/index_file.c; test/unit/mvcc/index_file_test.c.
+ * See docs/internals/storage.md; state_machine/index_file.c; test/unit/mvcc/index_file_test.c.
  */
 #ifndef MVCC_INDEX_FILE_H
 #define MVCC_INDEX_FILE_H

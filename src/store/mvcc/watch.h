@@ -25,7 +25,7 @@
  *
  * Ownership: the caller owns watchers and streams, and removes them before freeing them.
  * Thread: main, except watch_job_run. Limit: LIMIT_WATCHES.
- * See client-api 2.2; architecture.md, Life of a watch event; test/unit/mvcc/watch_test.c.
+ * See client-api 2.2; architecture.md, Watch events; test/unit/mvcc/watch_test.c.
  */
 #ifndef MVCC_WATCH_H
 #define MVCC_WATCH_H

@@ -8,7 +8,7 @@
  * one struct compat_rules. Other code tests its fields and never compares version numbers.
  *
  * Thread: any. The rules are constants.
- * See architecture.md, Levels; storage-formats 2.6, 2.7, 3.4; peer-protocol 0, 3.2, 6.5;
+ * See architecture.md, Compatibility version; storage-formats 2.6, 2.7, 3.4; peer-protocol 0, 3.2, 6.5;
  * test/unit/schema/compat_version_test.c.
  */
 #ifndef SCHEMA_COMPAT_VERSION_H
