@@ -37,6 +37,15 @@ def in_source(pattern, *files):
     return {match for file in files for match in re.findall(pattern, docs_reference.source(f'src/{file}'))}
 
 
+def string_literals():
+    """Returns the string literals of the programs. Adjacent literals are joined, and comments are skipped."""
+    literal = r'"((?:\\.|[^"\\\n])*)"'
+    token = re.compile(rf"/\*.*?\*/|//[^\n]*|'(?:\\.|[^'\\])+'|((?:{literal}(?:\s|\\\n|PRI\w+)*)+)", re.S)
+    files = [path for top in ('src', 'api') for path in (ROOT / top).rglob('*') if path.suffix in ('.c', '.h', '.def')]
+    return [''.join(re.findall(literal, match[1]))
+            for path in files for match in token.finditer(path.read_text()) if match[1]]
+
+
 def build_site(t, *args):
     """Returns the site's directory, and the log and exit status of the build. The first call installs MkDocs."""
     site = t.dir / 'site'
@@ -87,6 +96,22 @@ def test_index_links_to_every_page(_):
     linked = set(re.findall(r'\]\(([^)#]+)', (docs / 'index.md').read_text()))
     pages = {str(path.relative_to(docs)) for path in docs.rglob('*.md') if path.parent.name != 'etcd'}
     assert pages - linked == {'index.md'}, f'docs/index.md lacks {sorted(pages - linked - {"index.md"})}'
+
+
+def test_documented_messages_exist(_):
+    """Each heading of the message page is part of one string literal. In a heading, "..." matches any text."""
+    page = (ROOT / 'docs/troubleshooting/messages.md').read_text()
+    messages = re.findall(r'^### `(.+)`$', page, re.M)
+    assert messages and len(messages) == page.count('\n### '), 'each entry needs its message in backticks as its heading'
+    texts = '\n'.join(string_literals())
+    stale = [m for m in messages if not re.search('.+'.join(map(re.escape, m.split('...'))), texts)]
+    assert not stale, f'docs/troubleshooting/messages.md has messages that no program prints: {stale}'
+
+
+def test_pages_named_in_messages_exist(_):
+    pages = set(re.findall(r'\bdocs/[\w/-]+\.md', '\n'.join(string_literals())))
+    missing = [page for page in pages if not (ROOT / page).exists()]
+    assert pages and not missing, f'a message names a page that does not exist: {missing}'
 
 
 def test_reference_is_current(t):
