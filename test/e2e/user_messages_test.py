@@ -120,6 +120,24 @@ def test_joining_an_unsupported_cluster(t):
     assert end['error'] == 'incompatible with current running cluster' and 'upgrade Cairn' in end['next'], end
 
 
+def test_more_learners_than_allowed(t):
+    end = startup_error(t.server(args=['--max-learners=-1']))  # a negative limit needs no second member
+    assert 'too many learner members' in end['error'] and 'set --max-learners' in end['next'], end
+
+
+def test_corrupt_wal(t):
+    s = t.server(name='m1').start()
+    s.ctl('put', 'k', 'first value')
+    s.ctl('put', 'k', 'second value')
+    s.stop()
+    wal, = (s.data_dir / 'member/wal').glob('*.wal')
+    with wal.open('r+b') as f:
+        f.seek(f.read(1 << 16).index(b'first value'))
+        f.write(b'F')
+    end = startup_error(s)
+    assert 'walpb: crc mismatch' in end['error'] and '`cairnctl member replace`' in end['next'], end
+
+
 def test_waits_for_quorum(t):
     """The member repeatedly reports which peers are missing and why, to the log and to systemd. Then it reports the
     leader.

@@ -50,11 +50,12 @@ static const char *rejection_of(const struct peer_access *a, const struct net_ht
         return NULL;
     }
     if (!net_http_is_verified(req)) {
-        return "only for members: over TLS, with a certificate";
+        return "this endpoint is only for members and requires peer TLS with a client certificate";
     }
     if (net_http_peer_may_be_client(req) && !has_member_host(a, req)) {
-        return "only for members: clients share the peer CA, and the certificate is not valid for "
-               "any member's peer host. Use a separate peer CA, or set --peer-cert-allowed-cn";
+        return "this endpoint is only for members: clients share the peer CA, and the certificate "
+               "is not valid for any member's peer host. Use a separate peer CA, or set "
+               "--peer-cert-allowed-cn";
     }
     return NULL;
 }

@@ -18,7 +18,7 @@ struct tar_header {
     char name[100], mode[8], uid[8], gid[8], size[12], time[12], checksum[8], type, link[100];
     char magic[6], version[2], user[32], group[32], major[8], minor[8], prefix[155], rest[12];
 };
-_Static_assert(sizeof(struct tar_header) == BLOCK, "a head of ustar is one block");
+_Static_assert(sizeof(struct tar_header) == BLOCK, "a ustar header is one block");
 
 static void pad(struct buf *tar)
 {

@@ -8,7 +8,7 @@
 typedef Etcdserverpb__AuthUserAddResponse header_only;
 _Static_assert(sizeof(header_only) == sizeof(Etcdserverpb__AuthRoleAddResponse) &&
                    sizeof(header_only) == sizeof(Etcdserverpb__AuthEnableResponse),
-               "answers of one header have one layout");
+               "header-only responses have the same layout");
 
 /* Returns the address of request field `number`, or NULL if it is not a singular string. */
 static char **text_field(const struct ctl_exchange *x, size_t number)

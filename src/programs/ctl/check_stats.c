@@ -133,7 +133,7 @@ double ctl_check_resident_bytes(struct ctl *c)
     const struct net_tls_factory *tls =
         e.tls == CLIENT_TLS_REQUIRED ? &c->tls.profile.factory : NULL;
     if (!fetch(c, e.addr, tls, &p)) {
-        buf_printf(&c->out, "fetch error: Get \"http://%s/metrics\": %s\n", e.addr, "no answer");
+        buf_printf(&c->out, "fetch error: Get \"http://%s/metrics\": %s\n", e.addr, "no response");
     } else {
         const char *at = strstr(buf_cstr(&p.body), name);
         if (at == NULL) {

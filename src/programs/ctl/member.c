@@ -140,7 +140,7 @@ const struct ctl_call ctl_member_add = {
 typedef Etcdserverpb__MemberRemoveRequest by_id;
 _Static_assert(offsetof(by_id, id) == offsetof(Etcdserverpb__MemberUpdateRequest, id) &&
                    offsetof(by_id, id) == offsetof(Etcdserverpb__MemberPromoteRequest, id),
-               "the three requests begin alike");
+               "the ID has the same offset in all three requests");
 
 #define CHANGE(name, type)                                                                         \
     CTL_METHOD("Cluster", name, type), .arg_count = 1, .arg_error = "member ID is not provided",   \

@@ -200,6 +200,13 @@ static void unusable_database(const struct startup_error *f, struct buf *problem
                f->data_dir, has_wal_dir ? " --wal-dir " : "", f->wal_dir);
 }
 
+static void unreadable_wal(const struct startup_error *f, struct buf *problem, struct buf *next)
+{
+    buf_printf(problem, "the WAL of member %s is corrupt or unreadable", f->name);
+    buf_append_cstr(next, "check the disk (`dmesg`) and --wal-dir. If the WAL is corrupt, keep the "
+                          "files, and " DB_GENERATION_RECOVERY_HINT);
+}
+
 /* The first matching pattern that has an explanation wins. */
 static const struct {
     const char *pattern;
@@ -220,6 +227,7 @@ static const struct {
     {"error validating peerURLs", not_added},
     {"incompatible with current running cluster", incompatible_cluster},
     {"too many learner members", too_many_learners},
+    {"cannot read the WAL: ", unreadable_wal},
 };
 
 void startup_error_explain(const struct startup_error *f, struct buf *problem, struct buf *next)
