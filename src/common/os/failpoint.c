@@ -40,7 +40,7 @@ static int find(struct slice name, enum failpoint *out)
 static bool mod_allows(struct os_failpoints *f, struct failpoint_mod *m)
 {
     if (!m->is_count) {
-        uint64_t chance = (uint64_t)(m->percent * PARTS_PER_PERCENT);
+        uint64_t chance = (uint64_t)(m->percent * (double)PARTS_PER_PERCENT);
         return prng_below(&f->prng, 100 * (uint64_t)PARTS_PER_PERCENT) < chance;
     }
     if (m->remaining == 0) {

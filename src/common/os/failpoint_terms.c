@@ -44,7 +44,7 @@ static bool mod_parse(struct slice *s, struct failpoint_mod *out)
     *s = slice_skip(*s, n.len);
     if (consume(s, "*")) {
         *out = (struct failpoint_mod){.is_count = true, .remaining = (uint64_t)value};
-        return memchr(text, '.', n.len) == NULL && value <= COUNT_MAX;
+        return memchr(text, '.', n.len) == NULL && value <= (double)COUNT_MAX;
     }
     *out = (struct failpoint_mod){.percent = value};
     return consume(s, "%");
