@@ -4,24 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "test/lib/raft_envelope.h"
-#include "test/lib/raft_text.h"
-
-enum { NODES_MAX = 16 };
-
-struct node {
-    struct raft *raft;
-    struct raft_config config;
-    struct raft_store store;
-    bool is_async;
-    struct raft_snapshot latest; /* applied state; sent to followers as snapshot */
-    struct envelope_queue append_work;
-    struct envelope_queue apply_work;
-    struct raft_hard_state prev_hard;
-    struct raft_log_read reads[NODES_MAX];
-    size_t read_count;
-    struct interaction *env;
-};
+#include "test/lib/raft_node.h"
 
 struct interaction {
     struct node *nodes[NODES_MAX];
@@ -29,6 +12,7 @@ struct interaction {
     struct envelope_queue network;
     struct buf *out; /* output of the current command */
     enum raft_text_level level;
+    bool is_brief; /* `run` is executing */
 };
 
 /* The highest log level suppresses all output except errors. */
@@ -54,7 +38,8 @@ static void on_trace(void *arg, const struct raft *r, const struct raft_trace_li
     struct buf text = BUF_INIT;
     enum raft_text_level level = (enum raft_text_level)raft_text_trace(&text, r, line);
     if (n->env->level <= level) {
-        emit(n->env, "%s %s\n", text_level_name(level), buf_cstr(&text));
+        emit(n->env, "%s%s %s\n", n->env->is_brief ? "  " : "", text_level_name(level),
+             buf_cstr(&text));
     }
     buf_deinit(&text);
 }
@@ -84,6 +69,17 @@ static void emit_indented(struct interaction *env, node_fn fn, struct node *n)
         }
     }
     buf_deinit(&inner);
+}
+
+/* Runs `fn` under a heading, which brief output omits. */
+static void emit_section(struct interaction *env, const char *title, node_fn fn, struct node *n)
+{
+    if (env->is_brief) {
+        fn(env, n);
+        return;
+    }
+    emit(env, "> %" PRIu64 " %s\n", n->config.id, title);
+    emit_indented(env, fn, n);
 }
 
 /* ---- members ---- */
@@ -121,9 +117,11 @@ struct node_options {
     struct raft_snapshot start;
     bool is_async;
     bool has_durable_terms;
+    raft_term term; /* of the initial hard state; 0 = none */
 };
 
-static void parse_option(struct node_options *o, const struct script_arg *a)
+static void parse_option(struct node_options *o, const struct script_cmd *cmd,
+                         const struct script_arg *a)
 {
     struct raft_config *c = &o->config;
     const char *v = a->value_count > 0 ? a->values[0] : "";
@@ -153,6 +151,12 @@ static void parse_option(struct node_options *o, const struct script_arg *a)
         c->step_down_on_removal = is_true(v);
     } else if (strcmp(a->key, "log-bytes") == 0) {
         c->log_bytes_max = strtoull(v, NULL, 10);
+    } else if (strcmp(a->key, "msg-bytes") == 0) {
+        c->msg_bytes_max = strtoull(v, NULL, 10);
+    } else if (strcmp(a->key, "uncommitted-bytes") == 0) {
+        c->uncommitted_bytes_max = strtoull(v, NULL, 10);
+    } else if (strcmp(a->key, "content") != 0) { /* etcd's snapshot payload, which is not printed */
+        script_fail(cmd, "unknown option %s", a->key);
     }
 }
 
@@ -186,10 +190,13 @@ static void add_node(struct interaction *env, const struct node_options *o)
     n->is_async = o->is_async;
     n->latest = o->start;
     raft_store_init(&n->store, &o->start);
+    if (o->term != 0) {
+        n->store.hard = (struct raft_hard_state){.term = o->term, .commit = o->start.meta.index};
+    }
     boot_node(n);
 }
 
-static void cmd_add_nodes(struct interaction *env, const struct script_cmd *cmd)
+static void cmd_add_nodes(struct interaction *env, const struct script_cmd *cmd, bool is_cluster)
 {
     struct node_options o = {.config = {.election_ticks = 3,
                                         .heartbeat_ticks = 1,
@@ -197,8 +204,16 @@ static void cmd_add_nodes(struct interaction *env, const struct script_cmd *cmd)
                                         .msg_bytes_max = UINT64_MAX,
                                         .inflight_max = INT32_MAX}};
     long count = strtol(cmd->args[0].key, NULL, 10);
+    if (is_cluster) {
+        o.start.meta.index = 10;
+        o.term = 1;
+        o.has_durable_terms = true;
+        for (long id = 1; id <= count && !script_has(cmd, "voters"); id++) {
+            raft_ids_add(&o.start.meta.conf.voters, (uint64_t)id);
+        }
+    }
     for (int i = 1; i < cmd->arg_count; i++) {
-        parse_option(&o, &cmd->args[i]);
+        parse_option(&o, cmd, &cmd->args[i]);
     }
     o.start.meta.term = o.start.meta.index != 0 ? 1 : 0;
     for (long i = 0; i < count; i++) {
@@ -244,174 +259,17 @@ static void write_storage(struct node *n, const struct raft_hard_state *hard,
     raft_store_append(&n->store, entries, count);
 }
 
-/* A copy of a Ready, because the next Raft step invalidates the original. */
-struct ready {
-    bool soft_changed;
-    enum raft_role role;
-    uint64_t leader;
-    bool must_sync;
-    bool hard_changed;
-    struct raft_hard_state hard;
-    struct store_entries entries;
-    bool has_snapshot;
-    struct raft_snapshot snapshot;
-    struct store_entries committed;
-    struct envelope_queue messages;
-    struct envelope_queue self; /* self-addressed; delivered after the write */
-    bool needs_ack;
-    struct raft_append_ack ack;
-    struct raft_read_state *reads;
-    size_t read_count;
-};
-
-static struct envelope *append_message(const struct node *n, const struct raft_ready *u)
-{
-    struct raft_message m = {.type = (enum raft_message_type)TEXT_MSG_STORAGE_APPEND,
-                             .to = TEXT_APPEND_THREAD,
-                             .from = n->config.id,
-                             .entries = u->entries,
-                             .entry_count = u->entry_count,
-                             .snapshot = u->snapshot};
-    if (u->hard_changed) {
-        m.term = u->hard.term;
-        m.commit = u->hard.commit;
-    }
-    struct envelope *p = envelope_create(&m);
-    p->t.vote = u->hard_changed ? u->hard.vote : 0;
-    for (size_t i = 0; i < u->messages_synced_count; i++) {
-        envelope_add_response(p, &u->messages_synced[i], NULL);
-    }
-    if (u->needs_ack) {
-        m = (struct raft_message){.type = (enum raft_message_type)TEXT_MSG_STORAGE_APPEND_RESP,
-                                  .to = n->config.id,
-                                  .from = TEXT_APPEND_THREAD,
-                                  .term = u->ack.term,
-                                  .log_term = u->ack.last.term,
-                                  .index = u->ack.last.index,
-                                  .snapshot = u->snapshot};
-        envelope_add_response(p, &m, &u->ack);
-    }
-    return p;
-}
-
-static struct envelope *apply_message(const struct node *n, const struct raft_ready *u)
-{
-    struct raft_message m = {.type = (enum raft_message_type)TEXT_MSG_STORAGE_APPLY,
-                             .to = TEXT_APPLY_THREAD,
-                             .from = n->config.id,
-                             .entries = u->committed,
-                             .entry_count = u->committed_count};
-    struct envelope *p = envelope_create(&m);
-    m.type = (enum raft_message_type)TEXT_MSG_STORAGE_APPLY_RESP;
-    m.to = n->config.id;
-    m.from = TEXT_APPLY_THREAD;
-    envelope_add_response(p, &m, NULL);
-    return p;
-}
-
-static void take_messages(const struct node *n, const struct raft_ready *u, struct ready *rd)
-{
-    for (size_t i = 0; i < u->message_count; i++) {
-        envelope_queue_push(&rd->messages, envelope_create(&u->messages[i]));
-    }
-    if (n->is_async) {
-        if (u->has_append) {
-            envelope_queue_push(&rd->messages, append_message(n, u));
-        }
-        if (u->committed_count > 0) {
-            envelope_queue_push(&rd->messages, apply_message(n, u));
-        }
-        return;
-    }
-    for (size_t i = 0; i < u->messages_synced_count; i++) {
-        const struct raft_message *m = &u->messages_synced[i];
-        envelope_queue_push(m->to == n->config.id ? &rd->self : &rd->messages, envelope_create(m));
-    }
-}
-
-static void take_ready(struct node *n, struct ready *rd)
-{
-    struct raft_ready u;
-    raft_ready(n->raft, &u);
-    rd->soft_changed = u.soft_changed;
-    rd->role = u.role;
-    rd->leader = u.leader;
-    /* etcd's MustSync flag ignores snapshots. */
-    rd->must_sync =
-        u.entry_count > 0 || u.hard.term != n->prev_hard.term || u.hard.vote != n->prev_hard.vote;
-    ensure(u.must_sync == (rd->must_sync || u.snapshot != NULL));
-    n->prev_hard = u.hard;
-    rd->hard_changed = u.hard_changed;
-    rd->hard = u.hard;
-    rd->needs_ack = u.needs_ack;
-    rd->ack = u.ack;
-    rd->has_snapshot = u.snapshot != NULL;
-    if (rd->has_snapshot) {
-        rd->snapshot = *u.snapshot;
-    }
-    store_entries_append(&rd->entries, u.entries, u.entry_count);
-    store_entries_append(&rd->committed, u.committed, u.committed_count);
-    rd->read_count = u.read_count;
-    rd->reads = mem_alloc_array(u.read_count + 1, sizeof(*rd->reads));
-    for (size_t i = 0; i < u.read_count; i++) {
-        rd->reads[i] = u.reads[i];
-    }
-    for (size_t i = 0; i < u.log_read_count; i++) {
-        ensure(n->read_count < NODES_MAX);
-        n->reads[n->read_count++] = u.log_reads[i];
-    }
-    take_messages(n, &u, rd);
-}
-
-static void text_reads(struct buf *out, const struct ready *rd)
-{
-    buf_append_cstr(out, "ReadStates:\n");
-    for (size_t i = 0; i < rd->read_count; i++) {
-        buf_printf(out, "index=%" PRIu64 " ctx=%.*s\n", rd->reads[i].index,
-                   rd->reads[i].context.len, (const char *)rd->reads[i].context.bytes);
-    }
-}
-
-static void text_ready(struct buf *out, const struct ready *rd)
-{
-    if (rd->soft_changed) {
-        buf_printf(out, "Lead:%" PRIu64 " State:%s\n", rd->leader, raft_text_role(rd->role));
-    }
-    if (rd->hard_changed) {
-        buf_append_cstr(out, "HardState ");
-        text_hard_state(out, &rd->hard);
-        buf_append_byte(out, '\n');
-    }
-    if (rd->read_count > 0) {
-        text_reads(out, rd);
-    }
-    if (rd->entries.len > 0) {
-        buf_append_cstr(out, "Entries:\n");
-        text_entries(out, rd->entries.data, rd->entries.len);
-    }
-    if (rd->has_snapshot) {
-        buf_append_cstr(out, "Snapshot ");
-        text_snapshot(out, &rd->snapshot);
-        buf_append_byte(out, '\n');
-    }
-    if (rd->committed.len > 0) {
-        buf_append_cstr(out, "CommittedEntries:\n");
-        text_entries(out, rd->committed.data, rd->committed.len);
-    }
-    if (rd->messages.len > 0) {
-        buf_append_cstr(out, "Messages:\n");
-        for (size_t i = 0; i < rd->messages.len; i++) {
-            text_message(out, "", &rd->messages.items[i]->t);
-            buf_append_byte(out, '\n');
-        }
-    }
-}
-
-static void emit_ready(struct interaction *env, const struct ready *rd)
+static void emit_ready(struct interaction *env, const struct node *n, const struct ready *rd)
 {
     struct buf text = BUF_INIT;
-    text_ready(&text, rd);
-    if (text.len == 0) {
+    if (env->is_brief) {
+        text_ready_brief(&text, n->config.id, rd);
+    } else {
+        text_ready(&text, rd);
+    }
+    if (env->is_brief) {
+        emit(env, "%s", buf_cstr(&text));
+    } else if (text.len == 0) {
         emit(env, "<empty Ready>");
     } else {
         emit(env, "Ready MustSync=%s:\n%s", rd->must_sync ? "true" : "false", buf_cstr(&text));
@@ -439,9 +297,9 @@ static void advance(struct node *n, struct ready *rd)
 static void process_ready(struct interaction *env, struct node *n)
 {
     struct ready *rd = mem_zalloc(sizeof(*rd));
-    take_ready(n, rd);
+    node_take_ready(n, rd);
     raft_check(n->raft);
-    emit_ready(env, rd);
+    emit_ready(env, n, rd);
     if (!n->is_async) {
         write_storage(n, rd->hard_changed ? &rd->hard : NULL,
                       rd->has_snapshot ? &rd->snapshot : NULL, rd->entries.data, rd->entries.len);
@@ -536,6 +394,11 @@ static bool is_local(const struct raft_message *m)
     return m->from == m->to || m->from == TEXT_APPEND_THREAD || m->from == TEXT_APPLY_THREAD;
 }
 
+static bool is_partitioned(const struct interaction *env, const struct raft_message *m)
+{
+    return !is_local(m) && env->nodes[m->from - 1]->partition != env->nodes[m->to - 1]->partition;
+}
+
 static void deliver_one(struct interaction *env, const struct envelope *p)
 {
     struct node *n = env->nodes[p->t.m.to - 1];
@@ -565,11 +428,12 @@ static size_t deliver(struct interaction *env, uint64_t to, int type, bool drop)
     }
     for (; due->len > 0; n++) {
         struct envelope *p = envelope_queue_take(due, 0);
-        if (drop) {
+        bool is_lost = drop || is_partitioned(env, &p->t.m);
+        if (is_lost) {
             emit(env, "dropped: ");
         }
         emit_message(env, p);
-        if (!drop) {
+        if (!is_lost) {
             deliver_one(env, p);
         }
         envelope_destroy(p);
@@ -645,8 +509,7 @@ static void for_nodes(struct interaction *env, const struct script_cmd *cmd, con
     size_t n = named_nodes(env, cmd, nodes);
     for (size_t i = 0; i < n; i++) {
         if (n > 1) {
-            emit(env, "> %" PRIu64 " %s\n", nodes[i]->config.id, title);
-            emit_indented(env, fn, nodes[i]);
+            emit_section(env, title, fn, nodes[i]);
         } else {
             fn(env, nodes[i]);
         }
@@ -658,15 +521,13 @@ static bool stabilize_ready(struct interaction *env, struct node **nodes, size_t
     bool worked = false;
     for (size_t i = 0; i < n; i++) {
         if (raft_has_ready(nodes[i]->raft)) {
-            emit(env, "> %" PRIu64 " handling Ready\n", nodes[i]->config.id);
-            emit_indented(env, process_ready, nodes[i]);
+            emit_section(env, "handling Ready", process_ready, nodes[i]);
             worked = true;
         }
     }
     for (size_t i = 0; i < n; i++) {
         if (has_message_for(env, nodes[i]->config.id)) {
-            emit(env, "> %" PRIu64 " receiving messages\n", nodes[i]->config.id);
-            emit_indented(env, deliver_all, nodes[i]);
+            emit_section(env, "receiving messages", deliver_all, nodes[i]);
             worked = true;
         }
     }
@@ -695,8 +556,7 @@ static bool stabilize_reads(struct interaction *env, struct node **nodes, size_t
     bool worked = false;
     for (size_t i = 0; i < n; i++) {
         if (nodes[i]->read_count > 0) {
-            emit(env, "> %" PRIu64 " reading the log\n", nodes[i]->config.id);
-            emit_indented(env, process_log_reads, nodes[i]);
+            emit_section(env, "reading the log", process_log_reads, nodes[i]);
             worked = true;
         }
     }
@@ -730,6 +590,55 @@ static void cmd_stabilize(struct interaction *env, const struct script_cmd *cmd)
         worked = stabilize_reads(env, nodes, n) || worked;
     }
     env->level = before;
+}
+
+static void cmd_run(struct interaction *env, const struct script_cmd *cmd)
+{
+    env->is_brief = true;
+    cmd_stabilize(env, cmd);
+    env->is_brief = false;
+}
+
+static void cmd_cluster(struct interaction *env, const struct script_cmd *cmd, bool elects)
+{
+    ensure(env->node_count == 0);
+    env->level = TEXT_NONE;
+    cmd_add_nodes(env, cmd, true);
+    if (elects) {
+        step(env->nodes[0], &(struct raft_event){.type = RAFT_EV_CAMPAIGN});
+        cmd_stabilize(env, &(struct script_cmd){0});
+    }
+    env->level = TEXT_INFO;
+}
+
+/* Separates the named nodes from all others. Without names, all nodes are connected again. */
+static void cmd_partition(struct interaction *env, const struct script_cmd *cmd)
+{
+    struct node *nodes[NODES_MAX];
+    size_t count = named_nodes(env, cmd, nodes);
+    for (size_t i = 0; i < env->node_count; i++) {
+        env->nodes[i]->partition = 0;
+    }
+    for (size_t i = 0; i < count; i++) {
+        nodes[i]->partition = 1;
+    }
+}
+
+static void cmd_summary(struct interaction *env)
+{
+    for (size_t i = 0; i < env->node_count; i++) {
+        const struct node *n = env->nodes[i];
+        struct raft_status st;
+        raft_status(n->raft, &st);
+        emit(env, "%" PRIu64 ": %-17s term=%" PRIu64 " vote=%" PRIu64 " commit=%" PRIu64, st.id,
+             raft_text_role(st.role), st.hard.term, st.hard.vote, st.hard.commit);
+        emit(env, " log=(%" PRIu64 "/%" PRIu64 ")", n->store.base.term, n->store.base.index);
+        for (size_t k = 0; k < n->store.entries.len; k++) {
+            const struct raft_entry *e = &n->store.entries.data[k];
+            emit(env, " %" PRIu64 "/%" PRIu64, e->term, e->index);
+        }
+        emit(env, "\n");
+    }
 }
 
 static void cmd_raft_log(struct interaction *env, struct node *n)
@@ -888,6 +797,13 @@ static bool handle_event(struct interaction *env, const struct script_cmd *cmd)
     } else if (is(cmd, "report-unreachable")) {
         step(n, &(struct raft_event){.type = RAFT_EV_UNREACHABLE,
                                      .member = node_at(env, cmd->args[1].key)->config.id});
+    } else if (is(cmd, "report-peer-down")) {
+        step(n, &(struct raft_event){.type = RAFT_EV_PEER_DOWN,
+                                     .member = node_at(env, cmd->args[1].key)->config.id});
+    } else if (is(cmd, "report-snapshot")) {
+        step(n, &(struct raft_event){.type = RAFT_EV_SNAPSHOT_STATUS,
+                                     .member = node_at(env, cmd->args[1].key)->config.id,
+                                     .failed = script_has(cmd, "failed")});
     } else if (is(cmd, "transfer-leadership")) {
         step(node_at(env, script_value(cmd, "from")),
              &(struct raft_event){.type = RAFT_EV_TRANSFER_LEADER,
@@ -920,6 +836,8 @@ static bool handle_work(struct interaction *env, const struct script_cmd *cmd)
         cmd_deliver(env, cmd);
     } else if (is(cmd, "stabilize")) {
         cmd_stabilize(env, cmd);
+    } else if (is(cmd, "run")) {
+        cmd_run(env, cmd);
     } else {
         return false;
     }
@@ -929,7 +847,14 @@ static bool handle_work(struct interaction *env, const struct script_cmd *cmd)
 static bool handle_setup(struct interaction *env, const struct script_cmd *cmd)
 {
     if (is(cmd, "add-nodes")) {
-        cmd_add_nodes(env, cmd);
+        cmd_add_nodes(env, cmd, false);
+    } else if (is(cmd, "cluster") || is(cmd, "cluster-with-leader")) {
+        cmd_cluster(env, cmd, is(cmd, "cluster-with-leader"));
+        cmd_summary(env);
+    } else if (is(cmd, "partition") || is(cmd, "heal")) {
+        cmd_partition(env, cmd);
+    } else if (is(cmd, "summary")) {
+        cmd_summary(env);
     } else if (is(cmd, "log-level")) {
         set_level(env, cmd->args[0].key);
     } else if (is(cmd, "compact")) {
@@ -955,10 +880,7 @@ void interaction_handle(void *arg, const struct script_cmd *cmd, struct buf *out
     struct interaction *env = arg;
     env->out = out;
     if (!handle_setup(env, cmd) && !handle_work(env, cmd) && !handle_event(env, cmd)) {
-        buf_append_cstr(out, "unknown command");
-    }
-    if (out->len == 0) {
-        buf_append_cstr(out, "ok");
+        script_fail(cmd, "unknown command");
     }
 }
 

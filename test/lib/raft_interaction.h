@@ -3,12 +3,7 @@
  * Interpreter for Raft interaction scripts. It runs members with in-memory storage and a network
  * that delivers messages only on command, and prints every event as text.
  *
- * The commands are those of etcd's rafttest (the scripts in interaction/), plus these:
- *   add-nodes ... log-bytes=N   limit the in-memory size of the Raft log
- *   process-log-reads <id>      serve requests to read entries back from the WAL
- *   read-index <id> <context>   start a linearizable read; its state appears in Ready
- *   tick <id> <n>               advance the logical clock by n ticks
- *   crash <id>                  restart from the durable state
+ * The commands are those of etcd's rafttest, plus Cairn's own. test/data/README.md lists them.
  *
  * Both of etcd's Ready modes are derived from Cairn's single one. With async-storage-writes=true it
  * is used as is. Otherwise writes are performed and acknowledged immediately. durable-terms=true
@@ -17,7 +12,7 @@
 #ifndef TEST_LIB_RAFT_INTERACTION_H
 #define TEST_LIB_RAFT_INTERACTION_H
 
-#include "test/lib/raft_script.h"
+#include "test/lib/script.h"
 
 struct interaction;
 

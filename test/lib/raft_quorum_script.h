@@ -6,7 +6,7 @@
 #define TEST_LIB_RAFT_QUORUM_SCRIPT_H
 
 #include "raft/confchange.h"
-#include "test/lib/raft_script.h"
+#include "test/lib/script.h"
 
 /* Executes a "committed" or "vote" command. `arg` is unused. */
 void quorum_script_handle(void *arg, const struct script_cmd *cmd, struct buf *out);

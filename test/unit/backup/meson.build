@@ -26,3 +26,6 @@ test('backup_model', executable('backup_model_test', 'model_test.c', 'model_worl
 test('backup_seal', executable('backup_seal_test', 'seal_test.c', '../../lib/certs.c', '../../lib/memfs.c',
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [backup_dep, crypto_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit', timeout: 120)
+test('backup_golden', executable('backup_golden_test', 'golden_test.c', '../../lib/script.c',
+  c_args: '-DSOURCE_ROOT="' + meson.project_source_root() + '"',
+  include_directories: inc, dependencies: [backup_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit')

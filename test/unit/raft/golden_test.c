@@ -10,12 +10,11 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <stdio.h>
+#include <unistd.h>
 #include <cmocka.h>
 
 #include "test/lib/raft_interaction.h"
 #include "test/lib/raft_quorum_script.h"
-
-typedef int (*run_fn)(const char *path, bool may_rewrite);
 
 static int run_interaction(const char *path, bool may_rewrite)
 {
@@ -36,36 +35,16 @@ static int run_confchange(const char *path, bool may_rewrite)
     return script_run(path, may_rewrite, confchange_script_handle, &s);
 }
 
-/* Runs every script in a directory, of which there must be at least `expected`. Skips the test if
- * there are none. */
-static void run_directory(const char *directory, int expected, run_fn run, bool may_rewrite)
-{
-    char **names;
-    int n = script_files(directory, &names);
-    int failed = 0;
-    if (n <= 0) {
-        skip();
-        return;
-    }
-    for (int i = 0; i < n; i++) {
-        int rv = run(names[i], may_rewrite);
-        if (rv != 0) {
-            fprintf(stderr, "FAILED %s (%d)\n", names[i], rv);
-            failed++;
-        }
-    }
-    script_files_free(names, n);
-    assert_int_equal(failed, 0);
-    assert_true(n >= expected);
-}
-
-static void run_shared(const char *name, int expected, run_fn run)
+static void run_shared(const char *name, int expected, script_runner run)
 {
     const char *shared = getenv("CAIRN_SHARED");
     char path[PATH_MAX]; /* on the stack, because skip() does not return */
     snprintf(path, sizeof(path), "%s/golden/raft/%s",
              shared != NULL ? shared : SOURCE_ROOT "/../shared", name);
-    run_directory(path, expected, run, false);
+    if (access(path, F_OK) != 0) {
+        skip();
+    }
+    assert_true(script_run_directory(path, expected, false, run));
 }
 
 static void test_etcd_quorum_scripts(void **state)
@@ -89,7 +68,7 @@ static void test_etcd_interaction_scripts(void **state)
 static void test_own_scripts(void **state)
 {
     (void)state;
-    run_directory(SOURCE_ROOT "/test/data/raft", 1, run_interaction, true);
+    assert_true(script_run_directory(SOURCE_ROOT "/test/data/raft", 25, true, run_interaction));
 }
 
 int main(void)

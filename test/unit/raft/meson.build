@@ -1,6 +1,6 @@
-raft_script_sources = files('../../lib/raft_script.c', '../../lib/raft_text.c',
+raft_script_sources = files('../../lib/script.c', '../../lib/raft_text.c',
   '../../lib/raft_store.c', '../../lib/raft_envelope.c', '../../lib/raft_interaction.c',
-  '../../lib/raft_quorum_script.c')
+  '../../lib/raft_node.c', '../../lib/raft_quorum_script.c')
 
 test('raft_golden', executable('raft_golden_test', 'golden_test.c', raft_script_sources,
     c_args: '-DSOURCE_ROOT="' + meson.project_source_root() + '"',

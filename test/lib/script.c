@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "test/lib/raft_script.h"
+#include "test/lib/script.h"
 
 #include <dirent.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -9,6 +10,7 @@ struct reader {
     char *text;
     char *next;
     int line;
+    bool is_rewriting;
 };
 
 static char *read_line(struct reader *r)
@@ -97,17 +99,19 @@ static void parse_args(struct script_cmd *cmd, char *s)
     }
 }
 
-static void read_until(struct reader *r, struct buf *raw, struct buf *out, const char *end)
+/* Returns false if the file ends before the line `end`. */
+static bool read_until(struct reader *r, struct buf *raw, struct buf *out, const char *end)
 {
     for (char *l = read_line(r); l != NULL; l = read_line(r)) {
         if (raw != NULL) {
             buf_printf(raw, "%s\n", l);
         }
         if (strcmp(l, end) == 0) {
-            return;
+            return true;
         }
         buf_printf(out, "%s\n", l);
     }
+    return false;
 }
 
 static bool same(const struct buf *a, const struct buf *b)
@@ -119,25 +123,30 @@ static bool same(const struct buf *a, const struct buf *b)
 static int run_command(struct reader *r, const char *path, char *line, struct buf *rewritten,
                        script_handler handler, void *arg)
 {
-    struct script_cmd cmd = {0};
+    struct script_cmd cmd = {.path = path, .line = r->line};
     struct buf input = BUF_INIT;
     struct buf expected = BUF_INIT;
     struct buf actual = BUF_INIT;
-    int at = r->line;
     parse_args(&cmd, line);
-    read_until(r, rewritten, &input, "----");
+    if (!read_until(r, rewritten, &input, "----") || strstr(buf_cstr(&input), "\n\n") != NULL ||
+        buf_cstr(&input)[0] == '\n') {
+        script_fail(&cmd, "the line ---- is missing");
+    }
     input.len -= input.len > 0 ? 1 : 0;
     cmd.input = buf_cstr(&input);
     read_until(r, NULL, &expected, "");
     handler(arg, &cmd, &actual);
-    if (actual.len > 0 && actual.data[actual.len - 1] != '\n') {
+    if (actual.len == 0) {
+        buf_append_cstr(&actual, "ok");
+    }
+    if (actual.data[actual.len - 1] != '\n') {
         buf_append_byte(&actual, '\n');
     }
     buf_append_slice(rewritten, buf_slice(&actual));
     buf_append_byte(rewritten, '\n');
     int differs = same(&expected, &actual) ? 0 : 1;
-    if (differs != 0) {
-        fprintf(stderr, "%s:%d: %s\n--- expected\n%s--- actual\n%s---\n", path, at, cmd.name,
+    if (differs != 0 && !r->is_rewriting) {
+        fprintf(stderr, "%s:%d: %s\n--- expected\n%s--- actual\n%s---\n", path, cmd.line, cmd.name,
                 buf_cstr(&expected), buf_cstr(&actual));
     }
     buf_deinit(&input);
@@ -159,7 +168,9 @@ static void write_file(const char *path, struct buf *b)
 
 int script_run(const char *path, bool may_rewrite, script_handler handler, void *arg)
 {
-    struct reader r = {.text = read_file(path)};
+    const char *rewrite = getenv("REWRITE");
+    struct reader r = {.text = read_file(path),
+                       .is_rewriting = may_rewrite && rewrite != NULL && strcmp(rewrite, "1") == 0};
     struct buf rewritten = BUF_INIT;
     int failures = 0;
     if (r.text == NULL) {
@@ -172,13 +183,104 @@ int script_run(const char *path, bool may_rewrite, script_handler handler, void 
             failures += run_command(&r, path, l, &rewritten, handler, arg);
         }
     }
-    if (may_rewrite && failures > 0 && getenv("REWRITE") != NULL) {
+    if (failures > 0 && r.is_rewriting) {
+        fprintf(stderr, "updated %s\n", path);
         write_file(path, &rewritten);
         failures = 0;
     }
     buf_deinit(&rewritten);
     free(r.text);
     return failures;
+}
+
+static int is_script(const struct dirent *e)
+{
+    size_t n = strlen(e->d_name);
+    return n > 4 && strcmp(e->d_name + n - 4, ".txt") == 0;
+}
+
+bool script_run_directory(const char *dir, int count_min, bool may_rewrite, script_runner run)
+{
+    struct dirent **list = NULL;
+    int count = scandir(dir, &list, is_script, alphasort);
+    bool is_ok = count >= count_min;
+    if (!is_ok) {
+        fprintf(stderr, "FAILED %s: expected at least %d scripts\n", dir, count_min);
+    }
+    for (int i = 0; i < count; i++) {
+        struct buf path = BUF_INIT;
+        buf_printf(&path, "%s/%s", dir, list[i]->d_name);
+        if (run(buf_cstr(&path), may_rewrite) != 0) {
+            fprintf(stderr, "FAILED %s\n", buf_cstr(&path));
+            is_ok = false;
+        }
+        buf_deinit(&path);
+        free(list[i]);
+    }
+    free(list);
+    return is_ok;
+}
+
+/* ---- for handlers ---- */
+
+static bool has_word(const char *words, const char *word)
+{
+    for (const char *at = words; *at != '\0'; at += strspn(at, " ")) {
+        size_t len = strcspn(at, " ");
+        if (len == strlen(word) && memcmp(at, word, len) == 0) {
+            return true;
+        }
+        at += len;
+    }
+    return false;
+}
+
+void script_dispatch(const struct script_command *table, void *arg, const struct script_cmd *cmd,
+                     struct buf *out)
+{
+    const struct script_command *row = table;
+    while (row->name != NULL && strcmp(row->name, cmd->name) != 0) {
+        row++;
+    }
+    if (row->name == NULL) {
+        script_fail(cmd, "unknown command");
+    }
+    if (cmd->arg_count < row->positional_count) {
+        script_fail(cmd, "expected %d arguments", row->positional_count);
+    }
+    for (int i = row->positional_count; i < cmd->arg_count; i++) {
+        if (!has_word(row->options, cmd->args[i].key)) {
+            script_fail(cmd, "unknown option %s", cmd->args[i].key);
+        }
+    }
+    row->run(arg, cmd, out);
+}
+
+void script_fail(const struct script_cmd *cmd, const char *fmt, ...)
+{
+    va_list ap;
+    va_start(ap, fmt);
+    fprintf(stderr, "%s:%d: %s: ", cmd->path, cmd->line, cmd->name);
+    vfprintf(stderr, fmt, ap);
+    fputc('\n', stderr);
+    va_end(ap);
+    exit(1);
+}
+
+void script_parse(const struct script_cmd *parent, char *line, struct script_cmd *out_cmd)
+{
+    *out_cmd = (struct script_cmd){.path = parent->path, .line = parent->line, .input = ""};
+    parse_args(out_cmd, line);
+}
+
+bool script_has(const struct script_cmd *cmd, const char *key)
+{
+    for (int i = 0; i < cmd->arg_count; i++) {
+        if (strcmp(cmd->args[i].key, key) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 const char *script_value(const struct script_cmd *cmd, const char *key)
@@ -191,36 +293,15 @@ const char *script_value(const struct script_cmd *cmd, const char *key)
     return NULL;
 }
 
-static int is_script(const struct dirent *e)
+int64_t script_number(const struct script_cmd *cmd, const char *text)
 {
-    size_t n = strlen(e->d_name);
-    return n > 4 && strcmp(e->d_name + n - 4, ".txt") == 0;
-}
-
-int script_files(const char *dir, char ***out_names)
-{
-    struct dirent **list;
-    int n = scandir(dir, &list, is_script, alphasort);
-    if (n < 0) {
-        return -1;
+    char *end;
+    if (text == NULL) {
+        return 0;
     }
-    char **names = mem_alloc_array((size_t)n + 1, sizeof(*names));
-    for (int i = 0; i < n; i++) {
-        struct buf b = BUF_INIT;
-        buf_printf(&b, "%s/%s", dir, list[i]->d_name);
-        buf_append_byte(&b, 0);
-        names[i] = (char *)b.data;
-        free(list[i]);
+    int64_t number = strtoll(text, &end, 10);
+    if (end == text || *end != '\0') {
+        script_fail(cmd, "%s is not a number", text);
     }
-    free(list);
-    *out_names = names;
-    return n;
-}
-
-void script_files_free(char **names, int count)
-{
-    for (int i = 0; i < count; i++) {
-        mem_free(names[i]);
-    }
-    mem_free(names);
+    return number;
 }
