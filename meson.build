@@ -82,7 +82,7 @@ if get_option('b_sanitize') != 'none'
   # The sanitizers' crypt_r interceptor satisfies the linker, which would then drop the real libcrypt.
   crypt_dep = declare_dependency(link_args: '-Wl,--push-state,--no-as-needed,-lcrypt,--pop-state')
 endif
-# HTTP/1 parser: llhttp if available (Debian 13), otherwise http_parser.
+# HTTP/1 parser: llhttp if it is installed, otherwise http_parser.
 llhttp_dep = dependency('libllhttp', required: false)
 if llhttp_dep.found()
   http1_dep = declare_dependency(dependencies: llhttp_dep, compile_args: '-DCAIRN_LLHTTP=1')

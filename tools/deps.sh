@@ -13,8 +13,8 @@ packages() {
         echo "gcc meson ninja-build pkg-config libc6-dev libnghttp2-dev libuv1-dev libssl-dev" \
             "libprotobuf-c-dev protobuf-c-compiler protobuf-compiler libyaml-dev" \
             "libisal-dev libcrypt-dev libcmocka-dev zlib1g-dev libzstd-dev"
-        # The HTTP/1 parser is llhttp on Debian 13 and http_parser on Debian 12. Querying apt takes a second, so it is
-        # done only if neither is installed.
+        # The HTTP/1 parser is http_parser, or llhttp where that is no longer packaged. Querying apt takes a second, so it
+        # is done only if neither is installed.
         if is_installed libhttp-parser-dev; then
             echo libhttp-parser-dev
         elif is_installed libllhttp-dev || ! apt-cache show libhttp-parser-dev >/dev/null 2>&1; then
