@@ -631,7 +631,7 @@ static const struct scenario scenarios[] = {
     {"version-upgrade", "storage-formats 2.6", BIT(FAULT_COMPAT_VERSION) | BIT(FAULT_KILL), 3,
      start_at_3_5},
     {"version-in-snapshot",
-     "peer-protocol 6.5; our bug 18: the cluster's version comes with a snapshot",
+     "peer-protocol 6.5; our bug 20: the cluster's version comes with a snapshot",
      BIT(FAULT_COMPAT_VERSION) | BIT(FAULT_KILL) | CUTS, 3, version_in_snapshot},
     {"votes", "raft: elections in quick succession",
      CRASHES | BIT(FAULT_ISOLATE) | BIT(FAULT_MESSAGES) | BIT(FAULT_SLOW_LINK), 5, votes},
