@@ -16,10 +16,10 @@ const percent = (fraction) => `${Math.round(fraction * 100)} %`;
 // Returns the p99 of a histogram since the member started, or null with fewer than `least` observations.
 const p99 = (m, name, least) => (sum(m.families, `${name}_count`) >= least ? quantileOf(new Map(), m.families, name, 0.99) : null);
 
-// Cairn counts only the data against the quota, and etcd counts the whole file.
+// etcd counts the whole file against the quota. Cairn counts only the data, and exports that figure from 80 % on.
 function quotaUsage({ families }) {
   const quota = max(families, 'etcd_server_quota_backend_bytes');
-  const isCairn = families.get('go_info')?.some((r) => !r.labels.version.startsWith('go'));
+  const isCairn = families.has('cairn_loop_stalls_total');
   const used = isCairn ? max(families, 'cairn_db_used_bytes') : max(families, 'etcd_mvcc_db_total_size_in_bytes');
   return quota > 0 ? used / quota : null;
 }
@@ -35,6 +35,12 @@ function certificateLeft(m, c) {
 
 const minorOf = (m) => (m.status?.version ? Number(m.status.version.split('.')[1]) : null);
 const isAbsent = (m) => m.state === 'down' || m.state === 'new';
+const conditionsOf = (m) => (m.families.get('cairn_condition') || []).filter((r) => r.value > 0).map((r) => r.labels);
+const lagOf = (m, c) => (m.status?.raftAppliedIndex ? c.raftIndex - Number(m.status.raftAppliedIndex) : null);
+
+// A member that has lost its data files leaves the cluster on purpose, so the advice for no_leader would mislead.
+const isLeaderless = (m) => !conditionsOf(m).some((l) => l.condition === 'data_files_lost')
+  && (Boolean(m.status?.header && !m.status.leader) || max(m.families, 'etcd_server_has_leader') === 0);
 
 // The checks of one member. `measure(member, cluster)` returns a number, a boolean, or null if it is unknown. A check
 // applies above `above` (default 0) or below `below`. Only the first check of a `group` that applies is reported.
@@ -48,8 +54,7 @@ const CHECKS = [
   { name: 'member_not_started', group: 'unstarted', severity: 'warning', measure: (m) => m.state === 'new',
     text: () => 'has not joined yet, but already counts toward the quorum',
     action: 'Start it with the settings that `cairnctl member add` printed, or remove it.' },
-  { name: 'no_leader', severity: 'critical', measure: (m) => Boolean(m.status?.header && !m.status.leader)
-      || max(m.families, 'etcd_server_has_leader') === 0,
+  { name: 'no_leader', severity: 'critical', measure: isLeaderless,
     text: () => 'has no leader, so its writes and linearizable reads fail',
     action: 'Its log names the members that it cannot reach. Check those members and their peer ports.' },
   { name: 'quota_nearly_full', group: 'quota', severity: 'critical', measure: quotaUsage, above: 0.95,
@@ -72,8 +77,10 @@ const CHECKS = [
     action: 'Move the data directory to a faster disk, or to one that no other program writes to.' },
   { name: 'network_slow', severity: 'warning', measure: (m) => p99(m, 'etcd_network_peer_round_trip_time_seconds', 20),
     above: 0.15, text: (v) => `has a p99 peer round-trip time of ${span(v)}`, action: 'Check the network between the members.' },
-  { name: 'member_lagging', severity: 'warning', above: 1000,
-    measure: (m, c) => (m.status?.raftAppliedIndex ? Number(c.own.raftIndex) - Number(m.status.raftAppliedIndex) : null),
+  { name: 'learner_catching_up', group: 'lag', severity: 'warning', measure: (m, c) => (m.isLearner ? lagOf(m, c) : null),
+    above: 1000, text: (v) => `is a learner that is still ${count(v)} Raft entries behind`,
+    action: 'Wait. If the number does not fall, check its disk, CPU and network.' },
+  { name: 'member_lagging', group: 'lag', severity: 'warning', measure: lagOf, above: 1000,
     text: (v) => `is ${count(v)} Raft entries behind`, action: 'Check its disk, its CPU and its connection to the leader.' },
   { name: 'certificate_expiring', group: 'certificate', severity: 'critical', measure: certificateLeft, below: 7 * DAY_S,
     text: (v) => `has a TLS certificate that expires in ${span(v)}`, action: RENEW },
@@ -113,8 +120,7 @@ function memberFindings(m, cluster) {
 
 // The problems that a member reports about itself (src/member/health/conditions.def).
 function conditionFindings(m) {
-  return (m.families.get('cairn_condition') || []).filter((r) => r.value > 0).map(({ labels: l }) => (
-    { name: l.condition, severity: l.severity, member: m.name, text: l.summary, action: l.action }));
+  return conditionsOf(m).map((l) => ({ name: l.condition, severity: l.severity, member: m.name, text: l.summary, action: l.action }));
 }
 
 function alarmFindings({ own, nameOf }) {
@@ -133,11 +139,12 @@ export function failuresTolerated(members) {
 // Returns [{name, severity, members, text, action, alarm?}], the most severe first. Members that have the same finding
 // share one entry.
 //
-// cluster.members  [{id, name, isLearner, state, status, families}]; `families` is empty if /metrics was not readable.
-// cluster.own      the status of the member that served the page.
-// cluster.backup   its backup status, or null.
-// cluster.nameOf   returns the name for a decimal member ID.
-// cluster.nowS     the current Unix time.
+// cluster.members    [{id, name, isLearner, state, status, families}]; `families` is empty if /metrics was not readable.
+// cluster.own        the status of the member that served the page.
+// cluster.raftIndex  an index that was committed before any member's status was read.
+// cluster.backup     its backup status, or null.
+// cluster.nameOf     returns the name for a decimal member ID.
+// cluster.nowS       the current Unix time.
 export function findingsOf(cluster) {
   const { members, backup } = cluster;
   const alarms = alarmFindings(cluster);
@@ -145,7 +152,8 @@ export function findingsOf(cluster) {
   const derived = members.flatMap((m) => memberFindings(m, cluster));
   // A condition is omitted if a more specific finding describes the same problem.
   const isCovered = (c) => alarms.some((f) => f.name === c.name)
-    || derived.some((f) => f.name === c.name && f.member === c.member)
+    || derived.some((f) => f.member === c.member
+      && (f.name === c.name || (f.name === 'corrupt_pages_unrepaired' && c.name === 'corrupt_pages_found')))
     || (c.name === 'peer_unreachable' && members.some(isAbsent))
     || (c.name === 'backup_problem' && backups.some((f) => f.severity !== 'note'));
   const all = [...alarms, ...derived, ...members.flatMap(conditionFindings).filter((c) => !isCovered(c)), ...backups];

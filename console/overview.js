@@ -8,7 +8,7 @@ import { Chart } from './charts.js';
 import { Costs } from './costs.js';
 import { clock, count, dateTime, el, pathNodes, rate, size, span, withCode } from './dom.js';
 import { failuresTolerated, findingsOf } from './findings.js';
-import { meanOf, quantileOf, sum } from './metrics.js';
+import { max, meanOf, quantileOf, sum } from './metrics.js';
 
 const POLL_INTERVAL_MS = 2000;
 const CHART_SPAN_MS = 3600000;
@@ -70,6 +70,7 @@ export class Overview {
     this.context = context; // {writes, version, onError, onResponse}
     this.samples = [];
     this.leaders = [];
+    this.raftIndex = 0; // the highest of all members in the previous poll
     this.origins = new Map(); // member ID -> the client URL that last responded
     this.shown = new Map();
     this.build();
@@ -189,7 +190,10 @@ export class Overview {
     this.drawState(rows, leader, findingsOf({
       members: rows.map((r) => ({ ...r, families: scrapes.get(r.id) || new Map() })),
       own, backup, nameOf: (id) => this.nameOf(id), nowS: Date.now() / 1000,
+      // The other members are queried later than this one. Under load, their current index would make it seem to lag.
+      raftIndex: Math.max(this.raftIndex, Number(own.raftIndex || 0)),
     }));
+    this.raftIndex = Math.max(...rows.map((r) => Number(r.status?.raftIndex || 0)));
     this.drawMembers(rows);
     this.drawSpace(own, families);
     this.drawHistory(families);
@@ -214,8 +218,9 @@ export class Overview {
     const voters = rows.filter((r) => !r.isLearner).length;
     const spare = failuresTolerated(rows);
     const [style, title] = headlineOf(findings);
-    const tolerance = spare > 0 ? `The cluster tolerates ${spare} ${spare === 1 ? 'failure' : 'failures'}.`
-      : spare === 0 ? 'If another one fails, writes stop.' : '';
+    // A member with a critical finding may respond and still be unable to acknowledge writes.
+    const tolerance = spare === 0 ? 'If another member fails, writes stop.'
+      : spare > 0 && style !== 'bad' ? `The cluster tolerates ${spare} ${spare === 1 ? 'failure' : 'failures'}.` : '';
     const text = leader === '0' ? 'No leader. Writes and linearizable reads fail until a majority of the members elects one.'
       : voters === 1 ? `${this.nameOf(leader)} is the only voting member, so the cluster tolerates no failure.`
         : `${this.nameOf(leader)} is the leader of ${voters} voting members. ${tolerance}`;
@@ -274,7 +279,8 @@ export class Overview {
     const all = Number(own.dbSize || 0);
     const used = Number(own.dbSizeInUse || 0);
     const quota = Number(own.dbSizeQuota || sum(families, 'etcd_server_quota_backend_bytes') || 0);
-    this.render(this.space, [all, used, quota], () => {
+    const counted = max(families, 'cairn_db_used_bytes') ?? used; // unused space does not count against the quota
+    this.render(this.space, [all, used, counted, quota], () => {
       const part = (name, n) => {
         const node = el('span', { class: name });
         node.style.width = `${quota > 0 ? Math.min(100, (n / quota) * 100) : 0}%`;
@@ -284,7 +290,7 @@ export class Overview {
         el('p', { class: 'figure' }, el('strong', {}, size(all))),
         quota > 0 && el('div', { class: 'bar', role: 'img', 'aria-label': `${size(all)} of ${size(quota)}` },
           part('used', used), part('free', Math.max(0, all - used))),
-        el('p', { class: 'muted' }, quota > 0 ? `${percent(all / quota)} of the ${size(quota)} quota` : 'No quota is set.'),
+        el('p', { class: 'muted' }, quota > 0 ? `${percent(counted / quota)} of the ${size(quota)} quota is used.` : 'No quota is set.'),
         all - used > all / 20 && el('p', { class: 'muted' }, `${size(all - used)} is unused. The file shrinks automatically to the peak usage of the last hour.`)];
     });
   }
@@ -323,13 +329,12 @@ export class Overview {
       return;
     }
     const ago = (s) => `${span(Math.max(0, Math.round(status.point_s - s + (status.lag_ms || 0) / 1000)))} ago`;
-    const hasPoint = status.uploader && status.revision;
+    const hasPoint = status.uploader && status.revision && status.point_s;
     const ends = hasPoint ? [
       ['Oldest', status.oldest_s ? dateTime(status.oldest_s * 1000) : 'unknown'],
       ['Newest', dateTime(status.point_s * 1000)],
     ] : [];
     const facts = [
-      ['Repository', status.repository],
       ['Uploader', status.uploader || 'unknown'],
       ...(hasPoint ? [
         ['Lag', span(Math.round((status.lag_ms || 0) / 1000))],
@@ -338,8 +343,9 @@ export class Overview {
         ['Last verification', status.verified_s ? ago(status.verified_s) : 'pending'],
       ] : []),
     ];
-    const list = (rows) => el('dl', {}, rows.map(([name, value]) => [el('dt', {}, name), el('dd', {}, pathNodes(value))]));
-    this.render(this.backup, [ends, facts], () => [el('h2', {}, 'Backup'), list(facts),
+    const list = (rows) => el('dl', {}, rows.map(([name, value]) => [el('dt', {}, name), el('dd', {}, value)]));
+    this.render(this.backup, [status.repository, ends, facts], () => [el('h2', {}, 'Backup'),
+      el('p', { class: 'mono repository' }, pathNodes(status.repository || '')), list(facts),
       el('div', { class: 'window' }, el('h3', {}, 'Recovery window'), hasPoint && list(ends),
         el('p', { class: 'muted' }, withCode(hasPoint ? 'The window can have gaps. `cairnctl backup ls` shows the recovery points.'
           : 'No recovery point is known.')))]);

@@ -133,17 +133,22 @@ def test_findings(t):
     """Derives doctor's findings from the metrics of Cairn, Cairn 0.2.0 and etcd members."""
     b = open_console(t, t.server().start())
 
-    def findings(values, errors=(), backup=None):
+    def findings(values, errors=(), backup=None, **member):
         """`values` maps metric names to the value, or to (value, labels)."""
         rows = [[name, [dict(zip(('value', 'labels'), v if isinstance(v, tuple) else (v, {})))]] for name, v in values.items()]
+        member = json.dumps({'name': 'm1', 'state': 'up', 'status': {}, **member})
         return b.run(f"""import('/console/findings.js').then(({{ findingsOf }}) => findingsOf({{
-          members: [{{ name: 'm1', state: 'up', status: {{}}, families: new Map([['up', []], ...{json.dumps(rows)}]) }}],
+          members: [{{ ...{member}, families: new Map([['up', []], ...{json.dumps(rows)}]) }}],
           own: {{ errors: {json.dumps(errors)} }}, backup: {json.dumps(backup)}, nameOf: () => 'm1', nowS: 1000,
+          raftIndex: 5000,
         }}).map((f) => `${{f.severity}} ${{f.name}}`))""")
+
+    def condition(name, severity):
+        return {'cairn_condition': (1, {'condition': name, 'severity': severity})}
     expiry = 'cairn_certificate_expiry_timestamp_seconds'
     quota = {'etcd_server_quota_backend_bytes': 100, 'etcd_mvcc_db_total_size_in_bytes': 99}
-    cairn = {**quota, 'go_info': (1, {'version': 'gcc-compatible'})}
-    backup_problem = {'cairn_condition': (1, {'condition': 'backup_problem', 'severity': 'warning'})}
+    cairn = {**quota, 'cairn_loop_stalls_total': 0}
+    backup_problem = condition('backup_problem', 'warning')
     for values, expected in (
             ({expiry: 30 * 86400}, []), ({expiry: 10 * 86400}, ['warning certificate_expiring']),
             ({expiry: 86400}, ['critical certificate_expiring']),
@@ -151,23 +156,37 @@ def test_findings(t):
             ({**cairn, 'cairn_db_used_bytes': 85}, ['warning quota_usage_high']),
             ({'cairn_db_corrupt_pages_total': 1, 'cairn_db_unrepaired_pages': 0}, ['warning corrupt_pages_found']),
             ({'cairn_db_damaged_runs_total': 1, 'cairn_db_lost_runs': 1}, ['critical corrupt_pages_unrepaired']),
+            ({'cairn_db_unrepaired_pages': 1, **condition('corrupt_pages_found', 'warning')}, ['critical corrupt_pages_unrepaired']),
+            ({'etcd_server_has_leader': 0}, ['critical no_leader']),
+            ({'etcd_server_has_leader': 0, **condition('data_files_lost', 'critical')}, ['critical data_files_lost']),
             (backup_problem, ['warning backup_problem'])):
         assert findings(values) == expected, values
+    assert findings({}, status={'raftAppliedIndex': '4500'}) == []
+    assert findings({}, status={'raftAppliedIndex': '1'}) == ['warning member_lagging']
+    assert findings({}, status={'raftAppliedIndex': '1'}, isLearner=True) == [
+        'critical quorum_lost', 'warning learner_catching_up']  # the only member is not a voter
     assert findings({}, errors=['memberID:1 alarm:NOSPACE ']) == ['critical alarm_nospace']
     stopped = {'findings': [{'problem': 'log-stopped', 'severity': 'critical'}]}
     assert findings(backup_problem, backup=stopped) == ['critical log-stopped']
 
 
-def test_findings_have_doctors_names(t):
-    names = set(re.findall(r"(?:name: |\[)'([a-z]+_[a-z_]+)'", (ROOT / 'console/findings.js').read_text()))
-    doctor = (ROOT / 'src/programs/ctl/doctor_checks.c').read_text()
-    assert len(names) > 15 and not {name for name in names if f'"{name}"' not in doctor}, names
+def test_findings_agree_with_doctor(t):
+    """Names and severities are doctor's, and the console has each warning that a browser can check."""
+    script = (ROOT / 'console/findings.js').read_text()
+    console = set(re.findall(r"name: '(\w+)',(?: group: '\w+',)? severity: '(\w+)'", script))
+    console |= {(name, 'critical') for name in re.findall(r"\['(alarm_\w+)'", script)}
+    doctor = {(name, severity.lower()) for severity, name in re.findall(
+        r'DOCTOR_(CRITICAL|WARNING|NOTE), "(\w+)"', (ROOT / 'src/programs/ctl/doctor_checks.c').read_text())}
+    assert console <= doctor, console - doctor
+    assert {name for name, severity in doctor - console if severity != 'note'} == {
+        'clock_skew', 'client_certificate_expiring', 'passwords_without_tls', 'cluster_id_mismatch', 'restore_in_progress',
+        'endpoint_unreachable', 'member_list_unavailable', 'conditions_unavailable'}
 
 
 def test_certificate_expiry_metric(t):
     certs = Certs(t).cert('server', 'server', 'IP:127.0.0.1', 'serverAuth,clientAuth', days=5).cert('client', 'root')
     url = f'http://127.0.0.1:{free_port()}'
-    TlsServer(t, certs, args=['--listen-metrics-urls', url]).start()
+    TlsServer(t, certs, '--listen-metrics-urls', url).start()
     with urllib.request.urlopen(f'{url}/metrics') as r:
         end = re.search(r'^cairn_certificate_expiry_timestamp_seconds\{certificate="server"\} (\S+)', r.read().decode(), re.M)
     assert round((float(end[1]) - time.time()) / 86400) == 5, end
@@ -401,7 +420,7 @@ def screenshots(t):
              '--connections', '4', '--streams', '8', '--keys', '5000', '--prefix', 'orders/'], stdout=subprocess.DEVNULL))
     time.sleep(40)  # collect data for the charts
     b.wait("document.querySelectorAll('.dot.up').length === 3")
-    b.size(1200, 1090)
+    b.size(1200, 1032)
     b.screenshot(ROOT / 'docs' / 'console.png')
     b.size(1200, 850)
     b.run("location.hash = '#keys/config%2F/config%2Fservice-03'")
