@@ -17,8 +17,17 @@ theme:
   font: false
   features: [content.code.copy, navigation.footer, navigation.top, search.highlight, toc.integrate]
   palette:
-    - {media: "(prefers-color-scheme: light)", scheme: default, primary: blue grey}
-    - {media: "(prefers-color-scheme: dark)", scheme: slate, primary: blue grey}
+    # The theme stores the entry that it chose first. Without this one, it would ignore later changes of the system's mode.
+    - media: "(prefers-color-scheme)"
+      toggle: {icon: material/brightness-auto, name: Switch to light mode}
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+      primary: blue grey
+      toggle: {icon: material/brightness-7, name: Switch to dark mode}
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+      primary: blue grey
+      toggle: {icon: material/brightness-4, name: Follow the system}
 extra:
   generator: false
 extra_css: [site.css]
