@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests --audit-log. Each write and each rejected request produces one line with the user, source address, key,
 result and revision. The log contains no secrets, and only its owner can read it.
@@ -7,21 +6,17 @@ import base64
 import gzip
 import json
 import os
-import pathlib
 import signal
 import stat
 import subprocess
-import sys
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-import h2raw  # noqa: E402
-from auth_test import ALICE, ARGS, ROOT, populate  # noqa: E402
-from cairn_test import HANG_S, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from conditions import expect_cleared, expect_condition  # noqa: E402
-from requests_raw import KV, Caller, op_put, op_range, op_txn, tree, txn as txn_of, user  # noqa: E402
+import h2raw
+from auth_test import ALICE, ARGS, ROOT, populate
+from cairn_test import HANG_S, until
+from cluster import Cluster
+from conditions import expect_cleared, expect_condition
+from requests_raw import KV, Caller, op_put, op_range, op_txn, tree, txn as txn_of, user
 
 
 def audited(t, *args, name='default'):
@@ -331,7 +326,3 @@ def test_large_txn_that_is_accepted_after_its_arrival(t):
     follower.process.send_signal(signal.SIGCONT)
     anonymous.finish(stream)
     until('the audit line', lambda: lines(follower, result='OK', revision=2, then=[{'put': 'late'}]))
-
-
-if __name__ == '__main__':
-    main(globals())

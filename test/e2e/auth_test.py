@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests authentication and RBAC with cairnctl and Debian's etcdctl: enabling, logins, permissions on keys,
 transactions, leases and watches, client certificates, tokens across members and restarts, JWT, and snapshots.
@@ -8,17 +7,14 @@ AUTH_TEST_BINARY  runs the same tests against another server, such as etcd 3.7, 
 import concurrent.futures
 import functools
 import os
-import pathlib
 import subprocess
-import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from login import login  # noqa: E402
-from watch_stream import WatchStream  # noqa: E402
+from cairn_test import HANG_S
+from cluster import Cluster
+from login import login
+from watch_stream import WatchStream
 
 BINARY = os.environ.get('AUTH_TEST_BINARY')
 ARGS = ['--bcrypt-cost', '4']
@@ -416,7 +412,3 @@ def test_snapshot(t):
     wait_for('the server responds', lambda: n.ctl('get', 'a', ok=False)[1].find(EMPTY) >= 0)
     assert n.ctl(*ALICE, 'get', 'a')[0] == 'a\nv\n'
     expect_error(n.ctl, DENIED, *ALICE, 'get', 'c')
-
-
-if __name__ == '__main__':
-    main(globals())

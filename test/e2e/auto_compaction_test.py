@@ -1,13 +1,9 @@
-#!/usr/bin/env python3
 """Tests --auto-compaction-*: the leader compacts automatically and logs the same lines as etcd."""
 import json
-import pathlib
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cairn_test import HANG_S
+from cluster import Cluster
 
 
 def lines(log, text):
@@ -77,7 +73,3 @@ def test_revision_mode(t):
     start = lines(s.log(), 'starting an etcd server')[0]
     assert start['auto-compaction-mode'] == 'revision' and start['auto-compaction-retention'] == '1µs', start
     assert s.ctl('put', 'k', 'v')[0] == 'OK\n'
-
-
-if __name__ == '__main__':
-    main(globals())

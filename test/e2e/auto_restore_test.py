@@ -1,23 +1,18 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests ETCD_RESTORE. Machines that have lost all data restore themselves from the backup. In situations that only
 resemble a total loss, startup fails with instructions.
 """
 import base64
 import http.client
-import pathlib
 import re
 import shutil
 import ssl
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from backup_encrypt_test import key_pair  # noqa: E402
-import backup_test  # noqa: E402
-from backup_test import Writer, newest, wait_for_revision  # noqa: E402
-from cairn_test import HANG_S, main, until  # noqa: E402
+from backup_encrypt_test import key_pair
+import backup_test
+from backup_test import Writer, newest, wait_for_revision
+from cairn_test import HANG_S, until
 
 
 def cluster(t, **kw):
@@ -260,7 +255,3 @@ def test_restore_without_a_lost_machine(t):
     assert len(c.json('member', 'list', members=rest)['members']) == 2
     output = failed_start_log(late)
     assert 'is not a member' in output and 'member add m3' in output, output[-3000:]
-
-
-if __name__ == '__main__':
-    main(globals())

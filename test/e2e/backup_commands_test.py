@@ -1,17 +1,11 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Every backup command works under `cairnctl backup`, with the same flags and the cluster's repository."""
-import pathlib
 import re
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from backup_encrypt_test import key_pair  # noqa: E402
-from backup_serve_test import start_with_backup  # noqa: E402
-from backup_test import cluster  # noqa: E402
-from cairn_test import main  # noqa: E402
+from backup_encrypt_test import key_pair
+from backup_serve_test import start_with_backup
+from backup_test import cluster
 
 
 def test_the_clusters_repository_over_tls_and_encrypted(t):
@@ -93,7 +87,3 @@ def test_rollback_after_a_revision_bump(t):
         assert '1 to add, 0 to revert, 0 unchanged' in s.ctl('backup', 'undelete', '--match=*', f'--to={revision}')[0]
         s.ctl('backup', 'rollback', f'--to={revision}', '--apply')
         assert s.ctl('get', '', '--prefix')[0] == 'a\n1\n'
-
-
-if __name__ == '__main__':
-    main(globals())

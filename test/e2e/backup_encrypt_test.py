@@ -1,17 +1,12 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests --backup-encrypt-to. The repository is readable only with the private key of one of the certificates, either
 by cairnutl or, as documented, by openssl and zstd alone. Modified objects are rejected.
 """
 import json
-import pathlib
 import shutil
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from backup_test import utl, wait_for_revision  # noqa: E402
-from cairn_test import HANG_S, Skip, main  # noqa: E402
+from backup_test import utl, wait_for_revision
+from cairn_test import HANG_S, Skip
 
 SECRET = 'the-password-of-everything-' * 8
 
@@ -98,7 +93,3 @@ def test_never_falls_back_to_plaintext(t):
     lines = [json.loads(x) for x in s.log().splitlines() if x.startswith('{') and 'is not encrypted' in x]
     assert len(lines) == 1 and lines[0]['level'] == 'warn' and lines[0]['repository'] == url, lines
     s.stop()
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests --backup-to on a network file system whose server is down. Every access blocks forever, but the member must
 still serve requests and shut down.
@@ -7,11 +6,8 @@ The file system is a FUSE mount without a daemon, in a private mount namespace. 
 """
 import ctypes
 import os
-import pathlib
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import Skip, main  # noqa: E402
+from cairn_test import Skip
 
 CLONE_NEWNS, MS_REC, MS_PRIVATE, MNT_DETACH = 0x20000, 0x4000, 0x40000, 2
 
@@ -55,7 +51,3 @@ def test_a_hung_repository_does_not_block_the_member(t):
     finally:
         os.close(fd)
         ctypes.CDLL(None).umount2(str(mount_point).encode(), MNT_DETACH)
-
-
-if __name__ == '__main__':
-    main(globals())

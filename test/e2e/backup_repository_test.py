@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests repositories in realistic environments: shared between users, containing symbolic links, on a file system
 that cannot sync directories, and on S3 with the settings of the AWS SDKs.
@@ -6,22 +5,18 @@ that cannot sync directories, and on S3 with the settings of the AWS SDKs.
 import base64
 import json
 import os
-import pathlib
 import select
 import shutil
 import socket
 import socketserver
 import stat
 import subprocess
-import sys
 import threading
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from backup_serve_test import start_with_backup  # noqa: E402
-from backup_test import cluster, utl  # noqa: E402
-from cairn_test import HANG_S, ROOT, Skip, free_port, main, until  # noqa: E402
-from tiny_s3 import KEYS, TinyS3  # noqa: E402
+from backup_serve_test import start_with_backup
+from backup_test import cluster, utl
+from cairn_test import HANG_S, ROOT, Skip, free_port, until
+from tiny_s3 import KEYS, TinyS3
 
 GROUP = 61000
 
@@ -229,7 +224,3 @@ def test_one_501_drops_no_safeguard(t):
     s3.reject = lambda h, body: 'If-None-Match' in h.headers and (501, b'')
     s.ctl('backup', 'wait')
     assert 'rejects If-None-Match' in s.log() and 'does not support conditional writes' in s.ctl('backup', 'status')[0]
-
-
-if __name__ == '__main__':
-    main(globals())

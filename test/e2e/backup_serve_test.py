@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests `cairnutl backup serve`: it serves a recovery point read-only to any client and leaves no files behind."""
 import http.client
@@ -6,12 +5,9 @@ import pathlib
 import re
 import signal
 import subprocess
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from backup_test import utl, wait_for_revision  # noqa: E402
-from cairn_test import HANG_S, free_port, main, until  # noqa: E402
+from backup_test import utl, wait_for_revision
+from cairn_test import HANG_S, free_port, until
 
 READ_ONLY_ERROR = 'read-only view of a recovery point'
 
@@ -190,7 +186,3 @@ def test_bad_input(t):
     log = utl(t, 'log', 'a', url)[0]
     assert re.search(r'put +\S+ +revision \d+, version 1, 1 bytes', log) and 'since the oldest base backup' in log, log
     assert utl(t, 'log', ok=False)[2] != 0
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests that `backup status`, `doctor`, the metrics and the console endpoint report the same backup problems on
 every member, and that the members keep serving.
@@ -8,16 +7,15 @@ import json
 import os
 import pathlib
 import re
-import sys
 import time
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from backup_test import Writer, cluster, newest  # noqa: E402
-from cairn_test import HANG_S, Skip, main, until  # noqa: E402
-from cluster import Cluster, Member  # noqa: E402
-from tiny_s3 import KEYS, TinyS3  # noqa: E402
+import pytest
+
+from backup_test import Writer, cluster, newest
+from cairn_test import HANG_S, Skip, until
+from cluster import Cluster, Member
+from tiny_s3 import KEYS, TinyS3
 
 
 def status(m):
@@ -198,8 +196,6 @@ def test_wait_does_not_wait_for_the_interval(t):
 
 def check_mixed(t, other):
     """m1 runs the binary `other`. It is the first endpoint in the list, and is also queried alone."""
-    if not other.exists():
-        raise Skip(f'{other} does not exist')
     repository = t.dir / 'store'
     repository.mkdir()
     c = Cluster(t, binary=[other, None, None])
@@ -213,13 +209,13 @@ def check_mixed(t, other):
         until('a healthy status', lambda members=members: c.ctl('backup', 'status', members=members, ok=False)[2] == 0)
 
 
+@pytest.mark.nightly
 def test_etcd_among_the_endpoints(t):
-    check_mixed(t, pathlib.Path(os.environ.get('CAIRN_REFERENCE', '/no-reference')) / 'etcd-3.6/bin/etcd')
+    check_mixed(t, t.reference('3.6')['etcd'])
 
 
+@pytest.mark.nightly
 def test_the_previous_release_among_the_members(t):
-    check_mixed(t, pathlib.Path(os.environ.get('CAIRN_REFERENCE', '/no-reference')) / 'cairn-0.2.0/bin/cairn')
-
-
-if __name__ == '__main__':
-    main(globals())
+    if 'CAIRN_OLDER' not in os.environ:
+        raise Skip('CAIRN_OLDER is not set')
+    check_mixed(t, pathlib.Path(os.environ['CAIRN_OLDER']))

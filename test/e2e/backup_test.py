@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests --backup-to with a file repository: disaster recovery, point-in-time recovery, and backup after a leader
 failure.
@@ -9,17 +8,14 @@ acknowledgment times, with an allowance for its longest pause.
 import base64
 import http.client
 import json
-import pathlib
 import re
 import shutil
 import ssl
-import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cairn_test import HANG_S
+from cluster import Cluster
 
 INTERVAL_S = 2
 NEWEST = re.compile(r'newest +([-\d]{10}T[:\d]{8}Z) +revision (\d+)')
@@ -220,7 +216,3 @@ def test_etcdutl_has_no_backup_command(t):
     assert '  backup ' in help_texts['cairnutl'] and '  backup ' not in help_texts['etcdutl'], help_texts
     _, err, rc = t.run([t.bin('etcdutl'), 'backup', 'ls'], ok=False)
     assert rc != 0 and 'unknown command "backup"' in err, (rc, err)
-
-
-if __name__ == '__main__':
-    main(globals())

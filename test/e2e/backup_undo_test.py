@@ -1,21 +1,16 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests `cairnctl backup undelete` and `rollback`. They reset keys of a running cluster to a recovery point and
 never overwrite concurrent writes.
 """
 import base64
 import json
-import pathlib
 import re
 import signal
 import subprocess
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from backup_serve_test import start_with_backup  # noqa: E402
-from backup_test import utl, wait_for_revision  # noqa: E402
-from cairn_test import HANG_S, free_port, main, until  # noqa: E402
+from backup_serve_test import start_with_backup
+from backup_test import utl, wait_for_revision
+from cairn_test import HANG_S, free_port, until
 
 SUMMARY = re.compile(r'(\d+) to add, (\d+) to revert, (?:(\d+) to delete, )?(\d+) unchanged')
 
@@ -176,7 +171,3 @@ def test_bad_input(t):
     assert state(s) == before and not (t.dir / 'backup-undo.tmp').exists()
     for name in ('undelete', 'rollback'):
         assert 'unknown command' in s.ctl('backup', name, ctl='etcdctl', ok=False)[1]
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,20 +1,15 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests that the backup continues unattended and that `cairnctl backup` reports its state. Cases: the uploader is
 killed, the uploader loses access to the repository, the directory is not shared, and a cluster is restored while the
 original still runs.
 """
 import json
-import pathlib
 import re
 import shutil
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from backup_test import newest, utl, wait_for_revision  # noqa: E402
-from cairn_test import main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from backup_test import newest, utl, wait_for_revision
+from cairn_test import until
+from cluster import Cluster
 
 
 def links(t, size):
@@ -148,7 +143,3 @@ def test_status_without_a_backup(t):
     until('a healthy status', lambda: s.ctl('backup', 'status', ok=False)[2] == 0)
     s.stop()
     shutil.rmtree(t.dir / 'missing')
-
-
-if __name__ == '__main__':
-    main(globals())

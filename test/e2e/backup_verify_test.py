@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests backup verification. An automatic trial restore must match the members' data, a corrupt object is detected,
 and a deleted base backup is replaced.
@@ -6,14 +5,11 @@ and a deleted base backup is replaced.
 import pathlib
 import re
 import shutil
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from backup_encrypt_test import key_pair  # noqa: E402
-from backup_test import cluster, utl, wait_for_revision  # noqa: E402
-from cairn_test import HANG_S, main  # noqa: E402
+from backup_encrypt_test import key_pair
+from backup_test import cluster, utl, wait_for_revision
+from cairn_test import HANG_S
 
 
 def wait_for(condition, describe, times=1):
@@ -99,7 +95,3 @@ def test_a_removed_base_backup_is_replaced(t):
     assert 'is missing or invalid' in logs(c)
     assert new
     wait_for_revision(t, url, c.json('put', 'a', '2')['header']['revision'])
-
-
-if __name__ == '__main__':
-    main(globals())

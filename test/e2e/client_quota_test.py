@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests a client that acquires many resources and never releases them. Other clients at the same address are still
 served, the member keeps descriptors for its WAL, and the log identifies the client.
 """
@@ -6,13 +5,11 @@ import pathlib
 import re
 import resource
 import socket
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import h2raw as h2  # noqa: E402
-from abuse import half_put, open_streams  # noqa: E402
-from cairn_test import HANG_S, ROOT, Skip, free_port, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
+import h2raw as h2
+from abuse import half_put, open_streams
+from cairn_test import HANG_S, ROOT, Skip, free_port
+from cluster import Cluster
 
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 QUOTA_WARNING = 'client exceeded its fair share'
@@ -166,6 +163,3 @@ def test_the_unit_allows_all_connections(t):
     s = limited(t, fds)
     max_connections = re.search(r'LIMIT_CONNECTIONS (\d+)', limits).group(1)
     assert f'"client-connections-max":{max_connections}' in s.log()
-
-
-main(globals())

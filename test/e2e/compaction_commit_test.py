@@ -1,15 +1,11 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests that a compaction that needs several backend commits triggers them itself, however long the batch interval
 is.
 """
-import pathlib
-import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, main  # noqa: E402
+from cairn_test import HANG_S
 
 VALUES, VALUE = 100, 1 << 20  # three times LIMIT_COMMIT_LEAVES_BYTES
 
@@ -39,7 +35,3 @@ def test_a_waiting_client_lifts_the_rate_limit_of_the_hash(t):
     for i in range(30):
         s.ctl('put', f'k{i}', input='v' * (1 << 20))
     s.ctl('--command-timeout', '20s', 'compact', '31', '--physical')
-
-
-if __name__ == '__main__':
-    main(globals())

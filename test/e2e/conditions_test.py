@@ -1,20 +1,16 @@
-#!/usr/bin/env python3
 """Triggers the rows of the table of conditions and checks /livez, /readyz, /health, Status, the metric and `doctor`.
 
 Rows that need a long setup are triggered by the test that already has it; test_every_condition_is_tested finds them."""
 import json
 import pathlib
 import re
-import sys
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from cairn_test import HANG_S, ROOT, main, until  # noqa: E402
-from cluster import Cluster, Member  # noqa: E402
-from conditions import TABLE, active_conditions, expect_cleared, expect_condition  # noqa: E402
-from doctor_test import clock_ahead  # noqa: E402
-from tls_test import Certs  # noqa: E402
+from cairn_test import HANG_S, ROOT, until
+from cluster import Cluster, Member
+from conditions import TABLE, active_conditions, expect_cleared, expect_condition
+from doctor_test import clock_ahead
+from tls_test import Certs
 
 BUSY_MACHINE_CONDITIONS = {'disk_stalled', 'cpu_starved'}
 
@@ -141,7 +137,3 @@ def test_quota(t):
             break
         s.ctl('put', 'k55', input='x' * 20_000)
     expect_condition(s, 'quota_nearly_full')
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,24 +1,20 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests the web console at /console: access control, and its behavior in a real Chromium.
 
-usage: test/e2e/console_test.py --build build [--pictures]     (regenerates docs/console*.png)
+To regenerate docs/console*.png: pytest test/e2e/console_test.py -o python_functions=screenshots
 """
 import base64
 import json
-import pathlib
 import re
 import subprocess
-import sys
 import time
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from browser import Browser  # noqa: E402
-from cairn_test import ROOT, free_port, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from http_raw import request  # noqa: E402
-from tls_test import Certs, TlsServer  # noqa: E402
+from browser import Browser
+from cairn_test import ROOT, free_port, until
+from cluster import Cluster
+from http_raw import request
+from tls_test import Certs, TlsServer
 
 MARKUP = '<script>window.hacked = 1</script><img src=x onerror="window.hacked = 2">'
 PHONE = (390, 844)
@@ -427,10 +423,3 @@ def screenshots(t):
     b.click_text('Older versions')
     b.wait_text('This is the first version.')
     b.screenshot(ROOT / 'docs' / 'console-keys.png')
-
-
-if __name__ == '__main__':
-    if '--pictures' in sys.argv:
-        sys.argv.remove('--pictures')
-        main({'test_pictures': screenshots})
-    main(globals())

@@ -1,18 +1,16 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests the long-running cairnctl commands (watch, lock, elect, make-mirror, lease keep-alive) and bash completion.
 If Debian's etcdctl is installed, both tools must print the same output.
 """
 import os
-import pathlib
 import signal
 import subprocess
-import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, Skip, main, until  # noqa: E402
+from cairn_test import HANG_S, until
+
+TOOLS = ('cairnctl', 'debian-etcdctl')
 
 
 class Command:
@@ -65,15 +63,6 @@ class Command:
         return rc, self.lines, self.errors.decode()
 
 
-def tools(t):
-    yield 'cairnctl'
-    try:
-        t.bin('debian-etcdctl')
-    except Skip:
-        return
-    yield 'debian-etcdctl'
-
-
 def put_marker(server, key):
     """Writes a value that shows whether the watch is established."""
     server.ctl('put', key, 'begin')
@@ -94,7 +83,7 @@ def await_watch(t, server, c, key):
 
 def test_watch(t):
     s = t.server().start()
-    for tool in tools(t):
+    for tool in TOOLS:
         c = Command(t, s, 'watch', 'k', '--prefix', '--prev-kv', ctl=tool)
         await_watch(t, s, c, 'k')
         s.ctl('put', 'k1', 'a')
@@ -131,7 +120,7 @@ def test_watch_resumes_after_a_restart(t):
 def test_exec(t):
     s = t.server().start()
     s.ctl('put', 'k', 'v "1"')
-    for tool in tools(t):
+    for tool in TOOLS:
         c = Command(t, s, 'watch', 'k', '--rev', '2', '--', 'sh', '-c',
                     'echo $ETCD_WATCH_REVISION $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_KEY $ETCD_WATCH_VALUE', ctl=tool)
         c.expect('PUT', 'k', 'v "1"', '2 "PUT" "k" "v \\"1\\""')
@@ -144,7 +133,7 @@ def test_interactive(t):
     s = t.server().start()
     s.ctl('put', 'a', '1')
     s.ctl('put', 'b', '2')
-    for tool in tools(t):
+    for tool in TOOLS:
         c = Command(t, s, 'watch', '-i', ctl=tool)
         c.write('watch a --rev 2\n')
         c.expect('PUT', 'a', '1')
@@ -167,7 +156,7 @@ def test_interactive(t):
 
 def test_lock(t):
     s = t.server().start()
-    for tool in tools(t):
+    for tool in TOOLS:
         first = Command(t, s, 'lock', 'name', ctl=tool)
         key = first.line()
         assert key.startswith('name/'), key
@@ -193,7 +182,7 @@ def test_lock(t):
 
 def test_elect(t):
     s = t.server().start()
-    for tool in tools(t):
+    for tool in TOOLS:
         name = f'e-{tool}'
         seen = Command(t, s, 'elect', '-l', name)
         one = Command(t, s, 'elect', name, 'one', ctl=tool)
@@ -276,7 +265,7 @@ def test_make_mirror_key_mapping(t):
 
 def test_keep_alive(t):
     s = t.server().start()
-    for tool in tools(t):
+    for tool in TOOLS:
         lease = s.ctl('lease', 'grant', '3')[0].split()[1]
         c = Command(t, s, 'lease', 'keep-alive', lease, ctl=tool)
         for _ in range(3):
@@ -309,7 +298,3 @@ def test_completion_in_bash(t):
                 ['grant', 'keep-alive', 'list', 'revoke', 'timetolive'], out[2]
             assert out[3].split() == ['--prefix', '--prev-kv'], out[3]
             assert out[4:6] == ['grant-role', '--order'], out[4:6]
-
-
-if __name__ == '__main__':
-    main(globals())

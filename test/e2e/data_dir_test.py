@@ -1,15 +1,11 @@
-#!/usr/bin/env python3
 """Tests data directories that exist before the member starts (symbolic links, mounted volumes, unrelated files), and
 the state that a restore leaves.
 """
 import os
-import pathlib
 import shutil
 import subprocess
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, Skip, main, until  # noqa: E402
+from cairn_test import HANG_S, Skip, until
 
 
 def failed_start_log(s):
@@ -157,7 +153,3 @@ def test_a_snapshot_of_a_full_database(t):
         assert (r.ctl('put', 'k', 'x' * 100000, ok=False)[2] != 0) == is_full
         assert ('NOSPACE' in r.ctl('alarm', 'list')[0]) == is_full
         r.stop()
-
-
-if __name__ == '__main__':
-    main(globals())

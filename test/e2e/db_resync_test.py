@@ -1,21 +1,17 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests database resync. At startup, a member with a corrupt database automatically fetches one from a peer. If that
 is impossible or unsafe, it logs the reason and exits without changing its files.
 """
 import http.client
 import json
-import pathlib
 import shlex
 import shutil
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import bolt_file  # noqa: E402
-from bolt_file import PAGE, wipe  # noqa: E402
-from cairn_test import HANG_S, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from h2raw import number_varint  # noqa: E402
+import bolt_file
+from bolt_file import PAGE, wipe
+from cairn_test import HANG_S, until
+from cluster import Cluster
+from h2raw import number_varint
 
 KEYS = 3000
 REPAIRED = "replaced the corrupt database with a copy"
@@ -204,7 +200,3 @@ def test_no_resync_with_a_truncated_wal(t):
     old.rename(wal)
     wipe(db(m), [records(m, False)])
     expect_exit(m, 'the WAL is also truncated')
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,20 +1,16 @@
-#!/usr/bin/env python3
 """Tests disaster recovery from a snapshot. Three members run over TLS with client certificates as a service user. A
 snapshot is taken under load, all data is deleted, and every member is restored.
 
 Runs with Debian's etcdctl 3.4, cairnctl and cairnutl. The revision bump for watching clients is tested with cairnutl
-and, if CAIRN_REFERENCE is set, with etcdutl 3.6.
+and, in `make nightly`, with etcdutl 3.6.
 """
-import os
-import pathlib
 import shutil
-import sys
 import threading
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import Skip, main  # noqa: E402
-from cluster import Cluster, chown, service_user  # noqa: E402
-from watch_stream import WatchStream, short  # noqa: E402
+import pytest
+
+from cluster import Cluster, chown, service_user
+from watch_stream import WatchStream, short
 
 KEYS = 10_000
 BUMP = 1_000_000
@@ -194,11 +190,9 @@ def test_revision_bump_with_cairnutl(t):
     check_revision_bump(t, t.bin('cairnutl'))
 
 
+@pytest.mark.nightly
 def test_revision_bump_with_etcdutl(t):
-    reference = os.environ.get('CAIRN_REFERENCE')
-    if not reference:
-        raise Skip('CAIRN_REFERENCE names no etcdutl 3.6')
-    check_revision_bump(t, pathlib.Path(reference) / 'etcd-3.6/bin/etcdutl')
+    check_revision_bump(t, t.reference('3.6')['etcdutl'])
 
 
 def test_old_members_cannot_join(t):
@@ -223,7 +217,3 @@ def test_old_members_cannot_join(t):
     assert rc != 0, 'the old member serves'
     assert 'cluster ID mismatch' in lost.log() or 'cluster ID mismatch' in c.members[0].log()
     assert c.json('get', 'a', members=c.members[:2])['kvs'][0]['value'] == 'Mg=='
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,20 +1,17 @@
-#!/usr/bin/env python3
 """Tests --discovery-srv of the server and of cairnctl against a test DNS server. Expected messages are those of etcd
 3.7.1.
 """
 import json
-import pathlib
 import shutil
 import signal
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from cairn_test import HANG_S, ROOT, Skip, free_port, main  # noqa: E402
-from name_server import NameServer, enter  # noqa: E402
-from proxy_test import Proxy  # noqa: E402
+import pytest
+
+from cairn_test import HANG_S, ROOT, Skip, free_port
+from name_server import NameServer, private_namespaces
+from proxy_test import Proxy
 
 DOMAIN = 'test.example'
 MISSING = 'lookup _{0}._tcp.test.example on 127.0.0.1:53: no such host'
@@ -23,12 +20,18 @@ NO_SSL = QUERY.format('etcd-server-ssl') + MISSING.format('etcd-server-ssl')
 _names = []
 
 
+@pytest.fixture(scope='module', autouse=True)
+def private_resolver():
+    with private_namespaces():
+        _names.append(NameServer())
+        yield
+        _names.clear()
+
+
 def name_server(**services):
     """Returns the shared DNS server, configured with services such as etcd_client=[('m1', port), ...]. All hosts
     resolve to 127.0.0.1.
     """
-    if not _names:
-        _names.append(NameServer())
     names = _names[0]
     names.queries.clear()
     names.records = {(f'm{i}.{DOMAIN}', 'A'): ['127.0.0.1'] for i in (1, 2, 3)}
@@ -233,8 +236,3 @@ def test_secure_peers(t):
     name_server(etcd_server_ssl=[(s.name, s.peer_port) for s in servers])
     start_together(servers)
     assert servers[0].ctl('put', 'a', '1')[0] == 'OK\n' and servers[1].ctl('get', 'a')[0] == 'a\n1\n'
-
-
-if __name__ == '__main__':
-    enter()
-    main(globals())

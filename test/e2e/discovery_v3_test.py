@@ -1,16 +1,12 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests --discovery-token and --discovery-endpoints, which bootstrap a new cluster through another cluster. Expected
-messages are those of etcd 3.7.1; test/interop/discovery_test.py compares them with the real program.
+messages are those of etcd 3.7.1; test/interop/mixed_discovery_test.py compares them with the real program.
 """
-import pathlib
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, free_port, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from discovery_v3 import FAILED, REGISTRY, fails, member, rows, start_together  # noqa: E402
+from cairn_test import HANG_S, free_port
+from cluster import Cluster
+from discovery_v3 import FAILED, REGISTRY, fails, member, rows, start_together
 
 
 def service(t, **sizes):
@@ -195,7 +191,3 @@ def test_from_a_file_and_from_the_environment(t):
     e.start()
     keys = d.ctl('get', REGISTRY, '--prefix', '--keys-only')[0].split()
     assert len([k for k in keys if '/members/' in k]) == 2, keys
-
-
-if __name__ == '__main__':
-    main(globals())

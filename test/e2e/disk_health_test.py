@@ -1,21 +1,17 @@
-#!/usr/bin/env python3
 """Tests disk stalls, CPU starvation and a full disk.
 
 During a stall, writes neither complete nor fail. The member reports it in its health endpoints, log and metrics even
 when idle, a leader transfers leadership, and the member recovers with the disk. A full disk is reported differently
 from an exceeded quota.
 """
-import pathlib
 import signal
-import sys
 import threading
 import time
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, Skip, free_port, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from conditions import expect_condition  # noqa: E402
+from cairn_test import HANG_S, Skip, free_port, until
+from cluster import Cluster
+from conditions import expect_condition
 
 STALL_BEGAN, STALL_ENDED = 'disk is stalled; writes', 'disk stall has ended'
 
@@ -135,6 +131,3 @@ def test_a_full_disk(t):
     s.ctl('put', 'a', '1')
     assert s.get('/readyz') == (200, 'ok\n')
     s.ctl('endpoint', 'health')
-
-
-main(globals())

@@ -1,15 +1,11 @@
-#!/usr/bin/env python3
 """Tests disks that are rolled back to an older state. One rolled-back member detects it. Two cause a log conflict on
 the third member. A member that detects either case stops serving.
 """
-import pathlib
 import shutil
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cairn_test import HANG_S
+from cluster import Cluster
 
 ELECTIONS_MAX = 30
 
@@ -95,6 +91,3 @@ def test_majority_rollback_is_detected(t):
     # After a restart, the member detects the conflict again.
     last.start()
     failed_exit_log(last)
-
-
-main(globals())

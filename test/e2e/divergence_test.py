@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """A member whose stored data differs from the majority stops serving, and a leader with a corrupt page does not
 block a follower.  test/unit/node/integrity_test.c has further cases."""
@@ -6,15 +5,13 @@ import base64
 import pathlib
 import shutil
 import subprocess
-import sys
 import urllib.error
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import bolt_file  # noqa: E402
-from cairn_test import HANG_S, Skip, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from conditions import active_conditions, expect_cleared, expect_condition  # noqa: E402
+import bolt_file
+from cairn_test import HANG_S, Skip, until
+from cluster import Cluster
+from conditions import active_conditions, expect_cleared, expect_condition
 
 VALUE = 'the value that was written'
 LOG_MIB = 8  # LIMIT_RAFT_LOG_BYTES
@@ -216,7 +213,3 @@ def test_a_leader_with_an_unread_corrupt_page_does_not_block_a_follower(t):
     lagging.start()
     c.wait([lagging]).assert_equal([lagging, other])
     assert 'detected corrupt pages' in leader.log() and leader.log().count('sending database snapshot') <= 8
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,23 +1,15 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Builds the documentation site, which checks its links, and compares docs/reference/ with the programs.
-
-usage: test/e2e/docs_test.py --build build
-"""
-import pathlib
+"""Builds the documentation site, which checks its links, and compares docs/reference/ with the programs."""
 import re
 import signal
 import socket
 import subprocess
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from browser import Browser  # noqa: E402
-from cairn_test import HANG_S, ROOT, Skip, free_port, main, until  # noqa: E402
-from http_raw import request  # noqa: E402
-
-sys.path.insert(0, str(ROOT / 'tools'))
-import docs_reference  # noqa: E402
+import docs_reference
+from browser import Browser
+from cairn_test import HANG_S, ROOT, Skip, free_port, until
+from http_raw import request
 
 NOT_FOUND = '404 page not found\n'
 
@@ -85,12 +77,12 @@ def test_search_finds_a_flag(t):
     b.wait("""document.querySelector('.md-search-result a[href$="#--backup-interval"]')""")
 
 
-def test_links_of_the_readme(_):
+def test_links_of_the_readme():
     for target in re.findall(r'\]\(([^)#]+)', (ROOT / 'README.md').read_text()):
         assert (ROOT / target).exists(), f'README.md links to {target}, which does not exist'
 
 
-def test_index_links_to_every_page(_):
+def test_index_links_to_every_page():
     """docs/index.md is the table of contents in the repository. docs/etcd/ has its own."""
     docs = ROOT / 'docs'
     linked = set(re.findall(r'\]\(([^)#]+)', (docs / 'index.md').read_text()))
@@ -98,7 +90,7 @@ def test_index_links_to_every_page(_):
     assert pages - linked == {'index.md'}, f'docs/index.md lacks {sorted(pages - linked - {"index.md"})}'
 
 
-def test_documented_messages_exist(_):
+def test_documented_messages_exist():
     """Each heading of the message page is part of one string literal. In a heading, "..." matches any text."""
     page = (ROOT / 'docs/troubleshooting/messages.md').read_text()
     messages = re.findall(r'^### `(.+)`$', page, re.M)
@@ -108,7 +100,7 @@ def test_documented_messages_exist(_):
     assert not stale, f'docs/troubleshooting/messages.md has messages that no program prints: {stale}'
 
 
-def test_pages_named_in_messages_exist(_):
+def test_pages_named_in_messages_exist():
     pages = set(re.findall(r'\bdocs/[\w/-]+\.md', '\n'.join(string_literals())))
     missing = [page for page in pages if not (ROOT / page).exists()]
     assert pages and not missing, f'a message names a page that does not exist: {missing}'
@@ -133,7 +125,7 @@ def test_generator_misses_nothing(t):
     assert exported and {f'{name}()' for name in exported} <= headings('c-client.md'), exported
 
 
-def test_http_endpoints_match_the_handler_tables(_):
+def test_http_endpoints_match_the_handler_tables():
     client = in_source(r'(?:_endpoint\(api|_handler\(api->gateway), "(/[^"]+)"', 'member/httpapi/httpapi.c')
     client = {path for path in client if path.rstrip('/') not in client - {path}}  # /livez/ belongs to /livez
     assert client == paths('Client and metrics ports'), client ^ paths('Client and metrics ports')
@@ -175,7 +167,3 @@ def test_exit_codes(t):
         member.process.send_signal(number)
         seen.add(128 - member.process.wait(HANG_S))
     assert seen == documented('cairn'), seen
-
-
-if __name__ == '__main__':
-    main(globals())

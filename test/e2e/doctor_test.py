@@ -1,23 +1,19 @@
-#!/usr/bin/env python3
 """Tests cairnctl's error hints and `doctor`, which must find the faults of deliberately broken clusters and nothing
-in a healthy one. With CAIRN_REFERENCE, one cluster includes an etcd 3.6 member.
+in a healthy one.
 """
 import json
-import os
-import pathlib
 import re
 import shutil
-import sys
 import tarfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-import auto_restore_test  # noqa: E402
-from cairn_test import ROOT, Skip, free_port, main, until  # noqa: E402
-from cluster import Cluster, Member  # noqa: E402
-from conditions import DOCTOR_PAGE, TABLE, doctor_entries  # noqa: E402
-from failpoint_test import failpoint_request  # noqa: E402
-from tls_test import Certs, TlsServer  # noqa: E402
+import pytest
+
+import auto_restore_test
+from cairn_test import ROOT, Skip, free_port, until
+from cluster import Cluster, Member
+from conditions import DOCTOR_PAGE, TABLE, doctor_entries
+from failpoint_test import failpoint_request
+from tls_test import Certs, TlsServer
 
 CLOCK = r'''
 #define _GNU_SOURCE
@@ -287,18 +283,15 @@ def test_member_being_replaced(t):
     until('m3 is a learner', lambda: doctor(c)[1] == {('learner', 'm3'): 'note'})
 
 
-def test_downgrade_and_mixed_versions(t):
+def test_downgrade(t):
     c = Cluster(t, size=1).start()
     until('the version is decided', lambda: c.ctl('downgrade', 'enable', '3.6', ok=False)[2] == 0)
     rc, found, report = doctor(c)
     assert rc == 0 and found[('downgrade', None)] == 'note', report
-    if not os.environ.get('CAIRN_REFERENCE'):
-        return
-    old = pathlib.Path(os.environ['CAIRN_REFERENCE']) / 'etcd-3.6/bin/etcd'
-    c = Cluster(t.part('mixed'), binary=[None, None, old]).start()
+
+
+@pytest.mark.nightly
+def test_mixed_versions(t):
+    c = Cluster(t, binary=[None, None, t.reference('3.6')['etcd']]).start()
     rc, found, report = until('the cluster version is set', lambda: (r := doctor(c))[1] and r)
     assert rc == 1 and found[('version', 'm3')] == 'warning', report
-
-
-if __name__ == '__main__':
-    main(globals())

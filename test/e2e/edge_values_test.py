@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Sends edge values in every field of every RPC: negative, zero and huge numbers, empty keys and names, a NUL byte
 as the range end, and unknown IDs. Whatever the response, the member must keep running and be able to restart from
 its WAL.
@@ -7,15 +6,11 @@ ODD_REQUESTS  random combinations per RPC, in addition to one field at a time (d
 ODD_SEED      seed for those combinations (default 1)
 """
 import os
-import pathlib
 import random
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import main  # noqa: E402
-from grpc_client import Client, Status  # noqa: E402
-from h2client import field  # noqa: E402
-from watch_stream import fields  # noqa: E402
+from grpc_client import Client, Status
+from h2client import field
+from watch_stream import fields
 
 REQUESTS = int(os.environ.get('ODD_REQUESTS', '40'))
 SEED = int(os.environ.get('ODD_SEED', '1'))
@@ -216,6 +211,3 @@ def test_edge_values_with_auth(t):
                     pass
     assert s.process.poll() is None and s.process.pid == pid, s.log()[-3000:]
     s.ctl('--user', 'root:p', 'put', 'lives', '1')
-
-
-main(globals())

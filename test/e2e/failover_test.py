@@ -1,21 +1,17 @@
-#!/usr/bin/env python3
 """Tests high availability. A client that knows all three endpoints writes continuously while one or two members
 fail. No acknowledged write may be lost, revisions never decrease, and members catch up.
 """
 import collections
 import contextlib
-import pathlib
-import sys
 import threading
 import time
 import traceback
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import failover  # noqa: E402
-import history  # noqa: E402
-import network  # noqa: E402
-from cairn_test import HANG_S, Skip, Test, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
+import failover
+import history
+import network
+from cairn_test import HANG_S, Skip, Test
+from cluster import Cluster
 
 
 def faults(t, has_network):
@@ -219,7 +215,3 @@ def test_without_quorum_or_leader(t):
     run_in_parallel(t, {'follower-left': lambda subtest: two_down(subtest, keep_leader=False),
                  'leader-left': lambda subtest: two_down(subtest, keep_leader=True),
                  'forwarded': forwarded})
-
-
-if __name__ == '__main__':
-    main(globals())

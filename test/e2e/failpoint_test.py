@@ -1,17 +1,13 @@
-#!/usr/bin/env python3
 """Tests the server's failpoints: the gofail HTTP protocol, and a crash at each failpoint, which must lose no
 acknowledged write.
 """
-import pathlib
 import subprocess
-import sys
 import time
 import urllib.error
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, ROOT, free_port, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cairn_test import HANG_S, ROOT, free_port
+from cluster import Cluster
 
 DEF = (ROOT / 'src' / 'common' / 'base' / 'failpoint.def').read_text()
 NAMES = [line[len('FAILPOINT_DEF('):-1] for line in DEF.splitlines() if line.startswith('FAILPOINT_DEF(')]
@@ -189,7 +185,3 @@ def test_follower_recovers_from_dropped_heartbeats(t):
     assert failpoint_request(follower.points, 'DELETE', '/raftDropHeartbeat')[0] == 204
     c.wait([follower])
     c.assert_equal()
-
-
-if __name__ == '__main__':
-    sys.exit(main(globals()))

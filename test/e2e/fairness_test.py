@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests fairness between expensive and cheap requests. The cheap client is served, the leader does not change, and
 the expensive clients get correct responses.
 
@@ -6,16 +5,13 @@ FAIR_KEYS and FAIR_READERS set the list size and the number of readers. 100000 a
 """
 import gzip
 import os
-import pathlib
-import sys
 import threading
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import h2raw as h2  # noqa: E402
-from abuse import HASH, SNAPSHOT, send_many  # noqa: E402
-from cairn_test import HANG_S, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from h2client import field  # noqa: E402
+import h2raw as h2
+from abuse import HASH, SNAPSHOT, send_many
+from cairn_test import HANG_S, until
+from cluster import Cluster
+from h2client import field
 
 KEYS, READERS = int(os.environ.get('FAIR_KEYS', 20_000)), int(os.environ.get('FAIR_READERS', 100))
 MEMORY, WATCHES_CONN = 256 << 20, 1 << 14  # the watch limit per connection at this --memory-limit
@@ -249,6 +245,3 @@ def test_unread_snapshots(t):
     print(f'  {before:.0f} MiB, then {s.memory_mib():.0f}')
     assert s.memory_mib() - before < 200
     p.close()
-
-
-main(globals())

@@ -1,16 +1,11 @@
-#!/usr/bin/env python3
 """Tests the feature gates that clients and operators can observe: the metric, gRPC health during defragmentation,
 and the source address for peer connections. Lease gates are in lease_test.py, hash gates in test/unit/service.
 """
 import json
-import pathlib
 import re
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import grpc_call as g  # noqa: E402
-from cairn_test import main  # noqa: E402
-from watch_stream import fields  # noqa: E402
+import grpc_call as g
+from watch_stream import fields
 
 SERVING, NOT_SERVING = 1, 2
 
@@ -58,7 +53,3 @@ def test_local_address(t):
     assert lines(s.log(), 'searching for a suitable member local address in AdvertisePeerURLs')
     assert lines(s.log(), 'unable to set a member local address due to lack of suitable local addresses')
     assert lines(s.log(), 'starting an etcd server')[0]['local-address'] == ''
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests the server's interface to scripts and service managers: version output, usage errors, environment variables,
 the configuration file, sockets, log lines and signals (cli.md 1). Expected messages are those of etcd 3.7.1.
 """
@@ -9,11 +8,9 @@ import pathlib
 import re
 import signal
 import socket
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, Skip, free_port, main  # noqa: E402
+from cairn_test import HANG_S, Skip, free_port
 
 
 def cairn(t, *args, env=None, name='cairn'):
@@ -474,7 +471,3 @@ def test_fd_limit(t):
     last = lines(s.log())[-1]
     assert (last['level'], last['msg'], last['limit']) == (
         'fatal', 'file descriptor limit of etcd process is too low; please set higher', 150), last
-
-
-if __name__ == '__main__':
-    main(globals())

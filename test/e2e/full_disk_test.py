@@ -1,19 +1,16 @@
-#!/usr/bin/env python3
 """Recovery when the database itself has filled its disk, and the size that Status reports."""
 import base64
 import json
 import os
 import pathlib
 import signal
-import sys
 import time
 import urllib.error
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, Skip, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from conditions import expect_cleared, expect_condition  # noqa: E402
+from cairn_test import HANG_S, Skip, until
+from cluster import Cluster
+from conditions import expect_cleared, expect_condition
 
 MIB = 1 << 20
 FULL = 'the disk of this member is full'
@@ -170,6 +167,3 @@ def test_reported_size_after_a_restart(t):
         status = s.start().json('endpoint', 'status')[0]['Status']
         assert (s.data_dir / 'member/snap/db').stat().st_size - status['dbSize'] <= 32 * MIB, status
     assert status['dbSizeInUse'] < MIB, status
-
-
-main(globals())

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests the JSON gateway and the HTTP endpoints (client-api 5, 6): exact bodies, streams, and slow or disconnecting
-clients. test/interop/gateway_test.py compares them with etcd.
+clients. test/interop/gateway_comparison_test.py compares them with etcd.
 """
 import base64
 import hashlib
@@ -10,14 +9,12 @@ import pathlib
 import re
 import ssl
 import subprocess
-import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, free_port, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from http_raw import Request, post, request  # noqa: E402
+from cairn_test import HANG_S, free_port
+from cluster import Cluster
+from http_raw import Request, post, request
 
 KEY = {'key': 'Zm9v'}
 MB = 1 << 20
@@ -393,7 +390,3 @@ def test_tls(t):
     except FileNotFoundError:
         return
     assert r.stdout.endswith('"count":"1"} 200 2'), r
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,16 +1,12 @@
-#!/usr/bin/env python3
 """Tests the help of every command of cairnctl and cairnutl: its width, its examples and its man page entry."""
 import functools
 import itertools
 import os
-import pathlib
 import re
 import shlex
 import subprocess
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, main  # noqa: E402
+from cairn_test import HANG_S
 
 TOOLS = ('cairnctl', 'cairnutl')
 
@@ -99,7 +95,3 @@ def test_man_pages_have_the_examples(t):
         sections = page.split('\n.SS ')[1:]
         assert len(sections) == sum(not subcommands(t, c) for c in commands(t, (tool,)))
         assert [s.split('\n')[0] for s in sections if '\nExamples:\n' not in s] == []
-
-
-if __name__ == '__main__':
-    main(globals())

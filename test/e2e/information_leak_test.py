@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Non-interference: two members with different secret data give the same responses to callers that may not read it.
 
@@ -7,16 +6,12 @@ NONINTERFERENCE_REQUESTS sets the number of random requests (default 1500), NONI
 import base64
 import json
 import os
-import pathlib
 import random
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import main  # noqa: E402
-from http_raw import post  # noqa: E402
-from requests_raw import (AUTH, KV, READ, READWRITE, WRITE, Caller, compare, message, op_delete, op_put,  # noqa: E402
+from http_raw import post
+from requests_raw import (AUTH, KV, READ, READWRITE, WRITE, Caller, compare, message, op_delete, op_put,
                           op_range, op_txn, tree, txn, user)
-from watch_stream import fields  # noqa: E402
+from watch_stream import fields
 
 REQUESTS = int(os.environ.get('NONINTERFERENCE_REQUESTS', 1500))
 SEED = int(os.environ.get('NONINTERFERENCE_SEED', 1))
@@ -147,7 +142,3 @@ def test_near_the_quota(t):
         codes = [caller.outcome(KV + 'Txn', txn(success=[op_put(key, b'v')])) for key in (b's/a', b's/b')]
         assert codes[0] == codes[1], codes
     assert put(owner, b's/a') == 0 and put(owner, b's/b') != 0  # confirms that the member is close to its quota
-
-
-if __name__ == '__main__':
-    main(globals())

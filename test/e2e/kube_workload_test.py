@@ -1,27 +1,25 @@
-#!/usr/bin/env python3
 """Replays the workload of kube-apiserver: the ten rows of client-api 7.4 and the request shapes of 7.2.
 
 It runs on one member that is restarted and killed, and on three members whose leader is killed. A model predicts
 every response and event. Watches on separate connections must receive exactly those events, in order.
 
-CAIRN_LONG=1 uses 5,000 objects and 50 watches. With CAIRN_REFERENCE the tests also run against etcd 3.7.
+CAIRN_LONG=1 uses 5,000 objects and 50 watches. `make nightly` also runs the tests against etcd 3.7.
 """
 import os
-import pathlib
 import re
-import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import kube  # noqa: E402
-import kube_watch  # noqa: E402
-from cairn_test import HANG_S, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from grpc_client import Status  # noqa: E402
-from h2client import field  # noqa: E402
-from kube import COMPACTED, FUTURE, Api, Store, prefix_end  # noqa: E402
-from watch_stream import WatchStream, fields  # noqa: E402
+import pytest
+
+import kube
+import kube_watch
+from cairn_test import HANG_S
+from cluster import Cluster
+from grpc_client import Status
+from h2client import field
+from kube import COMPACTED, FUTURE, Api, Store, prefix_end
+from watch_stream import WatchStream, fields
 
 LONG = bool(os.environ.get('CAIRN_LONG'))
 OBJECTS, WATCHES = (5000, 50) if LONG else (1200, 12)
@@ -326,49 +324,42 @@ def replay(c, disturbances):
     c.row('end', c.end)
 
 
-def references():
-    yield None
-    if os.environ.get('CAIRN_REFERENCE'):
-        yield pathlib.Path(os.environ['CAIRN_REFERENCE']) / 'etcd-3.7/bin/etcd'
+@pytest.fixture(params=['cairn', pytest.param('etcd', marks=pytest.mark.nightly)])
+def binary(request, t):
+    return t.reference('3.7')['etcd'] if request.param == 'etcd' else None
 
 
-def test_one_member_restarts(t):
-    for binary in references():
-        s = t.server(args=ARGS, binary=binary, name='cairn' if binary is None else 'etcd').start()
+def test_one_member_restarts(t, binary):
+    s = t.server(args=ARGS, binary=binary, name='cairn' if binary is None else 'etcd').start()
 
-        def restart(end, s=s):
-            time.sleep(0.5)
-            end()
-            s.start()
-            time.sleep(0.5)
-        print(f' {s.name}')
-        replay(Scenario(t, [s]), [('restart', lambda: restart(s.stop)), ('kill -9', lambda: restart(s.kill))])
-        s.stop()
-
-
-def test_three_members_leader_change(t):
-    for binary in references():
-        name = 'cairn' if binary is None else 'etcd'
-        c = Cluster(t.part(name), args=ARGS, binary=binary and str(binary)).start()
-
-        def move():
-            m = next(m for m in c.members if m is not c.leader())
-            ident = c.status([m])[m.url]['header']['member_id']
-            c.ctl('move-leader', f'{ident:x}', members=[c.leader()])
-            time.sleep(0.5)
-
-        def kill():
-            leader = c.leader()
-            leader.kill()
-            time.sleep(3)
-            leader.start()
-            c.wait()
-        print(f' {name}')
-        replay(Scenario(c.t, c.members), [('leadership moved', move), ('leader killed', kill)])
-        c.assert_equal()
-        for m in c.members:
-            m.stop()
+    def restart(end, s=s):
+        time.sleep(0.5)
+        end()
+        s.start()
+        time.sleep(0.5)
+    print(f' {s.name}')
+    replay(Scenario(t, [s]), [('restart', lambda: restart(s.stop)), ('kill -9', lambda: restart(s.kill))])
+    s.stop()
 
 
-if __name__ == '__main__':
-    main(globals())
+def test_three_members_leader_change(t, binary):
+    name = 'cairn' if binary is None else 'etcd'
+    c = Cluster(t.part(name), args=ARGS, binary=binary and str(binary)).start()
+
+    def move():
+        m = next(m for m in c.members if m is not c.leader())
+        ident = c.status([m])[m.url]['header']['member_id']
+        c.ctl('move-leader', f'{ident:x}', members=[c.leader()])
+        time.sleep(0.5)
+
+    def kill():
+        leader = c.leader()
+        leader.kill()
+        time.sleep(3)
+        leader.start()
+        c.wait()
+    print(f' {name}')
+    replay(Scenario(c.t, c.members), [('leadership moved', move), ('leader killed', kill)])
+    c.assert_equal()
+    for m in c.members:
+        m.stop()

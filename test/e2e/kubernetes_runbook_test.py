@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Runs the etcd runbook of Cairn's first user, command by command: three members over TLS for kube-apiserver, a
 backup from cron, loss of all data, and the restore.
@@ -8,14 +7,11 @@ from 127.0.0.1 to 127.0.0.3. The runbook was written for etcd 3.3 and includes a
 a snapshot with the endpoints of all members.
 """
 import json
-import pathlib
 import re
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import ROOT, main  # noqa: E402
-from machines import ADMIN, Site  # noqa: E402
+from cairn_test import ROOT
+from machines import ADMIN, Site
 
 HANG_S = 120
 MEMBERS = {'etcd-1': '127.0.0.1', 'etcd-2': '127.0.0.2', 'etcd-3': '127.0.0.3'}
@@ -143,7 +139,3 @@ def test_runbook_works_unchanged(t):
         for name in MEMBERS:
             assert d.keys(name) == before, name
         d.at('etcd-3', f'etcdctl {FLAGS} put /registry/goes-on 1')
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,18 +1,14 @@
-#!/usr/bin/env python3
 """Tests deleting very many keys at once. The member applies the deletion in steps, but no client sees a partial
 result.
 """
-import pathlib
-import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from abuse import MANY, RANGE, TXN, put  # noqa: E402
-from cairn_test import main, until  # noqa: E402
-from h2client import field  # noqa: E402
-from swarm import AbuseRun, cluster_of  # noqa: E402
-from watch_stream import WatchStream, fields  # noqa: E402
+from abuse import MANY, RANGE, TXN, put
+from cairn_test import until
+from h2client import field
+from swarm import AbuseRun, cluster_of
+from watch_stream import WatchStream, fields
 
 KEYS = 40_000  # takes 20 apply steps
 DELETE = '/etcdserverpb.KV/DeleteRange'
@@ -66,6 +62,3 @@ def test_large_delete_is_atomic(t):
     assert len(response.events) == KEYS and {e['kv']['mod'] for e in response.events} == {rev}
     assert other.read().events[0]['kv']['mod'] == rev
     c.assert_equal()
-
-
-main(globals())

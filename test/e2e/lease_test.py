@@ -1,20 +1,16 @@
-#!/usr/bin/env python3
 """Tests leases with Debian's etcdctl 3.4 and cairnctl, on one and three members: grant, revoke, time to live, list,
 keep-alive, expiry, restart and leader change.
 """
 import base64
 import json
-import pathlib
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import h2raw as h2  # noqa: E402
-from abuse import TXN, put  # noqa: E402
-from cairn_test import HANG_S, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from h2client import field  # noqa: E402
+import h2raw as h2
+from abuse import TXN, put
+from cairn_test import HANG_S
+from cluster import Cluster
+from h2client import field
 
 CTLS = ('cairnctl', 'debian-etcdctl')
 
@@ -158,7 +154,3 @@ def test_checkpoint_gates(t):
     lease, _ = grant(s.ctl, 1000)
     assert s.ctl('lease', 'keep-alive', '--once', lease)[0] == f'lease {lease} keepalived with TTL(1000)\n'
     assert json.loads(s.ctl('lease', 'timetolive', lease, '-w', 'json')[0])['granted-ttl'] == 1000
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,27 +1,24 @@
-#!/usr/bin/env python3
 """Tests linearizability. Concurrent clients put, get and compare-and-swap while members are killed, paused and
 partitioned. The history of every key must be linearizable. The checker itself is tested with injected anomalies.
 
-usage: linearizability_test.py [--rounds N] [--secs S] [--seed N]  (in addition to the common options)
+LINEARIZABILITY_ROUNDS (1), LINEARIZABILITY_SECS (10) and LINEARIZABILITY_SEED (1) select a longer or different run.
 """
 import bisect
 import contextlib
 import itertools
-import pathlib
+import os
 import random
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import failover  # noqa: E402
-import history  # noqa: E402
-import linearizability  # noqa: E402
-import network  # noqa: E402
-from cairn_test import main  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from history import Op  # noqa: E402
-from nemesis import Nemesis  # noqa: E402
+import failover
+import history
+import linearizability
+import network
+from cluster import Cluster
+from history import Op
+from nemesis import Nemesis
 
-SETTINGS = {'rounds': 1, 'secs': 10, 'seed': 1}
+SETTINGS = {name: int(os.environ.get(f'LINEARIZABILITY_{name.upper()}', default))
+            for name, default in (('rounds', 1), ('secs', 10), ('seed', 1))}
 
 
 # ---- the checker ----
@@ -177,16 +174,3 @@ def test_histories_are_linearizable(t):
 
 def test_histories_are_linearizable_over_tls(t):
     histories(t, is_tls=True)
-
-
-def parse_settings():
-    for name in SETTINGS:
-        if f'--{name}' in sys.argv:
-            at = sys.argv.index(f'--{name}')
-            SETTINGS[name] = int(sys.argv[at + 1])
-            del sys.argv[at:at + 2]
-
-
-if __name__ == '__main__':
-    parse_settings()
-    main(globals())

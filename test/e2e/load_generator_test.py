@@ -2,7 +2,6 @@
 expected, and a benchmark runs to its result. No test judges a time.
 """
 import json
-import pathlib
 import re
 import socket
 import ssl
@@ -10,9 +9,8 @@ import struct
 import subprocess
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, ROOT, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cairn_test import HANG_S, ROOT
+from cluster import Cluster
 
 KEYS, BATCH = 600, 50
 
@@ -97,6 +95,3 @@ def test_benchmark_prints_a_result(t):
     assert re.search(rf'^{name}: rate [\d.]+x, mean [\d.]+x', out, re.M), out
     assert re.findall(r'^  (\w+) +\d+/s  mean ', out, re.M) == ['older', 'cairn'], out
     assert f'| {name} | ' in table.read_text()
-
-
-main(globals())

@@ -1,18 +1,14 @@
-#!/usr/bin/env python3
 """Tests the Lock and Election gRPC services: acquisition order, wakeups, lease expiry, and failing clients and
 members.
 """
 import base64
-import pathlib
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import grpc_call as g  # noqa: E402
-from cairn_test import HANG_S, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from h2client import Client, field  # noqa: E402
-from watch_stream import fields  # noqa: E402
+import grpc_call as g
+from cairn_test import HANG_S
+from cluster import Cluster
+from h2client import Client, field
+from watch_stream import fields
 
 UNKNOWN, DEADLINE_EXCEEDED = 2, 4
 
@@ -284,7 +280,3 @@ def test_member_failures(t):
     others[0].start()
     cl.wait()
     cl.assert_equal()
-
-
-if __name__ == '__main__':
-    main(globals())

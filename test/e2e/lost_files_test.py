@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests a running member whose data files are removed or replaced. It must stop acknowledging, voting and serving
 reads, keep running, and still return all acknowledged data through `snapshot save`.
 """
@@ -10,14 +9,12 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import urllib.error
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from conditions import expect_cleared, expect_condition  # noqa: E402
+from cairn_test import HANG_S, until
+from cluster import Cluster
+from conditions import expect_cleared, expect_condition
 
 LOST = 'were removed or replaced'
 
@@ -279,6 +276,3 @@ def test_removed_older_segment(t):
     expect_cleared(s, 'wal_segment_missing')
     s.kill()
     assert s.start().ctl('get', 'a')[0] == 'a\n59\n'
-
-
-main(globals())

@@ -1,18 +1,14 @@
-#!/usr/bin/env python3
 """Tests `cairnctl member replace`, which replaces a lost member in one command that can be repeated after an
 interruption.
 """
 import json
-import pathlib
 import re
 import shutil
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cairn_test import until
+from cluster import Cluster
 
 
 def lose(m):
@@ -94,7 +90,3 @@ def test_replace_never_breaks_the_quorum(t):
     err = one.ctl('member', 'replace', 'alone', ok=False)[1]
     assert 'alone: it is still running' in err, err
     assert 'replace' not in one.ctl('member', '--help', ctl='etcdctl')[0]
-
-
-if __name__ == '__main__':
-    main(globals())

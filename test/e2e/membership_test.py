@@ -1,17 +1,13 @@
-#!/usr/bin/env python3
 """Tests the membership commands: member, move-leader, downgrade, alarm and upgrade finish. Expected messages were
 compared with etcd 3.7.1.
 """
 import json
-import pathlib
 import re
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cairn_test import HANG_S
+from cluster import Cluster
 
 
 def expect_error(s, text, *args, rc=1, ctl='etcdctl'):
@@ -382,7 +378,3 @@ def test_shutdown_logs_leadership_transfer(t):
     follower = next(m for m in rest if m is not last)
     follower.stop()
     assert 'skipped leadership transfer; local server is not leader' in follower.log()
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,14 +1,9 @@
-#!/usr/bin/env python3
 """Tests that memory is returned to the system after a burst, and that large consumers are rejected above
 --memory-limit.
 """
-import pathlib
-import sys
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import h2raw as h2  # noqa: E402
-from cairn_test import main, until  # noqa: E402
-from h2client import field  # noqa: E402
+import h2raw as h2
+from cairn_test import until
+from h2client import field
 
 WATCH = '/etcdserverpb.Watch/Watch'
 KEYS, VALUE = 300, 100_000
@@ -83,6 +78,3 @@ def test_above_the_limit(t):
     assert b'too many requests' not in f[3], f
     s.ctl('put', 'a', 'b')
     assert s.json('get', 'a')['count'] == 1
-
-
-main(globals())

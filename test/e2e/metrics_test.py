@@ -1,16 +1,12 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests that /metrics exports what existing alerts and dashboards use: those shipped with etcd, and the standard
 process and Go runtime metrics. test/unit/metrics tests the exposition format.
 """
-import pathlib
 import re
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cairn_test import HANG_S
+from cluster import Cluster
 
 REQUIRED_METRICS = {
     'alerts and dashboard of etcd': '''
@@ -79,7 +75,3 @@ def test_values_are_plausible(t):
     assert one['go_threads'] >= 3 and 3 < one['process_open_fds'] < one['process_max_fds']
     assert 0 <= time.time() - one['process_start_time_seconds'] < 10 * HANG_S
     assert one['process_cpu_seconds_total'] >= before['process_cpu_seconds_total'][0] > 0
-
-
-if __name__ == '__main__':
-    main(globals())

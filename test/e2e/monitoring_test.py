@@ -1,25 +1,19 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests contrib/prometheus and contrib/grafana. The rules pass their unit tests, a running cluster exports every
 metric that they use, and every dashboard query returns data from a Prometheus that scrapes that cluster.
 
-Without Prometheus (tools/prometheus.sh), only the metric names are checked.
+Prometheus and promtool are unpacked from Debian's packages.
 """
 import collections
 import json
-import os
-import pathlib
 import re
-import shutil
 import subprocess
-import sys
 import time
 import urllib.parse
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, ROOT, Skip, free_port, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cairn_test import HANG_S, ROOT, free_port, until
+from cluster import Cluster
 
 RULES = ROOT / 'contrib/prometheus/alerts.yml'
 RUNBOOK = 'docs/troubleshooting/alerts.md'
@@ -29,13 +23,6 @@ METRIC = re.compile(r'\b(?:etcd|cairn|process|grpc_server)_\w+')
 CORRUPTION_METRICS = {'cairn_db_corrupt_pages_total', 'cairn_db_unrepaired_pages', 'cairn_db_damaged_runs_total',
                       'cairn_db_lost_runs'}
 PANEL_SERIES_MAX = 15
-
-
-def program(t, name):
-    path = shutil.which(name, path=f'{t.build}/prometheus/usr/bin:{os.environ["PATH"]}')
-    if path is None:
-        raise Skip(f'no {name} here (tools/prometheus.sh)')
-    return path
 
 
 def queries():
@@ -71,7 +58,7 @@ def eventful_cluster(t):
 
 def test_rules(t):
     """Runs `promtool check` and the unit tests next to the rules."""
-    tool = program(t, 'promtool')
+    tool = str(t.bin('debian-promtool'))
     t.run([tool, 'check', 'rules', str(RULES)])
     for tests in sorted(RULES.parent.glob('*_test.yml')):
         t.run([tool, 'test', 'rules', str(tests)])
@@ -110,7 +97,7 @@ def start_prometheus(t, members):
         'scrape_configs': [{'job_name': 'cairn', 'static_configs': [{'targets': targets}]}]}))
     with open(t.dir / 'prometheus.log', 'wb') as log:
         t.processes.append(subprocess.Popen(
-            [program(t, 'prometheus'), f'--config.file={t.dir}/prometheus.yml', f'--storage.tsdb.path={t.dir}/tsdb',
+            [str(t.bin('debian-prometheus')), f'--config.file={t.dir}/prometheus.yml', f'--storage.tsdb.path={t.dir}/tsdb',
              f'--web.listen-address=127.0.0.1:{port}'], stdout=log, stderr=log, cwd=t.dir))
 
     def prometheus_get(path, **args):
@@ -130,7 +117,6 @@ def start_prometheus(t, members):
 
 def test_dashboard(t):
     """Variables are substituted as Grafana does. NaN (0 / 0) counts as no data, but as a series."""
-    program(t, 'prometheus')
     c = eventful_cluster(t)
     prometheus_get = start_prometheus(t, c.members)
     watch = subprocess.Popen([str(t.bin('cairnctl')), '--endpoints', c.members[1].url, 'watch', '--prefix', ''],
@@ -179,7 +165,3 @@ def test_dashboard_structure(t):
             assert p['description'] and p['targets'] and p['datasource']['uid'] == '${datasource}', p['title']
             used = set(re.findall(r'\$\{?(\w+)', json.dumps(p['targets']))) - {'__rate_interval'}
             assert used <= names, used
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs a well-behaved client alongside abusive clients of every kind. It must see no errors, and the leader must not
 change. Covers one and three members, without authentication, with passwords and with certificates.
 
@@ -6,14 +5,11 @@ BESIDE_SECS=5 runs each kind separately in each setup for that many seconds and 
 client's latency. This takes about ten minutes.
 """
 import os
-import pathlib
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from abuse import KINDS  # noqa: E402
-from cairn_test import main, until  # noqa: E402
-from swarm import AUTH_MODES, AbuseRun, cluster_of, measure_baseline, random_kinds  # noqa: E402
+from abuse import KINDS
+from cairn_test import until
+from swarm import AUTH_MODES, AbuseRun, cluster_of, measure_baseline, random_kinds
 
 SETUPS = [(size, auth_mode) for size in (1, 3) for auth_mode in AUTH_MODES]
 ALL_SECS = float(os.environ.get('BESIDE_SECS', 0))
@@ -50,6 +46,3 @@ def test_many_kinds_at_once(t):
     with AbuseRun(c, random_kinds(20, 1), 1):
         time.sleep(SWARM_SECS)
         until('a client exceeds its fair share', lambda: any('client exceeded its fair share' in m.log() for m in c.members))
-
-
-main(globals())

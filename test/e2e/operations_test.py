@@ -1,21 +1,17 @@
-#!/usr/bin/env python3
 """Runs the command blocks of docs/get-started and docs/how-to unchanged on simulated machines (test/lib/machines.py),
 so that outdated documentation fails. Only systemctl is emulated.
 
-recovery_docs_test.py runs the backup and recovery pages. test/interop/operations_test.py runs the pages that need real
+recovery_docs_test.py runs the backup and recovery pages. test/interop/migration_docs_test.py runs the pages that need real
 etcd.
 """
-import pathlib
 import re
 import runpy
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import operations  # noqa: E402
-from cairn_test import main, until  # noqa: E402
-from machines import Failed  # noqa: E402
-from operations import CLUSTER, INSTALL, Run, covers, not_run  # noqa: E402
+import operations
+from cairn_test import until
+from machines import Failed
+from operations import CLUSTER, INSTALL, Run, covers, not_run
 
 not_run(INSTALL, 'Install Debian packages', 'test/package/deb_test.py builds and installs the packages')
 not_run('how-to/containers.md', 'Steps', 'needs a container runtime', count=3)
@@ -370,7 +366,3 @@ cat > /etc/kubernetes/manifests/etcd.yaml <<'EOF'
     assert r.at('m1', f'{variables.text}\ncairnctl get a')[0] == 'a\n1\n'
     r.run(revert)
     assert run_pod(r) == MANIFEST
-
-
-if __name__ == '__main__':
-    main(globals())

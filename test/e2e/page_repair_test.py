@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests online page repair. The database of a running member suffers 1,000 bit flips and 200 lost, torn or
 misdirected writes, in pages of all kinds. The member must detect them, never return wrong data, and repair the file.
@@ -6,16 +5,13 @@ misdirected writes, in pages of all kinds. The member must detect them, never re
 Corruption that cannot be repaired is reported, and no snapshot that contains it is saved.
 """
 import os
-import pathlib
 import random
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import bolt_file  # noqa: E402
-from bolt_file import PAGE, wipe  # noqa: E402
-from cairn_test import HANG_S, Server, free_port, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from conditions import expect_condition  # noqa: E402
+import bolt_file
+from bolt_file import PAGE, wipe
+from cairn_test import HANG_S, Server, free_port, until
+from cluster import Cluster
+from conditions import expect_condition
 
 FLIPS, WRITES = 1000, 200
 KEYS, VALUE, LEASES = 40_000, 1000, 60
@@ -203,7 +199,3 @@ def test_unrepairable_page_is_reported_and_fixed_by_a_restart(t):
     m.start()
     c.wait().assert_equal()
     assert http.get('/readyz')[0] == 200 and not (m.data_dir / 'member/cairn/repair-wanted').exists()
-
-
-if __name__ == '__main__':
-    main(globals())

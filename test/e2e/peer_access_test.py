@@ -1,16 +1,13 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Only members may call /cairn/* on the peer port, and a configuration in which clients pass as peers is reported."""
 import http.client
 import pathlib
 import shutil
 import ssl
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from conditions import expect_condition  # noqa: E402
+from cairn_test import HANG_S, until
+from cluster import Cluster
+from conditions import expect_condition
 
 ENDPOINTS = (('GET', '/cairn/records'), ('GET', '/cairn/backup'), ('POST', '/cairn/database'))
 WARNING = 'client certificates pass as peer certificates'
@@ -153,7 +150,3 @@ def test_reload_that_adds_the_client_ca_to_the_peer_ca(t):
     until('the change is reported', s.is_reported)
     assert s.status(s.connect('client'), 'GET', '/members') == 200
     assert not s.is_member('client') and s.is_member('peer')
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,20 +1,18 @@
-#!/usr/bin/env python3
 """Tests clients that violate the protocol: HTTP/2 cases in the style of h2spec, floods, slow and silent clients, and
 clients that never read. After every case the server must still serve other clients, with bounded memory.
 
 CAIRN_LONG=1 uses the full load (a list of 1 GB).
 """
 import os
-import pathlib
 import resource
 import socket
 import struct
-import sys
 import threading
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import h2raw as h2  # noqa: E402
-from cairn_test import Skip, main  # noqa: E402
+import pytest
+
+import h2raw as h2
+from cairn_test import Skip
 
 RANGE_A = b'\x0a\x01a'
 LONG = bool(os.environ.get('CAIRN_LONG'))
@@ -37,20 +35,6 @@ def assert_serving(server):
     _, body = p.answer(p.call(RANGE_A))
     assert body[:1] == b'\0' and len(body) >= 7, body
     p.close()
-
-
-def frame_case(fn):
-    """Turns fn(peer) into a test with its own server and connection, and checks that the server still serves
-    afterward.
-    """
-    def test(t):
-        s = t.server().start()
-        p = h2.Peer(address(s))
-        fn(p)
-        p.close()
-        assert_serving(s)
-        assert s.process.poll() is None
-    return test
 
 
 # ---- connection and frame rules (RFC 9113 3-6) -----------------------------------------------------
@@ -172,8 +156,17 @@ CASES = {
     'te_other': bad_headers(*GOOD[:5], ('te', 'gzip')),
     'newline_in_value': bad_headers(*GOOD, ('x', b'a\r\nb: c')),
 }
-for _name, _fn in CASES.items():
-    globals()['test_h2_' + _name] = frame_case(_fn)
+
+
+@pytest.mark.parametrize('case', CASES)
+def test_h2(t, case):
+    """Runs one case on its own server and connection, and checks that the server still serves afterward."""
+    s = t.server().start()
+    p = h2.Peer(address(s))
+    CASES[case](p)
+    p.close()
+    assert_serving(s)
+    assert s.process.poll() is None
 
 
 def test_h2_preface(t):
@@ -489,7 +482,3 @@ def test_list_never_read(t):
     for c in non_readers:
         c.close()
     assert_serving(s)
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,26 +1,21 @@
-#!/usr/bin/env python3
 """Tests `gateway start` and `grpc-proxy start` (cli.md 1.10, 1.11): forwarding to a cluster, member failures and
 usage errors. Also repeats the scenarios of watch_test.py through the proxy.
 """
 import json
-import pathlib
 import re
 import signal
 import socket
 import subprocess
-import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-import watch_test  # noqa: E402
-from cairn_test import HANG_S, Server, free_port, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from grpc_call import Call  # noqa: E402
-from h2client import field  # noqa: E402
-from http_raw import request  # noqa: E402
-from watch_stream import WatchStream, short  # noqa: E402
+import watch_test
+from cairn_test import HANG_S, Server, free_port
+from cluster import Cluster
+from grpc_call import Call
+from h2client import field
+from http_raw import request
+from watch_stream import WatchStream, short
 
 READY = {'gateway': 'ready to proxy client requests', 'grpc-proxy': 'started gRPC proxy'}
 
@@ -385,7 +380,3 @@ def test_watch_scenarios(t):
         part = t.part(name)
         part.server = lambda *a, part=part, **kw: ProxiedServer(part, *a, **kw)
         getattr(watch_test, f'test_{name}')(part)
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,17 +1,13 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests `cairnutl recover`. Two of three disks are lost, and all data of the third is recovered, including entries
 not known to be committed. Also tests invalid input.
 """
 import fcntl
-import pathlib
 import shutil
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import Skip, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from lost_quorum import files_of, lose, recover, restore, utl  # noqa: E402
+from cairn_test import Skip, until
+from cluster import Cluster
+from lost_quorum import files_of, lose, recover, restore, utl
 
 
 def test_recover_from_the_surviving_disk(t):
@@ -141,7 +137,3 @@ def test_a_full_disk(t):
     out, err, rc = t.run(['unshare', '-m', 'sh', '-c', script, str(t.dir / 'small'), str(t.bin('cairnutl')), 'recover',
                           str(s.data_dir), str(t.dir / 'small' / 'x.db')], ok=False)
     assert rc == 1 and out == '' and 'are free. Choose an output file on another disk' in err, (out, err)
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,16 +1,12 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests the backend quota. Near the quota, writes that add data are rejected while others continue. The quota can be
 changed at runtime.
 """
 import json
-import pathlib
 import signal
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cairn_test import until
+from cluster import Cluster
 
 MIB = 1 << 20
 BIG = 'x' * 1000000
@@ -119,7 +115,3 @@ def test_sighup_reloads_the_quota(t):
     write(200 * MIB)
     s.process.send_signal(signal.SIGHUP)
     until('the new quota', lambda: ' of 210 MB used' in s.ctl('quota')[0])
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,15 +1,12 @@
-#!/usr/bin/env python3
 """Runs the command blocks of README.md unchanged. Lines that start with "$ " run in one shell, in a private network
 namespace because they use etcd's ports. The output must match what the README shows. Requires root.
 """
-import pathlib
 import re
 import shutil
 import subprocess
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, ROOT, Skip, main  # noqa: E402
+from cairn_test import HANG_S, ROOT, Skip
 
 README = (ROOT / 'README.md').read_text()
 GET_GREETING = 'build/bin/cairnctl get greeting -w json'
@@ -106,7 +103,3 @@ def test_make_targets_exist(t):
 
 def test_length(t):
     assert len(README.splitlines()) <= 150, 'README.md is limited to 150 lines; move details to docs/'
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,18 +1,14 @@
-#!/usr/bin/env python3
 """Runs the command blocks of the backup and disaster recovery pages unchanged on simulated machines
 (test/lib/machines.py). Pages share a cluster where they can, because setting one up takes most of the CPU time.
 """
 import concurrent.futures
 import datetime
 import json
-import pathlib
 import re
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import ROOT, main, until  # noqa: E402
-from operations import DOCS, HANG_S, MEMBERS, Run, covers  # noqa: E402
+from cairn_test import ROOT, until
+from operations import DOCS, HANG_S, MEMBERS, Run, covers
 
 CLONE = 'how-to/clone-cluster.md'
 CONTINUOUS = 'how-to/continuous-backup.md'
@@ -359,7 +355,3 @@ def test_failure_modes_name_existing_tests(t):
     references = re.findall(r'`((?:test|sim)/\S+): (.+?)`', (DOCS / 'reference/backup-failures.md').read_text())
     missing = [(path, name) for path, name in references if name not in (ROOT / path).read_text()]
     assert references and not missing, missing
-
-
-if __name__ == '__main__':
-    main(globals())

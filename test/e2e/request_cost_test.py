@@ -1,19 +1,15 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Regression tests for small requests that used to be expensive for the member. test/fuzz/cost.h searches for more."""
-import pathlib
 import signal
 import socket
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import h2raw  # noqa: E402
-from cairn_test import HANG_S, ROOT, free_port, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from grpc_client import Status  # noqa: E402
-from h2client import tls_context  # noqa: E402
-from http_raw import Request  # noqa: E402
-from requests_raw import (AUTH, KV, VALUE, Caller, compare, message, op_put, op_range, op_txn, tree, txn,  # noqa: E402
+import h2raw
+from cairn_test import HANG_S, ROOT, free_port, until
+from cluster import Cluster
+from grpc_client import Status
+from h2client import tls_context
+from http_raw import Request
+from requests_raw import (AUTH, KV, VALUE, Caller, compare, message, op_put, op_range, op_txn, tree, txn,
                           user)
 
 ANONYMOUS = (3, 'etcdserver: user name is empty')
@@ -218,7 +214,3 @@ def test_one_connection_cannot_fill_the_login_queue(t):
         other.finish(s)
     assert flood.outcome('/grpc.health.v1.Health/Check')[0] == 0
     assert flood.streams[streams[500]].status is None  # the other connection did not wait for the backlog
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,23 +1,18 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests that a restore returns exactly the requested state or fails (docs/reference/backup-format.md, Guarantees).
 
 Uses real processes and a file repository. Every test checks the restored data, or that the restore left no files.
 """
 import itertools
-import pathlib
 import shutil
 import signal
-import sys
 import tarfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from backup_encrypt_test import key_pair  # noqa: E402
-from backup_test import utl  # noqa: E402
-from cairn_test import ROOT, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from backup_encrypt_test import key_pair
+from backup_test import utl
+from cairn_test import ROOT, until
+from cluster import Cluster
 
 numbers = itertools.count()
 
@@ -385,7 +380,3 @@ def test_a_compaction_during_an_upgrade_keeps_the_ancestry(t):
     s.start().ctl('backup', 'wait')
     s.stop()
     assert keys(restored(t, s.args[1])) == ['a', 'b', 'c', 'd']
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,19 +1,14 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests that a restore returns the requested state or fails: empty and unusable repositories, stale restore
 settings, repeated restores, and clones (--restore-from).
 """
-import pathlib
 import re
 import shutil
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from backup_test import Writer, newest, utl, wait_for_revision  # noqa: E402
-from cairn_test import main, until  # noqa: E402
-from cluster import Cluster, chown, service_user  # noqa: E402
-from auto_restore_test import cluster, lose, wait_for  # noqa: E402
+from backup_test import Writer, newest, utl, wait_for_revision
+from cairn_test import until
+from cluster import Cluster, chown, service_user
+from auto_restore_test import cluster, lose, wait_for
 
 
 def failed_start_log(m, **env):
@@ -378,7 +373,3 @@ def test_kubernetes_snapshot_without_a_revision_bump(t):
         for i, (file, flags, warns) in enumerate((('kube.db', (), True), ('kube.db', bump, False), ('other.db', (), False))):
             out, err, _ = t.run([str(t.bin(program)), 'snapshot', 'restore', file, '--data-dir', f'{program}-{i}', *flags])
             assert out == '' and ('without a revision bump' in err) == warns, (program, file, flags, out, err)
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,12 +1,8 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Secrets in settings reach neither the log nor an HTTP endpoint, and redirects never leave the server."""
-import pathlib
 import socket
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, free_port, main  # noqa: E402
+from cairn_test import HANG_S, free_port
 
 SECRET = 'hunter2/xyzzy'
 
@@ -88,7 +84,3 @@ def test_metrics_port_serves_no_data(t):
     assert_hidden(get(metrics, '/metrics')[1])
     for path in ('/v3/kv/range', '/console', '/debug/vars', '/debug/pprof/cmdline'):
         assert get(metrics, path)[1] == '404 page not found\n', path
-
-
-if __name__ == '__main__':
-    main(globals())

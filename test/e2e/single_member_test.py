@@ -1,18 +1,14 @@
-#!/usr/bin/env python3
 """Tests a single member with Debian's etcdctl 3.4 and Cairn's tools: writes, reads, transactions, compaction,
 snapshot and restore, kill -9, and a second process on the same directory.
 """
 import json
-import pathlib
 import re
 import random
-import sys
 import threading
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-import h2client  # noqa: E402
-from cairn_test import HANG_S, Skip, main  # noqa: E402
+import h2client
+from cairn_test import HANG_S, Skip
 
 TXN = 'mod("k1") > "0"\n\nput k1 "changed"\nget k1\n\nput k1 "created"\n\n'
 
@@ -301,7 +297,3 @@ def test_hash_and_status(t):
     s.stop()
     s.start()
     assert hashkv(8) == (1645425002, 8) and hashkv(10) == (3766724399, 8)
-
-
-if __name__ == '__main__':
-    main(globals())

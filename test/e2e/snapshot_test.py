@@ -1,17 +1,14 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests `snapshot save` with several endpoints: which one is selected, and what happens if it fails."""
 import pathlib
 import re
 import socket
 import subprocess
-import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import free_port, main  # noqa: E402
-from cluster import Cluster, Member  # noqa: E402
+from cairn_test import free_port
+from cluster import Cluster, Member
 
 
 class FailingRelay:
@@ -136,7 +133,3 @@ def test_move_leader_past_a_dead_endpoint(t):
     dead = f'http://127.0.0.1:{free_port()}'
     t.run([str(t.bin('etcdctl')), '--command-timeout=1s', '--endpoints', f'{dead},{leader.url}', 'move-leader', target])
     assert c.leader() is other
-
-
-if __name__ == '__main__':
-    main(globals())

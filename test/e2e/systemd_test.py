@@ -1,14 +1,10 @@
-#!/usr/bin/env python3
 """Tests the unit under real systemd, running as PID 1 of simulated machines. Covers what the systemctl emulation
 cannot. `make systemd` runs the commands of docs/get-started and docs/how-to in this mode.
 """
-import pathlib
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import ROOT, main, until  # noqa: E402
-from machines import ADDRESSES, Site  # noqa: E402
+from cairn_test import ROOT, until
+from machines import ADDRESSES, Site
 
 ENDED = ('inactive', 'failed')
 
@@ -73,7 +69,3 @@ systemctl start cairn""")
     ctl('member promote m2')
     assert ctl('endpoint health --cluster')[0].count('is healthy') == 2
     m2.sh('test -d /var/lib/etcd/member')
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests client and peer TLS with Debian's etcdctl 3.4 and cairnctl: client certificates, certificate rotation under
 load and by SIGHUP, connections that must be rejected, and --auto-tls.
 """
@@ -9,12 +8,10 @@ import signal
 import socket
 import ssl
 import subprocess
-import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, Server, Skip, free_port, main  # noqa: E402
+from cairn_test import HANG_S, Server, Skip, free_port
 
 
 class Certs:
@@ -756,7 +753,3 @@ def test_invalid_tls_settings_fail_startup(t):
         last = json.loads(s.log().splitlines()[-1])
         assert (last['level'], last['msg'], last['error']) == ('fatal', msg, fill(error, s.url)), last
         assert not (s.data_dir / 'member').exists(), s.args
-
-
-if __name__ == '__main__':
-    main(globals())

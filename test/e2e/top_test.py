@@ -1,21 +1,16 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests `cairnctl top` and its API: the counts match those of the load generator, a slow write's latency is broken
 down by stage, and only root has access.
 """
 import base64
 import json
-import pathlib
 import subprocess
-import sys
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from auth_test import ALICE, ARGS, DENIED, EMPTY, ROOT, populate, expect_error  # noqa: E402
-from cairn_test import HANG_S, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from login import login  # noqa: E402
+from auth_test import ALICE, ARGS, DENIED, EMPTY, ROOT, populate, expect_error
+from cairn_test import HANG_S
+from cluster import Cluster
+from login import login
 
 KEYS = 500
 
@@ -108,7 +103,3 @@ def test_requires_root(t):
     assert 'root' in [c['user'] for c in got['clients']], got
     users = [c['client'].get('user', '') for c in get_top(s, Authorization=login(s.client_port, 'root', 'rpw'))['clients']]
     assert {'', 'root', 'alice'} == set(users), users
-
-
-if __name__ == '__main__':
-    main(globals())

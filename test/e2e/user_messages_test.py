@@ -1,21 +1,17 @@
-#!/usr/bin/env python3
 """Tests Cairn's messages to operators: why a member cannot start, what it waits for, and which member leads, on a
 terminal, to systemd and in the journal. flags_test.py covers the messages under etcd's program names.
 """
 import http.server
 import json
 import os
-import pathlib
 import pty
 import signal
 import socket
 import subprocess
-import sys
 import threading
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cairn_test import HANG_S, until
+from cluster import Cluster
 
 
 def lines(text):
@@ -331,7 +327,3 @@ def test_journal_and_reload(t):
     until('the reload message', lambda: 'no TLS files to reload' in s.log())
     assert s.ctl('put', 'a', '1')[0] == 'OK\n'
     assert all(x[:4] in ('<6>{', '<4>{') for x in s.log().splitlines()), s.log()
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Compares certificate handling with Go and etcd, using freshly generated certificates (certs/).
 
 The results of the installed Go are compared with src/network/tls for all cases. For a subset, etcd 3.7 and Cairn are
@@ -9,16 +8,13 @@ CAIRN_CERTS=REGEX selects a different subset.
 import os
 import pathlib
 import re
-import sys
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import reference  # noqa: E402
-from cairn_test import HANG_S, Skip, main  # noqa: E402
-from server_pair import etcd_programs  # noqa: E402
+import reference
+from cairn_test import HANG_S, Skip
+from server_pair import etcd_programs
 
+HERE = pathlib.Path(__file__).resolve().parent
 CASES = (r'plain|key-(secp256k1|ed25519|ed448|rsa1024)|signed-(ec|rsa)-sha1|root-signed-ec-sha1|self-issued-no-ids|'
          r'wrong-authority-id|issuer-other-case|name-(common-only-ip|dns-for-ip)|constraint-ip-(in|out)|usage-(client|server)|'
          r'root-cannot-sign|extension-unknown-critical|expired|root-twins|self-signed-in-pool|serial-negative|'
@@ -133,7 +129,3 @@ def test_servers_accept_and_reject_like_go(t):
            if (p == 'etcd' or n not in DIFFERENT) and not check(t, p, binary, n, v)]
     print(f'{len(cases)} cases with each program')
     assert not bad, bad
-
-
-if __name__ == '__main__':
-    main(globals())

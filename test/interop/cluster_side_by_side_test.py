@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Runs each command of cluster_commands.txt on two three-member TLS clusters and compares the output.
 
@@ -11,17 +10,16 @@ ID2 and ID3, and output lines are sorted. Member 1 is the initial leader.
 import pathlib
 import re
 import subprocess
-import sys
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import side_by_side  # noqa: E402
-from cairn_test import HANG_S, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from server_pair import etcd_programs  # noqa: E402
+import pytest
 
+import side_by_side
+from cairn_test import HANG_S
+from cluster import Cluster
+from server_pair import etcd_programs
+
+HERE = pathlib.Path(__file__).resolve().parent
 VERSION = '3.7'
 INITIAL_CLUSTER = re.compile(r'(?<=ETCD_INITIAL_CLUSTER=")[^"]*')
 
@@ -90,6 +88,7 @@ def compare(sides, pair):
     assert not different, '\n'.join(different)
 
 
+@pytest.mark.ci
 def test_cairn_cluster_matches_etcd(t):
     etcd = etcd_programs(t, VERSION)
     compare([ClusterSide(t.part('ours'), None, etcd), ClusterSide(t.part('theirs'), etcd['etcd'], etcd)], 'servers')
@@ -99,7 +98,3 @@ def test_cairnctl_matches_etcdctl(t):
     etcd = etcd_programs(t, VERSION)
     ours = {'etcdctl': t.bin('etcdctl')}
     compare([ClusterSide(t.part('ours'), etcd['etcd'], ours), ClusterSide(t.part('theirs'), etcd['etcd'], etcd)], 'tools')
-
-
-if __name__ == '__main__':
-    main(globals())

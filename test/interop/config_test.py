@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Checks that Cairn parses configuration as etcd 3.7 does.
 
@@ -7,17 +6,12 @@ with the same values or fail with the same error. A row is (name, arguments, env
 """
 import json
 import os
-import pathlib
 import re
 import subprocess
-import sys
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-from cairn_test import HANG_S, free_port, main  # noqa: E402
-from server_pair import etcd_programs  # noqa: E402
+from cairn_test import HANG_S, free_port
+from server_pair import etcd_programs
 
 # Log messages that report the parsed configuration. Their fields are compared.
 CONFIG_LOG_MESSAGES = {'starting an etcd server', 'starting with client TLS', 'starting with peer TLS',
@@ -238,7 +232,3 @@ def test_flags_and_variables_match_etcd(t):
                 variable = 'ETCD_' + flag[2:].upper().replace('-', '_')
                 rows.append((f'{variable}={value}', settings, {variable: value}))
     compare(t, rows)
-
-
-if __name__ == '__main__':
-    main(globals())

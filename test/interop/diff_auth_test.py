@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Differential fuzzing of authentication and RBAC: etcd and Cairn must return equal responses.
 
@@ -14,15 +13,12 @@ DIFF_SEED      seed of the first run (1)
 import os
 import pathlib
 import subprocess
-import sys
+
+import reference
+from cairn_test import HANG_S, Skip
+from diff_fuzz_test import Pair
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import reference  # noqa: E402
-from cairn_test import HANG_S, Skip, main  # noqa: E402
-from diff_fuzz_test import Pair  # noqa: E402
-
 REQUESTS = int(os.environ.get('DIFF_REQUESTS', '10000'))
 SEED = int(os.environ.get('DIFF_SEED', '1'))
 # Coverage is enforced only for runs of at least this many requests.
@@ -72,7 +68,3 @@ def test_auth_jwt(t):
     subprocess.run(['openssl', 'genpkey', '-algorithm', 'ed25519', '-out', str(key)], check=True,
                    capture_output=True, timeout=HANG_S)
     fuzz(t, '3.7', SEED + 3, ['--auth-token', f'jwt,priv-key={key},sign-method=EdDSA,ttl=24h'], ['-jwt'])
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Differential fuzzing of KV and Maintenance requests: etcd and Cairn must return equal responses.
 
@@ -17,16 +16,13 @@ import os
 import pathlib
 import shutil
 import subprocess
-import sys
 import time
 import urllib.request
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import reference  # noqa: E402
-from cairn_test import HANG_S, Skip, free_port, main  # noqa: E402
+import reference
+from cairn_test import HANG_S, Skip, free_port
 
+HERE = pathlib.Path(__file__).resolve().parent
 REQUESTS = int(os.environ.get('DIFF_REQUESTS', '34000'))
 SEED = int(os.environ.get('DIFF_SEED', '1'))
 # Must match leaseFirst and leaseCount in gen.go. The leases outlive any run.
@@ -247,7 +243,3 @@ def test_diff_3_6(t):
 
 def test_diff_3_7(t):
     fuzz(t, '3.7', SEED + 2)
-
-
-if __name__ == '__main__':
-    main(globals())

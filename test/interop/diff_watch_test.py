@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Differential fuzzing of watch, lease and KV requests against etcd.
 
 Responses must be equal. Each watch must receive the same events from both servers, and these must match the recorded
@@ -9,15 +8,10 @@ DIFF_WATCH_REQUESTS  generated requests per version (34000, over 100,000 in tota
 DIFF_SEED            seed of the first version (1)
 """
 import os
-import pathlib
-import sys
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import reference  # noqa: E402
-from cairn_test import Skip, main  # noqa: E402
-from diff_fuzz_test import CHECKED_REQUESTS, SEED, Pair, generator, run_generator  # noqa: E402
+import reference
+from cairn_test import Skip
+from diff_fuzz_test import CHECKED_REQUESTS, SEED, Pair, generator, run_generator
 
 REQUESTS = int(os.environ.get('DIFF_WATCH_REQUESTS', '34000'))
 # With this request limit, watch responses are fragmented at 65536 + 524288 bytes.
@@ -55,7 +49,3 @@ def test_watch_3_6(t):
 
 def test_watch_3_7(t):
     fuzz(t, '3.7', SEED + 2)
-
-
-if __name__ == '__main__':
-    main(globals())

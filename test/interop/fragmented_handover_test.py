@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Hands a fragmented database from Cairn to another server and back, with crashes in between.
 
 Records of 16 bytes to 600 KB are written, deleted and compacted. Cairn is repeatedly killed with SIGKILL, also while
@@ -13,17 +12,14 @@ CHURN_OPS    writes on each server (6000)
 CHURN_KILLS  kills per phase (4)
 """
 import os
-import pathlib
 import subprocess
-import sys
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import h2client  # noqa: E402
-import reference  # noqa: E402
-from cairn_test import HANG_S, Skip, main  # noqa: E402
+import pytest
+
+import h2client
+import reference
+from cairn_test import HANG_S, Skip
 
 OPS = int(os.environ.get('CHURN_OPS', '6000'))
 KILLS = int(os.environ.get('CHURN_KILLS', '4'))
@@ -124,16 +120,9 @@ def hand_over_to_etcd(t, version):
     hand_over(t, client, programs['etcd'])
 
 
-def test_churn_3_5(t):
-    hand_over_to_etcd(t, '3.5')
-
-
-def test_churn_3_6(t):
-    hand_over_to_etcd(t, '3.6')
-
-
-def test_churn_3_7(t):
-    hand_over_to_etcd(t, '3.7')
+@pytest.mark.parametrize('version', ['3.5', '3.6', '3.7'])
+def test_churn(t, version):
+    hand_over_to_etcd(t, version)
 
 
 def test_churn_older_cairn(t):
@@ -145,7 +134,3 @@ def test_churn_older_cairn(t):
     except reference.Missing as e:
         raise Skip(str(e))
     hand_over(t, client, older)
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Request tables for gateway_test.py. The requests run in order and leave both servers in the same state.
+"""Request tables for gateway_comparison_test.py. The requests run in order and leave both servers in the same state.
 
 A row is (name, method, path, body, headers). {lease}, {token} and {key} are replaced by the value that the same
 server returned most recently.

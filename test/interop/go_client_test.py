@@ -1,19 +1,14 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Runs the official Go client (client/checks.go) against Cairn and etcd and compares the results.
 
 Covers puts, all range options, revisions, transactions, errors, large values, concurrent clients, maintenance,
 leases, watches, locks and elections.
 """
-import pathlib
-import sys
+import pytest
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import reference  # noqa: E402
-import client_comparison  # noqa: E402
-from cairn_test import Skip  # noqa: E402
+import reference
+import client_comparison
+from cairn_test import Skip
 
 
 def command(t):
@@ -23,5 +18,6 @@ def command(t):
         raise Skip(str(e))
 
 
-if __name__ == '__main__':
-    client_comparison.main(command)
+@pytest.mark.parametrize('version', ['3.5', '3.6', '3.7'])
+def test_results_match_etcd(t, version):
+    client_comparison.compare(t, command(t), version)

@@ -1,15 +1,12 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Runs h2spec, the HTTP/2 and HPACK conformance suite, against the client port with and without TLS."""
 import pathlib
 import re
-import sys
+
+import reference
+from cairn_test import ROOT, Skip
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import reference  # noqa: E402
-from cairn_test import ROOT, Skip, main  # noqa: E402
 
 
 def h2spec(t):
@@ -49,7 +46,3 @@ def test_conformance_with_tls(t):
               '--cert-file', 'certs/server.crt', '--key-file', 'certs/server.key']
     passed, _, _, report = run(t, s.start(), '--tls', '--insecure')
     assert passed == 146, report
-
-
-if __name__ == '__main__':
-    main(globals())

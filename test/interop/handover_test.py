@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Moves data directories and snapshot files between etcd and Cairn, in both directions.
 
 For each of etcd 3.5, 3.6 and 3.7, etcd fills a directory (updates, deletes, a compaction, leases, an alarm, a member
@@ -12,17 +11,15 @@ INTEROP_KEYS sets the number of keys (100000).
 """
 import json
 import os
-import pathlib
-import sys
 import urllib.request
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import reference  # noqa: E402
-from cairn_test import Skip, main  # noqa: E402
+import pytest
+
+import reference
+from cairn_test import Skip
 
 KEYS = int(os.environ.get('INTEROP_KEYS', '100000'))
+VERSIONS = ['3.5', '3.6', pytest.param('3.7', marks=pytest.mark.ci)]
 
 
 def tools(t, version):
@@ -145,29 +142,11 @@ def snapshot_both_ways(t, version):
     assert state(dump(t, client, again)) == middle
 
 
-def test_hand_over_3_5(t):
-    hand_over(t, '3.5')
+@pytest.mark.parametrize('version', VERSIONS)
+def test_hand_over(t, version):
+    hand_over(t, version)
 
 
-def test_hand_over_3_6(t):
-    hand_over(t, '3.6')
-
-
-def test_hand_over_3_7(t):
-    hand_over(t, '3.7')
-
-
-def test_snapshot_3_5(t):
-    snapshot_both_ways(t, '3.5')
-
-
-def test_snapshot_3_6(t):
-    snapshot_both_ways(t, '3.6')
-
-
-def test_snapshot_3_7(t):
-    snapshot_both_ways(t, '3.7')
-
-
-if __name__ == '__main__':
-    main(globals())
+@pytest.mark.parametrize('version', VERSIONS)
+def test_snapshot(t, version):
+    snapshot_both_ways(t, version)

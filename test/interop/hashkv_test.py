@@ -1,15 +1,12 @@
-#!/usr/bin/env python3
 """HashKV at and after a compaction revision is equal on Cairn and etcd members of one cluster."""
 import os
-import pathlib
-import sys
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parent / 'lib'), str(HERE)]
-import reference  # noqa: E402
-from cairn_test import Skip, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from failover import make_leader  # noqa: E402
+import pytest
+
+import reference
+from cairn_test import Skip, until
+from cluster import Cluster
+from failover import make_leader
 
 CHECKED = 'finished peer corruption check'
 
@@ -43,16 +40,9 @@ def check_mixed(t, version):
     assert c.ctl('alarm', 'list')[0] == ''
 
 
-def test_hashkv_matches_etcd_3_5(t):
-    check_mixed(t, '3.5')
-
-
-def test_hashkv_matches_etcd_3_6(t):
-    check_mixed(t, '3.6')
-
-
-def test_hashkv_matches_etcd_3_7(t):
-    check_mixed(t, '3.7')
+@pytest.mark.parametrize('version', ['3.5', '3.6', '3.7'])
+def test_hashkv_matches_etcd(t, version):
+    check_mixed(t, version)
 
 
 def test_no_false_alarm_with_older_cairn(t):
@@ -67,7 +57,3 @@ def test_no_false_alarm_with_older_cairn(t):
         checks = leader.log().count(CHECKED)
         until('two more comparisons', lambda m=leader, n=checks: m.log().count(CHECKED) >= n + 2)
         assert c.ctl('alarm', 'list')[0] == ''
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,17 +1,15 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Runs Java's jetcd (java/src/main/java/Checks.java) against Cairn and etcd and compares the results."""
 import pathlib
 import shutil
 import subprocess
-import sys
+
+import pytest
+
+import client_comparison
+from cairn_test import Skip
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import client_comparison  # noqa: E402
-from cairn_test import Skip  # noqa: E402
-
 INSTALL_S = 900
 
 
@@ -37,5 +35,6 @@ def command(t):
     return ['java', '-cp', f'{directory}/classes:{directory}/lib/*', 'Checks']
 
 
-if __name__ == '__main__':
-    client_comparison.main(command)
+@pytest.mark.parametrize('version', ['3.5', '3.6', '3.7'])
+def test_results_match_etcd(t, version):
+    client_comparison.compare(t, command(t), version)

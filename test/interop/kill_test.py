@@ -1,19 +1,13 @@
-#!/usr/bin/env python3
 """Kills the server with SIGKILL under load, KILL_ROUNDS times (default 20).
 
 After each restart, every acknowledged put must be present, and no value that was never sent.
 """
 import os
-import pathlib
 import subprocess
-import sys
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import reference  # noqa: E402
-from cairn_test import Skip, main  # noqa: E402
+import reference
+from cairn_test import Skip
 
 ROUNDS = int(os.environ.get('KILL_ROUNDS', '20'))
 
@@ -40,7 +34,3 @@ def test_acknowledged_writes_survive_kill_9(t):
         last = out.strip().splitlines()[-1]
         s.start()
     print(f'{ROUNDS} kills, {last}')
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs a real kube-apiserver on Cairn.
 
 Covers objects, paginated lists, watches, conflicts, the apiserver's compactor, a restart of Cairn, and a client that
@@ -9,16 +8,12 @@ CAIRN_KUBE_APISERVER is the path of the binary, which kube/build.sh builds. The 
 import base64
 import http.client
 import json
-import pathlib
-import sys
 import threading
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parent / 'lib'), str(HERE)]
-from cairn_test import HANG_S, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from control_plane import NS, TOKEN, ApiServer, config_map  # noqa: E402
+from cairn_test import HANG_S, until
+from cluster import Cluster
+from control_plane import NS, TOKEN, ApiServer, config_map
 
 OBJECTS, PAGE = 300, 100
 QUOTA = 64 << 20  # the smallest quota that is not only for tests
@@ -209,7 +204,3 @@ def test_node_heartbeats_continue_at_quota(t):
     node.is_stopped = True
     node.join(HANG_S)
     assert not s.json('alarm', 'list').get('alarms'), s.log()[-2000:]
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Disaster recovery under two kube-apiservers.
 
@@ -9,18 +8,14 @@ CAIRN_KUBE_APISERVER is the path of the binary, which kube/build.sh builds. The 
 """
 import base64
 import http.client
-import pathlib
-import sys
 import threading
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parent / 'lib'), str(HERE.parent / 'e2e'), str(HERE)]
-import auto_restore_test  # noqa: E402
-from backup_test import wait_for_revision  # noqa: E402
-from cairn_test import HANG_S, main, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from control_plane import NS, ApiServer, Informers, apiserver_program, config_map  # noqa: E402
+import auto_restore_test
+from backup_test import wait_for_revision
+from cairn_test import HANG_S, until
+from cluster import Cluster
+from control_plane import NS, ApiServer, Informers, apiserver_program, config_map
 
 OBJECTS = 50  # per resource and apiserver
 RESOURCES = ['configmaps', 'pods']
@@ -142,7 +137,3 @@ def test_informers_recover_after_snapshot_restore(t):
                    '--initial-advertise-peer-urls', m.peer_url, '--bump-revision', '1000000000', '--mark-compacted'])
         c.start()
     run_scenario(t, c, lambda: c.ctl('snapshot', 'save', 'snap.db', members=c.members[:1]), restore_cluster)
-
-
-if __name__ == '__main__':
-    main(globals())

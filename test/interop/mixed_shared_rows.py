@@ -7,7 +7,6 @@ printed with its result. `report` adds an informational line to that output.
 import json
 import os
 import re
-import threading
 import time
 
 import peer_test
@@ -17,11 +16,8 @@ from mixed import MixedMember, under_load, wait_for
 STORM_S = float(os.environ.get('MIXED_STORM_S', '3'))
 
 
-row_output = threading.local()  # output lines of the row that this thread is running
-
-
 def report(text):
-    row_output.lines.append(f'    {text}')
+    print(f'    {text}')
 
 
 def kinds(c):
@@ -368,4 +364,3 @@ def row_16_rejections(c):
     c.lead(c.of('etcd')[1])  # a leader responds differently to lease requests
     cluster = c.json('member', 'list')['header']['cluster_id']
     peer_test.compare_rejections(cluster, [(e.peer_port, c.id(e)), (ours.peer_port, c.id(ours))])
-

@@ -1,23 +1,19 @@
-#!/usr/bin/env python3
 """Tests the peer transport against etcd 3.5, 3.6 and 3.7.
 
 peer_member contains only Raft and src/member/peer. It joins a running etcd, receives its log, votes, leads, is
 disconnected and is removed. The cluster has two voters, so every commit proves that messages from peer_member reach
 etcd.
 """
-import pathlib
 import re
 import socket
 import subprocess
-import sys
 import threading
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import reference  # noqa: E402
-from cairn_test import HANG_S, Skip, free_port, main  # noqa: E402
+import pytest
+
+import reference
+from cairn_test import HANG_S, Skip, free_port
 
 
 def programs(t, version):
@@ -250,29 +246,15 @@ def check_rejections(t, version):
     node.stop()
 
 
-def test_replicates_and_leads_3_5(t):
-    check_replication(t, '3.5')
+@pytest.mark.parametrize('version', ['3.5', '3.6', '3.7'])
+def test_replicates_and_leads(t, version):
+    check_replication(t, version)
 
 
-def test_replicates_and_leads_3_6(t):
-    check_replication(t, '3.6')
-
-
-def test_replicates_and_leads_3_7(t):
-    check_replication(t, '3.7')
-
-
-def test_removed_member_gets_410_3_5(t):
-    check_removal(t, '3.5')
-
-
-def test_removed_member_gets_410_3_7(t):
-    check_removal(t, '3.7')
+@pytest.mark.parametrize('version', ['3.5', '3.7'])
+def test_removed_member_gets_410(t, version):
+    check_removal(t, version)
 
 
 def test_rejections_match_etcd_3_6(t):
     check_rejections(t, '3.6')
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Runs Python's etcd3 (python/checks.py) against Cairn and etcd and compares the results.
 
@@ -8,13 +7,13 @@ import pathlib
 import subprocess
 import sys
 
+import pytest
+
+import client_comparison
+from cairn_test import Skip
+
 HERE = pathlib.Path(__file__).resolve().parent
 LIB = HERE.parent / 'lib'
-sys.path.insert(0, str(LIB))
-sys.path.insert(0, str(HERE))
-import client_comparison  # noqa: E402
-from cairn_test import Skip  # noqa: E402
-
 INSTALL_S = 300
 
 
@@ -35,5 +34,6 @@ def command(t):
     return [str(python), str(HERE / 'python' / 'checks.py'), str(LIB)]
 
 
-if __name__ == '__main__':
-    client_comparison.main(command)
+@pytest.mark.parametrize('version', ['3.5', '3.6', '3.7'])
+def test_results_match_etcd(t, version):
+    client_comparison.compare(t, command(t), version)

@@ -2,28 +2,35 @@
 
 Needs Go and the module proxy, and raises Missing with the reason if a build is not possible. CAIRN_REFERENCE can
 name a directory of prebuilt binaries: <dir>/etcd-3.5/bin/etcd and so on.
+
+usage: python3 test/interop/reference.py [--build build] VERSION...      (builds them and prints their directories)
 """
+import argparse
 import os
 import pathlib
 import shutil
 import subprocess
+import sys
+import unittest
 
 HERE = pathlib.Path(__file__).resolve().parent
 VERSIONS = ['3.5', '3.6', '3.7']
 PROGRAMS = {'etcd': 'server', 'etcdctl': 'etcdctl', 'etcdutl': 'etcdutl'}
 
 
-class Missing(Exception):
-    pass
+class Missing(unittest.SkipTest):
+    """A program cannot be built. pytest reports a skip, which tools/run_tests.py counts as a failure."""
 
 
 def go_build(directory, out, package):
     if shutil.which('go') is None:
         raise Missing('Go is not installed')
-    r = subprocess.run(['go', 'build', '-o', str(out), package], cwd=directory, capture_output=True,
-                       text=True, timeout=1500)
+    partial = out.with_name(f'{out.name}.{os.getpid()}')  # a parallel test must not run an incomplete program
+    r = subprocess.run(['go', 'build', '-buildvcs=false', '-o', str(partial), package], cwd=directory,
+                       capture_output=True, text=True, timeout=1500)
     if r.returncode != 0:
         raise Missing(f'go build {package} in {directory.name}: {r.stderr.strip()[-300:]}')
+    partial.replace(out)
 
 
 def programs(build, version):
@@ -53,3 +60,21 @@ def client(build):
 
 def kube_client(build):
     return build_go_client(build, HERE / 'kube' / 'client', 'kube-client')
+
+
+def main():
+    ap = argparse.ArgumentParser()
+    ap.add_argument('--build', default='build')
+    ap.add_argument('versions', nargs='+', choices=VERSIONS)
+    args = ap.parse_args()
+    build = (HERE.parent.parent / args.build).resolve()
+    try:
+        for version in args.versions:
+            print(programs(build, version)['etcd'].parent, flush=True)
+        client(build)
+    except Missing as e:
+        sys.exit(f'cannot build the reference programs: {e}. They need Go 1.21 or later and a module proxy.')
+
+
+if __name__ == '__main__':
+    main()

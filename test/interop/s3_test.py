@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests S3 repositories (src/network/objstore) against moto, MinIO and SeaweedFS.
 
@@ -15,10 +14,9 @@ import subprocess
 import sys
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-from cairn_test import HANG_S, ROOT, Skip, free_port, main, until  # noqa: E402
+from cairn_test import HANG_S, ROOT, Skip, free_port, until
 
+HERE = pathlib.Path(__file__).resolve().parent
 INSTALL_S = 600
 
 
@@ -213,7 +211,3 @@ def test_seaweedfs(t):
     check_operations(store)
     check_pagination(store)
     check_restore(t, store)
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -16,7 +16,6 @@ A line is split into words as in a shell. The program (etcdctl) and --endpoints 
   ? LINE             help output: mask descriptions, compare layout and names
   ! LINE             compare only the exit status
   % LINE             ignore standard error
-  & LINE             slow command, left out of `make test-all`
   ^ SECONDS LINE     long-running command: standard input stays open, and SIGTERM is sent once its
                      output has stopped, or at most SECONDS after the concurrent commands finish
   LINE ;; WORDS      run etcdctl WORDS concurrently, after LINE has had time to start; may repeat
@@ -123,7 +122,7 @@ class Row:
         self.others = [shlex.split(o) for o in others]
 
     def read(self, text):
-        while text[:2] in ('~ ', '? ', '! ', '% ', '& ', '^ ', '@ '):
+        while text[:2] in ('~ ', '? ', '! ', '% ', '^ ', '@ '):
             mark, text = text[0], text[2:]
             if mark == '^':
                 seconds, text = text.split(' ', 1)

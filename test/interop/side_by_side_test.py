@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Runs each command of commands.txt on two sides and compares the output. See side_by_side.py for the rules.
 
@@ -9,33 +8,22 @@ Pairs:  etcdctl-X    etcdctl X against Cairn at compatibility version X and etcd
         tools        cairnctl and etcdctl 3.7, each against an etcd 3.7
 
 Both servers of a pair start on copies of a data directory created by etcd. IDs, term and revisions are therefore
-equal, and Cairn adopts the directory's compatibility version. The totals count rows. A hang is a failure.
+equal, and Cairn adopts the directory's compatibility version. Each pair is one test. A hang is a failure.
 
-usage: side_by_side_test.py [--build build] [--pairs NAME,... | --quick] [--rows TEXT] [--quiet]
+SIDE_BY_SIDE_ROWS=TEXT runs only the commands that contain TEXT.
 """
-import argparse
 import collections
-import pathlib
-import sys
+import os
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import side_by_side  # noqa: E402
-from server_pair import etcd_programs, two_servers  # noqa: E402
-from cairn_test import ROOT, Skip, Test  # noqa: E402
+import pytest
 
-PAIRS = ['etcdctl-3.5', 'etcdctl-3.6', 'etcdctl-3.7', 'etcdctl-3.4', 'debian', 'cairnctl-3.4',
-         'cairnctl-3.5', 'cairnctl-3.6', 'cairnctl-3.7', 'tools']
-# The pairs that need only Debian's packages. `make test-all` runs them.
-CI_PAIRS = ['debian', 'cairnctl-3.4']
+import side_by_side
+from server_pair import etcd_programs, two_servers
 
-
-class Tally:
-    def __init__(self):
-        self.equal = self.errors = self.failed = 0
-        self.skipped = collections.Counter()
+PAIRS = ['etcdctl-3.5', 'etcdctl-3.6', pytest.param('etcdctl-3.7', marks=pytest.mark.ci), 'etcdctl-3.4', 'debian',
+         'cairnctl-3.4', 'cairnctl-3.5', 'cairnctl-3.6', 'cairnctl-3.7', pytest.param('tools', marks=pytest.mark.ci)]
+ONLY = os.environ.get('SIDE_BY_SIDE_ROWS', '')
 
 
 def our_tools(t):
@@ -72,85 +60,28 @@ def set_up(t, pair):
     return sides, title, pair != 'tools'
 
 
-def reason_to_skip(row, sides, quick):
-    if quick and '&' in row.marks:
-        return 'slow: only in make interop'
-    if quick and row.interrupt_s:
-        return 'runs until interrupted: only in make interop'
+def compare(row, sides, pair, same_tool):
+    """Runs one row on both sides. Returns its outcome, and prints the outputs if that is 'different'."""
     if row.program not in sides[1].programs:
-        return f'no {row.program} of that version'
-    return ''
-
-
-def compare(row, sides, pair, same_tool, tally, quiet):
+        return f'not run: no {row.program} of that version'
     views, rc = side_by_side.run_row(sides, row, same_tool)
     if views[0] == views[1] and 'HANGS' not in views[0]:
-        tally.equal += 1
-        tally.errors += rc != 0
-        if not quiet:
-            print(f'equal {pair} line {row.number}: {row.line[:120]}')
-        return
-    why = row.may_differ(pair)
-    if why:
-        tally.skipped[f'allowed difference: {why}'] += 1
-        return
-    tally.failed += 1
-    print(f'DIFF {pair} line {row.number}: {row.line}\n--- ours\n{views[0]}--- theirs\n{views[1]}',
-          end='', flush=True)
+        return 'equal' if rc == 0 else 'equal errors'
+    if why := row.may_differ(pair):
+        return f'allowed difference: {why}'
+    print(f'DIFF {pair} line {row.number}: {row.line}\n--- ours\n{views[0]}--- theirs\n{views[1]}', end='', flush=True)
+    return 'different'
 
 
-def run_pair(t, pair, rows, only, quiet, quick):
+@pytest.mark.parametrize('pair', PAIRS)
+def test_outputs_match(t, pair):
     sides, title, same_tool = set_up(t, pair)
-    tally = Tally()
-    for row in rows:
+    outcomes = collections.Counter()
+    for row in side_by_side.read_list():
         if isinstance(row, float):
             time.sleep(row)
-            continue
-        if same_tool and not row.targets_server():
-            continue
-        if only and only not in row.line and not row.keep:
-            continue
-        reason = reason_to_skip(row, sides, quick)
-        if reason:
-            tally.skipped[reason] += 1
-            continue
-        compare(row, sides, pair, same_tool, tally, quiet)
-    return title, tally
-
-
-def main():
-    ap = argparse.ArgumentParser()
-    ap.add_argument('--build', default='build')
-    ap.add_argument('--pairs', default=','.join(PAIRS))
-    ap.add_argument('--quick', action='store_true', help='only pairs that use Debian packages, without slow rows')
-    ap.add_argument('--rows', default='', help='only rows that contain this text')
-    ap.add_argument('--quiet', action='store_true', help='do not print equal rows')
-    ap.add_argument('--keep', action='store_true', help='keep the files')
-    args = ap.parse_args()
-    rows = side_by_side.read_list()
-    pairs = CI_PAIRS if args.quick else args.pairs.split(',')
-    summary, total = [], Tally()
-    for pair in pairs:
-        t, start = Test((ROOT / args.build).resolve(), f'sbs-{pair}'), time.monotonic()
-        try:
-            title, tally = run_pair(t, pair, rows, args.rows, args.quiet, args.quick)
-        except Skip as e:
-            total.skipped[pair] += 1
-            summary.append(f'skipped {pair}: {e}')
-            continue
-        finally:
-            t.close(args.keep)
-        summary.append(f'{title}: {tally.equal} equal ({tally.errors} of them errors), {tally.failed} '
-                       f'different, {sum(tally.skipped.values())} skipped '
-                       f'({time.monotonic() - start:.0f} s)')
-        summary += [f'    skipped {n}: {why}' for why, n in sorted(tally.skipped.items())]
-        total.equal += tally.equal
-        total.failed += tally.failed
-        total.skipped[pair] += sum(tally.skipped.values())
-    print('\n'.join(summary))
-    print(f'{total.equal} passed, {total.failed} failed, {sum(total.skipped.values())} skipped')
-    return 1 if total.failed else 0
-
-
-if __name__ == '__main__':
-    sys.exit(main())
+        elif (row.targets_server() or not same_tool) and (ONLY in row.line or row.keep):
+            outcomes[compare(row, sides, pair, same_tool)] += 1
+    print(title, *(f'{count:6} {outcome}' for outcome, count in outcomes.most_common()), sep='\n')
+    assert outcomes['different'] == 0
+    assert outcomes['equal'] + outcomes['equal errors'] > 0

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Rolling upgrade of three members from an older Cairn to the current build, and rollback, under load.
 
 No acknowledged write may be lost, and all members must have equal hashes at each step. CAIRN_OLDER is the path of
@@ -6,15 +5,12 @@ the older binary.
 """
 import os
 import pathlib
-import sys
 import threading
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'e2e'))
 
-from backup_encrypt_test import key_pair  # noqa: E402
-from cairn_test import HANG_S, Skip, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from backup_encrypt_test import key_pair
+from cairn_test import HANG_S, Skip
+from cluster import Cluster
 
 
 class Load:
@@ -94,7 +90,3 @@ def test_both_versions_share_a_repository(t):
                 out = t.run([str(reader.with_name('cairnutl')), 'backup', 'get', str(file), f'file://{repository}', *decrypt])[0]
                 assert f'revision {revision} (' in out or f'revision {revision} of' in out, out  # 0.2.0 prints "of"
         assert len(list(repository.glob('0*'))) == 1
-
-
-if __name__ == '__main__':
-    main(globals())

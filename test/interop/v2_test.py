@@ -1,16 +1,11 @@
-#!/usr/bin/env python3
 """Checks that Cairn rejects etcd v2 API data, in a data directory or in a cluster, without destroying it."""
 import hashlib
 import json
-import pathlib
-import sys
 import urllib.request
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parent / 'lib'), str(HERE)]
-import reference  # noqa: E402
-from cairn_test import HANG_S, Skip, main, until  # noqa: E402
-from cluster import Cluster, Member  # noqa: E402
+import reference
+from cairn_test import HANG_S, Skip, until
+from cluster import Cluster, Member
 
 REFUSAL = 'detected disallowed custom content in v2store'
 SKIP_CHECK = '--v2-deprecation=write-only-skip-check'
@@ -144,7 +139,3 @@ def test_stops_at_first_v2_write_in_mixed_cluster(t):
     start_as(ours, etcd, ['--enable-v2'])
     c.wait()
     assert v2(ours, 'GET', 'key')['node']['value'] == 'v'
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,10 +1,8 @@
-"""Fixture and runner for the end-to-end tests. Uses only the standard library.
+"""Processes and temporary directories for the Python tests and benchmarks. Uses only the standard library.
 
-A test file defines functions test_*(t), where t is a Test, and ends with main(globals()). Processes that a test
-starts are killed by PID, and no others are touched. Timeouts such as HANG_S only detect hangs; they never assert
-speed.
+test/conftest.py provides a Test as the pytest fixture `t`. Processes that a test starts are killed by PID, and no
+others are touched. Timeouts such as HANG_S only detect hangs; they never assert speed.
 """
-import argparse
 import json
 import os
 import pathlib
@@ -13,29 +11,34 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import time
-import traceback
+import unittest
 import urllib.error
 import urllib.request
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 HANG_S = 60
+# The packages that may contain a program. Debian 13 moved promtool into its own.
+DEBIAN_PACKAGES = {'etcd': ['etcd-server'], 'etcdctl': ['etcd-client'], 'prometheus': ['prometheus'],
+                   'promtool': ['prometheus', 'promtool']}
 
 
-class Skip(Exception):
-    """Raised when a test cannot run on this machine. The message gives the reason."""
+class Skip(unittest.SkipTest):
+    """Raised when a test cannot run on this machine. pytest reports the test as skipped, with the message as reason.
+
+    tools/run_tests.py counts the skip as a failure unless test/allowed_skips.txt lists the reason.
+    """
 
 
 PORTS = range(15000, 32000)  # below the kernel's ephemeral port range
-_reservations = []  # abstract Unix sockets that reserve ports until this process exits
+_reservations = []  # abstract Unix sockets that reserve ports
 
 
 def free_port():
-    """Returns an unused TCP port and reserves it against all test processes until this one exits.
+    """Returns an unused TCP port and reserves it against all test processes until release_ports() or exit.
 
-    Test scripts run in parallel, and a stopped member must get its ports back when it restarts.
+    Test files run in parallel, and a stopped member must get its ports back when it restarts.
     """
     for port in random.sample(PORTS, len(PORTS)):
         reservation = socket.socket(socket.AF_UNIX)
@@ -49,6 +52,11 @@ def free_port():
         _reservations.append(reservation)
         return port
     raise AssertionError('no free port')
+
+
+def release_ports():
+    while _reservations:
+        _reservations.pop().close()
 
 
 def until(description, probe, secs=HANG_S):
@@ -181,17 +189,33 @@ class Test:
         self.at_end = []  # cleanup callbacks, called after the processes have exited
 
     def bin(self, name):
-        """Returns the path of a program: a built one, Debian's ('debian-etcdctl'; raises Skip if missing), or an
-        absolute path.
-        """
+        """Returns the path of a program: a built one, Debian's (such as 'debian-etcdctl'), or an absolute path."""
         if os.path.isabs(str(name)):
             return pathlib.Path(name)
         if str(name).startswith('debian-'):
-            path = shutil.which(str(name)[len('debian-'):], path='/usr/bin:/usr/local/bin')
-            if path is None:
-                raise Skip(f'{name[len("debian-"):]} is not installed')
-            return pathlib.Path(path)
+            return self.debian_program(name.removeprefix('debian-'))
         return self.build / 'bin' / name
+
+    def debian_program(self, name):
+        """Returns the path of a program of DEBIAN_PACKAGES. The first use unpacks its package in the build directory."""
+        directory = self.build / 'debian'
+        for package in DEBIAN_PACKAGES[name]:
+            if not (directory / package).exists():
+                _, log, rc = self.run([str(ROOT / 'tools/unpack_deb.sh'), str(directory), package], ok=False)
+                if rc == 77:
+                    raise Skip(f"Debian's {name} needs a machine with apt")
+                assert rc == 0, f'cannot unpack the package {package}:\n{log}'
+            if (path := directory / package / 'usr/bin' / name).exists():
+                return path
+        raise AssertionError(f'{name} is not in the packages {DEBIAN_PACKAGES[name]}')
+
+    def reference(self, version):
+        """Returns {'etcd': path, 'etcdctl': path, 'etcdutl': path} of etcd '3.5', '3.6' or '3.7'.
+
+        The first use builds them, which needs Go. Tests that run in CI may use only 3.7.
+        """
+        import reference  # in test/interop, which the benchmarks do not all have on their path
+        return reference.programs(self.build, version)
 
     def run(self, cmd, ok=True, input=None, env=None, timeout=HANG_S * 5):
         """Runs a command in the test directory and returns (stdout, stderr, exit status).
@@ -234,36 +258,3 @@ class Test:
         """Returns the mount points below the test directory. Removing the directory would delete their content."""
         with open('/proc/self/mounts') as f:
             return [line.split()[1] for line in f if line.split()[1].startswith(f'{self.dir}/')]
-
-
-def main(scope):
-    """Runs the test_* functions of `scope` in order, prints a summary, and exits with status 1 on failure or if none
-    matched.
-    """
-    ap = argparse.ArgumentParser()
-    ap.add_argument('--build', default='build')
-    ap.add_argument('--only', default='')
-    ap.add_argument('--keep', action='store_true', help='keep the files of failed tests')
-    args = ap.parse_args()
-    build = (ROOT / args.build).resolve()
-    counts = {'passed': 0, 'failed': 0, 'skipped': 0}
-    for name, fn in list(scope.items()):
-        if not name.startswith('test_') or args.only not in name:
-            continue
-        t, result = Test(build, name), 'passed'
-        try:
-            fn(t)
-        except Skip as e:
-            result = 'skipped'
-            print(f'skipped {name}: {e}', flush=True)
-        except Exception:
-            result = 'failed'
-            print(f'FAILED {name} ({t.dir})', flush=True)
-            traceback.print_exc(file=sys.stdout)
-        finally:
-            t.close(args.keep and result == 'failed')
-        counts[result] += 1
-        if result == 'passed':
-            print(f'ok {name}', flush=True)
-    print(f'{counts["passed"]} passed, {counts["failed"]} failed, {counts["skipped"]} skipped')
-    sys.exit(1 if counts['failed'] or not counts['passed'] + counts['skipped'] else 0)

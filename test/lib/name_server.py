@@ -4,8 +4,10 @@ records: {('m1.test.example', 'A'): ['127.0.0.1'], ('_x._tcp.test.example', 'SRV
 target)]}
 
 All other names get NXDOMAIN. The C library always queries port 53 of the server in /etc/resolv.conf, so the test
-runs in private mount and network namespaces (see enter), where that file is replaced.
+runs in private mount and network namespaces (see private_namespaces), where that file is replaced.
 """
+import contextlib
+import ctypes
 import os
 import pathlib
 import shutil
@@ -13,13 +15,12 @@ import socket
 import socketserver
 import struct
 import subprocess
-import sys
 import tempfile
 import threading
 
 from cairn_test import Skip
 
-OUTSIDE = 'CAIRN_TEST_OUTSIDE'  # environment variable that holds the original namespaces
+CLONE_FS, CLONE_NEWNS, CLONE_NEWNET = 0x200, 0x20000, 0x40000000
 RESOLV_CONF = 'nameserver 127.0.0.1\nsearch search.example\noptions timeout:1 attempts:1\n'
 
 A, SRV = 1, 33
@@ -29,24 +30,35 @@ UDP_BYTES_MAX = 512
 
 
 def namespaces():
-    return ' '.join(os.readlink(f'/proc/self/ns/{x}') for x in ('mnt', 'net'))
+    return [os.readlink(f'/proc/thread-self/ns/{x}') for x in ('mnt', 'net')]
 
 
-def enter():
-    """Re-executes this program in new mount and network namespaces, if possible."""
-    if OUTSIDE in os.environ or os.getuid() != 0 or not all(shutil.which(p) for p in ('unshare', 'ip', 'mount')):
-        return
-    command = ['unshare', '--mount', '--net', '--propagation', 'private']
-    if subprocess.run([*command, 'true'], capture_output=True).returncode == 0:
-        os.execvpe(command[0], [*command, sys.executable, *sys.argv], {**os.environ, OUTSIDE: namespaces()})
+@contextlib.contextmanager
+def private_namespaces():
+    """Moves the calling thread into new mount and network namespaces, in which /etc/resolv.conf names 127.0.0.1.
+
+    Threads and processes that it starts inherit them. Raises Skip if they cannot be created.
+    """
+    libc, outside, directory = ctypes.CDLL(None, use_errno=True), namespaces(), os.getcwd()
+    if shutil.which('ip') is None:
+        raise Skip('iproute2 is not installed')
+    with open('/proc/thread-self/ns/mnt') as mnt, open('/proc/thread-self/ns/net') as net:
+        if libc.unshare(CLONE_NEWNS | CLONE_NEWNET) != 0:
+            raise Skip('a private name server needs root and namespaces')
+        try:
+            assert all(a != b for a, b in zip(namespaces(), outside)), 'not running in private namespaces'
+            redirect_resolver()
+            yield
+        finally:
+            libc.unshare(CLONE_FS)  # setns rejects a thread that shares its root directory with others
+            libc.setns(mnt.fileno(), CLONE_NEWNS)
+            libc.setns(net.fileno(), CLONE_NEWNET)
+            assert namespaces() == outside, f'cannot leave the namespaces: {os.strerror(ctypes.get_errno())}'
+            os.chdir(directory)
 
 
 def redirect_resolver():
-    """Points /etc/resolv.conf at 127.0.0.1. Raises Skip unless enter() succeeded."""
-    if OUTSIDE not in os.environ:
-        raise Skip('a private name server needs root, util-linux, iproute2 and namespaces')
-    inside, outside = namespaces().split(), os.environ[OUTSIDE].split()
-    assert all(a != b for a, b in zip(inside, outside)), 'not running in private namespaces'
+    subprocess.run(['mount', '--make-rprivate', '/'], check=True)  # the host must not see the next mount
     subprocess.run(['ip', 'link', 'set', 'lo', 'up'], check=True)
     with tempfile.NamedTemporaryFile('w') as f:
         f.write(RESOLV_CONF)
@@ -78,9 +90,11 @@ def data(kind, value):
 
 
 class NameServer:
-    """Serves `records` on 127.0.0.1:53. `queries` lists the received (name, type) pairs."""
+    """Serves `records` on 127.0.0.1:53. `queries` lists the received (name, type) pairs.
+
+    Create it only inside private_namespaces().
+    """
     def __init__(self):
-        redirect_resolver()
         self.records, self.queries = {}, []
         names = self
 

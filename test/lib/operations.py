@@ -68,9 +68,9 @@ def covers(*parts):
 
     def decorate(test):
         @functools.wraps(test)
-        def checked(*args):
+        def checked(*args, **fixtures):
             _executed.clear()
-            test(*args)
+            test(*args, **fixtures)
             for part in parts:
                 assert titled(*part), f'{part} has no titled blocks'
                 omitted = [b for b in titled(*part) if (b.page, b.number) not in _executed]

@@ -1,12 +1,7 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests `make deb`: the packages pass lintian and can be installed alongside etcd, upgraded, removed and purged."""
-import pathlib
-import sys
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import ROOT, main  # noqa: E402
-from overlay_root import APT, Root  # noqa: E402
+from cairn_test import ROOT
+from overlay_root import APT, Root
 
 OUT = ROOT / 'build/deb'
 # Runs the installed server as its service user, in a private network namespace.
@@ -68,7 +63,3 @@ def test_packages(t):
     assert left == '', left
     root.run('test -f /etc/default/cairn && dpkg -P cairn cairn-client cairn-etcd-compat')
     root.run('test ! -e /etc/default/cairn && test -d /var/lib/cairn/default/member')
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests `make dist` and `make image`: builds in two directories are identical, and the programs and the image need
 nothing from the host.
@@ -8,16 +7,13 @@ import hashlib
 import io
 import json
 import os
-import pathlib
 import shutil
 import subprocess
-import sys
 import tarfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
-from cairn_test import HANG_S, ROOT, Skip, free_port, main  # noqa: E402
-from overlay_root import Root  # noqa: E402
+from cairn_test import HANG_S, ROOT, Skip, free_port
+from overlay_root import Root
 
 BUILD_S = HANG_S * 15
 PROGRAMS = ('cairn', 'cairnctl', 'cairnutl')
@@ -155,7 +151,3 @@ def test_arm64(t):
 readelf -h cairn | grep AArch64 && ! readelf -lW cairn | grep INTERP || exit 1
 {smoke_script('qemu-aarch64-static')}''')[0]
     assert 'linux/arm64' in output and 'a\nb\n' in output, output
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -12,7 +12,7 @@
  * limit fails the call with RESOURCE_EXHAUSTED, or aborts the response if it has already begun.
  *
  * Thread: main. Source: client-api 5. Tests: test/e2e/gateway_test.py,
- * test/interop/gateway_test.py.
+ * test/interop/gateway_comparison_test.py.
  */
 #ifndef HTTPAPI_GATEWAY_H
 #define HTTPAPI_GATEWAY_H

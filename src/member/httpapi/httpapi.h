@@ -7,7 +7,7 @@
  * must outlive that server. All errors are reported as HTTP responses.
  *
  * Thread: main. Source: client-api 5, 6. Tests: test/e2e/gateway_test.py,
- * test/interop/gateway_test.py.
+ * test/interop/gateway_comparison_test.py.
  */
 #ifndef HTTPAPI_HTTPAPI_H
 #define HTTPAPI_HTTPAPI_H

@@ -1,21 +1,15 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Checks that etcd can restore backups written by --backup-to.
 
 A base backup decompressed with `zstd -d`, and a recovery point fetched with `backup get`, are both snapshot files.
 etcdutl 3.5, 3.6 and 3.7 must restore them, and the matching etcd must serve the original data.
 """
-import pathlib
 import shutil
 import subprocess
-import sys
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import reference  # noqa: E402
-from cairn_test import HANG_S, Skip, main  # noqa: E402
+import reference
+from cairn_test import HANG_S, Skip
 
 
 def wait_for(store, pattern):
@@ -81,7 +75,3 @@ def test_etcd_restores_cairn_backups(t):
         point = t.dir / f'point-{version}.db'
         t.run([str(t.bin('cairnutl')), 'backup', 'get', str(point), f'file://{store}'])
         assert restore_and_read(t, tools, version, point, 'point') == now, version
-
-
-if __name__ == '__main__':
-    main(globals())

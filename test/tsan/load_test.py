@@ -1,32 +1,27 @@
-#!/usr/bin/env python3
 """Runs a mixed load against a server built with ThreadSanitizer. A sanitizer report ends the server with status 66.
 
 The load covers all request types, large responses, TLS, watches, leases, locks, users, the JSON gateway, stream
 resets, connection churn and jobs for every background thread. It includes a graceful shutdown under load and a
 restart.
 
-usage: test/tsan/load.py [--build build-tsan] [--seconds 40]
+usage: pytest test/tsan --build build-tsan      (TSAN_SECS sets the duration, 40 by default)
 """
-import argparse
 import json
 import os
-import pathlib
 import random
 import shutil
 import socket
 import subprocess
-import sys
 import threading
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-import h2client  # noqa: E402
-from cairn_test import HANG_S, ROOT, Test, free_port  # noqa: E402
-from h2client import field  # noqa: E402
-from http_raw import Request, post  # noqa: E402
+import h2client
+from cairn_test import HANG_S, free_port
+from h2client import field
+from http_raw import Request, post
 
 RC_REPORT = 66
+SECONDS = float(os.environ.get('TSAN_SECS', 40))
 KV, MAINTENANCE, LEASE = '/etcdserverpb.KV/', '/etcdserverpb.Maintenance/', '/etcdserverpb.Lease/'
 WATCH, LOCK = '/etcdserverpb.Watch/Watch', '/v3lockpb.Lock/'
 ROOT_USER = ['--user', 'root:r']  # ignored where authentication is off
@@ -229,8 +224,10 @@ def check(server, want):
         raise AssertionError(f'the server exited with status {server.process.returncode}:\n' + text[-12000:])
 
 
-def run(build, seconds):
-    t, loads = Test(build, 'tsan'), []
+def test_mixed_load(t, monkeypatch):
+    assert b'__tsan_init' in t.bin('cairn').read_bytes(), f'{t.build} is not a ThreadSanitizer build'
+    monkeypatch.setenv('TSAN_OPTIONS', f'halt_on_error=1 exitcode={RC_REPORT} second_deadlock_stack=1')
+    loads = []
     try:
         s = t.server(args=['--snapshot-count', '2000', '--auto-tls', '--bcrypt-cost', '4'])
         s.tls_port = free_port()
@@ -239,7 +236,7 @@ def run(build, seconds):
         s.ctl('put', 'first', 'kept')
         loads.append(Load(s, 0))
         loads[0].begin()
-        time.sleep(seconds * 0.8)
+        time.sleep(SECONDS * 0.8)
         if s.process.poll() is None:
             # This fails if authentication is being enabled at this moment.
             s.ctl('snapshot', 'save', str(t.dir / 'backup.db'), *ROOT_USER, ok=False)
@@ -250,29 +247,12 @@ def run(build, seconds):
         assert s.ctl('get', 'first', *ROOT_USER)[0] == 'first\nkept\n'
         loads.append(Load(s, 100))
         loads[1].begin()
-        time.sleep(seconds * 0.2)
+        time.sleep(SECONDS * 0.2)
         loads[1].end()
         s.stop()
         check(s, -15)
         rounds = ' + '.join(str(sum(load.counts.values())) for load in loads)
         print(f'ok: {rounds} rounds', flush=True)
-        return True
-    except Exception as e:
-        print(f'FAILED: {e}', flush=True)
-        return False
     finally:
         for load in loads:
             load.stop.set()
-        t.close(False)
-
-
-def main():
-    ap = argparse.ArgumentParser()
-    ap.add_argument('--build', default='build-tsan')
-    ap.add_argument('--seconds', type=float, default=40)
-    args = ap.parse_args()
-    os.environ['TSAN_OPTIONS'] = f'halt_on_error=1 exitcode={RC_REPORT} second_deadlock_stack=1'
-    sys.exit(0 if run((ROOT / args.build).resolve(), args.seconds) else 1)
-
-
-main()

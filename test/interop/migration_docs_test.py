@@ -1,20 +1,16 @@
-#!/usr/bin/env python3
 """Runs the pages of docs/how-to that need a real etcd, using their command blocks verbatim.
 
 Covers the rolling migration from etcd 3.5, 3.6 and 3.7 and back under continuous writes, finishing the upgrade, and
 a downgrade by one version. Debian's etcd 3.4 is too old for a mixed cluster and is reported as skipped.
 """
 import json
-import pathlib
-import sys
 import threading
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import reference  # noqa: E402
-from cairn_test import ROOT, Skip, main  # noqa: E402
-from operations import CLUSTER, MEMBERS, Run, covers  # noqa: E402
+import pytest
+
+import reference
+from cairn_test import ROOT, Skip
+from operations import CLUSTER, MEMBERS, Run, covers
 
 MIGRATE = 'how-to/migrate-from-etcd.md'
 RETURN = 'how-to/return-to-etcd.md'
@@ -158,20 +154,9 @@ def migrate(t, version):
     r.assert_equal()
 
 
-def test_migration_3_4(t):
-    raise Skip("Debian's etcd 3.4 cannot be in a cluster with 3.5 or newer; debian_etcd_handover.py covers its data directory")
-
-
-def test_migration_3_5(t):
-    migrate(t, '3.5')
-
-
-def test_migration_3_6(t):
-    migrate(t, '3.6')
-
-
-def test_migration_3_7(t):
-    migrate(t, '3.7')
+@pytest.mark.parametrize('version', ['3.5', '3.6', '3.7'])
+def test_migration(t, version):
+    migrate(t, version)
 
 
 @covers(RETURN)
@@ -185,7 +170,3 @@ def test_return_without_earlier_etcd(t):
     load = Load(r)
     return_to_etcd(r, '3.7')
     load.stop()
-
-
-if __name__ == '__main__':
-    main(globals())

@@ -1,19 +1,17 @@
-#!/usr/bin/env python3
 """Handover tests that need only Debian's etcd-server and etcd-client packages (3.4).
 
 Cairn takes over an etcd 3.4 data directory and hands it back. Snapshot files are exchanged too. HashKV and all
 key-value pairs, with all their fields, must be equal at each handover.
 """
 import json
-import pathlib
-import sys
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-from cairn_test import main  # noqa: E402
+import pytest
+
 
 CTL = 'debian-etcdctl'
 OPS_PER_TXN = 100
+
+pytestmark = pytest.mark.ci
 
 
 def fill(server, first, count):
@@ -100,6 +98,3 @@ def test_snapshots_both_ways(t):
               for p in (t.bin(CTL), t.bin('cairnctl'))]
     for key in ('hash', 'revision', 'totalKey', 'totalSize'):
         assert status[0][key] == status[1][key], status
-
-
-main(globals())

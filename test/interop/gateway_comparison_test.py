@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Compares the JSON gateway and all other HTTP endpoints with etcd 3.5, 3.6 and 3.7.
 
@@ -9,18 +8,15 @@ printed totals count requests.
 import base64
 import hashlib
 import json
-import pathlib
 import re
 import ssl
-import sys
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-from cairn_test import Skip, main  # noqa: E402
-from gateway_cases import ENDPOINT_REQUESTS, REQUESTS, STREAMS  # noqa: E402
-from http_raw import Request, normal, request  # noqa: E402
-from server_pair import etcd_programs, two_servers  # noqa: E402
+import pytest
+
+from cairn_test import Skip
+from gateway_cases import ENDPOINT_REQUESTS, REQUESTS, STREAMS
+from http_raw import Request, normal, request
+from server_pair import etcd_programs, two_servers
 
 # All other headers are compared, in sorted order.
 IGNORED_HEADERS = {'date', 'content-length'}
@@ -121,16 +117,9 @@ def requests(t, version):
     count.done()
 
 
-def test_requests_3_5(t):
-    requests(t, '3.5')
-
-
-def test_requests_3_6(t):
-    requests(t, '3.6')
-
-
-def test_requests_3_7(t):
-    requests(t, '3.7')
+@pytest.mark.parametrize('version', ['3.5', '3.6', '3.7'])
+def test_requests(t, version):
+    requests(t, version)
 
 
 def read_lines(r, s, until):
@@ -184,16 +173,9 @@ def streams(t, version):
     count.done()
 
 
-def test_streams_3_5(t):
-    streams(t, '3.5')
-
-
-def test_streams_3_6(t):
-    streams(t, '3.6')
-
-
-def test_streams_3_7(t):
-    streams(t, '3.7')
+@pytest.mark.parametrize('version', ['3.5', '3.6', '3.7'])
+def test_streams(t, version):
+    streams(t, version)
 
 
 def check_http_endpoints(t, version):
@@ -211,16 +193,9 @@ def check_http_endpoints(t, version):
     count.done()
 
 
-def test_http_endpoints_3_5(t):
-    check_http_endpoints(t, '3.5')
-
-
-def test_http_endpoints_3_6(t):
-    check_http_endpoints(t, '3.6')
-
-
-def test_http_endpoints_3_7(t):
-    check_http_endpoints(t, '3.7')
+@pytest.mark.parametrize('version', ['3.5', '3.6', '3.7'])
+def test_http_endpoints(t, version):
+    check_http_endpoints(t, version)
 
 
 def test_http_flags_match_etcd(t):
@@ -298,17 +273,6 @@ def metrics(t, version):
     count.done()
 
 
-def test_metrics_3_5(t):
-    metrics(t, '3.5')
-
-
-def test_metrics_3_6(t):
-    metrics(t, '3.6')
-
-
-def test_metrics_3_7(t):
-    metrics(t, '3.7')
-
-
-if __name__ == '__main__':
-    main(globals())
+@pytest.mark.parametrize('version', ['3.5', '3.6', '3.7'])
+def test_metrics(t, version):
+    metrics(t, version)

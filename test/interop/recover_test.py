@@ -1,20 +1,14 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Runs `cairnutl recover` on the surviving member of an etcd 3.5, 3.6 or 3.7 cluster that lost quorum.
 
 The same etcd version must be able to restore the recovered snapshot file.
 """
 import os
-import pathlib
-import sys
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import reference  # noqa: E402
-from cairn_test import Skip, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from lost_quorum import lose, recover, restore  # noqa: E402
+import reference
+from cairn_test import Skip
+from cluster import Cluster
+from lost_quorum import lose, recover, restore
 
 
 def check_recovery(t, etcd, program):
@@ -41,7 +35,3 @@ def test_recovers_older_cairn_data_directory(t):
     if 'CAIRN_OLDER' not in os.environ:
         raise Skip('CAIRN_OLDER is not set')
     check_recovery(t, os.environ['CAIRN_OLDER'], 'cairnutl')
-
-
-if __name__ == '__main__':
-    main(globals())

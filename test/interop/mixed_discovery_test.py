@@ -1,21 +1,15 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Compares v3 discovery with etcd 3.7.
 
 Two etcd and two Cairn members bootstrap one cluster through a discovery service that runs on either server, with TLS
 and authentication. Members' log messages and exit codes are also compared.
 """
-import pathlib
-import sys
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'lib'))
-sys.path.insert(0, str(HERE))
-import reference  # noqa: E402
-from cairn_test import HANG_S, Skip, free_port, main  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from discovery_v3 import FAILED, REGISTRY, member, rows, start_together, discovery_log  # noqa: E402
+import reference
+from cairn_test import HANG_S, Skip, free_port
+from cluster import Cluster
+from discovery_v3 import FAILED, REGISTRY, member, rows, start_together, discovery_log
 
 
 def programs(t):
@@ -133,7 +127,3 @@ def test_logs_while_waiting_for_peers_match_etcd(t):
         return [x for s in servers[:3] for x in (f'-- {s.name}', *discovery_log(s, servers))]
     logged = '\n'.join(assert_same_logs(t, scenario))
     assert 'discovery token is ignored' in logged and 'found all needed peers' in logged, logged
-
-
-if __name__ == '__main__':
-    main(globals())
