@@ -23,7 +23,7 @@ ETCD_NAMES ?= yes
 ARCH ?=
 
 .DEFAULT_GOAL := all
-.PHONY: all programs help deps run cluster test test-all test-rest unit e2e systemd sim sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop install image dist deb asan tsan cov cov-sim clean
+.PHONY: all programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop install image dist deb asan tsan cov cov-sim clean
 
 all: $(BUILD)/build.ninja
 	@ninja -C $(BUILD) -j $(JOBS)
@@ -59,16 +59,20 @@ cluster: programs
 test:
 	@tools/deps.sh build test
 	@$(MAKE) --no-print-directory all
-	@tools/run_tests.py --build $(BUILD) --set test
+	@tools/run_tests.py --build $(BUILD) --only test
 
-## test-all run test and then the slower suites, as .ci/run does (about 25 minutes on two cores)
+## test-all run what CI runs (.ci/run): test, then the slower suites (needs Go and root; about 45 minutes on two cores)
 test-all:
 	@.ci/run
 
 test-rest: all
-	@tools/deps.sh build test fuzz docs
-	@tools/prometheus.sh $(BUILD)/prometheus
-	@tools/run_tests.py --build $(BUILD) --set rest
+	@tools/deps.sh build test-rest
+	@tools/run_tests.py --build $(BUILD) --only rest
+
+## nightly  run the suites that CI leaves out (needs Go and root; several hours); tools/run_tests.py --list names them
+nightly: all
+	@tools/deps.sh build nightly
+	@tools/run_tests.py --build $(BUILD) --only nightly
 
 ## unit     run only the unit and crash tests
 unit: all
@@ -76,13 +80,35 @@ unit: all
 
 ## e2e      run only the end-to-end tests; SLOW_MS=300 simulates a slow disk to expose timing-dependent tests
 e2e: all
-	@$(if $(SLOW_MS),SLOW_DISK_SYNC_MS=$(SLOW_MS) LD_PRELOAD=$(abspath $(BUILD))/test/bench/libcairn_slow_disk.so) tools/run_tests.py --build $(BUILD) --only first,e2e
+	@tools/deps.sh test-rest
+	@$(if $(SLOW_MS),SLOW_DISK_SYNC_MS=$(SLOW_MS) LD_PRELOAD=$(abspath $(BUILD))/test/bench/libcairn_slow_disk.so) tools/run_tests.py --build $(BUILD) --only e2e-basic,e2e
 
 ## systemd  run the commands of the how-to pages on machines booted with systemd (needs root; about 10 minutes)
 systemd: all
 	@tools/deps.sh cluster test
-	@CAIRN_SYSTEMD=1 python3 test/e2e/operations_test.py --build $(BUILD) $(ARGS)
-	@CAIRN_SYSTEMD=1 python3 test/e2e/recovery_docs_test.py --build $(BUILD) $(ARGS)
+	@tools/run_tests.py --build $(BUILD) --only systemd
+
+# The programs that tools/run_tests.py builds for its suites.
+reference-programs:
+	@python3 test/interop/reference.py --build $(BUILD) 3.7
+
+build-asan/build.ninja: | deps
+	@meson setup build-asan -Db_sanitize=address,undefined -Db_lundef=false
+
+build-tsan/build.ninja: | deps
+	@meson setup build-tsan -Db_sanitize=thread -Db_lundef=false
+
+asan-programs: build-asan/build.ninja
+	@ninja -C build-asan -j $(JOBS)
+
+tsan-programs: build-tsan/build.ninja
+	@ninja -C build-tsan -j $(JOBS) bin/cairn bin/cairnctl
+
+tsan-all: build-tsan/build.ninja
+	@ninja -C build-tsan -j $(JOBS)
+
+fuzz-programs:
+	@tools/fuzz.sh --build-only
 
 ## sim      simulate a cluster with one seed: make sim SEED=7 [STEPS=100000] [SCENARIO=name]; trace in build/sim/trace.txt
 sim: all
@@ -102,8 +128,7 @@ corruption: all
 	@$(BUILD)/test/unit/node/corruption_test $(or $(ARGS),5000)
 
 ## sim-asan  check that simulator seeds run cleanly and give the same traces under ASan and UBSan
-sim-asan: all
-	@[ -f build-asan/build.ninja ] || meson setup build-asan -Db_sanitize=address,undefined -Db_lundef=false --buildtype=debugoptimized
+sim-asan: all build-asan/build.ninja
 	@ninja -C build-asan -j $(JOBS) sim/simulator && tools/sim_determinism.py --build $(BUILD)
 
 ## check    check formatting, layering, function length, READMEs, references and unused functions; run clang-tidy
@@ -111,6 +136,11 @@ check:
 	@tools/deps.sh build check
 	@$(MAKE) --no-print-directory all
 	@tools/check.py --build $(BUILD)
+
+## analyze  run check with clang-tidy's static analyzer too (about 20 minutes on two cores)
+analyze: all
+	@tools/deps.sh check
+	@tools/check.py --build $(BUILD) --analyze
 
 ## format   run clang-format over the tree
 format:
@@ -185,20 +215,17 @@ fuzz-cost:
 
 ## interop  run migration, side-by-side and differential fuzz tests against etcd 3.5, 3.6 and 3.7 (needs Go)
 interop: all
-	@test/interop/run.sh $(BUILD)
+	@tools/deps.sh test-rest
+	@tools/run_tests.py --build $(BUILD) --only interop
 
-## asan     run the unit and crash tests under the address and undefined behavior sanitizers
-asan:
-	@tools/deps.sh build
-	@[ -f build-asan/build.ninja ] || meson setup build-asan -Db_sanitize=address,undefined -Db_lundef=false --buildtype=debugoptimized
-	@ninja -C build-asan -j $(JOBS) && tools/run_tests.py --build build-asan --only unit,crash
+## asan     run the unit tests, the crash tests and some simulator seeds under the address and undefined behavior sanitizers
+asan: all
+	@tools/run_tests.py --build $(BUILD) --only asan
 
 ## tsan     run the unit tests and a server load test under the thread sanitizer
 tsan:
-	@tools/deps.sh build
-	@[ -f build-tsan/build.ninja ] || meson setup build-tsan -Db_sanitize=thread -Db_lundef=false --buildtype=debugoptimized
-	@ninja -C build-tsan -j $(JOBS) && TSAN_OPTIONS="halt_on_error=1 exitcode=66 $$TSAN_OPTIONS" tools/run_tests.py --build build-tsan --only unit && \
-	  python3 test/tsan/load.py --build build-tsan
+	@tools/deps.sh build test
+	@tools/run_tests.py --build $(BUILD) --only tsan-unit,tsan
 
 ## cov      report the line coverage of the unit tests (build-cov/coverage.txt)
 cov:

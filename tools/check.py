@@ -2,9 +2,12 @@
 """make check: checks formatting, layering, function and file lengths, READMEs, broken references and unused
 functions, and runs clang-tidy.
 
-usage: tools/check.py --build build [--fast]     (--fast skips clang-tidy)
+usage: tools/check.py --build build [--fast | --analyze]
+
+--fast skips clang-tidy. --analyze (make analyze) adds its static analyzer, which takes 20 times as long as its other checks.
 """
 import argparse
+import os
 import pathlib
 import re
 import subprocess
@@ -110,13 +113,16 @@ def check_headers(files):
             if 'SPDX-License-Identifier' not in (ROOT / p).open().readline()]
 
 
-def tidy(build, files):
-    def one(path):
-        r = subprocess.run(['clang-tidy', '--quiet', '-p', build, path], cwd=ROOT,
-                           capture_output=True, text=True)
-        return [line for line in r.stdout.splitlines() if 'warning:' in line or 'error:' in line]
+def tidy(build, files, is_analyzing):
+    checks = [] if is_analyzing else ['--checks=-clang-analyzer-*']
 
-    with ThreadPoolExecutor(2) as pool:
+    def one(path):
+        r = subprocess.run(['clang-tidy', '--quiet', '-p', build, *checks, path], cwd=ROOT,
+                           capture_output=True, text=True)
+        findings = [line for line in r.stdout.splitlines() if 'warning:' in line or 'error:' in line]
+        return findings or ([f'{path}: clang-tidy exited with status {r.returncode}'] if r.returncode else [])
+
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
         return sorted({line for lines in pool.map(one, files) for line in lines})
 
 
@@ -124,6 +130,7 @@ def main():
     ap = argparse.ArgumentParser()
     ap.add_argument('--build', default='build')
     ap.add_argument('--fast', action='store_true')
+    ap.add_argument('--analyze', action='store_true')
     args = ap.parse_args()
     files = sources('src', 'sim', 'test', 'include')
     bad = check_format(files) + check_lengths(files) + check_readmes() + check_tests() + check_mutants()
@@ -133,7 +140,7 @@ def main():
         if subprocess.run([sys.executable, f'tools/{tool}.py'], cwd=ROOT).returncode != 0:
             bad.append(f'{tool}: see above')
     if not args.fast:
-        bad += tidy(args.build, [f for f in files if f.endswith('.c') and f.startswith(('src', 'sim'))])
+        bad += tidy(args.build, [f for f in files if f.endswith('.c') and f.startswith(('src', 'sim'))], args.analyze)
     print('\n'.join(bad))
     print(f'check: {len(bad)} problems in {len(files)} files')
     return 1 if bad else 0

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the missing Debian packages that a make target needs. Prints nothing if all are installed.
-# usage: tools/deps.sh GROUP...   (build cluster test check bench fuzz deb cov docs arm64)
+# usage: tools/deps.sh GROUP...   (build cluster test test-rest nightly check bench fuzz deb cov docs arm64)
 set -eu
 
 is_installed() {
@@ -24,9 +24,12 @@ packages() {
         fi
         ;;
     cluster) echo "python3 openssl" ;;
-    test) echo "python3 curl openssl etcd-server etcd-client iproute2" ;;
+    # Never add etcd-server or prometheus: installing them starts a service. The tests use tools/unpack_deb.sh.
+    test) echo "python3 python3-pytest curl openssl iproute2 util-linux mount" ;;
+    test-rest) echo "$(packages test) $(packages check) $(packages fuzz) $(packages docs) git zstd chromium nghttp2-client" ;;
+    nightly) echo "$(packages test-rest) systemd" ;;
     check) echo "python3 clang clang-format clang-tidy" ;;
-    bench) echo "nghttp2-client etcd-server etcd-client valgrind" ;;
+    bench) echo "nghttp2-client valgrind" ;;
     # The libFuzzer runtime must match the version that the clang package installs, which may not be the newest.
     fuzz) echo "clang llvm $(apt-cache depends clang | sed -n 's/^ *Depends: clang-\([0-9]*\)$/libclang-rt-\1-dev/p')" ;;
     arm64)

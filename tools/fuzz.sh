@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs one libFuzzer target, or all of them if TARGET is ''.
 # usage: tools/fuzz.sh TARGET SECONDS
+#        tools/fuzz.sh --build-only
 #
 # The seed corpus is in test/fuzz/corpus/TARGET; new inputs go to build-fuzz/corpus/TARGET. A crash saves its input in
 # build-fuzz/corpus and fails the run.
@@ -23,6 +24,7 @@ if [ ! -f build-fuzz/build.ninja ]; then
         echo "the fuzz build cannot be set up here (clang runtime missing?)"; exit 77; }
     rm -f build-fuzz.log
 fi
+[ "$target" != --build-only ] || exec ninja -C build-fuzz -j "$(nproc)"
 ninja -C build-fuzz >/dev/null || { ninja -C build-fuzz | tail -20; exit 1; }
 
 # Runs one target and logs to build-fuzz/NAME.log. Prints only if the target fails.

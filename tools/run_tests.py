@@ -1,231 +1,332 @@
 #!/usr/bin/env python3
-"""Runs the test suites one after the other. The last line of output is `N passed, N failed, N skipped`.
+"""Runs test suites one after the other, and prints one line per suite and then `N passed, N failed, N skipped`.
 
-    test   unit tests, 50 simulator seeds, the end-to-end scripts in FIRST (make test)
-    rest   crash tests, all simulator tests, the other end-to-end scripts, ASan, a smoke test of each fuzz target,
-           interop smoke tests against Debian's etcd, the Debian packages (make test-all adds these)
+A suite fails if it did not run, if no test in it passed, or if it skipped a test for a reason that
+test/allowed_skips.txt does not list. Logs, JUnit files and each suite's result are saved in BUILD/test-results.
 
-A suite that cannot run on this machine is counted as skipped, and the reason is printed.
+usage: tools/run_tests.py [--build build] --only NAME,...      run these suites, or sets of suites
+       tools/run_tests.py [--build build] --summary NAME,...   print their saved results
+       tools/run_tests.py --list
 
-usage: tools/run_tests.py --build build [--set test|rest] [--only unit,crash,...]
+TESTS_OMIT=NAME,... prevents suites from running, to demonstrate that the run then fails.
 """
 import argparse
-import concurrent.futures
-import json
+import collections
+import contextlib
+import dataclasses
+import functools
 import os
-import pathlib
-import re
 import shutil
+import signal
 import subprocess
 import sys
 import time
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-SETS = {'test': ['unit', 'seeds', 'first'],
-        'rest': ['crash', 'sim', 'e2e', 'asan', 'fuzz', 'interop', 'deb']}
-PARTS = [part for parts in SETS.values() for part in parts]
-# The end-to-end scripts most likely to catch a regression that clients would see. The others form the suite `e2e`.
-FIRST = ['kubernetes_runbook_test.py', 'single_member_test.py', 'watch_test.py', 'lease_test.py', 'flags_test.py',
-         'console_test.py']
-# Timeouts that detect hangs. They are generous, because no test here measures speed.
-HANG_S = {'unit': 900, 'sim': 1800, 'e2e': 900, 'asan': 1200, 'fuzz': 900, 'interop': 900, 'deb': 1500, 'dist': 1500}
-E2E_PARALLELISM = 4
-TSAN_SLOWDOWN = 10  # timeout multiplier for thread sanitizer builds
-# Typical duration of each suite; other machines take between half and twice as long. If TESTS_END is set (Unix time;
-# .ci/run sets it), suites that would not finish by then are skipped. `dist` builds the static programs and the image
-# twice each. It is meant for releases and runs only with --only.
-TYPICAL_S = {'unit': 60, 'seeds': 51, 'first': 80, 'crash': 212, 'sim': 354, 'e2e': 552, 'asan': 756, 'fuzz': 339, 'interop': 95,
-           'deb': 175, 'dist': 600}
+import test_results
+from test_results import ROOT, Result
+
+SETS = {
+    'test': ['unit', 'seeds', 'e2e-basic'],
+    'rest': ['e2e', 'etcd', 'sim', 'commit-seeds', 'crash', 'check', 'tsan', 'fuzz'],
+    'nightly': ['e2e-nightly', 'interop', 'asan', 'tsan-unit', 'analyze', 'package', 'systemd', 'corruption',
+                'backup-model', 'conformance', 'chaos', 'sim-mutants'],
+}
+# The end-to-end tests most likely to catch a regression that clients would see. They need neither Go nor a browser.
+BASIC = [f'test/e2e/{name}_test.py' for name in ('kubernetes_runbook', 'single_member', 'watch', 'lease', 'flags')]
+# Timeouts detect hangs. They are generous, because no test measures speed.
+HANG_S = 900
+NIGHTLY_HANG_S = 6 * 3600
+INTERRUPT_S = 30  # for an interrupted job to print where it was and to clean up
+PROGRESS_S = 60
+COMMIT_SEEDS = 3  # few, because a rare simulator failure would block an unrelated change
 
 
-class Results:
-    def __init__(self):
-        self.passed = self.failed = self.skipped = 0
-        self.notes = []
-
-    def add(self, passed, failed, skipped=0):
-        self.passed += passed
-        self.failed += failed
-        self.skipped += skipped
-
-    def fail(self, text):
-        self.failed += 1
-        self.notes.append('FAILED ' + text)
-
-    def skip(self, text):
-        self.skipped += 1
-        self.notes.append('skipped ' + text)
+@dataclasses.dataclass
+class Job:
+    """One process of a suite. `count(status, output)` returns its Result."""
+    name: str
+    command: list
+    count: object
+    timeout_s: float = HANG_S
+    env: dict = dataclasses.field(default_factory=dict)
 
 
-def run(cmd, timeout, **kw):
+class Process:
+    """A running Job, in its own process group, with its output in a log file."""
+
+    def __init__(self, job, log):
+        self.job, self.log, self.start = job, log, time.monotonic()
+        with open(log, 'wb') as out:
+            self.process = subprocess.Popen(job.command, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=out, stderr=out,
+                                            env={**os.environ, 'PYTHONUNBUFFERED': '1', **job.env}, process_group=0)
+
+    def seconds(self):
+        return time.monotonic() - self.start
+
+    def output(self):
+        return self.log.read_text(errors='replace')
+
+    def stop(self):
+        """Interrupts the job if it is still running, and kills what remains of its process group."""
+        with contextlib.suppress(ProcessLookupError):
+            if self.process.poll() is None:
+                os.killpg(self.process.pid, signal.SIGINT)
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    self.process.wait(INTERRUPT_S)
+            os.killpg(self.process.pid, signal.SIGKILL)
+        self.process.wait()
+
+    def result(self):
+        """Returns the Result once the job has exited or timed out, otherwise None."""
+        status = self.process.poll()
+        if status is None and self.seconds() < self.job.timeout_s:
+            return None
+        self.stop()
+        if status is None:
+            return Result().fail(self.job.name, f'hung for {self.job.timeout_s} s', self.output())
+        return self.job.count(status, self.output())
+
+
+@functools.cache
+def pytest_command():
+    """Prefers Debian's Python, for which tools/deps.sh installs pytest. Another python3 may come first on PATH."""
+    for python in ('/usr/bin/python3', sys.executable):
+        if os.path.exists(python) and subprocess.run([python, '-c', 'import pytest'], capture_output=True).returncode == 0:
+            return ['env', 'PYTEST_DISABLE_PLUGIN_AUTOLOAD=1', python, '-m', 'pytest']
+    raise RuntimeError('pytest is not installed. Run tools/deps.sh test.')
+
+
+class Runner:
+    """Runs jobs. The methods that run tests return a Result."""
+
+    def __init__(self, build):
+        self.build = build
+        self.directory = ROOT / build / 'test-results'
+        self.suite = ''
+        self.prebuild = None
+
+    def path(self, name, suffix):
+        return self.directory / self.suite / (name.replace('/', '-').replace(' ', '-') + suffix)
+
+    def run(self, jobs, parallel=1):
+        """Prints a line when a job ends, and the last output of the running jobs every PROGRESS_S."""
+        total, waiting, running, progress_at = Result(), list(jobs), [], time.monotonic() + PROGRESS_S
+        try:
+            while waiting or running:
+                while waiting and len(running) < parallel:
+                    job = waiting.pop(0)
+                    running.append(Process(job, self.path(job.name, '.log')))
+                time.sleep(0.05)
+                for p in list(running):
+                    if (result := p.result()) is not None:
+                        running.remove(p)
+                        total.add(result)
+                        print(f'  {"FAILED" if result.failed else "ok"} {p.job.name} ({p.seconds():.0f} s)', flush=True)
+                if time.monotonic() > progress_at:
+                    progress_at += PROGRESS_S
+                    for p in running:
+                        last = p.output().rstrip().rpartition('\n')[2][:160]
+                        print(f'  running for {p.seconds():.0f} s: {p.job.name}: {last}', flush=True)
+        finally:
+            for p in running:
+                p.stop()
+        return total
+
+    def program(self, name, command, timeout_s=HANG_S, is_one_test=False):
+        count = functools.partial(test_results.of_program, name, is_one_test=is_one_test)
+        return self.run([Job(name, command, count, timeout_s)])
+
+    def make_command(self, *targets):
+        return ['make', '--no-print-directory', f'BUILD={self.build}', *targets]
+
+    def make(self, target, timeout_s=NIGHTLY_HANG_S):
+        """Runs a make target as a test."""
+        return self.program(f'make {target}', self.make_command(target), timeout_s, is_one_test=True)
+
+    def prepare(self, target):
+        """Runs a make target that builds what the suite needs."""
+        if self.make(target, 2 * HANG_S).failed:
+            raise RuntimeError(f'make {target} failed')
+
+    def start_prebuild(self):
+        """Builds the programs of the suites tsan and fuzz with the CPU time that the earlier suites leave unused.
+
+        Those suites repeat the make command, so the result of this one does not matter.
+        """
+        command = ['chrt', '--idle', '0', *self.make_command('-k', 'tsan-programs', 'fuzz-programs')]
+        if shutil.which('chrt'):
+            self.prebuild = Process(Job('prebuild', command, None), self.directory / 'prebuild.log')
+
+    def stop_prebuild(self):
+        if self.prebuild is not None:
+            self.prebuild.stop()
+            self.prebuild = None
+
+    def meson(self, *suites, build=None, slowdown=1, env=None):
+        build = build or self.build
+        name, logs = f'meson {" ".join(suites)}', ROOT / build / 'meson-logs'
+        for file in logs.glob('testlog.*'):
+            file.unlink()
+        command = ['meson', 'test', '-C', build, '--no-rebuild', f'--timeout-multiplier={slowdown}',
+                   *(f'--suite={suite}' for suite in suites)]
+        count = functools.partial(test_results.of_meson, name, log=logs / 'testlog.json')
+        result = self.run([Job(name, command, count, 2 * HANG_S * slowdown, env or {})])
+        with contextlib.suppress(FileNotFoundError):
+            shutil.copy(logs / 'testlog.junit.xml', self.path(name, '.xml'))
+        return result
+
+    def pytest(self, paths, marks='', build=None, parallel=1, timeout_s=HANG_S, env=None):
+        """Collects the tests, and then runs each file in its own process, which must report all of its tests."""
+        pytest = [*pytest_command(), f'--build={build or self.build}', '-m', marks]
+        r = subprocess.run([*pytest, '--collect-only', '-q', *paths], cwd=ROOT, stdin=subprocess.DEVNULL,
+                           capture_output=True, text=True, timeout=HANG_S)
+        if r.returncode != 0:
+            return Result().fail(self.suite, f'collecting the tests ended with status {r.returncode}', r.stdout + r.stderr)
+        files = collections.Counter(line.split('::')[0] for line in r.stdout.split('\n\n')[0].splitlines() if '::' in line)
+        jobs = []
+        for file, expected in files.items():
+            junit = self.path(file, '.xml')
+            count = functools.partial(test_results.of_pytest, file, junit=junit, expected=expected)
+            jobs.append(Job(file, [*pytest, '-v', f'--junitxml={junit}', file], count, timeout_s, env or {}))
+        return self.run(jobs, parallel)
+
+    def run_suite(self, name, function):
+        """Runs `function(self)` as the suite `name` and saves its Result."""
+        print(f'== {name}', flush=True)
+        self.suite, start = name, time.monotonic()
+        shutil.rmtree(self.directory / name, ignore_errors=True)
+        (self.directory / name).mkdir(parents=True)
+        try:
+            result = function(self)
+        except (OSError, RuntimeError, subprocess.SubprocessError) as e:
+            result = Result().fail(name, str(e))
+        if result.passed == 0 and result.failed == 0:
+            result.fail(name, 'ran no test')
+        result.seconds = time.monotonic() - start
+        result.save(self.directory / f'{name}.json')
+
+
+def e2e(r):
+    r.prepare('reference-programs')
+    # Most of these tests wait most of the time.
+    return r.pytest(['test/e2e', *(f'--ignore={path}' for path in BASIC)], 'not nightly', parallel=4)
+
+
+def etcd(r):
+    r.prepare('reference-programs')
+    return r.pytest(['test/interop'], 'ci', parallel=3)
+
+
+def commit_seeds(r):
+    commit = subprocess.run(['git', 'rev-parse', 'HEAD'], cwd=ROOT, capture_output=True, text=True, check=True).stdout
+    first = int(commit[:8], 16)
+    result = r.program('simulator', [f'{r.build}/sim/simulator', '--from', str(first), '--count', str(COMMIT_SEEDS)])
+    result.notes.append(f'simulator seeds of commit {commit[:8]}: {first} to {first + COMMIT_SEEDS - 1} (make sim SEED=N)')
+    return result
+
+
+def tsan(r):
+    r.stop_prebuild()
+    r.prepare('tsan-programs')
+    return r.pytest(['test/tsan'], build='build-tsan')
+
+
+def fuzz(r):
+    r.stop_prebuild()
+    r.prepare('fuzz-programs')
+    return r.program('fuzz', ['tools/fuzz.sh', '', '2'])
+
+
+def asan(r):
+    r.prepare('asan-programs')
+    result = r.meson('unit', 'crash', build='build-asan', slowdown=5)
+    result.add(r.program('sim_determinism', ['tools/sim_determinism.py', '--build', r.build], NIGHTLY_HANG_S))
+    return result
+
+
+def tsan_unit(r):
+    r.prepare('tsan-all')
+    options = f'halt_on_error=1 exitcode=66 {os.environ.get("TSAN_OPTIONS", "")}'
+    return r.meson('unit', build='build-tsan', slowdown=10, env={'TSAN_OPTIONS': options})
+
+
+def systemd(r):
+    return r.pytest(['test/e2e/operations_test.py', 'test/e2e/recovery_docs_test.py'], timeout_s=NIGHTLY_HANG_S,
+                    env={'CAIRN_SYSTEMD': '1'})
+
+
+# name: (description, function)
+SUITES = {
+    'unit': ('unit tests', lambda r: r.meson('unit')),
+    'seeds': ('simulator seeds 1 to 50', lambda r: r.meson('seeds')),
+    'e2e-basic': ('the most important end-to-end tests', lambda r: r.pytest(BASIC, 'not nightly', parallel=4)),
+    'e2e': ('the other end-to-end tests', e2e),
+    'etcd': ("etcd 3.7 side by side, in mixed clusters and on Cairn's files; the files of Debian's etcd", etcd),
+    'sim': ('simulator seeds 51 to 200, all scenarios, determinism', lambda r: r.meson('sim')),
+    'commit-seeds': ('simulator seeds derived from the commit', commit_seeds),
+    'crash': ('crash consistency tests', lambda r: r.meson('crash')),
+    'check': ('make check', lambda r: r.make('check', HANG_S)),
+    'tsan': ('a server under mixed load, with ThreadSanitizer', tsan),
+    'fuzz': ('each fuzz target for 2 s, with ASan and UBSan', fuzz),
+    'e2e-nightly': ('end-to-end tests marked nightly',
+                    lambda r: r.pytest(['test/e2e'], 'nightly', parallel=2, timeout_s=NIGHTLY_HANG_S)),
+    'interop': ('all tests against etcd 3.4 to 3.7, client libraries and S3 servers',
+                lambda r: r.pytest(['test/interop'], timeout_s=NIGHTLY_HANG_S)),
+    'asan': ('unit tests, crash tests and simulator seeds with ASan and UBSan', asan),
+    'tsan-unit': ('unit tests with ThreadSanitizer', tsan_unit),
+    'analyze': ("clang-tidy's static analyzer", lambda r: r.make('analyze')),
+    'package': ('Debian packages, static programs, container image',
+                lambda r: r.pytest(['test/package'], timeout_s=NIGHTLY_HANG_S)),
+    'systemd': ('the how-to pages on machines booted with systemd', systemd),
+    **{target: (f'make {target}', functools.partial(Runner.make, target=target))
+       for target in ('corruption', 'backup-model', 'conformance', 'chaos', 'sim-mutants')},
+}
+
+
+def suite_names(text):
+    """Expands a comma-separated list of suites and sets."""
+    names = [suite for name in text.split(',') if name for suite in SETS.get(name, [name])]
+    for name in names:
+        if name not in SUITES:
+            sys.exit(f'unknown suite {name}; tools/run_tests.py --list prints the names')
+    return list(dict.fromkeys(names))
+
+
+def run_suites(runner, names):
+    omitted = suite_names(os.environ.get('TESTS_OMIT', ''))
+    runner.directory.mkdir(parents=True, exist_ok=True)
+    for name in names:
+        (runner.directory / f'{name}.json').unlink(missing_ok=True)
+    names = [name for name in names if name not in omitted]
     try:
-        r = subprocess.run(cmd, cwd=ROOT, timeout=timeout, stdout=subprocess.PIPE,
-                           stderr=subprocess.STDOUT, text=True, errors='replace', **kw)
-        return r.returncode, r.stdout
-    except subprocess.TimeoutExpired as e:
-        return -1, (e.stdout.decode(errors='replace') if e.stdout else '') + f'\nhung for {timeout} s'
-
-
-def count_one(count, name, ok, text):
-    """Adds one program's results: the counts that cmocka or a summary line reports, otherwise a single test."""
-    passed = sum(int(n) for n in re.findall(r'\[  PASSED  \] (\d+) test', text))
-    failed = sum(int(n) for n in re.findall(r'\[  FAILED  \] [^\n]*?(\d+) test', text))
-    skipped = sum(int(n) for n in re.findall(r'\[  SKIPPED \] [^\n]*?(\d+) test', text))
-    m = re.search(r'^(\d+) passed, (\d+) failed(?:, (\d+) skipped)?\s*$', text, re.M)
-    if m:
-        passed, failed, skipped = int(m.group(1)), int(m.group(2)), int(m.group(3) or 0)
-    if passed + failed + skipped == 0:
-        passed = 1 if ok else 0
-    if not ok and failed == 0:
-        failed = 1
-    count.add(passed, failed, skipped)
-    # Record the skips: a script prints a reason, and cmocka prints the test's name.
-    skip_lines = [line.strip() for line in text.splitlines() if re.match(r'\s*(skipped |\[  SKIPPED \] [a-z])', line)]
-    count.notes += [f'{name}: {line}' for line in dict.fromkeys(skip_lines)]  # cmocka lists them twice
-    if not ok:
-        tail = '\n'.join(text.splitlines()[-60:])
-        count.notes.append(f'FAILED {name}\n{tail}')
-
-
-def meson_part(count, build, suites):
-    log = ROOT / build / 'meson-logs' / 'testlog.json'
-    if log.exists():
-        log.unlink()
-    cmd = ['meson', 'test', '-C', build, '--no-rebuild', '--num-processes', str(os.cpu_count() or 2)]
-    slower = TSAN_SLOWDOWN if 'tsan' in build else 1
-    cmd += ['--timeout-multiplier', str(slower)]
-    for s in suites:
-        cmd += ['--suite', s]
-    code, text = run(cmd, HANG_S.get(suites[0], HANG_S['unit']) * slower)
-    if not log.exists():
-        count.fail(f'meson test ({build}): {text[-2000:]}')
-        return
-    for line in log.read_text().splitlines():
-        t = json.loads(line)
-        out = t.get('stdout', '') + '\n' + t.get('stderr', '')
-        if t['result'] == 'SKIP':
-            count.skip(f'{t["name"]}: {out.strip().splitlines()[-1] if out.strip() else ""}')
-        else:
-            count_one(count, t['name'], t['result'] in ('OK', 'EXPECTEDFAIL'), out)
-
-
-def e2e_part(count, build, is_first):
-    """Runs several scripts in parallel, because they mostly wait. Reports them in name order."""
-    scripts = [s for s in sorted((ROOT / 'test' / 'e2e').glob('*_test.py')) if (s.name in FIRST) == is_first]
-
-    def one(script):
-        return run([sys.executable, str(script), '--build', build], HANG_S['e2e'])
-
-    with concurrent.futures.ThreadPoolExecutor(E2E_PARALLELISM) as pool:
-        for script, (code, text) in zip(scripts, pool.map(one, scripts)):
-            if code == 77:
-                count.skip(f'{script.name}: {text.strip().splitlines()[-1]}')
-            else:
-                count_one(count, script.name, code == 0, text)
-
-
-def asan_part(count, build):
-    code, text = 0, ''
-    if not (ROOT / 'build-asan' / 'build.ninja').exists():
-        code, text = run(['meson', 'setup', 'build-asan', '-Db_sanitize=address,undefined',
-                          '-Db_lundef=false'], HANG_S['asan'])
-    if code == 0:
-        code, text = run(['ninja', '-C', 'build-asan'], HANG_S['asan'])
-    if code != 0:
-        count.fail('asan build\n' + text[-3000:])
-        return
-    meson_part(count, 'build-asan', ['unit'])
-    code, text = run([sys.executable, 'tools/sim_determinism.py', '--build', build], HANG_S['asan'])
-    count_one(count, 'sim_determinism', code == 0, text)
-
-
-def fuzz_part(count):
-    if not shutil.which('clang'):
-        count.skip('fuzz smoke tests: no clang (make fuzz installs it)')
-        return
-    code, text = run(['tools/fuzz.sh', '', '2'], HANG_S['fuzz'])
-    if code == 77:
-        count.skip('fuzz smoke tests: ' + text.strip().splitlines()[-1])
-    else:
-        count_one(count, 'fuzz', code == 0, text)
-
-
-def interop_part(count, build):
-    """Runs the interop tests that work with Debian's etcd packages. `make interop` runs the rest."""
-    interop_dir = ROOT / 'test' / 'interop'
-    for script, args in [('debian_etcd_handover.py', []), ('side_by_side_test.py', ['--quick', '--quiet'])]:
-        code, text = run([sys.executable, str(interop_dir / script), '--build', build, *args],
-                         HANG_S['interop'])
-        if code == 77:
-            count.skip(f'{script}: ' + text.strip().splitlines()[-1])
-        else:
-            count_one(count, script, code == 0, text)
-
-
-def package_part(count, build, kind):
-    """Runs a packaging test, which recompiles all programs."""
-    script = ROOT / 'test' / 'package' / f'{kind}_test.py'
-    code, text = run([sys.executable, str(script), '--build', build], HANG_S[kind])
-    count_one(count, script.name, code == 0, text)
-
-
-class TimeBudget:
-    def __init__(self):
-        self.end = float(os.environ.get('TESTS_END', 'inf'))
-        self.took = self.typical = 0
-
-    def add(self, part, secs):
-        self.took += secs
-        self.typical += TYPICAL_S[part]
-
-    def allows(self, part):
-        """True if the suite should finish before the deadline, judging by this machine's speed so far."""
-        slower = self.took / self.typical if self.typical else 1
-        return time.time() + TYPICAL_S[part] * slower <= self.end
-
-
-def run_part(count, part, build):
-    if part in ('unit', 'seeds', 'crash', 'sim'):
-        meson_part(count, build, [part])
-    elif part in ('first', 'e2e'):
-        e2e_part(count, build, part == 'first')
-    elif part == 'asan':
-        asan_part(count, build)
-    elif part == 'fuzz':
-        fuzz_part(count)
-    elif part == 'interop':
-        interop_part(count, build)
-    else:
-        package_part(count, build, part)
+        if {'e2e', 'tsan', 'fuzz'} <= set(names):
+            runner.start_prebuild()
+        for name in names:
+            runner.run_suite(name, SUITES[name][1])
+    finally:
+        runner.stop_prebuild()
 
 
 def main():
-    ap = argparse.ArgumentParser()
+    ap = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter,
+                                 usage=argparse.SUPPRESS)
     ap.add_argument('--build', default='build')
-    ap.add_argument('--set', choices=SETS)
-    ap.add_argument('--only')
+    action = ap.add_mutually_exclusive_group(required=True)
+    action.add_argument('--only')
+    action.add_argument('--summary')
+    action.add_argument('--list', action='store_true')
     args = ap.parse_args()
-    count, clock = Results(), TimeBudget()
-    parts = args.only.split(',') if args.only else SETS[args.set] if args.set else PARTS
-    for part in parts:
-        if part not in TYPICAL_S:
-            sys.exit(f'unknown suite {part}; choose from: {" ".join(TYPICAL_S)}')
-    for part in parts:
-        start, before = time.monotonic(), (count.passed, count.failed, count.skipped)
-        if clock.allows(part):
-            run_part(count, part, args.build)
-            clock.add(part, time.monotonic() - start)
-        else:
-            count.skip(f'{part}: not enough time left on this machine; run make test-rest')
-        now = (count.passed, count.failed, count.skipped)
-        print(f'{part}: {now[0] - before[0]} passed, {now[1] - before[1]} failed, '
-              f'{now[2] - before[2]} skipped ({time.monotonic() - start:.0f} s)', flush=True)
-    for n in count.notes:
-        print(n)
-    if args.set == 'test':
-        print(f'not run here: {", ".join(SETS["rest"])}.  make test-all runs them too (about 20 minutes on two cores).')
-    print(f'{count.passed} passed, {count.failed} failed, {count.skipped} skipped')
-    return 1 if count.failed or count.passed == 0 else 0
+    if args.list:
+        for name, suites in SETS.items():
+            print(f'{name}:', *(f'  {suite:13} {SUITES[suite][0]}' for suite in suites), sep='\n')
+        return 0
+    # Both signals must stop the jobs. A handler also resets an inherited SIG_IGN, which the jobs would inherit too.
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, signal.default_int_handler)
+    runner, names = Runner(args.build), suite_names(args.only or args.summary or '')
+    if args.only:
+        run_suites(runner, names)
+    return test_results.summarize(runner.directory, names)
 
 
 if __name__ == '__main__':

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of the JSON to protobuf conversion in both gateway forms. The error messages were captured
- * from etcd 3.5.33 (old form) and 3.7.1 (new form). test/interop/gateway_test.py compares with both
- * servers.
+ * from etcd 3.5.33 (old form) and 3.7.1 (new form). test/interop/gateway_comparison_test.py
+ * compares with both servers.
  */
 #include <setjmp.h>
 #include <stdarg.h>

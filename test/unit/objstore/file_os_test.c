@@ -75,7 +75,8 @@ static void full_file_system_is_reported_and_recovers(void **state)
 {
     (void)state;
     if (!may_mount || mount("tmpfs", dir, "tmpfs", 0, "size=256k") != 0) {
-        skip(); /* not root */
+        print_message("skipped: needs root\n");
+        skip();
     }
     struct objstore_call c = {.on_done = on_done};
     assert_int_equal(put(&c, "log/1", 100 << 10), 0);

@@ -114,7 +114,9 @@ static void main_and_wal_threads_have_short_time_slices(void **state)
     (void)state;
     uint64_t own = os_thread_slice();
     if (own != OS_SLICE_SHORT_NS) {
-        skip(); /* Linux older than 6.12, or this process runs at the lowest priority */
+        print_message(
+            "skipped: no scheduler time slices here (Linux before 6.12, or idle priority)\n");
+        skip();
     }
     main_thread = pthread_self();
     done_count = 0;

@@ -314,7 +314,8 @@ static void echo_over_ipv6(void **state)
     (void)state;
     struct env_listener *probe;
     if (env->net->ops->listen(env->net, "[::1]:0", NULL, on_accept, &server, &probe) != 0) {
-        skip(); /* no IPv6 on this machine */
+        print_message("skipped: no IPv6 here\n");
+        skip();
     }
     probe->ops->close(probe);
     echo_over("[::1]:0");

@@ -42,6 +42,7 @@ static void run_shared(const char *name, int expected, script_runner run)
     snprintf(path, sizeof(path), "%s/golden/raft/%s",
              shared != NULL ? shared : SOURCE_ROOT "/../shared", name);
     if (access(path, F_OK) != 0) {
+        print_message("skipped: there are no Raft scripts in %s\n", path);
         skip();
     }
     assert_true(script_run_directory(path, expected, false, run));

@@ -1,0 +1,113 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that tools/run_tests.py and .ci/run report a failure whenever a required test did not run and pass."""
+import json
+import shutil
+import sys
+
+import pytest
+
+import run_tests
+import test_results
+from cairn_test import ROOT
+from test_results import Result
+
+PASSING = 'def test_a(t):\n    pass\n'
+CMOCKA = '[==========] g: Running 2 test(s).\n[ RUN      ] a\n[       OK ] a\n[ RUN      ] b\n'
+
+
+def counts(result):
+    return result.passed, result.failed, result.skipped
+
+
+def second_test(statement):
+    return f'import os, sys, pytest\nfrom cairn_test import Skip\n{PASSING}def test_b(t):\n    {statement}\n'
+
+
+@pytest.fixture
+def tree(t, monkeypatch):
+    """A Runner in a copy of the test machinery without any tests."""
+    for path in ('pytest.ini', '.ci/run', 'test/conftest.py', 'test/allowed_skips.txt', 'test/lib/cairn_test.py',
+                 'tools/run_tests.py', 'tools/test_results.py'):
+        (t.dir / path).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(ROOT / path, t.dir / path)
+    (t.dir / 'test/e2e').mkdir()
+    monkeypatch.setattr(run_tests, 'ROOT', t.dir)
+    return run_tests.Runner('build')
+
+
+def run_suite(runner, function):
+    runner.run_suite('suite', function)
+    return counts(Result(**json.loads((runner.directory / 'suite.json').read_text())))
+
+
+PYTEST_CASES = {
+    'passes': (second_test('pass'), (2, 0, 0)),
+    'fails': (second_test('assert False'), (1, 1, 0)),
+    'fails_twice': (second_test('t.at_end.append(lambda: 1 / 0); assert False'), (1, 1, 0)),
+    'sys_exit': (second_test('sys.exit(0)'), (1, 1, 0)),
+    'os_exit': (second_test('os._exit(0)'), (0, 1, 0)),
+    'pytest_exit': (second_test('pytest.exit("done", 0)'), (1, 1, 0)),
+    'allowed_skip': (second_test('raise Skip("needs root")'), (1, 0, 1)),
+    'missing_tool': (second_test('raise Skip("openssl is not installed")'), (1, 1, 0)),
+    'only_skips': ('import pytest\ndef test_a():\n    pytest.skip("needs root")\n', (0, 1, 1)),
+    'exit_on_import': (f'{PASSING}import os\nos._exit(0)\n', (0, 1, 0)),
+}
+
+
+@pytest.mark.parametrize('case', PYTEST_CASES)
+def test_pytest_file(t, tree, case):
+    source, expected = PYTEST_CASES[case]
+    (t.dir / 'test/e2e' / 'a_test.py').write_text(source)
+    assert run_suite(tree, lambda r: r.pytest(['test/e2e'])) == expected
+
+
+def test_file_without_tests(t, tree):
+    (t.dir / 'test/e2e' / 'a_test.py').write_text(PASSING)
+    (t.dir / 'test/e2e' / 'b_test.py').write_text('')
+    assert run_suite(tree, lambda r: r.pytest(['test/e2e'])) == (0, 1, 0)
+
+
+def test_hang_and_missing_program(tree):
+    assert run_suite(tree, lambda r: r.program('sleep', ['sleep', '600'], timeout_s=0.1, is_one_test=True)) == (0, 1, 0)
+    assert run_suite(tree, lambda r: r.program('absent', ['./absent'], is_one_test=True)) == (0, 1, 0)
+
+
+PROGRAM_CASES = {
+    'silent': (0, '', (0, 1, 0)),
+    'ok_line': (0, 'ok restore: 7 operations\n', (1, 0, 0)),
+    'counts': (1, '3 passed, 2 failed\n', (3, 2, 0)),
+    'no_tests': (0, '0 passed, 0 failed\n', (0, 1, 0)),
+    'crash_at_exit': (-11, '3 passed, 0 failed\n', (3, 1, 0)),
+    'cmocka': (0, CMOCKA + '[       OK ] b\n[  PASSED  ] 2 test(s).\n', (2, 0, 0)),
+    'cmocka_failure': (1, CMOCKA + '[  FAILED  ] b\n[  FAILED  ] 1 test(s), listed below:\n[  FAILED  ] b\n', (1, 1, 0)),
+    'cmocka_exit': (0, CMOCKA, (1, 1, 0)),
+    'cmocka_skip': (0, CMOCKA + 'skipped: needs root\n[  SKIPPED ] b\n', (1, 0, 1)),
+    'cmocka_skip_without_reason': (0, CMOCKA + '[  SKIPPED ] b\n', (1, 1, 0)),
+}
+
+
+@pytest.mark.parametrize('case', PROGRAM_CASES)
+def test_program_output(case):
+    status, output, expected = PROGRAM_CASES[case]
+    assert counts(test_results.of_program('p', status, output)) == expected
+
+
+def test_every_suite_is_in_one_set():
+    assert sorted(name for names in run_tests.SETS.values() for name in names) == sorted(run_tests.SUITES)
+
+
+@pytest.mark.parametrize('omitted', ['', 'tsan', 'rest'])
+def test_ci_fails_if_a_required_suite_did_not_run(t, tree, omitted):
+    """Runs .ci/run with suites that pass one test each. A result of an earlier run must not count."""
+    (t.dir / 'fake.py').write_text(
+        'import sys, run_tests\n'
+        'run_tests.SUITES = dict.fromkeys(run_tests.SUITES, ("", lambda r: run_tests.Result(passed=1)))\n'
+        'run_tests.main()\n')  # exits with 0, so only the summary can fail the run
+    fake = f'\t@PYTHONPATH=tools {sys.executable} fake.py --only'
+    (t.dir / 'Makefile').write_text(f'.PHONY: test\ntest:\n{fake} test\ntest-rest:\n{fake} rest\n')
+    tree.directory.mkdir(parents=True)
+    Result(passed=1).save(tree.directory / 'tsan.json')
+    out, _, status = t.run(['bash', '.ci/run'], ok=False, env={'TESTS_OMIT': omitted, 'BUILD': 'build', 'MAKEFLAGS': ''})
+    required, missing = run_tests.suite_names('test,rest'), run_tests.suite_names(omitted)
+    assert out.splitlines()[-1] == f'{len(required) - len(missing)} passed, {len(missing)} failed, 0 skipped', out
+    assert status == (1 if missing else 0), out
