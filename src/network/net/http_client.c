@@ -309,7 +309,7 @@ int net_http_client_open(const struct net_http_client_options *o, struct net_htt
         return err;
     }
     c->is_open = true;
-    c->env->exec->ops->timer_start(c->env->exec, &c->timer, timeout_ms);
+    c->env->exec->ops->timer_start(c->env->exec, &c->timer, timeout_ms + o->handshake_extra_ms);
     *out = c;
     return 0;
 }
@@ -401,6 +401,7 @@ int net_http_client_dial(struct env *env, const struct net_tls_factory *tls, con
         .addr = buf_cstr(&addr),
         .tls = is_tls ? tls : NULL,
         .connect_timeout_ms = timeout_ms,
+        .handshake_extra_ms = is_tls ? LIMIT_TLS_HANDSHAKE_MS : 0,
         .events = events,
         .arg = arg,
     };

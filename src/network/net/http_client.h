@@ -43,6 +43,7 @@ struct net_http_client_options {
     const char *proxy_addr;
     const char *proxy_authorization; /* for CONNECT; NULL: none */
     uint64_t connect_timeout_ms;     /* includes the TLS handshake; 0: 20 s */
+    uint64_t handshake_extra_ms;     /* extends that timeout once TCP is connected */
     const struct net_http_client_events *events;
     void *arg;
 };
@@ -75,7 +76,8 @@ bool net_http_client_can_begin(const struct net_http_client *c);
 const char *net_http_client_tls_error(const struct net_http_client *c);
 
 /* Like net_http_client_open for a validated URL. `tls` is used for https and unixs; if it is NULL
- * then, returns ERR_UNSUPPORTED. */
+ * then, returns ERR_UNSUPPORTED. `timeout_ms` covers DNS and TCP. The TLS handshake gets
+ * LIMIT_TLS_HANDSHAKE_MS more, as in etcd (peer-protocol 2.11). */
 MUST_USE int net_http_client_dial(struct env *env, const struct net_tls_factory *tls,
                                   const char *url, uint64_t timeout_ms,
                                   const struct net_http_client_events *events, void *arg,

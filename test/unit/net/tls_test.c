@@ -354,6 +354,44 @@ static void http_client_verifies_host_name(void **state)
     tls_fixture_deinit(&s);
 }
 
+/* Found by the chaos test. Members on a busy machine could not connect, because the handshake had to
+ * finish within the 2 s of the dial timeout, and each new attempt added more load. */
+static void slow_handshake_outlasts_the_dial_timeout(void **state)
+{
+    (void)state;
+    enum { DIAL_MS = 2000 };
+    static const struct net_http_client_events events = {.on_up = result_up,
+                                                         .on_down = result_down};
+    struct tls_fixture s;
+    tls_fixture_init(&s, NULL);
+    s.dial.alpn = NULL;
+    s.listen.alpn = "http/1.1";
+    for (int is_stuck = 0; is_stuck < 2; is_stuck++) {
+        struct bed b;
+        struct http_result p = {0};
+        struct net_http_client *c;
+        bed_make(&b, &s.listen.factory, false, NET_ACCEPT_HTTP);
+        b.f->is_frozen = true;
+        assert_int_equal(net_http_client_dial(&b.f->env, &s.dial.factory, "https://127.0.0.1:2380",
+                                              DIAL_MS, &events, &p, &c),
+                         0);
+        p.client = c;
+        fake_env_advance(b.f, 2 * DIAL_MS);
+        assert_int_equal(p.ups + p.downs, 0);
+        if (is_stuck) {
+            fake_env_advance(b.f, LIMIT_TLS_HANDSHAKE_MS);
+            assert_int_equal(p.downs, 1);
+        }
+        b.f->is_frozen = false;
+        fake_env_settle(b.f);
+        assert_int_equal(p.ups, is_stuck ? 0 : 1);
+        net_http_client_destroy(c);
+        fake_env_settle(b.f);
+        bed_free(&b);
+    }
+    tls_fixture_deinit(&s);
+}
+
 /* ---- handshake failures ---- */
 
 static void untrusted_client_is_rejected(void **state)
@@ -695,6 +733,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(unread_key_update_responses_close_the_connection, log_begin,
                                         log_end),
         cmocka_unit_test_setup_teardown(http_client_verifies_host_name, log_begin, log_end),
+        cmocka_unit_test_setup_teardown(slow_handshake_outlasts_the_dial_timeout, log_begin,
+                                        log_end),
         cmocka_unit_test_setup_teardown(untrusted_client_is_rejected, log_begin, log_end),
         cmocka_unit_test_setup_teardown(closed_channel_has_no_certificate_expiry, log_begin,
                                         log_end),
