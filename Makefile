@@ -198,6 +198,15 @@ swarm: all
 	@tools/deps.sh build cluster
 	@python3 test/bench/abuse_soak.py --build $(BUILD) $(ARGS)
 
+## chaos    inject faults into a real cluster and check its history (needs root and Go): make chaos SEED=7 SECS=600 [MEMBERS=5] [ETCD_MEMBERS=1]
+.PHONY: chaos
+chaos: programs
+	@tools/deps.sh chaos
+	@go -C test/chaos build -o $(abspath $(BUILD))/chaos/chaos .
+	@$(if $(ETCD_MEMBERS),go -C test/interop/etcd-3.7 build -o $(abspath $(BUILD))/chaos/etcd go.etcd.io/etcd/server/v3)
+	@exec $(BUILD)/chaos/chaos -bin $(BUILD)/bin -etcd $(BUILD)/chaos/etcd -out $(BUILD)/chaos/$(SEED)-$$(date +%Y%m%d-%H%M%S) \
+	  -seed $(SEED) -duration $(SECS)s -members $(or $(MEMBERS),3) -etcd-members $(or $(ETCD_MEMBERS),0) -self-test $(ARGS)
+
 ## failover  compare with etcd how clients are affected when the leader is killed, partitioned, stopped or moved (ARGS="--runs 50")
 failover: all
 	@tools/deps.sh build cluster

@@ -119,6 +119,7 @@ nav:
       - internals/integrity.md
       - internals/fairness.md
       - internals/simulator.md
+      - internals/chaos.md
       - internals/benchmarks.md
       - internals/failpoints.md
       - style.md

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the missing Debian packages that a make target needs. Prints nothing if all are installed.
-# usage: tools/deps.sh GROUP...   (build cluster test test-rest nightly check bench fuzz deb cov docs arm64)
+# usage: tools/deps.sh GROUP...   (build chaos cluster test test-rest nightly check bench fuzz deb cov docs arm64)
 set -eu
 
 is_installed() {
@@ -23,10 +23,11 @@ packages() {
             echo libhttp-parser-dev
         fi
         ;;
+    chaos) echo "gcc libc6-dev iproute2 nftables e2fsprogs mount util-linux" ;;
     cluster) echo "python3 openssl" ;;
     # Never add etcd-server or prometheus: installing them starts a service. The tests use tools/unpack_deb.sh.
     test) echo "python3 python3-pytest curl openssl iproute2 util-linux mount" ;;
-    test-rest) echo "$(packages test) $(packages check) $(packages fuzz) $(packages docs) git zstd chromium nghttp2-client" ;;
+    test-rest) echo "$(packages test) $(packages chaos) $(packages check) $(packages fuzz) $(packages docs) git zstd chromium nghttp2-client" ;;
     nightly) echo "$(packages test-rest) systemd" ;;
     check) echo "python3 clang clang-format clang-tidy" ;;
     bench) echo "nghttp2-client valgrind" ;;

@@ -1,0 +1,199 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+)
+
+const (
+	workloadUser     = "workload"
+	workloadPassword = "chaos"
+)
+
+type cluster struct {
+	cfg        *config
+	history    *recorder
+	members    []*member
+	repository *disk
+	scratch    *disk // for probes
+	ca         *tls.Certificate
+}
+
+func (c *cluster) repositoryDir() string { return filepath.Join(c.repository.dir, "backup") }
+func (c *cluster) repositoryURL() string { return "file://" + c.repositoryDir() }
+
+// newCluster creates the network, the disks and the certificates. It starts no member.
+func newCluster(cfg *config, history *recorder) (c *cluster, err error) {
+	c = &cluster{cfg: cfg, history: history}
+	if c.ca, err = issueCertificate(nil, "ca"); err != nil {
+		return nil, err
+	}
+	if c.repository, err = newDisk("repository"); err != nil {
+		return nil, err
+	}
+	if c.scratch, err = newDisk("scratch"); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(os.Mkdir(c.repositoryDir(), 0o700), createBridge(), compileClockShim()); err != nil {
+		return nil, err
+	}
+	var peers []string
+	for i := range cfg.members {
+		m, err := c.newMember(i+1, i >= cfg.members-cfg.etcdMembers)
+		if err != nil {
+			return nil, err
+		}
+		c.members = append(c.members, m)
+		peers = append(peers, m.name+"="+m.peerURL())
+	}
+	for _, m := range c.members {
+		m.setBootstrap("new", strings.Join(peers, ","))
+	}
+	return c, nil
+}
+
+func (c *cluster) newMember(number int, isEtcd bool) (m *member, err error) {
+	m = &member{name: fmt.Sprint("m", number), address: fmt.Sprint(subnet, number), isEtcd: isEtcd, history: c.history}
+	if m.disk, err = newDisk(m.name); err != nil {
+		return nil, err
+	}
+	m.log, err = os.OpenFile(filepath.Join(c.cfg.out, m.name+".log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	if err != nil {
+		return nil, err
+	}
+	if !isEtcd {
+		if m.clock, m.environment, err = newSharedClock(m.name); err != nil {
+			return nil, err
+		}
+	}
+	m.commandLine = c.commandLine(m)
+	_, err = issueCertificate(c.ca, m.name, net.ParseIP(m.address))
+	return m, errors.Join(err, attachToBridge(m))
+}
+
+func (c *cluster) commandLine(m *member) []string {
+	args := []string{c.cfg.etcd}
+	if !m.isEtcd {
+		args = []string{filepath.Join(c.cfg.bin, "cairn"), "--backup-to=" + c.repositoryURL(), "--backup-interval=1s"}
+	}
+	args = append(args, "--name="+m.name, "--data-dir="+m.dataDir(),
+		"--listen-client-urls="+m.clientURL(), "--advertise-client-urls="+m.clientURL(),
+		"--listen-peer-urls="+m.peerURL(), "--initial-advertise-peer-urls="+m.peerURL(),
+		// A member that was away for a few seconds needs a snapshot.
+		"--snapshot-count=300", "--snapshot-catchup-entries=200", "--max-wals=2",
+		"--bcrypt-cost=4", "--watch-progress-notify-interval=500ms")
+	for _, prefix := range []string{"--", "--peer-"} {
+		args = append(args, prefix+"cert-file="+certFile(m.name), prefix+"key-file="+keyFile(m.name),
+			prefix+"trusted-ca-file="+certFile("ca"), prefix+"client-cert-auth")
+	}
+	return append(args, c.cfg.serverFlags...)
+}
+
+// start starts all members, enables authentication and connects the clients.
+func (c *cluster) start() error {
+	rootTLS, rootErr := clientTLS(c.ca, "root")
+	userTLS, userErr := clientTLS(c.ca, "not-a-user")
+	err := errors.Join(rootErr, userErr, startAll(c.members))
+	if err != nil {
+		return err
+	}
+	for _, m := range c.members {
+		if m.admin, err = connect(m, rootTLS, "", ""); err != nil {
+			return err
+		}
+	}
+	if err := enableAuthentication(c.members[0].admin); err != nil {
+		return fmt.Errorf("cannot enable authentication: %w", err)
+	}
+	for _, m := range c.members {
+		err := eventually(func(ctx context.Context) (err error) {
+			// After a linearizable read, the member knows that authentication is on and issues a token.
+			if _, err = m.admin.Get(ctx, rootPrefix); err == nil {
+				m.client, err = connect(m, userTLS, workloadUser, workloadPassword)
+			}
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("cannot log in at %s: %w", m.name, err)
+		}
+	}
+	return nil
+}
+
+// connect returns a client that uses only this member, so that isolated members keep receiving requests.
+func connect(m *member, tlsConfig *tls.Config, user, password string) (*clientv3.Client, error) {
+	reconnect := grpc.ConnectParams{
+		Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.5, MaxDelay: time.Second / 2},
+		MinConnectTimeout: adminTimeout,
+	}
+	return clientv3.New(clientv3.Config{
+		Endpoints: []string{m.clientURL()}, TLS: tlsConfig, Username: user, Password: password,
+		DialTimeout: adminTimeout, DialOptions: []grpc.DialOption{grpc.WithConnectParams(reconnect)},
+		BackoffWaitBetween: 100 * time.Millisecond, Logger: zap.NewNop(),
+	})
+}
+
+func enableAuthentication(admin *clientv3.Client) error {
+	readWrite, end := clientv3.PermissionType(clientv3.PermReadWrite), clientv3.GetPrefixRangeEnd(rootPrefix)
+	for _, step := range []func(context.Context) (any, error){
+		func(ctx context.Context) (any, error) { return admin.UserAdd(ctx, "root", workloadPassword+"-root") },
+		func(ctx context.Context) (any, error) { return admin.UserGrantRole(ctx, "root", "root") },
+		func(ctx context.Context) (any, error) { return admin.UserAdd(ctx, workloadUser, workloadPassword) },
+		func(ctx context.Context) (any, error) { return admin.RoleAdd(ctx, workloadUser) },
+		func(ctx context.Context) (any, error) {
+			return admin.RoleGrantPermission(ctx, workloadUser, rootPrefix, end, readWrite)
+		},
+		func(ctx context.Context) (any, error) { return admin.UserGrantRole(ctx, workloadUser, workloadUser) },
+		func(ctx context.Context) (any, error) { return admin.AuthEnable(ctx) },
+	} {
+		err := eventually(func(ctx context.Context) error {
+			// An attempt that timed out may have taken effect.
+			if _, err := step(ctx); err != nil && !strings.Contains(err.Error(), "already exists") {
+				return err
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func startAll(members []*member) (err error) {
+	for _, m := range members {
+		err = errors.Join(err, m.start())
+	}
+	return err
+}
+
+// leader returns the index of a member that considers itself the leader, or 0 if there is none.
+func (c *cluster) leader() int {
+	for i, m := range c.members {
+		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+		status, err := m.maintenance().Status(ctx, &pb.StatusRequest{})
+		cancel()
+		if err == nil && status.Leader == status.Header.MemberId {
+			return i
+		}
+	}
+	return 0
+}
+
+func (c *cluster) except(excluded ...*member) []*member {
+	return slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return slices.Contains(excluded, m) })
+}

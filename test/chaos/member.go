@@ -1,0 +1,151 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"syscall"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// A member is one machine of the cluster. It keeps its name and address when it rejoins with a new member ID.
+type member struct {
+	name        string
+	address     string
+	isEtcd      bool
+	commandLine []string
+	environment []string
+	disk        *disk
+	clock       *sharedClock // nil for etcd
+	log         *os.File
+	history     *recorder
+
+	admin  *clientv3.Client // root, by certificate
+	client *clientv3.Client // the workload's user, by password
+
+	mutex     sync.Mutex
+	bootstrap []string // the --initial-cluster flags
+	process   *process // nil while the member is down
+	isStopped bool     // by the test
+	exitCause string   // the fault that allows the member to exit, if any
+}
+
+type process struct {
+	pid        int
+	lastSignal syscall.Signal // sent by the test
+	exited     chan struct{}
+}
+
+func (m *member) clientURL() string { return fmt.Sprintf("https://%s:%d", m.address, clientPort) }
+func (m *member) peerURL() string   { return fmt.Sprintf("https://%s:%d", m.address, peerPort) }
+func (m *member) dataDir() string   { return filepath.Join(m.disk.dir, "data") }
+
+// maintenance uses the admin client's connection. The client's own methods open a new one for each call.
+func (m *member) maintenance() pb.MaintenanceClient {
+	return pb.NewMaintenanceClient(m.admin.ActiveConnection())
+}
+
+// start starts the member unless it is running. It does not wait until the member serves.
+func (m *member) start() error {
+	m.mutex.Lock()
+	defer m.mutex.Unlock()
+	m.isStopped = false
+	return m.startLocked()
+}
+
+// restartAfterExit starts a member that has exited by itself, but not one that a fault has stopped.
+func (m *member) restartAfterExit() error {
+	m.mutex.Lock()
+	defer m.mutex.Unlock()
+	if m.isStopped {
+		return nil
+	}
+	return m.startLocked()
+}
+
+func (m *member) startLocked() error {
+	if m.process != nil {
+		return nil
+	}
+	args := append(inNamespace(m, m.commandLine...), m.bootstrap...)
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Env = append(childEnvironment(), m.environment...)
+	cmd.Stdout, cmd.Stderr = m.log, m.log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // signals also reach the member's child processes
+	m.annotateLog("start")
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	m.process = &process{pid: cmd.Process.Pid, exited: make(chan struct{})}
+	go m.reap(cmd, m.process)
+	return nil
+}
+
+// reap records the end of a process, unless a signal from the test caused it.
+func (m *member) reap(cmd *exec.Cmd, p *process) {
+	cmd.Wait()
+	syscall.Kill(-p.pid, syscall.SIGKILL)
+	m.mutex.Lock()
+	defer m.mutex.Unlock()
+	m.annotateLog(cmd.ProcessState.String())
+	status := cmd.ProcessState.Sys().(syscall.WaitStatus)
+	isRequested := status.Signaled() &&
+		(status.Signal() == p.lastSignal || status.Signal() == syscall.SIGTERM && p.lastSignal == syscall.SIGKILL)
+	if !isRequested {
+		m.history.update(func(h *history) {
+			h.Exits = append(h.Exits, exit{Member: m.name, At: m.history.now(), Status: cmd.ProcessState.String(),
+				Crashed: status.Signaled(), Cause: m.exitCause})
+		})
+	}
+	m.process = nil
+	close(p.exited)
+}
+
+// signal returns a channel that is closed when the current process has exited.
+func (m *member) signal(s syscall.Signal) <-chan struct{} {
+	m.mutex.Lock()
+	defer m.mutex.Unlock()
+	m.isStopped = m.isStopped || s == syscall.SIGKILL || s == syscall.SIGTERM
+	if m.process == nil {
+		exited := make(chan struct{})
+		close(exited)
+		return exited
+	}
+	m.process.lastSignal = s
+	syscall.Kill(-m.process.pid, s)
+	return m.process.exited
+}
+
+// kill sends SIGKILL to all members at once, and waits until they have exited.
+func kill(members ...*member) {
+	var exits []<-chan struct{}
+	for _, m := range members {
+		exits = append(exits, m.signal(syscall.SIGKILL))
+	}
+	for _, exited := range exits {
+		<-exited
+	}
+}
+
+// allowExit names the fault that may make the member exit. An empty cause forbids exits again.
+func (m *member) allowExit(cause string) {
+	m.mutex.Lock()
+	defer m.mutex.Unlock()
+	m.exitCause = cause
+}
+
+// setBootstrap sets the flags for a start without data. state is "new" or "existing".
+func (m *member) setBootstrap(state, initialCluster string) {
+	m.mutex.Lock()
+	defer m.mutex.Unlock()
+	m.bootstrap = []string{"--initial-cluster-state=" + state, "--initial-cluster=" + initialCluster}
+}
+
+// annotateLog adds a line with the test's time to the member's log, whose own timestamps follow the clock jumps.
+func (m *member) annotateLog(text string) {
+	fmt.Fprintf(m.log, "=== chaos %.3fs: %s\n", m.history.now().Seconds(), text)
+}

@@ -1,0 +1,134 @@
+package main
+
+// Restored databases are read with bbolt instead of a server. A server would expire leases as soon as it starts, and
+// would share its bugs with the program that wrote the file.
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+
+	"go.etcd.io/bbolt"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
+)
+
+const restoredRevisions = 8 // random recovery points per run, in addition to the latest
+
+// gapRefusal matches the errors for a revision that a compaction removed before it was uploaded, or that precedes the
+// first base backup. The submatch is the nearest recovery point.
+var gapRefusal = regexp.MustCompile(`(?:has a gap from revision .* restore|its first recovery point is) revision (\d+)`)
+
+// awaitBackup returns when the continuous backup holds all writes.
+func awaitBackup(c *cluster) error {
+	if !c.cfg.hasCairn() {
+		return nil
+	}
+	return retry(hangTimeout, func() error {
+		_, err := command("timeout", "60", filepath.Join(c.cfg.bin, "cairnctl"), "--endpoints="+c.members[0].clientURL(),
+			"--cacert="+certFile("ca"), "--cert="+certFile("root"), "--key="+keyFile("root"), "backup", "wait")
+		return err
+	})
+}
+
+// restoreBackups restores the latest recovery point and random revisions. After a refusal, it also restores the
+// nearest point that the error names.
+func restoreBackups(c *cluster, finalRevision int64) []restore {
+	latest := restoreBackup(c, "latest")
+	latest.Target, latest.AtLeast = finalRevision, true
+	restores := []restore{latest}
+	rng := rand.New(rand.NewPCG(c.cfg.seed, 0))
+	for range restoredRevisions {
+		r := restoreBackup(c, fmt.Sprint(firstRevision+rng.Int64N(finalRevision-firstRevision)))
+		restores = append(restores, r)
+		if nearest := gapRefusal.FindStringSubmatch(r.Error); nearest != nil {
+			r = restoreBackup(c, nearest[1])
+			r.Source = "nearest recovery point"
+			restores = append(restores, r)
+		}
+	}
+	return restores
+}
+
+const sourceRandomRevision = "backup"
+
+func restoreBackup(c *cluster, to string) restore {
+	r := restore{Source: "latest backup"}
+	if revision, err := strconv.ParseInt(to, 10, 64); err == nil {
+		r.Source, r.Target = sourceRandomRevision, revision
+	}
+	dir := filepath.Join(workDir, "restored")
+	defer os.RemoveAll(dir)
+	_, err := command("timeout", fmt.Sprint(hangTimeout.Seconds()), filepath.Join(c.cfg.bin, "cairnutl"),
+		"backup", "restore", c.repositoryURL(), "--to="+to, "--data-dir="+dir,
+		"--name=restored", "--initial-cluster=restored=https://127.0.0.1:2380")
+	if err == nil {
+		err = r.readDatabase(filepath.Join(dir, "member/snap/db"))
+	}
+	if err != nil {
+		r.Error = err.Error()
+	}
+	return r
+}
+
+// recordSnapshot saves a snapshot through the Maintenance service, which is the only backup that etcd has.
+func recordSnapshot(c *cluster, revision int64) error {
+	path := filepath.Join(workDir, "snapshot.db")
+	err := retry(hangTimeout, func() error {
+		ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
+		defer cancel()
+		stream, err := c.members[0].admin.SnapshotWithVersion(ctx)
+		if err != nil {
+			return err
+		}
+		defer stream.Snapshot.Close()
+		content, err := io.ReadAll(stream.Snapshot)
+		return errors.Join(err, os.WriteFile(path, content, 0o600))
+	})
+	if err != nil {
+		return fmt.Errorf("cannot save a snapshot: %w", err)
+	}
+	r := restore{Source: "snapshot", Target: revision, AtLeast: true}
+	if err := r.readDatabase(path); err != nil {
+		r.Error = err.Error()
+	}
+	c.history.update(func(h *history) { h.Restores = append(h.Restores, r) })
+	return nil
+}
+
+// readDatabase sets Keys and Revision. In the bucket "key", a record's name is its revision in 17 bytes, followed by
+// "t" for a deletion (docs/etcd/storage-formats.md).
+func (r *restore) readDatabase(path string) error {
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true})
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	r.Keys = map[string]cell{}
+	return db.View(func(tx *bbolt.Tx) error {
+		bucket := tx.Bucket([]byte("key"))
+		if bucket == nil {
+			return errors.New("the database has no keys")
+		}
+		return bucket.ForEach(func(name, record []byte) error {
+			kv := &mvccpb.KeyValue{}
+			if err := proto.Unmarshal(record, kv); err != nil || len(kv.Key) == 0 {
+				return err // an empty record marks the revision at which a restored cluster starts
+			}
+			r.Revision = int64(binary.BigEndian.Uint64(name))
+			if len(name) > 17 {
+				delete(r.Keys, string(kv.Key))
+			} else {
+				r.Keys[string(kv.Key)] = cellOf(kv)
+			}
+			return nil
+		})
+	})
+}

@@ -1,0 +1,56 @@
+/* A preloaded library that shifts the wall clock of one process. Monotonic clocks are unchanged,
+ * as they are when an administrator or NTP sets the time. clock.go compiles and controls it. */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <stdatomic.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <time.h>
+#include <unistd.h>
+
+/* The content of the file that CHAOS_CLOCK_FILE names. */
+struct shared_clock {
+    _Atomic int64_t offset_s;
+    _Atomic int64_t reads; /* shows the test that the process uses this library */
+};
+
+static struct shared_clock *shared;
+static int (*real_clock_gettime)(clockid_t, struct timespec *);
+
+__attribute__((constructor)) static void attach(void)
+{
+    *(void **)&real_clock_gettime = dlsym(RTLD_NEXT, "clock_gettime");
+    const char *path = getenv("CHAOS_CLOCK_FILE");
+    int fd = path == NULL ? -1 : open(path, O_RDWR | O_CLOEXEC);
+    shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    if (real_clock_gettime == NULL || shared == MAP_FAILED) {
+        abort();
+    }
+    close(fd);
+}
+
+int clock_gettime(clockid_t id, struct timespec *out)
+{
+    if (shared == NULL) { /* called from another library's constructor */
+        attach();
+    }
+    int result = real_clock_gettime(id, out);
+    if (result == 0 && (id == CLOCK_REALTIME || id == CLOCK_REALTIME_COARSE)) {
+        out->tv_sec += shared->offset_s;
+        shared->reads++;
+    }
+    return result;
+}
+
+/* OpenSSL uses this function to check the validity of certificates. */
+time_t time(time_t *out)
+{
+    struct timespec now = {0};
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    if (out != NULL) {
+        *out = now.tv_sec;
+    }
+    return now.tv_sec;
+}

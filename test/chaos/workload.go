@@ -1,0 +1,147 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+const (
+	kvClientsPerMember = 2
+
+	// The static keys are written once. They give the database a tree of several levels and pages to corrupt.
+	staticDirectories  = 40
+	staticKeysPerDir   = 25
+	compactionInterval = 4 * time.Second
+	revisionsKept      = 500
+)
+
+// A workload is the set of clients. Each client uses one member.
+type workload struct {
+	cluster *cluster
+	history *recorder
+	started atomic.Int64 // key-value operations; selects the group of keys
+
+	// Progress so far, for the waits after an episode.
+	kvSuccesses, leaseSuccesses, lockSuccesses atomic.Int64
+	watched                                    map[*member]*atomic.Int64 // highest revision received
+
+	stopClients, stopWatchers func()
+}
+
+// goroutines returns a function that starts a goroutine, and one that cancels all of them and waits.
+func goroutines() (spawn func(func(context.Context)), stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	spawn = func(body func(context.Context)) { running.Go(func() { body(ctx) }) }
+	return spawn, func() { cancel(); running.Wait() }
+}
+
+func startWorkload(c *cluster) *workload {
+	w := &workload{cluster: c, history: c.history, watched: map[*member]*atomic.Int64{}}
+	for _, m := range c.members {
+		w.watched[m] = &atomic.Int64{}
+	}
+	var spawnClient, spawnWatcher func(func(context.Context))
+	spawnClient, w.stopClients = goroutines()
+	spawnWatcher, w.stopWatchers = goroutines()
+	stream := uint64(0)
+	spawn := func(m *member, client func(context.Context, *member, *rand.Rand)) {
+		stream++
+		rng := rand.New(rand.NewPCG(c.cfg.seed, stream))
+		spawnClient(func(ctx context.Context) { client(ctx, m, rng) })
+	}
+	for i, m := range c.members {
+		spawnWatcher(func(ctx context.Context) { w.watch(ctx, m) })
+		for j := range kvClientsPerMember {
+			spawn(m, func(ctx context.Context, m *member, rng *rand.Rand) { w.runKV(ctx, m, rng, i*kvClientsPerMember+j) })
+		}
+		spawn(m, w.runSerializableReads)
+		spawn(m, w.runLeases)
+		spawn(m, w.runLocks)
+	}
+	spawnClient(w.runCompactions)
+	return w
+}
+
+func staticDirectory(number int) string { return fmt.Sprintf("%s%d/", staticPrefix, number) }
+
+func writeStaticKeys(client *clientv3.Client) error {
+	for dir := range staticDirectories {
+		var puts []clientv3.Op
+		for i := range staticKeysPerDir {
+			key := fmt.Sprint(staticDirectory(dir), i)
+			puts = append(puts, clientv3.OpPut(key, strings.Repeat(fmt.Sprintf("s%d.%d ", dir, i), 150)))
+		}
+		err := eventually(func(ctx context.Context) error {
+			_, err := client.Txn(ctx).Then(puts...).Commit()
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("cannot write the static keys: %w", err)
+		}
+	}
+	return nil
+}
+
+// request runs one request of the workload with its timeout.
+func request[R any](ctx context.Context, call func(context.Context) (R, error)) (R, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return call(ctx)
+}
+
+// jitter returns a random duration with this mean.
+func jitter(rng *rand.Rand, mean time.Duration) time.Duration {
+	return time.Duration(rng.Float64() * 2 * float64(mean))
+}
+
+// runSerializableReads reads without consensus. The result may be old, but must be the state at its revision.
+func (w *workload) runSerializableReads(ctx context.Context, m *member, rng *rand.Rand) {
+	for sleep(ctx, jitter(rng, 400*time.Millisecond)) {
+		prefix := groupKeyPrefix(int(w.started.Load() / operationsPerGroup))
+		if rng.IntN(2) == 0 {
+			prefix = staticDirectory(rng.IntN(staticDirectories))
+		}
+		request(ctx, func(ctx context.Context) (any, error) {
+			return nil, w.readRange(ctx, m, prefix, clientv3.WithSerializable())
+		})
+	}
+}
+
+func (w *workload) readRange(ctx context.Context, m *member, prefix string, options ...clientv3.OpOption) error {
+	response, err := m.client.Get(ctx, prefix, append(options, clientv3.WithPrefix())...)
+	if err != nil {
+		return err
+	}
+	read := rangeRead{Member: m.name, Prefix: prefix, Revision: response.Header.Revision, Keys: map[string]cell{}}
+	for _, kv := range response.Kvs {
+		read.Keys[string(kv.Key)] = cellOf(kv)
+	}
+	w.history.update(func(h *history) { h.Reads = append(h.Reads, read) })
+	return nil
+}
+
+// runCompactions compacts only revisions that some watcher has received. Slow watchers are canceled, but all watchers
+// together still record every revision.
+func (w *workload) runCompactions(ctx context.Context) {
+	for round, last := 0, int64(0); sleep(ctx, compactionInterval); round++ {
+		revision := int64(0)
+		for _, watched := range w.watched {
+			revision = max(revision, watched.Load()-revisionsKept)
+		}
+		if revision <= last {
+			continue
+		}
+		last = revision
+		w.history.update(func(h *history) { h.Compactions = append(h.Compactions, revision) })
+		via := w.cluster.members[round%len(w.cluster.members)].admin
+		request(ctx, func(ctx context.Context) (any, error) { return via.Compact(ctx, revision) })
+	}
+}

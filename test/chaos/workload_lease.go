@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
+)
+
+const lockTTLSeconds = 3
+
+func grant(ctx context.Context, m *member, ttlSeconds int64) (*clientv3.LeaseGrantResponse, error) {
+	return request(ctx, func(ctx context.Context) (*clientv3.LeaseGrantResponse, error) {
+		return m.client.Grant(ctx, ttlSeconds)
+	})
+}
+
+func revoke(ctx context.Context, m *member, id clientv3.LeaseID) {
+	request(ctx, func(ctx context.Context) (any, error) { return m.client.Revoke(ctx, id) })
+}
+
+// runLeases attaches two keys to a lease and renews it for a while. It revokes every third lease and lets the others
+// expire.
+func (w *workload) runLeases(ctx context.Context, m *member, rng *rand.Rand) {
+	for count := 1; sleep(ctx, jitter(rng, 200*time.Millisecond)); {
+		l := lease{RenewedAt: w.history.now()}
+		granted, err := grant(ctx, m, 2+rng.Int64N(3))
+		if err != nil {
+			continue
+		}
+		l.TTL = time.Duration(granted.TTL) * time.Second
+		var puts []clientv3.Op
+		for _, suffix := range []string{"a", "b"} {
+			key := fmt.Sprintf("%s%x/%s", leasePrefix, granted.ID, suffix)
+			l.Keys, puts = append(l.Keys, key), append(puts, clientv3.OpPut(key, "", clientv3.WithLease(granted.ID)))
+		}
+		_, err = request(ctx, func(ctx context.Context) (any, error) { return m.client.Txn(ctx).Then(puts...).Commit() })
+		if err == nil {
+			w.leaseSuccesses.Add(1)
+			renew(ctx, w.history, m, rng, granted.ID, &l)
+			if count%3 == 0 {
+				l.RevokedAt = w.history.now()
+				revoke(ctx, m, granted.ID)
+			}
+			count++
+		}
+		w.history.update(func(h *history) { h.Leases = append(h.Leases, l) })
+	}
+}
+
+func renew(ctx context.Context, clock *recorder, m *member, rng *rand.Rand, id clientv3.LeaseID, l *lease) {
+	for renewals := rng.IntN(8); renewals > 0 && sleep(ctx, jitter(rng, l.TTL/5)); renewals-- {
+		sent := clock.now()
+		_, err := request(ctx, func(ctx context.Context) (any, error) { return m.client.KeepAliveOnce(ctx, id) })
+		if err == nil {
+			l.RenewedAt = sent
+		}
+	}
+}
+
+// runLocks competes for one lock through the server's Lock service, with a new lease for each attempt.
+func (w *workload) runLocks(ctx context.Context, m *member, rng *rand.Rand) {
+	locks := v3lockpb.NewLockClient(m.client.ActiveConnection())
+	for sleep(ctx, jitter(rng, 500*time.Millisecond)) {
+		granted, err := grant(ctx, m, lockTTLSeconds)
+		if err != nil {
+			continue
+		}
+		locked, err := request(ctx, func(ctx context.Context) (*v3lockpb.LockResponse, error) {
+			return locks.Lock(ctx, &v3lockpb.LockRequest{Name: []byte(lockName), Lease: int64(granted.ID)})
+		})
+		if err == nil {
+			w.updateProtectedKey(ctx, m, rng, locked)
+			request(ctx, func(ctx context.Context) (any, error) {
+				return locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: locked.Key})
+			})
+		}
+		revoke(ctx, m, granted.ID)
+	}
+}
+
+// updateProtectedKey reads, waits and writes. The write is conditional only on the lock key, which is the fencing that
+// a holder needs because its lease may expire at any time.
+func (w *workload) updateProtectedKey(ctx context.Context, m *member, rng *rand.Rand, locked *v3lockpb.LockResponse) {
+	hold := lockHold{Key: string(locked.Key), Revision: locked.Header.Revision}
+	defer w.history.update(func(h *history) { h.Locks = append(h.Locks, hold) })
+	read, err := request(ctx, func(ctx context.Context) (*clientv3.GetResponse, error) {
+		return m.client.Get(ctx, protectedKey)
+	})
+	if err != nil {
+		return
+	}
+	if len(read.Kvs) > 0 {
+		hold.ReadMod = read.Kvs[0].ModRevision
+	}
+	sleep(ctx, jitter(rng, 100*time.Millisecond))
+	written, err := request(ctx, func(ctx context.Context) (*clientv3.TxnResponse, error) {
+		return m.client.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(hold.Key), ">", 0)).
+			Then(clientv3.OpPut(protectedKey, hold.Key)).Commit()
+	})
+	if err == nil && written.Succeeded {
+		hold.WriteRevision = written.Header.Revision
+		w.lockSuccesses.Add(1)
+	}
+}
