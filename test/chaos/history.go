@@ -104,6 +104,7 @@ type watchSession struct {
 	Member    string
 	Start     int64
 	Responses []watchResponse
+	Error     string // why it was canceled
 }
 
 // A watchResponse has events, a progress notification, or the compaction that canceled the watch.

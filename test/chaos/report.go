@@ -65,15 +65,25 @@ func printOperations(out io.Writer, h *history) {
 		if op.Error == "" {
 			succeeded[string(op.Kind)]++
 		} else {
-			message, _, _ := strings.Cut(op.Error, subnet) // without addresses and ports
-			failed[fmt.Sprintf("%.100s", message)]++
+			failed["failed: "+shorten(op.Error)]++
+		}
+	}
+	for _, session := range h.Watches {
+		if session.Error != "" {
+			failed["watches canceled: "+shorten(session.Error)]++
 		}
 	}
 	fmt.Fprintf(out, "\noperations\n  succeeded: %s\n  compactions requested: %d\n", formatCounts(succeeded),
 		len(h.Compactions))
 	for _, message := range slices.Sorted(maps.Keys(failed)) {
-		fmt.Fprintf(out, "  %6d failed: %s\n", failed[message], message)
+		fmt.Fprintf(out, "  %6d %s\n", failed[message], message)
 	}
+}
+
+// shorten removes addresses and ports from an error, so that equal errors are counted together.
+func shorten(message string) string {
+	message, _, _ = strings.Cut(message, subnet)
+	return fmt.Sprintf("%.100s", message)
 }
 
 func printFaults(out io.Writer, h *history) {

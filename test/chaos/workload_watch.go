@@ -16,7 +16,9 @@ func (w *workload) watch(ctx context.Context, m *member) {
 		for response := range watcher.Watch(ctx, rootPrefix, options...) {
 			record := watchResponse{At: w.history.now(), Compacted: response.CompactRevision}
 			next = max(next, response.CompactRevision)
-			if response.Err() == nil && response.IsProgressNotify() {
+			if err := response.Err(); err != nil {
+				session.Error = err.Error()
+			} else if response.IsProgressNotify() {
 				record.Progress = response.Header.Revision
 			}
 			for _, e := range response.Events {
