@@ -34,8 +34,9 @@ var plants = []struct {
 		r[1].Events = slices.Concat(r[0].Events, r[1].Events)
 	}},
 	{"watch", "partial transaction", "another watcher", func(h *history, _ *eventLog) {
-		r := eventResponses(h)[0] // starts with a transaction of static keys
-		r.Events = r.Events[1:]
+		for _, r := range eventResponses(h) {
+			r.Events = slices.DeleteFunc(r.Events, func(e event) bool { return e.Key == staticDirectory(0)+"0" })
+		}
 	}},
 	{"watch", "early progress notification", "progress", func(h *history, _ *eventLog) {
 		eventResponses(h)[0].Progress = h.FinalRevision + 10
@@ -80,20 +81,20 @@ func plantStaleRead(h *history, _ *eventLog) {
 		Call: put.Return + 1, Return: put.Return + 2, Revision: put.Revision - 1, Seen: put.Seen})
 }
 
-// eventResponses returns the responses with events of a watch that started at the first revision and has several.
-func eventResponses(h *history) (responses []*watchResponse) {
+// eventResponses returns the responses with events of the longest watch that started at the first revision.
+func eventResponses(h *history) (longest []*watchResponse) {
 	for _, session := range h.Watches {
-		responses = nil
+		var responses []*watchResponse
 		for i, response := range session.Responses {
 			if len(response.Events) > 0 {
 				responses = append(responses, &session.Responses[i])
 			}
 		}
-		if session.Start == firstRevision && len(responses) >= 2 {
-			break
+		if session.Start == firstRevision && len(responses) > len(longest) {
+			longest = responses
 		}
 	}
-	return responses
+	return longest
 }
 
 // dropDeletions makes it appear that the matching keys were never deleted.
