@@ -271,6 +271,11 @@ dist:
 image: dist
 	@SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) tools/image.py $(BUILD)/dist
 
+## release  build the packages, archives, images and checksums of a tag in build/release/ (TAG=v1.2.3, ARCHES="amd64 arm64")
+.PHONY: release
+release:
+	@tools/release.sh $(BUILD) "$(TAG)" $(ARCHES)
+
 ## clean    remove the build directories
 clean:
 	@rm -rf build build-whole build-static* build-asan build-tsan build-cov build-fuzz build-mutants
