@@ -87,7 +87,7 @@ static void show_bar(struct check *k, uint64_t done, uint64_t total)
     enum { WIDTH = 60 };
     struct buf *out = &k->c->err;
     double part = total == 0 ? 1 : (double)done / (double)total;
-    size_t full = (size_t)(part * WIDTH);
+    size_t full = (size_t)(part * (double)WIDTH);
     double secs = (double)(now_ns(k) - k->start_ns) / 1e9;
     buf_printf(out, "\r %" PRIu64 " / %" PRIu64 " [", done, total);
     for (size_t i = 0; i < WIDTH; i++) {

@@ -133,7 +133,7 @@ static double quota_usage(const struct doctor_state *s, const struct doctor_memb
 static double unused_fraction(const struct doctor_state *s, const struct doctor_member *m)
 {
     (void)s;
-    return m->db_bytes > DEFRAG_MIN_BYTES ? 1 - m->in_use_bytes / m->db_bytes : NAN;
+    return m->db_bytes > (double)DEFRAG_MIN_BYTES ? 1 - m->in_use_bytes / m->db_bytes : NAN;
 }
 
 static size_t count_clocks_up_to(const struct doctor_state *s, double offset_s)
