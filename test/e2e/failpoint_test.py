@@ -6,7 +6,7 @@ import time
 import urllib.error
 import urllib.request
 
-from cairn_test import HANG_S, ROOT, free_port
+from cairn_test import HANG_S, ROOT, free_port, until
 from cluster import Cluster
 
 DEF = (ROOT / 'src' / 'common' / 'base' / 'failpoint.def').read_text()
@@ -106,6 +106,30 @@ def test_sleep_delays_requests_until_removed(t):
     s.ctl('put', 'a', 'c')
 
 
+def hits(s, name):
+    return int(failpoint_request(s.points, 'GET', f'/{name}/count')[1])
+
+
+def test_idle_leader_keeps_reaching_raft_before_save(t):
+    """As in etcd, so that a test can stall a leader without writing. The normal disk probe would need 100 s for this."""
+    s = start_with_failpoints(t, args=['--heartbeat-interval', '20', '--election-timeout', '200'])
+    assert failpoint_request(s.points, 'PUT', '/raftBeforeSave', 'print')[0] == 204
+    until('12 hits', lambda: hits(s, 'raftBeforeSave') >= 12)
+
+
+def test_login_does_not_reach_the_writeback_failpoint(t):
+    """A login is a log entry, but it changes no data. etcd's tests log in while they delay writes with this failpoint."""
+    s = start_with_failpoints(t)
+    s.ctl('user', 'add', 'root:secret')
+    s.ctl('user', 'grant-role', 'root', 'root')
+    s.ctl('auth', 'enable')
+    assert failpoint_request(s.points, 'PUT', '/beforeWritebackBuf', 'print')[0] == 204
+    s.ctl('--user', 'root:secret', 'get', 'a')
+    assert hits(s, 'beforeWritebackBuf') == 0
+    s.ctl('--user', 'root:secret', 'put', 'a', 'b')
+    until('the write reaches it', lambda: hits(s, 'beforeWritebackBuf') == 1)
+
+
 def crash_at(s, name, *trigger):
     """Crashes the member at the failpoint and checks that earlier acknowledged writes survive the restart."""
     s.ctl('put', 'acknowledged', name)
@@ -168,6 +192,28 @@ def crash_during_snapshot(t, name):
 def test_crash_during_snapshot_install(t):
     for name in BY_SNAPSHOT:
         crash_during_snapshot(t.part(name), name)
+
+
+def test_defrag_during_snapshot_install(t):
+    """The log shows when the received database is open. A defragmentation at that moment loses nothing (etcd issue 20271)."""
+    c = Cluster(t, args=['--snapshot-count', '10', '--snapshot-catchup-entries', '5'])
+    c.start()
+    leader = c.leader()
+    follower = next(m for m in c.members if m is not leader)
+    follower.kill()
+    others = [m for m in c.members if m is not follower]
+    for i in range(25):
+        c.ctl('put', f'k{i}', 'before', members=others)
+    follower.env = {'GOFAIL_FAILPOINTS': 'applyAfterOpenSnapshot=sleep("2s")'}
+    follower.start(wait=False)
+    until('the received database is open', lambda: 'applySnapshot: opened snapshot backend' in follower.log())
+    follower.ctl('defrag', '--command-timeout', f'{HANG_S}s', '--dial-timeout', f'{HANG_S}s')
+    c.ctl('put', 'k0', 'after', members=others)
+    follower.stop()
+    follower.env = {}
+    follower.start()
+    c.wait([follower])
+    c.assert_equal()
 
 
 def test_follower_recovers_from_dropped_heartbeats(t):

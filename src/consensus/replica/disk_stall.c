@@ -14,6 +14,7 @@
  * Time without ticks does not count, because a suspended process or migrated VM cannot measure how
  * long its disk took.
  */
+#include "base/failpoint.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "replica/internal.h"
@@ -53,6 +54,16 @@ uint64_t replica_detect_pause_ms(struct replica *r)
     return gap;
 }
 
+/* An etcd leader reaches the failpoint raftBeforeSave with every heartbeat, and etcd's tests rely
+ * on that to stall an idle leader. Here only an append reaches it, so a leader that was started
+ * with failpoints probes more often. */
+static uint64_t probe_interval_ms(const struct replica *r)
+{
+    bool has_failpoints = atomic_load_explicit(&failpoint_is_armed, memory_order_relaxed);
+    return has_failpoints && replica_is_leader(r) ? replica_election_timeout_ms(r)
+                                                  : LIMIT_DISK_IDLE_MS;
+}
+
 void replica_disk_tick(struct replica *r, uint64_t db_pending_since_ms)
 {
     ensure(r->disk.last_tick_ms == r->now_ms); /* call replica_detect_pause_ms() first */
@@ -69,5 +80,5 @@ void replica_disk_tick(struct replica *r, uint64_t db_pending_since_ms)
                  LOG_NS("duration", replica_disk_stall_ms(r) * NS_PER_MS));
         r->disk.stalled_since_ms = r->disk.last_log_ms = 0;
     }
-    replica_append_probe(r, LIMIT_DISK_IDLE_MS);
+    replica_append_probe(r, probe_interval_ms(r));
 }

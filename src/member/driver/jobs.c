@@ -820,6 +820,9 @@ static void install_run(struct env_job *job)
     in->err = snap_db_install(d->env->disk, d->snap_dir, index);
     if (in->err == 0) {
         in->err = db_generation_open(in->db, &in->error);
+    }
+    if (in->err == 0) {
+        log_info("applySnapshot: opened snapshot backend", LOG_U64("snapshot-index", index));
         FAILPOINT(applyAfterOpenSnapshot);
     }
     if (in->err == 0 && in->db->schema.consistent_index != index) {

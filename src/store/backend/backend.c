@@ -261,12 +261,16 @@ void backend_seal(struct backend *b, uint64_t index, uint64_t term, uint64_t now
         return;
     }
     struct write_buffer_mark *m = seq_ring_push(&t->marks);
-    FAILPOINT(beforeWritebackBuf);
     end.index = index;
     end.term = term;
+    if (!is_change) {
+        *m = end; /* as in etcd, an entry that changes nothing reaches no failpoint */
+        return;
+    }
+    FAILPOINT(beforeWritebackBuf);
     *m = end;
     FAILPOINT(afterWritebackBuf);
-    if (is_change && b->first_seal_ms == 0) {
+    if (b->first_seal_ms == 0) {
         b->first_seal_ms = now_ms + 1;
     }
 }
