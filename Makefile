@@ -23,7 +23,7 @@ ETCD_NAMES ?= yes
 ARCH ?=
 
 .DEFAULT_GOAL := all
-.PHONY: all programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop install image dist deb asan tsan cov cov-sim clean
+.PHONY: all programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
 
 all: $(BUILD)/build.ninja
 	@ninja -C $(BUILD) -j $(JOBS)
@@ -226,6 +226,11 @@ fuzz-cost:
 interop: all
 	@tools/deps.sh test-rest
 	@tools/run_tests.py --build $(BUILD) --only interop
+
+## conformance  run etcd's own e2e, common and robustness suites against the programs (needs Go; ARGS="TestCtlV3.*", --etcd)
+conformance: programs
+	@tools/deps.sh test
+	@test/conformance/run.py --build $(BUILD) $(ARGS)
 
 ## asan     run the unit tests, the crash tests and some simulator seeds under the address and undefined behavior sanitizers
 asan: all

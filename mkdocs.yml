@@ -109,6 +109,7 @@ nav:
       - reference/backup-format.md
       - reference/backup-failures.md
       - reference/differences.md
+      - reference/conformance.md
       - reference/support.md
       - glossary.md
   - Internals:
