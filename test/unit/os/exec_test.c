@@ -123,8 +123,8 @@ static void main_and_wal_threads_have_short_time_slices(void **state)
     done_target = 3;
     const enum env_thread workers[] = {ENV_THREAD_WAL, ENV_THREAD_BACKEND, ENV_THREAD_WORKER};
     for (int i = 0; i < done_target; i++) {
-        jobs[i] =
-            (struct counted_job){.job = {.run = slice_run, .done = job_done}, .number = (int)workers[i]};
+        jobs[i] = (struct counted_job){.job = {.run = slice_run, .done = job_done},
+                                       .number = (int)workers[i]};
         env->exec->ops->submit(env->exec, workers[i], &jobs[i].job);
     }
     os_loop_run(env);
