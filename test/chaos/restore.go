@@ -24,7 +24,8 @@ const restoredRevisions = 8 // random recovery points per run, in addition to th
 
 // gapRefusal matches the errors for a revision that a compaction removed before it was uploaded, or that precedes the
 // first base backup. The submatch is the nearest recovery point.
-var gapRefusal = regexp.MustCompile(`(?:has a gap from revision .* restore|its first recovery point is) revision (\d+)`)
+var gapRefusal = regexp.MustCompile(
+	`(?:has a gap from revision .* restore|between two timelines: .* begins at|its first recovery point is) revision (\d+)`)
 
 // awaitBackup returns when the continuous backup holds all writes.
 func awaitBackup(c *cluster) error {

@@ -99,7 +99,7 @@ MUST_USE int backup_fetch_timeline_id(struct backup_fetch *f, struct backup_time
 MUST_USE int backup_timeline_choose(const struct backup_timeline_info *timelines, size_t count,
                                     uint32_t number, size_t *out, struct buf *error);
 /* Moves *chosen to an ancestor if `target` lies before the start of that timeline.
- * ERR_NOT_FOUND: the time is between a timeline and its parent.
+ * ERR_NOT_FOUND: the target is between a timeline and its parent.
  * ERR_INVALID: a clock was wrong, and a timeline and its parent both claim the time. */
 MUST_USE int backup_timeline_for_target(const struct backup_timeline_info *timelines, size_t count,
                                         struct backup_target target, size_t *chosen,

@@ -206,6 +206,18 @@ static bool is_claimed_twice(const struct backup_timeline_info *child,
            child->first_revision != 0 && t.at >= child->first_time_s && t.at <= parent->time_s;
 }
 
+/* Returns true if the target is after the end of the parent and before the child's first base
+ * backup. A revision that belongs to the parent is reported by the parent's restore plan. */
+static bool is_between(const struct backup_timeline_info *child,
+                       const struct backup_timeline_info *parent, struct backup_target t)
+{
+    if (t.kind == BACKUP_TO_TIME) {
+        return t.at > parent->time_s && t.at < child->first_time_s;
+    }
+    return t.kind == BACKUP_TO_REVISION && parent->revision != 0 && t.at > parent->revision &&
+           t.at < child->first_revision && !belongs_to_parent(child, parent, t);
+}
+
 int backup_timeline_for_target(const struct backup_timeline_info *timelines, size_t count,
                                struct backup_target target, size_t *chosen, struct buf *error)
 {
@@ -223,9 +235,9 @@ int backup_timeline_for_target(const struct backup_timeline_info *timelines, siz
             timelines_describe(timelines, count, error);
             return ERR_INVALID;
         }
-        if (target.kind == BACKUP_TO_TIME && target.at > parent->time_s &&
-            target.at < child->first_time_s) {
-            buf_printf(error, "that time is between two timelines: timeline %" PRIu32 " ends at ",
+        if (is_between(child, parent, target)) {
+            buf_printf(error, "that %s is between two timelines: timeline %" PRIu32 " ends at ",
+                       target.kind == BACKUP_TO_TIME ? "time" : "revision",
                        parent->timeline.number);
             backup_point_describe(error, parent->revision, parent->time_s);
             buf_printf(error, ", and timeline %" PRIu32 " begins at ", child->timeline.number);

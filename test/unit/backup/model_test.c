@@ -238,12 +238,28 @@ static const struct model_state *marked_state(const struct trial *t)
     return NULL;
 }
 
+/* Returns true if one timeline ends below the revision, and a later one begins above it. */
+static bool is_between_timelines(const struct trial *t, int64_t revision)
+{
+    bool has_ended = false;
+    for (uint32_t number = 1; number <= model_timeline(t->w); number++) {
+        struct inventory all = inventory_of(t->copy, number, INT64_MAX);
+        if (has_ended && all.base != 0 && inventory_of(t->copy, number, revision).base == 0) {
+            return true;
+        }
+        has_ended |= all.intact_highest < revision && all.base < revision;
+    }
+    return false;
+}
+
 static bool rejection_is_justified(struct trial *t)
 {
     const struct model_world *w = t->w;
     if (t->timeline == 0) {
         struct inventory inv = inventory_of(t->copy, t->number, INT64_MAX);
-        bool is_between = t->target.kind == BACKUP_TO_TIME && !is_marked(w, t->target.at);
+        bool is_between =
+            (t->target.kind == BACKUP_TO_TIME && !is_marked(w, t->target.at)) ||
+            (t->target.kind == BACKUP_TO_REVISION && is_between_timelines(t, t->target.at));
         return t->number == 0
                    ? is_between || w->may_be_unrelated || w->had_skew || is_tampered(t->copy)
                    : inv.is_tampered || inv.intact_highest == 0;

@@ -290,6 +290,12 @@ static void earlier_targets_are_found_in_the_parent(void **state)
                          ends, 3, (struct backup_target){BACKUP_TO_TIME, 150}, &at, &error),
                      ERR_NOT_FOUND);
     assert_non_null(strstr(buf_cstr(&error), "ends at revision 10"));
+    buf_clear(&error);
+    assert_int_equal(backup_timeline_for_target(
+                         ends, 3, (struct backup_target){BACKUP_TO_REVISION, 11}, &at, &error),
+                     ERR_NOT_FOUND);
+    assert_non_null(strstr(buf_cstr(&error), "that revision is between two timelines"));
+    assert_non_null(strstr(buf_cstr(&error), "ends at revision 10"));
     ends[1].first_time_s = 80; /* the child started with a slow clock */
     at = 1;
     assert_int_equal(backup_timeline_for_target(ends, 3, (struct backup_target){BACKUP_TO_TIME, 90},

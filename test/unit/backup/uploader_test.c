@@ -248,8 +248,12 @@ static void check_all(struct world *w)
         struct backup_target t = {.kind = BACKUP_TO_REVISION,
                                   .at = 1 + (int64_t)random_below(w, (uint64_t)w->rev)};
         size_t at = newest;
-        assert_int_equal(backup_timeline_for_target(ends, count, t, &at, &error), 0);
-        (void)check_point(w, &f, ends[at].timeline, t, &got);
+        int err = backup_timeline_for_target(ends, count, t, &at, &error);
+        if (err == 0) {
+            (void)check_point(w, &f, ends[at].timeline, t, &got);
+        } else {
+            assert_int_equal(err, ERR_NOT_FOUND); /* between two timelines */
+        }
     }
     mem_free(ends);
     buf_deinit(&error);
