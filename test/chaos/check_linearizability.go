@@ -18,10 +18,12 @@ const porcupineTimeout = 5 * time.Minute // per group
 // groupState is the sequential specification of one group of keys.
 type groupState struct {
 	revision int64 // the highest revision in any response so far
+	writes   int   // applied so far
 	cells    [keysPerGroup]cell
 }
 
 func (s groupState) put(key int, op operation) groupState {
+	s.writes++
 	c := &s.cells[key]
 	if c.Version == 0 {
 		c.Create = op.Revision
@@ -55,8 +57,14 @@ func (s groupState) step(op operation) (bool, groupState) {
 }
 
 var groupModel = porcupine.Model{
-	Init:              func() any { return groupState{} },
-	Step:              func(state, input, _ any) (bool, any) { return state.(groupState).step(input.(operation)) },
+	Init: func() any { return groupState{} },
+	Step: func(state, input, earlierWrites any) (bool, any) {
+		s := state.(groupState)
+		if s.writes != earlierWrites.(int) {
+			return false, s
+		}
+		return s.step(input.(operation))
+	},
 	DescribeOperation: func(input, _ any) string { return fmt.Sprintf("%+v", input) },
 	DescribeState:     func(state any) string { return fmt.Sprintf("%+v", state) },
 }
@@ -78,10 +86,31 @@ func checkLinearizability(h *history, log *eventLog) (v verdict) {
 			porcupine.Operation{ClientId: op.Client, Input: op, Call: int64(op.Call), Return: int64(op.Return)})
 	}
 	for _, group := range slices.Sorted(maps.Keys(groups)) {
+		countEarlierWrites(groups[group])
 		v.checkGroup(groupModel, group, groups[group], porcupineTimeout)
 	}
 	v.summary = fmt.Sprintf("%d operations, including %d writes that failed but took effect", checked, resolved)
 	return v
+}
+
+// countEarlierWrites sets each operation's Output to the number of writes that its revision places before it. The model
+// would reject any other order anyway, but only after trying every subset of the concurrent writes.
+func countEarlierWrites(ops []porcupine.Operation) {
+	var revisions []int64
+	for _, entry := range ops {
+		if op := entry.Input.(operation); op.Wrote {
+			revisions = append(revisions, op.Revision)
+		}
+	}
+	slices.Sort(revisions)
+	for i, entry := range ops {
+		op := entry.Input.(operation)
+		limit := op.Revision + 1
+		if op.Wrote {
+			limit = op.Revision
+		}
+		ops[i].Output, _ = slices.BinarySearch(revisions, limit)
+	}
 }
 
 func (v *verdict) checkGroup(model porcupine.Model, group int, ops []porcupine.Operation, timeout time.Duration) {
