@@ -24,7 +24,10 @@ var plants = []struct {
 		op := find(h.Operations, func(op operation) bool { return op.Kind == opPut && op.Seen[op.Key].Version > 0 })
 		op.Seen[op.Key].Version++
 	}},
-	{"watch", "missing revision", "expected", func(h *history, _ *eventLog) { eventResponses(h)[0].Events = nil }},
+	{"watch", "missing revision", "expected", func(h *history, _ *eventLog) {
+		r := eventResponses(h)
+		r[0].Events, r[1].Events = r[1].Events, nil
+	}},
 	{"watch", "reordered events", "expected", func(h *history, _ *eventLog) {
 		r := eventResponses(h)
 		r[0].Events, r[1].Events = r[1].Events, r[0].Events
