@@ -114,7 +114,8 @@ def check_headers(files):
 
 
 def tidy(build, files, is_analyzing):
-    checks = [] if is_analyzing else ['--checks=-clang-analyzer-*']
+    # The analyzer turns -Werror off. Without it, clang would report its warnings about a gcc command line as errors.
+    checks = [] if is_analyzing else ['--checks=-clang-analyzer-*', '--extra-arg=-Wno-error']
 
     def one(path):
         r = subprocess.run(['clang-tidy', '--quiet', '-p', build, *checks, path], cwd=ROOT,

@@ -214,7 +214,7 @@ def e2e(r):
 
 def etcd(r):
     r.prepare('reference-programs')
-    return r.pytest(['test/interop'], 'ci', parallel=3)
+    return r.pytest(['test/interop'], 'ci', parallel=5)
 
 
 def commit_seeds(r):
