@@ -60,8 +60,8 @@ def set_up(t, pair):
     return sides, title, pair != 'tools'
 
 
-def compare(row, sides, pair, same_tool):
-    """Runs one row on both sides. Returns its outcome, and prints the outputs if that is 'different'."""
+def compare(row, sides, pair, same_tool, differences):
+    """Runs one row on both sides. Returns its outcome, and appends the outputs to `differences` if that is 'different'."""
     if row.program not in sides[1].programs:
         return f'not run: no {row.program} of that version'
     views, rc = side_by_side.run_row(sides, row, same_tool)
@@ -69,19 +69,20 @@ def compare(row, sides, pair, same_tool):
         return 'equal' if rc == 0 else 'equal errors'
     if why := row.may_differ(pair):
         return f'allowed difference: {why}'
-    print(f'DIFF {pair} line {row.number}: {row.line}\n--- ours\n{views[0]}--- theirs\n{views[1]}', end='', flush=True)
+    differences.append(f'line {row.number}: {row.line}\n--- ours\n{views[0]}--- theirs\n{views[1]}')
     return 'different'
 
 
 @pytest.mark.parametrize('pair', PAIRS)
 def test_outputs_match(t, pair):
     sides, title, same_tool = set_up(t, pair)
-    outcomes = collections.Counter()
+    outcomes, differences = collections.Counter(), []
     for row in side_by_side.read_list():
         if isinstance(row, float):
             time.sleep(row)
         elif (row.targets_server() or not same_tool) and (ONLY in row.line or row.keep):
-            outcomes[compare(row, sides, pair, same_tool)] += 1
+            outcomes[compare(row, sides, pair, same_tool, differences)] += 1
     print(title, *(f'{count:6} {outcome}' for outcome, count in outcomes.most_common()), sep='\n')
-    assert outcomes['different'] == 0
+    if differences:
+        pytest.fail(f'{len(differences)} commands differ:\n' + ''.join(differences))
     assert outcomes['equal'] + outcomes['equal errors'] > 0
