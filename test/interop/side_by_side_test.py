@@ -22,7 +22,7 @@ import side_by_side
 from server_pair import etcd_programs, two_servers
 
 PAIRS = ['etcdctl-3.5', 'etcdctl-3.6', pytest.param('etcdctl-3.7', marks=pytest.mark.ci), 'etcdctl-3.4', 'debian',
-         'cairnctl-3.4', 'cairnctl-3.5', 'cairnctl-3.6', 'cairnctl-3.7', pytest.param('tools', marks=pytest.mark.ci)]
+         'cairnctl-3.4', 'cairnctl-3.5', 'cairnctl-3.6', 'cairnctl-3.7', 'tools']
 ONLY = os.environ.get('SIDE_BY_SIDE_ROWS', '')
 
 
