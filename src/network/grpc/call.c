@@ -253,6 +253,7 @@ static struct h2_header type_header(struct grpc_call *call)
         return (struct h2_header)H2_HEADER_LIT("content-type", "application/grpc");
     }
     struct slice type = grpc_call_metadata(call, "content-type");
+    ensure(type.data != NULL && type.len >= sizeof("application/grpc"));
     /* the call owns these bytes */
     ((uint8_t *)(uintptr_t)type.data)[sizeof("application/grpc") - 1] = '+';
     return (struct h2_header){SLICE_LIT("content-type"), type, false};

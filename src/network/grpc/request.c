@@ -107,9 +107,11 @@ static bool content_type_is_grpc(struct slice v)
 
 static void parse_content_type(struct grpc_call *call, struct slice value)
 {
+    /* The response echoes the first content-type, so a repeated header must not describe it. */
+    bool is_first = grpc_call_metadata(call, "content-type").data == NULL;
     call->headers.is_grpc_type = content_type_is_grpc(value);
     call->headers.has_subtype =
-        value.len > sizeof("application/grpc") && value.len <= GRPC_SUBTYPE_MAX;
+        is_first && value.len > sizeof("application/grpc") && value.len <= GRPC_SUBTYPE_MAX;
     grpc_call_metadata_add(call, SLICE_LIT("content-type"), value);
 }
 

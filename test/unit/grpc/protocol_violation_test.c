@@ -197,6 +197,9 @@ static void invalid_headers_are_rejected(void **state)
         {"POST", "/t.S/Echo", "application/grpc", "grpc-encoding", "snappy",
          ":status=200\ncontent-type=application/grpc\ngrpc-status=12\n"
          "grpc-message=grpc: Decompressor is not installed for grpc-encoding \"snappy\"\nEND\n"},
+        /* A subtype in a second content-type must not be written into the shorter first one. */
+        {"POST", "/t.S/Echo", "application/grp", "content-type", "application/grpc+proto",
+         ":status=200\ncontent-type=application/grpc\ngrpc-status=2\ngrpc-message=EOF\nEND\n"},
         {"POST", "/t.S/Echo", "application/grpc", NULL, NULL, /* no message at all */
          ":status=200\ncontent-type=application/grpc\ngrpc-status=2\ngrpc-message=EOF\nEND\n"},
     };
