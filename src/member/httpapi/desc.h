@@ -43,7 +43,7 @@ enum json_enum_id {
     JSON_ENUM_COUNT
 };
 
-enum { JSON_FIELDS_MAX = 16 /* per message */ };
+enum { JSON_FIELDS_MAX = 20 /* per message */ };
 
 struct json_field {
     const char *name; /* as in the .proto file */

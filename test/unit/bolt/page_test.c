@@ -164,8 +164,8 @@ static void invalid_pages_are_rejected(void **state)
     enum { E0 = PAGE_HEADER_BYTES, E1 = E0 + 16, E2 = E1 + 16 };
     expect_rejected(0, 4, 8, "header has page ID 4");
     expect_rejected(8, 3, 2, "unknown type");
-    expect_rejected(8, PAGE_META, 2, "a meta page where");
-    expect_rejected(8, PAGE_FREELIST, 2, "a freelist page where");
+    expect_rejected(8, PAGE_META, 2, "a meta page instead");
+    expect_rejected(8, PAGE_FREELIST, 2, "a freelist page instead");
     expect_rejected(10, 64, 2, "64 elements do not fit");
     expect_rejected(10, 0xffff, 2, "do not fit");
     expect_rejected(12, 1, 4, "beyond the high-water mark");
