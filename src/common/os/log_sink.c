@@ -258,6 +258,7 @@ static bool is_journal(int fd)
     const char *stream = getenv("JOURNAL_STREAM");
     unsigned long long device = 0, inode = 0;
     struct stat st;
+    /* NOLINTNEXTLINE(cert-err34-c): a number out of range matches no file. */
     return stream != NULL && sscanf(stream, "%llu:%llu", &device, &inode) == 2 &&
            fstat(fd, &st) == 0 && st.st_dev == device && st.st_ino == inode;
 }

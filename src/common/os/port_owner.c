@@ -22,6 +22,7 @@ static unsigned long listener_inode(const char *table, unsigned port)
     while (f != NULL && inode == 0 && fgets(line, sizeof(line), f) != NULL) {
         unsigned local = 0, state = 0;
         unsigned long found = 0;
+        /* NOLINTNEXTLINE(cert-err34-c): the kernel writes numbers of these types. */
         bool is_row = sscanf(line,
                              " %*[0-9]: %*[0-9A-Fa-f]:%x %*[0-9A-Fa-f]:%*x %x %*x:%*x %*x:%*x %*x "
                              "%*u %*u %lu",

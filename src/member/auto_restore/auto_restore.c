@@ -34,6 +34,7 @@ enum {
 static void settings_describe(struct auto_restore *ar)
 {
     const struct auto_restore_options *o = &ar->options;
+    ensure(!o->has_restore_from || ar->fetch.store != NULL);
     buf_printf(&ar->settings,
                "%s without=%s from=%s abandon=%" PRIu64 " start=%" PRId64 " cluster=%s", o->restore,
                o->without, o->has_restore_from ? ar->fetch.store->url : "", o->abandon,

@@ -51,6 +51,7 @@ static int piece_add(struct backup_list *l, const struct backup_base *i, uint64_
     }
     int err = grow((void **)&l->bases, l->base_count, &l->base_cap, sizeof(*l->bases));
     if (err == 0) {
+        ensure(l->bases != NULL);
         struct backup_listed_base *s = &l->bases[l->base_count++];
         *s = (struct backup_listed_base){*i, (int64_t)bytes};
         s->name.piece = 1;

@@ -287,6 +287,7 @@ static void process_block(struct h2_session *s, struct slice block)
     if (!(is_request ? process_request_block(s, st, block) : block_decode(s, st, block))) {
         return;
     }
+    ensure(st != NULL);
     st->ops->on_headers_end(st->user, st, s->is_block_end);
     if (s->is_block_end && !st->is_resetting) {
         stream_ended(st);

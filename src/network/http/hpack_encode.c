@@ -86,7 +86,7 @@ static uint8_t find_static(const struct h2_header *h, bool *out_is_exact)
 {
     uint8_t named = 0;
     *out_is_exact = false;
-    for (uint8_t i = 1; i <= HPACK_STATIC_COUNT; i++) {
+    for (uint8_t i = 1; i <= (uint8_t)HPACK_STATIC_COUNT; i++) {
         if (slice_equal(hpack_static_table[i].name, h->name)) {
             named = named == 0 ? i : named;
             if (slice_equal(hpack_static_table[i].value, h->value)) {

@@ -33,6 +33,7 @@ int64_t http_date_parse(struct slice text)
     }
     memcpy(copy, text.data, text.len);
     copy[text.len] = '\0';
+    /* NOLINTNEXTLINE(cert-err34-c): the field widths rule out overflow. */
     if (sscanf(copy + 5, "%2d %3s %4d %2d:%2d:%2d GMT", &tm.tm_mday, month, &tm.tm_year,
                &tm.tm_hour, &tm.tm_min, &tm.tm_sec) != 6) {
         return 0;

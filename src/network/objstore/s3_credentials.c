@@ -118,6 +118,7 @@ static int64_t time_parse(struct slice text)
     }
     memcpy(copy, text.data, text.len);
     copy[text.len] = '\0';
+    /* NOLINTNEXTLINE(cert-err34-c): the field widths rule out overflow. */
     if (sscanf(copy, "%4d-%2d-%2dT%2d:%2d:%2d", &tm.tm_year, &tm.tm_mon, &tm.tm_mday, &tm.tm_hour,
                &tm.tm_min, &tm.tm_sec) != 6 ||
         tm.tm_year < 1970) {

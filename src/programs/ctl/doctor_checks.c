@@ -225,7 +225,8 @@ static double missing_votes(const struct doctor_state *s)
 {
     size_t responding;
     size_t voters = doctor_voters(s, &responding);
-    return voters == 0 ? NAN : (double)(voters / 2 + 1) - (double)responding;
+    size_t quorum = voters / 2 + 1;
+    return voters == 0 ? NAN : (double)quorum - (double)responding;
 }
 
 static double is_member_list_missing(const struct doctor_state *s)

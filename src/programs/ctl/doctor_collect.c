@@ -219,7 +219,7 @@ static void fetch_metrics(struct ctl *c, struct doctor_probe *s)
         s->metrics = f.body;
     }
     if (f.date_s > 0) {
-        double local_s = (double)(started_ns / 2 + wall_ns(c) / 2) / 1e9;
+        double local_s = ((double)started_ns + (double)wall_ns(c)) / 2 / 1e9;
         s->clock_offset_s = (double)f.date_s + 0.5 - local_s;
     }
 }

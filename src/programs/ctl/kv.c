@@ -143,7 +143,7 @@ int ctl_run_get(struct cli_ctx *ctx)
     struct buf body = BUF_INIT;
     struct buf raw = BUF_INIT;
     struct parts parts = {.raw = BUF_INIT};
-    struct wire_range_resp resp;
+    struct wire_range_resp resp = {0};
     wire_range_req_encode(&body, &req);
     rc = cli_bool(ctx, "stream") ? get_stream(c, client, buf_slice(&body), &parts, &raw, &resp)
                                  : get_once(c, client, buf_slice(&body), &raw, &resp);

@@ -284,7 +284,7 @@ static int show(struct replace *r, const Etcdserverpb__MemberAddResponse *added)
 static int run(struct replace *r)
 {
     struct ctl *c = r->c;
-    Etcdserverpb__MemberAddResponse added;
+    Etcdserverpb__MemberAddResponse added = ETCDSERVERPB__MEMBER_ADD_RESPONSE__INIT;
     struct client *client;
     int rc = connect_without(r, 0, &client);
     if (rc != 0) {

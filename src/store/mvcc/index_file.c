@@ -54,6 +54,7 @@ char *mvcc_index_file_path(const char *dir, const struct bolt_index_ref *index)
 
 static uint32_t header_encode(const struct bolt_index_ref *index, uint8_t out[HEADER_BYTES])
 {
+    /* NOLINTNEXTLINE(bugprone-not-null-terminated-result): the format has no terminator. */
     memcpy(out, MAGIC, 8);
     store_le32(out + 8, FILE_VERSION);
     memcpy(out + 12, index->id, sizeof(index->id));
@@ -124,6 +125,7 @@ static void pack_leaves(struct mvcc_index_file *f, const struct keytree *tree, s
         if (end == path.at) {
             struct keyview v;
             keytree_view(&path, &v);
+            ensure(v.history != NULL);
             keyleaf_save_long_header(v.history, &f->block);
             f->history.count = v.history->count;
             break;

@@ -179,7 +179,7 @@ static void offsets_add(struct keyleaf *l, unsigned next, int n)
 /* Moves the bytes from offset `from` onward by n, and adjusts offsets[next..]. */
 static struct keyleaf *leaf_shift(struct keyleaf *l, size_t from, unsigned next, int n)
 {
-    size_t need = (size_t)((int)l->used + n);
+    size_t need = (size_t)((ptrdiff_t)l->used + n);
     ensure(from <= l->used);
     if (need > l->cap) {
         size_t extra = need / GROW_DIVISOR + GROW_MIN;
@@ -265,6 +265,7 @@ static struct keyleaf *leaf_with_prefix(struct slice key_start, struct slice key
         memcpy(l->data, key_start.data, n);
     }
     if (prefix_len > n) {
+        ensure(key_rest.data != NULL);
         memcpy(l->data + n, key_rest.data, prefix_len - n);
     }
     l->node.prefix_len = (uint32_t)prefix_len;
