@@ -74,7 +74,7 @@ def test_restore_after_losing_all_disks(t):
     m2.start()
     m1.start()
     wait_for(m1, 'm3 (https://127.0.0.1:')
-    assert 'ETCD_RESTORE_WITHOUT=m3' in m1.log()
+    assert 'CAIRN_RESTORE_WITHOUT=m3' in m1.log()
     assert https_get(m1, '/livez')[0] == 200
     status, text = https_get(m1, '/readyz')
     assert status == 503 and 'm3' in text, text
@@ -154,7 +154,7 @@ def test_encrypted(t):
     assert 'it is encrypted: provide the private key with CAIRN_RESTORE_KEY_FILE' in output, output[-3000:]
     m.env['ETCD_RESTORE_KEY_FILE'] = str(t.dir / 'missing.key')
     output = failed_start_log(m)
-    assert f'ETCD_RESTORE_KEY_FILE: cannot read {t.dir}/missing.key' in output, output[-3000:]
+    assert f'CAIRN_RESTORE_KEY_FILE: cannot read {t.dir}/missing.key' in output, output[-3000:]
     m.env['ETCD_RESTORE_KEY_FILE'] = str(key)
     c.start()
     assert c.ctl('get', 'a', '--print-value-only')[0].strip() == '1'
@@ -193,7 +193,7 @@ def test_no_restore_while_the_cluster_runs(t):
     m.env = {'ETCD_RESTORE': 'latest'}
     lose([m])
     output = failed_start_log(m)
-    advice = re.search(r'cairnctl (member replace m3);', output)
+    advice = re.search(r'`cairnctl (member replace m3)`', output)
     assert advice, output[-3000:]
     c.wait(rest)  # it may have been the leader
     added = c.ctl(*advice[1].split(), members=rest)[0]
@@ -215,7 +215,7 @@ def test_a_surviving_member_aborts_the_restore(t):
         m.env = {'ETCD_RESTORE': 'latest'}
         m.start()
     for m in rest:
-        wait_for(m, 'ETCD_RESTORE_WITHOUT=m3')
+        wait_for(m, 'CAIRN_RESTORE_WITHOUT=m3')
     survivor.start()
     for m in rest:
         assert m.process.wait(HANG_S) == 1 and 'the cluster is still running' in m.log(), m.log()[-3000:]
@@ -246,7 +246,7 @@ def test_restore_without_a_lost_machine(t):
     for m in rest:
         m.start()
     for m in rest:
-        wait_for(m, 'ETCD_RESTORE_WITHOUT=m3')
+        wait_for(m, 'CAIRN_RESTORE_WITHOUT=m3')
         m.kill()
         m.env['ETCD_RESTORE_WITHOUT'] = 'm3'
         m.start()

@@ -66,7 +66,7 @@ def test_undelete_a_namespace(t):
     assert state(s) == after
     # the namespace comes first, or Kubernetes would garbage-collect its objects again
     assert out.index(ns) < out.index('/registry/pods/prod/p1'), out
-    assert '7 done' in s.ctl(*args, '--apply')[0]
+    assert '7 applied' in s.ctl(*args, '--apply')[0]
     assert len(before - state(s)) == 1  # x of production
     assert summary_counts(s.ctl(*args)[0]) == [0, 0, 0, 7]
     log = utl(t, 'log', ns, url)[0]
@@ -98,7 +98,7 @@ def test_roll_back_in_place(t):
     args = ['backup', 'rollback', url, '--to', str(rev)]
     out = s.ctl(*args)[0]
     assert summary_counts(out) == [100, 1, 2, 600] and '1 skipped because they have leases' in out, out
-    assert '103 done' in s.ctl(*args, '--apply')[0]
+    assert '103 applied' in s.ctl(*args, '--apply')[0]
     assert len(state(s) ^ before) == 2  # the leased key
     assert s.json('get', 'a')['header']['revision'] > rev
 

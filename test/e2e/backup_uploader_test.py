@@ -81,7 +81,10 @@ def check_uploader_failover(t, is_tls):
     assert re.search(r'^repository +ok: file://\S+, timeline 1\nchange log +ok: revision \d+ \(20[-\d]{8}T[:\d]{8}Z\), \d+ s ago, '
                      r'uploaded by m\d\nbase backup +ok: 20\S+\nverification +', out), out
     seen = json.loads(c.ctl('backup', 'status', '-w', 'json', ok=False)[0])
-    assert seen['life'] == 1 and seen['revision'] > 0 and seen['shipper'] == third.name, seen
+    assert seen['life'] == 1 and seen['revision'] > 0, seen
+    # Both other members may have started to upload at once, and then the role moves to the higher-ranked one.
+    until('JSON and text name the same uploader', lambda: uploader(c).name ==
+          json.loads(c.ctl('backup', 'status', '-w', 'json', ok=False)[0])['shipper'])
     # `backup wait` returns only after all earlier writes are in the repository.
     rev = c.json('put', 'a', '3')['header']['revision']
     c.ctl('--command-timeout', '10s', 'backup', 'wait')

@@ -73,7 +73,7 @@ def test_stalled_idle_leader_transfers_leadership(t):
 def test_cpu_starvation_is_reported(t):
     """The process is paused most of the time. It still responds but reports that it is not ready."""
     s = t.server().start()
-    warning, done = 'this member starves', threading.Event()
+    done = threading.Event()
 
     def starve():
         while not done.is_set():

@@ -446,7 +446,7 @@ def test_log_rotation(t):
     old = gzip.decompress((path.parent / names[1]).read_bytes()).decode()
     assert old.startswith(full) and path.stat().st_size <= 1048576
     seen = messages(old[len(full):] + path.read_text())
-    assert seen[1] == 'Running: ' and seen[-1] == 'closed etcd server', seen
+    assert seen[0] == messages(first)[0] == 'Running: ' and seen[-1] == 'closed etcd server', seen
 
 
 def test_notify_socket(t):

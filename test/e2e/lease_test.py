@@ -3,6 +3,7 @@ keep-alive, expiry, restart and leader change.
 """
 import base64
 import json
+import re
 import subprocess
 import time
 
@@ -50,7 +51,9 @@ def test_lease_commands(t):
         for args, text in ((('revoke', lease), 'failed to revoke lease (etcdserver: requested lease not found)'),
                            (('grant', '9000000001'), 'failed to grant lease (etcdserver: too large lease TTL)')):
             _, err, rc = s.ctl('lease', *args, ctl=ctl, ok=False)
-            assert rc == 1 and err.endswith(f'Error: {text}\n'), (args, err, rc)
+            # Only cairnctl adds an indented next step after etcd's text.
+            next_step = r'(  .*\n)*' if ctl == 'cairnctl' else ''
+            assert rc == 1 and re.search(rf'Error: {re.escape(text)}\n{next_step}\Z', err), (args, err, rc)
         _, err, rc = s.ctl('put', 'a', 'b', f'--lease={lease}', ctl=ctl, ok=False)
         assert rc == 1 and 'etcdserver: requested lease not found' in err, err
 

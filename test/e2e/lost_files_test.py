@@ -107,7 +107,7 @@ def test_truncated_database(t):
 
 def test_snapshot_of_a_corrupt_last_copy_warns_against_a_restart(t):
     s = t.server().start()
-    s.ctl('put', 'a', 'needle' * 100)
+    s.ctl('put', 'a', 'needle' * 2000)  # too large to share the page that each commit rewrites
     s.stop()
     s.start()
     with open(database(s), 'r+b') as f:

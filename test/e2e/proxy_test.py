@@ -175,7 +175,7 @@ ERRORS = [  # (arguments, expected stdout, text in stderr)
     (['grpc-proxy', 'start', '--max-concurrent-streams', '4294967296'], '', 'Error: invalid argument "4294967296" for '
      '"--max-concurrent-streams" flag: strconv.ParseUint: parsing "4294967296": value out of range\n'),
     (['grpc-proxy', 'start', '--experimental-leasing-prefix', 'x'], '',
-     '--experimental-leasing-prefix is not in this release: '),
+     '--experimental-leasing-prefix is not supported by this release: '),
 ]
 
 

@@ -84,7 +84,7 @@ def test_invalid_input(t):
     expect_error(t, 1, 'use the parent directory', s.data_dir / 'member')
     expect_error(t, 1, 'which must not be modified', s.data_dir, s.data_dir / 'x.db')
     expect_error(t, 1, 'which must not be modified', f'{s.data_dir}/', s.data_dir / 'x.db')
-    expect_error(t, 1, 'cannot make /proc/x.db.part', s.data_dir, '/proc/x.db')
+    expect_error(t, 1, 'cannot create /proc/x.db.part', s.data_dir, '/proc/x.db')
     (t.dir / 'there.db').write_text('dear')
     expect_error(t, 1, 'there.db already exists', s.data_dir, 'there.db')
     assert (t.dir / 'there.db').read_text() == 'dear'

@@ -156,7 +156,7 @@ def test_a_point_that_was_restored_before(t):
     (t.dir / 'origin').rename(origin)
     settings = {'ETCD_RESTORE': f'1:{timestamp}', 'ETCD_RESTORE_ABANDON': '2'}
     start(c, **settings)
-    assert re.search(rf'restored\W+revision\W+{revision}\W.*age-seconds', m.log()), m.log()[-3000:]
+    assert re.search(rf'restore completed\W+revision\W+{revision}\W.*age-seconds', m.log()), m.log()[-3000:]
     assert get(c, 'a') == '1'
     wait_for_revision(t, url, put(c, 'a', '3'), timeline=2)
     lose([m])

@@ -61,7 +61,7 @@ def test_unit(t):
     # is writable.
     script = ctl('member replace m2 --peer-urls=http://10.0.0.2:2380')[0]
     m2.sh('echo ETCD_DATA_DIR=/opt/data >> /etc/default/cairn\n' + script, ok=False)
-    until('the error is logged', lambda: '/opt/data may only be read' in m2.log())
+    until('the error is logged', lambda: '/opt/data is on a read-only file system' in m2.log())
     m2.sh("""systemctl stop cairn
 install -d -m 0700 -o cairn -g cairn /var/lib/etcd
 echo ETCD_DATA_DIR=/var/lib/etcd >> /etc/default/cairn
