@@ -262,7 +262,7 @@ static void findings_print_as_text_and_json(void **s)
     buf_clear(&out);
     members[1].minor = 6;
     members[1].version = "3.6.9";
-    members[2].certificate_left_s = 1.5 * DAY_S;
+    members[2].certificate_left_s = 1.5 * (double)DAY_S;
     doctor_evaluate(&state, &found);
     doctor_print(&state, &found, &out);
     assert_string_equal(
