@@ -44,6 +44,7 @@ class Verdict:
     state: str
     problems: list
     was_rerun: bool = False
+    skipped_subtests: int = 0
 
 
 def parse_entry(suite, fields):
@@ -82,6 +83,8 @@ def unlisted_results(test, results, listed):
     problems = [f'unexpected failure of {name}' for name in innermost if name not in listed]
     if results[test] == 'SKIP' and test not in listed:
         problems.append('unexpected skip')
+    if results[test] == 'PASS' and {result for name, result in results.items() if name != test} == {'SKIP'}:
+        problems.append('every subtest was skipped')
     return problems
 
 
@@ -115,7 +118,7 @@ def judge(suite, test, output, status, expectations):
     if problems:
         return Verdict(suite, test, 'unexpected', problems)
     state = {'PASS': 'passed', 'FAIL': 'expected failure', 'SKIP': 'skipped'}[results[test]]
-    return Verdict(suite, test, state, [])
+    return Verdict(suite, test, state, [], skipped_subtests=sum(r == 'SKIP' for name, r in results.items() if name != test))
 
 
 def count(verdicts, state):
@@ -144,6 +147,8 @@ def table(verdicts, expectations):
     for category, heading in CATEGORIES.items():
         if entries := [e for e in expectations if e.category == category and (e.suite, e.top_level) in met]:
             lines += ['', f'### {heading}', '', '| Tests | Reason |', '|---|---|', *reason_rows(entries)]
+    if skips := [f'`{v.test}` ({v.skipped_subtests})' for v in verdicts if v.skipped_subtests]:
+        lines += ['', 'Subtests that skipped themselves: ' + ', '.join(skips) + '.']
     if reruns := [f'`{v.test}`' for v in verdicts if v.was_rerun and not v.problems]:
         lines += ['', 'Gave the expected result only when run again alone: ' + ', '.join(reruns) + '.']
     if unexpected := [f'- `{v.suite}` `{v.test}`: {problem}' for v in verdicts for problem in v.problems]:

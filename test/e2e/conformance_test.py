@@ -51,8 +51,9 @@ UNEXPECTED = {
     'failure': ('TestB', go_output('FAIL TestB'), 1, 'unexpected failure of TestB'),
     'other subtest': ('TestA', go_output('FAIL TestA', 'FAIL TestA/slow', 'FAIL TestA/slower'), 1, 'failure of TestA/slower'),
     'pass': ('TestA', go_output('PASS TestA', 'PASS TestA/slow'), 0, 'unexpected pass of TestA/slow'),
-    'skip instead of failure': ('TestA', go_output('PASS TestA', 'SKIP TestA/slow'), 0, 'unexpected skip of TestA/slow'),
+    'skip instead of failure': ('TestA', go_output('PASS TestA', 'SKIP TestA/slow', 'PASS TestA/fast'), 0, 'unexpected skip of TestA/slow'),
     'skip': ('TestB', go_output('SKIP TestB'), 0, 'unexpected skip'),
+    'all subtests skipped': ('TestB', go_output('PASS TestB', 'SKIP TestB/one'), 0, 'every subtest was skipped'),
     'other reason': ('TestA', go_output('FAIL TestA', 'FAIL TestA/slow', log='data lost'), 1, 'not fail for the listed reason'),
     'missing subtest': ('TestA', go_output('PASS TestA', 'PASS TestA/fast'), 0, 'TestA/slow is listed'),
     'killed': ('TestA', AS_LISTED, None, 'timeout'),
@@ -100,6 +101,11 @@ def test_table_has_counts_reasons_and_reruns():
     assert '| `TestA` (1 subtest) | Counts goroutines. |' in table
     assert 'alone: `TestB`' in table
     assert 'Not implemented' not in table  # that test did not run
+
+
+def test_table_shows_skipped_subtests():
+    v = verdict.judge('e2e', 'TestB', go_output('PASS TestB', 'SKIP TestB/one', 'PASS TestB/two'), 0, EXPECTATIONS)
+    assert 'skipped themselves: `TestB` (1).' in verdict.table([v], EXPECTATIONS)
 
 
 def test_documentation_publishes_every_reason():
