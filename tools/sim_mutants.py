@@ -3,7 +3,7 @@
 
 A copy of the tree is built once. For each mutant, the script applies its edits, rebuilds the simulator and runs
 seeds until one fails: first a scenario that stresses the mutated code, then the random mix. The simulator without
-the mutation must pass the same run.
+the mutation must pass the same run. A mutant that the simulator cannot reach names a unit test instead of a scenario.
 
 usage: tools/sim_mutants.py [--dir build-mutants] [--seeds 400] [--jobs n] [--only name,...] [--list]
 """
@@ -188,7 +188,7 @@ MUTANTS = [
      [('src/store/lease/lessor.c', 'if (now_ms >= lease->expiry_ms) {\n        return ERR_AGAIN;',
        'if (now_ms >= lease->expiry_ms && lease->ttl_s == 0) {\n        return ERR_AGAIN;')]),
     ('lease-renewed-by-old-leader', '* a leader that was paused renews leases without confirming its quorum',
-     'leases-leader-changes',
+     'core/cluster',
      [('src/member/core/lease.c', '(is_active && c->now_ms >= c->leases.confirm_until_ms)',
        '(is_active || c->now_ms >= c->leases.confirm_until_ms)')]),
     ('lease-keeps-key', '* a key that is put without a lease stays attached to its old lease',
@@ -274,22 +274,22 @@ MUTANTS = [
      [('src/member/backup/uploader_election.c', '(w->is_failing ? 8U : 0)', '0U')]),
     ('backup-holds-compaction', 'a compaction waits for a repository that is down', 'backed-up',
      [('src/member/backup/uploader.c', 'if (s->has_pin && now - s->pin_ms > UPLOADER_PIN_MS) {', 'if (s->pin_ms == UINT64_MAX) {')]),
-    ('backup-inexact', 'guarantee 1: `latest` returns the point before a gap', 'backup_model',
+    ('backup-inexact', 'guarantee 1: `latest` returns the point before a gap', 'backup/model',
      [('src/member/backup/chain.c', 'return obstacle != NULL || out->revision < p->revision ? ERR_NOT_FOUND : 0;',
        'out->revision = p->revision;\n    return 0;')]),
-    ('backup-unproven-head', 'guarantee 2: an equal cluster ID is enough to continue a timeline', 'backup_model',
+    ('backup-unproven-head', 'guarantee 2: an equal cluster ID is enough to continue a timeline', 'backup/model',
      [('src/member/backup/uploader_search.c', 'return is_continuable(s) && !f->comparison.is_refuted &&',
        'if (is_continuable(s) && f->has_head && head <= mvcc_rev(s->mvcc)) {\n        return true;\n    }\n'
        '    return is_continuable(s) && !f->comparison.is_refuted &&')]),
-    ('backup-trusts-names', 'guarantee 2: an object is accepted under any name', 'backup_seal',
+    ('backup-trusts-names', 'guarantee 2: an object is accepted under any name', 'backup/seal',
      [('src/member/backup/seal.c', 'if (!slice_equal_cstr(sealed_name, name)) {', 'if (false) {')]),
-    ('backup-any-mark', 'guarantee 3: a mark from long before the requested time is used', 'backup_model',
+    ('backup-any-mark', 'guarantee 3: a mark from long before the requested time is used', 'backup/model',
      [('src/member/backup/time_marks.c', 'return time_s - before->time_s <= BACKUP_TIME_PRECISION_S;', 'return time_s >= before->time_s;')]),
-    ('backup-unauthenticated', 'guarantee 4: the HMAC is not checked', 'backup_model',
+    ('backup-unauthenticated', 'guarantee 4: the HMAC is not checked', 'backup/model',
      [('src/member/backup/seal.c', 'if (t->allows_unauthenticated || tag_is', 'if (true || tag_is')]),
-    ('backup-deletes-unverified', 'guarantee 5: retention trusts the names of base backups', 'backup_prune',
+    ('backup-deletes-unverified', 'guarantee 5: retention trusts the names of base backups', 'backup/prune',
      [('src/member/backup/prune.c', 'unverified_find(s, deletes_anything(s));', 'unverified_find(s, deletes_anything(s)) * 0 + l->base_count;')]),
-    ('backup-always-green', 'guarantee 6: the status omits the results of the presence check', 'backup_model',
+    ('backup-always-green', 'guarantee 6: the status omits the results of the presence check', 'backup/model',
      [('src/member/backup/agent_status.c', 'add_if(r, BACKUP_PROBLEM_UNRESTORABLE, b->presence_check.corruption);', '')]),
     ('backup-kept-by-own-clock', "retention and recovery point times use the member's own clock",
      'backed-up', [('src/member/backup/uploader_time_marks.c', 's->repo_clock_ms != 0 ?', 's->repo_clock_ms < 0 ?')]),
@@ -313,7 +313,7 @@ MUTANTS = [
      [('src/member/integrity/corrupt_db_replace.c', 'return err != 0 ? err : wal_append_snapshot(l->wal, &m->snapshot->meta);', 'return err;')]),
     ('repair-forgets-vote', 'a resync overwrites the vote that was cast', 'database-lost',
      [('src/member/integrity/corrupt_db_replace.c', 'm->term == old->term && old->vote == 0', 'm->term == old->term')]),
-    ('restored-once', "past bug 17: a meta page of a restored file still references the old cluster's data", 'restored-bit-flips',
+    ('restored-once', "past bug 17: a meta page of a restored file still references the old cluster's data", 'utl/utl',
      [('src/member/restore/restore.c', 'bolt_tx_commit_twice(tx)', 'bolt_tx_commit(tx)')]),
     ('restore-keeps-members', 'a restored member still has the old cluster in its database', 'restored',
      [('src/member/restore/restore.c', 'int err = 0;\n    for (size_t i = 0; err == 0 && i < r->members.count; i++) {',
@@ -338,8 +338,8 @@ MUTANTS = [
        '    raft_send(r, &forward);\n    return m->from == r->config.id ? raft_drop(r, RAFT_DROP_NO_LEADER) : 0;')]),
     ('stop-unfinished', 'a shutdown does not finish accepted requests', 'shutdown-fails-no-write',
      [('src/member/core/stop.c', '(c->now_ms < c->stop.linger_until_ms || has_work)', '(c->now_ms < c->stop.linger_until_ms && !has_work)')]),
-    ('read-under-compaction', 'a compaction removes records that a read in flight still needs', 'large-ranges',
-     [('src/store/mvcc/compact.c', 's->unattached_hashes > 0 || is_pinned_below(s, c->target) ?', 's->unattached_hashes > 0 ?')]),
+    ('read-under-compaction', 'a compaction removes records that a read in flight still needs', 'mvcc/compact',
+     [('src/store/mvcc/compact.c', 's->unattached_hashes > 0 || is_pinned_below(s, c->target) ?', 's->unattached_hashes > 0 || is_pinned_below(s, 0) ?')]),
     ('half-sealed', 'a partial range deletion is committed to the database file', 'large-deletes',
      [('src/store/backend/backend.c', 'b->in_multistep ? b->multistep_start : current_mark(t)', 'current_mark(t)')]),
     ('repair-by-agreement', 'records that fail the page checksum are accepted when two peers agree', 'corrupt-and-lagging',
@@ -425,8 +425,9 @@ def revert(before):
 
 
 def check_by_unit_test(tree, name, edits, jobs):
-    """Checks a backup mutant with a unit test, which must pass without the mutation and fail with it."""
-    target = f'test/unit/backup/{name}_test'
+    """Checks a mutant with the unit test MODULE/NAME, which must pass without the mutation and fail with it."""
+    module, test = name.split('/')
+    target = f'test/unit/{module}/{module}_{test}_test'
     command = [str(tree / 'build' / target)]
     error = build(tree, jobs, target)
     if error is not None or run(command, tree)[0] != 0:
@@ -442,7 +443,7 @@ def check_by_unit_test(tree, name, edits, jobs):
 def check_mutant(tree, mutant, args):
     """Returns (whether the mutant was detected, report text)."""
     _, _, scenario, edits = mutant
-    if scenario.startswith('backup_'):
+    if '/' in scenario:
         return check_by_unit_test(tree, scenario, edits, args.jobs)
     before = edit(tree, edits)
     error = build(tree, args.jobs)

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "utl/utl.h"
+#include "bolt/meta.h"
 #include "restore/restore.h"
 #include "os/os.h"
 #include "snap/snap.h"
@@ -164,6 +165,22 @@ static void restore_matches_etcdutl(void **state)
     buf_printf(&want, "data-dir \"%s\" not empty or could not be read", f->data_dir);
     assert_string_equal(buf_cstr(&f->reason), buf_cstr(&want));
     buf_deinit(&want);
+}
+
+/* etcd falls back to the older meta page if the newer one is corrupt. It must not find the members
+ * of the old cluster there. */
+static void both_meta_pages_show_the_restored_cluster(void **state)
+{
+    struct fixture *f = *state;
+    struct restore_conf conf = conf_of(f);
+    struct buf file = BUF_INIT;
+    struct meta first, second;
+    assert_int_equal(restore_snapshot(&conf, &f->reason), 0);
+    assert_int_equal(env_read_file(f->env->disk, f->db, 1 << 26, &file), 0);
+    assert_int_equal(meta_decode(file.data, &first), 0);
+    assert_int_equal(meta_decode(file.data + first.page_size, &second), 0);
+    assert_int_equal(first.root, second.root);
+    buf_deinit(&file);
 }
 
 static void bumps_the_revision(void **state)
@@ -374,15 +391,11 @@ int main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(status_matches_etcdutl),
-        TEST(hashkv_matches_etcdutl),
-        TEST(restore_matches_etcdutl),
-        TEST(bumps_the_revision),
-        TEST(defragments),
-        TEST(migrates_both_ways),
-        TEST(rejects_invalid_target_versions),
-        TEST(rejects_invalid_snapshots),
-        TEST(rejects_invalid_clusters),
+        TEST(status_matches_etcdutl),       TEST(hashkv_matches_etcdutl),
+        TEST(restore_matches_etcdutl),      TEST(both_meta_pages_show_the_restored_cluster),
+        TEST(bumps_the_revision),           TEST(defragments),
+        TEST(migrates_both_ways),           TEST(rejects_invalid_target_versions),
+        TEST(rejects_invalid_snapshots),    TEST(rejects_invalid_clusters),
         TEST(restore_keeps_existing_files),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
