@@ -266,6 +266,7 @@ static void checkpoints_late(struct run_options *o)
     o->think_max_ms = 1000;
     o->disk_min_ns = 20000000;
     o->disk_max_ns = 200000000;
+    o->batch_ops = 100; /* with one commit per operation, this disk cannot keep up */
     o->fault_min_ms = 2000;
     o->fault_max_ms = 8000;
     weights(o, (const unsigned[OP_COUNT]){[OP_GRANT] = 6, [OP_KEEPALIVE] = 8});
