@@ -144,6 +144,8 @@ def test_a_point_that_was_restored_before(t):
     lose([m])
     start(c, ETCD_RESTORE=f'1:{timestamp}')
     wait_for_revision(t, url, put(c, 'a', '2'), timeline=1)
+    assert 'only timeline 2; for earlier changes, add --timeline 1' in utl(t, 'log', 'a', url)[0]
+    assert 'for earlier changes' not in utl(t, 'log', 'a', url, '--timeline', '1')[0]
     lose([m])
     for point in (f'1:{timestamp}', f'1:{revision}', '1:latest'):
         log = failed_start_log(m, ETCD_RESTORE=point)

@@ -308,6 +308,12 @@ def test_server_errors_give_next_steps(t):
     check('put a b', 'database space exceeded', 'cairnctl quota --set')
 
 
+def test_backup_status_against_etcd(t):
+    s = t.server(binary=t.bin('debian-etcd')).start()
+    _, err, rc = s.ctl('backup', 'status', ok=False)
+    assert rc != 0 and 'only a Cairn member has this feature' in err, err
+
+
 def test_lost_quorum_gives_next_steps(t):
     c = Cluster(t, size=2).start()
     c.members[1].kill()

@@ -267,6 +267,6 @@ int backup_time_search_finish(const struct backup_time_search *s, const struct b
     }
     buf_printf(error, "the backup does not record the state at %s: ", time);
     neighbors_describe(s, l, error);
-    buf_append_cstr(error, ". Restore by revision");
+    buf_append_cstr(error, ". Choose another time, or restore by revision");
     return ERR_NOT_FOUND;
 }

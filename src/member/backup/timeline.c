@@ -242,6 +242,7 @@ int backup_timeline_for_target(const struct backup_timeline_info *timelines, siz
             backup_point_describe(error, parent->revision, parent->time_s);
             buf_printf(error, ", and timeline %" PRIu32 " begins at ", child->timeline.number);
             backup_point_describe(error, child->first_revision, child->first_time_s);
+            buf_append_cstr(error, ". Restore one of these revisions");
             return ERR_NOT_FOUND;
         }
         if (!belongs_to_parent(child, parent, target)) {

@@ -184,8 +184,9 @@ static void explain_unreachable(const struct error_hint_input *t, struct buf *te
     "  If a majority is permanently lost, see `cairnutl recover --help`.\n"
 #define SHOW_PERMISSIONS                                                                           \
     "  Show the user's permissions: `cairnctl --user=root user get NAME --detail`.\n"              \
-    "  To add one, see `cairnctl role grant-permission --help`. Administration needs the root "    \
-    "role.\n"
+    "  If the certificate's common name is not a user, see `cairnctl user add --help`.\n"          \
+    "  To add a permission, see `cairnctl role grant-permission --help`.\n"                        \
+    "  Administration needs the root role.\n"
 
 static const struct {
     int err;

@@ -59,6 +59,12 @@ static void explain(struct ctl *c, const struct client *client, struct slice ser
     if (text->len == 0 && slice_has_prefix(server_text, SLICE_LIT(CAIRN_PREFIX))) {
         buf_append_slice(text, slice_skip(server_text, strlen(CAIRN_PREFIX)));
     }
+    if (slice_has_prefix(server_text, SLICE_LIT("unknown service cairnpb."))) {
+        buf_append_cstr(
+            &c->advice,
+            "  This endpoint is etcd or a proxy; only a Cairn member has this feature.\n"
+            "  The `cairnutl backup` commands need no running member.\n");
+    }
 }
 
 void ctl_explain_error(struct ctl *c, struct client *client, const char *method)

@@ -190,6 +190,13 @@ int utl_run_backup_log(struct cli_ctx *ctx)
         buf_append_cstr(l.c.out, l.remaining < cli_number(ctx, "limit")
                                      ? "no other changes to this key since the oldest base backup\n"
                                      : "no changes to this key since the oldest base backup\n");
+        const struct backup_timeline_info *chosen = &l.c.timelines[l.c.chosen];
+        if (chosen->has_origin && chosen->origin.parent.number != 0) {
+            buf_printf(l.c.out,
+                       "this covers only timeline %" PRIu32
+                       "; for earlier changes, add --timeline %" PRIu32 "\n",
+                       chosen->timeline.number, chosen->origin.parent.number);
+        }
     }
     return backup_cmd_close(&l.c, err == LIMIT_REACHED ? 0 : err);
 }
