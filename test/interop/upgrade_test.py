@@ -9,7 +9,7 @@ import threading
 
 
 from backup_encrypt_test import key_pair
-from cairn_test import HANG_S, Skip
+from cairn_test import HANG_S, Skip, until
 from cluster import Cluster
 
 
@@ -90,3 +90,25 @@ def test_both_versions_share_a_repository(t):
                 out = t.run([str(reader.with_name('cairnutl')), 'backup', 'get', str(file), f'file://{repository}', *decrypt])[0]
                 assert f'revision {revision} (' in out or f'revision {revision} of' in out, out  # 0.2.0 prints "of"
         assert len(list(repository.glob('0*'))) == 1
+
+
+def test_status_prefers_a_newer_member(t):
+    """Version 0.2.0 reports only on itself. Its answer must not hide a problem that newer members report."""
+    older = os.environ.get('CAIRN_OLDER')
+    if older is None:
+        raise Skip('CAIRN_OLDER is not set')
+    (t.dir / 'repository').mkdir()
+    c = Cluster(t, args=['--backup-interval', '1s'])
+    for m in c.members:
+        m.args = ['--backup-to', f'file://{t.dir}/repository']
+    old, *new = c.members
+    old.binary = older
+    c.start()
+    old.stop()
+    old.args = ['--backup-to', f'file://{t.dir}/missing']
+    old.start()
+    problem = f'{old.name}: cannot use the backup repository'
+    until('the newer members see the problem', lambda: problem in c.ctl('doctor', members=new, ok=False)[0])
+    for command in (['doctor'], ['backup', 'status']):
+        out, _, rc = c.ctl(*command, members=[old], ok=False)
+        assert rc != 0 and problem in out, out

@@ -64,6 +64,11 @@ static int members_list(struct ctl_backup *b, Etcdserverpb__MemberListResponse *
 
 /* ---- finding a member that has the status ---- */
 
+bool ctl_backup_is_from_0_2(const struct ctl_backup *b)
+{
+    return b->reports[0].interval_ms == 0;
+}
+
 static bool lacks_status(const struct ctl *c)
 {
     return c->error.code == GRPC_UNIMPLEMENTED ||
@@ -71,11 +76,21 @@ static bool lacks_status(const struct ctl *c)
                ERR_RPC_NO_BACKUP;
 }
 
-static bool try_endpoint(struct ctl_backup *b, struct slice endpoint, struct slice request)
+static bool is_reply_from_0_2(struct ctl_backup *b)
+{
+    size_t count;
+    return backup_status_decode(buf_slice(&b->main.reply), b->reports, ARRAY_LEN(b->reports),
+                                &count, &b->cluster_revision) == 0 &&
+           ctl_backup_is_from_0_2(b);
+}
+
+static bool try_endpoint(struct ctl_backup *b, struct slice endpoint, struct slice request,
+                         bool accepts_0_2)
 {
     source_close(&b->main);
     bool is_found = ctl_connect_to(b->c, &endpoint, 1, &b->main.client) == 0 &&
-                    call_status(b->c, b->main.client, request, &b->main.reply) == 0;
+                    call_status(b->c, b->main.client, request, &b->main.reply) == 0 &&
+                    (accepts_0_2 || !is_reply_from_0_2(b));
     if (!is_found) {
         source_close(&b->main);
     }
@@ -83,19 +98,20 @@ static bool try_endpoint(struct ctl_backup *b, struct slice endpoint, struct sli
     return is_found;
 }
 
-static bool search(struct ctl_backup *b, struct slice request)
+static bool search(struct ctl_backup *b, struct slice request, bool accepts_0_2)
 {
     struct ctl *c = b->c;
     Etcdserverpb__MemberListResponse list;
     for (size_t i = 0; c->endpoint_count > 1 && i < c->endpoint_count; i++) {
-        if (try_endpoint(b, gocompat_trim(c->endpoints[i]), request)) {
+        if (try_endpoint(b, gocompat_trim(c->endpoints[i]), request, accepts_0_2)) {
             return true;
         }
     }
     size_t count = members_list(b, &list) == 0 && list.n_members > 1 ? list.n_members : 0;
     for (size_t i = 0; i < count; i++) {
         const Etcdserverpb__Member *m = list.members[i];
-        if (m->n_clienturls > 0 && try_endpoint(b, slice_cstr(m->clienturls[0]), request)) {
+        if (m->n_clienturls > 0 &&
+            try_endpoint(b, slice_cstr(m->clienturls[0]), request, accepts_0_2)) {
             return true;
         }
     }
@@ -109,11 +125,17 @@ static int poll_main(struct ctl_backup *b, struct slice request)
     bool is_found = b->main.client != NULL;
     int rc =
         call_status(b->c, is_found ? b->main.client : b->default_client, request, &b->main.reply);
-    if (rc == 0 || !b->can_search || !(is_found || lacks_status(b->c))) {
+    /* The search is slow if a member is down, so a newer member is looked for only once. */
+    bool wants_newer = rc == 0 && !b->has_searched && is_reply_from_0_2(b);
+    if (!b->can_search || (rc == 0 ? !wants_newer : !(is_found || lacks_status(b->c)))) {
         return rc;
     }
+    b->has_searched = true;
+    if (search(b, request, false) || (rc != 0 && search(b, request, true))) {
+        return 0;
+    }
     /* If no member has it, the last call restores the error and the advice. */
-    return search(b, request) ? 0 : call_status(b->c, b->default_client, request, &b->main.reply);
+    return call_status(b->c, b->default_client, request, &b->main.reply);
 }
 
 /* ---- members that must be queried directly ---- */

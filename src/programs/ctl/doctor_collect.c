@@ -584,17 +584,23 @@ static void add_backup_findings(struct doctor_collector *col, const struct backu
 }
 
 /* Any member with a backup status reports for all members. */
-static void collect_backup(struct doctor_collector *col)
+static void collect_backup_from(struct doctor_collector *col, bool accepts_0_2)
 {
     for (size_t i = 0; i < col->probe_count && col->state.reported == NULL; i++) {
         if (col->probes[i].status != NULL) {
             struct ctl_backup *b = ctl_backup_create(col->c, col->probes[i].client, false);
-            if (ctl_backup_check_access(b) == 0) {
+            if (ctl_backup_check_access(b) == 0 && (accepts_0_2 || !ctl_backup_is_from_0_2(b))) {
                 add_backup_findings(col, &b->status);
             }
             ctl_backup_destroy(b);
         }
     }
+}
+
+static void collect_backup(struct doctor_collector *col)
+{
+    collect_backup_from(col, false);
+    collect_backup_from(col, true);
 }
 
 static bool is_local(const char *endpoint)
