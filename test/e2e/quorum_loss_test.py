@@ -107,6 +107,7 @@ def test_invalid_input(t):
                 f.seek(at)
                 f.write(b'\xff' * 8)
         expect_error(t, 1, f'cannot read the {"WAL" if name == "wal" else "database"}', bad, 'x.db')
+        expect_error(t, 1, '#if-the-surviving-disk-is-corrupt', bad, 'x.db')
     assert not list(t.dir.glob('x.db*'))
 
 

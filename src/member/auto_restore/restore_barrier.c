@@ -103,11 +103,13 @@ enum restore_action restore_startup_decide(const struct restore_startup *s, stru
         return decide_without_backup(s, error);
     }
     if (s->mode == RESTORE_MODE_REFUSE) {
-        buf_printf(error,
-                   "this machine has no data, no other member responds, and %s contains a backup "
-                   "up to %s. To restore it, set CAIRN_RESTORE=latest on every machine. To create "
-                   "a new cluster, set CAIRN_BACKUP_TO to a different repository",
-                   s->repo_url, s->newest);
+        buf_printf(
+            error,
+            "this machine has no data, no other member responds, and %s contains a backup "
+            "up to %s. If any member still has its disk, start or recover that member instead. To "
+            "restore the backup, set CAIRN_RESTORE=latest on every machine. To create "
+            "a new cluster, set CAIRN_BACKUP_TO to a different repository",
+            s->repo_url, s->newest);
         return RESTORE_ACTION_EXIT;
     }
     return RESTORE_ACTION_RESTORE;

@@ -282,6 +282,9 @@ static int show_result(struct recover *r)
         return err;
     }
     show_certainty(r);
+    buf_append_cstr(
+        out, "\nIf this member was behind, a continuous backup may be newer. Compare with\n"
+             "`cairnutl backup ls URL`, and restore the backup if its revision is higher.\n");
     buf_printf(out,
                "\nCopy %s to every machine. On each one, move the old data directory aside and "
                "create a new one:\n\n",
@@ -510,6 +513,10 @@ int utl_run_recover(struct cli_ctx *ctx)
     } else if (err == 0) {
         show_summary(&r);
         show_next_steps(&r);
+    }
+    if (err == ERR_CORRUPT || err == ERR_CHECKSUM || err == ERR_VERSION || err == ERR_TRUNCATED) {
+        buf_append_cstr(r.error, "\nWithout a quorum, see docs/how-to/recover-from-quorum-loss.md"
+                                 "#if-the-surviving-disk-is-corrupt");
     }
     offline_member_close(&r.member);
     return err == 0 ? CLI_RC_OK : CLI_RC_ERROR;

@@ -88,7 +88,8 @@ static const struct startup_row startup_rows[] = {
      {0},
      false,
      RESTORE_ACTION_EXIT,
-     "file:///b contains a backup up to revision 7. To restore it, set CAIRN_RESTORE=latest"},
+     "file:///b contains a backup up to revision 7. If any member still has its disk, start or "
+     "recover that member instead. To restore the backup, set CAIRN_RESTORE=latest"},
     {"a new cluster despite an existing backup",
      RESTORE_MODE_NONE,
      RESTORE_REPO_HAS_BACKUP,
