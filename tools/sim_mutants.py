@@ -188,7 +188,7 @@ MUTANTS = [
      [('src/store/lease/lessor.c', 'if (now_ms >= lease->expiry_ms) {\n        return ERR_AGAIN;',
        'if (now_ms >= lease->expiry_ms && lease->ttl_s == 0) {\n        return ERR_AGAIN;')]),
     ('lease-renewed-by-old-leader', '* a leader that was paused renews leases without confirming its quorum',
-     'core/cluster',
+     'core/lease',
      [('src/member/core/lease.c', '(is_active && c->now_ms >= c->leases.confirm_until_ms)',
        '(is_active || c->now_ms >= c->leases.confirm_until_ms)')]),
     ('lease-keeps-key', '* a key that is put without a lease stays attached to its old lease',

@@ -378,40 +378,6 @@ static void process_pause_is_not_a_disk_stall(void **state)
     assert_int_equal(core_disk_stall_ms(c), 0);
 }
 
-/* A leader that was paused may have been deposed, and a renewal that it grants would be lost.
- * `resumed_ms` selects whether it has ticked since the pause. */
-static void check_renewal_after_pause(uint64_t resumed_ms)
-{
-    start(3);
-    unsigned leader = cf_leader(&f);
-    struct slice ttl_60_id_7 = SLICE_LIT("\x08\x3c\x10\x07");
-    assert_int_equal(cf_propose(&f, leader, WIRE_INTERNAL_LEASE_GRANT, ttl_60_id_7), 0);
-    struct cf_request q;
-    cf_request_init(&q, CORE_LEASE_RENEW);
-    q.as.renewal.lease_id = 7;
-    assert_int_equal(cf_call(&f, leader, &q), 0);
-    cf_isolate(&f, leader, true);
-    sim_host_pause(f.members[leader].host, true);
-    cf_run(&f, 6000);
-    sim_host_pause(f.members[leader].host, false);
-    cf_run(&f, resumed_ms);
-    cf_request_init(&q, CORE_LEASE_RENEW);
-    q.as.renewal.lease_id = 7;
-    assert_int_not_equal(cf_call(&f, leader, &q), 0);
-}
-
-static void paused_leader_renews_no_lease_before_its_first_tick(void **state)
-{
-    (void)state;
-    check_renewal_after_pause(0);
-}
-
-static void paused_leader_renews_no_lease_after_its_first_tick(void **state)
-{
-    (void)state;
-    check_renewal_after_pause(50);
-}
-
 /* ---- catching up ---- */
 
 static void lagging_member_catches_up_from_the_log(void **state)
@@ -980,8 +946,6 @@ int main(void)
         TEST(disk_stall_transfers_leadership),
         TEST(disk_stall_of_an_idle_leader_transfers_leadership),
         TEST(process_pause_is_not_a_disk_stall),
-        TEST(paused_leader_renews_no_lease_before_its_first_tick),
-        TEST(paused_leader_renews_no_lease_after_its_first_tick),
         TEST(lagging_member_catches_up_from_the_log),
         TEST(old_entries_are_read_from_the_wal),
         TEST(lagging_member_gets_a_snapshot),

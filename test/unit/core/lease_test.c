@@ -389,6 +389,35 @@ static void leader_with_a_slow_wal_waits_before_lease_requests(void **state)
     assert_int_equal(catch_up.req.err, 0);
 }
 
+/* A leader that was paused may have been deposed, and a renewal that it grants would be lost.
+ * `resumed_ms` selects whether it has ticked since the pause. */
+static void check_renewal_after_pause(uint64_t resumed_ms)
+{
+    start(3);
+    unsigned leader = cf_leader(&f);
+    int64_t ttl_s;
+    assert_int_equal(grant(leader, ID, 60), 0);
+    assert_int_equal(renew(leader, ID, &ttl_s), 0);
+    cf_isolate(&f, leader, true);
+    sim_host_pause(f.members[leader].host, true);
+    cf_run(&f, 6000);
+    sim_host_pause(f.members[leader].host, false);
+    cf_run(&f, resumed_ms);
+    assert_int_not_equal(renew(leader, ID, &ttl_s), 0);
+}
+
+static void paused_leader_renews_no_lease_before_its_first_tick(void **state)
+{
+    (void)state;
+    check_renewal_after_pause(0);
+}
+
+static void paused_leader_renews_no_lease_after_its_first_tick(void **state)
+{
+    (void)state;
+    check_renewal_after_pause(50);
+}
+
 #define TEST(fn) cmocka_unit_test_teardown(fn, teardown)
 
 int main(void)
@@ -401,6 +430,8 @@ int main(void)
         TEST(a_renewal_waits_for_the_revocation),
         TEST(new_leader_extends_leases),
         TEST(renewal_by_the_old_leader_is_honored),
+        TEST(paused_leader_renews_no_lease_before_its_first_tick),
+        TEST(paused_leader_renews_no_lease_after_its_first_tick),
         TEST(restarts_keep_leases),
         TEST(many_leases_expire),
         TEST(simultaneous_expiries_are_not_delayed),
