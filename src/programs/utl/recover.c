@@ -496,6 +496,12 @@ static int settings_read(struct recover *r, struct cli_ctx *ctx)
     return 0;
 }
 
+static bool is_corruption(int err)
+{
+    return err == ERR_CORRUPT || err == ERR_CHECKSUM || err == ERR_MALFORMED ||
+           err == ERR_TRUNCATED || err == ERR_VERSION;
+}
+
 int utl_run_recover(struct cli_ctx *ctx)
 {
     struct utl *u = ctx->user;
@@ -514,7 +520,7 @@ int utl_run_recover(struct cli_ctx *ctx)
         show_summary(&r);
         show_next_steps(&r);
     }
-    if (err == ERR_CORRUPT || err == ERR_CHECKSUM || err == ERR_VERSION || err == ERR_TRUNCATED) {
+    if (is_corruption(err)) {
         buf_append_cstr(r.error, "\nWithout a quorum, see docs/how-to/recover-from-quorum-loss.md"
                                  "#if-the-surviving-disk-is-corrupt");
     }
