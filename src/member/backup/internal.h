@@ -44,7 +44,7 @@ enum {
     UPLOADER_HEAD_READS_MAX = 64, /* invalid objects that are skipped to find the head */
     UPLOADER_COMPARE_REVISIONS = 20000,
     UPLOADER_DIGEST_REVISIONS = 1024, /* extra revisions in the first digest */
-    UPLOADER_ORIGIN_WAITS_MAX = 8,    /* seconds for another member to finish creating a timeline */
+    UPLOADER_CREATOR_WAITS_MAX = 8,   /* seconds for another member to finish creating a timeline */
     UPLOADER_KNOWN_MAX = 8,
     UPLOADER_YOUNG_S = 600, /* an empty timeline of this age was created by this cluster */
     UPLOADER_MARK_SLACK_MS = 2000,
@@ -179,10 +179,11 @@ struct backup_uploader {
     struct uploader_search search;
     struct uploader_known known;
     struct uploader_pending_put upload;
-    bool must_restart;   /* search for the timeline again at once */
-    bool wants_restart;  /* the same, when no base backup is in progress */
-    uint64_t passive_ms; /* earliest time for a standby member to identify its timeline */
-    unsigned origin_waits;
+    bool must_restart;      /* search for the timeline again at once */
+    bool wants_restart;     /* the same, when no base backup is in progress */
+    uint64_t passive_ms;    /* earliest time for a standby member to identify its timeline */
+    unsigned origin_waits;  /* retries while another member's new timeline has no origin object */
+    unsigned segment_waits; /* the same, while it has no segment */
     uint64_t vanished_id;
     bool lacks_key;
     char timeline_note[OBJSTORE_ERROR_BYTES];

@@ -60,6 +60,7 @@ static void state_reset(struct backup_uploader *s)
     s->state = UPLOADER_STANDBY;
     uploader_search_reset(s);
     s->must_restart = s->wants_restart = false;
+    s->segment_waits = 0;
     s->lacks_key = false;
     s->quorum_hash = (struct backup_quorum_hash){0};
     s->abandoned.piece = 0; /* retention deletes them after a day (backup/retention.h) */

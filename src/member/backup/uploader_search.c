@@ -283,7 +283,7 @@ static bool awaits_origin(struct backup_uploader *s, const struct backup_catalog
     bool is_pending = newest != NULL && newest->timeline.cluster_id == s->options.cluster_id &&
                       !newest->has_origin;
     s->origin_waits =
-        is_pending && s->origin_waits < UPLOADER_ORIGIN_WAITS_MAX ? s->origin_waits + 1 : 0;
+        is_pending && s->origin_waits < UPLOADER_CREATOR_WAITS_MAX ? s->origin_waits + 1 : 0;
     if (s->origin_waits > 0) {
         s->retry_ms = uploader_now_ms(s) + UPLOADER_RETRY_MS;
     }
@@ -602,6 +602,16 @@ static bool shares_history(const struct backup_uploader *s)
            (!s->known.started_empty || !s->search.candidate->has_origin);
 }
 
+/* A new timeline has a base backup before it has a segment, and only a segment can be compared.
+ * Another member may be about to store the first one, and a second timeline would be unrelated. */
+static bool awaits_first_segment(const struct backup_uploader *s)
+{
+    const struct backup_timeline_info *e = s->search.candidate;
+    int64_t age_s = uploader_repo_time_s(s) - e->origin.time_s;
+    return is_continuable(s) && s->search.lister.list.segment_count == 0 &&
+           age_s < UPLOADER_YOUNG_S && s->segment_waits < UPLOADER_CREATOR_WAITS_MAX;
+}
+
 void uploader_search_decide(struct backup_uploader *s)
 {
     struct uploader_search *f = &s->search;
@@ -622,6 +632,10 @@ void uploader_search_decide(struct backup_uploader *s)
         child_begin(s, unproven_reason(s), is_own);
     } else if (is_related_now && !uploader_is_known(s, f->candidate->id) && f->remaining > 0) {
         candidate_next(s); /* a copy of this cluster branched off; its parent may still be ours */
+    } else if (awaits_first_segment(s)) {
+        s->segment_waits++;
+        s->retry_ms = uploader_now_ms(s) + UPLOADER_RETRY_MS;
+        state_set(s, UPLOADER_LIST_TIMELINES);
     } else if (!f->lists_whole_log) {
         f->lists_whole_log = true; /* to find where the two histories diverge */
         state_set(s, UPLOADER_LIST_CANDIDATE);

@@ -22,6 +22,7 @@
 #include "base/prng.h"
 #include "member_fixture.h"
 #include "core/components.h"
+#include "env/data_dir.h"
 #include "schema/schema.h"
 #include "backup/agent_internal.h"
 #include "backup/fetch_internal.h"
@@ -731,6 +732,61 @@ static void timeline_being_created_is_joined(void **state)
     world_close(w);
 }
 
+static void on_call_done(struct objstore_call *call)
+{
+    (void)call;
+}
+
+/* Removes the only segment of the repository. Returns its contents, and its name in `name`. */
+static struct rcbuf *segment_take(struct world *w, struct backup_fetch *f, char *name)
+{
+    const struct backup_timeline timeline = {1, core_cluster_id(driver_core(w->m.driver))};
+    struct objstore_call call = {.on_done = on_call_done};
+    struct backup_list list;
+    struct buf error = BUF_INIT;
+    assert_int_equal(backup_fetch_list(f, timeline, (struct backup_target){0}, &list, &error), 0);
+    assert_int_equal(list.segment_count, 1);
+    backup_segment_name(&timeline, &list.segments[0], name);
+    backup_list_deinit(&list);
+    objstore_get(w->reliable_store, name, &call);
+    mf_wait_ms(&w->m, 500);
+    assert_int_equal(call.err, 0);
+    struct rcbuf *bytes = rcbuf_ref(call.bytes);
+    objstore_remove(w->reliable_store, name, &call);
+    mf_wait_ms(&w->m, 500);
+    assert_int_equal(call.err, 0);
+    objstore_call_deinit(&call);
+    return bytes;
+}
+
+/* Another member has stored the first base backup, but not yet the first segment. Without a segment
+ * there is nothing to compare, and a second timeline would be unrelated to the first. */
+static void timeline_awaiting_its_first_segment_is_joined(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1);
+    struct backup_fetch f = {.store = w->reliable_store, .wait = {wait_run, wait_stop, NULL, w}};
+    struct buf error = BUF_INIT;
+    char name[BACKUP_NAME_BYTES];
+    write_random(w);
+    settle(w, 0);
+    backup_end(w);
+    struct rcbuf *segment = segment_take(w, &f, name);
+    char *known = data_dir_path_from_snap(driver_snap_dir(w->m.driver), DATA_DIR_BACKUP_TIMELINES);
+    assert_int_equal(w->m.env.disk->ops->unlink(w->m.env.disk, known), 0);
+    backup_begin(w);
+    mf_wait_ms(&w->m, 5000);
+    assert_int_equal(backup_fetch_put(&f, name, rcbuf_slice(segment), &error), 0);
+    write_random(w);
+    settle(w, 0);
+    check_all(w);
+    mem_free(known);
+    rcbuf_unref(segment);
+    backup_fetch_deinit(&f);
+    backup_end(w);
+    world_close(w);
+}
+
 static void rollback_starts_a_new_timeline(void **state)
 {
     (void)state;
@@ -752,6 +808,7 @@ int main(void)
         cmocka_unit_test(change_log_continues_without_space_for_a_base_backup),
         cmocka_unit_test(full_repository_is_pruned_first),
         cmocka_unit_test(timeline_being_created_is_joined),
+        cmocka_unit_test(timeline_awaiting_its_first_segment_is_joined),
         cmocka_unit_test(rollback_starts_a_new_timeline),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
