@@ -211,7 +211,11 @@ static nghttp2_session *reference_create(struct run *r)
     nghttp2_session_callbacks_set_on_invalid_header_callback(callbacks, ng_invalid_header);
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, ng_data);
     nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, ng_frame);
-    ensure(nghttp2_session_server_new(&s, callbacks, r) == 0);
+    nghttp2_option *options;
+    ensure(nghttp2_option_new(&options) == 0);
+    nghttp2_option_set_no_rfc9113_leading_and_trailing_ws_validation(options, 1); /* as etcd */
+    ensure(nghttp2_session_server_new2(&s, callbacks, r, options) == 0);
+    nghttp2_option_del(options);
     nghttp2_session_callbacks_del(callbacks);
     ensure(nghttp2_submit_settings(s, 0, NULL, 0) == 0);
     return s;

@@ -165,17 +165,10 @@ bool h2_check_text(struct slice name, struct slice value)
     return bare.len > 0 && all_in_class(bare, IN_NAME) && all_in_class(value, IN_VALUE);
 }
 
-static bool is_blank(uint8_t c)
-{
-    return c == ' ' || c == '\t';
-}
-
+/* RFC 9113 8.2.1 forbids spaces around a value. They are accepted, because etcd accepts them and
+ * Go clients send them, for example "Bearer " for an empty token. */
 bool h2_check_field(struct h2_check *c, struct slice name, struct slice value, bool is_validated)
 {
-    if (!is_validated && value.len > 0 &&
-        (is_blank(value.data[0]) || is_blank(value.data[value.len - 1]))) {
-        return false; /* RFC 9113 8.2.1 */
-    }
     if (name.len > 0 && name.data[0] == ':') {
         return pseudo_is_valid(c, name, value, is_validated);
     }

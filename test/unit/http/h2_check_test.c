@@ -50,8 +50,8 @@ static void validates_header_blocks(void **state)
     } rows[] = {
         {GOOD, 0},
         {GOOD ":authority 127.0.0.1:2379\nte trailers\nx-any a\t b\n", 0},
-        {GOOD "x-any \tv\n", 4},
-        {GOOD "x-any v \n", 4},
+        {GOOD "x-any \tv\n", 0},
+        {GOOD "x-any v \n", 0},
         {GOOD "te Trailers\n", 0},
         {":scheme h,tp\n", 1},
         {GOOD ":authority http://127.0.0.1:2379\n", 0}, /* sent by etcdctl 3.4 */
@@ -119,6 +119,8 @@ static void validates_every_byte_value(void **state)
     }
     struct h2_check c = {0};
     assert_false(h2_check_field(&c, SLICE_LIT(""), SLICE_LIT("v"), false));
+    assert_true(field(&c, "authorization", "Bearer "));
+    assert_true(field(&c, "user-agent", "\tclient"));
 }
 
 static void body_must_match_content_length(void **state)
