@@ -171,7 +171,9 @@ def outcome(t, binary, settings, args, env):
                 (not has_cert or any('starting with client TLS' in line for line in lines)):
             break
         # If info messages are disabled or go elsewhere, the WAL directory shows that the member has started.
-        if not any('"info"' in line for line in lines) and (t.dir / 'm.etcd' / 'member' / 'wal').exists():
+        # Environment variables are logged before the level applies.
+        has_info = any('"info"' in line and 'environment variable' not in line for line in lines)
+        if not has_info and (t.dir / 'm.etcd' / 'member' / 'wal').exists():
             break
         time.sleep(0.01)
     is_up = p.poll() is None or any('starting an etcd server' in line for line in lines)
@@ -187,11 +189,11 @@ def outcome(t, binary, settings, args, env):
 
 
 def compare(t, rows):
-    """Compares all rows and reports every difference, not only the first."""
+    """Compares all rows and reports every difference. Cairn runs under the name etcd, to get etcd's messages."""
     etcd = etcd_programs(t, '3.7')['etcd']
     different = []
     for name, args, env in rows:
-        theirs, ours = (outcome(t, b, name, args, env) for b in (etcd, t.bin('cairn')))
+        theirs, ours = (outcome(t, b, name, args, env) for b in (etcd, t.bin('etcd')))
         if theirs != ours:
             keys = [k for k in {**theirs, **ours} if theirs.get(k) != ours.get(k)]
             different.append(f'{name!r}\n   etcd:  ' + str({k: theirs[k] for k in keys if k in theirs}) +

@@ -13,8 +13,9 @@ from discovery_v3 import FAILED, REGISTRY, member, rows, start_together, discove
 
 
 def programs(t):
+    """Cairn runs under the name etcd, because only then are its messages etcd's."""
     try:
-        return {'etcd': str(reference.programs(t.build, '3.7')['etcd']), 'cairn': str(t.bin('cairn'))}
+        return {'etcd': str(reference.programs(t.build, '3.7')['etcd']), 'cairn': str(t.bin('etcd'))}
     except reference.Missing as e:
         raise Skip(str(e))
 

@@ -58,7 +58,8 @@ func maskLease(m proto.Message) {
 		if isServerGenerated(r.ID) {
 			r.ID = maskedID
 		}
-		if r.TTL > 0 && r.TTL <= r.GrantedTTL && r.TTL > r.GrantedTTL-int64(hangLimit/time.Second)*10 {
+		// After a restart, Cairn extends leases by two election timeouts of 1 s and etcd by one (docs/reference/differences.md).
+		if r.TTL > 0 && r.TTL <= r.GrantedTTL+2 && r.TTL > r.GrantedTTL-int64(hangLimit/time.Second)*10 {
 			r.TTL = r.GrantedTTL
 		}
 		sort.Slice(r.Keys, func(i, j int) bool { return string(r.Keys[i]) < string(r.Keys[j]) })
