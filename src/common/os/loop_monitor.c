@@ -61,7 +61,7 @@ uint64_t os_loop_monitor_busy_ns(const struct os_env *env)
 
 static void log_stalls(struct os_loop_monitor *t, uint64_t now)
 {
-    log_warn("the main loop stalled; heartbeats and client requests were delayed",
+    log_warn("the event loop stalled; heartbeats and client requests were delayed",
              LOG_U64("stalls", t->unlogged.stalls), LOG_NS("longest", t->unlogged.longest_ns),
              LOG_NS("cpu-time", t->unlogged.cpu_ns), LOG_STR("activity", t->unlogged.label));
     t->unlogged = (struct os_loop_stalls){0};

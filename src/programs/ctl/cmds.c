@@ -557,7 +557,7 @@ static const struct cli_cmd root_cmds[] = {
      .detail =
          "On a terminal, the display refreshes until you press Ctrl-C. In a pipe or with -w json, "
          "the command prints one interval and exits.\n\n"
-         "CPU is the usage of the member's main loop, the single thread that serves all requests, "
+         "CPU is the usage of the member's event loop, the single thread that serves all requests, "
          "so the maximum is 100 % per member. Each member counts only the requests that it "
          "received. Use --cluster to sum all members.\n\n"
          "For the slowest requests of the last 10 minutes, the latency is split into stages:\n"

@@ -326,7 +326,7 @@ void top_print(const struct top *t, unsigned columns, size_t rows, struct buf *o
               : columns > TOP_COLUMNS_MAX ? TOP_COLUMNS_MAX
                                           : columns;
     for (size_t i = 0; i < t->member_count; i++) {
-        buf_printf(out, "%s: main loop busy %.0f %%\n", t->members[i].endpoint,
+        buf_printf(out, "%s: event loop busy %.0f %%\n", t->members[i].endpoint,
                    t->members[i].cpu * 100);
     }
     print_rows(&t->methods, "METHOD", columns, rows, out);
