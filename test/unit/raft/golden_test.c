@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Runs the golden Raft scripts: those of etcd-io/raft, and our own in test/data/raft.
+ * Runs the golden Raft scripts in test/data/raft. REWRITE=1 regenerates their expected output.
  *
- * etcd's scripts are in the shared directory outside the repository, and are skipped if it is
- * absent. REWRITE=1 regenerates the expected output of our own scripts.
+ * With the directory of the Go module go.etcd.io/raft/v3 as its argument, it runs that module's
+ * scripts instead. test/interop/raft_scripts_test.py downloads the module and passes it.
  */
 #include <limits.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <stdio.h>
-#include <unistd.h>
 #include <cmocka.h>
 
 #include "test/lib/raft_interaction.h"
@@ -35,35 +34,26 @@ static int run_confchange(const char *path, bool may_rewrite)
     return script_run(path, may_rewrite, confchange_script_handle, &s);
 }
 
-static void run_shared(const char *name, int expected, script_runner run)
+static void run_etcd_scripts(const char *module, const char *name, int expected, script_runner run)
 {
-    const char *shared = getenv("CAIRN_SHARED");
-    char path[PATH_MAX]; /* on the stack, because skip() does not return */
-    snprintf(path, sizeof(path), "%s/golden/raft/%s",
-             shared != NULL ? shared : SOURCE_ROOT "/../shared", name);
-    if (access(path, F_OK) != 0) {
-        print_message("skipped: there are no Raft scripts in %s\n", path);
-        skip();
-    }
+    char path[PATH_MAX];
+    snprintf(path, sizeof(path), "%s/%s", module, name);
     assert_true(script_run_directory(path, expected, false, run));
 }
 
 static void test_etcd_quorum_scripts(void **state)
 {
-    (void)state;
-    run_shared("quorum", 4, run_quorum);
+    run_etcd_scripts(*state, "quorum/testdata", 4, run_quorum);
 }
 
 static void test_etcd_confchange_scripts(void **state)
 {
-    (void)state;
-    run_shared("confchange", 9, run_confchange);
+    run_etcd_scripts(*state, "confchange/testdata", 9, run_confchange);
 }
 
 static void test_etcd_interaction_scripts(void **state)
 {
-    (void)state;
-    run_shared("interaction", 28, run_interaction);
+    run_etcd_scripts(*state, "testdata", 28, run_interaction);
 }
 
 static void test_own_scripts(void **state)
@@ -72,13 +62,16 @@ static void test_own_scripts(void **state)
     assert_true(script_run_directory(SOURCE_ROOT "/test/data/raft", 25, true, run_interaction));
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_etcd_quorum_scripts),
-        cmocka_unit_test(test_etcd_confchange_scripts),
-        cmocka_unit_test(test_etcd_interaction_scripts),
-        cmocka_unit_test(test_own_scripts),
-    };
+    if (argc > 1) {
+        const struct CMUnitTest etcd_tests[] = {
+            cmocka_unit_test_prestate(test_etcd_quorum_scripts, argv[1]),
+            cmocka_unit_test_prestate(test_etcd_confchange_scripts, argv[1]),
+            cmocka_unit_test_prestate(test_etcd_interaction_scripts, argv[1]),
+        };
+        return cmocka_run_group_tests(etcd_tests, NULL, NULL);
+    }
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_own_scripts)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
