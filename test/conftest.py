@@ -14,10 +14,12 @@ def pytest_addoption(parser):
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_make_collect_report(collector):
-    """Rejects a test file without tests, which pytest would accept as long as another file has some."""
+    """Rejects a test file that has no tests or skips itself, which pytest would accept as long as another file has tests."""
     report = (yield).get_result()
     if isinstance(collector, pytest.Module) and report.passed and not report.result:
         report.outcome, report.longrepr = 'failed', f'{collector.nodeid} contains no test'
+    elif report.skipped:
+        report.outcome, report.longrepr = 'failed', f'{collector.nodeid} skips itself on import; raise Skip in its tests instead'
 
 
 @pytest.hookimpl(hookwrapper=True)

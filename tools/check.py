@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
-"""make check: checks formatting, layering, function and file lengths, READMEs, broken references and unused
-functions, and runs clang-tidy.
+"""make check: checks formatting, layering, function and file lengths, READMEs, broken references, unused
+functions and tests that never run, and runs clang-tidy.
 
 usage: tools/check.py --build build [--fast | --analyze]
 
 --fast skips clang-tidy. --analyze (make analyze) adds its static analyzer, which takes 20 times as long as its other checks.
 """
 import argparse
+import ast
 import os
 import pathlib
 import re
@@ -21,12 +22,12 @@ FUNCTION_LINES_MAX = 70
 # (file, function) pairs that may exceed the limit: flat dispatch tables whose own comment gives the reason.
 LONG_ALLOWED = set()
 FILE_LINES_MAX = 1000
+# The files that the suites of tools/run_tests.py pass to pytest.
+PYTEST_FILE = re.compile(r'test/(e2e|interop|package|tsan)/[^/]+_test\.py')
 
 
-def sources(*directories):
-    out = subprocess.run(['git', 'ls-files', *[f'{f}/*.[ch]' for f in directories],
-                          *[f'{f}/**/*.[ch]' for f in directories]],
-                         cwd=ROOT, capture_output=True, text=True, check=True).stdout.split()
+def tracked(*patterns):
+    out = subprocess.run(['git', 'ls-files', *patterns], cwd=ROOT, capture_output=True, text=True, check=True).stdout.split()
     return sorted({p for p in out if (ROOT / p).exists()})
 
 
@@ -35,6 +36,8 @@ def check_format(files):
     for i in range(0, len(files), 100):
         r = subprocess.run(['clang-format', '--dry-run', *files[i:i + 100]], cwd=ROOT,
                            capture_output=True, text=True)
+        if r.returncode != 0:  # violations are only warnings, so the check itself failed
+            return [f'clang-format exited with status {r.returncode}: {r.stderr.strip()[:500]}']
         bad += sorted({line.split(':')[0] for line in r.stderr.splitlines()
                        if 'clang-format-violations' in line})
     return [f'{b}: not formatted (make format)' for b in bad]
@@ -89,6 +92,41 @@ def check_tests():
             if d.name != 'sim' and not any(ROOT.glob(f'src/*/{d.name}'))]
 
 
+def check_c_tests(files):
+    """Reports unit tests and fuzz targets that their meson.build names neither as 'X_test.c' nor as 'X'."""
+    bad = []
+    for path in files:
+        if m := re.fullmatch(r'(test/unit/[^/]+|test/fuzz)/((.+)_(?:test|fuzz)\.c)', path):
+            meson = ROOT / m[1] / 'meson.build'
+            text = re.sub(r'#.*', '', meson.read_text()) if meson.exists() else ''
+            if f"'{m[2]}'" not in text and f"'{m[3]}'" not in text:
+                bad.append(f'{path}: never runs: add it to {m[1]}/meson.build')
+    return bad
+
+
+def tests_in(node):
+    """Returns the test functions directly in a module or class."""
+    return [n for n in node.body if isinstance(n, (ast.FunctionDef, ast.AsyncFunctionDef)) and n.name.startswith('test_')]
+
+
+def check_python_tests(files):
+    """Reports test functions that pytest does not collect."""
+    modules = {path: ast.parse((ROOT / path).read_text(), path) for path in files}
+    imported = {(node.module, alias.name) for path, module in modules.items() if PYTEST_FILE.fullmatch(path)
+                for node in module.body if isinstance(node, ast.ImportFrom) for alias in node.names}
+    bad = []
+    for path, module in modules.items():
+        stem, last = pathlib.Path(path).stem, {test.name: test for test in tests_in(module)}
+        for test in tests_in(module):
+            if last[test.name] is not test:
+                bad.append(f'{path}:{test.lineno}: {test.name} never runs: line {last[test.name].lineno} reuses its name')
+            elif not PYTEST_FILE.fullmatch(path) and not imported & {(stem, test.name), (stem, '*')}:
+                bad.append(f'{path}:{test.lineno}: {test.name} never runs: move it to a *_test.py file in test/e2e')
+        bad += [f'{path}:{node.lineno}: pytest.ini does not collect classes: turn the tests of {node.name} into functions'
+                for node in module.body if isinstance(node, ast.ClassDef) and tests_in(node)]
+    return bad
+
+
 def check_mutants():
     """Reports mutants whose source snippet no longer matches; `make sim-mutants` would notice only after hours."""
     return [f'tools/sim_mutants.py: {name}: snippet does not occur exactly once in {path}: {old}' for name, _, _, edits in sim_mutants.MUTANTS
@@ -133,9 +171,9 @@ def main():
     ap.add_argument('--fast', action='store_true')
     ap.add_argument('--analyze', action='store_true')
     args = ap.parse_args()
-    files = sources('src', 'sim', 'test', 'include')
+    files = tracked('src/*.[ch]', 'sim/*.[ch]', 'test/*.[ch]', 'include/*.[ch]')
     bad = check_format(files) + check_lengths(files) + check_readmes() + check_tests() + check_mutants()
-    bad += check_error_parameters(files)
+    bad += check_c_tests(files) + check_python_tests(tracked('*.py')) + check_error_parameters(files)
     bad += check_headers([f for f in files if f.startswith(('src', 'sim'))])
     for tool in ['layers', 'references', 'unused']:
         if subprocess.run([sys.executable, f'tools/{tool}.py'], cwd=ROOT).returncode != 0:

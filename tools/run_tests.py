@@ -39,6 +39,12 @@ NIGHTLY_HANG_S = 6 * 3600
 INTERRUPT_S = 30  # for an interrupted job to print where it was and to clean up
 PROGRESS_S = 60
 COMMIT_SEEDS = 3  # few, because a rare simulator failure would block an unrelated change
+# These would hide failures: the first can deselect tests, and the second overwrites the expected output of golden scripts.
+IGNORED_VARIABLES = ('PYTEST_ADDOPTS', 'REWRITE')
+
+
+def job_environment():
+    return {name: value for name, value in os.environ.items() if name not in IGNORED_VARIABLES} | {'PYTHONUNBUFFERED': '1'}
 
 
 @dataclasses.dataclass
@@ -58,7 +64,7 @@ class Process:
         self.job, self.log, self.start = job, log, time.monotonic()
         with open(log, 'wb') as out:
             self.process = subprocess.Popen(job.command, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=out, stderr=out,
-                                            env={**os.environ, 'PYTHONUNBUFFERED': '1', **job.env}, process_group=0)
+                                            env=job_environment() | job.env, process_group=0)
 
     def seconds(self):
         return time.monotonic() - self.start
@@ -179,7 +185,7 @@ class Runner:
         """Collects the tests, and then runs each file in its own process, which must report all of its tests."""
         pytest = [*pytest_command(), f'--build={build or self.build}', '-m', marks]
         r = subprocess.run([*pytest, '--collect-only', '-q', *paths], cwd=ROOT, stdin=subprocess.DEVNULL,
-                           capture_output=True, text=True, timeout=HANG_S)
+                           env=job_environment(), capture_output=True, text=True, timeout=HANG_S)
         if r.returncode != 0:
             return Result().fail(self.suite, f'collecting the tests ended with status {r.returncode}', r.stdout + r.stderr)
         files = collections.Counter(line.split('::')[0] for line in r.stdout.split('\n\n')[0].splitlines() if '::' in line)

@@ -8,6 +8,7 @@ from xml.etree import ElementTree
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 ALLOWED_SKIPS = ROOT / 'test' / 'allowed_skips.txt'
 COUNTS_LINE = re.compile(r'^(\d+) passed, (\d+) failed(?:, (\d+) skipped)?\s*$', re.M)
+SKIP_LINE = re.compile(r'^skipped: (.*)', re.M)
 TAIL_LINES = 60
 
 
@@ -95,7 +96,7 @@ def of_cmocka(name, output):
         elif verdict == 'FAILED':
             result.fail(f'{name}::{test}', 'failed', output)
         else:
-            reason = re.search(r'^skipped: (.*)', log, re.M)
+            reason = SKIP_LINE.search(log)
             result.skip(f'{name}::{test}', reason[1] if reason else 'no reason given')
     if ended != started:
         result.fail(name, f'reported {ended} of {started} tests', output)
@@ -105,17 +106,19 @@ def of_cmocka(name, output):
 def of_program(name, status, output, is_one_test=False):
     """Counts a program's output: cmocka's, a line `N passed, N failed[, N skipped]`, or lines that start with `ok`.
 
+    Each skipped test needs a line `skipped: REASON`.
     With `is_one_test`, a program that prints none of these is one test, judged by its exit status.
     """
     result = Result()
     if '[ RUN      ]' in output:
         result = of_cmocka(name, output)
     elif lines := COUNTS_LINE.findall(output):
-        result.passed, failed, result.skipped = (int(n or 0) for n in lines[-1])
+        result.passed, failed, skipped = (int(n or 0) for n in lines[-1])
         if failed:
             result.fail(name, f'{failed} failed', output, failed)
-        if result.skipped:
-            result.notes.append(f'skipped {name}: {result.skipped} tests; its log gives the reasons')
+        reasons = SKIP_LINE.findall(output)
+        for reason in reasons + ['no reason given'] * (skipped - len(reasons)):
+            result.skip(name, reason)
     elif status == 0:
         result.passed = 1 if is_one_test else len(re.findall(r'^ok ', output, re.M))
     if result.failed == 0 and status != 0:

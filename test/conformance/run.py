@@ -86,7 +86,8 @@ class Runner:
             (root / 'tests' / 'fixtures').symlink_to(self.fixtures)
             (root / self.sample.name).symlink_to(self.sample)
             env = {k: v for k, v in os.environ.items() if not re.match(r'(?i)ETCD|CAIRN|GOFAIL|\w+_proxy$', k)}
-            env.update(TMPDIR=temporary, RESULTS_DIR=str(self.results / 'reports'))
+            # The tests ignore a server's exit status, so only its output (EXPECT_DEBUG) reveals a failed assertion.
+            env.update(TMPDIR=temporary, RESULTS_DIR=str(self.results / 'reports'), EXPECT_DEBUG='1')
             try:
                 return subprocess.run(self.command(suite, test), cwd=root / 'tests' / suite, env=env, stdin=subprocess.DEVNULL,
                                       stdout=out, stderr=out, timeout=self.args.timeout + KILL_GRACE_S).returncode
@@ -146,7 +147,7 @@ def run_selected(runner, selected, jobs):
     shared = [test for test in selected if test[0] != 'robustness']
     verdicts = runner.run_all(shared, jobs)
     # etcd's tests have deadlines that a busy machine can miss.
-    if jobs > 1 and len(shared) > 1 and (failed := [test for test in shared if verdicts[test].problems]):
+    if jobs > 1 and len(shared) > 1 and (failed := [test for test in shared if verdicts[test].may_rerun]):
         print(f'Running {len(failed)} tests again, one at a time', flush=True)
         verdicts |= runner.run_all(failed, 1, is_rerun=True)
     # The robustness tests require a minimum request rate, so they run alone. They are random, so a rerun would hide a bug.
@@ -173,7 +174,7 @@ def main():
     verdicts = run_selected(runner, selected, args.jobs)
     table = verdict.table(verdicts, expectations)
     (runner.results / 'table.md').write_text(table)
-    print(f'\n{table}\nThe table and the logs are in {runner.results}\n{verdict.closing_line(verdicts)}')
+    print(f'\n{table}\nThe table and the logs are in {runner.results}\n{verdict.closing_lines(verdicts)}')
     return verdict.exit_status(verdicts)
 
 

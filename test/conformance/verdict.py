@@ -19,6 +19,14 @@ TIMEOUT_LINE = re.compile(r'^panic: test timed out after ', re.MULTILINE)
 # Some tests signal a server and return without waiting for it. If such a test is the last in its process, etcd's leak
 # check finds the goroutine that reads the server's output. That concerns the test program, not the server.
 LEAK_AFTER_PASS = '\nPASS\nUnexpected goroutines running after all test(s).\n'
+# With -test.v, such a line names the test or subtest that prints the following lines.
+SECTION_LINE = re.compile(r'^=== (?:RUN|CONT|NAME) +(\S*)$', re.MULTILINE)
+# With EXPECT_DEBUG, the tests copy the output of every program that they start: `PATH (NAME) (PID): LINE`.
+PROGRAM_LINE = re.compile(r'^/\S+ \(.*?\) \(\d+\): .*\n', re.MULTILINE)
+# A failed assertion, or death by SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE or SIGSEGV, which etcd's tests report as exit code
+# 128 + signal. The tests themselves send SIGKILL and SIGTERM.
+CRASH = re.compile(r'cairn: assertion failed: [^;\n]*|(?:exit code \[|"code": )13[2-69]\b\]?'
+                   r'|signal: (?:illegal instruction|trace/breakpoint trap|aborted|bus error|floating point|segmentation fault)')
 
 
 @dataclasses.dataclass(frozen=True)
@@ -38,13 +46,17 @@ class Expectation:
 
 @dataclasses.dataclass
 class Verdict:
-    """The judgment of one top-level test. `state` is 'passed', 'expected failure', 'skipped' or 'unexpected'."""
+    """The judgment of one top-level test. `state` is 'passed', 'expected failure', 'skipped' or 'unexpected'.
+
+    `may_rerun` is set if a missed deadline could explain the problems: the test has a result, and no program crashed.
+    """
     suite: str
     test: str
     state: str
     problems: list
     was_rerun: bool = False
     skipped_subtests: int = 0
+    may_rerun: bool = False
 
 
 def parse_entry(suite, fields):
@@ -88,6 +100,12 @@ def unlisted_results(test, results, listed):
     return problems
 
 
+def output_of(name, output):
+    """Returns the part of `output` that the test or subtest `name` printed, including its own subtests."""
+    parts = SECTION_LINE.split(output)
+    return ''.join(text for owner, text in zip(parts[1::2], parts[2::2]) if f'{owner}/'.startswith(f'{name}/'))
+
+
 def unmet_expectations(results, listed, output):
     problems = []
     for name, entry in listed.items():
@@ -95,7 +113,7 @@ def unmet_expectations(results, listed, output):
             problems.append(f'{name} is listed in expected.toml, but did not run')
         elif results[name] != entry.result:
             problems.append(f'unexpected {results[name].lower()} of {name}: expected.toml lists {entry.result}')
-        elif entry.output not in output:
+        elif entry.output not in output_of(name, output):
             problems.append(f'{name} did not fail for the listed reason: its output lacks {entry.output!r}')
     return problems
 
@@ -105,18 +123,21 @@ def judge(suite, test, output, status, expectations):
 
     `status` is the exit status, or None if the runner killed the process. A timeout or a crash is never expected.
     """
+    if crash := CRASH.search(output):
+        return Verdict(suite, test, 'unexpected', [f'a program crashed: {crash[0]}'])
+    output = PROGRAM_LINE.sub('', output)
     results = {name: result for result, name in RESULT_LINE.findall(output) if name.split('/')[0] == test}
     listed = {e.test: e for e in expectations if (e.suite, e.top_level) == (suite, test)}
     if status is None or TIMEOUT_LINE.search(output):
-        problems = ['timeout']
-    elif test not in results:
-        problems = [f'no result (exit status {status})']
-    elif status != (1 if results[test] == 'FAIL' or LEAK_AFTER_PASS in output else 0):
+        return Verdict(suite, test, 'unexpected', ['timeout'])
+    if test not in results:
+        return Verdict(suite, test, 'unexpected', [f'no result (exit status {status})'])
+    if status != (1 if results[test] == 'FAIL' or LEAK_AFTER_PASS in output else 0):
         problems = [f'exit status {status} after {results[test]}']
     else:
         problems = unlisted_results(test, results, listed) + unmet_expectations(results, listed, output)
     if problems:
-        return Verdict(suite, test, 'unexpected', problems)
+        return Verdict(suite, test, 'unexpected', problems, may_rerun=True)
     state = {'PASS': 'passed', 'FAIL': 'expected failure', 'SKIP': 'skipped'}[results[test]]
     return Verdict(suite, test, state, [], skipped_subtests=sum(r == 'SKIP' for name, r in results.items() if name != test))
 
@@ -156,10 +177,11 @@ def table(verdicts, expectations):
     return '\n'.join(lines) + '\n'
 
 
-def closing_line(verdicts):
-    """Returns the counts in the form that `make nightly` reads. Expected failures count as skipped, not as passed."""
-    skipped = count(verdicts, 'skipped') + count(verdicts, 'expected failure')
-    return f'{count(verdicts, "passed")} passed, {count(verdicts, "unexpected")} failed, {skipped} skipped'
+def closing_lines(verdicts):
+    """Returns the skips and counts in the form that `make nightly` reads. Expected failures count as skipped, not as passed."""
+    skips = [f'skipped: {v.suite} {v.test} is listed in test/conformance/expected.toml\n'
+             for v in verdicts if v.state in ('skipped', 'expected failure')]
+    return ''.join(skips) + f'{count(verdicts, "passed")} passed, {count(verdicts, "unexpected")} failed, {len(skips)} skipped'
 
 
 def exit_status(verdicts):

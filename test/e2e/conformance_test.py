@@ -1,11 +1,14 @@
 """Tests how `make conformance` judges the output of etcd's Go tests. Needs neither Go nor a server."""
 import sys
+import types
 
 import pytest
 
+import test_results
 from cairn_test import ROOT
 
 sys.path.append(str(ROOT / 'test' / 'conformance'))
+import run  # noqa: E402
 import verdict  # noqa: E402
 
 LISTED = '''
@@ -27,20 +30,23 @@ EXPECTATIONS = verdict.parse_expectations(LISTED)
 def go_output(*results, log='no goroutine'):
     """Returns the output of `go test -v` for results such as 'FAIL TestA/slow'."""
     lines = [f'{"    " * r.count("/")}--- {r.replace(" ", ": ")} (0.01s)' for r in results]
-    return '\n'.join([f'    a_test.go:1: {log}', *lines, ''])
+    return '\n'.join([*(f'=== RUN   {r.split()[1]}\n    a_test.go:1: {log}' for r in results), *lines, ''])
 
 
 AS_LISTED = go_output('FAIL TestA', 'FAIL TestA/slow', 'PASS TestA/fast')
 LEAK = 'PASS\nUnexpected goroutines running after all test(s).\n'
+SERVER = '/build/bin/etcd (TestB-test-0) (17): '
+ASSERTION = SERVER + 'cairn: assertion failed: a < b (log.c:1); the process exits\n'
 
 
 @pytest.mark.parametrize('suite, test, output, status, state', [
     ('e2e', 'TestB', go_output('PASS TestB'), 0, 'passed'),
     ('e2e', 'TestB', go_output('PASS TestB', 'SKIP TestB/one', 'PASS TestB/two'), 0, 'passed'),
     ('e2e', 'TestB', go_output('PASS TestB') + LEAK, 1, 'passed'),
+    ('e2e', 'TestB', go_output('PASS TestB') + LEAK.replace('\n', f'\n{SERVER}closed\n', 1), 1, 'passed'),
     ('e2e', 'TestA', AS_LISTED, 1, 'expected failure'),
     ('common', 'TestA', go_output('SKIP TestA'), 0, 'skipped'),
-], ids=['pass', 'skipped subtest', 'leak check', 'listed failure', 'listed skip'])
+], ids=['pass', 'skipped subtest', 'leak check', 'server output', 'listed failure', 'listed skip'])
 def test_expected_results(suite, test, output, status, state):
     v = verdict.judge(suite, test, output, status, EXPECTATIONS)
     assert (v.state, v.problems) == (state, [])
@@ -55,6 +61,8 @@ UNEXPECTED = {
     'skip': ('TestB', go_output('SKIP TestB'), 0, 'unexpected skip'),
     'all subtests skipped': ('TestB', go_output('PASS TestB', 'SKIP TestB/one'), 0, 'every subtest was skipped'),
     'other reason': ('TestA', go_output('FAIL TestA', 'FAIL TestA/slow', log='data lost'), 1, 'not fail for the listed reason'),
+    'reason in a sibling': ('TestA', AS_LISTED.replace('no goroutine', 'data lost', 2), 1, 'not fail for the listed reason'),
+    'assertion in a passing test': ('TestB', ASSERTION + go_output('PASS TestB'), 0, 'assertion failed: a < b'),
     'missing subtest': ('TestA', go_output('PASS TestA', 'PASS TestA/fast'), 0, 'TestA/slow is listed'),
     'killed': ('TestA', AS_LISTED, None, 'timeout'),
     'timeout in Go': ('TestA', AS_LISTED + 'panic: test timed out after 15m0s\n', 2, 'timeout'),
@@ -71,8 +79,35 @@ def test_unexpected_results_fail_the_run(test, output, status, problem):
     assert v.state == 'unexpected' and len(v.problems) == 1 and problem in v.problems[0], v
     verdicts = [verdict.judge('e2e', 'TestC', go_output('PASS TestC'), 0, EXPECTATIONS), v]
     assert verdict.exit_status(verdicts) == 1
-    assert verdict.closing_line(verdicts) == '1 passed, 1 failed, 0 skipped'
+    assert verdict.closing_lines(verdicts) == '1 passed, 1 failed, 0 skipped'
     assert problem in verdict.table(verdicts, EXPECTATIONS)
+
+
+FIRST_RUNS = {
+    'missed deadline': (go_output('FAIL TestB', log='test timed out after 15s'), 1, True),
+    'killed by the test': (go_output('FAIL TestB', log='server exited {"code": 137}, unexpected exit code [143]'), 1, True),
+    'assertion': (ASSERTION + go_output('FAIL TestB'), 1, False),
+    'signal': (go_output('FAIL TestB', log='unexpected exit code [139] after running [etcdctl]'), 1, False),
+    'signal in a log field': (go_output('FAIL TestB', log='server exited {"code": 134}'), 1, False),
+    'signal from os/exec': (go_output('FAIL TestB', log='signal: segmentation fault'), 1, False),
+    'no result': ('', 2, False),
+    'timeout': ('', None, False),
+}
+
+
+@pytest.mark.parametrize('output, status, is_forgiven', FIRST_RUNS.values(), ids=FIRST_RUNS)
+def test_rerun_does_not_hide_a_crash(output, status, is_forgiven):
+    def run_all(tests, _jobs, is_rerun=False):
+        return {(suite, name): verdict.judge(suite, name, output, status, []) if name == 'TestB' and not is_rerun
+                else verdict.Verdict(suite, name, 'passed', []) for suite, name in tests}
+
+    verdicts = run.run_selected(types.SimpleNamespace(run_all=run_all), [('e2e', 'TestB'), ('e2e', 'TestC')], 4)
+    assert verdict.exit_status(verdicts) == (0 if is_forgiven else 1)
+
+
+def test_nightly_accepts_listed_tests_as_skips():
+    verdicts = [verdict.judge('e2e', 'TestA', AS_LISTED, 1, EXPECTATIONS), verdict.Verdict('common', 'TestA', 'skipped', [])]
+    assert str(test_results.of_program('conformance', 0, verdict.closing_lines(verdicts))) == '0 passed, 0 failed, 2 skipped'
 
 
 def test_empty_run_fails():

@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that tools/run_tests.py and .ci/run report a failure whenever a required test did not run and pass."""
+"""Tests that tools/run_tests.py, tools/check.py and .ci/run report a failure whenever a required test did not run and pass."""
 import json
 import shutil
 import sys
 
 import pytest
 
+import check
 import run_tests
 import test_results
 from cairn_test import ROOT
@@ -20,7 +21,7 @@ def counts(result):
 
 
 def second_test(statement):
-    return f'import os, sys, pytest\nfrom cairn_test import Skip\n{PASSING}def test_b(t):\n    {statement}\n'
+    return f'import os, sys, threading, pytest\nfrom cairn_test import Skip\n{PASSING}def test_b(t):\n    {statement}\n'
 
 
 @pytest.fixture
@@ -50,6 +51,8 @@ PYTEST_CASES = {
     'allowed_skip': (second_test('raise Skip("needs root")'), (1, 0, 1)),
     'missing_tool': (second_test('raise Skip("openssl is not installed")'), (1, 1, 0)),
     'only_skips': ('import pytest\ndef test_a():\n    pytest.skip("needs root")\n', (0, 1, 1)),
+    'thread_fails': (second_test('h = threading.Thread(target=lambda: 1 / 0); h.start(); h.join()'), (1, 1, 0)),
+    'xfail_passes': (f'import pytest\n@pytest.mark.xfail\n{PASSING}', (0, 1, 0)),
     'exit_on_import': (f'{PASSING}import os\nos._exit(0)\n', (0, 1, 0)),
 }
 
@@ -61,10 +64,21 @@ def test_pytest_file(t, tree, case):
     assert run_suite(tree, lambda r: r.pytest(['test/e2e'])) == expected
 
 
-def test_file_without_tests(t, tree):
+@pytest.mark.parametrize('source', ['', f'import pytest\npytest.importorskip("absent")\n{PASSING}',
+                                    f'import cairn_test\nraise cairn_test.Skip("needs root")\n{PASSING}'],
+                         ids=['empty', 'importorskip', 'skip_on_import'])
+def test_file_without_tests(t, tree, source):
     (t.dir / 'test/e2e' / 'a_test.py').write_text(PASSING)
-    (t.dir / 'test/e2e' / 'b_test.py').write_text('')
+    (t.dir / 'test/e2e' / 'b_test.py').write_text(source)
     assert run_suite(tree, lambda r: r.pytest(['test/e2e'])) == (0, 1, 0)
+
+
+@pytest.mark.parametrize('options', ['--setup-plan', '-k test_a'])
+def test_environment_cannot_hide_failures(t, tree, monkeypatch, options):
+    monkeypatch.setenv('PYTEST_ADDOPTS', options)
+    monkeypatch.setenv('REWRITE', '1')
+    (t.dir / 'test/e2e' / 'a_test.py').write_text(second_test('assert "REWRITE" in os.environ'))
+    assert run_suite(tree, lambda r: r.pytest(['test/e2e'])) == (1, 1, 0)
 
 
 def test_hang_and_missing_program(tree):
@@ -76,6 +90,8 @@ PROGRAM_CASES = {
     'silent': (0, '', (0, 1, 0)),
     'ok_line': (0, 'ok restore: 7 operations\n', (1, 0, 0)),
     'counts': (1, '3 passed, 2 failed\n', (3, 2, 0)),
+    'skips_without_reason': (0, '0 passed, 0 failed, 7 skipped\n', (0, 7, 0)),
+    'skips': (0, 'skipped: needs root\nskipped: too slow\n1 passed, 0 failed, 3 skipped\n', (1, 2, 1)),
     'no_tests': (0, '0 passed, 0 failed\n', (0, 1, 0)),
     'crash_at_exit': (-11, '3 passed, 0 failed\n', (3, 1, 0)),
     'cmocka': (0, CMOCKA + '[       OK ] b\n[  PASSED  ] 2 test(s).\n', (2, 0, 0)),
@@ -90,6 +106,44 @@ PROGRAM_CASES = {
 def test_program_output(case):
     status, output, expected = PROGRAM_CASES[case]
     assert counts(test_results.of_program('p', status, output)) == expected
+
+
+def write_tests(t, monkeypatch, files):
+    """Makes `files`, a dict of path to text, the test directory that tools/check.py checks. Returns the full paths."""
+    monkeypatch.setattr(check, 'ROOT', t.dir)
+    for path, text in files.items():
+        (t.dir / 'test' / path).parent.mkdir(parents=True, exist_ok=True)
+        (t.dir / 'test' / path).write_text(text)
+    return [f'test/{path}' for path in files]
+
+
+def reported(problems):
+    return [problem.split(':')[0].removeprefix('test/') for problem in problems]
+
+
+def test_check_reports_unlisted_c_tests(t, monkeypatch):
+    unlisted = ['unit/m/c_test.c', 'unit/m/sub/a_test.c', 'unit/n/a_test.c', 'fuzz/b_fuzz.c']
+    files = write_tests(t, monkeypatch, {
+        'unit/m/meson.build': "['a', 'b_test.c'] # 'c'", 'fuzz/meson.build': "{'a': []}",
+        **dict.fromkeys(['unit/m/a_test.c', 'unit/m/b_test.c', 'unit/m/bed.c', 'fuzz/a_fuzz.c', *unlisted], '')})
+    assert reported(check.check_c_tests(files)) == unlisted
+
+
+def test_check_reports_uncollected_python_tests(t, monkeypatch):
+    uncollected = {'e2e/test_b.py': PASSING, 'bench/c_test.py': PASSING, 'e2e/twice_test.py': PASSING * 2,
+                   'e2e/class_test.py': 'class TestA:\n    def test_a(self):\n        pass\n'}
+    files = write_tests(t, monkeypatch, {'e2e/a_test.py': 'from rows import test_a\n', 'e2e/rows.py': PASSING,
+                                         'tsan/b_test.py': PASSING, **uncollected})
+    assert reported(check.check_python_tests(files)) == list(uncollected)
+
+
+def test_check_reports_broken_format_configuration(t, monkeypatch):
+    files = write_tests(t, monkeypatch, {'a.c': 'int  a;\n'})
+    (t.dir / '.clang-format').write_text('BasedOnStyle: LLVM\n')
+    assert reported(check.check_format(files)) == ['a.c']
+    (t.dir / '.clang-format').write_text('NoSuchOption: 1\n')
+    [problem] = check.check_format(files)
+    assert 'NoSuchOption' in problem
 
 
 def test_every_suite_is_in_one_set():
