@@ -204,6 +204,39 @@ def test_no_restore_while_the_cluster_runs(t):
     c.assert_equal()
 
 
+def test_a_replaced_member_joins_after_a_partition(t):
+    c, _ = cluster(t)
+    c.start().ctl('backup', 'wait')
+    m, rest = c.members[2], c.members[:2]
+    lose([m])
+    for peer in rest:
+        peer.kill()
+    shutil.copytree(t.dir / 'store', t.dir / 'before')
+    for peer in rest:
+        peer.start()
+    c.wait(rest)
+    replace = until('m3 is replaced', lambda: (r := c.ctl('member', 'replace', 'm3', members=rest, ok=False))[2] == 0 and r)
+    m.initial = ('existing', re.search(r'ETCD_INITIAL_CLUSTER="(\S+)"', replace[0])[1])
+    c.ctl('backup', 'wait', members=rest)
+    for peer in rest:
+        peer.kill()
+    assert 'first check that it can reach the peer URLs' in failed_start_log(m)
+    m.env = {'CAIRN_RESTORE': 'latest'}
+    output = failed_start_log(m)
+    assert 'no member is named m3' in output and 'first check that it can reach the peer URLs' in output, output[-3000:]
+    # A backup from before the replacement still lists m3 as a voter, so the restore begins.
+    m.args = ['--backup-to', f'file://{t.dir}/before']
+    m.start()
+    wait_for(m, 'restored data is ready; waiting to start')
+    for peer in rest:
+        peer.start()
+    wait_for(m, 'joining it instead of restoring')
+    until('the learner is promoted', lambda: c.ctl('member', 'promote', 'm3', members=rest, ok=False)[2] == 0)
+    c.wait()
+    c.assert_equal()
+    assert c.json('get', 'x', members=[m])['header']['revision'] == 1 and not (m.data_dir / 'member.new').exists()
+
+
 def test_a_surviving_member_aborts_the_restore(t):
     c, url = cluster(t)
     c.start()

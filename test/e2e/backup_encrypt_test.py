@@ -52,7 +52,7 @@ def test_only_the_key_reads_it(t):
         utl(t, 'get', file, url, '--key', key)
         t.run([str(t.bin('etcdutl')), 'snapshot', 'status', str(file)])
     for args, want in (((), 'it is encrypted: provide the private key with --backup-key'),
-                       (('--key', other_key), f'it is encrypted to a different key than the one in {other_key}'),
+                       (('--key', other_key), f'it is encrypted to a different key than the one in {other_key}. Set --backup-key'),
                        (('--key', t.dir / 'missing'), 'No such file')):
         _, err, rc = utl(t, 'get', t.dir / 'none.db', url, *args, ok=False)
         assert rc != 0 and want in err, err

@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import time
 import urllib.request
 
@@ -122,6 +123,55 @@ def test_the_share_is_unmounted(t):
     until('the replaced repository is logged', lambda: status(m) and 'repository was replaced or emptied' in m.log(), secs=30)
     until('a healthy status', lambda: status(m)[0] == 0)
     m.ctl('backup', 'get', 'point.db', url)
+
+
+@pytest.mark.parametrize('method', ['force-new-cluster', 'snapshot'])
+def test_the_cluster_starts_from_older_data(t, method):
+    c, url = cluster(t, interval_s=1, size=1)
+    m = c.start().members[0]
+    m.ctl('backup', 'wait')
+    m.ctl('put', 'a', '1')
+    m.ctl('backup', 'wait')
+    m.ctl('snapshot', 'save', 'old.db')
+    m.stop()
+    shutil.copytree(m.data_dir, t.dir / 'old')
+    c.start()
+    m.ctl('put', 'b', '2')
+    m.ctl('backup', 'wait')
+    m.stop()
+    shutil.rmtree(m.data_dir)
+    if method == 'snapshot':
+        t.run([str(t.bin('cairnutl')), 'snapshot', 'restore', 'old.db', '--name', m.name, '--data-dir', str(m.data_dir),
+               '--initial-cluster', c.initial_cluster(), '--initial-advertise-peer-urls', m.peer_url,
+               '--initial-cluster-token', 'other', '--bump-revision', '1000000000', '--mark-compacted'])
+    else:
+        (t.dir / 'old').rename(m.data_dir)
+        m.args = ['--force-new-cluster']
+    c.start().ctl('backup', 'wait')
+    expect_everywhere([m], {'writes-missing'})
+    assert 'timeline 1 reaches revision 3, but matches this cluster only up to revision 2' in m.ctl('backup', 'status', ok=False)[0]
+    assert m.ctl('doctor', ok=False)[2] == 1
+    # The finding's advice works.
+    m.ctl('backup', 'undelete', '--timeline', '1', '--to', '3', '--prefix', 'b', '--apply')
+    assert m.ctl('get', 'b', '--print-value-only')[0] == '2\n'
+    m.stop()
+    m.args = []
+    c.start().ctl('backup', 'wait')
+    expect_everywhere([m], set())
+
+
+def test_endpoints_of_different_clusters(t):
+    c, _ = cluster(t, interval_s=1, size=1)
+    m = c.start().members[0]
+    part = t.part('other')
+    (part.dir / 'store').mkdir()
+    other = Cluster(part, size=1, token='other', args=['--backup-to', f'file://{part.dir}/store']).start()
+    other.ctl('backup', 'wait')
+    until('a healthy status', lambda: status(m)[0] == 0)
+    out, err, rc = c.ctl('backup', 'status', members=[m, *other.members], ok=False)
+    assert (out, rc) == ('', 1) and 'belong to different clusters' in err and other.members[0].url in err, (out, err)
+    other.members[0].stop()
+    c.ctl('backup', 'status', members=[m, *other.members])  # an endpoint that is down is skipped
 
 
 def test_one_member_can_read_but_not_write(t):

@@ -141,7 +141,7 @@ def test_status_without_a_backup(t):
     s.env = {'ETCD_RESTORE': 'none'}  # on the first start, the member cannot tell whether a backup exists
     s.start()
     out, err, rc = s.ctl('backup', 'status', ok=False)
-    assert rc == 1 and 'nothing uploaded yet' in out, (out, err, rc)
+    assert rc == 1 and 'newest revision unknown; `cairnutl backup ls URL`' in out, (out, err, rc)
     (t.dir / 'missing').mkdir()
     until('a healthy status', lambda: s.ctl('backup', 'status', ok=False)[2] == 0)
     s.stop()

@@ -15,6 +15,7 @@ def test_recover_from_the_surviving_disk(t):
     survivor, revision = lose(c)
     out = utl(t, 'recover', survivor.data_dir)[0]
     assert 'of cluster ' in out and 'm1, m2, m3' in out and 'Nothing was changed' in out, out
+    assert 'does not read all database pages' in out, out
     assert 'directories of 2 of the 3 members' in out and 'highest term' in out, out
     assert f'\n  cairnutl recover {survivor.data_dir} recovered.db\n' in out, out
     seen, report = recover(t, survivor.data_dir, t.dir / 'recovered.db')

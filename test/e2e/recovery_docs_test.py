@@ -117,10 +117,21 @@ def test_snapshot_backup_and_restore(t):
     lose(r, 'm1', 'm2')  # m3 keeps running, so that its data is moved aside
     for name in r.members:
         r.at(name, 'install -D /srv/snapshot.db /var/backups/snapshot.db')
+    # A different --initial-cluster on m1 splits the cluster into two healthy ones.
+    r.run(move_aside)
+    r.run(restore._replace(text=re.sub(r',m2=\S+', '', restore.text)))
+    r.run(restore, on=['m2', 'm3'])
+    r.run(start_members)
+    out, _, rc = r.at('m1', verify.text, ok=False)
+    assert rc == 2 and 'belongs to a different cluster' in out, out
+    assert len(set(re.findall(r'^ClusterID .*', out, re.M))) == 2, out
+
     r.run(move_aside)
     r.run(restore, on=r.members)
     r.run(start_members)
-    keys = r.run(verify)
+    keys = r.run(verify._replace(text=f'{verify.text} || [ $? = 1 ]'))  # 1: warnings, such as a slow disk
+    views = re.findall(r'^ClusterID .*', keys, re.M)
+    assert len(views) == 3 and len(set(views)) == 1 and views[0].count('Name') == 3, keys
     assert keys.count('/registry/pods/prod/') == 5 and 'after-the-backup' not in keys, keys
     assert_restored(r, before, old_revision)
     assert_old_data_kept(r, 'm3')

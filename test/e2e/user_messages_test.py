@@ -132,6 +132,7 @@ def test_corrupt_wal(t):
         f.write(b'F')
     end = startup_error(s)
     assert 'walpb: crc mismatch' in end['error'] and '`cairnctl member replace`' in end['next'], end
+    assert 'has no quorum' in end['next'] and '#if-the-surviving-disk-is-corrupt' in end['next'], end
 
 
 def test_waits_for_quorum(t):

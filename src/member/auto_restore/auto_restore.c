@@ -353,12 +353,26 @@ static int reserve(struct auto_restore *ar, struct buf *error)
     return err == 0 || err == ERR_EXISTS ? err : ERR_AGAIN;
 }
 
-/* Discards the staged member and refuses to start. The startup decision usually gives better advice
- * than `error`. */
-static int refuse(struct auto_restore *ar, struct buf *error)
+/* Returns true if this machine is set to join, and a running cluster has added it as a new member. */
+static bool is_expected_to_join(const struct auto_restore *ar)
+{
+    struct restore_live_peer peer;
+    auto_restore_find_live_peer(ar, &peer);
+    return ar->options.is_existing && peer.member_id != 0 && !peer.is_started;
+}
+
+/* Discards the staged member. Returns 0 if this machine joins a cluster that was only unreachable,
+ * and otherwise refuses to start. The startup decision usually gives better advice than `error`. */
+static int abandon_restore(struct auto_restore *ar, struct buf *error)
 {
     auto_restore_discard(ar);
-    if (startup_decide(ar) != RESTORE_ACTION_EXIT) {
+    enum restore_action action = startup_decide(ar);
+    if (action == RESTORE_ACTION_START && is_expected_to_join(ar)) {
+        log_info("the cluster is still running and expects this member; joining it instead of "
+                 "restoring the backup");
+        return 0;
+    }
+    if (action != RESTORE_ACTION_EXIT) {
         buf_append_slice(ar->error, buf_slice(error));
     }
     return ERR_EXISTS;
@@ -397,7 +411,8 @@ static int reconcile(struct auto_restore *ar, const struct restore_barrier *r, s
     return rebuild(ar, error, newer->revision > r->plan.revision ? pinned : ar->target);
 }
 
-/* One poll.  Returns 0 when the member may start, and ERR_AGAIN to keep waiting. */
+/* One poll.  Returns 0 when the member may start, and ERR_AGAIN to keep waiting. After 0, the member
+ * is no longer staged if it must join a running cluster instead. */
 static int barrier_step(struct auto_restore *ar, struct buf *error)
 {
     ensure(ar->is_staged && ar->net != NULL);
@@ -409,7 +424,7 @@ static int barrier_step(struct auto_restore *ar, struct buf *error)
     const struct restore_barrier r = barrier_of(ar, peers);
     enum restore_barrier_decision decision = restore_barrier_evaluate(&r, error);
     if (decision == BARRIER_REFUSE) {
-        return refuse(ar, error);
+        return abandon_restore(ar, error);
     }
     if (decision == BARRIER_PROCEED) {
         int err = reserve(ar, error);
@@ -418,7 +433,7 @@ static int barrier_step(struct auto_restore *ar, struct buf *error)
                 backup_bump_revision((int64_t)ar->staged.start_revision); /* listings may lag */
             ar->min_start_revision =
                 above > ar->min_start_revision ? above : ar->min_start_revision;
-            return can_rebuild ? rebuild(ar, error, ar->target) : refuse(ar, error);
+            return can_rebuild ? rebuild(ar, error, ar->target) : abandon_restore(ar, error);
         }
         return err;
     }
@@ -481,7 +496,10 @@ static int restore(struct auto_restore *ar, struct auto_restore_result *out)
     err = err != 0 || ar->is_staged ? err : auto_restore_stage(ar, ar->target);
     err = err != 0 ? err : barrier_wait(ar);
     auto_restore_stop_listening(ar);
-    ensure(err != 0 || ar->is_staged);
+    if (err == 0 && !ar->is_staged) {
+        ensure(is_expected_to_join(ar)); /* I1 */
+        return restore_staging_clear(&ar->options.staging, ar->error);
+    }
     err = err != 0 ? err : restore_staging_install(&ar->options.staging, ar->error);
     if (err == 0) {
         success_report(ar);

@@ -91,12 +91,13 @@ enum restore_action restore_startup_decide(const struct restore_startup *s, stru
         bool is_ordinary = s->mode == RESTORE_MODE_REFUSE && s->repo_state == RESTORE_REPO_EMPTY;
         return is_ordinary ? RESTORE_ACTION_START : decide_with_live_peer(s, error);
     }
+    const char *join_advice = s->is_existing ? RESTORE_JOIN_ADVICE ". " : "";
     if (s->repo_state == RESTORE_REPO_UNREACHABLE) {
         buf_printf(error,
                    "this machine has no data, no other member responds, and the backup repository "
-                   "cannot be read: %s. Fix access to the repository. To create a new cluster "
+                   "cannot be read: %s. %sFix access to the repository. To create a new cluster "
                    "without this check, start once with CAIRN_RESTORE=none",
-                   s->repo_detail);
+                   s->repo_detail, join_advice);
         return RESTORE_ACTION_EXIT;
     }
     if (s->repo_state != RESTORE_REPO_HAS_BACKUP) {
@@ -106,10 +107,10 @@ enum restore_action restore_startup_decide(const struct restore_startup *s, stru
         buf_printf(
             error,
             "this machine has no data, no other member responds, and %s contains a backup "
-            "up to %s. If any member still has its disk, start or recover that member instead. To "
-            "restore the backup, set CAIRN_RESTORE=latest on every machine. To create "
+            "up to %s. %sIf any member still has its disk, start or recover that member instead. "
+            "To restore the backup, set CAIRN_RESTORE=latest on every machine. To create "
             "a new cluster, set CAIRN_BACKUP_TO to a different repository",
-            s->repo_url, s->newest);
+            s->repo_url, s->newest, join_advice);
         return RESTORE_ACTION_EXIT;
     }
     return RESTORE_ACTION_RESTORE;
@@ -148,8 +149,10 @@ static void wait_describe(const struct restore_barrier *r, const struct restore_
     peer_describe(o, error);
     if (o->state == BARRIER_PEER_UNREACHABLE) {
         buf_printf(error,
-                   "no response; if that machine is permanently lost, set CAIRN_RESTORE_WITHOUT=%s "
-                   "on the others",
+                   "no response; check the network and this address in --initial-cluster. If that "
+                   "machine is down but its disk survives, inspect the disk with `cairnutl "
+                   "recover` first, because it may be newer than the backup. Only if its data is "
+                   "permanently lost, set CAIRN_RESTORE_WITHOUT=%s on the others",
                    o->name);
     } else if (o->state == BARRIER_PEER_FORBIDDEN) {
         buf_append_cstr(error, "cannot authenticate this machine as a member; with peer TLS, set "

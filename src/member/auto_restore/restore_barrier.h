@@ -35,6 +35,11 @@ enum { BARRIER_STATUS_BYTES_MAX = 64 << 10, BARRIER_MEMBERS_MAX = 64 };
 
 /* ---- the startup decision ---- */
 
+/* Precedes any advice to restore when a machine that is set to join reaches no member. */
+#define RESTORE_JOIN_ADVICE                                                                        \
+    "This member is set to join a running cluster, so first check that it can reach the peer "     \
+    "URLs in --initial-cluster"
+
 /* The value of --restore: `ask` (refuse to start next to a backup), `none`, or a recovery
  * target. */
 enum restore_mode { RESTORE_MODE_REFUSE, RESTORE_MODE_NONE, RESTORE_MODE_RESTORE };

@@ -93,7 +93,8 @@ static void own_report(const struct backup_agent *b, struct backup_report *r)
         backup_report_add(r, BACKUP_PROBLEM_NO_CONDITIONS, SLICE_NULL);
     }
     add_key_mismatch(b, r);
-    add_if(r, BACKUP_PROBLEM_NEW_TIMELINE, st.timeline_note);
+    add_if(r, st.lacks_parent_writes ? BACKUP_PROBLEM_WRITES_MISSING : BACKUP_PROBLEM_NEW_TIMELINE,
+           st.timeline_note);
     if (st.has_vanished) {
         backup_report_add(r, BACKUP_PROBLEM_TIMELINE_VANISHED, SLICE_NULL);
     }

@@ -138,6 +138,11 @@ int backup_fetch_decrypt(struct backup_fetch *f, const char *name, struct buf *e
         buf_printf(error, "%s/%s: %s", f->store->url, name, buf_cstr(&text));
         if (err == ERR_ACCESS && f->key == NULL) {
             buf_printf(error, ": provide the private key with %s", f->key_setting);
+        } else if (err == ERR_ACCESS) {
+            buf_printf(error,
+                       ". Set %s to the private key of a certificate that was in "
+                       "--backup-encrypt-to when this object was written",
+                       f->key_setting);
         }
     }
     buf_deinit(&text);

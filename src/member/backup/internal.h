@@ -188,6 +188,7 @@ struct backup_uploader {
     bool lacks_key;
     char timeline_note[OBJSTORE_ERROR_BYTES];
     uint64_t timeline_note_ms;
+    bool lacks_parent_writes;    /* see backup_uploader_stats */
     bool has_log;                /* the change log can continue from `rev` */
     bool has_base;               /* a complete base backup exists at or after gapless_from */
     int64_t rev;                 /* S: the repository is complete up to here */

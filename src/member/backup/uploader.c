@@ -590,6 +590,7 @@ void backup_uploader_stats(const struct backup_uploader *s, struct backup_upload
     out->is_uploading = s->state != UPLOADER_STANDBY && s->term != 0;
     out->timeline_note =
         uploader_now_ms(s) - s->timeline_note_ms < UPLOADER_NOTE_MS ? s->timeline_note : "";
+    out->lacks_parent_writes = s->lacks_parent_writes;
     out->now_s = uploader_repo_time_s(s);
     out->has_vanished = s->vanished_id != 0;
     out->lacks_key = s->lacks_key;

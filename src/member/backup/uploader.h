@@ -111,6 +111,7 @@ struct backup_uploader_stats {
     const char *base_error;
     uint64_t uploading_ms;     /* since this member became the uploader */
     const char *timeline_note; /* why a timeline was not continued in the last day, or "" */
+    bool lacks_parent_writes;  /* the timeline in timeline_note has writes that the cluster lacks */
     bool has_vanished;         /* the timeline in use disappeared from the repository */
     bool lacks_key;            /* the timeline is authenticated, and this member has no key */
     int64_t now_s;             /* by the repository's clock */

@@ -182,6 +182,28 @@ static bool is_restored_from(const struct backup_uploader *s, const struct backu
            (o->parent_id == 0 || !e->has_origin || o->parent_id == e->id);
 }
 
+/* Records for the status why `parent` was not continued, and whether its last writes are missing. */
+static void timeline_note_set(struct backup_uploader *s, const struct backup_timeline_info *parent,
+                              int64_t shared_revision, const char *reason)
+{
+    /* In any other case, a compaction may only have removed the records to compare. */
+    bool has_diverged =
+        s->search.comparison.is_refuted || parent->timeline.cluster_id != s->options.cluster_id;
+    s->lacks_parent_writes = has_diverged && shared_revision < parent->revision;
+    s->timeline_note_ms = uploader_now_ms(s);
+    if (s->lacks_parent_writes) {
+        (void)snprintf(s->timeline_note, sizeof(s->timeline_note),
+                       "timeline %" PRIu32 " reaches revision %" PRId64
+                       ", but matches this cluster only up to revision %" PRId64
+                       ". It was not continued: %s",
+                       parent->timeline.number, parent->revision, shared_revision, reason);
+    } else {
+        (void)snprintf(s->timeline_note, sizeof(s->timeline_note),
+                       "timeline %" PRIu32 " was not continued: %s", parent->timeline.number,
+                       reason);
+    }
+}
+
 /* Starts a child of the candidate. `reason` is NULL if the cluster was restored from the
  * candidate. */
 static void child_begin(struct backup_uploader *s, const char *reason, bool is_same_cluster)
@@ -195,10 +217,7 @@ static void child_begin(struct backup_uploader *s, const char *reason, bool is_s
                                         .revision = is_same_cluster ? parent.revision
                                                                     : f->comparison.shared_revision,
                                         .is_same_cluster = is_same_cluster};
-        (void)snprintf(s->timeline_note, sizeof(s->timeline_note),
-                       "timeline %" PRIu32 " was not continued: %s", parent.timeline.number,
-                       reason);
-        s->timeline_note_ms = uploader_now_ms(s);
+        timeline_note_set(s, &parent, origin.revision, reason);
         log_warn(
             "cannot continue the previous backup timeline; its recovery points remain available",
             LOG_STR("reason", s->timeline_note), LOG_I64("backup-revision", parent.revision),

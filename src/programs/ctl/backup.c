@@ -11,6 +11,7 @@
 #include <inttypes.h>
 
 #include "base/json.h"
+#include "ctl/endpoint_select.h"
 
 enum {
     POLL_MS = 200,
@@ -77,13 +78,18 @@ static void show(const struct backup_status *s, struct buf *out)
     char time[BACKUP_RFC3339_BYTES];
     buf_printf(out, "repository    %s: ", area_state(s, BACKUP_AREA_REPOSITORY));
     buf_append_slice(out, r->url.len > 0 ? r->url : s->reports[0].url);
-    buf_printf(out, ", timeline %" PRIu32 "\nchange log    %s: ", w->timeline,
-               area_state(s, BACKUP_AREA_LOG));
+    if (w->timeline > 0) {
+        buf_printf(out, ", timeline %" PRIu32, w->timeline);
+    }
+    buf_printf(out, "\nchange log    %s: ", area_state(s, BACKUP_AREA_LOG));
     if (w->revision > 0) {
         backup_time_rfc3339(w->point_s, time);
         buf_printf(out, "revision %" PRId64 " (%s)", w->revision, time);
-    } else {
+    } else if (s->uploader != NULL && w->timeline > 0) {
         buf_append_cstr(out, "nothing uploaded yet");
+    } else {
+        buf_append_cstr(
+            out, "newest revision unknown; `cairnutl backup ls URL` reads it from the repository");
     }
     if (s->uploader != NULL && w->revision > 0) {
         buf_printf(out, ", %" PRIu64 " s ago, uploaded by ", w->lag_ms / 1000);
@@ -157,10 +163,36 @@ static void show_json(const struct backup_status *s, struct buf *out)
     buf_append_cstr(out, "}\n");
 }
 
+/* Fails if the endpoints belong to different clusters, because the status describes only one of
+ * them. Endpoints that do not respond are logged and skipped. */
+static int require_one_cluster(struct ctl *c)
+{
+    struct ctl_endpoint_selector p;
+    int rc = 0;
+    if (ctl_endpoint_select(&p, c) != 0) {
+        c->fail.rc = 0;
+        buf_clear(&c->fail.text);
+    }
+    buf_clear(&c->advice);
+    for (size_t i = 1; rc == 0 && i < p.count; i++) {
+        const struct ctl_candidate *first = &p.rows[0], *other = &p.rows[i];
+        if (other->cluster_id != first->cluster_id) {
+            rc = cli_fail(&c->fail, CLI_RC_ERROR,
+                          "the endpoints belong to different clusters: %s has cluster ID %" PRIx64
+                          ", and %s has %" PRIx64 ". Check --endpoints. If it is correct, run "
+                          "`cairnctl doctor` with the same endpoints",
+                          first->endpoint, first->cluster_id, other->endpoint, other->cluster_id);
+        }
+    }
+    ctl_endpoint_selector_deinit(&p);
+    return rc;
+}
+
 static int status_run(struct ctl *c, struct ctl_backup *b)
 {
     const struct backup_status *s = &b->status;
     int rc = ctl_backup_check_access(b);
+    rc = rc != 0 || c->endpoint_count < 2 ? rc : require_one_cluster(c);
     if (rc != 0) {
         return rc;
     }

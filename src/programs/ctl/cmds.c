@@ -473,7 +473,8 @@ static const struct cli_cmd backup_cmds[] = {
      .detail =
          "Makes every member check its access to the repository. Then shows the state of the\n"
          "repository, the change log, base backups and verification. Exits with status 1 if\n"
-         "there is a warning or a critical finding.",
+         "there is a warning or a critical finding, or if the endpoints belong to different\n"
+         "clusters.",
      .example = "@ backup status",
      .run = ctl_run_backup_status},
     {.use = "wait",

@@ -86,9 +86,6 @@ static void sort(struct doctor_findings *f)
 void doctor_evaluate(const struct doctor_state *s, struct doctor_findings *out)
 {
     out->count = 0;
-    for (size_t i = 0; i < s->reported_count && i < DOCTOR_FINDINGS_MAX / 2; i++) {
-        out->items[out->count++] = (struct doctor_finding){&s->reported[i], NULL, 1};
-    }
     for (size_t i = 0; i < doctor_check_count; i++) {
         const struct doctor_check *check = &doctor_checks[i];
         if (check->measure_cluster != NULL) {
@@ -99,6 +96,10 @@ void doctor_evaluate(const struct doctor_state *s, struct doctor_findings *out)
             const struct doctor_member *m = &s->members[k];
             add(out, (struct doctor_finding){check, m, check->measure_member(s, m)});
         }
+    }
+    /* After the checks, because an outage such as quorum loss also stops the backup. */
+    for (size_t i = 0; i < s->reported_count && out->count < DOCTOR_FINDINGS_MAX; i++) {
+        out->items[out->count++] = (struct doctor_finding){&s->reported[i], NULL, 1};
     }
     for (size_t k = 0; k < s->count; k++) {
         add_conditions(out, s, &s->members[k]);
@@ -137,6 +138,13 @@ static void put_value(struct buf *out, const struct doctor_finding *f)
     }
 }
 
+static void put_expiry(struct buf *out, double left_s)
+{
+    buf_append_cstr(out, left_s < 0 ? "expired " : "expires in ");
+    put_duration(out, fabs(left_s));
+    buf_append_cstr(out, left_s < 0 ? " ago" : "");
+}
+
 /* Replacing a member requires a quorum. */
 static void put_lost_disk_advice(struct buf *out, const struct doctor_state *s,
                                  const struct doctor_member *m)
@@ -169,6 +177,7 @@ static void put_placeholder(struct buf *out, const struct doctor_state *s,
     const struct doctor_member *m = f->member != NULL ? f->member : &no_member;
     switch (letter) {
     case 'V': put_value(out, f); break;
+    case 'T': put_expiry(out, f->value); break;
     case 'R': buf_append_cstr(out, m->failure); break;
     case 'A': buf_append_cstr(out, m->advice); break;
     case 'L': put_lost_disk_advice(out, s, m); break;

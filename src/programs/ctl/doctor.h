@@ -132,7 +132,8 @@ struct doctor_check {
     enum doctor_unit unit;
     /* Templates. $V is the value, $R why the member did not respond, $A the advice for that, $L the
      * advice for a lost disk, $N the member's name (its ID if it has none), $I its ID, $E its
-     * endpoint, $P its peer URL, $W its version, $X the newest version, and $D the downgrade target. */
+     * endpoint, $P its peer URL, $W its version, $X the newest version, and $D the downgrade target.
+     * $T is the value as an expiry: "expires in 5 days" or "expired 13 s ago". */
     const char *message;
     const char *remedy;
     bool is_verbatim; /* the two texts are not templates */

@@ -44,6 +44,7 @@ static void on_message(void *arg, struct slice msg)
     if (err == 0 && st.header != NULL) {
         row->has_status = true;
         row->rank = rank_of(&st);
+        row->cluster_id = st.header->cluster_id;
         row->applied = st.raftappliedindex;
         row->is_corrupt = ctl_has_alarm(&st, st.header->member_id, "CORRUPT");
     }

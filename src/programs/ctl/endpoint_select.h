@@ -23,6 +23,7 @@ struct ctl_candidate {
     const char *endpoint;
     struct client *client; /* for this endpoint only, logged in; NULL if that failed */
     enum ctl_endpoint_rank rank;
+    uint64_t cluster_id; /* 0 if it did not respond */
     /* Private. */
     struct ctl_endpoint_selector *selector;
     struct buf error;

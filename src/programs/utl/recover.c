@@ -165,7 +165,10 @@ static void show_next_steps(struct recover *r)
 {
     struct buf *out = &r->u->out;
     size_t voters = membership_voter_count(&r->member.members);
-    buf_append_cstr(out, "\nNothing was changed.\n\n");
+    buf_append_cstr(
+        out,
+        "\nNothing was changed. This summary does not read all database pages, so it can miss\n"
+        "corruption. Keep the other disks and backups until the recovery has succeeded.\n\n");
     if (voters == 1) {
         buf_append_cstr(out, "This is the only voting member, so it can start without the others.\n"
                              "If it does not start, write its data to a snapshot file:\n\n");
@@ -520,9 +523,9 @@ int utl_run_recover(struct cli_ctx *ctx)
         show_summary(&r);
         show_next_steps(&r);
     }
-    if (is_corruption(err)) {
-        buf_append_cstr(r.error, "\nWithout a quorum, see docs/how-to/recover-from-quorum-loss.md"
-                                 "#if-the-surviving-disk-is-corrupt");
+    const char *link = "docs/how-to/recover-from-quorum-loss.md#if-the-surviving-disk-is-corrupt";
+    if (is_corruption(err) && strstr(buf_cstr(r.error), link) == NULL) {
+        buf_printf(r.error, "\nWithout a quorum, see %s", link);
     }
     offline_member_close(&r.member);
     return err == 0 ? CLI_RC_OK : CLI_RC_ERROR;

@@ -90,6 +90,20 @@ static const struct startup_row startup_rows[] = {
      RESTORE_ACTION_EXIT,
      "file:///b contains a backup up to revision 7. If any member still has its disk, start or "
      "recover that member instead. To restore the backup, set CAIRN_RESTORE=latest"},
+    {"a joining member that cannot reach its cluster",
+     RESTORE_MODE_REFUSE,
+     RESTORE_REPO_HAS_BACKUP,
+     {0},
+     true,
+     RESTORE_ACTION_EXIT,
+     "revision 7. This member is set to join a running cluster, so first check that it can reach"},
+    {"a joining member that cannot reach the repository either",
+     RESTORE_MODE_REFUSE,
+     RESTORE_REPO_UNREACHABLE,
+     {0},
+     true,
+     RESTORE_ACTION_EXIT,
+     "not mounted. This member is set to join a running cluster, so first check"},
     {"a new cluster despite an existing backup",
      RESTORE_MODE_NONE,
      RESTORE_REPO_HAS_BACKUP,
@@ -227,9 +241,10 @@ struct barrier_row {
 static const struct barrier_row barrier_rows[] = {
     {"all machines have the same plan", AGREES, AGREES, 30, BARRIER_PROCEED, NULL},
     {"one is unreachable", AGREES, SILENT, 30, BARRIER_WAIT,
-     "m3 (http://m3:2380): no response; if that machine is permanently lost, set "
-     "CAIRN_RESTORE_WITHOUT=m3 on "
-     "the others"},
+     "m3 (http://m3:2380): no response; check the network and this address in --initial-cluster. "
+     "If that machine is down but its disk survives, inspect the disk with `cairnutl recover` "
+     "first, because it may be newer than the backup. Only if its data is permanently lost, set "
+     "CAIRN_RESTORE_WITHOUT=m3 on the others"},
     {"one denies access to non-members",
      AGREES,
      {.state = BARRIER_PEER_FORBIDDEN},

@@ -215,6 +215,11 @@ static void backup_findings_are_reported(void **s)
                         "critical  stopped\n" SEE "log-stopped\nwarning   cannot write $HOME\n" SEE
                         "no-access\n");
     expect("critical backup -\nwarning backup -\n", 2);
+    /* Quorum loss is the cause of the backup failure, so it comes first. */
+    state.reported = &rows[1];
+    state.reported_count = 1;
+    members[1].has_status = members[2].has_status = false;
+    expect("critical quorum -\ncritical backup -\nwarning member m2\nwarning member m3\n", 2);
     buf_deinit(&out);
 }
 
@@ -289,6 +294,20 @@ static void findings_print_as_text_and_json(void **s)
     buf_deinit(&out);
 }
 
+static void expired_certificates_print_their_age(void **s)
+{
+    (void)s;
+    struct buf out = BUF_INIT;
+    make_healthy();
+    members[0].certificate_left_s = -13;
+    state.certificate_left_s = -3 * DAY_S;
+    doctor_evaluate(&state, &found);
+    doctor_print(&state, &found, &out);
+    assert_non_null(strstr(buf_cstr(&out), "m1: its server certificate expired 13 s ago\n"));
+    assert_non_null(strstr(buf_cstr(&out), "certificate (--cert) expired 3 days ago\n"));
+    buf_deinit(&out);
+}
+
 /* Every template expands completely and fits in 100 columns. */
 static void every_template_expands(void **s)
 {
@@ -320,6 +339,7 @@ int main(void)
         cmocka_unit_test(backup_findings_are_reported),
         cmocka_unit_test(member_conditions_are_reported),
         cmocka_unit_test(findings_print_as_text_and_json),
+        cmocka_unit_test(expired_certificates_print_their_age),
         cmocka_unit_test(every_template_expands),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
