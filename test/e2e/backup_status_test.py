@@ -3,11 +3,14 @@
 every member, and that the members keep serving.
 """
 import base64
+import contextlib
 import json
 import os
 import pathlib
 import re
+import select
 import shutil
+import socket
 import time
 import urllib.request
 
@@ -232,6 +235,28 @@ def test_members_that_do_not_share_their_status(t):
     other.args += ['--backup-to', f'{url}typo']
     other.start()
     until('no-access is reported', lambda: problems(follower) == {('no-access', other.name)})
+
+
+def test_a_slow_member_is_not_dialed_for_every_poll(t):
+    """Found by the chaos test: on overloaded machines, the TLS handshakes of repeated polls kept a member from rejoining."""
+    c, _ = cluster(t)
+    c.start()
+    slow = c.members[2]
+    slow.kill()
+    polls = 0
+    with socket.create_server(('127.0.0.1', slow.peer_port)) as listener, contextlib.ExitStack() as stack:
+        unread, start = [listener], time.monotonic()
+        while time.monotonic() - start < 7 or not polls:  # accepts requests and never responds
+            assert time.monotonic() - start < HANG_S, 'no poll arrived'
+            for s in select.select(unread, [], [], 0.1)[0]:
+                if s is listener:
+                    unread.append(stack.enter_context(listener.accept()[0]))
+                    continue
+                unread.remove(s)
+                with contextlib.suppress(ConnectionError):
+                    polls += s.recv(4096).startswith(b'GET /cairn/backup ')
+        assert polls <= 2 * (1 + (time.monotonic() - start) // 10)  # one per member and timeout
+        until('the slow member counts as down', lambda: ('no-response', slow.name) in problems(c.members[0]))
 
 
 def test_wait_does_not_wait_for_the_interval(t):

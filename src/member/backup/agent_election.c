@@ -7,12 +7,16 @@
  */
 #include "backup/agent_election.h"
 
+#include "base/limits.h"
 #include "base/log.h"
 #include "core/db_access.h"
 
 enum {
     POLL_INTERVAL_MS = 2000,
-    URL_TIMEOUT_MS = 1500,
+    RESPONSE_DUE_MS = 1500, /* a later response counts as a miss */
+    /* A poll that times out closes its connection. On overloaded machines, a TLS handshake for
+     * each poll would keep them overloaded, so a late poll stays in flight. */
+    POLL_TIMEOUT_MS = RESPONSE_DUE_MS + LIMIT_TLS_HANDSHAKE_MS,
     FORWARD_INTERVAL_MS = 100, /* minimum time between polls that clients cause */
     MISSES_MAX = 2,
     FAILING_MIN_MS = 5000, /* shorter failures do not justify a change of uploader */
@@ -196,13 +200,24 @@ static void compare_repository(struct agent_election *e, struct election_peer *p
 
 static enum backup_problem_id missing_reason_of(const struct net_response *a)
 {
-    if (a->err != 0 || (a->status != 403 && a->status != 404)) {
+    if (a->status != 403 && a->status != 404) {
         return BACKUP_PROBLEM_NO_RESPONSE;
     }
     return a->status == 403 ? BACKUP_PROBLEM_STATUS_DENIED
            : slice_has_prefix(a->body, SLICE_LIT(ELECTION_NOT_CONFIGURED))
                ? BACKUP_PROBLEM_NOT_CONFIGURED
                : BACKUP_PROBLEM_NOT_SUPPORTED;
+}
+
+static void count_miss(struct election_peer *p)
+{
+    p->misses++;
+    if (p->misses >= MISSES_MAX) {
+        p->was_polled = true;
+        p->is_forbidden = false;
+        p->has_state = false;
+        p->missing_reason = BACKUP_PROBLEM_NO_RESPONSE;
+    }
 }
 
 static void on_response(void *arg, const struct net_response *a)
@@ -212,10 +227,15 @@ static void on_response(void *arg, const struct net_response *a)
     ensure(p->request != NULL && p < e->peers + e->peer_count);
     struct backup_report report;
     p->request = NULL;
-    p->misses = a->err == 0 ? 0 : p->misses + 1;
-    p->was_polled = p->was_polled || p->misses == 0 || p->misses >= MISSES_MAX;
-    p->is_forbidden = a->err == 0 ? a->status == 403 : p->is_forbidden && p->misses < MISSES_MAX;
-    if (a->err == 0 && a->status == 200 && backup_report_decode(a->body, &report) == 0 &&
+    if (a->err != 0) {
+        count_miss(p);
+        decide(e);
+        return;
+    }
+    p->misses = 0;
+    p->was_polled = true;
+    p->is_forbidden = a->status == 403;
+    if (a->status == 200 && backup_report_decode(a->body, &report) == 0 &&
         report.state.member_id == p->id) {
         p->has_state = true;
         p->state = report.state;
@@ -228,7 +248,7 @@ static void on_response(void *arg, const struct net_response *a)
                                            p->state.timeline_revision, p->state.has_point);
         }
         e->newest = !p->has_other_repo && is_later(&p->state, &e->newest) ? p->state : e->newest;
-    } else if (a->err == 0 || p->misses >= MISSES_MAX) {
+    } else {
         p->has_state = false;
         p->missing_reason = missing_reason_of(a);
     }
@@ -246,7 +266,8 @@ static void poll_peer(struct agent_election *e, struct election_peer *p, const s
         .path = "/cairn/backup",
         .body = slice_make(&p->requests, 1), /* any body requests a full report */
         .cluster_id = core_cluster_id(core_of(e)),
-        .url_timeout_ms = URL_TIMEOUT_MS,
+        /* An unreachable URL must not keep the poll from the next one. */
+        .url_timeout_ms = m->peer_urls.count == 1 ? POLL_TIMEOUT_MS : RESPONSE_DUE_MS,
         .accepts_any_status = true,
         .on_response = on_response,
         .arg = p,
@@ -331,7 +352,13 @@ static void poll_peers(struct agent_election *e)
         peers_set(e, ms, own);
     }
     for (size_t i = 0; i < e->peer_count; i++) {
-        poll_peer(e, &e->peers[i], membership_find(ms, e->peers[i].id));
+        struct election_peer *p = &e->peers[i];
+        const struct member *m = membership_find(ms, p->id);
+        if (p->request != NULL &&
+            now_ms(e) - p->polled_ms >= RESPONSE_DUE_MS * m->peer_urls.count) {
+            count_miss(p);
+        }
+        poll_peer(e, p, m);
     }
 }
 
