@@ -241,6 +241,8 @@ def test_times_inside_an_outage_and_a_pause(t):
     c.ctl('put', 'b', 'value', members=others)
     in_pause = quiet_second()
     c.ctl('put', 'c', 'value', members=others)
+    # The paused member has no time marks for the pause, so another member must upload this period.
+    until('another member takes over', lambda: c.ctl('backup', 'wait', members=others, ok=False)[2] == 0, 120)
     paused.process.send_signal(signal.SIGCONT)
     c.wait()
     put(c, 'd')
