@@ -324,11 +324,15 @@ def row_14_no_space(c):
 
 def row_14_alarm_clears_automatically(c):
     """Only Cairn reaches its quota: etcd members obey the alarm, which clears by itself once space is free."""
-    for m in c.members:
-        m.args = [f'--quota-backend-bytes={64 << 20 if m.is_cairn else 1 << 30}']
-        m.stop()
-        m.start()
-        c.wait()
+    def restart_with_quota(cairn_bytes):
+        for m in c.members:
+            m.args = [f'--quota-backend-bytes={cairn_bytes if m.is_cairn else 1 << 30}']
+            m.stop()
+            m.start()
+            # not c.wait(): a member near its quota reports that it is unhealthy
+            wait_for('a linearizable read', lambda m=m: c.ctl('get', 'k', members=[m], ok=False)[2] == 0)
+
+    restart_with_quota(80 << 20)
     cairn, big = c.of('cairn')[0], 'x' * 1000000
 
     def until_refused(name, most):
@@ -339,9 +343,10 @@ def row_14_alarm_clears_automatically(c):
                 return
         raise AssertionError('no write was rejected')
 
-    until_refused(lambda i: f'/big/{i:02}', 80)
+    until_refused(lambda i: f'/big/{i:02}', 100)
     assert c.ctl('alarm', 'list')[0] == ''  # no alarm yet: writes that do not grow the data are still accepted
-    until_refused(lambda i: '/big/00', 20)
+    restart_with_quota(64 << 20)  # Cairn rejects growth early, so writes alone do not reach its quota
+    until_refused(lambda i: '/big/00', 1)
     wait_for('alarm', lambda: 'NOSPACE' in c.ctl('alarm', 'list')[0])
     for m in c.members:
         err = c.ctl('put', 'k', 'v', members=[m], ok=False)[1]

@@ -4,6 +4,7 @@ package main
 import (
 	"bytes"
 	"math/rand"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -207,6 +208,25 @@ func (g *generator) txnRequest(depth int) *pb.TxnRequest {
 	return r
 }
 
+// hasKey reports whether the transaction or one of its nested transactions names a key.
+func hasKey(r *pb.TxnRequest) bool {
+	for _, op := range slices.Concat(r.Success, r.Failure) {
+		if nested := op.GetRequestTxn(); nested == nil || hasKey(nested) {
+			return true
+		}
+	}
+	return len(r.Compare) > 0
+}
+
+// comparableTxn omits nested transactions without any key. etcd proposes them for an anonymous
+// caller, and Cairn rejects them on purpose (docs/reference/differences.md).
+func (g *generator) comparableTxn() *pb.TxnRequest {
+	if r := g.txnRequest(0); hasKey(r) {
+		return r
+	}
+	return &pb.TxnRequest{}
+}
+
 func (g *generator) keyRequest() request {
 	switch g.rnd.Intn(12) {
 	case 0, 1, 2:
@@ -216,7 +236,7 @@ func (g *generator) keyRequest() request {
 	case 6:
 		return call("KV", "DeleteRange", g.deleteRequest(), &pb.DeleteRangeResponse{})
 	case 7, 8, 9:
-		return call("KV", "Txn", g.txnRequest(0), &pb.TxnResponse{})
+		return call("KV", "Txn", g.comparableTxn(), &pb.TxnResponse{})
 	default:
 		return g.watch()
 	}
