@@ -14,7 +14,8 @@ import sys
 import unittest
 
 HERE = pathlib.Path(__file__).resolve().parent
-VERSIONS = ['3.5', '3.6', '3.7']
+VERSIONS = ['3.5', '3.6', '3.7']  # the newest patch release of each
+OLD_RELEASES = ['3.5.0', '3.5.4', '3.5.9', '3.5.16', '3.6.0']  # these have bugs that leave traces in a data directory
 PROGRAMS = {'etcd': 'server', 'etcdctl': 'etcdctl', 'etcdutl': 'etcdutl'}
 
 
@@ -34,14 +35,18 @@ def go_build(directory, out, package):
 
 
 def programs(build, version):
-    """Returns {'etcd': path, 'etcdctl': path, 'etcdutl': path} for one version, building missing binaries."""
+    """Returns {'etcd': path, 'etcdctl': path, 'etcdutl': path} for one version, building missing binaries.
+
+    The OLD_RELEASES have no etcdctl.
+    """
+    names = [name for name in PROGRAMS if name != 'etcdctl' or version not in OLD_RELEASES]
     reference_dir = os.environ.get('CAIRN_REFERENCE')
     bin_dir = (pathlib.Path(reference_dir) if reference_dir else build / 'interop') / f'etcd-{version}' / 'bin'
     bin_dir.mkdir(parents=True, exist_ok=True)
-    for name, module in PROGRAMS.items():
+    for name in names:
         if not (bin_dir / name).exists():
-            go_build(HERE / f'etcd-{version}', bin_dir / name, f'go.etcd.io/etcd/{module}/v3')
-    return {name: bin_dir / name for name in PROGRAMS}
+            go_build(HERE / f'etcd-{version}', bin_dir / name, f'go.etcd.io/etcd/{PROGRAMS[name]}/v3')
+    return {name: bin_dir / name for name in names}
 
 
 def build_go_client(build, directory, name):
@@ -65,7 +70,7 @@ def kube_client(build):
 def main():
     ap = argparse.ArgumentParser()
     ap.add_argument('--build', default='build')
-    ap.add_argument('versions', nargs='+', choices=VERSIONS)
+    ap.add_argument('versions', nargs='+', choices=VERSIONS + OLD_RELEASES)
     args = ap.parse_args()
     build = (HERE.parent.parent / args.build).resolve()
     try:

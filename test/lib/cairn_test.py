@@ -214,6 +214,7 @@ class Test:
     def reference(self, version):
         """Returns {'etcd': path, 'etcdctl': path, 'etcdutl': path} of etcd '3.5', '3.6' or '3.7'.
 
+        An entry of reference.OLD_RELEASES, such as '3.5.16', gives etcd and etcdutl of that patch release.
         The first use builds them, which needs Go. Tests that run in CI may use only 3.7.
         """
         import reference  # in test/interop, which the benchmarks do not all have on their path

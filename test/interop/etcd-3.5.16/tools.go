@@ -1,0 +1,9 @@
+// Imports the etcd 3.5.16 commands, so that go.mod keeps the dependencies needed to build them.
+package main
+
+import (
+	_ "go.etcd.io/etcd/etcdutl/v3/etcdutl"
+	_ "go.etcd.io/etcd/server/v3/etcdmain"
+)
+
+func main() {}
