@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Parsing and formatting that match Go's standard library: numbers, booleans, durations, quoted
- * strings and sizes.
+ * Parsing, formatting and sorting that match Go's standard library: numbers, booleans, durations,
+ * quoted strings and sizes.
  *
  * etcd's command lines, configuration files, JSON and metrics expose Go's exact syntax and error
  * texts (cli.md), which differ from libc's. For JSON strings see base/json.h, and for
@@ -66,5 +66,11 @@ void gocompat_float(struct buf *out, double v);
 void gocompat_json_float(struct buf *out, double v);
 /* humanize.Bytes: "1.4 MB", "25 kB". */
 void gocompat_size(struct buf *out, uint64_t bytes);
+
+/* sort.Sort of Go 1.24 and later: an unstable sort that leaves equal items in the same order as Go
+ * does. Use it where that order is replicated state. `is_less` must be a strict weak order. Takes
+ * O(n log n) time and does not allocate. Test: test/unit/base/gocompat_sort_test.c. */
+void gocompat_sort(void *items, size_t count, size_t item_bytes,
+                   bool (*is_less)(const void *a, const void *b));
 
 #endif
