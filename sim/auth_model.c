@@ -5,6 +5,7 @@
 #include "base/arena.h"
 #include "base/array.h"
 #include "base/base64.h"
+#include "base/gocompat.h"
 #include "base/hash.h"
 
 enum { ARENA_BYTES = 1 << 14, FIELDS = 5 };
@@ -248,6 +249,12 @@ static int role_delete(struct auth_state *s, int role)
 
 /* If the first permission with this key also has the same end, updates its type. Otherwise inserts
  * a new one after those with this key. As in etcd, the same range can therefore occur twice. */
+static bool is_perm_key_less(const void *a, const void *b)
+{
+    const struct auth_model_perm *x = a, *y = b;
+    return slice_compare(x->key, y->key) < 0;
+}
+
 static int grant_permission(struct auth_model *a, struct auth_state *s, int role, struct slice perm)
 {
     struct auth_model_role *r = &s->roles[role];
@@ -266,11 +273,9 @@ static int grant_permission(struct auth_model *a, struct auth_state *s, int role
         return 0;
     }
     ensure(r->perm_count < AUTH_MODEL_PERMS);
-    for (at = r->perm_count++; at > 0 && slice_compare(r->perms[at - 1].key, f[2]) > 0; at--) {
-        r->perms[at] = r->perms[at - 1];
-    }
-    r->perms[at] = (struct auth_model_perm){parse_varint_field(perm, 1), copy_slice(a, f[2]),
-                                            copy_slice(a, f[3])};
+    r->perms[r->perm_count++] = (struct auth_model_perm){parse_varint_field(perm, 1),
+                                                         copy_slice(a, f[2]), copy_slice(a, f[3])};
+    gocompat_sort(r->perms, r->perm_count, sizeof(r->perms[0]), is_perm_key_less);
     return 0;
 }
 

@@ -3,6 +3,7 @@
 
 #include "auth/auth.h"
 
+#include "base/gocompat.h"
 #include "wire/kv.h"
 
 enum { USER_NAME = 1, USER_PASSWORD = 2, USER_ROLES = 3, USER_OPTIONS = 4 };
@@ -287,6 +288,12 @@ static size_t perm_lower_bound(const struct auth_role *r, struct slice key)
     return lo;
 }
 
+static bool is_perm_key_less(const void *a, const void *b)
+{
+    const struct auth_perm *x = a, *y = b;
+    return slice_compare(x->key, y->key) < 0;
+}
+
 void auth_role_perm_add(struct auth_role *r, const struct auth_perm *p)
 {
     size_t at = perm_lower_bound(r, p->key);
@@ -297,12 +304,7 @@ void auth_role_perm_add(struct auth_role *r, const struct auth_perm *p)
         return;
     }
     perm_push(r, p);
-    struct auth_perm added = r->perms[r->perm_count - 1];
-    size_t to = r->perm_count - 1;
-    for (; to > 0 && slice_compare(added.key, r->perms[to - 1].key) < 0; to--) {
-        r->perms[to] = r->perms[to - 1];
-    }
-    r->perms[to] = added;
+    gocompat_sort(r->perms, r->perm_count, sizeof(*r->perms), is_perm_key_less);
 }
 
 size_t auth_role_perm_remove(struct auth_role *r, struct slice key, struct slice range_end)

@@ -77,8 +77,9 @@ MUST_USE int auth_role_decode(struct slice in, struct auth_role *out);
 /* Frees the role's name and permissions. */
 void auth_role_deinit(struct auth_role *r);
 /* Adds a copy of `p`. Like etcd, it examines only the first permission with the same key. If that
- * has the same range end, its type is replaced. Otherwise `p` is inserted after all permissions
- * with that key. */
+ * has the same range end, its type is replaced. Otherwise `p` is appended, and the permissions are
+ * sorted by key with Go's unstable sort. The order of equal keys decides which permission a later
+ * grant replaces, so it must be the same as on an etcd member (peer-protocol 4.12). */
 void auth_role_perm_add(struct auth_role *r, const struct auth_perm *p);
 /* Removes the permissions with this key and range end and returns how many there were. */
 size_t auth_role_perm_remove(struct auth_role *r, struct slice key, struct slice range_end);

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "apply/apply.h"
+#include "auth/record.h"
 #include "base/prng.h"
 #include "sim/disk.h"
 
@@ -390,6 +391,29 @@ static void txn_requires_access_to_all_keys(void **state)
     assert_int_equal(do_txn(f, &t), 0);
 }
 
+/* A grant replaces only the first permission with its key. In etcd, the 13th permission reverses
+ * the two that start at "b". The last grant therefore replaces the write permission, where a stable
+ * sort would add a permission and leave the range writable. */
+static void regrant_in_a_large_role_matches_etcd(void **state)
+{
+    struct fixture *f = *state;
+    enable_auth(f);
+    f->user = "root";
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_ROLE_ADD, "s", NULL, NULL), 0);
+    assert_int_equal(run_string_fields(f, WIRE_INTERNAL_AUTH_USER_GRANT_ROLE, "v", "s", NULL), 0);
+    assert_int_equal(grant_perm(f, "s", AUTH_PERM_READ, SLICE_LIT("b"), SLICE_NULL), 0);
+    assert_int_equal(grant_perm(f, "s", AUTH_PERM_READWRITE, SLICE_LIT("b"), SLICE_LIT("c")), 0);
+    for (const char *key = "cdefghijkla"; *key != '\0'; key++) {
+        assert_int_equal(grant_perm(f, "s", AUTH_PERM_READ, slice_make(key, 1), SLICE_NULL), 0);
+    }
+    f->user = "v";
+    assert_int_equal(put(f, "b1"), 0);
+    f->user = "root";
+    assert_int_equal(grant_perm(f, "s", AUTH_PERM_READ, SLICE_LIT("b"), SLICE_LIT("c")), 0);
+    f->user = "v";
+    assert_int_equal(put(f, "b1"), ERR_RPC_PERMISSION_DENIED);
+}
+
 /* ---- random permissions ---- */
 
 /* Authorizes user "v" for a lease with the keys [from, to) attached. */
@@ -458,6 +482,7 @@ int main(void)
         TEST(writes_require_permission),
         TEST(lease_requires_access_to_its_keys),
         TEST(txn_requires_access_to_all_keys),
+        TEST(regrant_in_a_large_role_matches_etcd),
         TEST(random_permissions_match_model),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

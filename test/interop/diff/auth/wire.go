@@ -18,7 +18,6 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 
-	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -114,9 +113,6 @@ func mask(m proto.Message) {
 	switch r := m.(type) {
 	case *pb.AuthenticateResponse:
 		r.Token = ""
-	case *pb.AuthRoleGetResponse:
-		// etcd sorts permissions by key only, with an unstable sort.
-		sort.Slice(r.Perm, func(i, j int) bool { return permLess(r.Perm[i], r.Perm[j]) })
 	case *pb.LeaseTimeToLiveResponse:
 		r.TTL = 0
 		sort.Slice(r.Keys, func(i, j int) bool { return bytes.Compare(r.Keys[i], r.Keys[j]) < 0 }) // etcd: map order
@@ -129,10 +125,6 @@ func mask(m proto.Message) {
 	case *pb.SnapshotResponse:
 		*r = pb.SnapshotResponse{}
 	}
-}
-
-func permLess(a, b *authpb.Permission) bool {
-	return fmt.Sprintf("%q %q", a.Key, a.RangeEnd) < fmt.Sprintf("%q %q", b.Key, b.RangeEnd)
 }
 
 // difference describes how the responses differ. It returns "" if they are equivalent.
