@@ -30,8 +30,8 @@ uint64_t apply_put_cost(const struct wire_put_req *put)
     return COST_PUT_BYTES + put->key.len + put->value.len;
 }
 
-/* Under NOSPACE all members must reject the same requests. Nested puts count, as in etcd's latest
- * patch releases. */
+/* Under NOSPACE all members must reject the same requests. Nested puts count, as in etcd 3.5.33,
+ * 3.6.14 and 3.7.1 (peer-protocol 4.11). */
 static uint64_t branch_cost(const struct wire_op *ops, size_t count)
 {
     uint64_t cost = 0;

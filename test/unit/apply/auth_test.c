@@ -36,6 +36,7 @@ struct fixture {
     struct apply_result res;
     uint64_t index;
     const char *user; /* user name in the entries */
+    bool is_remote;   /* entries come from another member, so no client waits for them */
     bool is_stale;    /* entries carry an old auth revision */
 };
 
@@ -113,8 +114,8 @@ static int run(struct fixture *f, uint32_t which, struct buf *body)
     buf_clear(&f->body);
     const struct apply_context now = {.index = ++f->index, .now_ms = NOW_MS};
     assert_int_equal(apply_begin(f->a, slice_make(data, n), &id), 0);
-    assert_int_equal(apply_prefetch(f->a, true, f->values), 0);
-    assert_int_equal(apply_run(f->a, f->values, &now, &f->body, &f->res), 0);
+    assert_int_equal(apply_prefetch(f->a, !f->is_remote, f->values), 0);
+    assert_int_equal(apply_run(f->a, f->values, &now, f->is_remote ? NULL : &f->body, &f->res), 0);
     mvcc_values_clear(f->values);
     backend_seal(f->b, f->index, 1, NOW_MS);
     mem_free(data);
@@ -391,6 +392,46 @@ static void txn_requires_access_to_all_keys(void **state)
     assert_int_equal(do_txn(f, &t), 0);
 }
 
+/* Some etcd releases apply these transactions (peer-protocol 4.11). Cairn rejects them at every
+ * compatibility version, whichever member proposed them. */
+static void txns_that_etcd_releases_disagree_on_are_rejected(void **state)
+{
+    struct fixture *f = *state;
+    static const enum compat_version versions[] = {COMPAT_3_5, COMPAT_3_6, COMPAT_3_7};
+    struct wire_op forbidden_put = {.kind = WIRE_OP_PUT, .put = {.key = SLICE_LIT("r")}};
+    struct wire_txn_req inner = {.success = &forbidden_put, .success_count = 1};
+    const struct {
+        struct wire_op op;
+        int err;
+    } cases[] = {
+        {{.kind = WIRE_OP_TXN, .txn = &inner}, ERR_RPC_PERMISSION_DENIED},
+        {{.kind = WIRE_OP_PUT, .put = {.key = SLICE_LIT("w"), .prev_kv = true}},
+         ERR_RPC_PERMISSION_DENIED},
+        {{.kind = WIRE_OP_PUT, .put = {.key = SLICE_LIT("b"), .lease = LEASE}},
+         ERR_RPC_PERMISSION_DENIED},
+        {{.kind = WIRE_OP_RANGE, .range = {.key = SLICE_LIT("w")}}, ERR_RPC_PERMISSION_DENIED},
+        {{.kind = WIRE_OP_RANGE, .range = {.key = SLICE_LIT("r"), .revision = 99}},
+         ERR_RPC_FUTURE_REV},
+    };
+    int64_t ttl = 0;
+    assert_int_equal(lessor_grant(f->lessor, LEASE, 100, NOW_MS, &ttl), 0);
+    assert_int_equal(do_put(f, &(struct wire_put_req){.key = SLICE_LIT("zz"), .lease = LEASE}), 0);
+    enable_auth(f);
+    f->user = "u";
+    int64_t rev = mvcc_rev(f->store);
+    for (size_t round = 0; round < 2 * ARRAY_LEN(versions); round++) {
+        f->level = *compat_fixed(versions[round / 2]);
+        f->is_remote = round % 2 == 1;
+        for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+            struct wire_op ops[] = {{.kind = WIRE_OP_PUT, .put = {.key = SLICE_LIT("a")}},
+                                    cases[i].op};
+            const struct wire_txn_req t = {.success = ops, .success_count = ARRAY_LEN(ops)};
+            assert_int_equal(do_txn(f, &t), cases[i].err);
+        }
+    }
+    assert_int_equal(mvcc_rev(f->store), rev);
+}
+
 /* A grant replaces only the first permission with its key. In etcd, the 13th permission reverses
  * the two that start at "b". The last grant therefore replaces the write permission, where a stable
  * sort would add a permission and leave the range writable. */
@@ -482,6 +523,7 @@ int main(void)
         TEST(writes_require_permission),
         TEST(lease_requires_access_to_its_keys),
         TEST(txn_requires_access_to_all_keys),
+        TEST(txns_that_etcd_releases_disagree_on_are_rejected),
         TEST(regrant_in_a_large_role_matches_etcd),
         TEST(random_permissions_match_model),
     };
