@@ -158,5 +158,14 @@ def test_v2_data_blocks(t):
 def test_etcd_of_debian(t):
     """Debian 12 has etcd 3.4, which is too old. Debian 13 has 3.5."""
     verdict, found, report = doctor(start(t, 'debian'))
-    is_3_4 = 'Version: 3.4' in t.run([str(t.bin('debian-etcd')), '--version'])[0]
+    minor, patch = map(int, re.search(r'etcd Version: 3\.(\d+)\.(\d+)', t.run([str(t.bin('debian-etcd')), '--version'])[0]).groups())
+    is_3_4, is_old_3_5 = minor == 4, minor == 5 and patch < 33
+    assert (('migration_patch_unverified', 'm1') in found) == ('3.5.33' in report['migration']['next']) == is_old_3_5, report
     assert (verdict == 'blocked') == (('migration_version', 'm1') in found) == is_3_4, report
+
+
+def test_old_patch_release_is_unverified(t):
+    c = start(t, '3.5.16')
+    verdict, found, report = doctor(c)
+    assert (verdict, found) == ('unverified', expected('3.5', c.members)[1] | {('migration_patch_unverified', 'm1')}), report
+    assert report['migration']['next'].startswith('Upgrading etcd to 3.5.33 first'), report

@@ -203,6 +203,7 @@ static void put_placeholder(struct buf *out, const struct doctor_state *s,
     case 'X': buf_printf(out, "3.%.0f", doctor_newest_minor(s)); break;
     case 'D': buf_append_cstr(out, s->downgrade); break;
     case 'F': buf_append_cstr(out, m->rejected_flags != NULL ? m->rejected_flags : ""); break;
+    case 'U': doctor_put_recommended_release(m, out); break;
     case 'Q': doctor_put_quota_setting(s, out); break;
     default: ensure(false);
     }

@@ -68,6 +68,7 @@ struct doctor_member {
     unsigned alarms;             /* mask of enum doctor_alarm, for this member */
     uint64_t leader;             /* as seen by this member; 0 for none */
     double minor;                /* X of the highest version 3.X that its binary supports */
+    double patch;                /* Y of `version` 3.X.Y */
     double lag; /* entries by which it trails another member's earlier applied index */
     double db_bytes;
     double in_use_bytes;
@@ -161,8 +162,8 @@ struct doctor_check {
      * advice for a lost disk, $N the member's name (its ID if it has none), $I its ID, $E its
      * endpoint, $P its peer URL, $W its version, $X the newest version, and $D the downgrade target.
      * $T is the value as an expiry: "expires in 5 days" or "expired 13 s ago". $F is the member's
-     * rejected flags, $C the name of its certificate, and $Q the flag that sets the largest quota
-     * in the cluster. */
+     * rejected flags, $C the name of its certificate, $U the etcd patch release that it should
+     * reach, and $Q the flag that sets the largest quota in the cluster. */
     const char *message;
     const char *remedy;
     bool is_verbatim; /* the two texts are not templates */
@@ -194,6 +195,9 @@ enum doctor_migration doctor_migration_verdict(const struct doctor_findings *f);
 /* Appends the next step of the migration, as sentences on one line. */
 void doctor_migration_next_step(const struct doctor_state *s, const struct doctor_findings *f,
                                 struct buf *out);
+/* Appends the oldest etcd release of the member's minor version that applies entries as Cairn does,
+ * such as "3.5.33". Appends nothing if Cairn does not support that minor version. */
+void doctor_put_recommended_release(const struct doctor_member *m, struct buf *out);
 /* Appends --quota-backend-bytes with the largest quota of any member, or without a value if no quota
  * is known. */
 void doctor_put_quota_setting(const struct doctor_state *s, struct buf *out);

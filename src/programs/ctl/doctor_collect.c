@@ -372,7 +372,9 @@ static void status_facts(struct doctor_probe *s, double now_s, struct doctor_mem
     struct semver v;
     m->has_status = true;
     m->version = st->version;
-    m->minor = semver_parse(slice_cstr(st->version), &v) == 0 ? (double)v.minor : NAN;
+    bool has_version = semver_parse(slice_cstr(st->version), &v) == 0;
+    m->minor = has_version ? (double)v.minor : NAN;
+    m->patch = has_version ? (double)v.patch : NAN;
     m->leader = st->leader;
     m->is_learner = st->islearner;
     m->db_bytes = (double)st->dbsize;
@@ -398,6 +400,7 @@ static void member_init(struct doctor_member *m, struct doctor_probe *s)
                                 .version = "",
                                 .is_started = true,
                                 .minor = NAN,
+                                .patch = NAN,
                                 .lag = NAN,
                                 .db_bytes = NAN,
                                 .in_use_bytes = NAN,

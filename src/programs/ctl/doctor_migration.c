@@ -15,6 +15,10 @@
 
 enum { MINOR_MIN = 5, MINOR_MAX = 7, LAST_MINOR_WITH_V2 = 5 };
 
+/* By minor version, the patch release with etcd's last change to the rules for applying an entry.
+ * Cairn follows those rules (peer-protocol 4.11). */
+static const double recommended_patches[MINOR_MAX + 1] = {[5] = 33, [6] = 14, [7] = 1};
+
 /* ---- facts ---- */
 
 static bool is_responding_etcd(const struct doctor_member *m)
@@ -44,6 +48,20 @@ void doctor_put_quota_setting(const struct doctor_state *s, struct buf *out)
     buf_append_cstr(out, "--quota-backend-bytes");
     if (!isnan(quota)) {
         buf_printf(out, "=%.0f", isinf(quota) ? -1 : quota);
+    }
+}
+
+/* Returns NAN for an unsupported minor version. */
+static double recommended_patch(const struct doctor_member *m)
+{
+    bool is_supported = m->minor >= (double)MINOR_MIN && m->minor <= (double)MINOR_MAX;
+    return is_supported ? recommended_patches[(size_t)m->minor] : NAN;
+}
+
+void doctor_put_recommended_release(const struct doctor_member *m, struct buf *out)
+{
+    if (!isnan(recommended_patch(m))) {
+        buf_printf(out, "3.%.0f.%.0f", m->minor, recommended_patch(m));
     }
 }
 
@@ -85,6 +103,12 @@ static double trails_other_etcd(const struct doctor_state *s, const struct docto
         }
     }
     return 0;
+}
+
+static double has_old_patch(const struct doctor_state *s, const struct doctor_member *m)
+{
+    (void)s;
+    return is_responding_etcd(m) && m->patch < recommended_patch(m);
 }
 
 static double has_v2_keys(const struct doctor_state *s, const struct doctor_member *m)
@@ -183,6 +207,13 @@ const struct doctor_check doctor_migration_checks[] = {
      .limit = 0.9, .unit = DOCTOR_FRACTION,
      .message = "its data takes $V of its quota, and Cairn rejects new keys from 94 % on",
      .remedy = "Compact the history, delete keys, or raise --quota-backend-bytes on all members."},
+    /* The same name as the version checks, so that those suppress it. */
+    {"migration-version", DOCTOR_WARNING, "migration_patch_unverified", UNVERIFIED,
+     .measure_member = has_old_patch,
+     .message = "unverified: etcd $W applies some transactions that Cairn rejects; if a client "
+                "sends one, the members diverge",
+     .remedy = "Upgrade all etcd members to $U or a later patch release before you migrate, or "
+               "rule out the requests that " HOW_TO "#etcd-patch-releases lists."},
     {"migration-v2-data", DOCTOR_WARNING, "migration_v2_unverified", UNVERIFIED,
      .measure_member = may_have_v2_data,
      .message = "unverified: etcd $W can hold data of the v2 API that no API call shows",
@@ -255,6 +286,18 @@ static const struct doctor_member *next_member(const struct doctor_state *s)
     return next;
 }
 
+static void put_upgrade_advice(const struct doctor_state *s, struct buf *out)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        if (has_old_patch(s, &s->members[i]) > 0) {
+            buf_append_cstr(out, "Upgrading etcd to ");
+            doctor_put_recommended_release(&s->members[i], out);
+            buf_append_cstr(out, " first is recommended. ");
+            return;
+        }
+    }
+}
+
 void doctor_migration_next_step(const struct doctor_state *s, const struct doctor_findings *f,
                                 struct buf *out)
 {
@@ -266,6 +309,7 @@ void doctor_migration_next_step(const struct doctor_state *s, const struct docto
         buf_append_cstr(out, ", and run `cairnctl doctor` again.");
         return;
     }
+    put_upgrade_advice(s, out);
     buf_printf(out,
                "Check the unverified items by hand, and save a snapshot. Then replace etcd with "
                "Cairn on %s, keeping ",

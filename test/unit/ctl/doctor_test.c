@@ -37,6 +37,7 @@ static void make_healthy(void)
                                             .has_status = true,
                                             .leader = 1,
                                             .minor = 7,
+                                            .patch = 1,
                                             .lag = 10,
                                             .db_bytes = 1e9,
                                             .in_use_bytes = 8e8,
@@ -378,6 +379,42 @@ static void migration_has_a_verdict_and_a_next_step(void **s)
     expect_migration(DOCTOR_MIGRATION_BLOCKED, "Resolve member_lagging, downgrade_in_progress,");
 }
 
+/* Returns whether the report for etcd 3.`minor`.`patch` contains `text`. */
+static bool report_contains(double minor, double patch, const char *text)
+{
+    struct buf out = BUF_INIT;
+    make_etcd();
+    state.cluster_minor = state.possible_minor = minor;
+    for (size_t i = 0; i < state.count; i++) {
+        members[i].minor = minor;
+        members[i].patch = patch;
+    }
+    doctor_evaluate(&state, &found);
+    doctor_print_json(&state, &found, &out);
+    bool is_found = strstr(buf_cstr(&out), text) != NULL;
+    buf_deinit(&out);
+    return is_found;
+}
+
+static void old_patch_release_gets_an_upgrade_advice(void **s)
+{
+    (void)s;
+    assert_true(report_contains(5, 4, "Upgrade all etcd members to 3.5.33 or"));
+    assert_true(report_contains(5, 32, "Upgrade all etcd members to 3.5.33 or"));
+    assert_true(report_contains(6, 13, "Upgrade all etcd members to 3.6.14 or"));
+    assert_true(report_contains(7, 0, "Upgrade all etcd members to 3.7.1 or"));
+    static const double others[][2] = {{5, 33}, {6, 14}, {7, 1}, {7, 2}, {4, 0}, {8, 0}, {7, NAN}};
+    for (size_t i = 0; i < ARRAY_LEN(others); i++) {
+        assert_false(report_contains(others[i][0], others[i][1], "migration_patch_unverified"));
+    }
+    make_etcd();
+    members[2].patch = 0;
+    expect_migration(DOCTOR_MIGRATION_UNVERIFIED, "Upgrading etcd to 3.7.1 first is recommended.");
+    members[2].patch = 0; /* the version that a Cairn member reports does not count */
+    members[2].is_etcd = false;
+    expect_migration(DOCTOR_MIGRATION_POSSIBLE, "Check the unverified items");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -385,6 +422,7 @@ int main(void)
         cmocka_unit_test(unavailable_members_are_reported),
         cmocka_unit_test(quota_and_alarms_are_reported),
         cmocka_unit_test(migration_has_a_verdict_and_a_next_step),
+        cmocka_unit_test(old_patch_release_gets_an_upgrade_advice),
         cmocka_unit_test(certificates_clocks_and_plaintext_are_reported),
         cmocka_unit_test(latency_and_overload_are_reported),
         cmocka_unit_test(corruption_is_reported),
