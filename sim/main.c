@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "driver/db_repair.h"
 #include "sim/op.h"
 #include "sim/scenario.h"
 
@@ -209,8 +210,15 @@ static void totals_print(const struct totals *t, double cpu_s)
 
 static void sink(void *arg, const struct log_line *line)
 {
+    const struct args *a = arg;
+    /* Only etcd leaves something to correct, and no member of a simulation is etcd. */
+    if (running != NULL && strcmp(line->msg, DB_REPAIR_MESSAGE) == 0) {
+        run_fail(running, "a member corrected a database that Cairn wrote; see --log");
+    }
+    if (!a->is_logging && line->level < LOG_FATAL) {
+        return;
+    }
     struct buf fields = BUF_INIT;
-    (void)arg;
     log_fields_json(&fields, line->fields, line->count);
     const struct sim_host *host = running == NULL ? NULL : sim_last_host(running->sim);
     (void)fprintf(stderr, "    %.3f %s %s:%d %s %s\n",
@@ -283,8 +291,8 @@ int main(int argc, char **argv)
         return 2;
     }
     (void)signal(SIGABRT, on_abort);
-    log_sink_set(sink, NULL);
-    log_level_set(a.is_logging ? LOG_DEBUG : LOG_FATAL);
+    log_sink_set(sink, &a);
+    log_level_set(a.is_logging ? LOG_DEBUG : LOG_WARN);
     if (a.scenario != NULL && strcmp(a.scenario, "all") == 0) {
         run_scenarios(&a, &t);
     } else {

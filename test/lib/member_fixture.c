@@ -286,6 +286,20 @@ int mf_defrag(struct member_fixture *m)
     return m->is_failed ? ERR_CLOSED : submit_and_wait(&a);
 }
 
+int mf_member_add(struct member_fixture *m, const char *peer_url, uint64_t *out_id)
+{
+    struct pending_request a;
+    struct strv urls = {0};
+    strv_add(&urls, slice_cstr(peer_url));
+    pending_request_init(&a, m, CORE_CONF_CHANGE);
+    a.as.change.op = CORE_MEMBER_ADD;
+    a.as.change.peer_urls = &urls;
+    int err = m->is_failed ? ERR_CLOSED : submit_and_wait(&a);
+    *out_id = a.as.change.member_id;
+    strv_deinit(&urls);
+    return err;
+}
+
 int mf_set_quota(struct member_fixture *m, int64_t bytes)
 {
     struct pending_request a;

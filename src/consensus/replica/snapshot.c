@@ -74,6 +74,7 @@ void replica_save_begin(struct replica *r, raft_index applied, raft_term term, s
     ensure(r->snapshots.save == NULL);
     ensure(!r->snapshots.is_installing);
     ensure(applied > r->snapshots.index);
+    ensure(term > 0); /* a log that ends in term 0 would make this member vote for any candidate */
     save->meta.index = applied;
     save->meta.term = term;
     save->meta.conf = r->conf;

@@ -239,71 +239,27 @@ int snap_read(struct env_disk *disk, const char *path, struct snap_file *out)
     return err;
 }
 
-static void mark_broken(struct env_disk *disk, const char *path)
+void snap_load(struct env_disk *disk, const char *dir, const struct raft_snapshot_meta *record,
+               struct snap_file *out)
 {
-    struct buf broken = BUF_INIT;
-    buf_printf(&broken, "%s.broken", path);
-    int err = disk->ops->rename(disk, path, buf_cstr(&broken));
-    if (err != 0) {
-        log_warn("failed to rename a broken snap file", LOG_STR("path", path),
-                 LOG_STR("broken-path", buf_cstr(&broken)), LOG_ERR(err));
-    } else {
-        log_warn("renamed to a broken snap file", LOG_STR("path", path),
-                 LOG_STR("broken-path", buf_cstr(&broken)));
+    out->meta = *record;
+    if (record->index == 0) {
+        return;
     }
-    buf_deinit(&broken);
-}
-
-static bool matches_wal(const struct snap_file *s, const struct raft_snapshot_meta *wal_snaps,
-                        size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        if (wal_snaps[i].term == s->meta.term && wal_snaps[i].index == s->meta.index) {
-            return true;
-        }
-    }
-    return wal_snaps == NULL;
-}
-
-static bool is_content_error(int err)
-{
-    return err == ERR_TRUNCATED || err == ERR_CHECKSUM || err == ERR_MALFORMED ||
-           err == ERR_LIMIT || err == ERR_TOO_LARGE;
-}
-
-/* Reads one file and sets `*out_found` if it matches the WAL. Invalid content marks the file as
- * broken. Any other error is returned (P3). */
-static int try_file(struct env_disk *disk, const char *path,
-                    const struct raft_snapshot_meta *wal_snaps, size_t count, struct snap_file *out,
-                    bool *out_found)
-{
+    struct buf name = BUF_INIT;
+    snap_name(&name, record->term, record->index);
+    char *path = env_path_join(dir, buf_cstr(&name));
     int err = snap_read(disk, path, out);
+    if (err == 0 && (out->meta.term != record->term || out->meta.index != record->index)) {
+        err = ERR_MISMATCH;
+    }
     if (err != 0) {
         log_warn("failed to read a snap file", LOG_STR("path", path), LOG_ERR(err));
-        if (!is_content_error(err)) {
-            return err;
-        }
-        mark_broken(disk, path);
-        return 0;
+        out->meta = *record;
+        buf_clear(&out->data);
     }
-    *out_found = matches_wal(out, wal_snaps, count);
-    return 0;
-}
-
-int snap_load_newest(struct env_disk *disk, const char *dir,
-                     const struct raft_snapshot_meta *wal_snaps, size_t count,
-                     struct snap_file *out)
-{
-    struct name_list l;
-    int err = names_list(disk, dir, is_snap_name, &l);
-    bool found = false;
-    for (size_t i = l.count; err == 0 && !found && i > 0; i--) {
-        char *path = env_path_join(dir, name_at(&l, i - 1));
-        err = try_file(disk, path, wal_snaps, count, out, &found);
-        mem_free(path);
-    }
-    buf_deinit(&l.text);
-    return err != 0 ? err : found ? 0 : ERR_NOT_FOUND;
+    mem_free(path);
+    buf_deinit(&name);
 }
 
 /* ---- cleanup ---- */

@@ -10,7 +10,6 @@
  * Invariants:
  * P1  A file with a final name is complete and durable.
  * P2  Files with unrecognized names are never read, renamed or removed.
- * P3  A file is marked as broken only because of its content, never because it cannot be read.
  *
  * Functions that access the disk block and may return its error.
  * Thread: any. Functions that access the disk may run on the main thread only during startup and in
@@ -52,12 +51,11 @@ MUST_USE int snap_save(struct env_disk *disk, const char *dir, struct slice data
 /* Reads the file at `path` and decodes it into the initialized `out`. Returns ERR_TOO_LARGE above
  * SNAP_FILE_BYTES_MAX bytes, or an error of snap_decode(). */
 MUST_USE int snap_read(struct env_disk *disk, const char *path, struct snap_file *out);
-/* Loads the newest snapshot whose term and index match one of the `count` records in `wal_snaps`.
- * If `wal_snaps` is NULL, any snapshot matches. A corrupt file is renamed to *.broken and skipped.
- * Returns ERR_NOT_FOUND if there is no usable snapshot, or the error of a failed read. */
-MUST_USE int snap_load_newest(struct env_disk *disk, const char *dir,
-                              const struct raft_snapshot_meta *wal_snaps, size_t count,
-                              struct snap_file *out);
+/* Reads the `.snap` file of the WAL's snapshot record `record` into the initialized `out`. If the
+ * file is missing or unusable, logs a warning, and `out` has the record and no payload. A record of
+ * etcd 3.4 has no ConfState. A record with index 0 has no file. */
+void snap_load(struct env_disk *disk, const char *dir, const struct raft_snapshot_meta *record,
+               struct snap_file *out);
 
 /* ---- cleanup ---- */
 

@@ -302,3 +302,18 @@ int wal_read_range(const struct wal_options *opts, raft_index lo, raft_index hi,
     }
     return err;
 }
+
+int wal_snapshot_fill_term(const struct wal_options *opts, struct raft_snapshot_meta *snapshot)
+{
+    if (snapshot->index == 0 || snapshot->term != 0) {
+        return 0;
+    }
+    struct wal_contents c;
+    wal_contents_init(&c);
+    int err = wal_read_range(opts, snapshot->index, snapshot->index + 1, 0, NULL, &c);
+    if (err == 0) {
+        snapshot->term = c.entries[0].term;
+    }
+    wal_contents_deinit(&c);
+    return err;
+}

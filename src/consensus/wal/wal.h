@@ -216,6 +216,10 @@ struct wal_cursor {
  * error nothing is appended. Thread: worker pool. */
 MUST_USE int wal_read_range(const struct wal_options *opts, raft_index lo, raft_index hi,
                             size_t max_bytes, struct wal_cursor *cursor, struct wal_contents *out);
+/* Sets snapshot->term from the entry at snapshot->index if the record has term 0, which Cairn 0.2.0
+ * wrote after it took over a database of etcd 3.4. Errors and thread: as for wal_read_range. */
+MUST_USE int wal_snapshot_fill_term(const struct wal_options *opts,
+                                    struct raft_snapshot_meta *snapshot);
 
 /* ---- queries ---- */
 

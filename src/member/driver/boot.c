@@ -9,6 +9,7 @@
 #include "base/thread_role.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "driver/db_repair.h"
 #include "driver/quota_file.h"
 #include "driver/resync_marker.h"
 #include "driver/pin_check.h"
@@ -16,7 +17,6 @@
 #include "env/data_dir.h"
 #include "membership/bootstrap.h"
 #include "membership/initial_cluster.h"
-#include "membership/v2store.h"
 #include "snap/snap.h"
 
 enum { DIR_MODE = 0700, FILE_MODE = 0600 };
@@ -27,6 +27,7 @@ struct boot {
     struct buf error; /* the text of the last failure */
     struct wal_contents contents;
     struct raft_snapshot_meta snap; /* newest that the WAL confirms; index 0 = none */
+    struct buf v2_json;             /* of `snap`; empty if its file is unusable */
     struct wal_metadata metadata;
 };
 
@@ -216,44 +217,43 @@ static int read_wal(struct boot *b)
         return boot_fail(b, ERR_CORRUPT, "the WAL in %s has no metadata record", d->wal_dir);
     }
     b->metadata = b->contents.metadata;
+    return 0;
+}
+
+static int check_wal_covers_database(struct boot *b)
+{
     raft_index last = b->snap.index + b->contents.count;
     if (schema_of(b)->consistent_index > last) {
         return boot_fail(
             b, ERR_CORRUPT,
             "the database holds entry %llu but the WAL in %s ends at %llu: WAL files are "
             "missing; " DB_GENERATION_RECOVERY_HINT,
-            (unsigned long long)schema_of(b)->consistent_index, d->wal_dir,
+            (unsigned long long)schema_of(b)->consistent_index, b->d->wal_dir,
             (unsigned long long)last);
     }
     return 0;
 }
 
-/* ---- compatibility version ---- */
-
-/* Reads the v2 store from the newest `.snap` file. Returns false if there is none. Otherwise the
- * caller must free out->membership. */
-static bool read_v2store(struct boot *b, struct v2store *out)
+/* Completes the WAL's snapshot record from the `.snap` file and the log. */
+static int load_snapshot(struct boot *b)
 {
     struct snap_file file;
-    if (b->snap.index == 0) {
-        return false;
-    }
     snap_file_init(&file);
-    bool is_found = snap_load_newest(b->d->env->disk, b->d->snap_dir, &b->snap, 1, &file) == 0 &&
-                    v2store_decode(buf_slice(&file.data), out) == 0;
-    snap_file_deinit(&file);
-    return is_found;
+    snap_load(b->d->env->disk, b->d->snap_dir, &b->snap, &file);
+    b->snap = file.meta;
+    b->v2_json = file.data;
+    struct wal_options o = wal_options_of(b->d, NULL);
+    int err = wal_snapshot_fill_term(&o, &b->snap);
+    if (err != 0) {
+        return boot_fail(b, err,
+                         "the Raft snapshot at index %llu has no term, and its entry in the WAL "
+                         "cannot be read: %s; " DB_GENERATION_RECOVERY_HINT,
+                         (unsigned long long)b->snap.index, err_text(err));
+    }
+    return 0;
 }
 
-static struct semver version_in_snap(struct boot *b)
-{
-    struct v2store store;
-    if (!read_v2store(b, &store)) {
-        return (struct semver){0};
-    }
-    membership_deinit(&store.membership);
-    return store.cluster_version;
-}
+/* ---- compatibility version ---- */
 
 static bool has_v2_entries(const struct boot *b)
 {
@@ -267,17 +267,13 @@ static bool has_v2_entries(const struct boot *b)
     return false;
 }
 
-static int detect_compat_version(struct boot *b)
+static int detect_compat_version(struct boot *b, struct semver cluster)
 {
     struct semver none = {0};
     struct semver storage =
         schema_of(b)->has_storage_version ? schema_of(b)->storage_version : none;
-    struct semver v2 = none;
-    if (semver_is_none(schema_of(b)->cluster_version)) {
-        v2 = version_in_snap(b);
-    }
     enum compat_version level;
-    int err = compat_detect(storage, schema_of(b)->cluster_version, v2, &level);
+    int err = compat_detect(storage, cluster, &level);
     /* no version was stored yet, so infer it from the WAL entries */
     if (err == ERR_NOT_FOUND) {
         level = has_v2_entries(b) ? COMPAT_3_5 : COMPAT_LATEST;
@@ -290,8 +286,66 @@ static int detect_compat_version(struct boot *b)
         return 0;
     }
     char text[SEMVER_TEXT_MAX];
-    semver_format(semver_is_none(storage) ? schema_of(b)->cluster_version : storage, text);
+    semver_format(semver_is_none(storage) ? cluster : storage, text);
     return boot_fail(b, err, "version \"%s\" is not supported", text);
+}
+
+/* ---- the database's copies of Raft's state ---- */
+
+static int write_repair(struct boot *b, const struct db_repair *repair)
+{
+    struct driver *d = b->d;
+    struct buf cause = BUF_INIT;
+    char *path = data_dir_db_from_snap(d->snap_dir);
+    db_generation_close(d->db);
+    int err = db_repair_write(repair, d->env->disk, path, &cause);
+    if (err == 0) {
+        err = db_generation_open(d->db, &b->error);
+    } else {
+        err =
+            boot_fail(b, err, "cannot correct the database %s: %s", path, error_cstr(&cause, err));
+    }
+    mem_free(path);
+    buf_deinit(&cause);
+    return map_database_error(err);
+}
+
+/* Determines the members, the versions and the term at the database's index, and corrects the
+ * database if it differs. */
+static int repair_database(struct boot *b)
+{
+    struct driver *d = b->d;
+    ensure(d->db->store == NULL);
+    raft_index applied = schema_of(b)->consistent_index;
+    const struct membership_sources sources = {
+        .snapshot = &b->snap,
+        .v2_json = buf_slice(&b->v2_json),
+        .entries = b->contents.entries,
+        .entry_count = (size_t)(applied - b->snap.index),
+        .stored = &d->db->members,
+        .stored_version = schema_of(b)->cluster_version,
+        .forbids_learners = d->config.max_learners == 0,
+    };
+    size_t count = sources.entry_count;
+    struct db_repair repair = {
+        .applied = {count > 0 ? sources.entries[count - 1].term : b->snap.term, applied}};
+    struct buf cause = BUF_INIT;
+    int err = membership_replay(&sources, &repair.cluster, &cause);
+    if (err != 0) {
+        err = boot_fail(b, err,
+                        "cannot determine the cluster's members from %s: %s. Nothing was changed. "
+                        "To continue, " DB_GENERATION_RECOVERY_HINT,
+                        d->config.data_dir, buf_cstr(&cause));
+    } else {
+        /* The file of an unsupported version must not be written. */
+        err = detect_compat_version(b, repair.cluster.cluster_version);
+    }
+    if (err == 0 && db_repair_report(&repair, schema_of(b), &d->db->members)) {
+        err = write_repair(b, &repair);
+    }
+    membership_deinit(&repair.cluster.membership);
+    buf_deinit(&cause);
+    return err;
 }
 
 /* ---- store ---- */
@@ -301,46 +355,6 @@ static int make_store(struct boot *b)
     struct driver *d = b->d;
     ensure(d->db->store == NULL);
     return map_database_error(db_generation_load(d->db, driver_random(d), &b->error));
-}
-
-/* Replaces the database's members with those from the `.snap` file. A restore by etcdctl 3.4 leaves
- * the old cluster's members in the database. It writes the new ones only to the `.snap` file, where
- * etcd 3.4 and 3.5 read them. */
-static void adopt_members(struct driver *d, struct membership *from_snap)
-{
-    ensure(d->core == NULL);
-    ensure(from_snap->count > 0);
-    struct membership *ms = &d->db->members;
-    for (size_t i = 0; i < ms->count; i++) {
-        schema_forget_member(d->db->backend, ms->members[i].id);
-    }
-    for (size_t i = 0; i < ms->removed_count; i++) {
-        schema_forget_member(d->db->backend, ms->removed[i]);
-    }
-    membership_deinit(ms);
-    *ms = *from_snap;
-    for (size_t i = 0; i < ms->count; i++) {
-        member_put(d->db->backend, &ms->members[i]);
-    }
-    log_info("loaded the membership from the Raft snapshot, because the membership in the database "
-             "belongs to another cluster",
-             LOG_U64("members", ms->count));
-}
-
-static void adopt_members_maybe(struct boot *b)
-{
-    struct driver *d = b->d;
-    ensure(d->db->store != NULL);
-    uint64_t self = b->metadata.node_id;
-    struct v2store store;
-    if (membership_find(&d->db->members, self) != NULL || !read_v2store(b, &store)) {
-        return;
-    }
-    if (membership_find(&store.membership, self) != NULL) {
-        adopt_members(d, &store.membership);
-    } else {
-        membership_deinit(&store.membership);
-    }
 }
 
 /* ---- core ---- */
@@ -571,19 +585,6 @@ static void contents_push(struct wal_contents *c, const struct raft_entry *entri
     }
 }
 
-/* Returns the members of the snapshot and of the database, because the WAL alone may not name all
- * of them. */
-static struct raft_conf_state known_members(const struct boot *b)
-{
-    struct raft_conf_state conf = b->snap.conf;
-    const struct membership *ms = &b->d->db->members;
-    for (size_t i = 0; i < ms->count && conf.voters.count < RAFT_MEMBERS_MAX; i++) {
-        /* duplicates are harmless here */
-        conf.voters.ids[conf.voters.count++] = ms->members[i].id;
-    }
-    return conf;
-}
-
 /* Discards the uncommitted entries, then appends and commits entries that remove all other
  * members. */
 static int force_new_cluster(struct boot *b)
@@ -602,8 +603,7 @@ static int force_new_cluster(struct boot *b)
         wal_contents_truncate(c, keep);
     }
     struct member_bootstrap mb = {0};
-    const struct raft_conf_state conf = known_members(b);
-    int err = member_bootstrap_force_new(&conf, c->entries, c->count, b->metadata.node_id,
+    int err = member_bootstrap_force_new(&b->snap.conf, c->entries, c->count, b->metadata.node_id,
                                          c->hard_state.term, b->snap.index + c->count,
                                          d->compat.rules->encoding, &mb);
     if (err == 0) {
@@ -623,21 +623,24 @@ static int force_new_cluster(struct boot *b)
     return err == 0 ? 0 : boot_fail(b, err, "cannot force a new cluster: %s", err_text(err));
 }
 
+/* Reads the snapshot and the WAL, and makes the database agree with them. */
+static int recover_storage(struct boot *b)
+{
+    int err = find_snapshot(b);
+    err = err != 0 ? err : catch_up_database(b);
+    err = err != 0 ? err : read_wal(b);
+    err = err != 0 ? err : load_snapshot(b);
+    if (err == 0) {
+        drop_stale_tail(b);
+        err = check_wal_covers_database(b);
+    }
+    return err != 0 ? err : repair_database(b);
+}
+
 static int open_existing(struct boot *b)
 {
     struct driver *d = b->d;
-    int err = find_snapshot(b);
-    if (err == 0) {
-        err = catch_up_database(b);
-    }
-    if (err == 0) {
-        d->compat.rules = compat_rules(COMPAT_LATEST); /* only for reading; detected below */
-        err = read_wal(b);
-    }
-    if (err == 0) {
-        drop_stale_tail(b);
-        err = detect_compat_version(b);
-    }
+    int err = recover_storage(b);
     if (err == 0) {
         wal_set_encoding(d->wal, d->compat.rules->encoding);
         backend_committed_index_init(d->db->backend, schema_of(b)->consistent_index,
@@ -649,9 +652,6 @@ static int open_existing(struct boot *b)
     }
     if (err == 0) {
         err = make_store(b);
-    }
-    if (err == 0) {
-        adopt_members_maybe(b);
     }
     if (err == 0 && d->config.force_new_cluster) {
         err = force_new_cluster(b);
@@ -784,6 +784,7 @@ int boot_open(struct driver *d, struct buf *error)
         err = is_new ? open_new(&b) : open_existing(&b);
     }
     wal_contents_deinit(&b.contents);
+    buf_deinit(&b.v2_json);
     db_generation_schema_drop(d->db);
     if (err != 0) {
         buf_append_cstr(error, error_cstr(&b.error, err));

@@ -8,7 +8,8 @@
  * 3. Find the newest Raft snapshot that the WAL confirms.
  * 4. Install the received database if that snapshot is ahead.
  * 5. Read the WAL, repairing a torn tail, and check it against the database.
- * 6. Build the key index and start Raft.
+ * 6. Correct the database's term, members and cluster version from the snapshot and the WAL.
+ * 7. Build the key index and start Raft.
  *
  * An inconsistent directory is rejected with a message that explains what to do.
  *

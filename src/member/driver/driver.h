@@ -171,10 +171,15 @@ int driver_message(struct driver *d, const struct raft_message *m);
 /* Delivers a MsgSnap whose database is complete and synced as <snap dir>/%016x.snap.db
  * (snap_db_commit). Returns 0 or an error of core_step. */
 int driver_snapshot_received(struct driver *d, const struct raft_message *m, struct slice v2_json);
-/* Verifies a received database before driver_snapshot_received: its schema, members, auth data and
- * all pages. Returns ERR_MISMATCH if its index is not `index`, or ERR_CORRUPT or another error;
- * reject the snapshot then. Blocks. Thread: any. */
-MUST_USE int driver_snapshot_check(struct env_disk *disk, const char *path, raft_index index);
+/* Prepares the received database at `path` for driver_snapshot_received. Verifies its schema, auth
+ * data and all pages, and corrects it where it differs from the MsgSnap's `meta` and `v2_json`
+ * (driver/db_repair.h).
+ *
+ * Returns ERR_MISMATCH if the database does not belong to that snapshot, ERR_LOCKED if another call
+ * is using the file, or ERR_CORRUPT or another error; reject the snapshot then. Blocks.
+ * Thread: worker pool. */
+MUST_USE int driver_snapshot_prepare(struct env_disk *disk, const char *path,
+                                     const struct raft_snapshot_meta *meta, struct slice v2_json);
 /* Sends this member's database to member `id`, whose own is corrupt, through on_send_snapshot. This
  * member need not be the leader. Errors:
  * - ERR_RPC_MEMBER_NOT_FOUND: `id` is not another member.

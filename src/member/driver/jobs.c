@@ -632,8 +632,8 @@ static int send_fill(struct core_snapshot_send *s)
     if (err == 0) {
         err = membership_conf_state(&ms, &s->meta.conf);
     }
-    if (err == 0 && (schema.consistent_index == 0 || schema.term == 0)) {
-        err = ERR_AGAIN; /* a file from etcd 3.5 has no term until the next commit */
+    if (err == 0 && schema.consistent_index == 0) {
+        err = ERR_AGAIN; /* no entry has been committed to the file yet */
     }
     if (err == 0) {
         s->meta.index = schema.consistent_index;
@@ -897,46 +897,6 @@ void driver_close_unused_dbs(struct driver *d)
             mem_free(e);
         }
     }
-}
-
-static int check_auth(struct bolt_tx *tx)
-{
-    struct auth_store *auth = auth_store_create(NULL, NULL);
-    const char *bucket;
-    int err = auth_store_load(auth, tx, &bucket);
-    auth_store_destroy(auth);
-    return err;
-}
-
-int driver_snapshot_check(struct env_disk *disk, const char *path, raft_index index)
-{
-    struct bolt_tx *tx;
-    struct schema_boot schema;
-    struct membership ms;
-    int err = bolt_open_readonly(disk, path, NULL, &tx);
-    if (err != 0) {
-        return err;
-    }
-    membership_init(&ms);
-    err = schema_boot_load(tx, &schema);
-    if (err == 0 && schema.consistent_index != index) {
-        err = ERR_MISMATCH;
-    }
-    if (err == 0) {
-        err = membership_load(&ms, &schema);
-    }
-    if (err == 0) {
-        err = check_auth(tx);
-    }
-    if (err == 0) {
-        /* Verify every page. The sender may not know of its own corruption, and installing this
-         * file destroys the local database. */
-        err = bolt_scrub_all(tx);
-    }
-    membership_deinit(&ms);
-    schema_boot_deinit(&schema);
-    bolt_close_readonly(tx);
-    return err;
 }
 
 /* ---- purging old files ---- */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "driver/pin_check.h"
 
-#include "base/wire_scan.h"
 #include "env/data_dir.h"
+#include "membership/cluster_update.h"
 #include "schema/compat_pin.h"
 #include "wal/wal.h"
 #include "wire/kv.h"
@@ -11,24 +11,18 @@
 static struct semver version_after(const struct raft_entry *e, struct semver version)
 {
     struct wire_v2_request v2;
-    struct wire_internal request;
-    struct wire_scan s;
+    struct cluster_update u;
     if (e->type != RAFT_ENTRY_NORMAL) {
         return version;
     }
     if (semver_is_undecided(version) && wire_v2_request_decode(e->data, &v2)) {
         return compat_rules(COMPAT_3_5)->version; /* later versions write no v2 entries */
     }
-    if (wire_internal_decode(e->data, &request) != 0 ||
-        request.which != WIRE_INTERNAL_CLUSTER_VERSION_SET) {
-        return version;
+    cluster_update_from_entry(e, &u);
+    if (u.kind == CLUSTER_UPDATE_VERSION) {
+        version = u.version;
     }
-    for (wire_scan_init(&s, request.body); wire_scan_next(&s);) {
-        struct semver parsed;
-        if (s.field == 1 && s.type == WIRE_LEN && semver_parse(s.bytes, &parsed) == 0) {
-            version = parsed;
-        }
-    }
+    cluster_update_deinit(&u);
     return version;
 }
 

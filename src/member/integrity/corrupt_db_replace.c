@@ -30,7 +30,7 @@ static int read_db_info(struct env_disk *disk, const char *path, struct db_info 
     if (err == 0) {
         out->index = schema.consistent_index;
         if (compat_detect(schema.has_storage_version ? schema.storage_version : none,
-                          schema.cluster_version, none, &out->level) != 0) {
+                          schema.cluster_version, &out->level) != 0) {
             out->level = COMPAT_LATEST;
         }
     }

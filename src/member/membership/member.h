@@ -115,8 +115,8 @@ void membership_remove(struct membership *ms, uint64_t id);
 void membership_mark_removed(struct membership *ms, uint64_t id);
 /* Computes the ID of a new cluster: the first 8 bytes of a SHA-1 of the member IDs. */
 uint64_t membership_cluster_id(const struct membership *ms);
-/* Builds Raft's startup configuration from the list, as etcd 3.7 does. Returns ERR_LIMIT for more
- * than RAFT_MEMBERS_MAX voters or learners. */
+/* Builds Raft's configuration from the list. A list from etcd's database must first be corrected
+ * (membership/replay.h). Returns ERR_LIMIT for more than RAFT_MEMBERS_MAX voters or learners. */
 MUST_USE int membership_conf_state(const struct membership *ms, struct raft_conf_state *out);
 /* Returns the number of voters. */
 size_t membership_voter_count(const struct membership *ms);
@@ -125,6 +125,9 @@ size_t membership_learner_count(const struct membership *ms);
 
 /* Writes the member to the `members` bucket. */
 void member_put(struct backend *b, const struct member *m);
+/* Replaces the buckets `members` and `members_removed` with the list. Returns 0 or the error of
+ * the write transaction `tx`. */
+MUST_USE int membership_tx_replace(struct bolt_tx *tx, const struct membership *ms);
 
 /* ---- configuration changes (peer-protocol 4.7) ---- */
 

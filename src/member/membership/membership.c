@@ -102,6 +102,21 @@ int membership_load(struct membership *out, const struct schema_boot *boot)
     return 0;
 }
 
+int membership_tx_replace(struct bolt_tx *tx, const struct membership *ms)
+{
+    int err = schema_tx_clear_members(tx);
+    for (size_t i = 0; err == 0 && i < ms->count; i++) {
+        struct buf json = BUF_INIT;
+        member_json(&json, &ms->members[i]);
+        err = schema_tx_put_member(tx, ms->members[i].id, buf_slice(&json));
+        buf_deinit(&json);
+    }
+    for (size_t i = 0; err == 0 && i < ms->removed_count; i++) {
+        err = schema_tx_put_removed(tx, ms->removed[i]);
+    }
+    return err;
+}
+
 /* ---- queries ---- */
 
 static size_t position(const struct membership *ms, uint64_t id)

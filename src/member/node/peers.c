@@ -308,7 +308,7 @@ static struct peer_config peer_config_of(const struct node_config *c)
         .election_ms = c->driver.election_ms,
         .read_ms = c->peer_read_ms,
         .write_ms = c->peer_write_ms,
-        .snapshot_check = driver_snapshot_check,
+        .snapshot_prepare = driver_snapshot_prepare,
         .tls = c->peer_dial_tls,
         .allows_insecure = c->allows_insecure_extensions,
     };

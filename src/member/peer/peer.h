@@ -80,9 +80,10 @@ struct peer_config {
     uint32_t election_ms;              /* dial timeout = 1 s + this */
     uint64_t read_ms;                  /* --raft-read-timeout; raised to at least 5 s */
     uint64_t write_ms;                 /* --raft-write-timeout; raised to at least 5 s */
-    /* Verifies a received database on the worker pool, before on_snapshot. An error rejects the
-     * snapshot and deletes the file. May be NULL. */
-    int (*snapshot_check)(struct env_disk *disk, const char *path, raft_index index);
+    /* Verifies and corrects a received database on the worker pool, before on_snapshot. An error
+     * rejects the snapshot and, except for ERR_LOCKED, deletes the file. May be NULL. */
+    int (*snapshot_prepare)(struct env_disk *disk, const char *path,
+                            const struct raft_snapshot_meta *meta, struct slice v2_json);
     /* for https:// and unixs://; if NULL, such URLs fail */
     const struct net_tls_factory *tls;
     const struct peer_events *events;

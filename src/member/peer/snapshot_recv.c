@@ -64,10 +64,12 @@ static void commit(struct snap_in *in)
     raft_index index = in->message.snapshot.meta.index;
     in->err = snap_db_commit(&in->writer, index);
     in->is_begun = false;
-    if (in->err == 0 && t->snapshot_check != NULL) {
+    if (in->err == 0 && t->snapshot_prepare != NULL) {
         char *path = snap_db_path(t->snap_dir, index);
-        in->err = t->snapshot_check(t->env->disk, path, index);
-        if (in->err != 0) {
+        in->err = t->snapshot_prepare(t->env->disk, path, &in->message.snapshot.meta,
+                                      in->message.v2_json);
+        /* A locked file belongs to another transfer of the same snapshot. */
+        if (in->err != 0 && in->err != ERR_LOCKED) {
             (void)t->env->disk->ops->unlink(t->env->disk, path);
         }
         mem_free(path);

@@ -197,7 +197,7 @@ struct peer_transport *peer_transport_create(const struct peer_config *config)
     t->dial_timeout_ms = PEER_DIAL_EXTRA_MS + (uint64_t)config->election_ms;
     t->read_ms = config->read_ms < PEER_IO_MIN_MS ? PEER_IO_MIN_MS : config->read_ms;
     t->write_ms = config->write_ms < PEER_IO_MIN_MS ? PEER_IO_MIN_MS : config->write_ms;
-    t->snapshot_check = config->snapshot_check;
+    t->snapshot_prepare = config->snapshot_prepare;
     t->tls = config->tls;
     t->events = config->events;
     t->endpoints = config->endpoints;

@@ -8,6 +8,7 @@
 
 #include "bolt/bolt.h"
 #include "env/data_dir.h"
+#include "membership/replay.h"
 #include "snap/snap.h"
 #include "wal/wal.h"
 #include "base/error_text.h"
@@ -158,6 +159,50 @@ static void summarize_wal(struct offline_member *s, const struct wal_contents *c
     s->committed = s->committed > s->index ? s->committed : s->index;
 }
 
+/* Replaces the database's member list with the one at the commit index. */
+static int replay_members(struct dir_reader *r, const struct wal_contents *c,
+                          const struct snap_file *snap)
+{
+    struct offline_member *s = r->out;
+    struct v2store cluster;
+    struct buf cause = BUF_INIT;
+    raft_index last = s->committed < s->last.index ? s->committed : s->last.index;
+    const struct membership_sources sources = {.snapshot = &snap->meta,
+                                               .v2_json = buf_slice(&snap->data),
+                                               .entries = c->entries,
+                                               .entry_count = (size_t)(last - snap->meta.index),
+                                               .stored = &s->members};
+    int err = membership_replay(&sources, &cluster, &cause);
+    if (err == 0) {
+        membership_deinit(&s->members);
+        s->members = cluster.membership;
+    } else {
+        buf_printf(r->error,
+                   "cannot determine the cluster's members from %s: %s. Use another member's disk, "
+                   "or restore the database alone with `snapshot restore --skip-hash-check %s`",
+                   r->dirs->data_dir, buf_cstr(&cause), r->db_path);
+    }
+    buf_deinit(&cause);
+    return err;
+}
+
+static int read_log(struct dir_reader *r, const struct wal_options *o, struct wal_contents *c)
+{
+    struct snap_file snap;
+    snap_file_init(&snap);
+    snap_load(o->disk, r->snap_dir, &r->snap, &snap);
+    int err = wal_snapshot_fill_term(o, &snap.meta);
+    if (err == 0) {
+        (void)wal_contents_drop_stale(c, snap.meta.term);
+        summarize_wal(r->out, c, &snap.meta);
+        err = replay_members(r, c, &snap);
+    } else {
+        err = report_wal_error(r, err, "the term of its snapshot is unknown");
+    }
+    snap_file_deinit(&snap);
+    return err;
+}
+
 static int read_wal(struct dir_reader *r)
 {
     struct buf cause = BUF_INIT;
@@ -177,13 +222,12 @@ static int read_wal(struct dir_reader *r)
     if (err != 0) {
         wal_error(w, &cause);
         err = report_wal_error(r, err, buf_cstr(&cause));
-        buf_deinit(&cause);
     } else if (!c.has_metadata) {
         err = report_wal_error(r, ERR_CORRUPT, "it contains no member ID");
     } else {
-        (void)wal_contents_drop_stale(&c, r->snap.term);
-        summarize_wal(r->out, &c, &r->snap);
+        err = read_log(r, &o, &c);
     }
+    buf_deinit(&cause);
     wal_contents_deinit(&c);
     (void)wal_close(w); /* it was only read */
     return err;

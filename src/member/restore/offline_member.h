@@ -23,7 +23,7 @@ struct offline_member_dirs {
 
 struct offline_member {
     struct wal_metadata ids;   /* member and cluster ID */
-    struct membership members; /* as stored in the database */
+    struct membership members; /* at `committed` (membership/replay.h) */
     struct raft_entry_id last; /* last entry of the WAL */
     raft_index committed;      /* the highest commit index that this member knew */
     raft_index index;          /* the database's consistent index */
@@ -40,7 +40,7 @@ MUST_USE int offline_member_open(const struct offline_member_dirs *dirs, struct 
                                  struct buf *error);
 /* Unlocks the database and frees `s`'s contents. */
 void offline_member_close(struct offline_member *s);
-/* Returns the member's name, or "" if the database does not list it. */
+/* Returns the member's name, or "" if it is not in the member list. */
 const char *offline_member_name(const struct offline_member *s);
 /* Returns the path of the WAL directory. The caller frees it. */
 char *offline_member_wal_dir(const struct offline_member_dirs *dirs);

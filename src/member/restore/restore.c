@@ -285,12 +285,8 @@ static void log_added(const struct restore *r, const struct member *m)
 
 static int put_members(struct restore *r, struct bolt_tx *tx)
 {
-    int err = 0;
+    int err = membership_tx_replace(tx, &r->members);
     for (size_t i = 0; err == 0 && i < r->members.count; i++) {
-        struct buf json = BUF_INIT;
-        member_json(&json, &r->members.members[i]);
-        err = schema_tx_put_member(tx, r->members.members[i].id, buf_slice(&json));
-        buf_deinit(&json);
         log_added(r, &r->members.members[i]);
     }
     return err == 0 ? 0 : fail_err(r, err, "cannot write the members");
@@ -304,9 +300,7 @@ static int raise_version(struct restore *r, struct bolt_tx *tx)
     log_warn("raising the restored cluster to the pinned compatibility version",
              LOG_STR("cluster-version", text));
     int err = bolt_bucket_delete(tx, NULL, slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_CLUSTER]));
-    err = err != 0 ? err
-                   : schema_tx_put(tx, SCHEMA_CLUSTER, SLICE_LIT(SCHEMA_CLUSTER_VERSION_KEY),
-                                   slice_cstr(text));
+    err = err != 0 ? err : schema_tx_put_cluster_version(tx, r->conf->pin->version);
     err = err != 0 ? err : schema_tx_put_storage_version(tx, r->conf->pin->version);
     return err == 0 ? 0 : fail_err(r, err, "cannot raise the cluster version");
 }
@@ -318,11 +312,10 @@ static int change_db(struct restore *r, struct bolt_tx *tx)
         return fail_err(r, err, "cannot read the snapshot's metadata");
     }
     log_info("Trimming membership information from the backend...");
-    err = schema_tx_clear_members(tx);
-    err = err != 0 ? err : schema_tx_clear_alarms(tx);
+    err = schema_tx_clear_alarms(tx);
     err = err != 0 ? err : schema_tx_create_buckets(tx);
     if (err != 0) {
-        return fail_err(r, err, "cannot remove the old members");
+        return fail_err(r, err, "cannot remove the old alarms");
     }
     if (r->conf->bump_revision > 0) {
         err = bump_revision(r, tx);

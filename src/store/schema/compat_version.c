@@ -146,13 +146,12 @@ int compat_from_semver(struct semver v, enum compat_version *out)
     return 0;
 }
 
-int compat_detect(struct semver storage, struct semver cluster, struct semver v2_cluster,
-                  enum compat_version *out)
+int compat_detect(struct semver storage, struct semver cluster, enum compat_version *out)
 {
     const struct semver lowest = {3, COMPAT_3_5, 0};
-    const struct semver recorded[3] = {storage, cluster, v2_cluster};
+    const struct semver recorded[] = {storage, cluster};
     struct semver highest = {0};
-    for (int i = 0; i < 3; i++) {
+    for (size_t i = 0; i < ARRAY_LEN(recorded); i++) {
         if (!semver_is_undecided(recorded[i]) &&
             semver_compare(to_minor(recorded[i]), highest) > 0) {
             highest = to_minor(recorded[i]);

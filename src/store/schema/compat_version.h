@@ -102,13 +102,11 @@ struct compat_state {
 /* Returns a constant state, for code that runs outside a member. */
 const struct compat_state *compat_fixed(enum compat_version version);
 
-/* Determines the compatibility version of an existing data directory as the highest of its recorded
- * versions. `v2_cluster` is the cluster version in the newest `.snap` file. Pass absent versions as
- * zeros. Versions below 3.5 count as 3.5.
+/* Determines the compatibility version of an existing data directory as the higher of its storage
+ * and cluster versions. Pass an absent version as zeros. Versions below 3.5 count as 3.5.
  *
- * Returns ERR_VERSION above 3.7, or ERR_NOT_FOUND if all three are absent or undecided. */
-MUST_USE int compat_detect(struct semver storage, struct semver cluster, struct semver v2_cluster,
-                           enum compat_version *out);
+ * Returns ERR_VERSION above 3.7, or ERR_NOT_FOUND if both are absent or undecided. */
+MUST_USE int compat_detect(struct semver storage, struct semver cluster, enum compat_version *out);
 /* Converts `v`, ignoring its patch number. Returns ERR_VERSION outside 3.5 to 3.7. */
 MUST_USE int compat_from_semver(struct semver v, enum compat_version *out);
 

@@ -114,6 +114,8 @@ struct schema_member_record {
 
 /* The contents of all buckets except `key` and the auth buckets. It owns its arrays. */
 struct schema_boot {
+    /* In a file from etcd, the index, the term, the members and the cluster version may be absent
+     * or stale until member/driver/db_repair.h has corrected them. */
     uint64_t consistent_index;
     uint64_t term;
     bool has_conf_state;
@@ -206,8 +208,6 @@ void schema_delete_role(struct backend *b, struct slice name);
 void schema_put_member(struct backend *b, uint64_t id, struct slice json);
 /* Deletes a member from `members` and records it in `members_removed`. */
 void schema_remove_member(struct backend *b, uint64_t id);
-/* Deletes a member from both `members` and `members_removed`. */
-void schema_forget_member(struct backend *b, uint64_t id);
 
 /* ---- direct writes to a bolt transaction, for tools (restore, migrate) ---- */
 
@@ -220,6 +220,10 @@ MUST_USE int schema_tx_put(struct bolt_tx *tx, enum schema_bucket bucket, struct
 MUST_USE int schema_tx_put_index(struct bolt_tx *tx, uint64_t index, uint64_t term);
 /* Stores a member's JSON in the members bucket. */
 MUST_USE int schema_tx_put_member(struct bolt_tx *tx, uint64_t id, struct slice json);
+/* Records a member ID in `members_removed`. */
+MUST_USE int schema_tx_put_removed(struct bolt_tx *tx, uint64_t id);
+/* Writes cluster/clusterVersion. */
+MUST_USE int schema_tx_put_cluster_version(struct bolt_tx *tx, struct semver v);
 /* Empties `members` and `members_removed` (storage-formats 5.4, step 5). */
 MUST_USE int schema_tx_clear_members(struct bolt_tx *tx);
 /* Deletes all alarms. They refer to members, which do not exist in a restored cluster. */

@@ -188,14 +188,6 @@ void schema_remove_member(struct backend *b, uint64_t id)
     backend_put(b, SCHEMA_MEMBERS_REMOVED, slice_make(key, n), SLICE_LIT("removed"));
 }
 
-void schema_forget_member(struct backend *b, uint64_t id)
-{
-    char key[SCHEMA_ID_KEY_MAX];
-    size_t n = schema_id_key(id, key);
-    backend_delete(b, SCHEMA_MEMBERS, slice_make(key, n));
-    backend_delete(b, SCHEMA_MEMBERS_REMOVED, slice_make(key, n));
-}
-
 /* ---- tools ---- */
 
 int schema_tx_create_buckets(struct bolt_tx *tx)
@@ -239,6 +231,20 @@ int schema_tx_put_member(struct bolt_tx *tx, uint64_t id, struct slice json)
     char key[SCHEMA_ID_KEY_MAX];
     size_t n = schema_id_key(id, key);
     return schema_tx_put(tx, SCHEMA_MEMBERS, slice_make(key, n), json);
+}
+
+int schema_tx_put_removed(struct bolt_tx *tx, uint64_t id)
+{
+    char key[SCHEMA_ID_KEY_MAX];
+    size_t n = schema_id_key(id, key);
+    return schema_tx_put(tx, SCHEMA_MEMBERS_REMOVED, slice_make(key, n), SLICE_LIT("removed"));
+}
+
+int schema_tx_put_cluster_version(struct bolt_tx *tx, struct semver v)
+{
+    char text[SEMVER_TEXT_MAX];
+    return schema_tx_put(tx, SCHEMA_CLUSTER, slice_cstr(SCHEMA_CLUSTER_VERSION_KEY),
+                         semver_slice(v, text));
 }
 
 static int tx_clear_bucket(struct bolt_tx *tx, enum schema_bucket bucket)

@@ -509,9 +509,9 @@ static void lone_voter_waits_for_quorum(void **state)
     (void)state;
     start();
     assert_int_equal(mf_put(&m, "a", "1"), 0);
-    assert_int_equal(mf_stop(&m), 0);
-    static const char json[] = "{\"id\":99,\"peerURLs\":[\"http://x:1\"],\"name\":\"m2\"}";
-    change_db(SCHEMA_MEMBERS, "63", json, sizeof(json) - 1);
+    uint64_t other;
+    assert_int_equal(mf_member_add(&m, "http://x:1", &other), 0);
+    mf_die(&m);
     assert_int_equal(mf_open(&m), 0);
     mf_wait_ms(&m, 1000);
     assert_false(m.is_ready || m.is_failed); /* still waiting for the others */
@@ -530,7 +530,7 @@ static void lone_voter_waits_for_quorum(void **state)
     start();
     expect_get("a", 0, "1");
     assert_int_equal(core_members(driver_core(m.driver))->count, 1);
-    assert_true(membership_is_removed(core_members(driver_core(m.driver)), 99));
+    assert_true(membership_is_removed(core_members(driver_core(m.driver)), other));
     assert_int_equal(mf_put(&m, "a", "2"), 0);
     verify_member();
 }

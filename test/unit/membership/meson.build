@@ -1,4 +1,4 @@
-foreach name : ['member', 'initial_cluster', 'bootstrap', 'v2store', 'peer_body', 'version', 'join']
+foreach name : ['member', 'initial_cluster', 'bootstrap', 'v2store', 'peer_body', 'version', 'join', 'replay']
   test('member_' + name, executable('member_' + name + '_test', name + '_test.c',
       files('../../lib/fakedb.c'), include_directories: [inc, include_directories('../../lib')],
       dependencies: [membership_dep, cmocka_dep]), suite: 'unit')

@@ -48,30 +48,28 @@ static void version_is_detected(void **state)
 {
     (void)state;
     static const struct {
-        uint32_t storage, cluster, v2;
+        uint32_t storage, cluster;
         int want; /* compatibility version or error */
     } rows[] = {
-        {0, 0, 0, ERR_NOT_FOUND}, /* nothing known yet */
-        {5, 5, 0, COMPAT_3_5},    {5, 0, 5, COMPAT_3_5},  {6, 5, 0, COMPAT_3_6},
-        {6, 6, 0, COMPAT_3_6},    {7, 7, 0, COMPAT_3_7},  {6, 7, 0, COMPAT_3_7},
-        {0, 6, 5, COMPAT_3_6},    {8, 7, 0, ERR_VERSION}, {7, 9, 0, ERR_VERSION},
+        {0, 0, ERR_NOT_FOUND}, /* nothing known yet */
+        {5, 5, COMPAT_3_5},    {5, 0, COMPAT_3_5},  {6, 5, COMPAT_3_6},
+        {6, 6, COMPAT_3_6},    {7, 7, COMPAT_3_7},  {6, 7, COMPAT_3_7},
+        {0, 6, COMPAT_3_6},    {8, 7, ERR_VERSION}, {7, 9, ERR_VERSION},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         enum compat_version level = COMPAT_3_5;
         int err = compat_detect(rows[i].storage == 0 ? NONE : v(rows[i].storage),
-                                rows[i].cluster == 0 ? NONE : v(rows[i].cluster),
-                                rows[i].v2 == 0 ? NONE : v(rows[i].v2), &level);
+                                rows[i].cluster == 0 ? NONE : v(rows[i].cluster), &level);
         assert_int_equal(err != 0 ? err : (int)level, rows[i].want);
     }
     enum compat_version level;
-    /* The provisional version 3.0 carries no information, whatever its source. */
-    assert_int_equal(compat_detect(NONE, v(0), NONE, &level), ERR_NOT_FOUND);
-    assert_int_equal(compat_detect(NONE, NONE, v(0), &level), ERR_NOT_FOUND);
-    assert_int_equal(compat_detect(v(6), v(0), NONE, &level), 0);
+    /* The provisional version 3.0 carries no information. */
+    assert_int_equal(compat_detect(NONE, v(0), &level), ERR_NOT_FOUND);
+    assert_int_equal(compat_detect(v(6), v(0), &level), 0);
     assert_int_equal(level, COMPAT_3_6);
-    assert_int_equal(compat_detect(NONE, v(4), NONE, &level), 0);
+    assert_int_equal(compat_detect(NONE, v(4), &level), 0);
     assert_int_equal(level, COMPAT_3_5);
-    assert_int_equal(compat_detect(NONE, (struct semver){4, 0, 0}, NONE, &level), ERR_VERSION);
+    assert_int_equal(compat_detect(NONE, (struct semver){4, 0, 0}, &level), ERR_VERSION);
     for (int l = COMPAT_3_5; l <= COMPAT_3_7; l++) {
         const struct compat_rules *r = compat_rules((enum compat_version)l);
         assert_int_equal(r->version.minor, l);

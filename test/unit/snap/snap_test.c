@@ -61,39 +61,39 @@ static void saves_file_in_etcd_format(void **state)
     memfs_destroy(fs);
 }
 
-static void loads_newest_snapshot_known_to_wal(void **state)
+/* Loads the snapshot of a WAL record without a ConfState. Returns true if its file was used. */
+static bool load(struct memfs *fs, raft_term term, raft_index index)
+{
+    const struct raft_snapshot_meta record = {.term = term, .index = index};
+    struct snap_file s;
+    snap_file_init(&s);
+    snap_load(&fs->disk, DIR, &record, &s);
+    assert_true(s.meta.term == term && s.meta.index == index);
+    bool has_file = s.data.len > 0;
+    assert_int_equal(s.meta.conf.voters.count > 0, has_file);
+    snap_file_deinit(&s);
+    return has_file;
+}
+
+static void loads_the_file_of_a_wal_record(void **state)
 {
     (void)state;
     struct memfs *fs = make_fs();
-    struct snap_file s;
-    snap_file_init(&s);
-    assert_int_equal(snap_load_newest(&fs->disk, DIR, NULL, 0, &s), ERR_NOT_FOUND);
+    assert_false(load(fs, 0, 0));
     save(fs, 1, 10);
     save(fs, 1, 20);
-    save(fs, 2, 15);
-    struct raft_snapshot_meta wal[2] = {meta(1, 10), meta(1, 20)};
-    assert_int_equal(snap_load_newest(&fs->disk, DIR, NULL, 0, &s), 0);
-    assert_true(s.meta.term == 2 && s.meta.index == 15);
-    assert_int_equal(snap_load_newest(&fs->disk, DIR, wal, 2, &s), 0);
-    assert_true(s.meta.term == 1 && s.meta.index == 20);
-    assert_int_equal(snap_load_newest(&fs->disk, DIR, wal, 1, &s), 0);
-    assert_true(s.meta.index == 10);
-    assert_int_equal(snap_load_newest(&fs->disk, DIR, wal, 0, &s), ERR_NOT_FOUND);
-    /* A corrupt file is renamed to .broken, and the next older one is loaded. */
-    memfs_find(fs, DIR "/0000000000000001-0000000000000014.snap")->bytes.data[20] ^= 1;
-    memfs_put(fs, DIR "/0000000000000009-0000000000000014.snap", SLICE_LIT(""));
-    assert_int_equal(snap_load_newest(&fs->disk, DIR, wal, 2, &s), 0);
-    assert_true(s.meta.index == 10);
-    assert_non_null(memfs_find(fs, DIR "/0000000000000001-0000000000000014.snap.broken"));
-    assert_non_null(memfs_find(fs, DIR "/0000000000000009-0000000000000014.snap.broken"));
-    /* A read error does not mark any file as broken. */
+    assert_true(load(fs, 1, 10));
+    assert_true(load(fs, 1, 20));
+    assert_false(load(fs, 2, 20));
     memfs_fail(fs, MEMFS_READ, 0, ERR_IO);
-    assert_int_equal(snap_load_newest(&fs->disk, DIR, NULL, 0, &s), ERR_IO);
-    memfs_fail(fs, MEMFS_OPEN, 0, ERR_ACCESS);
-    assert_int_equal(snap_load_newest(&fs->disk, DIR, NULL, 0, &s), ERR_ACCESS);
-    assert_int_equal(snap_load_newest(&fs->disk, DIR, NULL, 0, &s), 0);
-    assert_true(s.meta.index == 15);
-    snap_file_deinit(&s);
+    assert_false(load(fs, 1, 20));
+    assert_true(load(fs, 1, 20));
+    memfs_find(fs, DIR "/0000000000000001-0000000000000014.snap")->bytes.data[20] ^= 1;
+    assert_false(load(fs, 1, 20));
+    assert_int_equal(fs->disk.ops->rename(&fs->disk, DIR "/0000000000000001-000000000000000a.snap",
+                                          DIR "/0000000000000001-000000000000000b.snap"),
+                     0);
+    assert_false(load(fs, 1, 11));
     memfs_destroy(fs);
 }
 
@@ -205,11 +205,6 @@ static void cleanup_removes_only_own_files(void **state)
     assert_int_equal(snap_purge(&fs->disk, DIR, 0), 0);
     assert_non_null(memfs_find(fs, DIR "/000000000000000a.snap.db"));
     /* Files whose names do not match our patterns are left alone. */
-    struct snap_file s;
-    snap_file_init(&s);
-    assert_int_equal(snap_load_newest(&fs->disk, DIR, NULL, 0, &s), 0);
-    assert_int_equal(s.meta.index, 7);
-    snap_file_deinit(&s);
     assert_int_equal(snap_purge(&fs->disk, DIR, 1), 0);
     assert_non_null(memfs_find(fs, DIR "/0000000000000001-0000000000000007.snap"));
     assert_non_null(memfs_find(fs, DIR "/before-the-upgrade.snap"));
@@ -257,7 +252,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(saves_file_in_etcd_format),
-        cmocka_unit_test(loads_newest_snapshot_known_to_wal),
+        cmocka_unit_test(loads_the_file_of_a_wal_record),
         cmocka_unit_test(failed_save_leaves_no_file),
         cmocka_unit_test(detects_truncation_and_corruption),
         cmocka_unit_test(skips_unknown_fields_and_rejects_field_zero),

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Derives the member list and the cluster version from a Raft snapshot and the log after it.
+ *
+ * The database has a member list too, but in etcd 3.4 and 3.5 it is a copy that etcd never reads.
+ * Depending on the release, the copy lacks promotions, URL changes and names, shows an updated
+ * learner as a voter, or keeps the members of the cluster from which it was restored. A member that
+ * takes its voters from such a copy can form a quorum that overlaps no other.
+ *
+ * The sources, in order of authority:
+ * 1. Voters and learners: the snapshot's ConfState and the configuration changes in the log.
+ * 2. Names, URLs, removed IDs and the cluster version: the snapshot's v2 store and the log.
+ * 3. The database, for what these do not contain.
+ *
+ * The log also contains rejected changes, so each one is validated again, against the v2 store as
+ * in etcd. One input of that validation is not in the log: --max-learners at the time. The database
+ * supplies the outcome instead, because every release stores the members that it adds.
+ *
+ * Thread: any.
+ * See storage-formats 2.8; etcd issues 19557 and 20793; test/unit/membership/replay_test.c.
+ */
+#ifndef MEMBER_REPLAY_H
+#define MEMBER_REPLAY_H
+
+#include "membership/v2store.h"
+
+/* Everything is borrowed for the call. */
+struct membership_sources {
+    const struct raft_snapshot_meta *snapshot; /* index 0: the log is complete */
+    struct slice v2_json;                      /* the snapshot's v2 store; empty if it is lost */
+    const struct raft_entry *entries;          /* committed entries, from snapshot->index + 1 */
+    size_t entry_count;
+    const struct membership *stored; /* the database's member list */
+    struct semver stored_version;    /* the database's cluster version */
+    bool forbids_learners;           /* --max-learners is 0 */
+};
+
+/* Computes the member list and the cluster version after the last entry. The caller owns
+ * out->membership on success.
+ *
+ * Returns ERR_MISMATCH, and appends the reason to `error`, if the sources cannot be reconciled: the
+ * snapshot has no usable ConfState, a configuration change is malformed, or no source has the peer
+ * URLs of a member. */
+MUST_USE int membership_replay(const struct membership_sources *in, struct v2store *out,
+                               struct buf *error);
+
+#endif
