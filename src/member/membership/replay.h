@@ -12,9 +12,12 @@
  * 2. Names, URLs, removed IDs and the cluster version: the snapshot's v2 store and the log.
  * 3. The database, for what these do not contain.
  *
- * The log also contains rejected changes, so each one is validated again, against the v2 store as
- * in etcd. One input of that validation is not in the log: --max-learners at the time. The database
- * supplies the outcome instead, because every release stores the members that it adds.
+ * The log also contains rejected changes, so each one is validated again. For an added member that
+ * is not enough, because the log does not record --max-learners, and etcd 3.6 validates against its
+ * possibly stale database. An addition therefore counts as accepted if the database knows the ID.
+ *
+ * The v2 store may be ahead of the ConfState: etcd 3.6 builds it from the database, also while it
+ * replays its WAL.
  *
  * Thread: any.
  * See storage-formats 2.8; etcd issues 19557 and 20793; test/unit/membership/replay_test.c.
@@ -28,7 +31,7 @@
 struct membership_sources {
     const struct raft_snapshot_meta *snapshot; /* index 0: the log is complete */
     struct slice v2_json;                      /* the snapshot's v2 store; empty if it is lost */
-    const struct raft_entry *entries;          /* committed entries, from snapshot->index + 1 */
+    const struct raft_entry *entries; /* from snapshot->index + 1 to the database's index */
     size_t entry_count;
     const struct membership *stored; /* the database's member list */
     struct semver stored_version;    /* the database's cluster version */
@@ -39,8 +42,8 @@ struct membership_sources {
  * out->membership on success.
  *
  * Returns ERR_MISMATCH, and appends the reason to `error`, if the sources cannot be reconciled: the
- * snapshot has no usable ConfState, a configuration change is malformed, or no source has the peer
- * URLs of a member. */
+ * snapshot has no usable ConfState, a configuration change is malformed, a member that Raft does
+ * not know has published its name, or no source has the peer URLs of a member. */
 MUST_USE int membership_replay(const struct membership_sources *in, struct v2store *out,
                                struct buf *error);
 

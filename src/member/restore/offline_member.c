@@ -159,18 +159,21 @@ static void summarize_wal(struct offline_member *s, const struct wal_contents *c
     s->committed = s->committed > s->index ? s->committed : s->index;
 }
 
-/* Replaces the database's member list with the one at the commit index. */
+/* Replaces the database's member list with Raft's at the same index. */
 static int replay_members(struct dir_reader *r, const struct wal_contents *c,
                           const struct snap_file *snap)
 {
     struct offline_member *s = r->out;
     struct v2store cluster;
     struct buf cause = BUF_INIT;
-    raft_index last = s->committed < s->last.index ? s->committed : s->last.index;
+    /* etcd 3.4 stores no index before the first key. read_all reports an index beyond the log. */
+    if (s->index == 0 || s->index < snap->meta.index || s->index > s->last.index) {
+        return 0;
+    }
     const struct membership_sources sources = {.snapshot = &snap->meta,
                                                .v2_json = buf_slice(&snap->data),
                                                .entries = c->entries,
-                                               .entry_count = (size_t)(last - snap->meta.index),
+                                               .entry_count = (size_t)(s->index - snap->meta.index),
                                                .stored = &s->members};
     int err = membership_replay(&sources, &cluster, &cause);
     if (err == 0) {

@@ -23,7 +23,7 @@ struct offline_member_dirs {
 
 struct offline_member {
     struct wal_metadata ids;   /* member and cluster ID */
-    struct membership members; /* at `committed` (membership/replay.h) */
+    struct membership members; /* at `index` (membership/replay.h) */
     struct raft_entry_id last; /* last entry of the WAL */
     raft_index committed;      /* the highest commit index that this member knew */
     raft_index index;          /* the database's consistent index */

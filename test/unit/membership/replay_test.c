@@ -216,12 +216,11 @@ static void conf_state_overrides_the_v2_store(void **state)
 }
 
 /* Before 3.5.31, `member update` marks a learner as a voter everywhere except in Raft. etcd then
- * rejects its promotion and accepts another learner. */
+ * accepts another learner. */
 static void updated_learner_stays_a_learner(void **state)
 {
     (void)state;
     snapshot("1 v -,2 l -", "1 v a,2 v b");
-    promote(2);
     change_url(RAFT_CONF_ADD_LEARNER, 3, "c");
     change_url(RAFT_CONF_UPDATE_NODE, 3, "d");
     expect("1 v a,2 v b,3 v d", "1 v a,2 l b,3 l d");
@@ -257,7 +256,7 @@ static void rejected_changes_stay_rejected(void **state)
     change_url(RAFT_CONF_UPDATE_NODE, 2, "a");
     promote(6);
     change(RAFT_CONF_REMOVE_NODE, 7, "");
-    publish_v3(8, "unknown");
+    publish_v3(5, "removed");
     (void)entry(RAFT_ENTRY_CONF_CHANGE_V2);
     expect("1 v a,2 l b,5 removed", "1 v a,2 l b,5 removed");
 }
@@ -274,6 +273,35 @@ static void database_decides_the_learner_limit(void **state)
     expect("1 v a", "1 v a,2 l b"); /* one learner was allowed, so the database has lost it */
     f.forbids_learners = true;
     expect("1 v a", "1 v a");
+}
+
+/* etcd 3.6 can reject a member because of a stale record in its database. */
+static void from_3_6_on_only_the_database_shows_an_addition(void **state)
+{
+    (void)state;
+    snapshot("1 v -", "1 v a");
+    v2_put("/0/version", "3.6.0");
+    change_url(RAFT_CONF_ADD_NODE, 2, "b");
+    change_url(RAFT_CONF_ADD_NODE, 3, "c");
+    expect("1 v a,3 v c,9 v b", "1 v a,3 v c");
+}
+
+/* etcd 3.6 saved this snapshot while it replayed the entries that follow it. */
+static void v2_store_may_be_ahead_of_the_conf_state(void **state)
+{
+    (void)state;
+    const char *final = "1 v a m1,2 v b m2,3 v d m3,4 removed,5 removed";
+    snapshot("1 v -,2 l -,4 v -", final);
+    promote(2);
+    change(RAFT_CONF_REMOVE_NODE, 4, "");
+    change_url(RAFT_CONF_ADD_LEARNER, 5, "e");
+    publish_v3(5, "m5");
+    change(RAFT_CONF_REMOVE_NODE, 5, "");
+    change_url(RAFT_CONF_ADD_LEARNER, 3, "c");
+    publish_v3(3, "m3");
+    promote(3);
+    change_url(RAFT_CONF_UPDATE_NODE, 3, "d");
+    expect(final, final);
 }
 
 static void rejected_learner_is_added_as_voter_with_the_same_id(void **state)
@@ -320,6 +348,10 @@ static void irreconcilable_sources_are_refused(void **state)
     f.snapshot.conf.learners = f.snapshot.conf.voters;
     expect_refusal("1 v a", "no valid list of voters");
     snapshot("1 v -", "1 v a");
+    publish_v3(2, "m2");
+    expect_refusal("1 v a,2 v b", "member 2 published its name in log entry 101");
+    (void)teardown(NULL);
+    snapshot("1 v -", "1 v a");
     change(RAFT_CONF_ADD_NODE, 2, "{");
     expect_refusal("1 v a", "log entry 101 is malformed");
 }
@@ -335,6 +367,8 @@ int main(void)
         cmocka_unit_test_teardown(changes_after_the_index_are_dropped, teardown),
         cmocka_unit_test_teardown(rejected_changes_stay_rejected, teardown),
         cmocka_unit_test_teardown(database_decides_the_learner_limit, teardown),
+        cmocka_unit_test_teardown(from_3_6_on_only_the_database_shows_an_addition, teardown),
+        cmocka_unit_test_teardown(v2_store_may_be_ahead_of_the_conf_state, teardown),
         cmocka_unit_test_teardown(rejected_learner_is_added_as_voter_with_the_same_id, teardown),
         cmocka_unit_test_teardown(without_a_v2_store_the_database_supplies_the_urls, teardown),
         cmocka_unit_test_teardown(version_comes_from_the_log_if_it_has_one, teardown),
