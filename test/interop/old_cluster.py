@@ -307,6 +307,10 @@ class OldCluster(FixedCluster):
         m.args = ['--force-new-cluster']
         m.start()
         m.args = []
+        self.settle()
+        for x in m.peer_get('/members'):  # old releases remove only the voters
+            if x.get('isLearner') and x['peerURLs'] != [m.peer_url]:
+                m.change('cluster/member/remove', ID=str(x['id']))
 
 
 def random_history(seed):
