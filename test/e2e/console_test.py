@@ -175,7 +175,8 @@ def test_findings_agree_with_doctor(t):
     assert console <= doctor, console - doctor
     assert {name for name, severity in doctor - console if severity != 'note'} == {
         'clock_skew', 'client_certificate_expiring', 'passwords_without_tls', 'cluster_id_mismatch', 'restore_in_progress',
-        'endpoint_unreachable', 'member_list_unavailable', 'conditions_unavailable', 'ca_mismatch'}
+        'endpoint_unreachable', 'member_list_unavailable', 'conditions_unavailable', 'ca_mismatch',
+        'member_list_mismatch'}
 
 
 def test_certificate_findings(t):

@@ -251,6 +251,22 @@ def test_endpoints_of_different_clusters(t):
         assert (rc, found) == (2, {('cluster-id', 'm3'): 'critical'}), report
 
 
+def test_different_member_lists(t):
+    """After --force-new-cluster on one member, two sets of voters have the same cluster ID."""
+    c = Cluster(t).start()
+    m1, m2, m3 = c.members
+    m1.stop()
+    m1.args = ['--force-new-cluster']
+    m1.peer_port = free_port()  # otherwise it would tell the others that they were removed
+    m1.start()
+    c.wait()
+    for members in (c.members, [m3]):
+        rc, found, report = doctor(c, members=members)
+        assert rc == 2 and found[('member-lists', None)] == 'critical', report
+        what, = (f['what'] for f in report['findings'] if f['identifier'] == 'member_list_mismatch')
+        assert f'is not a member according to {m1.url}, but a voter according to' in what, what
+
+
 def test_restore_in_progress(t):
     c, _ = auto_restore_test.cluster(t, is_tls=True)
     c.start().ctl('backup', 'wait')

@@ -201,6 +201,7 @@ static void put_placeholder(struct buf *out, const struct doctor_state *s,
     case 'P': buf_append_cstr(out, m->peer_url); break;
     case 'I': buf_printf(out, "%" PRIx64, m->id); break;
     case 'X': buf_printf(out, "3.%.0f", doctor_newest_minor(s)); break;
+    case 'M': buf_append_cstr(out, s->member_list_difference); break;
     case 'D': buf_append_cstr(out, s->downgrade); break;
     case 'F': buf_append_cstr(out, m->rejected_flags != NULL ? m->rejected_flags : ""); break;
     case 'U': doctor_put_recommended_release(m, out); break;

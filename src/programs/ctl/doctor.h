@@ -102,13 +102,14 @@ struct doctor_member {
 struct doctor_state {
     const struct doctor_member *members;
     size_t count;
-    double certificate_left_s;   /* until the client's own certificate expires */
-    double cluster_minor;        /* X of the cluster version 3.X */
-    double possible_minor;       /* highest X that all members support */
-    const char *downgrade;       /* target of a downgrade in progress, or "" */
-    bool is_member_list_missing; /* `members` has only the given endpoints */
-    bool is_auth_on;             /* only determined if is_plain_text */
-    bool is_plain_text;          /* a non-local endpoint has no TLS */
+    double certificate_left_s;          /* until the client's own certificate expires */
+    double cluster_minor;               /* X of the cluster version 3.X */
+    double possible_minor;              /* highest X that all members support */
+    const char *downgrade;              /* target of a downgrade in progress, or "" */
+    const char *member_list_difference; /* how the members' lists differ; NULL if they are equal */
+    bool is_member_list_missing;        /* `members` has only the given endpoints */
+    bool is_auth_on;                    /* only determined if is_plain_text */
+    bool is_plain_text;                 /* a non-local endpoint has no TLS */
     /* Findings that were evaluated elsewhere (backup/status.h), as rows with is_verbatim. */
     const struct doctor_check *reported;
     size_t reported_count;
@@ -163,7 +164,7 @@ struct doctor_check {
      * endpoint, $P its peer URL, $W its version, $X the newest version, and $D the downgrade target.
      * $T is the value as an expiry: "expires in 5 days" or "expired 13 s ago". $F is the member's
      * rejected flags, $C the name of its certificate, $U the etcd patch release that it should
-     * reach, and $Q the flag that sets the largest quota in the cluster. */
+     * reach, $Q the flag that sets the largest quota in the cluster, and $M the difference between the member lists. */
     const char *message;
     const char *remedy;
     bool is_verbatim; /* the two texts are not templates */

@@ -255,6 +255,11 @@ static double is_member_list_missing(const struct doctor_state *s)
     return as_value(s->is_member_list_missing);
 }
 
+static double has_different_member_lists(const struct doctor_state *s)
+{
+    return as_value(s->member_list_difference != NULL);
+}
+
 /* While there is a learner, a member is being added or replaced, and the count is temporary. */
 static double even_voter_count(const struct doctor_state *s)
 {
@@ -319,6 +324,12 @@ const struct doctor_check doctor_checks[] = {
      .message = "$E belongs to a different cluster: $R",
      .remedy = "Clients that use both clusters see different data. Check --endpoints. If it is "
                "correct, find out which cluster has the right data before you change any member."},
+    {"member-lists", DOCTOR_CRITICAL, "member_list_mismatch",
+     .measure_cluster = has_different_member_lists,
+     .message = "the members have different member lists: $M",
+     .remedy = "Members that disagree about the voters can split the cluster and lose writes. Do "
+               "not stop, add or migrate a member. Save a snapshot from each member, then follow "
+               "the link."},
     {"restore", DOCTOR_CRITICAL, "restore_in_progress", .measure_member = is_restoring,
      .message = "$E does not serve yet, because an automatic restore is in progress: $R",
      .remedy = "Leave it running, and start every machine that it is waiting for. It serves when "

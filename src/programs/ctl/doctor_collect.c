@@ -10,6 +10,7 @@
 #include "ctl/backup.h"
 #include "ctl/doctor_etcd.h"
 #include "ctl/member_query.h"
+#include "ctl/peer_port.h"
 #include "metrics/parse.h"
 #include "net/http_request.h"
 #include "objstore/http.h"
@@ -34,7 +35,7 @@ static const char *arena_copy_text(struct ctl *c, struct buf *text)
     return ctl_cstr(c, buf_slice(text));
 }
 
-static const Etcdserverpb__StatusResponse *fetch_status(struct ctl *c, struct client *client)
+const Etcdserverpb__StatusResponse *doctor_fetch_status(struct ctl *c, struct client *client)
 {
     struct buf reply = BUF_INIT;
     Etcdserverpb__StatusResponse *st = arena_alloc(&c->cli->arena, sizeof(*st));
@@ -135,7 +136,8 @@ static void detect_restore_without_login(struct ctl *c, struct doctor_probe *s,
 {
     const char *user = c->user;
     c->user = NULL;
-    if (ctl_connect_to(c, urls, count, &s->client) == 0 && fetch_status(c, s->client) == NULL) {
+    if (ctl_connect_to(c, urls, count, &s->client) == 0 &&
+        doctor_fetch_status(c, s->client) == NULL) {
         detect_restore(c, s);
     }
     c->user = user;
@@ -169,7 +171,7 @@ static struct doctor_probe *probe_endpoint(struct doctor_collector *col, const s
     if (ctl_connect_to(c, urls, count, &s->client) != 0) {
         s->client = NULL;
         s->failure = arena_copy_text(c, &c->fail.text);
-    } else if ((s->status = fetch_status(c, s->client)) == NULL) {
+    } else if ((s->status = doctor_fetch_status(c, s->client)) == NULL) {
         /* /metrics needs no login. */
         s->is_denying_etcd = was_denied(c) && is_from_etcd(http_get(c, s, "/metrics").body);
         ctl_explain_error(c, s->client, STATUS);
@@ -335,19 +337,23 @@ static void collect_conditions(struct ctl *c, struct client *client, struct doct
 
 /* ---- members ---- */
 
+bool doctor_fetch_members(struct ctl *c, struct client *client,
+                          Etcdserverpb__MemberListResponse *out, struct buf *raw)
+{
+    Etcdserverpb__MemberListRequest req = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    req.linearizable = false;
+    return ctl_rpc_pb(c, client, "/etcdserverpb.Cluster/MemberList", CTL_RETRYABLE, &req.base,
+                      &etcdserverpb__member_list_response__descriptor, &out->base, raw) == 0;
+}
+
 static bool fetch_members(struct doctor_collector *col, Etcdserverpb__MemberListResponse *out)
 {
     struct ctl *c = col->c;
-    Etcdserverpb__MemberListRequest req = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     struct buf raw = BUF_INIT;
     bool has_list = false;
-    req.linearizable = false; /* must work without a quorum */
     for (size_t i = 0; i < col->probe_count && !has_list; i++) {
-        has_list =
-            col->probes[i].status != NULL &&
-            ctl_rpc_pb(c, col->probes[i].client, "/etcdserverpb.Cluster/MemberList", CTL_RETRYABLE,
-                       &req.base, &etcdserverpb__member_list_response__descriptor, &out->base,
-                       &raw) == 0;
+        has_list = col->probes[i].status != NULL &&
+                   doctor_fetch_members(c, col->probes[i].client, out, &raw);
     }
     if (has_list) {
         col->member_list = arena_copy(c, buf_slice(&raw));
@@ -426,18 +432,33 @@ static void member_init(struct doctor_member *m, struct doctor_probe *s)
     }
 }
 
+/* A stale list can lack the client URLs of a running member. Its own list has them. */
+static void client_urls_of(struct ctl *c, const Etcdserverpb__Member *member, struct strv *out)
+{
+    for (size_t i = 0; i < member->n_clienturls; i++) {
+        strv_add(out, slice_cstr(member->clienturls[i]));
+    }
+    if (out->count == 0 && member->n_peerurls > 0) {
+        ctl_peer_port_client_urls(c, member->peerurls[0], out);
+    }
+}
+
 /* Adds a member from the list, and probes it unless it has already responded. */
 static void add_member(struct doctor_collector *col, const Etcdserverpb__Member *member)
 {
     struct doctor_member *m = &col->members[col->state.count++];
     struct doctor_probe *s = probe_of_member(col, member->id);
-    if (s == NULL && member->n_clienturls > 0) {
-        struct slice *urls = arena_alloc(&col->c->cli->arena, member->n_clienturls * sizeof(*urls));
-        for (size_t i = 0; i < member->n_clienturls; i++) {
-            urls[i] = slice_cstr(member->clienturls[i]);
+    struct strv client_urls = {0};
+    if (s == NULL) {
+        client_urls_of(col->c, member, &client_urls);
+    }
+    if (client_urls.count > 0) {
+        struct slice *urls = arena_alloc(&col->c->cli->arena, client_urls.count * sizeof(*urls));
+        for (size_t i = 0; i < client_urls.count; i++) {
+            urls[i] = arena_copy(col->c, slice_cstr(client_urls.items[i]));
         }
         col->c->targets_one_member = true;
-        s = probe_endpoint(col, urls, member->n_clienturls);
+        s = probe_endpoint(col, urls, client_urls.count);
         col->c->targets_one_member = false;
         check_cluster(col, s);
         /* Two members advertise the same address. */
@@ -446,6 +467,7 @@ static void add_member(struct doctor_collector *col, const Etcdserverpb__Member 
             s->status = NULL;
         }
     }
+    strv_deinit(&client_urls);
     member_init(m, s);
     m->id = member->id;
     m->name = member->name;
@@ -546,7 +568,7 @@ static void collect_lag(struct doctor_collector *col)
     for (size_t i = 0; i < col->state.count; i++) {
         struct doctor_probe *s = probe_of_member(col, col->members[i].id);
         const Etcdserverpb__StatusResponse *now =
-            s == NULL ? NULL : fetch_status(col->c, s->client);
+            s == NULL ? NULL : doctor_fetch_status(col->c, s->client);
         if (now != NULL) {
             bool is_lagging = now->raftappliedindex < newest;
             col->members[i].lag = is_lagging ? (double)(newest - now->raftappliedindex) : 0;
@@ -773,6 +795,7 @@ int doctor_collect(struct doctor_collector *col, struct ctl *c)
     collect_auth(col);
     collect_downgrade(col);
     collect_lag(col);
+    col->state.member_list_difference = doctor_compare_member_lists(col);
     int64_t end_s = c->tls.context == NULL ? 0 : tls_context_cert_expiry_s(c->tls.context);
     col->state.certificate_left_s = end_s == 0 ? NAN : (double)end_s - now_s;
     return 0;

@@ -52,36 +52,55 @@ static void on_response(void *arg, const struct net_response *response)
     p->c->runner.stop(p->c->runner.arg);
 }
 
-const char *ctl_peer_port_probe(struct ctl *c, const char *addr, const struct net_tls_factory *tls)
+/* Requests /members from p->url and fills p->own and p->all. */
+static void probe_run(struct probe *p, bool is_tls)
 {
-    if (tls != NULL && tls != &c->tls.profile.factory) {
-        return NULL; /* make-mirror's destination, which has its own certificates */
-    }
+    struct ctl *c = p->c;
     /* In the arena, because a connection that is still closing refers to it. */
     struct net_tls_profile *http1 = arena_alloc(&c->cli->arena, sizeof(*http1));
     net_tls_profile_init(http1, c->tls.context);
     http1->alpn = "http/1.1";
-    struct buf url = BUF_INIT;
     struct strv urls = {0};
-    buf_printf(&url, "%s://%s", tls != NULL ? "https" : "http", addr);
-    strv_add(&urls, buf_slice(&url));
-    struct probe p = {.c = c, .url = buf_cstr(&url), .own = BUF_INIT, .all = BUF_INIT};
+    strv_add(&urls, slice_cstr(p->url));
     (void)net_request_start(&(struct net_request){.env = c->env,
-                                                  .tls = tls != NULL ? &http1->factory : NULL,
+                                                  .tls = is_tls ? &http1->factory : NULL,
                                                   .urls = &urls,
                                                   .method = "GET",
                                                   .path = "/members",
                                                   .url_timeout_ms = PROBE_TIMEOUT_MS,
                                                   .on_response = on_response,
-                                                  .arg = &p});
-    while (!p.is_done) {
+                                                  .arg = p});
+    while (!p->is_done) {
         c->runner.run(c->runner.arg);
     }
+    strv_deinit(&urls);
+}
+
+const char *ctl_peer_port_probe(struct ctl *c, const char *addr, const struct net_tls_factory *tls)
+{
+    if (tls != NULL && tls != &c->tls.profile.factory) {
+        return NULL; /* make-mirror's destination, which has its own certificates */
+    }
+    struct buf url = BUF_INIT;
+    buf_printf(&url, "%s://%s", tls != NULL ? "https" : "http", addr);
+    struct probe p = {.c = c, .url = buf_cstr(&url), .own = BUF_INIT, .all = BUF_INIT};
+    probe_run(&p, tls != NULL);
     struct buf *found = p.own.len > 0 ? &p.own : &p.all;
     const char *result = found->len > 0 ? ctl_cstr(c, buf_slice(found)) : NULL;
     buf_deinit(&p.own);
     buf_deinit(&p.all);
-    strv_deinit(&urls);
     buf_deinit(&url);
     return result;
+}
+
+void ctl_peer_port_client_urls(struct ctl *c, const char *peer_url, struct strv *out)
+{
+    struct probe p = {.c = c, .url = peer_url, .own = BUF_INIT, .all = BUF_INIT};
+    /* Without a TLS context, a request to an https URL fails. */
+    probe_run(&p, c->tls.context != NULL);
+    if (p.own.len > 0) {
+        strv_split(out, buf_cstr(&p.own), ',');
+    }
+    buf_deinit(&p.own);
+    buf_deinit(&p.all);
 }

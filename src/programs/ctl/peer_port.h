@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Detects that an endpoint is a member's peer port, so that the error can name the client port.
+ * Finds a member's client URLs through its peer port: for the error about an endpoint that is a peer
+ * port, and for `doctor`.
  */
 #ifndef CTL_PEER_PORT_H
 #define CTL_PEER_PORT_H
@@ -16,5 +17,9 @@
  * or the response is not a member list with client URLs.
  * Thread: the event loop's, but not from a callback. Blocks for up to 1 s. */
 const char *ctl_peer_port_probe(struct ctl *c, const char *addr, const struct net_tls_factory *tls);
+/* Appends the client URLs that the member at `peer_url` has in its own member list. Appends nothing
+ * if it has none, or if the peer port does not accept the client's certificate. Thread and duration:
+ * as for ctl_peer_port_probe. */
+void ctl_peer_port_client_urls(struct ctl *c, const char *peer_url, struct strv *out);
 
 #endif
