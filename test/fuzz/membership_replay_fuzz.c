@@ -40,12 +40,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         v2store_encode(&json, &stored, (struct semver){0});
     }
     struct raft_entry entries[ENTRIES_MAX];
-    const struct membership_sources in = {
-        .snapshot = &snapshot,
-        .v2_json = buf_slice(&json),
-        .entries = entries,
-        .entry_count = split_entries(slice_make(data + 1, size - 1), entries),
-        .stored = &stored};
+    size_t count = split_entries(slice_make(data + 1, size - 1), entries);
+    const struct schema_boot schema = {.has_conf_state = data[0] & 4, .conf_state = snapshot.conf};
+    const struct membership_sources in = {.snapshot = &snapshot,
+                                          .v2_json = buf_slice(&json),
+                                          .entries = entries,
+                                          .entry_count = count,
+                                          .applied_count = count,
+                                          .schema = &schema,
+                                          .stored = &stored};
     struct v2store out;
     if (membership_replay(&in, &out, NULL) == 0) {
         membership_deinit(&out.membership);

@@ -34,17 +34,30 @@ def member_id(c, m):
     return f"{c.status([m])[m.url]['header']['member_id']:x}"
 
 
-def add_and_promote(c, name, binary):
-    """Adds a member as kubeadm does."""
+def add_learner(c, name, binary, voters):
     m = Member(c, name, binary=binary)
-    succeed(c, 'member', 'add', name, '--learner', '--peer-urls', m.peer_url)
-    voters = list(c.members)
+    succeed(c, 'member', 'add', name, '--learner', '--peer-urls', m.peer_url, members=voters)
     c.members.append(m)
     m.initial = ('existing', c.initial_cluster())
     m.start()
     until(f'{name} responds', lambda: c.status([m]))
-    succeed(c, 'member', 'promote', member_id(c, m), members=voters)
+    return m
+
+
+def add_and_promote(c, name, binary):
+    """Adds a member as kubeadm does."""
+    voters = list(c.members)
+    succeed(c, 'member', 'promote', member_id(c, add_learner(c, name, binary, voters)), members=voters)
     c.wait()
+
+
+def add_updated_learner(c, name, binary, voters):
+    """Adds a member that old etcd releases list as a voter, although it stays a learner in Raft."""
+    m = add_learner(c, name, binary, voters)
+    succeed(c, 'member', 'update', member_id(c, m), '--peer-urls', m.peer_url, members=voters)
+    until('the promotion is rejected', lambda: c.ctl('member', 'promote', member_id(c, m), members=voters, ok=False)[1]
+          .strip().endswith('can only promote a learner member'))
+    return m
 
 
 def grown_cluster(t, *args):
@@ -142,6 +155,39 @@ def test_updated_peer_url_is_used(t):
     replace(t, m1)
     c.wait()
     assert member_list(c, m1) == all_voters(c)
+
+
+@pytest.mark.parametrize('release', ['3.4', '3.5.0', '3.5.16', '3.6.0'])
+def test_rejected_promotion_stays_rejected(t, release):
+    etcd = t.bin('debian-etcd') if release == '3.4' else t.reference(release)['etcd']
+    c = Cluster(t, size=1, binary=etcd, args=FAST).start()
+    m1 = c.members[0]
+    m2 = add_updated_learner(c, 'm2', etcd, [m1])
+    put_many(m1, 20)
+    m2.kill()
+    for _ in range(2):
+        replace(t, m1)
+        c.wait([m1])
+        assert member_list(c, m1)['m2'] == ([m2.peer_url], [m2.url], True)
+
+
+def test_learner_that_only_etcd_accepts_is_added_by_a_restart(t):
+    """etcd does not count the updated learner, so only Cairn rejects the next one."""
+    etcd = t.reference('3.5.16')['etcd']
+    c = Cluster(t, binary=etcd, args=FAST).start()
+    m1, m2, m3 = voters = list(c.members)
+    add_updated_learner(c, 'm4', etcd, voters)
+    replace(t, m1)
+    c.wait(voters)
+    assert 'member_list_mismatch' in findings(c, voters)[0]
+    if c.leader() is m1:
+        c.ctl('move-leader', member_id(c, m2), members=voters)
+    add_learner(c, 'm5', etcd, [m2])
+    assert m1.process.wait(60) != 0
+    assert 'a member has joined the cluster that this member did not accept' in m1.log()
+    m1.start()
+    c.wait(voters)
+    assert member_list(c, m1)['m5'][2]
 
 
 def test_received_snapshot_has_the_promoted_voters(t):

@@ -286,8 +286,8 @@ static int save_db(struct cf_member *to, const struct packet *p)
     }
     if (err == 0) {
         char *path = snap_db_path(dir, index);
-        err =
-            driver_snapshot_prepare(to->env.disk, path, &p->snapshot.meta, buf_slice(&p->v2_json));
+        err = driver_snapshot_prepare(to->env.disk, path, &p->snapshot.meta, buf_slice(&p->v2_json),
+                                      (struct semver){0});
         mem_free(path);
     }
     return err;

@@ -4,6 +4,7 @@
  * form of etcd 3.6 and 3.7, and the v2 form that 3.5 proposes (storage-formats 3.11).
  */
 #include "apply/internal.h"
+#include "base/log.h"
 #include "base/thread_role.h"
 #include "membership/cluster_update.h"
 
@@ -79,8 +80,15 @@ static int set_cluster_version(struct apply *a, struct semver v, struct apply_re
 static int set_attributes(struct apply *a, const struct member *m, struct apply_result *out)
 {
     int err = membership_set_attributes(a->o.members, m->id, m->name, &m->client_urls);
+    if (err == ERR_NOT_FOUND && !a->o.ignore_unknown_members) {
+        log_error("a member has joined the cluster that this member did not accept, for example "
+                  "because their --max-learners differ. Restart this member. If that fails in the "
+                  "same way, replace it with `cairnctl member replace`",
+                  LOG_HEX("joined-member-id", m->id), LOG_STR("joined-member-name", m->name));
+        return ERR_CORRUPT;
+    }
     if (err != 0) {
-        return err == ERR_RPC_MEMBER_NOT_FOUND || a->o.ignore_unknown_members ? 0 : ERR_CORRUPT;
+        return 0;
     }
     ensure(membership_find(a->o.members, m->id) != NULL);
     member_put(a->o.backend, membership_find(a->o.members, m->id));

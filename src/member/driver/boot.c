@@ -321,12 +321,12 @@ static int repair_database(struct boot *b)
         .snapshot = &b->snap,
         .v2_json = buf_slice(&b->v2_json),
         .entries = b->contents.entries,
-        .entry_count = (size_t)(applied - b->snap.index),
+        .entry_count = b->contents.count,
+        .applied_count = (size_t)(applied - b->snap.index),
+        .schema = schema_of(b),
         .stored = &d->db->members,
-        .stored_version = schema_of(b)->cluster_version,
-        .forbids_learners = d->config.max_learners == 0,
     };
-    size_t count = sources.entry_count;
+    size_t count = sources.applied_count;
     struct db_repair repair = {
         .applied = {count > 0 ? sources.entries[count - 1].term : b->snap.term, applied}};
     struct buf cause = BUF_INIT;

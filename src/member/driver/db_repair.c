@@ -149,11 +149,11 @@ int db_repair_write(const struct db_repair *repair, struct env_disk *disk, const
 
 /* ---- received snapshots ---- */
 
-/* etcd 3.5.3 and 3.5.4 do not advance the stored index for an entry that writes nothing, such as
- * `alarm list` (etcd pull request 14429). Their database is complete nevertheless. */
-static bool is_index_valid(const struct schema_boot *schema, raft_index index)
+/* Before 3.5.5, etcd 3.5 does not always advance the stored index for an entry that writes nothing, such as
+ * `alarm list` (etcd pull request 14429). Its database is complete nevertheless. */
+static bool is_index_valid(const struct schema_boot *schema, raft_index index, struct semver sender)
 {
-    bool may_lag = semver_compare(schema->cluster_version, compat_rules(COMPAT_3_6)->version) < 0;
+    bool may_lag = sender.major == 3 && sender.minor == 5 && sender.patch < 5;
     return schema->consistent_index == index ||
            (may_lag && schema->consistent_index > 0 && schema->consistent_index < index);
 }
@@ -170,21 +170,23 @@ static int check_contents(struct bolt_tx *tx)
 }
 
 /* Verifies a received database and fills repair->cluster. */
-static int inspect(struct bolt_tx *tx, struct membership_sources sources, struct db_repair *repair,
-                   bool *out_differs, struct buf *error)
+static int inspect(struct bolt_tx *tx, struct membership_sources sources, struct semver sender,
+                   struct db_repair *repair, bool *out_differs, struct buf *error)
 {
     struct schema_boot schema;
     struct membership stored = {0};
     int err = schema_boot_load(tx, &schema);
-    if (err == 0 && !is_index_valid(&schema, repair->applied.index)) {
+    if (err == 0 && !is_index_valid(&schema, repair->applied.index, sender)) {
         buf_printf(error, "the database is at index %" PRIu64, schema.consistent_index);
         err = ERR_MISMATCH;
     }
     err = err != 0 ? err : membership_load(&stored, &schema);
     err = err != 0 ? err : check_contents(tx);
     sources.stored = &stored;
-    sources.stored_version = schema.cluster_version;
+    sources.schema = &schema;
     err = err != 0 ? err : membership_replay(&sources, &repair->cluster, error);
+    /* The sender has just committed its database, so the version there is current. */
+    repair->cluster.cluster_version = schema.cluster_version;
     *out_differs = err == 0 && db_repair_report(repair, &schema, &stored);
     membership_deinit(&stored);
     schema_boot_deinit(&schema);
@@ -192,7 +194,8 @@ static int inspect(struct bolt_tx *tx, struct membership_sources sources, struct
 }
 
 int driver_snapshot_prepare(struct env_disk *disk, const char *path,
-                            const struct raft_snapshot_meta *meta, struct slice v2_json)
+                            const struct raft_snapshot_meta *meta, struct slice v2_json,
+                            struct semver sender)
 {
     const struct membership_sources sources = {.snapshot = meta, .v2_json = v2_json};
     struct db_repair repair = {.applied = {meta->term, meta->index}};
@@ -201,7 +204,7 @@ int driver_snapshot_prepare(struct env_disk *disk, const char *path,
     bool differs = false;
     int err = bolt_open_readonly(disk, path, &error, &tx);
     if (err == 0) {
-        err = inspect(tx, sources, &repair, &differs, &error);
+        err = inspect(tx, sources, sender, &repair, &differs, &error);
         bolt_close_readonly(tx);
     }
     if (differs) {

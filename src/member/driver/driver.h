@@ -173,13 +173,14 @@ int driver_message(struct driver *d, const struct raft_message *m);
 int driver_snapshot_received(struct driver *d, const struct raft_message *m, struct slice v2_json);
 /* Prepares the received database at `path` for driver_snapshot_received. Verifies its schema, auth
  * data and all pages, and corrects it where it differs from the MsgSnap's `meta` and `v2_json`
- * (driver/db_repair.h).
+ * (driver/db_repair.h). `sender` is the sender's release, or none if it is unknown.
  *
  * Returns ERR_MISMATCH if the database does not belong to that snapshot, ERR_LOCKED if another call
  * is using the file, or ERR_CORRUPT or another error; reject the snapshot then. Blocks.
  * Thread: worker pool. */
 MUST_USE int driver_snapshot_prepare(struct env_disk *disk, const char *path,
-                                     const struct raft_snapshot_meta *meta, struct slice v2_json);
+                                     const struct raft_snapshot_meta *meta, struct slice v2_json,
+                                     struct semver sender);
 /* Sends this member's database to member `id`, whose own is corrupt, through on_send_snapshot. This
  * member need not be the leader. Errors:
  * - ERR_RPC_MEMBER_NOT_FOUND: `id` is not another member.

@@ -12,12 +12,21 @@ struct replay {
     struct membership members;
     struct semver version; /* from the v2 store and the log; none if they have none */
     bool is_store_lost;    /* the snapshot has no usable v2 store */
+    /* Learners that etcd may have listed as voters. Only their IDs are set. */
+    struct membership mislabeled;
     struct buf *error;
 };
 
 static bool is_known(const struct membership *ms, uint64_t id)
 {
     return membership_find(ms, id) != NULL || membership_is_removed(ms, id);
+}
+
+static void mark_mislabeled(struct replay *r, uint64_t id)
+{
+    if (membership_find(&r->mislabeled, id) == NULL) {
+        (void)membership_add(&r->mislabeled, &(struct member){.id = id});
+    }
 }
 
 /* ---- the snapshot ---- */
@@ -37,6 +46,9 @@ static void add_members(struct replay *r, const struct raft_ids *ids, bool is_le
             member_copy(&m, known);
         } else {
             member_init(&m);
+        }
+        if (is_learner && known != NULL && !known->is_learner) {
+            mark_mislabeled(r, known->id);
         }
         m.id = ids->ids[i];
         m.is_learner = is_learner;
@@ -71,15 +83,63 @@ static int load_snapshot(struct replay *r)
 
 /* ---- the log ---- */
 
+/* Only a member that has joined can publish its name, so an uncommitted entry counts too. */
+static bool has_published(const struct replay *r, uint64_t id)
+{
+    bool is_found = false;
+    for (size_t i = 0; i < r->in->entry_count && !is_found; i++) {
+        struct cluster_update u;
+        cluster_update_from_entry(&r->in->entries[i], &u);
+        is_found = u.kind == CLUSTER_UPDATE_ATTRIBUTES && u.member.id == id;
+        cluster_update_deinit(&u);
+    }
+    return is_found;
+}
+
+static struct semver cluster_version(const struct replay *r)
+{
+    /* A restore writes no version to the v2 store. */
+    return semver_is_none(r->version) ? r->in->schema->cluster_version : r->version;
+}
+
 /* Returns true if the member that `cc` adds was accepted. `verdict` is the result of validating it
- * again with etcd 3.5's limit of learners. */
+ * again. */
 static bool was_added(const struct replay *r, const struct raft_conf_change *cc, int verdict)
 {
-    /* Every release stores a member that it accepts, but before 3.6 a crash could lose that write.
-     * Those releases validate against the v2 store, so their verdict can be repeated. */
-    bool is_repeatable =
-        !r->is_store_lost && semver_compare(r->version, compat_rules(COMPAT_3_6)->version) < 0;
-    return is_known(r->in->stored, cc->node_id) || (is_repeatable && verdict == 0);
+    /* Before 3.6, a crash could lose the write to the database. Those releases validate a voter
+     * against the v2 store alone, so their verdict can be repeated. */
+    bool is_repeatable = cc->type == RAFT_CONF_ADD_NODE && !r->is_store_lost &&
+                         semver_compare(cluster_version(r), compat_rules(COMPAT_3_6)->version) < 0;
+    return is_known(r->in->stored, cc->node_id) || (is_repeatable && verdict == 0) ||
+           has_published(r, cc->node_id);
+}
+
+/* Returns true if a valid promotion was accepted. etcd 3.4 has no confState, and always rejects a
+ * mislabeled learner. */
+static bool was_promoted(const struct replay *r, uint64_t id)
+{
+    const struct schema_boot *schema = r->in->schema;
+    bool is_voter = false;
+    for (uint32_t i = 0; schema->has_conf_state && i < schema->conf_state.voters.count; i++) {
+        is_voter = is_voter || schema->conf_state.voters.ids[i] == id;
+    }
+    return is_voter || membership_find(&r->mislabeled, id) == NULL;
+}
+
+/* A valid update may have been rejected for a conflict with a member whose URLs are unknown. Only
+ * the database shows the outcome then. */
+static void finish_update(struct replay *r, struct member *m)
+{
+    const struct member *stored = membership_find(r->in->stored, m->id);
+    for (size_t i = 0; i < r->members.count && stored != NULL; i++) {
+        if (r->members.members[i].peer_urls.count == 0) {
+            strv_deinit(&m->peer_urls);
+            strv_copy(&m->peer_urls, &stored->peer_urls);
+        }
+    }
+    if (m->is_learner) {
+        mark_mislabeled(r, m->id);
+    }
 }
 
 /* An ID is a hash of the URLs and the second of the request. A learner that exceeded the limit can
@@ -95,7 +155,7 @@ static void correct_repeated_add(struct replay *r, const struct raft_conf_change
 
 static int replay_conf_change(struct replay *r, const struct raft_conf_change *cc)
 {
-    int verdict = membership_conf_change_check(&r->members, cc, r->in->forbids_learners ? 0 : 1);
+    int verdict = membership_conf_change_check(&r->members, cc, SIZE_MAX);
     if (verdict != 0 && !err_is_rpc(verdict)) {
         return verdict;
     }
@@ -104,9 +164,15 @@ static int replay_conf_change(struct replay *r, const struct raft_conf_change *c
     }
     /* A promotion, update or removal of an unknown ID gives ERR_RPC_MEMBER_NOT_FOUND. */
     bool is_add = !is_known(&r->members, cc->node_id) && verdict != ERR_RPC_MEMBER_NOT_FOUND;
-    bool is_accepted = is_add ? was_added(r, cc, verdict) : verdict == 0;
-    enum member_effect effect;
-    return is_accepted ? membership_conf_change_apply(&r->members, cc, &effect) : 0;
+    bool is_accepted =
+        is_add ? was_added(r, cc, verdict)
+               : verdict == 0 && (cc->type != RAFT_CONF_ADD_NODE || was_promoted(r, cc->node_id));
+    enum member_effect effect = MEMBER_EFFECT_NONE;
+    int err = is_accepted ? membership_conf_change_apply(&r->members, cc, &effect) : 0;
+    if (effect == MEMBER_EFFECT_UPDATED) {
+        finish_update(r, membership_find(&r->members, cc->node_id));
+    }
+    return err;
 }
 
 static int replay_update(struct replay *r, const struct raft_entry *e)
@@ -162,20 +228,21 @@ static int complete_member(struct replay *r, const struct member *m)
 
 int membership_replay(const struct membership_sources *in, struct v2store *out, struct buf *error)
 {
+    ensure(in->applied_count <= in->entry_count);
     struct replay r = {.in = in, .error = error};
     int err = in->snapshot->index > 0 ? load_snapshot(&r) : 0;
-    for (size_t i = 0; err == 0 && i < in->entry_count; i++) {
+    for (size_t i = 0; err == 0 && i < in->applied_count; i++) {
         err = replay_entry(&r, &in->entries[i]);
     }
     for (size_t i = 0; err == 0 && i < r.members.count; i++) {
         err = complete_member(&r, &r.members.members[i]);
     }
+    membership_deinit(&r.mislabeled);
     if (err != 0) {
         membership_deinit(&r.members);
         return err;
     }
     membership_check(&r.members);
-    /* A restore writes no version to the v2 store. */
-    *out = (struct v2store){r.members, semver_is_none(r.version) ? in->stored_version : r.version};
+    *out = (struct v2store){r.members, cluster_version(&r)};
     return 0;
 }

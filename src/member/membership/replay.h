@@ -12,9 +12,12 @@
  * 2. Names, URLs, removed IDs and the cluster version: the snapshot's v2 store and the log.
  * 3. The database, for what these do not contain.
  *
- * The log also contains rejected changes, so each one is validated again. For an added member that
- * is not enough, because the log does not record --max-learners, and etcd 3.6 validates against its
- * possibly stale database. An addition therefore counts as accepted if the database knows the ID.
+ * The log also contains rejected changes, so each one is validated again. In two cases that is not
+ * enough, and the outcome comes from other evidence:
+ * - An addition depends on --max-learners at the time, and in etcd 3.6 on the stale database. It
+ *   was accepted if the database knows the ID, or if the member later published its name.
+ * - Releases before 3.5.31 and 3.6.12 reject the promotion of a learner whose URLs were updated.
+ *   Such a promotion was accepted if meta/confState lists the member as a voter.
  *
  * The v2 store may be ahead of the ConfState: etcd 3.6 builds it from the database, also while it
  * replays its WAL.
@@ -31,14 +34,14 @@
 struct membership_sources {
     const struct raft_snapshot_meta *snapshot; /* index 0: the log is complete */
     struct slice v2_json;                      /* the snapshot's v2 store; empty if it is lost */
-    const struct raft_entry *entries; /* from snapshot->index + 1 to the database's index */
+    const struct raft_entry *entries;          /* the log, from snapshot->index + 1 */
     size_t entry_count;
-    const struct membership *stored; /* the database's member list */
-    struct semver stored_version;    /* the database's cluster version */
-    bool forbids_learners;           /* --max-learners is 0 */
+    size_t applied_count;             /* how many of them the database has applied */
+    const struct schema_boot *schema; /* of the database */
+    const struct membership *stored;  /* the database's member list */
 };
 
-/* Computes the member list and the cluster version after the last entry. The caller owns
+/* Computes the member list and the cluster version after the last applied entry. The caller owns
  * out->membership on success.
  *
  * Returns ERR_MISMATCH, and appends the reason to `error`, if the sources cannot be reconciled: the

@@ -283,7 +283,8 @@ struct peer_transport {
     uint64_t read_ms;  /* timeout for a silent incoming stream or snapshot */
     uint64_t write_ms; /* timeout for a stalled outgoing stream */
     int (*snapshot_prepare)(struct env_disk *disk, const char *path,
-                            const struct raft_snapshot_meta *meta, struct slice v2_json);
+                            const struct raft_snapshot_meta *meta, struct slice v2_json,
+                            struct semver sender);
     const struct net_tls_factory *tls;
     const struct peer_events *events;
     const struct peer_endpoints *endpoints;

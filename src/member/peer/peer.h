@@ -83,7 +83,8 @@ struct peer_config {
     /* Verifies and corrects a received database on the worker pool, before on_snapshot. An error
      * rejects the snapshot and, except for ERR_LOCKED, deletes the file. May be NULL. */
     int (*snapshot_prepare)(struct env_disk *disk, const char *path,
-                            const struct raft_snapshot_meta *meta, struct slice v2_json);
+                            const struct raft_snapshot_meta *meta, struct slice v2_json,
+                            struct semver sender);
     /* for https:// and unixs://; if NULL, such URLs fail */
     const struct net_tls_factory *tls;
     const struct peer_events *events;

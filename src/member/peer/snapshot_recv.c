@@ -24,6 +24,7 @@ struct snap_in {
     struct buf header;        /* length and message; `message` borrows from it */
     struct peer_decoded message;
     bool has_message;
+    struct semver sender; /* its release; none if it is unknown */
     struct buf filling;
     struct buf writing; /* owned by the job while it runs */
     struct snap_db_writer writer;
@@ -67,7 +68,7 @@ static void commit(struct snap_in *in)
     if (in->err == 0 && t->snapshot_prepare != NULL) {
         char *path = snap_db_path(t->snap_dir, index);
         in->err = t->snapshot_prepare(t->env->disk, path, &in->message.snapshot.meta,
-                                      in->message.v2_json);
+                                      in->message.v2_json, in->sender);
         /* A locked file belongs to another transfer of the same snapshot. */
         if (in->err != 0 && in->err != ERR_LOCKED) {
             (void)t->env->disk->ops->unlink(t->env->disk, path);
@@ -251,7 +252,7 @@ static void header_decode(struct snap_in *in)
         reject(in, 400, "wrong raft message type", NULL);
         return;
     }
-    if (err == 0 && in->message.snapshot.meta.index == 0) {
+    if (err == 0 && (in->message.snapshot.meta.index == 0 || in->message.snapshot.meta.term == 0)) {
         err = ERR_MALFORMED;
     }
     if (err != 0) {
@@ -320,6 +321,7 @@ void peer_snap_in_request(void *arg, struct net_http_req *req)
     struct snap_in *in = mem_zalloc(sizeof(*in));
     in->transport = t;
     in->req = req;
+    (void)!semver_parse(net_http_header(req, "X-Server-Version"), &in->sender);
     in->last_read_ms = env_mono_ms(t->env);
     t->tmp_counter += TMP_STEP;
     in->tmp_random = t->tmp_counter;

@@ -20,6 +20,7 @@ struct dir_reader {
     char *snap_dir;
     char *db_path;
     char *wal_dir;
+    struct schema_boot schema;      /* of the database that `out` describes */
     struct raft_snapshot_meta snap; /* the newest snapshot; index 0: none */
 };
 
@@ -83,21 +84,21 @@ static int db_open_readonly(struct dir_reader *r, const char *path, struct bolt_
 static int db_read(struct dir_reader *r, struct bolt_tx *tx, const char *path)
 {
     struct offline_member *s = r->out;
-    struct schema_boot boot;
-    int err = schema_boot_load(tx, &boot);
+    struct schema_boot *boot = &r->schema;
+    schema_boot_deinit(boot);
+    int err = schema_boot_load(tx, boot);
     membership_deinit(&s->members);
     membership_init(&s->members);
-    err = err != 0 ? err : membership_load(&s->members, &boot);
+    err = err != 0 ? err : membership_load(&s->members, boot);
     err = err != 0 ? err : schema_last_revision(tx, &s->revision);
     if (err == 0) {
-        s->index = boot.consistent_index;
+        s->index = boot->consistent_index;
         /* Compaction may have removed the newest records. */
         s->revision =
-            s->revision > boot.scheduled_compact_rev ? s->revision : boot.scheduled_compact_rev;
+            s->revision > boot->scheduled_compact_rev ? s->revision : boot->scheduled_compact_rev;
     } else {
         buf_printf(r->error, "cannot read the database %s: %s", path, err_text(err));
     }
-    schema_boot_deinit(&boot);
     return err;
 }
 
@@ -173,7 +174,10 @@ static int replay_members(struct dir_reader *r, const struct wal_contents *c,
     const struct membership_sources sources = {.snapshot = &snap->meta,
                                                .v2_json = buf_slice(&snap->data),
                                                .entries = c->entries,
-                                               .entry_count = (size_t)(s->index - snap->meta.index),
+                                               .entry_count = c->count,
+                                               .applied_count =
+                                                   (size_t)(s->index - snap->meta.index),
+                                               .schema = &r->schema,
                                                .stored = &s->members};
     int err = membership_replay(&sources, &cluster, &cause);
     if (err == 0) {
@@ -288,6 +292,7 @@ int offline_member_open(const struct offline_member_dirs *dirs, struct offline_m
     r.wal_dir = offline_member_wal_dir(dirs);
     int err = read_all(&r);
     ensure(err != 0 || (out->index <= out->committed && out->index <= out->last.index));
+    schema_boot_deinit(&r.schema);
     mem_free(r.snap_dir);
     mem_free(r.db_path);
     mem_free(r.wal_dir);

@@ -328,7 +328,8 @@ const struct doctor_check doctor_checks[] = {
      .measure_cluster = has_different_member_lists,
      .message = "the members have different member lists: $M",
      .remedy = "Members that disagree about the voters can split the cluster and lose writes. Do "
-               "not stop, add or migrate a member. Save a snapshot from each member, then follow "
+               "not stop, add, promote or migrate a member. Save a snapshot from each member, then "
+               "follow "
                "the link."},
     {"restore", DOCTOR_CRITICAL, "restore_in_progress", .measure_member = is_restoring,
      .message = "$E does not serve yet, because an automatic restore is in progress: $R",

@@ -121,7 +121,7 @@ static void compare(struct buf *out, const struct view *v, const struct view *re
     }
 }
 
-/* A stale list usually lacks voters, so the others are compared with the list that has most. */
+/* The reference is the list with the most voters. That does not make it the right one. */
 static void compare_all(struct buf *out, const struct view *views, size_t count)
 {
     const struct view *reference = NULL;

@@ -119,7 +119,7 @@ struct schema_boot {
     uint64_t consistent_index;
     uint64_t term;
     bool has_conf_state;
-    /* may be stale; never use it for raft (storage-formats 2.4) */
+    /* may be stale; never use it as Raft's configuration (storage-formats 2.4) */
     struct raft_conf_state conf_state;
     /* stored or detected (storage-formats 2.6); none = unknown */
     struct semver storage_version;

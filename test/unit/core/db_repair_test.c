@@ -47,13 +47,13 @@ static void put_keys(unsigned count)
 }
 
 /* Runs three members and stops them. Returns the last status of member 0. */
-static struct core_status run_and_stop(uint64_t snapshot_count, enum compat_version version)
+static struct core_status run_and_stop(uint64_t snapshot_count)
 {
     cf_init(&f, 3, 1);
     corrections = 0;
     for (unsigned i = 0; i < f.count; i++) {
         f.members[i].config.snapshot_count = snapshot_count;
-        f.members[i].config.pin = compat_rules(version);
+        f.members[i].config.pin = compat_rules(COMPAT_3_5);
     }
     cf_start_all(&f);
     put_keys(20);
@@ -168,7 +168,7 @@ static void stale_learners_do_not_make_a_member_the_only_voter(void **state)
         if (i > 0) {
             cf_deinit(&f);
         }
-        (void)run_and_stop(snapshot_counts[i], COMPAT_3_5);
+        (void)run_and_stop(snapshot_counts[i]);
         const struct raft_snapshot_meta meta = describe(&json);
         tamper(NULL, 0, true);
         assert_int_equal(cf_start(&f, 0), 0);
@@ -193,7 +193,7 @@ static void snapshot_has_the_term_of_the_log(void **state)
         if (i > 0) {
             cf_deinit(&f);
         }
-        raft_term term = run_and_stop(10000, COMPAT_3_5).raft.hard.term;
+        raft_term term = run_and_stop(10000).raft.hard.term;
         tamper(SCHEMA_META_TERM, stored_terms[i], false);
         f.members[0].config.snapshot_count = 5;
         assert_int_equal(cf_start(&f, 0), 0);
@@ -211,7 +211,7 @@ static void snapshot_without_term_from_0_2_0_is_completed(void **state)
 {
     (void)state;
     struct buf json = BUF_INIT;
-    raft_term term = run_and_stop(10000, COMPAT_3_5).raft.hard.term;
+    raft_term term = run_and_stop(10000).raft.hard.term;
     struct raft_snapshot_meta meta = describe(&json);
     meta.term = 0;
     assert_int_equal(snap_save(disk(), SNAP_DIR, buf_slice(&json), &meta, RAFTPB_ZEROS), 0);
@@ -230,7 +230,7 @@ static void unknown_voter_is_refused_without_a_change(void **state)
 {
     (void)state;
     struct buf json = BUF_INIT;
-    (void)run_and_stop(10000, COMPAT_3_5);
+    (void)run_and_stop(10000);
     struct raft_snapshot_meta meta = describe(&json);
     meta.conf.voters.ids[meta.conf.voters.count++] = UINT64_MAX;
     assert_int_equal(snap_save(disk(), SNAP_DIR, buf_slice(&json), &meta, RAFTPB_ZEROS), 0);
@@ -246,33 +246,38 @@ static void unknown_voter_is_refused_without_a_change(void **state)
 
 /* ---- received snapshots ---- */
 
+/* Treats member 0's database as one that etcd 3.5.`patch` has sent. */
+static int prepare(const struct raft_snapshot_meta *meta, const struct buf *json, uint32_t patch)
+{
+    const struct semver sender = {3, 5, patch};
+    return driver_snapshot_prepare(disk(), DB_PATH, meta, buf_slice(json), sender);
+}
+
 static void received_database_is_corrected(void **state)
 {
     (void)state;
     struct buf json = BUF_INIT;
-    (void)run_and_stop(10000, COMPAT_3_5);
+    (void)run_and_stop(10000);
     const struct raft_snapshot_meta meta = describe(&json);
-    assert_int_equal(driver_snapshot_prepare(disk(), DB_PATH, &meta, buf_slice(&json)), 0);
+    assert_int_equal(prepare(&meta, &json, 4), 0);
     assert_int_equal(corrections, 0);
     tamper(SCHEMA_META_TERM, 0, true);
     tamper(SCHEMA_META_CONSISTENT_INDEX, meta.index - 3, false);
-    assert_int_equal(driver_snapshot_prepare(disk(), DB_PATH, &meta, buf_slice(&json)), 0);
+    assert_int_equal(prepare(&meta, &json, 4), 0);
     expect_database(&meta, &json);
     tamper(SCHEMA_META_CONSISTENT_INDEX, meta.index + 1, false);
-    assert_int_equal(driver_snapshot_prepare(disk(), DB_PATH, &meta, buf_slice(&json)),
-                     ERR_MISMATCH);
+    assert_int_equal(prepare(&meta, &json, 4), ERR_MISMATCH);
     buf_deinit(&json);
 }
 
-static void index_may_lag_only_before_3_6(void **state)
+static void index_may_lag_only_before_3_5_5(void **state)
 {
     (void)state;
     struct buf json = BUF_INIT;
-    (void)run_and_stop(10000, COMPAT_3_6);
+    (void)run_and_stop(10000);
     const struct raft_snapshot_meta meta = describe(&json);
     tamper(SCHEMA_META_CONSISTENT_INDEX, meta.index - 1, false);
-    assert_int_equal(driver_snapshot_prepare(disk(), DB_PATH, &meta, buf_slice(&json)),
-                     ERR_MISMATCH);
+    assert_int_equal(prepare(&meta, &json, 5), ERR_MISMATCH);
     buf_deinit(&json);
 }
 
@@ -284,7 +289,7 @@ int main(void)
         cmocka_unit_test_teardown(snapshot_without_term_from_0_2_0_is_completed, teardown),
         cmocka_unit_test_teardown(unknown_voter_is_refused_without_a_change, teardown),
         cmocka_unit_test_teardown(received_database_is_corrected, teardown),
-        cmocka_unit_test_teardown(index_may_lag_only_before_3_6, teardown),
+        cmocka_unit_test_teardown(index_may_lag_only_before_3_5_5, teardown),
     };
     log_sink_set(count_corrections, NULL);
     return cmocka_run_group_tests(tests, NULL, NULL);

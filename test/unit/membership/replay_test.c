@@ -27,8 +27,8 @@ static struct {
     struct buf data[ENTRIES_MAX];
     struct raft_entry entries[ENTRIES_MAX];
     size_t count;
-    bool forbids_learners;
-    struct semver stored_version;
+    size_t unapplied; /* entries at the end that the database has not applied */
+    struct schema_boot schema;
     struct semver version; /* the result */
 } f;
 
@@ -82,6 +82,15 @@ static void snapshot(const char *conf, const char *v2)
         v2store_encode(&f.v2_json, &ms, (struct semver){0});
         membership_deinit(&ms);
     }
+}
+
+/* Sets the database's meta/confState. */
+static void stored_conf_state(const char *conf)
+{
+    struct membership ms = parse_list(conf);
+    f.schema.has_conf_state = true;
+    assert_int_equal(membership_conf_state(&ms, &f.schema.conf_state), 0);
+    membership_deinit(&ms);
 }
 
 static struct buf *entry(enum raft_entry_type type)
@@ -146,8 +155,8 @@ static int replay(const char *stored_text, struct v2store *out, struct buf *erro
                                           .entries = f.entries,
                                           .entry_count = f.count,
                                           .stored = &stored,
-                                          .stored_version = f.stored_version,
-                                          .forbids_learners = f.forbids_learners};
+                                          .applied_count = f.count - f.unapplied,
+                                          .schema = &f.schema};
     int err = membership_replay(&in, out, error);
     membership_deinit(&stored);
     return err;
@@ -270,9 +279,27 @@ static void database_decides_the_learner_limit(void **state)
     change_url(RAFT_CONF_ADD_LEARNER, 4, "d");
     change(RAFT_CONF_REMOVE_NODE, 4, "");
     expect("1 v a,2 l b,3 l c,4 removed", "1 v a,2 l b,3 l c,4 removed");
-    expect("1 v a", "1 v a,2 l b"); /* one learner was allowed, so the database has lost it */
-    f.forbids_learners = true;
-    expect("1 v a", "1 v a");
+    expect("1 v a", "1 v a"); /* --max-learners was 0 */
+    /* This member rejected member 3, and stopped at the entry that shows that the others did not. */
+    publish_v3(3, "m3");
+    f.unapplied = 1;
+    expect("1 v a,2 l b", "1 v a,2 l b,3 l c");
+}
+
+/* The log does not show whether a release with the fault of `member update` applied it. */
+static void conf_state_decides_the_promotion_of_an_updated_learner(void **state)
+{
+    (void)state;
+    snapshot("1 v -,2 l -", "1 v a,2 v b");
+    promote(2);
+    change_url(RAFT_CONF_ADD_LEARNER, 3, "c");
+    change_url(RAFT_CONF_UPDATE_NODE, 3, "d");
+    promote(3);
+    expect("1 v a,2 v b,3 v d", "1 v a,2 l b,3 l d"); /* etcd 3.4 */
+    stored_conf_state("1 v -,2 l -,3 l -");
+    expect("1 v a,2 v b,3 l c", "1 v a,2 l b,3 l d");
+    stored_conf_state("1 v -,2 v -,3 v -");
+    expect("1 v a,2 v b,3 v d", "1 v a,2 v b,3 v d");
 }
 
 /* etcd 3.6 can reject a member because of a stale record in its database. */
@@ -292,6 +319,7 @@ static void v2_store_may_be_ahead_of_the_conf_state(void **state)
     (void)state;
     const char *final = "1 v a m1,2 v b m2,3 v d m3,4 removed,5 removed";
     snapshot("1 v -,2 l -,4 v -", final);
+    stored_conf_state("1 v -,2 v -,3 v -");
     promote(2);
     change(RAFT_CONF_REMOVE_NODE, 4, "");
     change_url(RAFT_CONF_ADD_LEARNER, 5, "e");
@@ -317,8 +345,10 @@ static void without_a_v2_store_the_database_supplies_the_urls(void **state)
 {
     (void)state;
     snapshot("1 v -,2 v -,3 l -,4 v -", NULL);
+    stored_conf_state("1 v -,2 v -,3 v -,6 l -");
     promote(3);
-    change_url(RAFT_CONF_ADD_NODE, 5, "d"); /* rejected: member 4 had this URL */
+    change_url(RAFT_CONF_ADD_NODE, 5, "d");    /* rejected: member 4 had this URL */
+    change_url(RAFT_CONF_UPDATE_NODE, 2, "d"); /* rejected too */
     change(RAFT_CONF_REMOVE_NODE, 4, "");
     change_url(RAFT_CONF_ADD_LEARNER, 6, "f");
     expect("1 v a m1,2 l b m2,3 l c,4 removed,6 l f,8 removed,9 v z",
@@ -329,7 +359,7 @@ static void version_comes_from_the_log_if_it_has_one(void **state)
 {
     (void)state;
     snapshot("1 v -", "1 v a");
-    f.stored_version = (struct semver){3, 4, 0};
+    f.schema.cluster_version = (struct semver){3, 4, 0};
     expect("1 v a", "1 v a");
     assert_int_equal(f.version.minor, 4);
     v2_put("/0/version", "3.5.0");
@@ -367,6 +397,7 @@ int main(void)
         cmocka_unit_test_teardown(changes_after_the_index_are_dropped, teardown),
         cmocka_unit_test_teardown(rejected_changes_stay_rejected, teardown),
         cmocka_unit_test_teardown(database_decides_the_learner_limit, teardown),
+        cmocka_unit_test_teardown(conf_state_decides_the_promotion_of_an_updated_learner, teardown),
         cmocka_unit_test_teardown(from_3_6_on_only_the_database_shows_an_addition, teardown),
         cmocka_unit_test_teardown(v2_store_may_be_ahead_of_the_conf_state, teardown),
         cmocka_unit_test_teardown(rejected_learner_is_added_as_voter_with_the_same_id, teardown),
