@@ -14,7 +14,6 @@
 
 enum {
     RECORD_BYTES = SSL3_RT_MAX_PLAIN_LENGTH,
-    RECORD_OVERHEAD = 64, /* header, nonce, tag, padding: more than any suite adds */
     HANDSHAKE_TYPE = 22,
     ALERT_TYPE = 21,
     SERVER_NAME_MAX = 255,
@@ -512,7 +511,7 @@ static int read_all(struct tls_conn *t, struct buf *in)
     while (t->input.len > 0 || SSL_pending(t->ssl) > 0) {
         size_t n = 0;
         buf_reserve(in, RECORD_BYTES);
-        int rc = SSL_read_ex(t->ssl, in->data + in->len, in->cap - in->len, &n);
+        int rc = SSL_read_ex(t->ssl, in->data + in->len, RECORD_BYTES, &n);
         in->len += n;
         if (rc == 1) {
             continue;
@@ -587,10 +586,10 @@ static int encrypt_one(struct tls_conn *t, const uint8_t *data, size_t len)
 }
 
 /* Encrypts the parts as full records. Whole records are encrypted without a copy. Remainders are
- * combined in `stage`, which lies beyond all output that this call can append. */
-static int encrypt_parts(struct tls_conn *t, const struct slice *parts, size_t count,
-                         uint8_t *stage)
+ * combined in `stage`. OpenSSL splits a record further if the peer has asked for smaller ones. */
+static int encrypt_parts(struct tls_conn *t, const struct slice *parts, size_t count)
 {
+    uint8_t stage[RECORD_BYTES];
     size_t staged = 0;
     int err = 0;
     for (size_t i = 0; err == 0 && i < count; i++) {
@@ -617,19 +616,12 @@ static int encrypt_parts(struct tls_conn *t, const struct slice *parts, size_t c
 
 int tls_conn_encrypt(struct tls_conn *t, const struct slice *parts, size_t count, struct buf *out)
 {
-    size_t bytes = 0;
     if (t->is_failed || !t->is_ready) {
         return ERR_CLOSED;
     }
-    for (size_t i = 0; i < count; i++) {
-        bytes += parts[i].len;
-    }
-    /* Reserve everything at once, so that the BIO's appends do not move the staging area. */
-    size_t encrypted_max = bytes + (bytes / RECORD_BYTES + 2) * RECORD_OVERHEAD;
     ERR_clear_error();
-    buf_reserve(out, encrypted_max + RECORD_BYTES);
     t->output = out;
-    int err = encrypt_parts(t, parts, count, out->data + out->len + encrypted_max);
+    int err = encrypt_parts(t, parts, count);
     t->output = NULL;
     return err;
 }

@@ -745,6 +745,40 @@ static void renegotiation_is_rejected(void **state)
     bed_free(&b);
 }
 
+/* Records of 512 bytes have 32 times the overhead of full ones (RFC 6066, max_fragment_length). */
+static void small_records_arrive_intact(void **state)
+{
+    (void)state;
+    enum { PART_BYTES = 1000, PARTS = 300 };
+    static uint8_t sent[PARTS * PART_BYTES], got[PARTS * PART_BYTES];
+    static const int versions[] = {TLS1_2_VERSION, TLS1_3_VERSION};
+    struct slice parts[PARTS];
+    for (size_t i = 0; i < sizeof(sent); i++) {
+        sent[i] = (uint8_t)(i % 251);
+        parts[i / PART_BYTES] = slice_make(sent + i / PART_BYTES * PART_BYTES, PART_BYTES);
+    }
+    for (size_t v = 0; v < ARRAY_LEN(versions); v++) {
+        struct bed b;
+        struct raw w;
+        bed_make(&b);
+        b.server_conf.ca_file = NULL;
+        bed_open(&b);
+        raw_open(&w, versions[v]);
+        assert_int_equal(SSL_set_tlsext_max_fragment_length(w.ssl, TLSEXT_max_fragment_length_512),
+                         1);
+        raw_run(&w, &b.server);
+        assert_int_equal(tls_conn_encrypt(b.server.conn, parts, PARTS, &b.server.out), 0);
+        BIO_write(w.in, b.server.out.data, (int)b.server.out.len);
+        for (size_t at = 0, n; at < sizeof(got); at += n) {
+            assert_int_equal(SSL_read_ex(w.ssl, got + at, sizeof(got) - at, &n), 1);
+            assert_true(n <= 512);
+        }
+        assert_true(memcmp(got, sent, sizeof(sent)) == 0);
+        raw_free(&w);
+        bed_free(&b);
+    }
+}
+
 /* The connection keeps working across repeated key updates. */
 static void follows_key_updates(void **state)
 {
@@ -918,6 +952,7 @@ int main(void)
         cmocka_unit_test(survives_truncated_and_corrupt_hellos),
         cmocka_unit_test(corrupt_records_yield_no_data),
         cmocka_unit_test(renegotiation_is_rejected),
+        cmocka_unit_test(small_records_arrive_intact),
         cmocka_unit_test(follows_key_updates),
         cmocka_unit_test(key_update_flood_is_not_amplified),
         cmocka_unit_test(resumption_rechecks_certificate),
