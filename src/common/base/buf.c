@@ -10,6 +10,49 @@
 
 enum { BUF_CAP_MIN = 64 };
 
+#if HAS_ASAN
+#include <sanitizer/asan_interface.h>
+
+/* A move costs time in proportion to the capacity. A larger buffer moves only for a growth by at
+ * least 1/ASAN_MOVE_RATIO of it, so that appending stays linear. */
+enum { ASAN_MOVE_ALWAYS_BYTES = 1024, ASAN_MOVE_RATIO = 64 };
+
+/* Makes the capacity from offset `from` on inaccessible. */
+static void poison_from(const struct buf *b, size_t from)
+{
+    if (from < b->cap) {
+        ASAN_POISON_MEMORY_REGION(b->data + from, b->cap - from);
+    }
+}
+
+/* Makes `extra` bytes of the capacity accessible. Moves the data unless they already are. */
+static void reserve_within_capacity(struct buf *b, size_t extra)
+{
+    uint8_t *end = extra == 0 ? NULL : __asan_region_is_poisoned(b->data + b->len, extra);
+    if (end == NULL) {
+        return;
+    }
+    if (b->cap > ASAN_MOVE_ALWAYS_BYTES && extra < b->cap / ASAN_MOVE_RATIO) {
+        ASAN_UNPOISON_MEMORY_REGION(b->data + b->len, extra);
+        return;
+    }
+    uint8_t *moved = memcpy(mem_alloc(b->cap), b->data, (size_t)(end - b->data));
+    free(b->data);
+    b->data = moved;
+    poison_from(b, b->len + extra);
+}
+#else
+static void poison_from(const struct buf *b, size_t from)
+{
+    (void)b, (void)from;
+}
+
+static void reserve_within_capacity(struct buf *b, size_t extra)
+{
+    (void)b, (void)extra;
+}
+#endif
+
 void buf_init(struct buf *b)
 {
     *b = BUF_INIT;
@@ -24,11 +67,13 @@ void buf_deinit(struct buf *b)
 void buf_clear(struct buf *b)
 {
     b->len = 0;
+    poison_from(b, 0);
 }
 
 int buf_try_reserve(struct buf *b, size_t extra)
 {
     if (extra <= b->cap - b->len) {
+        reserve_within_capacity(b, extra);
         return 0;
     }
     if (extra > SIZE_MAX / 2 - b->len) {
@@ -45,6 +90,7 @@ int buf_try_reserve(struct buf *b, size_t extra)
     }
     b->data = p;
     b->cap = cap;
+    poison_from(b, need);
     return 0;
 }
 

@@ -5,12 +5,17 @@
  * A buf owns its data and is used by one thread at a time. Appending invalidates slices into it.
  * Functions abort when memory is exhausted. For sizes that come from a peer or a file, call
  * buf_try_reserve first.
+ *
+ * Only the contents and the bytes of an explicit reservation may be accessed, not the rest of the
+ * capacity. A pointer into the buffer survives only appends that such a reservation covers. Builds
+ * with AddressSanitizer enforce both rules: they poison the rest, and move the data when it grows.
  */
 #ifndef BASE_BUF_H
 #define BASE_BUF_H
 
 #include <stdarg.h>
 
+#include "base/asan.h"
 #include "base/assert.h"
 #include "base/slice.h"
 
@@ -59,7 +64,7 @@ static inline struct slice buf_slice(const struct buf *b)
 /* Reserves capacity for `extra` more bytes. */
 static inline void buf_reserve(struct buf *b, size_t extra)
 {
-    if (extra > b->cap - b->len) {
+    if (HAS_ASAN || extra > b->cap - b->len) {
         buf_grow(b, extra);
     }
 }

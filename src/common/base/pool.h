@@ -17,19 +17,11 @@
 
 #include <stddef.h>
 
+#include "base/asan.h"
 #include "base/assert.h"
 
 /* AddressSanitizer detects overruns only in blocks that come directly from malloc. */
-#if defined(__SANITIZE_ADDRESS__)
-#define POOL_SLAB_TOTAL_BYTES 0
-#elif defined(__has_feature)
-#if __has_feature(address_sanitizer)
-#define POOL_SLAB_TOTAL_BYTES 0
-#endif
-#endif
-#ifndef POOL_SLAB_TOTAL_BYTES
-#define POOL_SLAB_TOTAL_BYTES (2 << 20)
-#endif
+#define POOL_SLAB_TOTAL_BYTES (HAS_ASAN ? 0 : 2 << 20)
 
 struct pool;
 

@@ -73,7 +73,7 @@ static int compress(struct backup_packer *p, struct slice bytes, ZSTD_EndDirecti
     size_t left;
     do {
         buf_reserve(&p->out, ZSTD_CStreamOutSize());
-        ZSTD_outBuffer out = {p->out.data, p->out.cap, p->out.len};
+        ZSTD_outBuffer out = {p->out.data, p->out.len + ZSTD_CStreamOutSize(), p->out.len};
         left = ZSTD_compressStream2(p->z, &out, &in, mode);
         if (ZSTD_isError(left)) {
             return ERR_NOMEM;

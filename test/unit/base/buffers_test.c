@@ -13,6 +13,7 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/trim.h"
 #include "base/prng.h"
 
 /* ---- buf ---- */
@@ -172,6 +173,46 @@ static void array_accepts_32_bit_capacity(void **state)
     mem_free(a.text);
 }
 
+static void a_queue_that_never_empties_stays_small(void **state)
+{
+    (void)state;
+    struct buf b = BUF_INIT;
+    size_t offset = 0;
+    uint8_t next_in = 0, next_out = 0;
+    for (unsigned round = 0; round < 1000; round++) {
+        for (unsigned i = 0; i < (round == 0 ? 1000000 : 1000); i++) {
+            buf_append_byte(&b, next_in++);
+        }
+        while (b.len - offset > 1) {
+            assert_int_equal(b.data[offset++], next_out++);
+            buf_trim_consumed(&b, &offset);
+        }
+        assert_true(b.cap <= 2 * BUF_TRIM_BYTES);
+    }
+    buf_deinit(&b);
+}
+
+#if HAS_ASAN
+#include <sanitizer/asan_interface.h>
+
+static void stale_pointers_are_poisoned(void **state)
+{
+    (void)state;
+    struct buf b = BUF_INIT;
+    const uint8_t *first = buf_extend(&b, 8);
+    assert_true(b.cap > 16 && __asan_address_is_poisoned(b.data + 8));
+    buf_append_byte(&b, 1);
+    assert_true(__asan_address_is_poisoned(first));
+    buf_reserve(&b, 10);
+    first = b.data;
+    (void)buf_extend(&b, 10);
+    assert_false(__asan_address_is_poisoned(first));
+    buf_clear(&b);
+    assert_true(__asan_address_is_poisoned(first));
+    buf_deinit(&b);
+}
+#endif
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -179,6 +220,10 @@ int main(void)
         cmocka_unit_test(buf_prints_any_length),
         cmocka_unit_test(buf_varints_round_trip),
         cmocka_unit_test(buf_rejects_impossible_sizes),
+        cmocka_unit_test(a_queue_that_never_empties_stays_small),
+#if HAS_ASAN
+        cmocka_unit_test(stale_pointers_are_poisoned),
+#endif
         cmocka_unit_test(arena_allocations_do_not_overlap),
         cmocka_unit_test(arena_zeroes_and_copies),
         cmocka_unit_test(arrays_grow_by_doubling),
