@@ -2,13 +2,14 @@
 """Regression tests for small requests that used to be expensive for the member. test/fuzz/cost.h searches for more."""
 import signal
 import socket
+import time
 
 import h2raw
 from cairn_test import HANG_S, ROOT, free_port, until
 from cluster import Cluster
-from grpc_client import Status
+from grpc_client import Client, Status
 from h2client import tls_context
-from http_raw import Request
+from http_raw import Request, post
 from requests_raw import (AUTH, KV, VALUE, Caller, compare, message, op_put, op_range, op_txn, tree, txn,
                           user)
 
@@ -214,3 +215,35 @@ def test_one_connection_cannot_fill_the_login_queue(t):
         other.finish(s)
     assert flood.outcome('/grpc.health.v1.Health/Check')[0] == 0
     assert flood.streams[streams[500]].status is None  # the other connection did not wait for the backlog
+
+
+def test_streams_that_end_while_their_token_waits(t):
+    """The token names a login that is not applied yet. Each stream loses its leader during that wait."""
+    cluster = Cluster(t, args=['--bcrypt-cost=4', '--heartbeat-interval=20', '--election-timeout=150']).start()
+    leader = cluster.leader()
+    member = next(m for m in cluster.members if m is not leader)
+    Caller(member.client_port).enable_auth()
+    client = Client(member.client_port)
+    headers = [('hasleader', 'true'), ('token', 'a.999999999')]
+    for path in ('/etcdserverpb.Lease/LeaseKeepAlive', '/etcdserverpb.Watch/Watch'):
+        client.open(path, message((1, 1)), end=False, headers=headers)
+    client.call('/etcdserverpb.Auth/AuthStatus', b'')  # the member has started the streams
+    for m in cluster.members:
+        if m is not member:
+            m.kill()
+    until('all streams have ended', lambda: all(s.status for s in client.streams.values()) or client.pump())
+    for _ in range(10):  # these calls reuse the memory of the ended ones
+        client.open('/etcdserverpb.KV/Range', end=False)
+    for _ in range(30):  # longer than the wait for a token
+        assert member.get('/version', timeout=10)[0] == 200
+        time.sleep(0.05)
+    assert member.stop() in (0, -signal.SIGTERM)
+
+
+def test_a_rejected_json_header_is_not_recorded_as_a_request(t):
+    """Its latency would be the machine's uptime."""
+    server = t.server(args=['--metrics=extensive']).start()
+    assert post(server.client_port, '/v3/kv/range', b'{"key":"YQ=="}', [('Grpc-Metadata-X-Bin', '!')]).status == 400
+    recorded = [line for line in server.get('/metrics')[1].splitlines()
+                if line.startswith(('grpc_server_handled_total', 'grpc_server_handling_seconds_sum')) and '"Range"' in line]
+    assert recorded and all(float(line.split()[-1]) == 0 for line in recorded), recorded

@@ -215,7 +215,6 @@ void service_on_cancel(struct grpc_call *call, int err)
 {
     (void)err;
     struct service_call *sc = *(struct service_call **)grpc_call_user(call);
-    service_token_wait_end(call);
     if (sc != NULL) {
         if (sc->req.proposed_term == 0) {
             report_proposal(call, &sc->req, 0);

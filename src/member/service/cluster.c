@@ -261,7 +261,6 @@ static void promote_on_cancel(struct grpc_call *call, int err)
 {
     (void)err;
     struct promote_call *pc = grpc_call_user(call);
-    service_token_wait_end(call);
     if (pc->promotion != NULL) {
         promotion_cancel(pc->promotion);
     }

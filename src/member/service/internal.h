@@ -288,11 +288,8 @@ void require_leader_add(struct service *s, struct grpc_call *call, struct requir
 /* Unregisters `w`, if it is registered. */
 void require_leader_remove(struct require_leader *w);
 /* on_start of every method that reads a token (token_wait.c). Pauses the call until the token's
- * login is applied on this member. Uses slot TOKEN_WAIT_SLOT of the call's user data. */
+ * login is applied on this member. The wait ends with the call (grpc_call_on_finished). */
 void service_on_start(struct grpc_call *call);
-/* Ends that wait. Required in on_cancel of those methods, and when a call ends before its first
- * message. */
-void service_token_wait_end(struct grpc_call *call);
 /* Creates s->token_waits. */
 void token_waits_create(struct service *s);
 /* Resumes all waiting calls. */

@@ -173,7 +173,6 @@ static void ttl_on_cancel(struct grpc_call *call, int err)
 {
     struct ttl_call *k = *ttl_call_of(call);
     (void)err;
-    service_token_wait_end(call);
     if (k != NULL) {
         lease_forward_cancel(k->forward);
         mem_free(k);
@@ -291,7 +290,6 @@ static void keep_alive_on_cancel(struct grpc_call *call, int err)
 {
     struct keep_alive *k = keep_alive_of(call);
     (void)err;
-    service_token_wait_end(call);
     keep_alive_end(k);
 }
 

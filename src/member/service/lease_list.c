@@ -145,7 +145,6 @@ void lease_list_on_cancel(struct grpc_call *call, int err)
 {
     (void)err;
     struct list_waiter *waiter = *waiter_of(call);
-    service_token_wait_end(call);
     if (waiter != NULL) {
         list_remove(&waiter->node);
         mem_free(waiter);

@@ -433,7 +433,6 @@ void login_on_cancel(struct grpc_call *call, int err)
 {
     (void)err;
     struct login *l = *login_of(call);
-    service_token_wait_end(call);
     if (l == NULL) {
         return;
     }

@@ -104,7 +104,6 @@ void session_on_cancel(struct grpc_call *call, int err)
 {
     struct session *session = *slot_of(call);
     (void)err;
-    service_token_wait_end(call);
     if (session == NULL) {
         return;
     }

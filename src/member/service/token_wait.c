@@ -10,17 +10,13 @@
  * At most TOKEN_WAITS_MAX calls wait, each for up to TOKEN_WAIT_MS. Beyond these limits, the token
  * is validated against the current state.
  */
-#include <assert.h>
-
 #include "service/internal.h"
 
-enum { TOKEN_WAITS_MAX = 4096, TOKEN_WAIT_MS = 1000, TOKEN_WAIT_POLL_MS = 2, TOKEN_WAIT_SLOT = 11 };
-
-static_assert((TOKEN_WAIT_SLOT + 1) * sizeof(void *) <= GRPC_CALL_USER_BYTES,
-              "follows the slots that methods use");
+enum { TOKEN_WAITS_MAX = 4096, TOKEN_WAIT_MS = 1000, TOKEN_WAIT_POLL_MS = 2 };
 
 struct token_wait {
     struct list_node node; /* in order of arrival */
+    struct token_waits *waits;
     struct grpc_call *call;
     uint64_t index; /* Raft index of the login */
     uint64_t deadline_ms;
@@ -34,35 +30,27 @@ struct token_waits {
     bool is_stopped;
 };
 
-/* The slot comes after those that the methods use in the call's user data. */
-static struct token_wait **slot_of(struct grpc_call *call)
-{
-    return (struct token_wait **)grpc_call_user(call) + TOKEN_WAIT_SLOT;
-}
-
 static void schedule_poll(struct token_waits *waits)
 {
     struct env_exec *exec = driver_env(waits->service->driver)->exec;
     exec->ops->timer_start(exec, &waits->timer, TOKEN_WAIT_POLL_MS);
 }
 
-void service_token_wait_end(struct grpc_call *call)
+/* Also runs when the call ends during the wait, so no method needs to know about it. */
+static void wait_end(void *arg)
 {
-    struct service *s = grpc_call_service(call);
-    struct token_wait **slot = slot_of(call);
-    if (*slot != NULL) {
-        list_remove(&(*slot)->node);
-        s->token_waits->count--;
-        mem_free(*slot);
-        *slot = NULL;
-    }
+    struct token_wait *wait = arg;
+    list_remove(&wait->node);
+    wait->waits->count--;
+    mem_free(wait);
 }
 
 /* May deliver the message synchronously, which may end the call. */
 static void resume_call(struct token_wait *wait)
 {
     struct grpc_call *call = wait->call;
-    service_token_wait_end(call);
+    grpc_call_on_finished(call, NULL, NULL);
+    wait_end(wait);
     grpc_call_unpause(call);
 }
 
@@ -117,10 +105,11 @@ void service_on_start(struct grpc_call *call)
         return;
     }
     struct token_wait *wait = mem_alloc(sizeof(*wait));
-    *wait = (struct token_wait){.call = call,
+    *wait = (struct token_wait){.waits = waits,
+                                .call = call,
                                 .index = index,
                                 .deadline_ms = env_mono_ms(driver_env(s->driver)) + TOKEN_WAIT_MS};
-    *slot_of(call) = wait;
+    grpc_call_on_finished(call, wait_end, wait);
     if (waits->count++ == 0) {
         schedule_poll(waits);
     }

@@ -524,7 +524,6 @@ static void call_end(struct watch_call *wc)
     watches->count--;
     map_deinit(&wc->by_id);
     *call_slot(call) = NULL;
-    service_token_wait_end(call);
     wc->call = NULL;
     wc->stream.is_blocked = true; /* stops event delivery */
     list_push_back(&watches->ended, &wc->queue_node);

@@ -4,7 +4,7 @@
  *
  * Queued output is a ring of parts: bytes copied into call->copy, references into rcbufs, and
  * sources, of which only the front one is pulled. Copied and referenced bytes count against the
- * server's budget until the connection takes them. Source bytes do not exist until they are pulled.
+ * server's budget until the connection takes them, and a reference counts in full until it is released. Source bytes do not exist until they are pulled.
  */
 #include <stdio.h>
 #include <string.h>
@@ -58,10 +58,6 @@ static void part_pop(struct grpc_call *call)
     }
     call->part_head = (call->part_head + 1) % call->part_cap;
     call->part_count--;
-    if (call->part_count == 0) {
-        buf_clear_and_trim(&call->copy);
-        call->copy_offset = 0;
-    }
 }
 
 /* Updates the quota in steps of 64 KiB, because most responses are sent within the same loop
@@ -120,8 +116,7 @@ static void push_ref(struct grpc_call *call, struct slice s, struct rcbuf *owner
         return;
     }
     count_queued(call, s.len);
-    *part_push(call) =
-        (struct out_part){.kind = OUT_REF, .len = s.len, .data = s.data, .owner = owner};
+    *part_push(call) = (struct out_part){.kind = OUT_REF, .len = s.len, .ref = s, .owner = owner};
 }
 
 void grpc_call_drop_output(struct grpc_call *call)
@@ -134,6 +129,8 @@ void grpc_call_drop_output(struct grpc_call *call)
     while (call->part_count > 0) {
         part_pop(call);
     }
+    buf_clear_and_trim(&call->copy);
+    call->copy_offset = 0;
 }
 
 /* ---- pulling ---- */
@@ -148,6 +145,7 @@ static void pull_copied(struct grpc_call *call, struct out_part *p, struct h2_si
     size_t n = min_size(p->len, sink->max);
     h2_sink_append(sink, slice_make(call->copy.data + call->copy_offset, n));
     call->copy_offset += n;
+    buf_trim_consumed(&call->copy, &call->copy_offset);
     p->len -= n;
     count_dequeued(call, n);
 }
@@ -155,10 +153,11 @@ static void pull_copied(struct grpc_call *call, struct out_part *p, struct h2_si
 static void pull_ref(struct grpc_call *call, struct out_part *p, struct h2_sink *sink)
 {
     size_t n = min_size(p->len, sink->max);
-    h2_sink_append_ref(sink, slice_make(p->data, n), p->owner);
-    p->data += n;
+    h2_sink_append_ref(sink, slice_make(p->ref.data + p->ref.len - p->len, n), p->owner);
     p->len -= n;
-    count_dequeued(call, n);
+    if (p->len == 0) {
+        count_dequeued(call, p->ref.len);
+    }
 }
 
 static int pull_source(struct grpc_call *call, struct out_part *p, struct h2_sink *sink)
@@ -315,7 +314,7 @@ static void trailers_only_submit(struct grpc_call *call, int http_status)
 
 void grpc_call_count_handled(struct grpc_call *call, enum grpc_code code)
 {
-    if (call->stats == NULL) {
+    if (!call->is_started) {
         return;
     }
     call->stats->handled[code]++;
@@ -337,6 +336,9 @@ void grpc_call_mark_finished(struct grpc_call *call, enum grpc_code code)
     ensure(!call->is_finished);
     call->is_finished = true;
     call->code = code;
+    if (call->on_finished != NULL) {
+        call->on_finished(call->finished_arg);
+    }
     if (call->inflight_charged > 0) {
         client_quota_release(call->quota, CLIENT_QUOTA_INFLIGHT_BYTES, call->inflight_charged);
         call->inflight_charged = 0;
@@ -351,6 +353,13 @@ void grpc_call_mark_finished(struct grpc_call *call, enum grpc_code code)
     if (call->is_paused) {
         call->is_paused = false;
     }
+}
+
+void grpc_call_on_finished(struct grpc_call *call, void (*fn)(void *arg), void *arg)
+{
+    ensure(!call->is_finished || fn == NULL);
+    call->on_finished = fn;
+    call->finished_arg = arg;
 }
 
 static void end_with(struct grpc_call *call, enum grpc_code code, struct slice text,

@@ -13,6 +13,7 @@
 #include "base/base64.h"
 #include "base/limits.h"
 #include "base/list.h"
+#include "base/trim.h"
 #include "grpc/deadline.h"
 #include "grpc/frame.h"
 #include "http/h2.h"
@@ -324,12 +325,11 @@ static enum h2_pull on_pull(void *user, struct h2_stream *st, struct h2_sink *si
     size_t n = available < sink->max ? available : sink->max;
     h2_sink_append(sink, slice_make(call->out.data + call->out_offset, n));
     call->out_offset += n;
+    buf_trim_consumed(&call->out, &call->out_offset);
     call->client->queued -= n;
     if (n < available) {
         return H2_PULL_MORE;
     }
-    buf_clear(&call->out);
-    call->out_offset = 0;
     if (call->is_half_closed) {
         return H2_PULL_END;
     }

@@ -94,6 +94,9 @@ void *grpc_call_service(const struct grpc_call *call);
 /* Returns GRPC_CALL_USER_BYTES of per-call storage for the service, 16-byte aligned and initially
  * zero. */
 void *grpc_call_user(struct grpc_call *call);
+/* Sets a function that runs when the call ends, whether the service or this layer ends it. It must
+ * not use the call. A later call replaces the function, and NULL removes it. */
+void grpc_call_on_finished(struct grpc_call *call, void (*fn)(void *arg), void *arg);
 /* Returns the first value of the request header `name` (lower case, such as "token" or
  * "hasleader"). `data` is NULL if the header is absent. "-bin" values are base64-decoded. Headers
  * that this layer consumes, such as grpc-timeout and te, may be absent. The slice is valid as long

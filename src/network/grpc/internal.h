@@ -42,8 +42,8 @@ enum out_kind { OUT_COPIED, OUT_REF, OUT_SOURCE };
 /* One part of the queued response body. */
 struct out_part {
     enum out_kind kind;
-    uint64_t len; /* bytes left */
-    const uint8_t *data;
+    uint64_t len;     /* bytes left */
+    struct slice ref; /* OUT_REF: all referenced bytes */
     union {
         struct rcbuf *owner;
         struct grpc_source *source;
@@ -84,6 +84,8 @@ struct grpc_call {
     struct list_node decompress_node;  /* in conn->decompress_queue */
     struct grpc_deadline_node deadline;
     uint64_t start_ns;
+    void (*on_finished)(void *arg); /* see grpc_call_on_finished; may be NULL */
+    void *finished_arg;
 
     /* Request. */
     struct grpc_headers headers;

@@ -47,6 +47,7 @@ struct grpc_local_call {
     enum grpc_code code;
     struct buf text;
     int callback_depth;         /* running callbacks of the service or the caller */
+    bool is_delivering;         /* sink_unpause is delivering the backlog */
     bool is_source_begun;       /* on_message was called for the source */
     bool is_ended;              /* `code` and `text` are final */
     bool is_detached;           /* the caller gets no more callbacks */
@@ -85,12 +86,10 @@ static struct slice message_queue_pop(struct message_queue *m)
     return s;
 }
 
+/* Invalidates the messages that were popped. */
 static void message_queue_trim(struct message_queue *m)
 {
-    if (message_queue_is_empty(m)) {
-        buf_clear_and_trim(&m->bytes);
-        m->offset = 0;
-    }
+    buf_trim_consumed(&m->bytes, &m->offset);
 }
 
 static void message_queue_drop(struct message_queue *m)
@@ -304,14 +303,16 @@ static void sink_unpause(struct grpc_call *call)
 {
     struct grpc_local_call *lc = local_of(call);
     call->is_paused = false;
-    lc->callback_depth++;
-    while (!call->is_paused && !message_queue_is_empty(&lc->backlog)) {
-        /* the service may pause again, but cannot add messages */
-        struct message_queue cursor = lc->backlog;
-        struct slice msg = message_queue_pop(&cursor);
-        lc->backlog.offset = cursor.offset;
-        deliver(lc, msg);
+    if (lc->is_delivering) {
+        return; /* the running loop continues, and its message points into the backlog */
     }
+    lc->callback_depth++;
+    lc->is_delivering = true;
+    /* The service may pause again, but cannot add messages. */
+    while (!call->is_paused && !message_queue_is_empty(&lc->backlog)) {
+        deliver(lc, message_queue_pop(&lc->backlog));
+    }
+    lc->is_delivering = false;
     message_queue_trim(&lc->backlog);
     if (!call->is_paused && lc->is_half_close_pending) {
         half_close(lc);

@@ -196,12 +196,11 @@ static enum h2_pull on_pull(void *user, struct h2_stream *st, struct h2_sink *si
     size_t n = available < sink->max ? available : sink->max;
     h2_sink_append(sink, slice_make(r->out.data + r->out_offset, n));
     r->out_offset += n;
+    buf_trim_consumed(&r->out, &r->out_offset);
     count_output(r);
     if (n < available) {
         return H2_PULL_MORE;
     }
-    buf_clear_and_trim(&r->out);
-    r->out_offset = 0;
     if (r->is_finished) {
         return H2_PULL_END;
     }

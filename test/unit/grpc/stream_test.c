@@ -153,6 +153,30 @@ static void large_parts_are_sent_without_copying(void **state)
     bed_free(&b);
 }
 
+/* A client that leaves the last bytes unread keeps the whole buffer alive. */
+static void a_partly_sent_reference_counts_in_full(void **state)
+{
+    (void)state;
+    enum { BYTES = 8 << 20 };
+    struct bed b;
+    struct result r;
+    bed_make(&b, 60000);
+    unary(&b, "/t.S/Down", SLICE_LIT("go"), &r);
+    settle(&b);
+    struct rcbuf *big = rcbuf_create(BYTES);
+    big->len = BYTES;
+    memset(big->data, 'r', big->len);
+    grpc_call_send_parts(b.svc.held, &(struct grpc_part){rcbuf_slice(big), big}, 1);
+    assert_true(server_to_client(&b) > 0);
+    assert_int_equal(grpc_server_stats(b.server)->response_bytes_queued, BYTES);
+    grpc_call_finish(b.svc.held);
+    settle(&b);
+    assert_int_equal(grpc_server_stats(b.server)->response_bytes_queued, 0);
+    assert_int_equal(r.got.len, BYTES);
+    buf_deinit(&r.got);
+    bed_free(&b);
+}
+
 /* Responses queued for slow clients share one limit across all calls. */
 static void response_budget_is_global(void **state)
 {
@@ -463,6 +487,7 @@ int main(void)
         cmocka_unit_test(a_paused_stream_closes_its_window),
         cmocka_unit_test(responses_are_flow_controlled),
         cmocka_unit_test(large_parts_are_sent_without_copying),
+        cmocka_unit_test(a_partly_sent_reference_counts_in_full),
         cmocka_unit_test(response_budget_is_global),
         cmocka_unit_test(unary_responses_are_never_rejected),
         cmocka_unit_test(many_large_requests_share_the_budget),
