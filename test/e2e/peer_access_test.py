@@ -8,6 +8,7 @@ import ssl
 from cairn_test import HANG_S, until
 from cluster import Cluster
 from conditions import expect_condition
+from http_raw import post
 
 ENDPOINTS = (('GET', '/cairn/records'), ('GET', '/cairn/backup'), ('POST', '/cairn/database'))
 WARNING = 'client certificates pass as peer certificates'
@@ -105,6 +106,24 @@ def test_transfers_and_rejections_are_logged_but_polls_are_not(t):
     assert len(transfers) == 2 and all('"certificate":"member"' in x and '/cairn/backup' not in x for x in transfers), transfers
     rejections = [x for x in log if 'rejected a request for a member-only endpoint' in x]
     assert 0 < len(rejections) <= 10 and '"certificate":"root"' in rejections[0], rejections
+
+
+def test_rejected_peer_requests_cannot_flood_the_log(t):
+    server = t.server().start()
+    cluster_id = f"{server.json('get', 'a')['header']['cluster_id']:x}"
+    versions = [('X-Server-Version', '3.7.0'), ('X-Min-Cluster-Version', '3.0.0')]
+    ours = [*versions, ('X-Etcd-Cluster-Id', cluster_id)]
+    requests = {
+        'request cluster ID mismatch': ('/raft', [*versions, ('X-Etcd-Cluster-Id', '1')]),
+        'failed version compatibility check': ('/raft', [('X-Server-Version', '2.0.0'), versions[1]]),
+        'failed to unmarshal Raft message': ('/raft', ours),
+        'failed to receive a snapshot': ('/raft/snapshot', ours),
+    }
+    for message, (path, headers) in requests.items():
+        for _ in range(50):
+            assert post(server.peer_port, path, b'\xff', headers).status >= 400
+        until(message, lambda: message in server.log())
+        assert server.log().count(message) <= 10  # 5 per minute
 
 
 def test_separate_ca(t):

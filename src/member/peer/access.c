@@ -63,8 +63,18 @@ static const char *rejection_of(const struct peer_access *a, const struct net_ht
 static void log_suppressed(void *arg, const char *client, uint64_t lines)
 {
     (void)arg;
-    log_warn("suppressed log lines about rejected requests for member-only endpoints",
-             LOG_STR("remote-host", client), LOG_U64("requests", lines));
+    log_warn("suppressed log lines about rejected peer requests", LOG_STR("remote-host", client),
+             LOG_U64("requests", lines));
+}
+
+bool peer_access_may_log(struct peer_access *a, const struct net_http_req *req, const char *reason)
+{
+    if (!log_limit_admit(&a->rejections, net_http_peer(req), slice_cstr(reason), 1,
+                         env_mono_ms(a->env))) {
+        return false;
+    }
+    log_limit_report(&a->rejections, log_suppressed, NULL);
+    return true;
 }
 
 bool peer_access_check(struct peer_access *a, struct net_http_req *req)
@@ -78,8 +88,7 @@ bool peer_access_check(struct peer_access *a, struct net_http_req *req)
         return true;
     }
     struct buf text = BUF_INIT;
-    if (log_limit_admit(&a->rejections, net_http_peer(req), SLICE_NULL, 1, env_mono_ms(a->env))) {
-        log_limit_report(&a->rejections, log_suppressed, NULL);
+    if (peer_access_may_log(a, req, "")) {
         buf_append_slice(&text, net_http_path(req));
         log_warn("rejected a request for a member-only endpoint", LOG_STR("path", buf_cstr(&text)),
                  LOG_STR("remote-addr", net_http_peer(req)),

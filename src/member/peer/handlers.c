@@ -129,9 +129,12 @@ static struct slice logged_header(const struct net_http_req *req, const char *na
 }
 
 /* Logs a request from a peer of another version or cluster. `last` is the field that differs. */
-static void log_incompatible(const struct peer_transport *t, const struct net_http_req *req,
+static void log_incompatible(struct peer_transport *t, const struct net_http_req *req,
                              const char *message, struct log_field last)
 {
+    if (!peer_access_may_log(&t->access, req, message)) {
+        return;
+    }
     log_warn(message, LOG_STR("local-member-id", t->local_hex),
              LOG_STR("local-member-cluster-id", t->cluster_hex),
              LOG_STR("local-member-server-version", t->compat->rules->server_version),
@@ -222,9 +225,12 @@ static bool stream_channel(struct slice path, enum peer_channel *out)
     return false;
 }
 
-static void log_rejected_stream(const struct peer_transport *t, const struct net_http_req *req,
+static void log_rejected_stream(struct peer_transport *t, const struct net_http_req *req,
                                 uint64_t from, const char *message)
 {
+    if (!peer_access_may_log(&t->access, req, message)) {
+        return;
+    }
     log_warn(message, LOG_STR("local-member-id", t->local_hex),
              LOG_STR("remote-peer-id-stream-handler", t->local_hex),
              LOG_SLICE("remote-peer-id-header", logged_header(req, "X-Raft-To")),

@@ -95,6 +95,15 @@ static void count_received(struct peer_transport *t, struct net_http_req *req, s
     }
 }
 
+static void log_failure(struct peer_transport *t, const struct net_http_req *req,
+                        const char *message, int err)
+{
+    if (peer_access_may_log(&t->access, req, message)) {
+        log_warn(message, LOG_STR("local-member-id", t->local_hex),
+                 LOG_STR("remote-addr", net_http_peer(req)), LOG_ERR(err));
+    }
+}
+
 void peer_post_in_end(void *arg, struct net_http_req *req)
 {
     struct peer_transport *t = arg;
@@ -103,16 +112,14 @@ void peer_post_in_end(void *arg, struct net_http_req *req)
     int err = message_deliver(in);
     in->req = req;
     if (err == ERR_CORRUPT) {
-        log_warn("failed to unmarshal Raft message", LOG_STR("local-member-id", t->local_hex),
-                 LOG_STR("remote-addr", net_http_peer(req)), LOG_ERR(err));
+        log_failure(t, req, "failed to unmarshal Raft message", err);
         post_reject(in, "error unmarshalling raft message");
     } else if (err == ERR_CLOSED) {
         /* Not logged: peers keep sending to a fenced member, which would bury its recovery instruction. */
         post_reject(in, NULL);
     } else if (err == ERR_MISMATCH || err == ERR_MALFORMED || err == ERR_INVALID ||
                err == ERR_NOMEM) {
-        log_warn("failed to process Raft message", LOG_STR("local-member-id", t->local_hex),
-                 LOG_STR("remote-addr", net_http_peer(req)), LOG_ERR(err));
+        log_failure(t, req, "failed to process Raft message", err);
         post_reject(in, NULL);
     } else {
         count_received(t, req, in->body.len);

@@ -136,8 +136,11 @@ static void reject(struct snap_in *in, int status, const char *text, const char 
     }
     in->req = NULL;
     buf_printf(&all, reason != NULL ? "%s (%s)" : "%s", text, reason);
-    log_warn("failed to receive a snapshot", LOG_STR("remote-addr", net_http_peer(req)),
-             LOG_STR("reason", buf_cstr(&all)), LOG_U64("bytes", in->total));
+    const char *message = "failed to receive a snapshot";
+    if (peer_access_may_log(&in->transport->access, req, message)) {
+        log_warn(message, LOG_STR("remote-addr", net_http_peer(req)),
+                 LOG_STR("reason", buf_cstr(&all)), LOG_U64("bytes", in->total));
+    }
     peer_respond_text(in->transport, req, status, buf_cstr(&all), true);
     buf_deinit(&all);
 }
