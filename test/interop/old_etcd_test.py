@@ -55,8 +55,11 @@ def add_updated_learner(c, name, binary, voters):
     """Adds a member that old etcd releases list as a voter, although it stays a learner in Raft."""
     m = add_learner(c, name, binary, voters)
     succeed(c, 'member', 'update', member_id(c, m), '--peer-urls', m.peer_url, members=voters)
-    until('the promotion is rejected', lambda: c.ctl('member', 'promote', member_id(c, m), members=voters, ok=False)[1]
-          .strip().endswith('can only promote a learner member'))
+
+    def is_rejected_for_good():
+        error = c.ctl('member', 'promote', member_id(c, m), members=voters, ok=False)[1]
+        return 'can only promote a learner member' in error and 'in sync' not in error
+    until('the promotion is rejected', is_rejected_for_good)
     return m
 
 
