@@ -462,6 +462,20 @@ def test_notify_socket(t):
         assert sock.recv(100) == b'READY=1'
 
 
+def test_watchdog(t):
+    """WATCHDOG=1 follows READY=1, and keeps coming without a quorum."""
+    path = str(t.dir / 'notify.sock')
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sock:
+        sock.bind(path)
+        sock.settimeout(HANG_S)
+        s = t.server(name='m1')
+        s.env = {'NOTIFY_SOCKET': path, 'WATCHDOG_USEC': '1000000'}
+        s.start()
+        s.ctl('member', 'add', 'm2', '--peer-urls', 'http://127.0.0.1:1')
+        states = [state for state in (sock.recv(1000) for _ in range(20)) if not state.startswith(b'STATUS=')]
+        assert states[0] == b'READY=1' and set(states[1:]) == {b'WATCHDOG=1'}, states
+
+
 def test_fd_limit(t):
     s = t.server(name='m1')
     command = s.command()

@@ -49,6 +49,14 @@ def test_unit(t):
     until('systemd restarts the member', lambda: show(m1, 'MainPID') not in ('0', pid))
     until('both members are healthy', lambda: ctl('endpoint health --cluster', ok=False)[2] == 0)
 
+    # systemd aborts and restarts a member whose event loop does not run.
+    assert show(m1, 'WatchdogUSec') == '1min'
+    pid = show(m1, 'MainPID')
+    m1.sh(f'kill -STOP {pid}')
+    until('the watchdog restarts the member', lambda: show(m1, 'MainPID') not in ('0', pid), secs=180)
+    assert show(m2, 'NRestarts') == '0'
+    until('both members are healthy', lambda: ctl('endpoint health --cluster', ok=False)[2] == 0)
+
     # A removed member stops, and starting it again does not cause a restart loop.
     until('the member is removed', lambda: ctl('member remove m2', ok=False)[2] == 0)
     until('the member has exited', lambda: show(m2, 'ActiveState') in ENDED)

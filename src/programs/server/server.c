@@ -36,6 +36,7 @@ static void on_serving(void *arg)
 {
     struct server *s = arg;
     server_notify_init();
+    status_notify_start_watchdog(&s->status);
     s->config.on_ready(s->arg);
 }
 

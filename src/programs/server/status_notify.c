@@ -4,7 +4,10 @@
  */
 #include "server/status_notify.h"
 
+#include <stdlib.h>
+
 #include "node/node.h"
+#include "base/bytes.h"
 #include "base/log.h"
 #include "os/os.h"
 #include "peer/peer.h"
@@ -13,6 +16,7 @@ enum {
     POLL_MS = 1000,
     GRACE_MS = 3000, /* a normal election is not reported */
     LOG_INTERVAL_MS = 10000,
+    WATCHDOG_PINGS_PER_TIMEOUT = 4,
 };
 
 static struct core *core_of(const struct status_notify *s)
@@ -42,6 +46,25 @@ static void set_status(struct status_notify *s, struct buf *text)
     buf_printf(&state, "STATUS=%s", buf_cstr(&s->status));
     (void)!os_sd_notify(buf_cstr(&state));
     buf_deinit(&state);
+}
+
+/* Runs on the event loop, so systemd ends the process if that loop hangs. */
+static void on_watchdog_timer(struct env_timer *timer)
+{
+    struct status_notify *s = container_of(timer, struct status_notify, watchdog_timer);
+    (void)!os_sd_notify("WATCHDOG=1");
+    s->env->exec->ops->timer_start(s->env->exec, timer, s->watchdog_interval_ms);
+}
+
+void status_notify_start_watchdog(struct status_notify *s)
+{
+    const char *text = os_getenv("WATCHDOG_USEC");
+    uint64_t timeout_ms = text == NULL ? 0 : strtoull(text, NULL, 10) / 1000;
+    if (timeout_ms > 0 && s->env != NULL) {
+        s->watchdog_interval_ms = u64_max(timeout_ms / WATCHDOG_PINGS_PER_TIMEOUT, 1);
+        s->watchdog_timer.fire = on_watchdog_timer;
+        on_watchdog_timer(&s->watchdog_timer);
+    }
 }
 
 /* ---- with a leader ---- */
@@ -151,6 +174,7 @@ void status_notify_stop(struct status_notify *s)
 {
     if (s->env != NULL) {
         s->env->exec->ops->timer_stop(s->env->exec, &s->timer);
+        s->env->exec->ops->timer_stop(s->env->exec, &s->watchdog_timer);
         buf_deinit(&s->status);
     }
     s->env = NULL;
