@@ -73,6 +73,12 @@ def until(description, probe, secs=HANG_S):
     raise AssertionError(f'timed out waiting for: {description}')
 
 
+def memory_mib(process):
+    """Returns the anonymous resident memory of a subprocess.Popen in MiB."""
+    status = pathlib.Path(f'/proc/{process.pid}/status').read_text()
+    return int(status.split('RssAnon:')[1].split()[0]) / 1024
+
+
 class Server:
     """One server process, Cairn by default or a reference etcd. `args` and `env` may be changed before each start."""
 
@@ -148,8 +154,7 @@ class Server:
 
     def memory_mib(self):
         """Returns the anonymous resident memory in MiB."""
-        status = pathlib.Path(f'/proc/{self.process.pid}/status').read_text()
-        return int(status.split('RssAnon:')[1].split()[0]) / 1024
+        return memory_mib(self.process)
 
     def kill(self):
         """Sends SIGKILL and waits for the exit."""

@@ -42,8 +42,13 @@ class Request:
         self.socket.connect((host, port))
         if context:
             self.socket = context.wrap_socket(self.socket, server_hostname='localhost')
+        self.authority, self.data, self.answer = f'{host}:{port}', b'', None
+        self.start(method, path, body, headers, chunked)
+
+    def start(self, method, path, body=b'', headers=(), chunked=False):
+        """Sends a request. Further calls pipeline requests; set `answer` to None before reading each further response."""
         self.method, self.chunked = method, chunked
-        fields = [('Host', f'{host}:{port}'), *headers]
+        fields = [('Host', self.authority), *headers]
         header_names = {k.lower() for k, _ in headers}
         if 'host' in header_names:
             fields.pop(0)
@@ -53,7 +58,6 @@ class Request:
             fields.append(('Content-Length', str(len(body))))
         head = f'{method} {path} HTTP/1.1\r\n' + ''.join(f'{k}: {v}\r\n' for k, v in fields)
         self.socket.sendall(head.encode('latin1') + b'\r\n')
-        self.data, self.answer = b'', None
         if body:
             self.send(body)
 
