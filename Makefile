@@ -23,7 +23,7 @@ ETCD_NAMES ?= yes
 ARCH ?=
 
 .DEFAULT_GOAL := all
-.PHONY: all programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
+.PHONY: all programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
 
 all: $(BUILD)/build.ninja
 	@ninja -C $(BUILD) -j $(JOBS)
@@ -95,11 +95,18 @@ reference-programs:
 build-asan/build.ninja: | deps
 	@meson setup build-asan -Db_sanitize=address,undefined -Db_lundef=false
 
+# Only the server, and without optimization, which shortens the build.
+build-asan-server/build.ninja: | deps
+	@meson setup build-asan-server -Db_sanitize=address,undefined -Db_lundef=false -Dtests=false -Doptimization=0
+
 build-tsan/build.ninja: | deps
 	@meson setup build-tsan -Db_sanitize=thread -Db_lundef=false
 
 asan-programs: build-asan/build.ninja
 	@ninja -C build-asan -j $(JOBS)
+
+asan-server-programs: build-asan-server/build.ninja
+	@ninja -C build-asan-server -j $(JOBS) bin/cairn
 
 tsan-programs: build-tsan/build.ninja
 	@ninja -C build-tsan -j $(JOBS) bin/cairn bin/cairnctl
@@ -237,9 +244,10 @@ conformance: programs
 	@tools/deps.sh test
 	@test/conformance/run.py --build $(BUILD) $(ARGS)
 
-## asan     run the unit tests, the crash tests and some simulator seeds under the address and undefined behavior sanitizers
+## asan     run the unit tests, the crash tests, some simulator seeds and unusual clients under the address and undefined behavior sanitizers
 asan: all
-	@tools/run_tests.py --build $(BUILD) --only asan
+	@tools/deps.sh test
+	@tools/run_tests.py --build $(BUILD) --only asan,asan-server
 
 ## tsan     run the unit tests and a server load test under the thread sanitizer
 tsan:
@@ -300,4 +308,4 @@ release:
 
 ## clean    remove the build directories
 clean:
-	@rm -rf build build-whole build-static* build-asan build-tsan build-cov build-fuzz build-mutants
+	@rm -rf build build-whole build-static* build-asan build-asan-server build-tsan build-cov build-fuzz build-mutants

@@ -23,7 +23,7 @@ FUNCTION_LINES_MAX = 70
 LONG_ALLOWED = set()
 FILE_LINES_MAX = 1000
 # The files that the suites of tools/run_tests.py pass to pytest.
-PYTEST_FILE = re.compile(r'test/(containers|e2e|interop|package|tsan)/[^/]+_test\.py')
+PYTEST_FILE = re.compile(r'test/(asan|containers|e2e|interop|package|tsan)/[^/]+_test\.py')
 
 
 def tracked(*patterns):

@@ -27,7 +27,7 @@ from test_results import ROOT, Result
 
 SETS = {
     'test': ['unit', 'seeds', 'e2e-basic'],
-    'rest': ['e2e', 'etcd', 'sim', 'commit-seeds', 'crash', 'check', 'tsan', 'fuzz'],
+    'rest': ['e2e', 'etcd', 'sim', 'commit-seeds', 'crash', 'check', 'tsan', 'asan-server', 'fuzz'],
     'nightly': ['e2e-nightly', 'interop', 'asan', 'tsan-unit', 'analyze', 'package', 'containers', 'systemd',
                 'corruption', 'backup-model', 'conformance', 'chaos', 'sim-mutants'],
 }
@@ -155,11 +155,12 @@ class Runner:
             raise RuntimeError(f'make {target} failed')
 
     def start_prebuild(self):
-        """Builds the programs of the suites tsan and fuzz with the CPU time that the earlier suites leave unused.
+        """Builds the programs of the suites tsan, asan-server and fuzz with the CPU time that earlier suites leave unused.
 
         Those suites repeat the make command, so the result of this one does not matter.
         """
-        command = ['chrt', '--idle', '0', *self.make_command('-k', 'tsan-programs', 'fuzz-programs')]
+        targets = ['tsan-programs', 'asan-server-programs', 'fuzz-programs']
+        command = ['chrt', '--idle', '0', *self.make_command('-k', *targets)]
         if shutil.which('chrt'):
             self.prebuild = Process(Job('prebuild', command, None), self.directory / 'prebuild.log')
 
@@ -237,6 +238,12 @@ def tsan(r):
     return r.pytest(['test/tsan'], build='build-tsan')
 
 
+def asan_server(r):
+    r.stop_prebuild()
+    r.prepare('asan-server-programs')
+    return r.pytest(['test/asan'], build='build-asan-server')
+
+
 def fuzz(r):
     r.stop_prebuild()
     r.prepare('fuzz-programs')
@@ -273,6 +280,7 @@ SUITES = {
     'crash': ('crash consistency tests', lambda r: r.meson('crash')),
     'check': ('make check', lambda r: r.make('check', HANG_S)),
     'tsan': ('a server under mixed load, with ThreadSanitizer', tsan),
+    'asan-server': ('legal but unusual clients against a member and the proxies, with ASan and UBSan', asan_server),
     'fuzz': ('each fuzz target for 2 s, with ASan and UBSan', fuzz),
     'e2e-nightly': ('end-to-end tests marked nightly',
                     lambda r: r.pytest(['test/e2e'], 'nightly', parallel=2, timeout_s=NIGHTLY_HANG_S)),
