@@ -63,17 +63,6 @@ def test_the_work_of_a_txn_is_limited_in_every_branch(t):
     assert c.outcome(KV + 'Txn', txn([compare(b'v', target=VALUE)], scans))[0] == 0
 
 
-def test_a_long_query_is_parsed_once(t):
-    """With quadratic parsing, this takes hours."""
-    port = free_port()
-    t.server(args=[f'--listen-metrics-urls=http://127.0.0.1:{port}']).start()
-    r = Request(port, 'GET', '/livez')
-    r.read_response()
-    r.socket.sendall(b'GET /readyz?' + b'a&' * 400_000 + b'verbose HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n')
-    r.socket.settimeout(HANG_S)
-    assert b'[+]linearizable_read ok' in r.socket.makefile('rb').read()
-
-
 def start_tls(t, *args):
     certs = t.dir / 'certs'
     t.run([str(ROOT / 'tools' / 'certs.sh'), str(certs)])

@@ -119,6 +119,8 @@
 #define LIMIT_CONN_IN_BYTES (4u << 20)     /* request bytes buffered per connection */
 #define LIMIT_HEADER_LIST_BYTES (1u << 20) /* as on etcd's TLS port */
 #define LIMIT_HTTP1_HEADER_BYTES (1u << 20)
+#define LIMIT_TARGET_BYTES 4096 /* path and query of an HTTP request; also a whole redirect */
+#define LIMIT_ECHO_BYTES 256    /* of one piece of input that an error or a log line repeats */
 #define LIMIT_HTTP1_BODY_BYTES (4u << 20)
 #define LIMIT_HEADER_TIMEOUT_MS 300000 /* for request headers; 5 minutes, as in etcd */
 

@@ -3,6 +3,7 @@
  * Checks that run before a request's handler: the Host check for plain HTTP, CORS, the Origin check
  * for WebSocket, OPTIONS and redirects to canonical paths (client-api 5.1).
  */
+#include "base/echo.h"
 #include "base/gocompat.h"
 #include "base/log.h"
 #include "base/url.h"
@@ -244,7 +245,11 @@ static bool redirect(const struct httpapi *api, struct net_http_req *req)
         if (has_body) {
             append_link(&body, buf_slice(&url));
         }
-        net_http_respond(req, 307, headers, has_body ? 2 : 1, buf_slice(&body));
+        if (url.len + body.len > LIMIT_TARGET_BYTES) { /* escaping has multiplied it */
+            httpapi_respond_text(req, 414, SLICE_LIT("http: request target too long\n"), true);
+        } else {
+            net_http_respond(req, 307, headers, has_body ? 2 : 1, buf_slice(&body));
+        }
     }
     buf_deinit(&clean);
     buf_deinit(&url);
@@ -256,7 +261,7 @@ bool httpapi_filter(void *arg, struct net_http_req *req)
 {
     const struct httpapi *api = arg;
     if (!is_host_allowed(api, req)) {
-        reject_host(req, host_name(net_http_header(req, "Host")));
+        reject_host(req, echo_truncate(host_name(net_http_header(req, "Host"))));
         return true;
     }
     if (is_common_name_ignored(api, req)) {

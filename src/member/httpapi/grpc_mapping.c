@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "base/echo.h"
 #include "base/gocompat.h"
 #include "httpapi/json_out.h"
 #include "httpapi/json_text.h"
@@ -161,7 +162,7 @@ int gateway_parse_timeout(struct net_http_req *req, uint64_t *out_ns, struct buf
     if (s.len < 2 || unit == 0 ||
         gocompat_parse_int(slice_make(s.data, s.len - 1), 10, 64, &n) != 0) {
         buf_append_cstr(error, "invalid grpc-timeout: ");
-        buf_append_slice(error, s);
+        buf_append_slice(error, echo_truncate(s));
         return ERR_MALFORMED;
     }
     if (n < 0) {
@@ -298,7 +299,7 @@ static int decode_binary_header(struct slice name, struct slice value, struct bu
         return 0;
     }
     buf_append_cstr(error, "invalid binary header ");
-    put_canonical(error, name);
+    put_canonical(error, echo_truncate(name));
     buf_printf(error, ": illegal base64 data at input byte %zu", bad_at);
     return ERR_MALFORMED;
 }

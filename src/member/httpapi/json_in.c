@@ -5,6 +5,7 @@
 #include "httpapi/json_in_internal.h"
 
 #include "base/base64.h"
+#include "base/echo.h"
 #include "base/gocompat.h"
 #include "httpapi/json_text.h"
 
@@ -141,7 +142,7 @@ static bool fail_unexpected(struct reader *r)
     buf_append_cstr(r->error, "syntax error ");
     put_position(r, r->rest.data);
     buf_append_cstr(r->error, "unexpected token ");
-    buf_append_slice(r->error, raw_token(r));
+    buf_append_slice(r->error, echo_truncate(raw_token(r)));
     return false;
 }
 
@@ -150,7 +151,7 @@ static bool fail_at_name(struct reader *r, struct slice name, const char *text)
     (void)fail_begin(r);
     put_position(r, name.data);
     buf_append_cstr(r->error, text);
-    buf_append_slice(r->error, name);
+    buf_append_slice(r->error, echo_truncate(name));
     return false;
 }
 
@@ -168,7 +169,7 @@ static bool fail_value(struct reader *r, const struct json_field *f, struct slic
     buf_printf(r->error, "invalid value for %s field ", kinds[f->type]);
     json_field_append_camel_name(f, r->error);
     buf_append_cstr(r->error, ": ");
-    buf_append_slice(r->error, raw);
+    buf_append_slice(r->error, echo_truncate(raw));
     return false;
 }
 

@@ -6,6 +6,7 @@
  * order, following the rules of encoding/json.
  */
 #include "base/base64.h"
+#include "base/echo.h"
 #include "base/gocompat.h"
 #include "httpapi/json_in_internal.h"
 #include "httpapi/json_scan.h"
@@ -89,7 +90,7 @@ static struct slice trim_quotes(struct slice raw)
 static int fail_number(struct slice value, const char *go_type, struct buf *error)
 {
     buf_append_cstr(error, "json: cannot unmarshal number ");
-    buf_append_slice(error, value);
+    buf_append_slice(error, echo_truncate(value));
     buf_printf(error, " into Go value of type %s", go_type);
     return ERR_MALFORMED;
 }
@@ -123,7 +124,7 @@ static int read_integer(struct slice s, int bits, bool is_signed, const char *go
 static int fail_enum(const struct json_field *f, struct slice raw, struct buf *error)
 {
     buf_append_cstr(error, "unknown value ");
-    gocompat_quote(error, raw);
+    gocompat_quote(error, echo_truncate(raw));
     buf_printf(error, " for enum %s", json_enum_at(f->type_id)->name);
     return ERR_MALFORMED;
 }

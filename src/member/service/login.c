@@ -20,6 +20,7 @@
  */
 #include "auth/password.h"
 #include "base/base64.h"
+#include "base/echo.h"
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/utf8.h"
@@ -403,7 +404,7 @@ static void handle_job_result(struct login *l)
         password_cache_add(&l->service->logins->cache, &v);
         propose_login(l);
     } else {
-        log_info("invalid password", LOG_SLICE("user-name", buf_slice(&l->name)));
+        log_info("invalid password", LOG_SLICE("user-name", echo_truncate(buf_slice(&l->name))));
         finish_with_error(l, ERR_RPC_AUTH_FAILED);
     }
 }

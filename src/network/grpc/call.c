@@ -561,7 +561,9 @@ bool grpc_call_is_over_response_quota(const struct grpc_call *call)
     if (call->quota == NULL) {
         return total >= max;
     }
-    return total >= max / 4 && client_quota_check(call->quota, CLIENT_QUOTA_UNSENT_BYTES) != 0;
+    /* The output of a local call waits in its HTTP connection, so `total` does not include it. */
+    return (total >= max / 4 || call->sink != NULL) &&
+           client_quota_check(call->quota, CLIENT_QUOTA_UNSENT_BYTES) != 0;
 }
 
 bool grpc_call_has_response_backlog(const struct grpc_call *call)
@@ -633,6 +635,13 @@ void grpc_call_respond_source(struct grpc_call *call, uint64_t total_len, struct
         snprintf(text, sizeof(text), "grpc: trying to send message larger than max (%llu vs. %u)",
                  (unsigned long long)total_len, LIMIT_RESPONSE_BYTES);
         grpc_call_fail_code(call, GRPC_RESOURCE_EXHAUSTED, text);
+        return;
+    }
+    /* A local call copies part of its source into the HTTP connection, even if nothing is read. */
+    if (call->sink != NULL && total_len > GRPC_RESPONSE_SMALL &&
+        grpc_call_is_over_response_quota(call)) {
+        src->ops->close(src);
+        grpc_call_fail_code(call, GRPC_RESOURCE_EXHAUSTED, err_text(ERR_RPC_TOO_MANY_REQUESTS));
         return;
     }
     call->summary.response_len = total_len;

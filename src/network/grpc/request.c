@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/echo.h"
 #include "base/gocompat.h"
 #include "base/limits.h"
 #include "grpc/internal.h"
@@ -43,9 +44,9 @@ static void parse_binary(struct grpc_call *call, struct slice name, struct slice
     } else {
         struct buf error = BUF_INIT;
         buf_append_cstr(&error, "malformed binary metadata ");
-        gocompat_quote(&error, value);
+        gocompat_quote(&error, echo_truncate(value));
         buf_append_cstr(&error, " in header ");
-        gocompat_quote(&error, name);
+        gocompat_quote(&error, echo_truncate(name));
         buf_printf(&error, ": illegal base64 data at input byte %zu", bad_at);
         set_header_error(call, 400, GRPC_INTERNAL, buf_cstr(&error));
         buf_deinit(&error);
@@ -82,7 +83,7 @@ static void parse_encoding(struct grpc_call *call, struct slice value)
     if (!grpc_encoding_parse(value, &encoding)) {
         struct buf error = BUF_INIT;
         buf_append_cstr(&error, "grpc: Decompressor is not installed for grpc-encoding ");
-        gocompat_quote(&error, value);
+        gocompat_quote(&error, echo_truncate(value));
         set_header_error(call, 200, GRPC_UNIMPLEMENTED, buf_cstr(&error));
         buf_deinit(&error);
     }
@@ -221,7 +222,7 @@ void grpc_request_path_error(struct grpc_server *s, struct slice path, struct gr
     struct buf text = BUF_INIT;
     if (slash == NULL) {
         buf_append_cstr(&text, "malformed method name: ");
-        gocompat_quote(&text, path);
+        gocompat_quote(&text, echo_truncate(path));
     } else {
         struct slice service = slice_make(rest.data, (size_t)(slash - rest.data));
         struct slice method = slice_skip(rest, service.len + 1);
@@ -246,12 +247,12 @@ static bool check_http(struct grpc_call *call, int *out_status, struct grpc_erro
     if (!call->headers.is_grpc_type && !call->has_dropped_headers) {
         *out_status = 415;
         buf_append_cstr(&text, "invalid gRPC request content-type ");
-        gocompat_quote(&text, grpc_call_metadata(call, "content-type"));
+        gocompat_quote(&text, echo_truncate(grpc_call_metadata(call, "content-type")));
         grpc_error_set(e, GRPC_INVALID_ARGUMENT, "%s", buf_cstr(&text));
     } else if (!call->headers.is_post && !call->has_dropped_headers) {
         *out_status = 405;
         buf_append_cstr(&text, "Received a HEADERS frame with :method ");
-        gocompat_quote(&text, grpc_call_metadata(call, ":method"));
+        gocompat_quote(&text, echo_truncate(grpc_call_metadata(call, ":method")));
         buf_append_cstr(&text, " which should be POST");
         grpc_error_set(e, GRPC_INTERNAL, "%s", buf_cstr(&text));
     } else if (call->header_error != NULL) {

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "base/base64.h"
+#include "base/echo.h"
 #include "base/gocompat.h"
 #include "base/hex.h"
 
@@ -38,7 +39,7 @@ void grpc_message_decode(struct buf *out, struct slice wire)
 static int timeout_error(struct buf *error, const char *what, struct slice s)
 {
     buf_append_cstr(error, what);
-    gocompat_quote(error, s);
+    gocompat_quote(error, echo_truncate(s));
     return ERR_MALFORMED;
 }
 

@@ -152,14 +152,46 @@ void net_evict_clients(struct net_server *s)
     }
 }
 
+static bool is_output_scarce(const struct net_conn *c)
+{
+    return !c->listener->opts.is_peer &&
+           client_quota_table_is_scarce(c->server->quotas, CLIENT_QUOTA_UNSENT_BYTES);
+}
+
 size_t net_conn_flush_budget(struct net_conn *c)
 {
-    if (c->listener->opts.is_peer ||
-        !client_quota_table_is_scarce(c->server->quotas, CLIENT_QUOTA_UNSENT_BYTES)) {
+    if (!is_output_scarce(c)) {
         return NET_FLUSH_BYTES;
     }
     evict_largest(c->server, CLIENT_QUOTA_UNSENT_BYTES);
     return LIMIT_UNSENT_SOCKET;
+}
+
+size_t net_conn_output_max(const struct net_conn *c)
+{
+    return is_output_scarce(c) ? LIMIT_UNSENT_SOCKET : LIMIT_CONN_OUT_BYTES;
+}
+
+enum client_quota_status net_conn_charge_output(struct net_conn *c, size_t bytes)
+{
+    c->unsent += bytes;
+    return client_quota_acquire(&c->quota, CLIENT_QUOTA_UNSENT_BYTES, bytes);
+}
+
+bool net_conn_reserve_response(struct net_conn *c, size_t bytes)
+{
+    enum { UNCHECKED_BYTES_MAX = 8 << 10 }; /* health checks, errors and results of writes */
+    if (bytes <= UNCHECKED_BYTES_MAX || c->listener->opts.is_peer) {
+        return true;
+    }
+    enum client_quota_status status = net_conn_charge_output(c, bytes);
+    if (status != CLIENT_QUOTA_OK) {
+        client_quota_log_rejection(&c->quota, CLIENT_QUOTA_UNSENT_BYTES, status,
+                                   env_mono_ms(c->server->env));
+        client_quota_release(&c->quota, CLIENT_QUOTA_UNSENT_BYTES, bytes);
+        c->unsent -= bytes;
+    }
+    return status == CLIENT_QUOTA_OK;
 }
 
 void net_conn_charge_unsent(struct net_conn *c)

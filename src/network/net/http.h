@@ -95,7 +95,8 @@ void *net_http_user(const struct net_http_req *req);
 
 /* Sends a complete response and ends the request. Copies the body, which is omitted for HEAD, and
  * adds Content-Length and Date. Requires fewer than 48 headers, including the listener's extra
- * headers. Over HTTP/1.1, the handler of a pipelined request may run before this returns. */
+ * headers. Over HTTP/1.1, the handler of a pipelined request may run before this returns. A body
+ * above 8 KiB that exceeds the client's share of unread responses is replaced by status 429. */
 void net_http_respond(struct net_http_req *req, int status, const struct net_http_header *headers,
                       size_t count, struct slice body);
 /* Starts a streamed response. Over HTTP/1.1 it is chunked unless `headers` include
@@ -104,7 +105,7 @@ void net_http_begin(struct net_http_req *req, int status, const struct net_http_
                     size_t count);
 /* Queues a copy of response body bytes. */
 void net_http_write(struct net_http_req *req, struct slice bytes);
-/* Returns false if LIMIT_CONN_OUT_BYTES are queued. on_writable then follows. */
+/* Returns false if LIMIT_CONN_OUT_BYTES are queued, or less while response memory is scarce. on_writable then follows. */
 bool net_http_can_write(struct net_http_req *req);
 /* Ends a streamed response and the request. Like net_http_respond, it may run the handler of a
  * pipelined request. */

@@ -118,13 +118,11 @@ void net_http_req_start(struct net_http_req *req)
 {
     const struct net_listen_options *o = options_of(req);
     enter(req);
-    if (o->http_filter != NULL && o->http_filter(o->arg, req)) {
+    if (req->target.len > LIMIT_TARGET_BYTES) {
+        respond_text(req, 414, "http: request target too long\n");
+    } else if (o->http_filter != NULL && o->http_filter(o->arg, req)) {
         ensure(req->is_finished);
-        leave(req);
-        return;
-    }
-    req->handler = handler_find(o, req->path);
-    if (req->handler == NULL) {
+    } else if ((req->handler = handler_find(o, req->path)) == NULL) {
         respond_text(req, 404, "404 page not found\n");
     } else if (!req->handler->buffers_body) {
         req->handler->on_request(req->handler->arg, req);
@@ -181,7 +179,7 @@ void net_http_req_disconnected(struct net_http_req *req)
 
 void net_http_req_maybe_writable(struct net_http_req *req)
 {
-    if (!req->is_blocked || req->backend->queued(req) >= LIMIT_CONN_OUT_BYTES / 2) {
+    if (!req->is_blocked || req->backend->queued(req) >= net_conn_output_max(req->conn) / 2) {
         return;
     }
     req->is_blocked = false;
@@ -355,6 +353,10 @@ void net_http_req_respond(struct net_http_req *req, int status, const struct h1_
 void net_http_respond(struct net_http_req *req, int status, const struct net_http_header *headers,
                       size_t count, struct slice body)
 {
+    if (!net_conn_reserve_response(req->conn, body.len)) {
+        respond_text(req, 429, "http: too many bytes of unread responses\n");
+        return;
+    }
     struct h1_header all[REQ_HEADERS_MAX];
     char date[32];
     size_t n = headers_convert(req, headers, count, date, all);
@@ -375,12 +377,13 @@ void net_http_begin(struct net_http_req *req, int status, const struct net_http_
 void net_http_write(struct net_http_req *req, struct slice bytes)
 {
     ensure(!req->is_finished && req->is_response_started);
+    (void)net_conn_charge_output(req->conn, bytes.len);
     req->backend->write(req, bytes);
 }
 
 bool net_http_can_write(struct net_http_req *req)
 {
-    if (req->backend->queued(req) < LIMIT_CONN_OUT_BYTES) {
+    if (req->backend->queued(req) < net_conn_output_max(req->conn)) {
         return true;
     }
     req->is_blocked = true;

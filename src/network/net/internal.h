@@ -139,6 +139,15 @@ void net_evict_clients(struct net_server *s);
 /* Returns how many bytes the connection may write now. If response memory is scarce, may also evict
  * a stalled client. */
 size_t net_conn_flush_budget(struct net_conn *c);
+/* Returns the queued output at which HTTP handlers get backpressure. It is lower while response
+ * memory is scarce. */
+size_t net_conn_output_max(const struct net_conn *c);
+/* Charges new output at once, because many connections can respond before the next flush corrects
+ * the charge. Returns the quota status. */
+enum client_quota_status net_conn_charge_output(struct net_conn *c, size_t bytes);
+/* Charges a large complete response. Returns false, and charges nothing, if it would exceed the
+ * client's share of unsent bytes. */
+bool net_conn_reserve_response(struct net_conn *c, size_t bytes);
 /* Updates the charge for unsent output and the client's read progress. */
 void net_conn_charge_unsent(struct net_conn *c);
 /* Sets the connection's timer for its current state. */
