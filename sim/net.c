@@ -243,7 +243,8 @@ static void end_close(struct env_conn *c, uint64_t flush_ms)
         e->is_remote_close = false;
         e->due_ns = now_of(e);
     }
-    if (e->state != END_OPEN && e->state != END_CONNECTING) {
+    bool ends_flush = e->state == END_CLOSING && flush_ms == 0;
+    if (e->state != END_OPEN && e->state != END_CONNECTING && !ends_flush) {
         return;
     }
     if (e->state == END_OPEN && e->out.len > 0 && flush_ms > 0 && e->peer != NULL) {

@@ -100,8 +100,6 @@
 #define LIMIT_DRAIN_MS 1000               /* wait for a client to acknowledge our shutdown */
 /* from opening a streaming call to its first message */
 #define LIMIT_FIRST_MESSAGE_MS 3600000
-/* a connection that is idle this long may be evicted when capacity is needed */
-#define LIMIT_IDLE_MS 60000
 /* Unsent bytes per connection above which HTTP handlers and outgoing connections stop writing. */
 #define LIMIT_CONN_OUT_BYTES (1u << 20)
 #define LIMIT_SENDER_BYTES                                                                         \

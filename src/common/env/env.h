@@ -311,7 +311,8 @@ struct env_conn_ops {
     /* Shuts down the sending side after the queued data. Reading continues, and close must still be
      * called. */
     void (*half_close)(struct env_conn *c);
-    /* Flushes queued data for at most `flush_ms`, then closes. on_close follows. */
+    /* Flushes queued data for at most `flush_ms`, then closes. on_close follows. A second call
+     * with 0 ends the flush. */
     void (*close)(struct env_conn *c, uint64_t flush_ms);
     /* Returns "127.0.0.1:34567", "[::1]:1", or "@" for a Unix socket. Valid as long as the
      * connection. */

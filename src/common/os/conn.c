@@ -92,6 +92,12 @@ void os_conn_fail(struct os_conn *c, int err)
     }
     if (c->has_poll && !uv_is_closing((uv_handle_t *)&c->poll)) {
         uv_close((uv_handle_t *)&c->poll, on_poll_closed);
+        /* Release the descriptor now. Each listener can reject or evict OS_ACCEPT_BURST connections
+         * in one iteration, and together they would use the descriptors reserved for the WAL. */
+        if (!c->out.is_offloaded) {
+            (void)close(c->fd);
+            c->fd = -1;
+        }
     } else if (!c->has_poll && !c->net->is_closing) {
         exec_of(c)->ops->defer(exec_of(c), conn_finish, c);
     } else if (!c->has_poll) {
@@ -170,11 +176,11 @@ static void conn_close(struct env_conn *base, uint64_t flush_ms)
 {
     struct os_conn *c = conn_of(base);
     os_assert_owner(os_env_of_net(&c->net->base));
-    if (c->state != CONN_OPEN && c->state != CONN_CONNECTING) {
-        return;
-    }
     if (flush_ms == 0 || c->state == CONN_CONNECTING) {
         os_conn_fail(c, 0);
+        return;
+    }
+    if (c->state != CONN_OPEN) {
         return;
     }
     c->deadline_ns = os_mono_ns() + flush_ms * 1000000;

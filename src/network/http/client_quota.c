@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/hash.h"
+#include "base/heap.h"
 #include "base/limits.h"
 #include "base/list.h"
 #include "base/log.h"
@@ -36,6 +37,16 @@ struct client_quota_account {
     uint64_t used[CLIENT_QUOTA_KINDS];
 };
 
+/* The connections of one address that may be evicted. It is freed with the last one. */
+struct client_quota_address {
+    struct list_node node;      /* in its hash bucket */
+    struct heap_node heap_node; /* in table->addresses */
+    char key[KEY_BYTES];
+    uint64_t serial; /* among equal addresses, the oldest is evicted first */
+    struct list conns;
+    size_t count;
+};
+
 struct client_quota_table {
     struct client_quota_limits limits[CLIENT_QUOTA_KINDS];
     uint64_t used[CLIENT_QUOTA_KINDS];
@@ -45,6 +56,9 @@ struct client_quota_table {
     uint64_t rejections[CLIENT_QUOTA_KINDS];  /* since the last log line */
     uint64_t last_log_ms[CLIENT_QUOTA_KINDS]; /* 0: never */
     struct list buckets[BUCKETS];
+    struct list address_buckets[BUCKETS];
+    struct heap addresses; /* the first has the most connections */
+    uint64_t next_serial;
 };
 
 /* ---- limits ---- */
@@ -190,6 +204,61 @@ static void account_release(struct client_quota_table *s, struct client_quota_ac
     }
 }
 
+/* ---- addresses ---- */
+
+static struct client_quota_address *address_find_or_create(struct client_quota_table *s,
+                                                           const char *key)
+{
+    struct list *bucket = &s->address_buckets[fnv1a64(key, strlen(key)) % BUCKETS];
+    LIST_FOREACH (bucket, n) {
+        struct client_quota_address *a = LIST_ENTRY(n, struct client_quota_address, node);
+        if (strcmp(a->key, key) == 0) {
+            return a;
+        }
+    }
+    struct client_quota_address *a = mem_zalloc(sizeof(*a));
+    (void)snprintf(a->key, sizeof(a->key), "%s", key);
+    a->serial = s->next_serial++;
+    list_init(&a->conns);
+    list_push_back(bucket, &a->node);
+    return a;
+}
+
+static void address_set_count(struct client_quota_table *s, struct client_quota_address *a,
+                              size_t count)
+{
+    a->count = count;
+    if (count > 0) {
+        heap_put(&s->addresses, &a->heap_node, UINT64_MAX - count, a->serial);
+        return;
+    }
+    heap_remove(&s->addresses, &a->heap_node);
+    list_remove(&a->node);
+    mem_free(a);
+}
+
+struct list *client_quota_eviction_candidates(const struct client_quota *c)
+{
+    struct client_quota_address *own = c->address;
+    struct client_quota_address *largest =
+        container_of(c->table->addresses.slots[0].node, struct client_quota_address, heap_node);
+    return own->count > 1 && own->count == largest->count ? &own->conns : &largest->conns;
+}
+
+size_t client_quota_address_count(const struct client_quota *c)
+{
+    return c->address != NULL ? c->address->count : 0;
+}
+
+void client_quota_exempt_from_eviction(struct client_quota *c)
+{
+    if (c->address != NULL) {
+        list_remove(&c->address_node);
+        address_set_count(c->table, c->address, c->address->count - 1);
+        c->address = NULL;
+    }
+}
+
 /* ---- table ---- */
 
 struct client_quota_table *client_quota_table_create(const struct client_quota_options *opts)
@@ -198,6 +267,7 @@ struct client_quota_table *client_quota_table_create(const struct client_quota_o
     compute_limits(s->limits, opts);
     for (size_t i = 0; i < BUCKETS; i++) {
         list_init(&s->buckets[i]);
+        list_init(&s->address_buckets[i]);
     }
     return s;
 }
@@ -210,6 +280,7 @@ void client_quota_table_destroy(struct client_quota_table *s)
     for (int k = 0; k < CLIENT_QUOTA_KINDS; k++) {
         ensure(s->used[k] == 0);
     }
+    heap_deinit(&s->addresses);
     mem_free(s);
 }
 
@@ -233,6 +304,9 @@ enum client_quota_status client_quota_join(struct client_quota *c, struct client
     address_key(peer, id.address);
     *c = (struct client_quota){.table = s};
     c->account = account_acquire(s, &id);
+    c->address = address_find_or_create(s, id.address);
+    list_push_back(&c->address->conns, &c->address_node);
+    address_set_count(s, c->address, c->address->count + 1);
     return client_quota_acquire(c, CLIENT_QUOTA_CONNS, 1);
 }
 
@@ -263,13 +337,9 @@ void client_quota_leave(struct client_quota *c)
     for (int k = 0; k < CLIENT_QUOTA_KINDS; k++) {
         client_quota_release(c, (enum client_quota_kind)k, c->used[k]);
     }
+    client_quota_exempt_from_eviction(c);
     account_release(s, c->account);
     *c = (struct client_quota){.table = NULL};
-}
-
-bool client_quota_is_same_client(const struct client_quota *a, const struct client_quota *b)
-{
-    return a->account == b->account;
 }
 
 uint64_t client_quota_client_id(const struct client_quota *c)

@@ -10,6 +10,9 @@
  * global limits, every request is admitted. At a limit, only consumers under their fair share are
  * admitted, and net/eviction.c disconnects the largest consumer.
  *
+ * Connections are shared between addresses, not clients, because a new connection has no identity
+ * yet.
+ *
  * Invariant I1: a client's usage is the sum of the usage of its connections.
  * Ownership: the server owns the table. Each connection embeds a struct client_quota, from join to
  * leave.
@@ -26,6 +29,7 @@
 #include <stdint.h>
 
 #include "base/assert.h"
+#include "base/list.h"
 #include "base/slice.h"
 
 enum client_quota_kind {
@@ -64,13 +68,16 @@ struct client_quota_options {
 
 struct client_quota_table;
 struct client_quota_account;
+struct client_quota_address;
 
 /* The usage of one connection. */
 struct client_quota {
     struct client_quota_table *table; /* NULL: not joined */
     struct client_quota_account *account;
     uint64_t used[CLIENT_QUOTA_KINDS];
-    bool is_user;          /* assigned to a user, permanently */
+    struct client_quota_address *address; /* NULL: exempt from eviction */
+    struct list_node address_node;        /* in the list of client_quota_eviction_candidates */
+    bool is_user;                         /* assigned to a user, permanently */
     bool has_failed_login; /* the last password checked on this connection was wrong */
 };
 
@@ -90,8 +97,18 @@ enum client_quota_status client_quota_join(struct client_quota *c, struct client
                                            const char *peer);
 /* Releases everything that the connection holds. Does nothing if it has not joined. */
 void client_quota_leave(struct client_quota *c);
-/* Returns whether two connections belong to the same client. */
-bool client_quota_is_same_client(const struct client_quota *a, const struct client_quota *b);
+/* Returns the connections of the address that must give one up, because `c` has just joined above
+ * the connection limit. That is the address with the most connections. It is the address of `c` if
+ * no other has more, unless `c` is its only connection.
+ *
+ * The list is linked through address_node, oldest first, and is never empty. The caller may reorder
+ * it. It is valid until one of its connections leaves or is exempted. */
+struct list *client_quota_eviction_candidates(const struct client_quota *c);
+/* Returns how many eviction candidates the connection's address has, or 0 if it is exempt. */
+size_t client_quota_address_count(const struct client_quota *c);
+/* Stops counting the connection for its address and removes it from the eviction candidates. It
+ * still counts against the limits. Idempotent. */
+void client_quota_exempt_from_eviction(struct client_quota *c);
 
 /* The following functions do nothing for a quota that is NULL or has not joined (client sessions,
  * tests). */

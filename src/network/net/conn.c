@@ -138,6 +138,12 @@ void net_conn_accept(struct net_listener *l, struct env_conn *conn)
     net_conn_rearm(c);
 }
 
+bool net_conn_is_verified(const struct net_conn *c)
+{
+    const struct net_tls *tls = c->transport.tls;
+    return tls != NULL && tls->ops->is_verified != NULL && tls->ops->is_verified(tls);
+}
+
 static void count_bytes(struct net_conn *c)
 {
     c->server->stats.bytes_in += c->transport.bytes_in;
@@ -387,6 +393,10 @@ static void on_ready(struct net_transport *transport)
     c->has_received = false;
     client_quota_set_identity(
         &c->quota, slice_cstr(transport->tls->ops->peer_common_name(transport->tls)), false);
+    if (c->listener->opts.is_peer && net_conn_is_verified(c)) {
+        /* Callers without a certificate must not displace Raft streams, from any number of addresses. */
+        client_quota_exempt_from_eviction(&c->quota);
+    }
     bool is_h2 = strcmp(transport->tls->ops->alpn(transport->tls), "h2") == 0;
     if (!(is_h2 ? start_h2(c) : start_h1(c))) {
         net_conn_close(c, 0);

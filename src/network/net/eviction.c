@@ -3,16 +3,17 @@
  * Connection admission, memory accounting and eviction of clients. A connection is evicted in three
  * cases:
  *
- * - The connection limit is reached. An idle connection is closed for the new one: preferably one
- *   that never sent a request, otherwise one that has had none for LIMIT_IDLE_MS. Idle connections
- *   therefore cannot lock others out.
+ * - The connection limit is reached. The address with the most connections loses one for the new
+ *   one, whatever their state: the least active that the search finds. If that address is the new
+ *   connection's own, requests in progress are not interrupted, and the new one is rejected.
  * - A resource is overcommitted, because a client under its fair share was admitted at the limit.
  *   The largest consumer over its share is closed.
  * - Unsent responses use too much memory. Each socket then gets only small writes. Among the
  *   clients that have not read for LIMIT_UNSENT_STALL_MS, the one with the largest backlog is
  *   closed. etcd clients reconnect and resume their watches.
  *
- * Each search examines at most SCAN_MAX connections and rotates them to the end of the list.
+ * Each search examines at most SCAN_MAX connections. It rotates them to the end of the list, except
+ * for idle ones at the connection limit.
  */
 #include "base/bytes.h"
 #include "base/limits.h"
@@ -25,53 +26,72 @@ static uint64_t last_request_ms(const struct net_conn *c)
     return c->h2 != NULL ? grpc_conn_last_call_ms(c->h2) : c->last_request_ms;
 }
 
-static bool is_busy(const struct net_conn *c, uint64_t now_ms)
+/* The order of eviction at the connection limit. */
+enum activity {
+    ACTIVITY_CLOSING, /* only flushes its output */
+    ACTIVITY_SILENT,  /* has not completed the headers of any request */
+    ACTIVITY_IDLE,    /* has no request in progress */
+    ACTIVITY_BUSY,
+};
+
+static enum activity activity_of(const struct net_conn *c)
 {
-    uint64_t last = last_request_ms(c);
-    return c->transport.is_closing || c->req != NULL ||
-           (c->h2 != NULL && grpc_conn_stream_count(c->h2) > 0) ||
-           (last != 0 && now_ms < last + LIMIT_IDLE_MS);
+    if (c->transport.is_closing) {
+        return ACTIVITY_CLOSING;
+    }
+    if (c->req != NULL || (c->h2 != NULL && grpc_conn_stream_count(c->h2) > 0)) {
+        return ACTIVITY_BUSY;
+    }
+    return last_request_ms(c) == 0 ? ACTIVITY_SILENT : ACTIVITY_IDLE;
 }
 
-/* Returns an idle connection to evict, or NULL if all examined ones are busy. */
-static struct net_conn *idle_find(struct net_conn *new_conn, enum client_quota_status status)
+/* An address gains nothing by interrupting its own requests. The exception keeps a plaintext port,
+ * which needs no credentials, from locking out the TLS clients at the same address. */
+static bool may_displace(const struct net_conn *new_conn, const struct net_conn *c)
 {
-    struct net_server *s = new_conn->server;
-    uint64_t now_ms = env_mono_ms(s->env);
-    struct net_conn *best = NULL;
-    for (int i = 0; i < SCAN_MAX; i++) {
-        struct net_conn *c = LIST_ENTRY(list_first(&s->conns), struct net_conn, node);
-        if (c == new_conn) {
-            break; /* all others were examined */
+    return c->quota.address != new_conn->quota.address || activity_of(c) != ACTIVITY_BUSY ||
+           (c->listener->opts.tls == NULL && new_conn->listener->opts.tls != NULL);
+}
+
+/* Returns the connection to evict for `new_conn`, or NULL. Idle connections keep their place in the
+ * list, so that the search reaches a new connection late and its handshake can finish. */
+static struct net_conn *victim_find(const struct net_conn *new_conn)
+{
+    struct list *conns = client_quota_eviction_candidates(&new_conn->quota);
+    struct net_conn *victim = NULL;
+    int examined = 0;
+    LIST_FOREACH (conns, n) {
+        struct net_conn *c = LIST_ENTRY(n, struct net_conn, quota.address_node);
+        if (c == new_conn || examined++ == SCAN_MAX) {
+            break;
         }
-        bool is_candidate = status != CLIENT_QUOTA_OVER_ADDRESS ||
-                            client_quota_is_same_client(&c->quota, &new_conn->quota);
-        if (is_candidate && !is_busy(c, now_ms)) {
-            if (last_request_ms(c) == 0) {
-                return c;
-            }
-            best = best == NULL ? c : best;
+        if (may_displace(new_conn, c) && (victim == NULL || activity_of(c) < activity_of(victim))) {
+            victim = c;
         }
-        list_remove(&c->node);
-        list_push_back(&s->conns, &c->node);
+        if (activity_of(c) == ACTIVITY_BUSY) {
+            list_remove(n);
+            list_push_back(conns, n);
+        }
     }
-    return best;
+    return victim;
 }
 
 bool net_conn_admit(struct net_conn *c)
 {
     struct net_server *s = c->server;
-    enum client_quota_status status = client_quota_join(&c->quota, s->quotas, c->peer);
-    if (status == CLIENT_QUOTA_OK) {
+    if (client_quota_join(&c->quota, s->quotas, c->peer) == CLIENT_QUOTA_OK) {
         return true;
     }
-    client_quota_log_rejection(&c->quota, CLIENT_QUOTA_CONNS, status, env_mono_ms(s->env));
-    struct net_conn *idle = idle_find(c, status);
-    if (idle == NULL) {
+    struct net_conn *victim = victim_find(c);
+    client_quota_log_rejection(victim != NULL ? &victim->quota : &c->quota, CLIENT_QUOTA_CONNS,
+                               CLIENT_QUOTA_OVER_GLOBAL, env_mono_ms(s->env));
+    if (victim == NULL) {
         return false;
     }
     s->stats.conns_evicted++;
-    net_conn_close(idle, 0);
+    client_quota_exempt_from_eviction(&victim->quota); /* it is freed later */
+    net_conn_close(victim, 0);
+    net_transport_abort(&victim->transport); /* in case it was closing already */
     return true;
 }
 

@@ -9,8 +9,7 @@
  * where they can still be canceled.
  *
  * A client may start thousands of handshakes and finish none. Each has a deadline (conn.c), and
- * above LIMIT_TLS_HANDSHAKES the oldest is closed, because a legitimate one takes only
- * milliseconds.
+ * above LIMIT_TLS_HANDSHAKES an old one is closed, preferably of an address with many connections.
  *
  * Invariants:
  * - I1: only one thread at a time uses a TLS object.
@@ -228,14 +227,32 @@ void net_handshake_reject(struct net_conn *c, const char *reason)
     }
 }
 
+/* Among the oldest handshakes, returns the first of the address with the most connections. */
+static struct net_conn *handshake_victim(struct net_server *s)
+{
+    enum { SCAN_MAX = 64 };
+    struct net_conn *victim =
+        LIST_ENTRY(list_first(&s->handshakes), struct net_conn, handshake_node);
+    int examined = 0;
+    LIST_FOREACH (&s->handshakes, n) {
+        struct net_conn *c = LIST_ENTRY(n, struct net_conn, handshake_node);
+        if (examined++ == SCAN_MAX) {
+            break;
+        }
+        if (client_quota_address_count(&c->quota) > client_quota_address_count(&victim->quota)) {
+            victim = c;
+        }
+    }
+    return victim;
+}
+
 void net_handshake_begin(struct net_conn *c)
 {
     struct net_server *s = c->server;
     if (s->handshake_count >= LIMIT_TLS_HANDSHAKES) {
-        struct net_conn *oldest =
-            LIST_ENTRY(list_first(&s->handshakes), struct net_conn, handshake_node);
-        net_handshake_reject(oldest, "too many concurrent TLS handshakes");
-        net_conn_close(oldest, 0);
+        struct net_conn *victim = handshake_victim(s);
+        net_handshake_reject(victim, "too many concurrent TLS handshakes");
+        net_conn_close(victim, 0);
     }
     list_push_back(&s->handshakes, &c->handshake_node);
     s->handshake_count++;

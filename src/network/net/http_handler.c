@@ -265,8 +265,7 @@ bool net_http_is_tls(const struct net_http_req *req)
 
 bool net_http_is_verified(const struct net_http_req *req)
 {
-    const struct net_tls *tls = req->conn->transport.tls;
-    return tls != NULL && tls->ops->is_verified != NULL && tls->ops->is_verified(tls);
+    return net_conn_is_verified(req->conn);
 }
 
 bool net_http_peer_may_be_client(const struct net_http_req *req)

@@ -114,6 +114,8 @@ void net_server_schedule_flush(struct net_server *s);
 
 /* Takes ownership of an accepted socket, or closes it if it is not admitted. */
 void net_conn_accept(struct net_listener *l, struct env_conn *conn);
+/* Returns whether the client presented a certificate that was verified. */
+bool net_conn_is_verified(const struct net_conn *c);
 /* Adds the connection to the next flush. */
 void net_conn_mark_dirty(struct net_conn *c);
 /* Processes pending input, writes output, and closes the connection if it is done. */
@@ -125,7 +127,7 @@ void net_conn_drain(struct net_conn *c);
 void net_conns_cancel_calls(struct net_server *s);
 /* Ends the sessions and closes the socket, flushing for at most `flush_ms`. Idempotent. */
 void net_conn_close(struct net_conn *c, uint64_t flush_ms);
-/* eviction.c: charges a new connection to the quota, evicting an idle one if necessary. Returns
+/* eviction.c: charges a new connection to the quota, evicting another one if necessary. Returns
  * false if it must be rejected. */
 bool net_conn_admit(struct net_conn *c);
 /* Charges `len` more received bytes of an incomplete request. 0 resets the count when the request

@@ -386,3 +386,11 @@ void net_transport_close(struct net_transport *t, uint64_t flush_ms)
     }
     t->conn->ops->close(t->conn, flush_ms);
 }
+
+void net_transport_abort(struct net_transport *t)
+{
+    ensure(t->is_closing);
+    if (t->conn != NULL) {
+        t->conn->ops->close(t->conn, 0);
+    }
+}

@@ -90,5 +90,7 @@ size_t net_transport_queued(const struct net_transport *t);
 void net_transport_pause(struct net_transport *t, bool paused);
 /* Stops reading, flushes queued output for at most `flush_ms`, and closes. on_closed follows. */
 void net_transport_close(struct net_transport *t, uint64_t flush_ms);
+/* Ends the flush of net_transport_close, which must have been called, and discards the output. */
+void net_transport_abort(struct net_transport *t);
 
 #endif

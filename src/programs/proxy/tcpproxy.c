@@ -146,7 +146,7 @@ static struct side *other_of(struct side *s)
 
 static void side_close(struct side *s, uint64_t flush_ms)
 {
-    if (s->conn != NULL && !s->is_closing) {
+    if (s->conn != NULL && (!s->is_closing || flush_ms == 0)) {
         s->is_closing = true;
         s->conn->ops->close(s->conn, flush_ms);
     }
@@ -251,23 +251,9 @@ static void pair_evict(struct pair *p)
 {
     client_quota_log_rejection(&p->share, CLIENT_QUOTA_CONNS, CLIENT_QUOTA_OVER_ADDRESS,
                                env_mono_ms(p->proxy->env));
+    client_quota_exempt_from_eviction(&p->share); /* it is freed later */
     side_close(&p->client, 0);
     side_close(&p->server, 0);
-}
-
-/* Returns the newest open pair of an address that exceeds its fair share. NULL: all such pairs are
- * closing already. */
-static struct pair *newest_over_share(struct tcpproxy *f)
-{
-    struct list_node *n = list_last(&f->pairs);
-    for (size_t i = 0; i < f->pair_count; i++, n = n->prev) {
-        struct pair *p = LIST_ENTRY(n, struct pair, node);
-        if (!p->client.is_closing && !p->server.is_closing &&
-            client_quota_check(&p->share, CLIENT_QUOTA_CONNS) == CLIENT_QUOTA_OVER_ADDRESS) {
-            return p;
-        }
-    }
-    return NULL;
 }
 
 static void on_accept(void *arg, struct env_conn *conn)
@@ -285,9 +271,8 @@ static void on_accept(void *arg, struct env_conn *conn)
     struct pair *evicted = NULL;
     if (++f->pair_count > f->connections_max) {
         f->listener->ops->set_paused(f->listener, true); /* until a pair has ended */
-        evicted = newest_over_share(f);
-    }
-    if (evicted != NULL) {
+        struct list *candidates = client_quota_eviction_candidates(&p->share);
+        evicted = LIST_ENTRY(list_last(candidates), struct pair, share.address_node);
         pair_evict(evicted);
     }
     if (evicted != p) {

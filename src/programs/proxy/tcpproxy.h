@@ -13,8 +13,8 @@
  *
  * Invariants:
  * - I1: there are at most connections_max pairs, plus one during an eviction. Above the limit, the
- *   newest pair of an address that exceeds its fair share (http/client_quota.h) is closed. That may
- *   be the pair that was just accepted.
+ *   newest pair of the address with the most pairs (http/client_quota.h) is closed. That may be the
+ *   pair that was just accepted, unless it is the only one of its address.
  * - I2: a pair lives until both connections have had their on_close.
  *
  * Thread: main. See cli.md 1.10; test/unit/proxy/tcpproxy_test.c, test/e2e/proxy_test.py.

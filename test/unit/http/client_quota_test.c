@@ -16,6 +16,11 @@
 #include "base/log.h"
 #include "http/client_quota.h"
 
+static bool is_same_client(const struct client_quota *a, const struct client_quota *b)
+{
+    return client_quota_client_id(a) == client_quota_client_id(b);
+}
+
 static enum client_quota_status acquire(struct client_quota *c, uint64_t n)
 {
     return client_quota_acquire(c, CLIENT_QUOTA_STREAMS, n);
@@ -93,7 +98,7 @@ static void greedy_connections_do_not_starve_others(void **state)
     struct client_quota other;
     assert_int_equal(client_quota_join(&other, c.shares, "10.0.0.2:1000"), CLIENT_QUOTA_OK);
     assert_int_equal(acquire_all(&other), LIMIT_STREAMS_CONN);
-    assert_false(client_quota_is_same_client(&c.conns[GREEDY - 1], &other));
+    assert_false(is_same_client(&c.conns[GREEDY - 1], &other));
     leave_all(&c); /* leaving releases all charges */
     assert_int_equal(client_quota_table_used(c.shares, CLIENT_QUOTA_STREAMS), LIMIT_STREAMS_CONN);
     client_quota_leave(&other);
@@ -132,14 +137,14 @@ static void authenticated_identities_are_separate_clients(void **state)
     }
     client_quota_set_identity(&anonymous, SLICE_LIT(""), false);
     client_quota_set_identity(&a, SLICE_LIT("certificate"), false);
-    assert_false(client_quota_is_same_client(&a, &anonymous));
+    assert_false(is_same_client(&a, &anonymous));
     client_quota_set_identity(&a, SLICE_LIT("alice"), true);
     /* a second user on the same connection, as from a proxy */
     client_quota_set_identity(&a, SLICE_LIT("bob"), true);
     client_quota_set_identity(&a2, SLICE_LIT("alice"), true);
     client_quota_set_identity(&b, SLICE_LIT("bob"), true);
-    assert_true(client_quota_is_same_client(&a, &a2));
-    assert_false(client_quota_is_same_client(&a, &b));
+    assert_true(is_same_client(&a, &a2));
+    assert_false(is_same_client(&a, &b));
     assert_int_equal(client_quota_table_used(s, CLIENT_QUOTA_STREAMS), 40);
     for (size_t i = 0; i < ARRAY_LEN(all); i++) {
         client_quota_leave(all[i]);
@@ -186,7 +191,7 @@ static void addresses_are_grouped_into_clients(void **state)
         struct client_quota a, b;
         (void)client_quota_join(&a, s, rows[i].a);
         (void)client_quota_join(&b, s, rows[i].b);
-        assert_int_equal(client_quota_is_same_client(&a, &b), rows[i].is_same_client);
+        assert_int_equal(is_same_client(&a, &b), rows[i].is_same_client);
         client_quota_leave(&a);
         client_quota_leave(&b);
     }

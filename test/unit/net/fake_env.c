@@ -124,8 +124,8 @@ static void conn_close(struct env_conn *conn, uint64_t flush_ms)
 
 static const char *conn_peer(struct env_conn *conn)
 {
-    (void)conn;
-    return "127.0.0.1:1234";
+    const char *name = fake_conn_of(conn)->f->peer_name;
+    return name != NULL ? name : "127.0.0.1:1234";
 }
 
 static const struct env_conn_ops conn_ops = {

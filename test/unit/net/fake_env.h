@@ -31,6 +31,7 @@ struct fake_env {
     struct fake_listener *listener; /* only one is supported */
     size_t chunk;
     size_t window;
+    const char *peer_name; /* of new connections; NULL: 127.0.0.1:1234 */
     bool refuse_connect;
     bool is_worker_held[ENV_THREAD_COUNT]; /* the worker's jobs do not run automatically */
     bool is_frozen;                        /* neither data nor EOF is delivered */

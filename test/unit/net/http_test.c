@@ -126,22 +126,27 @@ static void stalled_body_times_out(void **state)
     bed_free(&b);
 }
 
-/* The test server accepts three connections. */
+/* The test server accepts three connections. An address does not interrupt its own requests. */
 static void connections_above_the_limit_are_closed(void **state)
 {
     (void)state;
     struct bed b;
     bed_plain(&b);
-    struct fake_client c[4];
+    struct fake_client c[5];
     for (int i = 0; i < 4; i++) {
         fake_client_open(&c[i], b.f);
-        fake_client_send(&c[i], SLICE_LIT("GET /hello HTTP/1.1\r\nHost: h\r\n\r\n"));
+        fake_client_send(&c[i],
+                         SLICE_LIT("PUT /hello HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\n\r\n"));
     }
     fake_env_settle(b.f);
-    assert_false(c[2].is_eof);
+    assert_false(c[0].is_eof || c[1].is_eof || c[2].is_eof);
     assert_true(c[3].is_eof);
     assert_int_equal(net_server_stats(b.net)->conns_refused, 1);
-    for (int i = 0; i < 4; i++) {
+    b.f->peer_name = "127.0.0.2:1234";
+    fake_client_open(&c[4], b.f);
+    assert_false(c[4].is_eof);
+    assert_int_equal(c[0].is_eof + c[1].is_eof + c[2].is_eof, 1);
+    for (int i = 0; i < 5; i++) {
         fake_client_close(&c[i]);
     }
     bed_free(&b);

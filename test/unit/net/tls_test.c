@@ -533,7 +533,7 @@ static void big_server_free(struct net_server *s, struct fake_env *f)
     fake_env_destroy(f);
 }
 
-/* Above the limit, the oldest unfinished handshake is closed. */
+/* Above the limit, the oldest unfinished handshake of the largest address is closed. */
 static void oldest_handshake_is_evicted(void **state)
 {
     (void)state;
@@ -546,12 +546,13 @@ static void oldest_handshake_is_evicted(void **state)
     fake_client_open(&c[0], f);
     fake_client_send(&c[0], SLICE_LIT("\x16hello"));
     for (size_t i = 1; i < COUNT; i++) {
+        f->peer_name = i == 1 ? "127.0.0.2:1234" : NULL;
         fake_client_open(&c[i], f);
     }
     fake_env_settle(f);
-    assert_false(c[0].is_eof);
-    assert_true(c[1].is_eof);
-    assert_false(c[2].is_eof || c[COUNT - 1].is_eof);
+    assert_false(c[0].is_eof || c[1].is_eof);
+    assert_true(c[2].is_eof);
+    assert_false(c[3].is_eof || c[COUNT - 1].is_eof);
     fake_client_send(&c[COUNT - 1], SLICE_LIT("\x16hello"));
     fake_env_advance(f, 0);
     assert_memory_equal(c[COUNT - 1].got.data, "HELLO", 5);
