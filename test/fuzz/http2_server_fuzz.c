@@ -100,7 +100,7 @@ static void http_request(void *arg, struct h2_stream *st)
     (void)st;
 }
 
-static const struct grpc_conn_ops conn_ops = {want_write, http_request};
+static const struct grpc_conn_ops conn_ops = {want_write, http_request, NULL};
 
 static int step_conn(struct grpc_conn *c, struct http_out *out, struct slice bytes)
 {

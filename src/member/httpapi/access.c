@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Checks that run before a request's handler: the Host check for plain HTTP, CORS, the Origin check
- * for WebSocket, OPTIONS and redirects to canonical paths (client-api 5.1).
+ * for cookies and WebSocket, OPTIONS and redirects to canonical paths (client-api 5.1).
  */
 #include "base/echo.h"
 #include "base/gocompat.h"
@@ -150,16 +150,14 @@ const struct net_http_header *httpapi_cors_headers(void *arg, struct net_http_re
     return NULL;
 }
 
-/* ---- WebSocket ---- */
+/* ---- Origin ---- */
 
-/* Over TLS, http:// is another origin, because an attacker on the network can forge its pages. Over
- * plain HTTP, https:// is the origin of a proxy that terminates TLS. */
-static bool is_own_origin(struct net_http_req *req, struct slice origin)
+bool httpapi_is_trusted_origin(void *arg, struct slice origin)
 {
-    bool is_plain = !net_http_is_tls(req) && slice_has_prefix(origin, SLICE_LIT("http://"));
-    struct slice scheme = slice_cstr(is_plain ? "http://" : "https://");
-    return slice_has_prefix(origin, scheme) &&
-           slice_equal(slice_skip(origin, scheme.len), net_http_header(req, "Host"));
+    const struct httpapi *api = arg;
+    /* "*" names no origin, and any page can obtain the origin "null". */
+    return slice_has_prefix(origin, SLICE_LIT("http")) && api->o.cors != NULL &&
+           list_has(api->o.cors, origin);
 }
 
 /* Browsers do not apply CORS to WebSocket, so the server enforces what they would: another origin
@@ -169,7 +167,7 @@ static bool is_own_origin(struct net_http_req *req, struct slice origin)
 static const char *websocket_origin_error(const struct httpapi *api, struct net_http_req *req)
 {
     struct slice origin = net_http_header(req, "Origin");
-    if (origin.data == NULL || !websocket_is_requested(req) || is_own_origin(req, origin)) {
+    if (!websocket_is_requested(req) || !net_http_is_cross_origin(req)) {
         return NULL;
     }
     if (!api->is_any_origin && !list_has(api->o.cors, origin)) {
@@ -181,6 +179,18 @@ static const char *websocket_origin_error(const struct httpapi *api, struct net_
                "client, omit the Origin header.\n";
     }
     return NULL;
+}
+
+/* Returns the text of the rejection, or NULL if the request may proceed. The network server has
+ * already applied the same rule to client certificates. */
+static const char *origin_error_of(const struct httpapi *api, struct net_http_req *req)
+{
+    if (net_http_is_cross_site(req) && websocket_token_cookie(req).data != NULL) {
+        return "Request rejected: another origin may not use the cookie \"token\". Send the token "
+               "in "
+               "Authorization or Sec-WebSocket-Protocol, or omit the Origin header.\n";
+    }
+    return websocket_origin_error(api, req);
 }
 
 /* ---- paths ---- */
@@ -272,7 +282,7 @@ bool httpapi_filter(void *arg, struct net_http_req *req)
             true);
         return true;
     }
-    const char *origin_error = websocket_origin_error(api, req);
+    const char *origin_error = origin_error_of(api, req);
     if (origin_error != NULL) {
         httpapi_respond_text(req, 403, slice_cstr(origin_error), true);
         return true;

@@ -69,7 +69,10 @@ const struct net_http_handler *httpapi_metrics_handlers(struct httpapi *api, siz
  * `arg` is the struct httpapi, which owns the headers. */
 const struct net_http_header *httpapi_cors_headers(void *arg, struct net_http_req *req,
                                                    size_t *out_count);
-/* Filter that runs before the handlers of a client port. Checks the Host header, answers OPTIONS on
+/* Returns whether --cors names `origin`, so that its pages may use the credentials that a browser
+ * adds by itself. `arg` is the struct httpapi. */
+bool httpapi_is_trusted_origin(void *arg, struct slice origin);
+/* Filter that runs before the handlers of a client port. Checks the Host and Origin headers, answers OPTIONS on
  * any path, and redirects to canonical paths. With authentication and client certificate
  * authentication enabled, it also rejects a request under /v3/ whose certificate has a common name,
  * as etcd does. Returns true if it has responded. `arg` is the struct httpapi. */

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "httpapi/websocket_handshake.h"
 
+#include <strings.h>
+
 #include "base/base64.h"
 #include "base/hash.h"
 
@@ -91,11 +93,10 @@ static struct slice trim(struct slice s, uint8_t c)
     return s;
 }
 
-/* A request has at most one Cookie header (RFC 6265 section 5.4), such as `a=1; token="abc"`. */
-struct slice websocket_token_cookie(const struct net_http_req *req)
+/* `rest` is the value of a Cookie header, such as `a=1; token="abc"`. */
+static struct slice find_cookie_token(struct slice rest)
 {
     static const struct slice prefix = SLICE_LIT("token=");
-    struct slice rest = net_http_header(req, "Cookie");
     while (rest.len > 0) {
         const uint8_t *end = memchr(rest.data, ';', rest.len);
         size_t len = end == NULL ? rest.len : (size_t)(end - rest.data);
@@ -106,6 +107,18 @@ struct slice websocket_token_cookie(const struct net_http_req *req)
         rest = slice_skip(rest, end == NULL ? len : len + 1);
     }
     return SLICE_NULL;
+}
+
+/* HTTP/2 may split the cookies into several fields (RFC 9113 section 8.2.3). */
+struct slice websocket_token_cookie(const struct net_http_req *req)
+{
+    struct slice name, value, token = SLICE_NULL;
+    for (size_t i = 0; token.data == NULL && net_http_header_at(req, i, &name, &value); i++) {
+        if (name.len == 6 && strncasecmp((const char *)name.data, "Cookie", 6) == 0) {
+            token = find_cookie_token(value);
+        }
+    }
+    return token;
 }
 
 static struct slice find_protocol_token(struct slice protocols)

@@ -151,6 +151,7 @@ static int listen_clients(struct node *n, struct buf *error)
         .tls = c->client_tls,
         .address_has_name = c->host != NULL ? c->host->address_has_name : NULL,
         .http_filter = httpapi_filter,
+        .is_trusted_origin = httpapi_is_trusted_origin,
         .http_extra_headers = httpapi_cors_headers,
         .arg = n->httpapi,
         .net = c->net,

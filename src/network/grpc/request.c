@@ -116,6 +116,20 @@ static void parse_content_type(struct grpc_call *call, struct slice value)
     grpc_call_metadata_add(call, SLICE_LIT("content-type"), value);
 }
 
+/* A web page can make a unary call with fetch(). Pseudo-headers precede all other fields. */
+static void parse_origin(struct grpc_call *call, struct slice value)
+{
+    const struct grpc_conn *c = call->conn;
+    if (c->ops->is_origin_allowed != NULL &&
+        !c->ops->is_origin_allowed(c->arg, value, grpc_call_metadata(call, ":authority"))) {
+        set_header_error(
+            call, 403, GRPC_PERMISSION_DENIED,
+            "grpc: another origin may not use a client certificate; name the origin in "
+            "the member's --cors, or omit the origin header");
+    }
+    grpc_call_metadata_add(call, SLICE_LIT("origin"), value);
+}
+
 static void drop_headers(struct grpc_call *call, const char *text)
 {
     set_header_error(call, 200, GRPC_RESOURCE_EXHAUSTED, text);
@@ -151,6 +165,8 @@ static void parse_header(struct grpc_call *call, struct slice name, struct slice
         parse_timeout(call, value);
     } else if (name.len == 13 && memcmp(name.data, "grpc-encoding", 13) == 0) {
         parse_encoding(call, value);
+    } else if (name.len == 6 && memcmp(name.data, "origin", 6) == 0) {
+        parse_origin(call, value);
     } else if (name.len > 4 && memcmp(name.data + name.len - 4, "-bin", 4) == 0) {
         parse_binary(call, name, value);
     } else if (!call->conn->is_mixed &&

@@ -60,6 +60,9 @@ struct grpc_conn_ops {
     /* A non-gRPC request has arrived on a mixed connection. Install new callbacks with
      * h2_stream_set_ops. The headers are then replayed to their on_header and on_headers_end. */
     void (*on_http_request)(void *arg, struct h2_stream *stream);
+    /* Returns whether a call with this Origin header may proceed. If not, it fails with
+     * PERMISSION_DENIED. NULL allows all. */
+    bool (*is_origin_allowed)(void *arg, struct slice origin, struct slice authority);
 };
 
 struct grpc_conn_options {

@@ -279,9 +279,15 @@ static void on_want_write(void *arg)
     net_conn_mark_dirty(arg);
 }
 
+static bool is_origin_allowed(void *arg, struct slice origin, struct slice authority)
+{
+    return !net_conn_is_verified(arg) || !net_conn_is_cross_site(arg, origin, authority);
+}
+
 static const struct grpc_conn_ops h2_ops = {
     .on_want_write = on_want_write,
     .on_http_request = on_http_request,
+    .is_origin_allowed = is_origin_allowed,
 };
 
 static bool start_h2(struct net_conn *c)

@@ -82,6 +82,11 @@ const char *net_http_peer_common_name(const struct net_http_req *req);
 bool net_http_is_tls(const struct net_http_req *req);
 /* Returns whether the client presented a certificate that was verified. */
 bool net_http_is_verified(const struct net_http_req *req);
+/* Returns whether the request has an Origin header other than the origin of its own URL. */
+bool net_http_is_cross_origin(const struct net_http_req *req);
+/* Like net_http_is_cross_origin, but false for an origin that the listener trusts. The server
+ * rejects such a request with 403 if it has a client certificate. */
+bool net_http_is_cross_site(const struct net_http_req *req);
 /* Returns whether a client's certificate would also pass this listener, so that verification alone
  * does not identify a member. Requires net_http_is_verified. */
 bool net_http_peer_may_be_client(const struct net_http_req *req);

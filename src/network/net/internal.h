@@ -155,6 +155,9 @@ void net_conn_charge_unsent(struct net_conn *c);
 /* Sets the connection's timer for its current state. */
 void net_conn_rearm(struct net_conn *c);
 
+/* origin.c: returns whether `origin` is neither that of `host` nor trusted by the listener. */
+bool net_conn_is_cross_site(const struct net_conn *c, struct slice origin, struct slice host);
+
 /* Initializes the server's handshake lists. */
 void net_handshakes_init(struct net_server *s);
 /* Detaches a running DNS lookup. All handshakes must have ended. */

@@ -63,6 +63,9 @@ struct net_listen_options {
     /* Runs before the handler of every HTTP request (Host check, CORS preflight). Returns true if
      * it has responded. May be NULL. */
     bool (*http_filter)(void *arg, struct net_http_req *req);
+    /* Returns whether pages from `origin` may use the browser's client certificate (origin.c).
+     * NULL: only the listener's own pages may. */
+    bool (*is_trusted_origin)(void *arg, struct slice origin);
     /* Returns headers to add to every HTTP response (CORS). The array must stay valid after the
      * call. May be NULL. */
     const struct net_http_header *(*http_extra_headers)(void *arg, struct net_http_req *req,

@@ -201,7 +201,7 @@ static void ignore_http(void *arg, struct h2_stream *st)
     (void)st;
 }
 
-const struct grpc_conn_ops bed_conn_ops = {ignore_want, ignore_http};
+const struct grpc_conn_ops bed_conn_ops = {ignore_want, ignore_http, NULL};
 static const struct grpc_client_ops client_ops = {ignore_want, NULL};
 
 void bed_make_shared(struct bed *b, size_t step, const struct grpc_server_options *opts,
