@@ -316,6 +316,8 @@ static void every_template_expands(void **s)
     (void)s;
     struct buf out = BUF_INIT;
     make_healthy();
+    state.member_list_difference =
+        "member a1 is a learner according to A, but a voter according to B";
     for (size_t i = 0; i < doctor_check_count + doctor_migration_check_count; i++) {
         const struct doctor_check *check = i < doctor_check_count
                                                ? &doctor_checks[i]
