@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Only members may call /cairn/* on the peer port, and a configuration in which clients pass as peers is reported."""
+import contextlib
 import http.client
 import pathlib
 import shutil
+import socket
 import ssl
 
 from cairn_test import HANG_S, until
@@ -124,6 +126,17 @@ def test_rejected_peer_requests_cannot_flood_the_log(t):
             assert post(server.peer_port, path, b'\xff', headers).status >= 400
         until(message, lambda: message in server.log())
         assert server.log().count(message) <= 10  # 5 per minute
+
+
+def test_rejected_connections_cannot_flood_the_log(t):
+    s = Site(t).start()
+    for _ in range(500):
+        with socket.create_connection(('127.0.0.1', s.member.peer_port), HANG_S) as sock:
+            sock.sendall(b'GET / HTTP/1.1\r\n\r\n')
+            with contextlib.suppress(ConnectionResetError):
+                sock.recv(1)
+    until('a rejection is logged', lambda: 'rejected connection on peer endpoint' in s.member.log())
+    assert s.member.log().count('rejected connection on peer endpoint') <= 200  # 100 per minute
 
 
 def test_separate_ca(t):

@@ -55,7 +55,10 @@ static void reject_host(struct net_http_req *req, struct slice host)
     gocompat_quote(&body, host);
     buf_append_cstr(&body, "\n\nThis requirement has been added to help prevent \"DNS Rebinding\" "
                            "attacks (CVE-2018-5702).\n\n");
-    log_warn("rejecting HTTP request to prevent DNS rebinding attacks", LOG_SLICE("host", host));
+    if (net_http_may_log_rejection(req)) {
+        log_warn("rejecting HTTP request to prevent DNS rebinding attacks",
+                 LOG_SLICE("host", host));
+    }
     httpapi_respond_text(req, 421, buf_slice(&body), true);
     buf_deinit(&body);
 }

@@ -354,12 +354,15 @@ static bool is_tls_on_plain(struct net_conn *c, struct slice bytes)
         bytes.data[0] != TLS_HANDSHAKE_TYPE) {
         return false;
     }
-    log_warn(
-        c->listener->opts.is_peer ? "rejected connection on peer endpoint"
-                                  : "rejected connection on client endpoint",
-        LOG_STR("remote-addr", c->peer), LOG_STR("server-name", ""),
-        LOG_STR("error",
+    if (net_server_may_log(c->server, c->peer)) {
+        log_warn(
+            c->listener->opts.is_peer ? "rejected connection on peer endpoint"
+                                      : "rejected connection on client endpoint",
+            LOG_STR("remote-addr", c->peer), LOG_STR("server-name", ""),
+            LOG_STR(
+                "error",
                 "the client uses TLS (https://), but this address serves plain HTTP (http://)"));
+    }
     return true;
 }
 

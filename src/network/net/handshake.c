@@ -27,6 +27,7 @@ struct net_handshake_job {
     struct list_node node; /* in server->handshake_queue */
     struct net_server *server;
     struct net_conn *conn; /* NULL: closed */
+    char *peer;            /* the remote address */
     struct net_tls *tls;
     struct buf in;
     struct buf plain;
@@ -36,8 +37,17 @@ struct net_handshake_job {
     const char *reject_reason; /* logged when the job is discarded; may be NULL */
 };
 
+static void log_rejection(struct net_server *s, const char *peer, struct net_tls *tls,
+                          const char *reason)
+{
+    if (net_server_may_log(s, peer)) {
+        tls->ops->reject(tls, reason);
+    }
+}
+
 static void handshake_job_free(struct net_handshake_job *f)
 {
+    mem_free(f->peer);
     buf_deinit(&f->in);
     buf_deinit(&f->plain);
     buf_deinit(&f->cipher);
@@ -66,7 +76,7 @@ static void submit_handshake_jobs(struct net_server *s)
 static void handshake_job_discard(struct net_handshake_job *f)
 {
     if (f->reject_reason != NULL) {
-        f->tls->ops->reject(f->tls, f->reject_reason);
+        log_rejection(f->server, f->peer, f->tls, f->reject_reason);
     }
     f->tls->ops->destroy(f->tls);
     handshake_job_free(f);
@@ -79,6 +89,9 @@ static void handshake_job_done(struct env_job *job)
     struct net_conn *c = f->conn;
     s->handshake_jobs--;
     submit_handshake_jobs(s);
+    if (f->err != 0 && f->err != ERR_END) {
+        log_rejection(s, f->peer, f->tls, f->tls->ops->error_text(f->tls));
+    }
     if (c == NULL) {
         handshake_job_discard(f);
         net_server_on_conn_freed(s); /* shutdown may be waiting for this job */
@@ -97,6 +110,7 @@ void net_handshake_offload(struct net_conn *c, struct slice bytes)
     f->job = (struct env_job){.run = handshake_job_run, .done = handshake_job_done};
     f->server = s;
     f->conn = c;
+    f->peer = mem_strdup(c->peer);
     f->tls = c->transport.tls;
     buf_append_slice(&f->in, bytes);
     c->handshake_job = f;
@@ -163,9 +177,14 @@ static void lookup_done(struct env_job *job)
         lookup_next(l->server);
     }
     lookup_free(l);
-    if (c != NULL) {
-        c->lookup = NULL;
-        net_transport_dns_check_done(&c->transport, is_match);
+    if (c == NULL) {
+        return;
+    }
+    bool is_rejected = !is_match && !c->transport.is_closing;
+    c->lookup = NULL;
+    net_transport_dns_check_done(&c->transport, is_match);
+    if (is_rejected) {
+        net_handshake_reject(c, net_transport_tls_error(&c->transport));
     }
 }
 
@@ -223,7 +242,7 @@ void net_handshake_reject(struct net_conn *c, const char *reason)
     if (c->handshake_job != NULL) {
         c->handshake_job->reject_reason = reason;
     } else {
-        c->transport.tls->ops->reject(c->transport.tls, reason);
+        log_rejection(c->server, c->peer, c->transport.tls, reason);
     }
 }
 

@@ -70,6 +70,9 @@ bool net_http_header_at(const struct net_http_req *req, size_t i, struct slice *
 struct slice net_http_body(const struct net_http_req *req);
 /* Returns the client's address. */
 const char *net_http_peer(const struct net_http_req *req);
+/* Returns true if the rejection of this request may be logged now. Such lines are rate-limited per
+ * remote host. */
+bool net_http_may_log_rejection(const struct net_http_req *req);
 /* Returns the quota of the request's connection (http/client_quota.h). */
 struct client_quota *net_http_quota(const struct net_http_req *req);
 /* Declares that the handler now keeps `bytes` of memory for this request, replacing the previous

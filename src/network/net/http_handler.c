@@ -239,6 +239,11 @@ struct slice net_http_body(const struct net_http_req *req)
     return buf_slice(&req->body);
 }
 
+bool net_http_may_log_rejection(const struct net_http_req *req)
+{
+    return net_server_may_log(req->conn->server, req->conn->peer);
+}
+
 const char *net_http_peer(const struct net_http_req *req)
 {
     return req->conn->peer;

@@ -5,6 +5,7 @@
 #ifndef NET_INTERNAL_H
 #define NET_INTERNAL_H
 
+#include "base/log_limit.h"
 #include "base/list.h"
 #include "http/h1.h"
 #include "net/transport.h"
@@ -95,6 +96,7 @@ struct net_server {
     struct net_lookup *lookup; /* the running DNS lookup */
     struct net_scratch scratch;
     struct net_server_stats stats;
+    struct log_limit rejections;
     bool is_deferred;
     bool is_draining;
     bool is_stopping;
@@ -109,6 +111,9 @@ struct net_server {
 
 /* Rechecks whether draining or stopping is complete. */
 void net_server_on_conn_freed(struct net_server *s);
+/* Returns true if a rejection of the remote address `peer` may be logged now, and otherwise counts
+ * it. */
+bool net_server_may_log(struct net_server *s, const char *peer);
 /* Schedules the flush at the end of the loop iteration. */
 void net_server_schedule_flush(struct net_server *s);
 

@@ -3,13 +3,35 @@
  * The server object: listeners, the flush at the end of each loop iteration, and shutdown.
  */
 #include "base/limits.h"
+#include "base/log.h"
 #include "net/internal.h"
+
+/* Log lines per minute. An administrator who tries out certificates stays below them. */
+enum { REJECTION_LINES_PER_HOST = 100, REJECTION_LINES = 1000 };
+
+static void log_suppressed(void *arg, const char *host, uint64_t lines)
+{
+    (void)arg;
+    log_warn("suppressed log lines about rejected connections and requests",
+             LOG_STR("remote-host", host), LOG_U64("lines", lines));
+}
+
+bool net_server_may_log(struct net_server *s, const char *peer)
+{
+    if (!log_limit_admit(&s->rejections, peer, SLICE_NULL, 1, env_mono_ms(s->env))) {
+        return false;
+    }
+    log_limit_report(&s->rejections, log_suppressed, NULL);
+    return true;
+}
 
 struct net_server *net_server_create(const struct net_server_options *opts)
 {
     struct net_server *s = mem_zalloc(sizeof(*s));
     s->env = opts->env;
     s->opts = *opts;
+    s->rejections.client_max = REJECTION_LINES_PER_HOST;
+    s->rejections.total_max = REJECTION_LINES;
     if (s->opts.header_timeout_ms == 0) {
         s->opts.header_timeout_ms = LIMIT_HEADER_TIMEOUT_MS;
     }

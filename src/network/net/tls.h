@@ -38,7 +38,7 @@ struct net_tls_ops {
     int64_t (*peer_cert_expiry_s)(const struct net_tls *t);
     /* Returns why the last call failed, for the log. */
     const char *(*error_text)(const struct net_tls *t);
-    /* Server only: logs that the handshake is abandoned. */
+    /* Server only: logs that the handshake has failed or is abandoned, at most once. */
     void (*reject)(struct net_tls *t, const char *reason);
     /* Server only: returns true if the handshake only needs a reverse DNS check that the address
      * *host has one of `names` (NUL-terminated strings). May be NULL. */

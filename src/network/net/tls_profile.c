@@ -46,13 +46,7 @@ static void reject(struct net_tls *t, const char *reason)
 
 static int feed(struct net_tls *t, struct slice bytes, struct buf *in, struct buf *out)
 {
-    struct profile_conn *s = conn_of(t);
-    bool was_ready = tls_conn_is_ready(s->conn);
-    int err = tls_conn_feed(s->conn, bytes, in, out);
-    if (err != 0 && err != ERR_END && !was_ready && tls_conn_is_server(s->conn)) {
-        reject(t, tls_conn_error(s->conn));
-    }
-    return err;
+    return tls_conn_feed(conn_of(t)->conn, bytes, in, out);
 }
 
 static int encrypt_parts(struct net_tls *t, const struct slice *parts, size_t count,
@@ -115,9 +109,6 @@ static bool needs_dns_check(const struct net_tls *t, const char **host, struct b
 static void dns_check_done(struct net_tls *t, bool is_match)
 {
     tls_conn_dns_check_done(conn_of(t)->conn, is_match);
-    if (!is_match) {
-        reject(t, tls_conn_error(conn_of(t)->conn));
-    }
 }
 
 static void destroy(struct net_tls *t)
