@@ -25,6 +25,11 @@ static void poison_from(const struct buf *b, size_t from)
     }
 }
 
+static void unpoison_all(const struct buf *b)
+{
+    ASAN_UNPOISON_MEMORY_REGION(b->data, b->cap);
+}
+
 /* Makes `extra` bytes of the capacity accessible. Moves the data unless they already are. */
 static void reserve_within_capacity(struct buf *b, size_t extra)
 {
@@ -47,6 +52,11 @@ static void poison_from(const struct buf *b, size_t from)
     (void)b, (void)from;
 }
 
+static void unpoison_all(const struct buf *b)
+{
+    (void)b;
+}
+
 static void reserve_within_capacity(struct buf *b, size_t extra)
 {
     (void)b, (void)extra;
@@ -62,6 +72,15 @@ void buf_deinit(struct buf *b)
 {
     free(b->data);
     *b = BUF_INIT;
+}
+
+void buf_wipe(struct buf *b)
+{
+    if (b->data != NULL) {
+        unpoison_all(b);
+        explicit_bzero(b->data, b->cap);
+    }
+    buf_deinit(b);
 }
 
 void buf_clear(struct buf *b)

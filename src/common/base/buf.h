@@ -31,6 +31,8 @@ struct buf {
 void buf_init(struct buf *b);
 /* Frees the memory. The buffer is then empty and can be used again. */
 void buf_deinit(struct buf *b);
+/* Like buf_deinit, but first overwrites the whole capacity. Use it for secrets. */
+void buf_wipe(struct buf *b);
 /* Sets the length to 0 and keeps the memory. */
 void buf_clear(struct buf *b);
 /* Like buf_reserve, but returns ERR_NOMEM instead of aborting. */

@@ -289,7 +289,7 @@ static EVP_PKEY *key_parse(const char *file, struct slice pem, struct buf *error
                    file, file);
     } else if (key == NULL) {
         buf_printf(error, "%s contains no PEM private key%s", file,
-                   memmem(pem.data, pem.len, "CERTIFICATE-----", 16) != NULL
+                   pem.len > 0 && memmem(pem.data, pem.len, "CERTIFICATE-----", 16) != NULL
                        ? ": it is a certificate. Use the private key that belongs to it"
                        : "");
     }

@@ -81,20 +81,10 @@ static struct login **login_of(struct grpc_call *call)
     return grpc_call_user(call);
 }
 
-/* Uses volatile so that the compiler cannot drop the writes. */
-static void wipe(struct buf *b)
-{
-    volatile uint8_t *p = b->data;
-    for (size_t i = 0; i < b->cap; i++) {
-        p[i] = 0;
-    }
-    buf_deinit(b);
-}
-
 static void login_free(struct login *l)
 {
     buf_deinit(&l->name);
-    wipe(&l->password);
+    buf_wipe(&l->password);
     buf_deinit(&l->options);
     buf_deinit(&l->hash);
     buf_deinit(&l->client_hash);

@@ -76,8 +76,8 @@ static int open_backend(struct db_generation *e, struct buf *error)
             error, err,
             "cannot open the database %s: %s: %s; keep the file, and " DB_GENERATION_RECOVERY_HINT,
             path, err_text(err), buf_cstr(&cause));
-        buf_deinit(&cause);
     }
+    buf_deinit(&cause);
     if (err == 0 && backend_has_record_mismatch(e->backend)) {
         err = error_append(
             error, ERR_CORRUPT,

@@ -119,8 +119,8 @@ static char *basic_authorization(struct slice userinfo)
     buf_append_cstr(&value, "Basic ");
     base64_encode(&value, buf_slice(&plain), BASE64_STD);
     char *text = mem_strdup(buf_cstr(&value));
-    s3_buf_wipe(&plain);
-    s3_buf_wipe(&value);
+    buf_wipe(&plain);
+    buf_wipe(&value);
     return text;
 }
 

@@ -54,7 +54,7 @@ static void call_free(struct s3_call *call)
     objstore_http_request_deinit(&call->http);
     objstore_call_deinit(&call->result);
     s3_credential_waiter_cancel(&call->waiter);
-    s3_buf_wipe(&call->identity_token);
+    buf_wipe(&call->identity_token);
     s3_credentials_deinit(&call->credentials);
     s3_request_deinit(&call->request);
     buf_deinit(&call->page.token);

@@ -78,7 +78,7 @@ static int file_load(const struct loader *l, struct aws_file *f, const char *var
 static void file_deinit(struct aws_file *f)
 {
     buf_deinit(&f->path);
-    s3_buf_wipe(&f->text);
+    buf_wipe(&f->text);
     buf_deinit(&f->section);
 }
 

@@ -92,7 +92,7 @@ static int section_read(const struct s3_credential_chain *chain, struct s3_crede
                                    "aws_secret_access_key",
                                    chain->url, chain->file, chain->profile);
     }
-    s3_buf_wipe(&text);
+    buf_wipe(&text);
     return err;
 }
 

@@ -4,7 +4,6 @@
  */
 #include "objstore/s3_credentials.h"
 
-#include <openssl/crypto.h>
 #include <stdio.h>
 #include <time.h>
 
@@ -12,19 +11,11 @@
 #include "base/json.h"
 #include "objstore/s3_xml.h"
 
-void s3_buf_wipe(struct buf *b)
-{
-    if (b->data != NULL) {
-        OPENSSL_cleanse(b->data, b->cap);
-    }
-    buf_deinit(b);
-}
-
 void s3_credentials_deinit(struct s3_credentials *s)
 {
-    s3_buf_wipe(&s->access_key_id);
-    s3_buf_wipe(&s->secret_key);
-    s3_buf_wipe(&s->session_token);
+    buf_wipe(&s->access_key_id);
+    buf_wipe(&s->secret_key);
+    buf_wipe(&s->session_token);
     *s = (struct s3_credentials){.expiry_s = 0};
 }
 

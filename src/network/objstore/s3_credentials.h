@@ -22,8 +22,6 @@ struct s3_credentials {
 
 /* Wipes and frees the credentials. */
 void s3_credentials_deinit(struct s3_credentials *s);
-/* Wipes and frees a buffer that holds secrets. */
-void s3_buf_wipe(struct buf *b);
 /* Replaces *to with a copy of *from. */
 void s3_credentials_copy(struct s3_credentials *to, const struct s3_credentials *from);
 

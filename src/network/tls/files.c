@@ -48,10 +48,7 @@ int tls_files_read(struct env_disk *d, const char *const paths[TLS_FILE_COUNT],
 void tls_files_deinit(struct tls_files *f)
 {
     for (size_t i = 0; i < TLS_FILE_COUNT; i++) {
-        if (f->text[i].data != NULL) {
-            OPENSSL_cleanse(f->text[i].data, f->text[i].cap);
-        }
-        buf_deinit(&f->text[i]);
+        buf_wipe(&f->text[i]);
     }
     *f = (struct tls_files){0};
 }

@@ -28,10 +28,7 @@ static const char *const ca_name_prefixes[PKI_SIDES] = {"cairn-client-ca-", "cai
 
 void pki_pair_deinit(struct pki_pair *p)
 {
-    if (p->key.data != NULL) {
-        OPENSSL_cleanse(p->key.data, p->key.cap);
-    }
-    buf_deinit(&p->key);
+    buf_wipe(&p->key);
     buf_deinit(&p->cert);
 }
 

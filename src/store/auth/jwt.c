@@ -2,7 +2,6 @@
 #include "auth/jwt.h"
 
 #include <inttypes.h>
-#include <openssl/crypto.h>
 
 #include "base/json.h"
 
@@ -92,10 +91,7 @@ void jwt_destroy(struct jwt *j)
         return;
     }
     EVP_PKEY_free(j->key.pkey);
-    if (j->secret.data != NULL) {
-        OPENSSL_cleanse(j->secret.data, j->secret.cap);
-    }
-    buf_deinit(&j->secret);
+    buf_wipe(&j->secret);
     mem_free(j);
 }
 

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "auth/token_spec.h"
 
-#include <openssl/crypto.h>
-
 #include "base/error_text.h"
 #include "base/gocompat.h"
 #include "base/limits.h"
@@ -155,14 +153,6 @@ struct key_files {
     struct buf pub, priv;
 };
 
-static void wipe(struct buf *b)
-{
-    if (b->data != NULL) {
-        OPENSSL_cleanse(b->data, b->cap);
-    }
-    buf_deinit(b);
-}
-
 static int load_options(const struct params *p, struct env_disk *disk, struct key_files *files,
                         struct jwt_options *out)
 {
@@ -198,8 +188,8 @@ static int open_jwt(const struct params *p, struct env_disk *disk, struct buf *e
         warn_unknown(p);
         err = jwt_create(&opts, error, out);
     }
-    wipe(&files.pub);
-    wipe(&files.priv);
+    buf_wipe(&files.pub);
+    buf_wipe(&files.priv);
     return err;
 }
 

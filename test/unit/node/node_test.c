@@ -294,7 +294,7 @@ static const struct env_conn_events client_events = {
 static bool has_version(void *arg)
 {
     const struct client *c = arg;
-    return memmem(c->got.data, c->got.len, "etcdserver", 10) != NULL;
+    return c->got.len > 0 && memmem(c->got.data, c->got.len, "etcdserver", 10) != NULL;
 }
 
 static bool is_closed(void *arg)
