@@ -640,11 +640,6 @@ void tls_conn_shutdown(struct tls_conn *t, struct buf *out)
 
 /* ---- queries ---- */
 
-bool tls_conn_is_server(const struct tls_conn *t)
-{
-    return t->is_server;
-}
-
 bool tls_conn_is_ready(const struct tls_conn *t)
 {
     return t->is_ready;

@@ -49,8 +49,6 @@ MUST_USE int tls_conn_encrypt(struct tls_conn *t, const struct slice *parts, siz
 /* Appends close_notify to `out`, best effort. */
 void tls_conn_shutdown(struct tls_conn *t, struct buf *out);
 
-/* Returns whether this is the server side. */
-bool tls_conn_is_server(const struct tls_conn *t);
 /* Returns whether the handshake and all checks have completed. */
 bool tls_conn_is_ready(const struct tls_conn *t);
 /* Returns true if the handshake only needs a reverse DNS check that the address *host has one of
