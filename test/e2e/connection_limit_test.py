@@ -124,8 +124,12 @@ def test_plaintext_ports_do_not_lock_out_certificates(t, conns, source):
     s.start()
     for flooded, state in ((metrics, 'keep-alive'), (s.client_port, 'websocket')):
         flood(conns, flooded, state)
-        conns.append(context.wrap_socket(connect(conns, port, source)))
-        assert is_served(conns[-1])
+        idle, before_handshake = context.wrap_socket(connect(conns, port, source)), connect(conns, port, source)
+        conns.append(idle)
+        assert is_served(idle) and idle.recv(1 << 16)
+        flood(conns, flooded, state)
+        conns.append(context.wrap_socket(before_handshake))
+        assert is_served(conns[-1]) and is_served(idle)
 
 
 def test_verified_peers_are_never_displaced(t, conns):

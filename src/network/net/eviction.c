@@ -45,16 +45,29 @@ static enum activity activity_of(const struct net_conn *c)
     return last_request_ms(c) == 0 ? ACTIVITY_SILENT : ACTIVITY_IDLE;
 }
 
-/* An address gains nothing by interrupting its own requests. The exception keeps a plaintext port,
- * which needs no credentials, from locking out the TLS clients at the same address. */
+static bool is_tls(const struct net_conn *c)
+{
+    return c->listener->opts.tls != NULL;
+}
+
+/* The lowest rank is evicted. A plaintext port needs no credentials, so its connections must not
+ * crowd out the TLS clients at the same address. */
+static int eviction_rank(const struct net_conn *new_conn, const struct net_conn *c)
+{
+    bool is_preferred = c->quota.address == new_conn->quota.address && is_tls(c);
+    return (int)activity_of(c) + (is_preferred ? ACTIVITY_BUSY + 1 : 0);
+}
+
+/* An address gains nothing by interrupting its own requests, unless TLS replaces plaintext. */
 static bool may_displace(const struct net_conn *new_conn, const struct net_conn *c)
 {
     return c->quota.address != new_conn->quota.address || activity_of(c) != ACTIVITY_BUSY ||
-           (c->listener->opts.tls == NULL && new_conn->listener->opts.tls != NULL);
+           (!is_tls(c) && is_tls(new_conn));
 }
 
-/* Returns the connection to evict for `new_conn`, or NULL. Idle connections keep their place in the
- * list, so that the search reaches a new connection late and its handshake can finish. */
+/* Returns the connection to evict for `new_conn`, or NULL. Idle connections of its own kind keep
+ * their place in the list, so that the search reaches a new connection late and its handshake can
+ * finish. */
 static struct net_conn *victim_find(const struct net_conn *new_conn)
 {
     struct list *conns = client_quota_eviction_candidates(&new_conn->quota);
@@ -65,15 +78,15 @@ static struct net_conn *victim_find(const struct net_conn *new_conn)
         if (c == new_conn || examined++ == SCAN_MAX) {
             break;
         }
-        if (may_displace(new_conn, c) && (victim == NULL || activity_of(c) < activity_of(victim))) {
+        if (victim == NULL || eviction_rank(new_conn, c) < eviction_rank(new_conn, victim)) {
             victim = c;
         }
-        if (activity_of(c) == ACTIVITY_BUSY) {
+        if (activity_of(c) == ACTIVITY_BUSY || (is_tls(c) && !is_tls(new_conn))) {
             list_remove(n);
             list_push_back(conns, n);
         }
     }
-    return victim;
+    return victim != NULL && may_displace(new_conn, victim) ? victim : NULL;
 }
 
 bool net_conn_admit(struct net_conn *c)
