@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests that responses and log lines repeat little of a request, and that unread responses have a limit."""
 import base64
+import select
 import socket
 
 import h2raw
@@ -91,3 +92,37 @@ def test_unread_responses_are_limited(t, kind):
     assert post(s.client_port, '/v3/kv/range', {'key': 'YQ=='}).status == 200
     for c in conns:
         c.close()
+
+
+def test_json_watches_wait_for_their_share(t):
+    """Each JSON watch has its own copy of an event. Those above the client's share get it later."""
+    s = t.server(args=[f'--memory-limit={128 << 20}']).start()
+    body, conns = b'{"create_request":{"key":"YQ=="}}', []
+    for _ in range(150):
+        c = socket.socket()
+        c.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        c.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 536)
+        c.settimeout(HANG_S)
+        c.bind(('127.0.0.2', 0))
+        c.connect(('127.0.0.1', s.client_port))
+        c.sendall(b'POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s' % (len(body), body))
+        assert c.recv(12) == b'HTTP/1.1 200'
+        conns.append(c)
+    before = s.memory_mib()
+    for key, value in (('YQ==', bytes(1 << 20)), ('Yg==', b'')):
+        assert post(s.client_port, '/v3/kv/put', {'key': key, 'value': base64.b64encode(value).decode()}).status == 200
+    assert s.memory_mib() - before < 80
+
+    received = dict.fromkeys(conns[::15], 0)
+    for c in set(conns) - set(received):
+        c.close()
+    while received:
+        readable = select.select(list(received), [], [], HANG_S)[0]
+        assert readable, 'a watch never received its event'
+        for c in readable:
+            data = c.recv(1 << 20)
+            assert data
+            received[c] += len(data)
+            if received[c] > (1 << 20) * 4 // 3:
+                del received[c]
+                c.close()

@@ -176,7 +176,7 @@ static bool on_deliver(struct watcher *w, const struct watch_delivery *d)
 {
     struct client_watch *cw = container_of(w, struct client_watch, w);
     struct watch_call *wc = call_of(w->stream);
-    if (!grpc_call_can_send(wc->call)) {
+    if (!grpc_call_can_send_parts(wc->call, d->bytes)) {
         return false;
     }
     struct wire_watch_resp r = response_make(wc, cw->id, d->header_rev);

@@ -450,6 +450,17 @@ bool grpc_call_can_send(struct grpc_call *call)
     return false;
 }
 
+bool grpc_call_can_send_parts(struct grpc_call *call, size_t bytes)
+{
+    if (call->sink != NULL && bytes > GRPC_RESPONSE_TINY &&
+        grpc_call_is_over_response_quota(call)) {
+        call->is_blocked = true;
+        call->sink->wait_for_quota(call);
+        return false;
+    }
+    return grpc_call_can_send(call);
+}
+
 static void notify_streamed(struct grpc_call *call, bool is_sent, uint64_t len)
 {
     const struct grpc_server_options *o = &call->conn->server->opts;

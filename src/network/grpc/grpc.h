@@ -190,6 +190,9 @@ void grpc_call_send_parts(struct grpc_call *call, const struct grpc_part *parts,
  * exhausted. on_writable then follows when there is capacity. The limit is advisory: small, rare
  * messages may still be sent. */
 bool grpc_call_can_send(struct grpc_call *call);
+/* As grpc_call_can_send, for `bytes` in parts that many streams share. An in-process call has to
+ * copy them, so it also waits while its client is over its share of unsent responses. */
+bool grpc_call_can_send_parts(struct grpc_call *call, size_t bytes);
 
 /* ---- sources: response bytes generated on demand ---- */
 

@@ -286,6 +286,8 @@ struct grpc_response_sink {
     void (*end)(struct grpc_call *call, enum grpc_code code, struct slice text);
     void (*resume)(struct grpc_call *call);
     void (*unpause)(struct grpc_call *call);
+    /* Calls on_writable once the client is within its share of unsent responses again. */
+    void (*wait_for_quota)(struct grpc_call *call);
     /* Discards queued output. */
     void (*drop_output)(struct grpc_call *call);
 };

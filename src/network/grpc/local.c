@@ -14,7 +14,10 @@
 #include "base/trim.h"
 #include "grpc/internal.h"
 
-enum { LOCAL_CHUNK_BYTES = 64 << 10 };
+enum {
+    LOCAL_CHUNK_BYTES = 64 << 10,
+    QUOTA_POLL_MS = 50, /* any connection can free quota, so no single event announces it */
+};
 
 struct grpc_local {
     struct grpc_server *server;
@@ -44,6 +47,7 @@ struct grpc_local_call {
     struct grpc_source *source;
     uint64_t source_left;
     struct list_node pump_node;
+    struct env_timer quota_timer; /* active while the service waits for the client's quota */
     enum grpc_code code;
     struct buf text;
     int callback_depth;         /* running callbacks of the service or the caller */
@@ -143,6 +147,7 @@ static void call_free(struct grpc_local_call *lc)
     if (list_node_is_linked(&lc->pump_node)) {
         list_remove(&lc->pump_node);
     }
+    l->server->env->exec->ops->timer_stop(l->server->env->exec, &lc->quota_timer);
     output_discard(lc);
     message_queue_drop(&lc->backlog);
     grpc_server_call_end(l->server, &lc->call);
@@ -426,6 +431,26 @@ static void sink_resume(struct grpc_call *call)
     pump_soon(local_of(call));
 }
 
+static void on_quota_timer(struct env_timer *t);
+
+static void sink_wait_for_quota(struct grpc_call *call)
+{
+    struct grpc_local_call *lc = local_of(call);
+    struct env_exec *exec = lc->local->server->env->exec;
+    lc->quota_timer.fire = on_quota_timer;
+    exec->ops->timer_start(exec, &lc->quota_timer, QUOTA_POLL_MS);
+}
+
+static void on_quota_timer(struct env_timer *t)
+{
+    struct grpc_local_call *lc = container_of(t, struct grpc_local_call, quota_timer);
+    if (!lc->call.is_finished && grpc_call_is_over_response_quota(&lc->call)) {
+        sink_wait_for_quota(&lc->call);
+    } else {
+        pump_soon(lc);
+    }
+}
+
 /* ---- to the caller ---- */
 
 static void source_close(struct grpc_local_call *lc)
@@ -523,7 +548,8 @@ static void pump_messages(struct grpc_local_call *lc)
 static void notify_writable(struct grpc_local_call *lc)
 {
     struct grpc_call *call = &lc->call;
-    if (call->is_finished || !call->is_blocked || !grpc_call_has_capacity(call)) {
+    if (call->is_finished || !call->is_blocked || lc->quota_timer.is_active ||
+        !grpc_call_has_capacity(call)) {
         return;
     }
     call->is_blocked = false;
@@ -598,5 +624,6 @@ static const struct grpc_response_sink local_sink = {
     .end = sink_end,
     .resume = sink_resume,
     .unpause = sink_unpause,
+    .wait_for_quota = sink_wait_for_quota,
     .drop_output = sink_drop_output,
 };
