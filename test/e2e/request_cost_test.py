@@ -29,10 +29,10 @@ def test_unauthorized_requests_never_reach_the_log(t):
         (KV + 'Put', message((1, b'k'), (2, b'x' * 1_000_000))),
         (KV + 'DeleteRange', message((1, b'k'), (2, b'l'), (3, 1))),
         (KV + 'Txn', txn(success=tree(op_txn(txn([compare(b'k', b'l')])), 30, 30, 30))),
-        (AUTH + 'UserAdd', message((1, b'u' * 100_000), (2, b'password'))),
+        (AUTH + 'UserAdd', message((1, b'u' * 30_000), (2, b'password'))),
         (AUTH + 'UserChangePassword', message((1, b'root'), (3, b'x' * 100_000))),
         (AUTH + 'UserGet', message((1, b'u' * 100_000))),
-        (AUTH + 'RoleAdd', message((1, b'r' * 100_000))),
+        (AUTH + 'RoleAdd', message((1, b'r' * 30_000))),
         (AUTH + 'AuthDisable', b''),
     ]
     before = root.log_position()
@@ -46,6 +46,15 @@ def test_unauthorized_requests_never_reach_the_log(t):
             assert anonymous.outcome(path, message((1, b'n' * 100_000), (2, 7)))[1] == ANONYMOUS[1], path
         assert anonymous.outcome(AUTH + 'AuthStatus')[0] == 0
     assert root.log_position() == before
+
+
+def test_names_that_the_database_cannot_store_are_not_proposed(t):
+    c = Caller(t.server().start().client_port)
+    for method, kind in (('UserAdd', 'user'), ('RoleAdd', 'role')):
+        assert c.outcome(AUTH + method, message((1, b'n' * 32768)))[0] == 0
+        before = c.log_position()
+        assert c.outcome(AUTH + method, message((1, b'n' * 32769))) == (3, f'{kind} name is too long: use at most 32768 bytes')
+        assert c.log_position() == before
 
 
 def test_the_work_of_a_txn_is_limited_in_every_branch(t):

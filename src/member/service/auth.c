@@ -125,6 +125,10 @@ static void auth_on_message(struct grpc_call *call, struct slice msg)
     }
     if (err != 0) {
         service_reject_malformed(call, err);
+    } else if (rpc->entry_field == WIRE_INTERNAL_AUTH_ROLE_ADD &&
+               f.text[0].len > AUTH_NAME_BYTES_MAX) {
+        grpc_call_fail_code(call, GRPC_INVALID_ARGUMENT,
+                            "role name is too long: use at most 32768 bytes");
     } else if (is_anonymous_status(call, rpc)) {
         service_call_submit(
             service_call_begin(grpc_call_service(call), call, CORE_BARRIER, status_reply));

@@ -536,6 +536,11 @@ void user_add_on_message(struct grpc_call *call, struct slice msg)
         service_reject_malformed(call, err);
         return;
     }
+    if (r.text[1].len > AUTH_NAME_BYTES_MAX) {
+        grpc_call_fail_code(call, GRPC_INVALID_ARGUMENT,
+                            "user name is too long: use at most 32768 bytes");
+        return;
+    }
     struct login *l = login_begin(call);
     l->entry_field = WIRE_INTERNAL_AUTH_USER_ADD;
     l->has_options = r.has_options;

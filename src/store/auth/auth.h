@@ -144,8 +144,12 @@ struct auth_new_password {
     struct slice plain;
 };
 
+/* The name of a user or role is a database key. etcd accepts a longer one, and then every member
+ * panics. */
+enum { AUTH_NAME_BYTES_MAX = 32768 };
+
 /* Adds a user. `p` is ignored if `no_password` is set. Returns ERR_RPC_USER_EMPTY,
- * ERR_RPC_USER_EXISTS, or ERR_RPC_NO_PASSWORD_USER if `p` is unusable. */
+ * ERR_RPC_INVALID_AUTH_MGMT (the name is too long), ERR_RPC_USER_EXISTS, or ERR_RPC_NO_PASSWORD_USER if `p` is unusable. */
 MUST_USE int auth_user_add(struct auth_store *a, struct slice name, bool no_password,
                            const struct auth_new_password *p);
 /* Deletes a user and its simple tokens. Returns ERR_RPC_INVALID_AUTH_MGMT (root while auth is
@@ -162,7 +166,7 @@ MUST_USE int auth_user_grant(struct auth_store *a, struct slice name, struct sli
 /* Revokes `role` from a user. Returns ERR_RPC_INVALID_AUTH_MGMT (root from root while auth is
  * enabled), ERR_RPC_USER_NOT_FOUND or ERR_RPC_ROLE_NOT_GRANTED. */
 MUST_USE int auth_user_revoke(struct auth_store *a, struct slice name, struct slice role);
-/* Adds a role without permissions. Returns ERR_RPC_ROLE_EMPTY or ERR_RPC_ROLE_EXISTS. */
+/* Adds a role without permissions. Returns ERR_RPC_ROLE_EMPTY, ERR_RPC_INVALID_AUTH_MGMT (the name is too long) or ERR_RPC_ROLE_EXISTS. */
 MUST_USE int auth_role_add(struct auth_store *a, struct slice name);
 /* Deletes a role and revokes it from all users. Returns ERR_RPC_INVALID_AUTH_MGMT (root while auth
  * is enabled) or ERR_RPC_ROLE_NOT_FOUND. */

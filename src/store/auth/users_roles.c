@@ -140,6 +140,9 @@ int auth_user_add(struct auth_store *a, struct slice name, bool no_password,
     if (name.len == 0) {
         return ERR_RPC_USER_EMPTY;
     }
+    if (name.len > AUTH_NAME_BYTES_MAX) {
+        return ERR_RPC_INVALID_AUTH_MGMT;
+    }
     if (auth_account_find(a, name) != NULL) {
         return ERR_RPC_USER_EXISTS;
     }
@@ -249,6 +252,9 @@ int auth_role_add(struct auth_store *a, struct slice name)
 {
     if (name.len == 0) {
         return ERR_RPC_ROLE_EMPTY;
+    }
+    if (name.len > AUTH_NAME_BYTES_MAX) {
+        return ERR_RPC_INVALID_AUTH_MGMT;
     }
     if (auth_role_find(a, name) != NULL) {
         return ERR_RPC_ROLE_EXISTS;

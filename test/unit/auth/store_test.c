@@ -158,6 +158,10 @@ static void role_requests_are_validated(void **state)
     struct fixture *f = *state;
     struct slice k = SLICE_LIT("k"), none = SLICE_NULL, open = SLICE_LIT("\0");
     assert_int_equal(auth_role_add(f->a, SLICE_LIT("")), ERR_RPC_ROLE_EMPTY);
+    static const uint8_t long_name[AUTH_NAME_BYTES_MAX + 1];
+    struct slice too_long = slice_make(long_name, sizeof(long_name));
+    assert_int_equal(auth_role_add(f->a, too_long), ERR_RPC_INVALID_AUTH_MGMT);
+    assert_int_equal(auth_user_add(f->a, too_long, true, NULL), ERR_RPC_INVALID_AUTH_MGMT);
     assert_int_equal(auth_role_add(f->a, SLICE_LIT("r")), 0);
     assert_int_equal(auth_role_add(f->a, SLICE_LIT("r")), ERR_RPC_ROLE_EXISTS);
     assert_int_equal(user_add(f, "u"), 0);
