@@ -94,6 +94,15 @@ def test_proxies(t):
     assert m.status(f'https://127.0.0.1:{gateway.port}', port=gateway.port) == 200
 
 
+def test_advice_of_a_proxy_works(t):
+    """The proxy has no --cors, so its error must send the caller to a member."""
+    m = Member(t, f'--cors={NAMED}')
+    proxy = Proxy(t, 'grpc-proxy', m.server.endpoint, *m.tls_args)
+    r = request(proxy.port, 'GET', '/metrics', b'', [('Origin', NAMED)], context=m.context)
+    assert r.status == 403 and b'Omit the Origin header, or call the client port of a member whose --cors' in r.body
+    assert m.status(None, 'GET', '/metrics', proxy.port) == 200 and m.status(NAMED, 'GET', '/metrics') == 200
+
+
 def test_peer_port(t):
     """With a shared CA, the peer port accepts the browser's certificate too."""
     certs, port = t.dir / 'certs', free_port()

@@ -124,8 +124,8 @@ static void parse_origin(struct grpc_call *call, struct slice value)
         !c->ops->is_origin_allowed(c->arg, value, grpc_call_metadata(call, ":authority"))) {
         set_header_error(
             call, 403, GRPC_PERMISSION_DENIED,
-            "grpc: another origin may not use a client certificate; name the origin in "
-            "the member's --cors, or omit the origin header");
+            "grpc: another origin may not use a client certificate; omit the origin header, or "
+            "call the client port of a member whose --cors names the origin");
     }
     grpc_call_metadata_add(call, SLICE_LIT("origin"), value);
 }

@@ -122,8 +122,9 @@ void net_http_req_start(struct net_http_req *req)
         respond_text(req, 414, "http: request target too long\n");
     } else if (net_http_is_verified(req) && net_http_is_cross_site(req)) {
         respond_text(req, 403,
-                     "Request rejected: another origin may not use a client certificate. Name the "
-                     "origin in the member's --cors, or omit the Origin header.\n");
+                     "Request rejected: another origin may not use a client certificate. Omit the "
+                     "Origin header, or call the client port of a member whose --cors names the "
+                     "origin.\n");
     } else if (o->http_filter != NULL && o->http_filter(o->arg, req)) {
         ensure(req->is_finished);
     } else if ((req->handler = handler_find(o, req->path)) == NULL) {
