@@ -91,6 +91,9 @@
 #define LIMIT_STREAMS_ADDRESS 131072
 /* per connection, even under memory pressure (http/client_quota.h) */
 #define LIMIT_STREAMS_GUARANTEED 1024
+/* Calls that the gRPC proxy forwards. They can all be on one connection to a member, so the total
+ * stays below LIMIT_STREAMS_CONN, with room for overcommitment and the proxy's own calls. */
+#define LIMIT_FORWARDED_CALLS (LIMIT_STREAMS_CONN / 4 * 3)
 #define LIMIT_REJECTION_LOG_MS 10000 /* minimum interval between log lines about rejections */
 /* Timeouts for clients that make no progress. */
 #define LIMIT_FIRST_BYTE_MS 60000 /* from accept to the first byte */

@@ -441,6 +441,11 @@ bool grpc_call_has_capacity(const struct grpc_call *call)
            (call->queued == 0 || has_budget(call));
 }
 
+size_t grpc_call_queued(const struct grpc_call *call)
+{
+    return call->queued;
+}
+
 bool grpc_call_can_send(struct grpc_call *call)
 {
     if ((call->stream != NULL || call->sink != NULL) && grpc_call_has_capacity(call)) {

@@ -19,7 +19,6 @@
 #include "http/h2.h"
 
 enum {
-    CLIENT_STREAM_WINDOW = 1 << 20,
     CLIENT_CONN_WINDOW = 16 << 20,
     CLIENT_HEADERS_MAX = 64,
 };
@@ -204,6 +203,11 @@ static struct slice parse(struct grpc_client_call *call, struct slice in)
         }
         if (r == GRPC_DEFRAME_MESSAGE && call->ops->on_message != NULL) {
             call->ops->on_message(call->arg, call, msg);
+        }
+        if (r == GRPC_DEFRAME_MESSAGE) {
+            grpc_deframer_deinit(&call->deframer); /* an idle stream must not keep its message */
+        } else if (grpc_deframer_is_in_message(&call->deframer) && call->ops->on_partial != NULL) {
+            call->ops->on_partial(call->arg, call, call->deframer.message_len);
         }
     }
     call->is_parsing = false;
@@ -542,7 +546,7 @@ int grpc_client_create(struct env *env, struct pool *pool, const struct grpc_cli
     list_init(&c->calls);
     list_init(&c->ready);
     struct h2_options o = {
-        .stream_window = CLIENT_STREAM_WINDOW,
+        .stream_window = GRPC_CLIENT_STREAM_WINDOW,
         .conn_window = CLIENT_CONN_WINDOW,
         .header_list_max = LIMIT_HEADER_LIST_BYTES,
     };

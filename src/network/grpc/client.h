@@ -17,6 +17,8 @@
 #include "http/output.h"
 #include "base/pool.h"
 
+enum { GRPC_CLIENT_STREAM_WINDOW = 1 << 20 }; /* bytes that a paused call may buffer */
+
 struct grpc_client;
 struct grpc_client_call;
 
@@ -39,6 +41,8 @@ struct grpc_client_call_ops {
     /* The call's send queue has drained. */
     void (*on_writable)(void *arg, struct grpc_client_call *call);
     void (*on_done)(void *arg, struct grpc_client_call *call, const struct grpc_status *status);
+    /* More of an incomplete message of `message_bytes` has arrived. May cancel the call. */
+    void (*on_partial)(void *arg, struct grpc_client_call *call, size_t message_bytes);
 };
 
 struct grpc_client_call_options {

@@ -193,6 +193,8 @@ bool grpc_call_can_send(struct grpc_call *call);
 /* As grpc_call_can_send, for `bytes` in parts that many streams share. An in-process call has to
  * copy them, so it also waits while its client is over its share of unsent responses. */
 bool grpc_call_can_send_parts(struct grpc_call *call, size_t bytes);
+/* Returns the bytes of responses that wait in the stream's queue. */
+size_t grpc_call_queued(const struct grpc_call *call);
 
 /* ---- sources: response bytes generated on demand ---- */
 

@@ -115,6 +115,12 @@ static void compute_limits(struct client_quota_limits b[CLIENT_QUOTA_KINDS],
                                      .conn = unsent / 2,
                                      .address = unsent,
                                      .global = unsent};
+    /* A closed connection resets its calls on the member, so `conn` is below H2_RESET_BURST. */
+    b[CLIENT_QUOTA_FORWARDED_CALLS] =
+        (struct client_quota_limits){.guaranteed = LIMIT_STREAMS_GUARANTEED,
+                                     .conn = LIMIT_FORWARDED_CALLS / 3,
+                                     .address = LIMIT_FORWARDED_CALLS / 3 * 2,
+                                     .global = LIMIT_FORWARDED_CALLS};
 }
 
 /* Returns an equal share of `limit` for each of `count` consumers. */
@@ -435,6 +441,8 @@ static const struct kind_text kind_texts[CLIENT_QUOTA_KINDS] = {
                                      "none; the client must reduce its request rate"},
     [CLIENT_QUOTA_WATCHES] = {"watches",
                               "none; the client should watch ranges instead of single keys"},
+    [CLIENT_QUOTA_FORWARDED_CALLS] = {"forwarded calls",
+                                      "none; open fewer calls, or run more proxies"},
 };
 
 static uint64_t exceeded_limit(const struct client_quota_limits *b, enum client_quota_status status)

@@ -17,7 +17,7 @@
  * Ownership: the server owns the table. Each connection embeds a struct client_quota, from join to
  * leave.
  * Limits: LIMIT_CONNECTIONS, LIMIT_STREAMS*, LIMIT_PENDING_BYTES*, LIMIT_WATCHES*,
- * LIMIT_RESPONSE_BUFFER_BYTES, LIMIT_UNSENT_GUARANTEED.
+ * LIMIT_RESPONSE_BUFFER_BYTES, LIMIT_UNSENT_GUARANTEED, LIMIT_FORWARDED_CALLS.
  * Thread: the server's event loop.
  * See test/unit/http/client_quota_test.c.
  */
@@ -37,8 +37,9 @@ enum client_quota_kind {
     CLIENT_QUOTA_STREAMS,
     CLIENT_QUOTA_PARTIAL_BYTES, /* memory held by incomplete requests */
     CLIENT_QUOTA_WATCHES,
-    CLIENT_QUOTA_UNSENT_BYTES,   /* responses that the client has not read */
-    CLIENT_QUOTA_INFLIGHT_BYTES, /* complete requests that have no response yet */
+    CLIENT_QUOTA_UNSENT_BYTES,    /* responses that the client has not read */
+    CLIENT_QUOTA_INFLIGHT_BYTES,  /* complete requests that have no response yet */
+    CLIENT_QUOTA_FORWARDED_CALLS, /* calls of a proxy that need a stream to a member */
     CLIENT_QUOTA_KINDS
 };
 

@@ -177,7 +177,8 @@ static void evict_largest(struct net_server *s, enum client_quota_kind kind)
 void net_evict_clients(struct net_server *s)
 {
     static const enum client_quota_kind kinds[] = {CLIENT_QUOTA_STREAMS, CLIENT_QUOTA_PARTIAL_BYTES,
-                                                   CLIENT_QUOTA_WATCHES};
+                                                   CLIENT_QUOTA_WATCHES,
+                                                   CLIENT_QUOTA_FORWARDED_CALLS};
     for (size_t i = 0; i < ARRAY_LEN(kinds) && !list_is_empty(&s->conns); i++) {
         if (client_quota_table_poll_overcommit(s->quotas, kinds[i])) {
             evict_largest(s, kinds[i]);

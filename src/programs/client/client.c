@@ -38,6 +38,7 @@ enum call_state { CALL_WAITING, CALL_RUNNING, CALL_BACKOFF, CALL_ENDED };
 
 struct client_call {
     struct list_node node;
+    struct list_node waiting_node; /* linked while the state is CALL_WAITING */
     struct client *client;
     struct client_call_options opts; /* opts.body points to `body` below */
     struct env_timer deadline;
@@ -57,6 +58,9 @@ struct client_call {
 struct client {
     struct client_conf conf;
     struct list calls;
+    /* The calls in CALL_WAITING, without and with opts.no_wait, so that dispatch never searches. */
+    struct list waiting;
+    struct list waiting_no_wait;
     char *token;
     char *user; /* for renewing the token; may be NULL */
     char *password;
@@ -77,6 +81,16 @@ static void schedule_dispatch(struct client *c);
 static void link_connect(struct link *l);
 static void link_close(struct link *l);
 static void call_end(struct client_call *call, const struct client_status *status);
+
+static void call_set_state(struct client_call *call, enum call_state state)
+{
+    struct client *c = call->client;
+    call->state = state;
+    list_remove(&call->waiting_node);
+    if (state == CALL_WAITING) {
+        list_push_back(call->opts.no_wait ? &c->waiting_no_wait : &c->waiting, &call->waiting_node);
+    }
+}
 
 /* ---- lifecycle ---- */
 
@@ -111,6 +125,8 @@ int client_create(const struct client_conf *conf, struct client **out)
     c->conf = *conf;
     c->user_agent = conf->user_agent == NULL ? NULL : mem_strdup(conf->user_agent);
     list_init(&c->calls);
+    list_init(&c->waiting);
+    list_init(&c->waiting_no_wait);
     int err = links_init(c, conf);
     if (err != 0) {
         client_destroy(c);
@@ -135,7 +151,7 @@ void client_destroy(struct client *c)
     c->is_destroyed = true;
     LIST_FOREACH (&c->calls, node) {
         struct client_call *call = LIST_ENTRY(node, struct client_call, node);
-        call->state = CALL_ENDED;
+        call_set_state(call, CALL_ENDED);
         ensure(exec != NULL); /* there are no calls without an env */
         exec->ops->timer_stop(exec, &call->deadline);
         exec->ops->timer_stop(exec, &call->backoff);
@@ -326,6 +342,15 @@ static void on_inner_message(void *arg, struct grpc_client_call *inner, struct s
     }
 }
 
+static void on_inner_partial(void *arg, struct grpc_client_call *inner, size_t message_bytes)
+{
+    struct client_call *call = arg;
+    (void)inner;
+    if (call->state == CALL_RUNNING && call->opts.on_partial != NULL) {
+        call->opts.on_partial(call->opts.arg, message_bytes);
+    }
+}
+
 static void on_inner_writable(void *arg, struct grpc_client_call *inner)
 {
     struct client_call *call = arg;
@@ -477,7 +502,7 @@ static void on_inner_done(void *arg, struct grpc_client_call *inner,
     }
     if (needs_new_token(call, status)) {
         call->logins++;
-        call->state = CALL_WAITING;
+        call_set_state(call, CALL_WAITING);
         (void)client_token_renew(c);
         return;
     }
@@ -487,10 +512,10 @@ static void on_inner_done(void *arg, struct grpc_client_call *inner,
     }
     size_t round = c->link_count / 2 + 1;
     if (call->attempts % round == 0) {
-        call->state = CALL_BACKOFF;
+        call_set_state(call, CALL_BACKOFF);
         exec->ops->timer_start(exec, &call->backoff, jittered_backoff_ms(c));
     } else {
-        call->state = CALL_WAITING;
+        call_set_state(call, CALL_WAITING);
         schedule_dispatch(c);
     }
 }
@@ -499,6 +524,7 @@ static const struct grpc_client_call_ops inner_ops = {
     .on_message = on_inner_message,
     .on_writable = on_inner_writable,
     .on_done = on_inner_done,
+    .on_partial = on_inner_partial,
 };
 
 static size_t default_metadata(const struct client_call *call, struct grpc_metadata *out)
@@ -532,7 +558,7 @@ static void call_run(struct client_call *call, struct link *l)
         .ops = &inner_ops,
         .arg = call,
     };
-    call->state = CALL_RUNNING;
+    call_set_state(call, CALL_RUNNING);
     call->attempts++;
     struct grpc_client *grpc = net_channel_client(l->channel);
     bool is_client_stream = call->opts.is_client_stream && !call->is_half_closed;
@@ -589,16 +615,18 @@ void client_call_resume(struct client_call *call)
     }
 }
 
+static struct client_call *first_of(const struct list *queue)
+{
+    struct list_node *n = list_first(queue);
+    return n == NULL ? NULL : LIST_ENTRY(n, struct client_call, waiting_node);
+}
+
 static struct client_call *first_waiting(struct client *c)
 {
-    LIST_FOREACH (&c->calls, node) {
-        struct client_call *call = LIST_ENTRY(node, struct client_call, node);
-        /* During a login, all other calls wait for the new token. */
-        if (call->state == CALL_WAITING && (c->login == NULL || call == c->login)) {
-            return call;
-        }
+    if (c->login != NULL) { /* all other calls wait for the new token */
+        return c->login->state == CALL_WAITING ? c->login : NULL;
     }
-    return NULL;
+    return first_of(list_is_empty(&c->waiting_no_wait) ? &c->waiting : &c->waiting_no_wait);
 }
 
 /* Returns whether no endpoint has been reachable in the fail_fast_ms since the first call. */
@@ -610,14 +638,8 @@ static bool should_fail_fast(const struct client *c)
 
 static struct client_call *first_no_wait(struct client *c)
 {
-    bool fail_all = should_fail_fast(c);
-    LIST_FOREACH (&c->calls, node) {
-        struct client_call *call = LIST_ENTRY(node, struct client_call, node);
-        if (call->state == CALL_WAITING && (call->opts.no_wait || fail_all)) {
-            return call;
-        }
-    }
-    return NULL;
+    struct client_call *call = first_of(&c->waiting_no_wait);
+    return call == NULL && should_fail_fast(c) ? first_of(&c->waiting) : call;
 }
 
 /* If no link is up or connecting, fails the calls that must not wait for one. */
@@ -671,7 +693,7 @@ static void schedule_dispatch(struct client *c)
 static void on_backoff_expired(struct env_timer *t)
 {
     struct client_call *call = container_of(t, struct client_call, backoff);
-    call->state = CALL_WAITING;
+    call_set_state(call, CALL_WAITING);
     dispatch(call->client);
 }
 
@@ -685,7 +707,7 @@ static void call_end(struct client_call *call, const struct client_status *statu
     struct client *c = call->client;
     struct env_exec *exec = c->conf.env->exec;
     struct grpc_client_call *inner = call->inner;
-    call->state = CALL_ENDED;
+    call_set_state(call, CALL_ENDED);
     exec->ops->timer_stop(exec, &call->deadline);
     exec->ops->timer_stop(exec, &call->backoff);
     if (inner != NULL) {
@@ -730,17 +752,18 @@ struct client_call *client_call_start(struct client *c, const struct client_call
     call->opts.body = slice_make(call->body, opts->body.len);
     call->deadline.fire = on_deadline;
     call->backoff.fire = on_backoff_expired;
+    list_node_init(&call->waiting_node);
     list_push_back(&c->calls, &call->node);
     if (c->conf.send_bytes_max == 0) {
         c->conf.send_bytes_max = CLIENT_SEND_BYTES_DEFAULT;
     }
     if (opts->timeout_ms == CLIENT_TIMEOUT_EXPIRED) {
-        call->state = CALL_BACKOFF;
+        call_set_state(call, CALL_BACKOFF);
         exec->ops->timer_start(exec, &call->deadline, 0);
         return call;
     }
     if (opts->body.len > c->conf.send_bytes_max) {
-        call->state = CALL_BACKOFF;
+        call_set_state(call, CALL_BACKOFF);
         call->backoff.fire = on_too_large;
         exec->ops->timer_start(exec, &call->backoff, 0);
         return call;
@@ -749,7 +772,7 @@ struct client_call *client_call_start(struct client *c, const struct client_call
         call->deadline_ms = env_mono_ms(c->conf.env) + opts->timeout_ms;
         exec->ops->timer_start(exec, &call->deadline, opts->timeout_ms);
     }
-    call->state = CALL_WAITING;
+    call_set_state(call, CALL_WAITING);
     schedule_dispatch(c);
     return call;
 }

@@ -90,6 +90,9 @@ struct client_call_options {
     size_t metadata_count;
     /* Called for each response message. `msg` is valid only during the call. */
     void (*on_message)(void *arg, struct slice msg);
+    /* Called whenever more of an incomplete response message of `message_bytes` has arrived. It may
+     * cancel the call. May be NULL. */
+    void (*on_partial)(void *arg, size_t message_bytes);
     /* Called when the connection has accepted all sent data. The call is never retried afterward,
      * so that later messages cannot be lost silently. May be NULL. */
     void (*on_writable)(void *arg);

@@ -8,7 +8,8 @@
  *          <---------- response, status -----------
  *
  * Backpressure works in both directions: when one side stops accepting messages, the other side is
- * paused.
+ * paused. A unary response cannot be paused, so a client above its share of unread responses gets
+ * errors instead of large responses (README.md, Limits per client).
  *
  * Invariant I1: when one of the two calls ends, so does the other. A relay lives until both have
  * ended.
@@ -32,6 +33,11 @@ struct relays {
 void relays_init(struct relays *r, struct proxy_cluster *cluster, struct grpc_server *server);
 /* Cancels the remaining upstream calls. The server must have no calls left. */
 void relays_deinit(struct relays *r);
+/* Charges the client for a call that needs a stream to a member. Returns false if the client is
+ * over its share; the call has then been failed. */
+MUST_USE bool relay_quota_acquire(struct grpc_call *call, struct env *env);
+/* Releases the charge of relay_quota_acquire. Call it before the call is finished. */
+void relay_quota_release(struct grpc_call *call);
 /* Fails a call whose request cannot be parsed, with INTERNAL and gRPC-Go's message. */
 void relay_fail_malformed(struct grpc_call *call);
 

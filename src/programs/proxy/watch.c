@@ -23,6 +23,7 @@ struct stream {
     int64_t next_id;
     struct watch *creating; /* awaiting `created`; reading pauses to keep responses in order */
     bool is_full;           /* the client is not accepting responses */
+    bool is_charged;        /* by relay_quota_acquire */
     bool is_broken;
     bool wants_progress;
 };
@@ -193,6 +194,9 @@ static void identity_forget(struct proxy_watches *all, const struct upstream *h)
 
 static void stream_free(struct stream *s)
 {
+    if (s->is_charged) {
+        relay_quota_release(s->call);
+    }
     struct upstream *h = s->upstream;
     LIST_FOREACH (&s->watches, n) {
         watch_end(LIST_ENTRY(n, struct watch, node));
@@ -392,10 +396,26 @@ static void cancel(struct stream *s, int64_t id)
     }
 }
 
+/* Returns whether the stream may need an upstream of its own. All others share two upstreams. */
+static bool has_own_identity(const struct grpc_call *call)
+{
+    struct slice leader = grpc_call_metadata(call, "hasleader");
+    return grpc_call_metadata(call, "token").len > 0 ||
+           grpc_call_metadata(call, "authorization").len > 0 ||
+           (leader.len > 0 && !slice_equal_cstr(leader, "true"));
+}
+
+/* Returns NULL if the client is over its share of forwarded calls; the call has then been failed. */
 static struct stream *stream_create(struct grpc_call *call)
 {
+    struct proxy_watches *all = grpc_call_service(call);
+    bool is_charged = has_own_identity(call);
+    if (is_charged && !relay_quota_acquire(call, all->cluster->env)) {
+        return NULL;
+    }
     struct stream *s = mem_zalloc(sizeof(*s));
-    s->all = grpc_call_service(call);
+    s->all = all;
+    s->is_charged = is_charged;
     s->call = call;
     s->upstream = upstream_get(s->all, call);
     map_init(&s->by_id);
@@ -412,6 +432,9 @@ static void on_request(struct grpc_call *call, struct slice msg)
     struct wire_watch_req q;
     int err = wire_watch_req_decode(msg, &q);
     s = s == NULL ? stream_create(call) : s;
+    if (s == NULL) {
+        return;
+    }
     if (err != 0) {
         stream_free(s);
         relay_fail_malformed(call);

@@ -188,7 +188,7 @@ static void c_done(void *arg, struct grpc_client_call *call, const struct grpc_s
              (const char *)st->message.data);
 }
 
-const struct grpc_client_call_ops call_ops = {c_message, NULL, c_done};
+const struct grpc_client_call_ops call_ops = {.on_message = c_message, .on_done = c_done};
 
 static void ignore_want(void *arg)
 {

@@ -88,7 +88,7 @@ static void r_done(void *arg, struct grpc_client_call *call, const struct grpc_s
     }
 }
 
-static const struct grpc_client_call_ops result_ops = {r_message, NULL, r_done};
+static const struct grpc_client_call_ops result_ops = {.on_message = r_message, .on_done = r_done};
 
 static void call(struct chan *c, const char *path, struct slice msg, struct result *r)
 {

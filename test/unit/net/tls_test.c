@@ -168,7 +168,8 @@ static void on_done(void *arg, struct grpc_client_call *call, const struct grpc_
     ((struct call_result *)arg)->code = st->code;
 }
 
-static const struct grpc_client_call_ops result_ops = {on_message, NULL, on_done};
+static const struct grpc_client_call_ops result_ops = {.on_message = on_message,
+                                                       .on_done = on_done};
 
 static void send_request(struct chan *c, const char *path, struct slice msg, struct call_result *a)
 {

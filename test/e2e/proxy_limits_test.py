@@ -1,0 +1,134 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that one client of `grpc-proxy` cannot use up its memory, its CPU or its streams to the members."""
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+
+from cairn_test import memory_mib
+from grpc_client import Client, ConnectionLost
+from proxy_test import Proxy, until
+from requests_raw import KV, message, op_put, op_range, txn
+
+KEEP_ALIVE, WATCH = '/etcdserverpb.Lease/LeaseKeepAlive', '/etcdserverpb.Watch/Watch'
+TOO_MANY = (8, 'etcdserver: too many requests')
+INTERNAL = 13
+KEY = message((1, b'a'))
+
+
+def start(t, value_bytes=1):
+    """Returns a member with the key "a", and its proxy."""
+    s = t.server().start()
+    s.ctl('put', 'a', input='v' * value_bytes)
+    return s, Proxy(t, 'grpc-proxy', s.endpoint)
+
+
+def outcomes(client, numbers):
+    """Opens the windows of the calls and reads them to their end. Returns their statuses."""
+    streams = [client.streams[n] for n in numbers]
+    for n in numbers:
+        client.grow(n, 1 << 30)
+    while any(s.status is None for s in streams):
+        client.pump()
+        for s in streams:
+            s.take()
+    return [s.status for s in streams]
+
+
+@pytest.mark.parametrize('method', ['Range', 'RangeStream'])
+def test_unread_reads(t, method):
+    _, p = start(t, 1 << 20)
+    silent, other, numbers = Client(p.port, window=0), Client(p.port), []
+    for _ in range(400):
+        numbers.append(silent.open(KV + method, KEY))
+        assert len(other.call(KV + 'Range', KEY)) > 1 << 20  # also keeps the member's queue short
+    assert memory_mib(p.process) < 200
+    assert set(outcomes(silent, numbers)) == {(0, ''), TOO_MANY}
+    assert outcomes(silent, [silent.open(KV + method, KEY)]) == [(0, '')]
+
+
+def test_burst_of_reads(t):
+    """The member interleaves its responses, so the proxy must charge them before they are complete."""
+    _, p = start(t, 1 << 20)
+    client = Client(p.port, window=0)
+    assert set(outcomes(client, [client.open(KV + 'Range', KEY) for _ in range(1000)])) == {(0, ''), TOO_MANY}
+    peak_kib = re.search(r'VmHWM:\s*(\d+)', Path(f'/proc/{p.process.pid}/status').read_text())[1]
+    assert int(peak_kib) < 250 << 10
+
+
+def test_paused_streams_are_charged(t):
+    """Each unread snapshot queues 256 KiB for the client, and up to 1 MiB more in its upstream call."""
+    _, p = start(t, 1 << 20)
+    for key in 'bcd':
+        p.ctl('put', key, input='v' * (1 << 20))
+    silent, other = Client(p.port, window=0), Client(p.port)
+    for _ in range(150):
+        silent.open('/etcdserverpb.Maintenance/Snapshot', b'')
+        other.call(KV + 'Range', KEY)
+    until(lambda: 'bytes of unread responses' in p.log())
+    p.ctl('put', 'a', 'b')
+
+
+def test_unread_writes(t):
+    """A write that is rejected as retryable was not applied, and every other one was."""
+    s, p = start(t, 1 << 20)
+    silent, other, numbers = Client(p.port, window=0), Client(p.port), []
+    for _ in range(20):
+        numbers += [silent.open(KV + 'Txn', txn(success=[op_put(b'n', b'x'), op_range(b'a')])) for _ in range(20)]
+        other.call(KV + 'Put', message((1, b'other')))
+    assert memory_mib(p.process) < 300
+    statuses = outcomes(silent, numbers)
+    applied = [code for code, text in statuses if text != TOO_MANY[1]]  # the member rejects with another code
+    assert len(applied) < len(statuses) and set(applied) <= {0, INTERNAL}
+    assert s.json('get', 'n')['kvs'][0]['version'] == len(applied)
+
+
+def open_streams(port, count, path=KEEP_ALIVE, body=message((1, 5)), headers=lambda i: ()):
+    """Opens streams on a new connection, and waits until each has a response or the connection is evicted."""
+    client = Client(port)
+    try:
+        for at in range(0, count, 500):
+            batch = [client.streams[client.open(path, body, end=False, headers=headers(i))] for i in range(at, at + 500)]
+            while not all(s.messages or s.status for s in batch):
+                client.pump()
+    except ConnectionLost as e:
+        assert 'timed out' not in str(e)
+    return client
+
+
+@pytest.mark.parametrize('kind', ['keep-alive', 'watch'])
+def test_one_client_cannot_take_all_upstream_streams(t, kind):
+    """A member accepts 32,768 streams per connection. Watches with different tokens cannot share one."""
+    s, p = start(t)
+    args = () if kind == 'keep-alive' else (WATCH, message((1, KEY)))
+    clients = [open_streams(p.port, 17_000, *args, headers=lambda i: [('token', f'{k}.{i}')]) for k in range(2)]
+    p.ctl('put', 'a', 'b')
+    assert 'forwarded calls' in p.log() and 'open streams' not in s.log()
+    for c in clients:
+        c.close()
+
+
+def test_anonymous_watches_are_not_forwarded_calls(t):
+    _, p = start(t)
+    client = open_streams(p.port, 13_000, WATCH, message((1, KEY)), lambda i: [('hasleader', 'true')])
+    assert all(s.messages and s.status is None for s in client.streams.values())
+
+
+def test_opening_streams_costs_linear_work(t):
+    """Counts instructions, which do not depend on the machine's load."""
+    if shutil.which('valgrind') is None or b'__asan_init' in t.bin('cairn').read_bytes():
+        pytest.skip('needs valgrind and a build without ASan')
+    s = t.server().start()
+    wrapper = t.dir / 'counted'
+    wrapper.write_text(f'#!/bin/sh\nexec valgrind --tool=cachegrind --cache-sim=no {t.bin("cairn")} "$@"\n')
+    wrapper.chmod(0o755)
+
+    def instructions(streams):
+        p = Proxy(t, 'grpc-proxy', s.endpoint, binary=wrapper)
+        open_streams(p.port, streams).close()
+        p.stop()
+        return int(re.search(r'I +refs: +([\d,]+)', p.log())[1].replace(',', ''))
+
+    idle, few, many = (instructions(n) for n in (0, 1000, 8000))
+    assert many - idle < 12 * (few - idle)
