@@ -27,7 +27,7 @@ packages() {
     cluster) echo "python3 openssl" ;;
     # Never add etcd-server or prometheus: installing them starts a service. The tests use tools/unpack_deb.sh.
     test) echo "python3 python3-pytest python3-websocket curl openssl iproute2 util-linux mount procps" ;;
-    test-rest) echo "$(packages test) $(packages chaos) $(packages check) $(packages fuzz) $(packages docs) git xz-utils zstd chromium nghttp2-client" ;;
+    test-rest) echo "$(packages test) $(packages chaos) $(packages check) $(packages fuzz) $(packages docs) git xz-utils zstd chromium nghttp2-client valgrind" ;;
     nightly) echo "$(packages test-rest) $(packages dist) $(packages containers) systemd" ;;
     push) echo "python3 skopeo" ;;
     # The tests unpack containerd, runc and docker-registry, so that no service starts.
