@@ -38,6 +38,7 @@ var checkers = []struct {
 	{"locks", checkLocks},
 	{"hashes", checkHashes},
 	{"restores", checkRestores},
+	{"backup", checkBackup},
 	{"exits", checkExits},
 	{"progress", checkProgress},
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync/atomic"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -18,8 +19,15 @@ const shimLibrary = workDir + "/clock.so"
 
 // sharedClock is memory shared with a member's preloaded library; see struct shared_clock in shim/clock.c.
 type sharedClock struct {
-	offsetSeconds atomic.Int64
-	reads         atomic.Int64
+	offsetNanos atomic.Int64
+	reads       atomic.Int64
+}
+
+func (c *sharedClock) set(offset time.Duration) { c.offsetNanos.Store(int64(offset)) }
+
+func resetClock(m *member) error {
+	m.clock.set(0)
+	return nil
 }
 
 func compileClockShim() error {

@@ -36,6 +36,21 @@ type cluster struct {
 func (c *cluster) repositoryDir() string { return filepath.Join(c.repository.dir, "backup") }
 func (c *cluster) repositoryURL() string { return "file://" + c.repositoryDir() }
 
+func (c *cluster) hideRepository() error {
+	return os.Rename(c.repositoryDir(), c.repositoryDir()+".away")
+}
+
+func (c *cluster) unhideRepository() error {
+	return os.Rename(c.repositoryDir()+".away", c.repositoryDir())
+}
+
+// cairnctl runs a command as root through one member.
+func (c *cluster) cairnctl(m *member, limit time.Duration, args ...string) (string, error) {
+	return command(append([]string{"timeout", fmt.Sprint(limit.Seconds()), filepath.Join(c.cfg.bin, "cairnctl"),
+		"--endpoints=" + m.clientURL(), "--cacert=" + certFile("ca"), "--cert=" + certFile("root"),
+		"--key=" + keyFile("root")}, args...)...)
+}
+
 // newCluster creates the network, the disks and the certificates. It starts no member.
 func newCluster(cfg *config, history *recorder) (c *cluster, err error) {
 	c = &cluster{cfg: cfg, history: history}
@@ -88,7 +103,8 @@ func (c *cluster) newMember(number int, isEtcd bool) (m *member, err error) {
 func (c *cluster) commandLine(m *member) []string {
 	args := []string{c.cfg.etcd}
 	if !m.isEtcd {
-		args = []string{filepath.Join(c.cfg.bin, "cairn"), "--backup-to=" + c.repositoryURL(), "--backup-interval=1s"}
+		args = []string{filepath.Join(c.cfg.bin, "cairn"), "--backup-to=" + c.repositoryURL(),
+			"--backup-interval=" + c.cfg.backupInterval.String()}
 	}
 	args = append(args, "--name="+m.name, "--data-dir="+m.dataDir(),
 		"--listen-client-urls="+m.clientURL(), "--advertise-client-urls="+m.clientURL(),

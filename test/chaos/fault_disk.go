@@ -23,9 +23,7 @@ func injectFullDisk(f *fault) error {
 }
 
 func injectMissingRepository(f *fault) error {
-	dir := f.cluster.repositoryDir()
-	return f.holdOnRepository(func() error { return os.Rename(dir, dir+".away") },
-		func() error { return os.Rename(dir+".away", dir) })
+	return f.holdOnRepository(f.cluster.hideRepository, f.cluster.unhideRepository)
 }
 
 func injectFullRepository(f *fault) error {

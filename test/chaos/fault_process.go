@@ -59,10 +59,10 @@ func injectClockJump(f *fault) error {
 	jump := func(m *member) error {
 		seconds := []int64{2, 30, 3600, 86400, 400 * 86400}[f.rng.IntN(5)] * int64(1-2*f.rng.IntN(2))
 		f.detail += fmt.Sprintf("%s%+ds ", m.name, seconds)
-		m.clock.offsetSeconds.Store(seconds)
+		m.clock.set(time.Duration(seconds) * time.Second)
 		return nil
 	}
-	return f.holdOn(jump, func(m *member) error { m.clock.offsetSeconds.Store(0); return nil })
+	return f.holdOn(jump, resetClock)
 }
 
 // withClocks drops the etcd members, whose clock cannot be moved. If none is left, it returns m1, which runs Cairn.

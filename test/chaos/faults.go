@@ -14,6 +14,10 @@ type faultKind struct {
 	claims claim
 	// losesData marks faults that destroy a member's state. An episode has at most one, on one member.
 	losesData bool
+	// isAlone marks a fault that no other fault may overlap.
+	isAlone bool
+	// awaitsRestore makes the run wait for a check of the backup rule after the episode.
+	awaitsRestore bool
 	// inject applies the fault, holds it and heals it.
 	inject func(*fault) error
 	// probe verifies, on the running cluster, that this machine supports the fault. It may be nil.
@@ -24,12 +28,13 @@ type faultKind struct {
 
 // A fault is one injection.
 type fault struct {
-	cluster *cluster
-	name    string
-	targets []*member
-	hold    time.Duration
-	rng     *rand.Rand
-	detail  string // set by inject, for the report
+	cluster  *cluster
+	workload *workload
+	name     string
+	targets  []*member
+	hold     time.Duration
+	rng      *rand.Rand
+	detail   string // set by inject, for the report
 }
 
 const claimMachine = claimProcess | claimDisk
@@ -47,7 +52,8 @@ var faultKinds = []*faultKind{
 	{name: "disk-full", scope: scopeAny, claims: claimDisk, inject: injectFullDisk},
 	{name: "corrupt-db", claims: claimMachine, losesData: true, inject: injectCorruptDatabase, unsuitable: needsChecksums},
 	{name: "corrupt-wal", claims: claimMachine, losesData: true, inject: injectCorruptWAL},
-	{name: "clock-jump", scope: scopeAny, inject: injectClockJump, probe: probeClocks, unsuitable: needsPreload},
+	{name: "clock-jump", scope: scopeAny, claims: claimClock, inject: injectClockJump, probe: probeClocks,
+		unsuitable: needsPreload},
 	{name: "member-replace", claims: claimMachine, losesData: true, inject: injectReplacement},
 	{name: "member-remove", claims: claimMachine, losesData: true, inject: injectRemoval},
 	{name: "repository-missing", scope: scopeAll, claims: claimRepository, inject: injectMissingRepository,
@@ -57,6 +63,19 @@ var faultKinds = []*faultKind{
 	// A process that is blocked on the frozen repository cannot be killed, so this fault claims all processes.
 	{name: "repository-frozen", scope: scopeAll, claims: claimRepository | claimProcess, inject: injectFrozenRepository,
 		probe: probeFreeze, unsuitable: needsBackup},
+	{name: "repository-backlog", scope: scopeAll, claims: claimRepository | claimClients, awaitsRestore: true,
+		inject: injectBacklog, unsuitable: needsBackupRule},
+	{name: "idle", scope: scopeAll, claims: claimClients, inject: injectIdle, unsuitable: needsBackupRule},
+	// The uploader is not known in advance, so this fault claims all machines.
+	{name: "uploader-frozen", scope: scopeAll, claims: claimMachine | claimClients, awaitsRestore: true,
+		inject: injectFrozenUploader, probe: probeFreeze, unsuitable: needsBackupRule},
+	// Another fault could make the diverged member send its database to a peer, which gives the wrong value a majority.
+	{name: "diverge", losesData: true, isAlone: true, awaitsRestore: true, inject: injectDivergence,
+		unsuitable: needsDivergenceCheck},
+	{name: "clock-start-behind", scope: scopeAny, claims: claimProcess | claimClock, awaitsRestore: true,
+		inject: injectStartInThePast, probe: probeClocks, unsuitable: needsAllClocks},
+	{name: "clock-skew", scope: scopeAny, claims: claimClock, inject: injectClockSkew, probe: probeClocks,
+		unsuitable: needsBackupRule},
 }
 
 func probeFreeze(c *cluster) error { return c.scratch.probeFreeze() }
@@ -82,6 +101,28 @@ func needsBackup(cfg *config) string {
 		return "etcd has no continuous backup"
 	}
 	return ""
+}
+
+func needsBackupRule(cfg *config) string {
+	if !cfg.backupRule {
+		return "needs -backup-rule"
+	}
+	return needsBackup(cfg)
+}
+
+func needsDivergenceCheck(cfg *config) string {
+	if cfg.etcdMembers > 0 {
+		return "etcd takes no part in the divergence check"
+	}
+	return needsBackupRule(cfg)
+}
+
+// needsAllClocks is for a fault that claims processes. It cannot move from an etcd member to one that it has not claimed.
+func needsAllClocks(cfg *config) string {
+	if cfg.etcdMembers > 0 {
+		return "the clock of an etcd member cannot be moved"
+	}
+	return needsBackupRule(cfg)
 }
 
 func faultNames() (names []string) {

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"os"
 	"sync"
 	"time"
@@ -26,6 +27,9 @@ const (
 	lockName      = rootPrefix + "lock"
 	protectedKey  = rootPrefix + "protected"
 	barrierKey    = rootPrefix + "barrier"
+	backlogKey    = rootPrefix + "backlog"
+	forgedKey     = rootPrefix + "forged" // only the final reads include it
+	forgedValue   = "original value, which the fault diverge changes on one member"
 	firstRevision = 2
 
 	keysPerGroup = 4
@@ -45,6 +49,8 @@ type history struct {
 	Locks       []lockHold
 	Hashes      [][]memberHash
 	Restores    []restore
+	Facts       map[string]*fact
+	Backup      *backupHistory // nil if the run does not check the backup rule
 
 	Faults  []faultRecord
 	Omitted map[string]string // fault name: reason
@@ -144,6 +150,35 @@ type restore struct {
 	Error    string
 	Revision int64 // the highest one in the restored database
 	Keys     map[string]cell
+	Facts    []string
+}
+
+// A span bounds a moment. Both ends are included.
+type span struct{ From, To time.Duration }
+
+const never = time.Duration(math.MaxInt64)
+
+// A fact states that a user, a role, a permission, a user's role or a lease exists. It is created and removed at most
+// once. A span starts when the request was sent, and ends with its acknowledgement, or never if the outcome is unknown.
+type fact struct{ Created, Removed span }
+
+type backupHistory struct {
+	MaxAge   time.Duration  // of `latest`, after a green status
+	Polls    map[string]int // by outcome
+	Restores []greenRestore
+}
+
+// A greenRestore is a restore of `latest` after the backup status was green for three intervals.
+type greenRestore struct {
+	Member   string // that answered the polls
+	Status   backupStatus
+	GreenFor time.Duration
+	PolledAt time.Duration // when the last poll started
+	CopiedAt time.Duration // when the copy of the repository was complete
+
+	Error       string
+	ChangedKeys map[string]cell // since the previous successful restore, which keeps the history small
+	Facts       []string
 }
 
 type faultRecord struct {

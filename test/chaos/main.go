@@ -35,6 +35,10 @@ type config struct {
 	serverFlags []string
 	selfTest    bool
 	recheck     string
+
+	backupRule     bool
+	backupInterval time.Duration
+	backupSlack    time.Duration
 }
 
 func parseConfig() (*config, error) {
@@ -58,6 +62,9 @@ func parseConfig() (*config, error) {
 	})
 	flag.BoolVar(&c.selfTest, "self-test", false, "also plant faults in the history; each checker must detect its own")
 	flag.StringVar(&c.recheck, "recheck", "", "check this history.json.gz again instead of running a cluster")
+	flag.BoolVar(&c.backupRule, "backup-rule", false, "check restores after a green backup status, and inject its faults")
+	flag.DurationVar(&c.backupInterval, "backup-interval", 2*time.Second, "the members' --backup-interval")
+	flag.DurationVar(&c.backupSlack, "backup-slack", 0, "age beyond three intervals that the backup rule tolerates")
 	flag.Parse()
 
 	switch {
@@ -69,8 +76,8 @@ func parseConfig() (*config, error) {
 		return nil, errors.New("-etcd-members must be between 0 and -members")
 	case c.etcdMembers > 0 && c.etcd == "":
 		return nil, errors.New("-etcd-members needs -etcd")
-	case c.rate < 1 || c.duration <= 0:
-		return nil, errors.New("-rate and -duration must be positive")
+	case c.rate < 1 || c.duration <= 0 || c.backupInterval <= 0:
+		return nil, errors.New("-rate, -duration and -backup-interval must be positive")
 	}
 	if c.out == "" {
 		c.out = fmt.Sprintf("build/chaos/%d-%s", c.seed, time.Now().Format("20060102-150405"))
@@ -81,6 +88,11 @@ func parseConfig() (*config, error) {
 }
 
 func (c *config) hasCairn() bool { return c.etcdMembers < c.members }
+
+func (c *config) checksBackup() bool { return c.backupRule && c.hasCairn() }
+
+// backupWindow is the time for which the backup status must be green, and the age that `latest` may then have.
+func (c *config) backupWindow() time.Duration { return greenIntervals * c.backupInterval }
 
 func (c *config) String() string {
 	return fmt.Sprintf("seed %d, %v, %d Cairn and %d etcd members, TLS and authentication",

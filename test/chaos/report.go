@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-const violationsShown = 5 // per checker
+const violationsShown = 6 // per checker
 
 // report checks the history, writes report.txt and timeline.svg into dir, and returns the exit status.
 func report(h *history, dir string, withSelfTest bool) int {

@@ -14,9 +14,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"time"
 
 	"go.etcd.io/bbolt"
+	"go.etcd.io/etcd/api/v3/authpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -33,8 +36,7 @@ func awaitBackup(c *cluster) error {
 		return nil
 	}
 	return retry(hangTimeout, func() error {
-		_, err := command("timeout", "60", filepath.Join(c.cfg.bin, "cairnctl"), "--endpoints="+c.members[0].clientURL(),
-			"--cacert="+certFile("ca"), "--cert="+certFile("root"), "--key="+keyFile("root"), "backup", "wait")
+		_, err := c.cairnctl(c.members[0], time.Minute, "backup", "wait")
 		return err
 	})
 }
@@ -42,15 +44,15 @@ func awaitBackup(c *cluster) error {
 // restoreBackups restores the latest recovery point and random revisions. After a refusal, it also restores the
 // nearest point that the error names.
 func restoreBackups(c *cluster, finalRevision int64) []restore {
-	latest := restoreBackup(c, "latest")
+	latest := restoreBackup(c, c.repositoryURL(), "latest")
 	latest.Target, latest.AtLeast = finalRevision, true
 	restores := []restore{latest}
 	rng := rand.New(rand.NewPCG(c.cfg.seed, 0))
 	for range restoredRevisions {
-		r := restoreBackup(c, fmt.Sprint(firstRevision+rng.Int64N(finalRevision-firstRevision)))
+		r := restoreBackup(c, c.repositoryURL(), fmt.Sprint(firstRevision+rng.Int64N(finalRevision-firstRevision)))
 		restores = append(restores, r)
 		if nearest := gapRefusal.FindStringSubmatch(r.Error); nearest != nil {
-			r = restoreBackup(c, nearest[1])
+			r = restoreBackup(c, c.repositoryURL(), nearest[1])
 			r.Source = "nearest recovery point"
 			restores = append(restores, r)
 		}
@@ -60,7 +62,7 @@ func restoreBackups(c *cluster, finalRevision int64) []restore {
 
 const sourceRandomRevision = "backup"
 
-func restoreBackup(c *cluster, to string) restore {
+func restoreBackup(c *cluster, url, to string) restore {
 	r := restore{Source: "latest backup"}
 	if revision, err := strconv.ParseInt(to, 10, 64); err == nil {
 		r.Source, r.Target = sourceRandomRevision, revision
@@ -68,7 +70,7 @@ func restoreBackup(c *cluster, to string) restore {
 	dir := filepath.Join(workDir, "restored")
 	defer os.RemoveAll(dir)
 	_, err := command("timeout", fmt.Sprint(hangTimeout.Seconds()), filepath.Join(c.cfg.bin, "cairnutl"),
-		"backup", "restore", c.repositoryURL(), "--to="+to, "--data-dir="+dir,
+		"backup", "restore", url, "--to="+to, "--data-dir="+dir,
 		"--name=restored", "--initial-cluster=restored=https://127.0.0.1:2380")
 	if err == nil {
 		err = r.readDatabase(filepath.Join(dir, "member/snap/db"))
@@ -104,8 +106,8 @@ func recordSnapshot(c *cluster, revision int64) error {
 	return nil
 }
 
-// readDatabase sets Keys and Revision. In the bucket "key", a record's name is its revision in 17 bytes, followed by
-// "t" for a deletion (docs/etcd/storage-formats.md).
+// readDatabase sets Keys, Facts and Revision. In the bucket "key", a record's name is its revision in 17 bytes,
+// followed by "t" for a deletion (docs/etcd/storage-formats.md).
 func (r *restore) readDatabase(path string) error {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true})
 	if err != nil {
@@ -117,6 +119,9 @@ func (r *restore) readDatabase(path string) error {
 		bucket := tx.Bucket([]byte("key"))
 		if bucket == nil {
 			return errors.New("the database has no keys")
+		}
+		if err := r.readFacts(tx); err != nil {
+			return err
 		}
 		return bucket.ForEach(func(name, record []byte) error {
 			kv := &mvccpb.KeyValue{}
@@ -132,4 +137,42 @@ func (r *restore) readDatabase(path string) error {
 			return nil
 		})
 	})
+}
+
+func (r *restore) readFacts(tx *bbolt.Tx) error {
+	each := func(name string, read func(key, record []byte) error) error {
+		if bucket := tx.Bucket([]byte(name)); bucket != nil {
+			return bucket.ForEach(read)
+		}
+		return nil
+	}
+	return errors.Join(
+		each("auth", func(key, record []byte) error {
+			if string(key) == "authEnabled" && string(record) == "\x01" {
+				r.Facts = append(r.Facts, authEnabledFact)
+			}
+			return nil
+		}),
+		each("authUsers", func(name, record []byte) error {
+			user := &authpb.User{}
+			err := proto.Unmarshal(record, user)
+			r.Facts = append(r.Facts, userFact(string(name)))
+			for _, role := range user.Roles {
+				r.Facts = append(r.Facts, userRoleFact(string(name), role))
+			}
+			return err
+		}),
+		each("authRoles", func(name, record []byte) error {
+			role := &authpb.Role{}
+			err := proto.Unmarshal(record, role)
+			r.Facts = append(r.Facts, roleFact(string(name)))
+			for _, p := range role.KeyPermission {
+				r.Facts = append(r.Facts, permissionFact(string(name), p.PermType, string(p.Key), string(p.RangeEnd)))
+			}
+			return err
+		}),
+		each("lease", func(id, _ []byte) error {
+			r.Facts = append(r.Facts, leaseFact(clientv3.LeaseID(binary.BigEndian.Uint64(id))))
+			return nil
+		}))
 }

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -26,7 +27,8 @@ func runTest(cfg *config) int {
 	if err != nil {
 		fatal(exitUsage, err)
 	}
-	r := &recorder{start: time.Now(), history: history{Title: cfg.String(), Versions: versions, Omitted: omitted}}
+	r := &recorder{start: time.Now(), history: history{Title: cfg.String(), Versions: versions, Omitted: omitted,
+		Facts: initialFacts()}}
 	c, err := newCluster(cfg, r)
 	if err != nil {
 		fatal(exitUnsupported, fmt.Errorf("cannot create the test's network and disks: %w", err))
@@ -42,12 +44,20 @@ func runTest(cfg *config) int {
 		}
 	}
 
-	w := startWorkload(c)
+	var backup *backupMonitor
+	if cfg.checksBackup() {
+		r.history.Backup = &backupHistory{MaxAge: cfg.backupWindow() + cfg.backupSlack, Polls: map[string]int{}}
+		if backup, err = newBackupMonitor(c); err != nil {
+			fatal(exitFail, err)
+		}
+	}
+	w := startWorkload(c, backup)
 	err = w.exercise(newScheduler(cfg.seed, cfg.members, kinds))
 	w.stopClients()
 	if err == nil {
 		err = w.finish()
 	}
+	w.stopMonitor()
 	w.stopWatchers()
 	thawAllDisks()
 	kill(c.members...)
@@ -93,23 +103,29 @@ func (w *workload) exercise(s *scheduler) error {
 	}
 	end := w.history.now() + w.cluster.cfg.duration
 	for number := 1; number == 1 || w.history.now() < end; number++ {
-		if err := w.cluster.runEpisode(number, s.nextEpisode()); err != nil {
+		episode := s.nextEpisode()
+		if err := w.runEpisode(number, episode); err != nil {
 			return fmt.Errorf("in episode %d: %w", number, err)
 		}
 		if err := w.awaitRecovery(); err != nil {
 			return fmt.Errorf("after episode %d: %w", number, err)
+		}
+		if slices.ContainsFunc(episode, func(f plannedFault) bool { return f.kind.awaitsRestore }) {
+			w.backup.awaitRestore(3 * w.cluster.cfg.backupWindow())
 		}
 	}
 	return errors.Join(awaitIncrease("lease", &w.leaseSuccesses, 1), awaitIncrease("lock", &w.lockSuccesses, 2))
 }
 
 // runEpisode returns when all of its faults are healed.
-func (c *cluster) runEpisode(number int, episode []plannedFault) error {
+func (w *workload) runEpisode(number int, episode []plannedFault) error {
+	c := w.cluster
 	leader := c.leader()
 	errs := make([]error, len(episode))
 	var running sync.WaitGroup
 	for i, planned := range episode {
-		f := &fault{cluster: c, name: planned.kind.name, hold: planned.hold, rng: rand.New(rand.NewPCG(planned.seed, 0))}
+		f := &fault{cluster: c, workload: w, name: planned.kind.name, hold: planned.hold,
+			rng: rand.New(rand.NewPCG(planned.seed, 0))}
 		for _, rank := range planned.ranks {
 			f.targets = append(f.targets, c.members[(leader+rank)%len(c.members)])
 		}
@@ -239,6 +255,14 @@ func (w *workload) finish() error {
 		if err := eventually(func(ctx context.Context) error { return w.readRange(ctx, m, rootPrefix) }); err != nil {
 			return fmt.Errorf("final read from %s: %w", m.name, err)
 		}
+	}
+	if w.backup != nil { // before awaitBackup, which requests an upload
+		limit := 3 * c.cfg.backupWindow()
+		if w.backup.lastPoll.Load() == 0 {
+			limit = hangTimeout // the checker needs at least one restore
+		}
+		w.backup.awaitRestore(limit)
+		w.stopMonitor()
 	}
 	if err := errors.Join(w.recordHashes(), recordSnapshot(c, revision), awaitBackup(c)); err != nil {
 		return err

@@ -16,6 +16,8 @@ const (
 	claimProcess claim = 1 << iota
 	claimDisk
 	claimRepository
+	claimClock
+	claimClients // the fault pauses clients or compactions
 )
 
 // A scope is the number of members that a fault targets.
@@ -60,7 +62,9 @@ func (s *scheduler) nextEpisode() []plannedFault {
 	claims := make([]claim, s.members)
 	size := []int{1, 2, 2, 3, 3}[s.rng.IntN(5)]
 	for attempt := 0; len(episode) < size && attempt < 20; attempt++ {
-		conflicts := func(f plannedFault) bool { return f.kind == kind || f.kind.losesData && kind.losesData }
+		conflicts := func(f plannedFault) bool {
+			return f.kind == kind || f.kind.losesData && kind.losesData || f.kind.isAlone || kind.isAlone
+		}
 		if ranks := s.targets(kind, claims); len(ranks) > 0 && !slices.ContainsFunc(episode, conflicts) {
 			for _, rank := range ranks {
 				claims[rank] |= kind.claims

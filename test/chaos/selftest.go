@@ -66,6 +66,39 @@ var plants = []struct {
 		h.Restores[0].AtLeast, h.Restores[0].Target = false, h.Restores[0].Revision-1
 	}},
 	{"restores", "failed restore", "broken", func(h *history, _ *eventLog) { h.Restores[0].Error = "broken" }},
+	{"backup", "stale keys", "keys outside the window", plantStaleKeys},
+	{"backup", "wrong value", "wrong keys", func(h *history, log *eventLog) {
+		forged := log.cellAt(forgedKey, log.head)
+		forged.Value = "forged"
+		lastGreenRestore(h).ChangedKeys[forgedKey] = forged
+	}},
+	{"backup", "deleted user that is back", "user alice is present", func(h *history, _ *eventLog) {
+		plantFact(h, userFact("alice"), true, func(window span) fact { return fact{Removed: span{0, window.From - 1}} })
+	}},
+	{"backup", "user from the future", "user mallory is present", func(h *history, _ *eventLog) {
+		plantFact(h, userFact("mallory"), true, func(window span) fact {
+			return fact{span{window.To + 1, never}, span{never, never}}
+		})
+	}},
+	{"backup", "missing role of a user", "role root of user root is missing", func(h *history, _ *eventLog) {
+		r := lastGreenRestore(h)
+		r.Facts = slices.DeleteFunc(r.Facts, func(name string) bool { return name == userRoleFact("root", "root") })
+	}},
+	{"backup", "missing lease", "lease 0 is missing", func(h *history, _ *eventLog) {
+		plantFact(h, leaseFact(0), false, func(window span) fact { return fact{span{0, window.From - 1}, span{never, never}} })
+	}},
+	{"backup", "revoked lease that is back", "lease 0 is present", func(h *history, _ *eventLog) {
+		plantFact(h, leaseFact(0), true, func(window span) fact { return fact{Removed: span{0, window.From - 1}} })
+	}},
+	{"backup", "users and leases of different moments", "mixed moments", plantMixedMoments},
+	{"backup", "failed restore", "broken", func(h *history, _ *eventLog) { lastGreenRestore(h).Error = "broken" }},
+	{"backup", "no restore", "inconclusive", func(h *history, _ *eventLog) { h.Backup.Restores = nil }},
+	{"backup", "no restore during a long run", "inconclusive", func(h *history, _ *eventLog) {
+		h.Faults[len(h.Faults)-1].End = longRun
+		for i := range h.Backup.Restores {
+			h.Backup.Restores[i].PolledAt += longRun
+		}
+	}},
 	{"exits", "exit without a cause", "without a", func(h *history, _ *eventLog) { h.Exits = []exit{{Member: "m1"}} }},
 	{"exits", "crash during a fault", "crashed", func(h *history, _ *eventLog) {
 		h.Exits = []exit{{Member: "m1", Crashed: true, Cause: "disk-full"}}
@@ -82,6 +115,34 @@ func plantStaleRead(h *history, _ *eventLog) {
 	put := *find(h.Operations, func(op operation) bool { return op.Kind == opPut && op.Wrote })
 	h.Operations = append(h.Operations, operation{Kind: opGet, Group: put.Group, Key: put.Key,
 		Call: put.Return + 1, Return: put.Return + 2, Revision: put.Revision - 1, Seen: put.Seen})
+}
+
+func lastGreenRestore(h *history) *greenRestore { return &h.Backup.Restores[len(h.Backup.Restores)-1] }
+
+// plantStaleKeys moves the last restore's window to just after the last write, which follows every restore.
+func plantStaleKeys(h *history, log *eventLog) {
+	r := lastGreenRestore(h)
+	r.PolledAt = log.firstSeen[log.head] + h.Backup.MaxAge + 1
+	r.CopiedAt = r.PolledAt
+}
+
+// plantFact adds a fact whose times depend on the last restore's window.
+func plantFact(h *history, name string, isRestored bool, times func(window span) fact) {
+	r := lastGreenRestore(h)
+	f := times(h.Backup.window(*r))
+	h.Facts[name] = &f
+	if isRestored {
+		r.Facts = append(r.Facts, name)
+	}
+}
+
+// plantMixedMoments restores a user that was deleted just before a restored lease was granted. Each is plausible alone.
+func plantMixedMoments(h *history, _ *eventLog) {
+	r := lastGreenRestore(h)
+	middle := h.Backup.window(*r).From + h.Backup.MaxAge/2
+	h.Facts, r.Facts = map[string]*fact{}, nil
+	plantFact(h, userFact("alice"), true, func(span) fact { return fact{Removed: span{middle, middle}} })
+	plantFact(h, leaseFact(0), true, func(span) fact { return fact{span{middle + 1, middle + 1}, span{never, never}} })
 }
 
 // eventResponses returns the responses with events of the longest watch that started at the first revision.
@@ -121,6 +182,9 @@ func selfTest(out io.Writer, h *history, log *eventLog) bool {
 		fmt.Fprintf(out, "  %-4s  %s\n", passOrFail(ok), text)
 	}
 	for _, checker := range checkers {
+		if checker.name == "backup" && h.Backup == nil {
+			continue
+		}
 		count := 0
 		for _, p := range plants {
 			if p.checker == checker.name {
@@ -137,6 +201,7 @@ func selfTest(out io.Writer, h *history, log *eventLog) bool {
 		}
 	}
 	result(timeoutIsAFailure(), "a Porcupine timeout is not a pass")
+	result(stretchIsConservative(), "a green stretch excludes the duration of its polls, and restarts after a gap")
 	result(scheduleIsSound(), "the schedule is reproducible, combines faults and never destroys a majority")
 	return passed
 }
@@ -151,6 +216,15 @@ func timeoutIsAFailure() bool {
 	return len(v.violations) == 1
 }
 
+func stretchIsConservative() bool {
+	var s greenStretch
+	const maxGap = 10
+	lengths := []time.Duration{
+		s.add(span{1, 3}, true, maxGap), s.add(span{7, 9}, true, maxGap), s.add(span{10, 11}, false, maxGap),
+		s.add(span{12, 13}, true, maxGap), s.add(span{15, 16}, true, maxGap), s.add(span{17, 26}, true, maxGap)}
+	return slices.Equal(lengths, []time.Duration{0, 4, 0, 0, 2, 0})
+}
+
 func scheduleIsSound() bool {
 	a, b := newScheduler(1, 3, faultKinds), newScheduler(1, 3, faultKinds)
 	combined := map[string]bool{}
@@ -160,7 +234,10 @@ func scheduleIsSound() bool {
 			if f.kind.losesData {
 				destroyed += len(f.ranks)
 			}
-			if len(episode) > 1 {
+			if f.kind.isAlone && len(episode) > 1 {
+				return false
+			}
+			if len(episode) > 1 || f.kind.isAlone {
 				combined[f.kind.name] = true
 			}
 		}

@@ -24,15 +24,21 @@ const (
 
 // A workload is the set of clients. Each client uses one member.
 type workload struct {
-	cluster *cluster
-	history *recorder
-	started atomic.Int64 // key-value operations; selects the group of keys
+	cluster  *cluster
+	history  *recorder
+	started  atomic.Int64   // key-value operations; selects the group of keys
+	lastName atomic.Int64   // numbers the leases, users and roles
+	backup   *backupMonitor // nil if the run does not check the backup rule
+
+	// Set by faults.
+	isQuiet      atomic.Bool // no client changes anything
+	keepsHistory atomic.Bool // no compactions
 
 	// Progress so far, for the waits after an episode.
 	kvSuccesses, leaseSuccesses, lockSuccesses atomic.Int64
 	watched                                    map[*member]*atomic.Int64 // highest revision received
 
-	stopClients, stopWatchers func()
+	stopClients, stopWatchers, stopMonitor func()
 }
 
 // goroutines returns a function that starts a goroutine, and one that cancels all of them and waits.
@@ -43,14 +49,15 @@ func goroutines() (spawn func(func(context.Context)), stop func()) {
 	return spawn, func() { cancel(); running.Wait() }
 }
 
-func startWorkload(c *cluster) *workload {
-	w := &workload{cluster: c, history: c.history, watched: map[*member]*atomic.Int64{}}
+func startWorkload(c *cluster, backup *backupMonitor) *workload {
+	w := &workload{cluster: c, history: c.history, backup: backup, watched: map[*member]*atomic.Int64{}}
 	for _, m := range c.members {
 		w.watched[m] = &atomic.Int64{}
 	}
-	var spawnClient, spawnWatcher func(func(context.Context))
+	var spawnClient, spawnWatcher, spawnMonitor func(func(context.Context))
 	spawnClient, w.stopClients = goroutines()
 	spawnWatcher, w.stopWatchers = goroutines()
+	spawnMonitor, w.stopMonitor = goroutines()
 	stream := uint64(0)
 	spawn := func(m *member, client func(context.Context, *member, *rand.Rand)) {
 		stream++
@@ -67,7 +74,28 @@ func startWorkload(c *cluster) *workload {
 		spawn(m, w.runLocks)
 	}
 	spawnClient(w.runCompactions)
+	if backup != nil {
+		for _, next := range []func() lifecycle{w.newAccount, w.newAccount, w.newKeylessLease, w.newKeylessLease} {
+			spawn(nil, func(ctx context.Context, _ *member, rng *rand.Rand) { w.runLifecycles(ctx, rng, next) })
+		}
+		for _, m := range c.members {
+			if !m.isEtcd {
+				spawnMonitor(func(ctx context.Context) { backup.poll(ctx, m) })
+			}
+		}
+	}
 	return w
+}
+
+// pace waits for d, and then until the end of a quiet phase. It returns false if the context ended first.
+func (w *workload) pace(ctx context.Context, d time.Duration) bool {
+	for sleep(ctx, d) {
+		if !w.isQuiet.Load() {
+			return true
+		}
+		d = retryInterval
+	}
+	return false
 }
 
 func staticDirectory(number int) string { return fmt.Sprintf("%s%d/", staticPrefix, number) }
@@ -75,6 +103,9 @@ func staticDirectory(number int) string { return fmt.Sprintf("%s%d/", staticPref
 func writeStaticKeys(client *clientv3.Client) error {
 	for dir := range staticDirectories {
 		var puts []clientv3.Op
+		if dir == 0 {
+			puts = append(puts, clientv3.OpPut(forgedKey, forgedValue))
+		}
 		for i := range staticKeysPerDir {
 			key := fmt.Sprint(staticDirectory(dir), i)
 			puts = append(puts, clientv3.OpPut(key, strings.Repeat(fmt.Sprintf("s%d.%d ", dir, i), 150)))
@@ -131,12 +162,12 @@ func (w *workload) readRange(ctx context.Context, m *member, prefix string, opti
 // runCompactions compacts only revisions that some watcher has received. Slow watchers are canceled, but all watchers
 // together still record every revision.
 func (w *workload) runCompactions(ctx context.Context) {
-	for round, last := 0, int64(0); sleep(ctx, compactionInterval); round++ {
+	for round, last := 0, int64(0); w.pace(ctx, compactionInterval); round++ {
 		revision := int64(0)
 		for _, watched := range w.watched {
 			revision = max(revision, watched.Load()-revisionsKept)
 		}
-		if revision <= last {
+		if revision <= last || w.keepsHistory.Load() {
 			continue
 		}
 		last = revision

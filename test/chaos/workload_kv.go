@@ -20,7 +20,7 @@ func (w *workload) runKV(ctx context.Context, m *member, rng *rand.Rand, client 
 	interval := time.Second * time.Duration(cfg.members*kvClientsPerMember) / time.Duration(cfg.rate)
 	kinds := []opKind{opGet, opGet, opList, opPut, opPut, opMove}
 	var previous operation
-	for sleep(ctx, jitter(rng, interval)) {
+	for w.pace(ctx, jitter(rng, interval)) {
 		number := w.started.Add(1)
 		op := operation{Client: client, Member: m.name, Kind: kinds[rng.IntN(len(kinds))],
 			Group: int(number / operationsPerGroup), Key: rng.IntN(keysPerGroup)}

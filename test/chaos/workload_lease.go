@@ -12,38 +12,28 @@ import (
 
 const lockTTLSeconds = 3
 
-func grant(ctx context.Context, m *member, ttlSeconds int64) (*clientv3.LeaseGrantResponse, error) {
-	return request(ctx, func(ctx context.Context) (*clientv3.LeaseGrantResponse, error) {
-		return m.client.Grant(ctx, ttlSeconds)
-	})
-}
-
-func revoke(ctx context.Context, m *member, id clientv3.LeaseID) {
-	request(ctx, func(ctx context.Context) (any, error) { return m.client.Revoke(ctx, id) })
-}
-
 // runLeases attaches two keys to a lease and renews it for a while. It revokes every third lease and lets the others
 // expire.
 func (w *workload) runLeases(ctx context.Context, m *member, rng *rand.Rand) {
-	for count := 1; sleep(ctx, jitter(rng, 200*time.Millisecond)); {
-		l := lease{RenewedAt: w.history.now()}
-		granted, err := grant(ctx, m, 2+rng.Int64N(3))
+	for count := 1; w.pace(ctx, jitter(rng, 200*time.Millisecond)); {
+		ttlSeconds := 2 + rng.Int64N(3)
+		l := lease{RenewedAt: w.history.now(), TTL: time.Duration(ttlSeconds) * time.Second}
+		id, err := w.grant(ctx, m, ttlSeconds)
 		if err != nil {
 			continue
 		}
-		l.TTL = time.Duration(granted.TTL) * time.Second
 		var puts []clientv3.Op
 		for _, suffix := range []string{"a", "b"} {
-			key := fmt.Sprintf("%s%x/%s", leasePrefix, granted.ID, suffix)
-			l.Keys, puts = append(l.Keys, key), append(puts, clientv3.OpPut(key, "", clientv3.WithLease(granted.ID)))
+			key := fmt.Sprintf("%s%x/%s", leasePrefix, id, suffix)
+			l.Keys, puts = append(l.Keys, key), append(puts, clientv3.OpPut(key, "", clientv3.WithLease(id)))
 		}
 		_, err = request(ctx, func(ctx context.Context) (any, error) { return m.client.Txn(ctx).Then(puts...).Commit() })
 		if err == nil {
 			w.leaseSuccesses.Add(1)
-			renew(ctx, w.history, m, rng, granted.ID, &l)
+			w.renew(ctx, m, rng, id, &l)
 			if count%3 == 0 {
 				l.RevokedAt = w.history.now()
-				revoke(ctx, m, granted.ID)
+				w.revoke(ctx, m, id)
 			}
 			count++
 		}
@@ -51,9 +41,9 @@ func (w *workload) runLeases(ctx context.Context, m *member, rng *rand.Rand) {
 	}
 }
 
-func renew(ctx context.Context, clock *recorder, m *member, rng *rand.Rand, id clientv3.LeaseID, l *lease) {
-	for renewals := rng.IntN(8); renewals > 0 && sleep(ctx, jitter(rng, l.TTL/5)); renewals-- {
-		sent := clock.now()
+func (w *workload) renew(ctx context.Context, m *member, rng *rand.Rand, id clientv3.LeaseID, l *lease) {
+	for renewals := rng.IntN(8); renewals > 0 && sleep(ctx, jitter(rng, l.TTL/5)) && !w.isQuiet.Load(); renewals-- {
+		sent := w.history.now()
 		_, err := request(ctx, func(ctx context.Context) (any, error) { return m.client.KeepAliveOnce(ctx, id) })
 		if err == nil {
 			l.RenewedAt = sent
@@ -64,13 +54,13 @@ func renew(ctx context.Context, clock *recorder, m *member, rng *rand.Rand, id c
 // runLocks competes for one lock through the server's Lock service, with a new lease for each attempt.
 func (w *workload) runLocks(ctx context.Context, m *member, rng *rand.Rand) {
 	locks := v3lockpb.NewLockClient(m.client.ActiveConnection())
-	for sleep(ctx, jitter(rng, 500*time.Millisecond)) {
-		granted, err := grant(ctx, m, lockTTLSeconds)
+	for w.pace(ctx, jitter(rng, 500*time.Millisecond)) {
+		id, err := w.grant(ctx, m, lockTTLSeconds)
 		if err != nil {
 			continue
 		}
 		locked, err := request(ctx, func(ctx context.Context) (*v3lockpb.LockResponse, error) {
-			return locks.Lock(ctx, &v3lockpb.LockRequest{Name: []byte(lockName), Lease: int64(granted.ID)})
+			return locks.Lock(ctx, &v3lockpb.LockRequest{Name: []byte(lockName), Lease: int64(id)})
 		})
 		if err == nil {
 			w.updateProtectedKey(ctx, m, rng, locked)
@@ -78,7 +68,7 @@ func (w *workload) runLocks(ctx context.Context, m *member, rng *rand.Rand) {
 				return locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: locked.Key})
 			})
 		}
-		revoke(ctx, m, granted.ID)
+		w.revoke(ctx, m, id)
 	}
 }
 

@@ -10,9 +10,11 @@
 #include <time.h>
 #include <unistd.h>
 
+#define NS_PER_S INT64_C(1000000000)
+
 /* The content of the file that CHAOS_CLOCK_FILE names. */
 struct shared_clock {
-    _Atomic int64_t offset_s;
+    _Atomic int64_t offset_ns;
     _Atomic int64_t reads; /* shows the test that the process uses this library */
 };
 
@@ -38,7 +40,8 @@ int clock_gettime(clockid_t id, struct timespec *out)
     }
     int result = real_clock_gettime(id, out);
     if (result == 0 && (id == CLOCK_REALTIME || id == CLOCK_REALTIME_COARSE)) {
-        out->tv_sec += shared->offset_s;
+        int64_t ns = out->tv_sec * NS_PER_S + out->tv_nsec + shared->offset_ns;
+        *out = (struct timespec){.tv_sec = ns / NS_PER_S, .tv_nsec = ns % NS_PER_S};
         shared->reads++;
     }
     return result;
