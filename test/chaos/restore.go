@@ -25,10 +25,11 @@ import (
 
 const restoredRevisions = 8 // random recovery points per run, in addition to the latest
 
-// gapRefusal matches the errors for a revision that a compaction removed before it was uploaded, or that precedes the
-// first base backup. The submatch is the nearest recovery point.
-var gapRefusal = regexp.MustCompile(
-	`(?:has a gap from revision .* restore|between two timelines: .* begins at|its first recovery point is) revision (\d+)`)
+// gapRefusal matches the errors for a revision that a compaction removed before it was uploaded, that precedes the
+// first base backup, or whose users changed while uploads were interrupted. The submatch is the nearest recovery point.
+var gapRefusal = regexp.MustCompile(`(?:has a gap from revision .* restore|between two timelines: .* begins at|` +
+	`its first recovery point is|users and roles at that point are not in the backup: .*? points? (?:is|are)) ` +
+	`revision (\d+)`)
 
 // awaitBackup returns when the continuous backup holds all writes.
 func awaitBackup(c *cluster) error {
