@@ -28,8 +28,8 @@ static void page_check(struct slice xml, struct s3_list_page *page)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct slice xml = slice_make(data, size);
-    struct s3_list_page files = {.prefix = "p/", .after = "a"};
-    struct s3_list_page directories = {.prefix = "", .after = "", .dirs_only = true};
+    struct s3_list_page files = {.prefix = "p/", .parent = "", .after = "a"};
+    struct s3_list_page directories = {.prefix = "", .parent = "", .after = "", .dirs_only = true};
     struct s3_error error;
     page_check(xml, &files);
     page_check(xml, &directories);

@@ -23,15 +23,28 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
+    def rows(self, query):
+        """Returns (name, XML) for each object and common prefix that matches the query, in name order."""
+        prefix, rows = query.get('prefix', ''), {}
+        after = query.get('continuation-token', query.get('start-after', ''))
+        for name, body in sorted(self.server.objects.copy().items()):
+            if not name.startswith(prefix) or name <= after:
+                continue
+            if 'delimiter' in query and '/' in name[len(prefix):]:
+                name = name[:name.index('/', len(prefix)) + 1]
+                rows[name] = f'<CommonPrefixes><Prefix>{name}</Prefix></CommonPrefixes>'
+            else:
+                rows[name] = f'<Contents><Key>{name}</Key><Size>{len(body)}</Size></Contents>'
+        return [row for row in rows.items() if row[0] != query.get('continuation-token')]
+
     def listing(self, query):
-        prefix, after = query.get('prefix', ''), query.get('start-after', '')
-        names = sorted(n for n in list(self.server.objects) if n.startswith(prefix) and n > after)
-        if 'delimiter' in query:
-            common_prefixes = sorted({prefix + n[len(prefix):].split('/')[0] + '/' for n in names if '/' in n[len(prefix):]})
-            rows = [f'<CommonPrefixes><Prefix>{f}</Prefix></CommonPrefixes>' for f in common_prefixes]
-        else:
-            rows = [f'<Contents><Key>{n}</Key><Size>{len(self.server.objects[n])}</Size></Contents>' for n in names]
-        return f'<ListBucketResult><IsTruncated>false</IsTruncated>{"".join(rows)}</ListBucketResult>'.encode()
+        rows = self.rows({k: v for k, v in query.items() if k not in self.server.ignored_parameters})
+        page = rows[:self.server.page_size]
+        head = '<IsTruncated>false</IsTruncated>'
+        if len(page) < len(rows):
+            token = 'NextMarker' if 'list-type' in self.server.ignored_parameters else 'NextContinuationToken'
+            head = f'<IsTruncated>true</IsTruncated><{token}>{page[-1][0]}</{token}>'
+        return self.server.edit_listing(f'<ListBucketResult>{head}{"".join(xml for _, xml in page)}</ListBucketResult>').encode()
 
     def serve(self):
         url = urllib.parse.urlsplit(self.path)
@@ -62,6 +75,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
 class TinyS3(http.server.ThreadingHTTPServer):
     """A running server. `reject(handler, body)` may return (status, body) to override the response.
 
+    A listing has `page_size` names per page, ignores the query parameters in `ignored_parameters`, and is passed through
+    `edit_listing(xml)`.
+
     `certs` is a directory from tools/certs.sh and enables HTTPS.
     """
 
@@ -69,6 +85,7 @@ class TinyS3(http.server.ThreadingHTTPServer):
         super().__init__(('127.0.0.1', free_port()), Handler)
         self.objects, self.requests = {}, []
         self.reject = lambda handler, body: None
+        self.page_size, self.ignored_parameters, self.edit_listing = 1000, (), lambda xml: xml
         self.endpoint = f'http{"s" if certs else ""}://127.0.0.1:{self.server_port}'
         self.url = f's3://backups/prod?endpoint={self.endpoint}'
         if certs:

@@ -23,7 +23,7 @@ void objstore_pending_begin(struct objstore_pending *p, struct env *env, struct 
 /* Stops the timeout and returns the call, or NULL if it was already detached. */
 struct objstore_call *objstore_pending_detach(struct objstore_pending *p);
 
-/* Moves the result from `from` to `c`. */
+/* Moves the result from `from` to `c`. Drops the entries of a failed listing. */
 void objstore_result_move(struct objstore_call *c, struct objstore_call *from);
 /* Sets the error code and the formatted message. Returns `err`. */
 PRINTF_LIKE(3, 4)

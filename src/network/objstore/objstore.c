@@ -25,17 +25,22 @@ bool objstore_name_is_valid(const char *name)
     return len > 0 && name[len - 1] != '/';
 }
 
-static void result_clear(struct objstore_call *c)
+static void entries_clear(struct objstore_call *c)
 {
-    rcbuf_unref(c->bytes);
     for (size_t i = 0; i < c->count; i++) {
         mem_free(c->entries[i].name);
     }
     mem_free(c->entries);
-    c->bytes = NULL;
     c->entries = NULL;
     c->count = 0;
     c->has_more = false;
+}
+
+static void result_clear(struct objstore_call *c)
+{
+    entries_clear(c);
+    rcbuf_unref(c->bytes);
+    c->bytes = NULL;
     c->server_time_ms = 0;
     c->err = 0;
     c->error[0] = '\0';
@@ -71,6 +76,10 @@ struct objstore_call *objstore_pending_detach(struct objstore_pending *p)
 
 void objstore_result_move(struct objstore_call *c, struct objstore_call *from)
 {
+    if (from->err != 0) {
+        entries_clear(from);
+    }
+    ensure(from->count > 0 || !from->has_more);
     c->err = from->err;
     memcpy(c->error, from->error, sizeof(c->error));
     c->server_time_ms = from->server_time_ms;

@@ -8,7 +8,7 @@
  *
  * A name consists of components joined by '/', and has at most LIMIT_OBJECT_NAME_BYTES. A component
  * has letters, digits, '-', '_' and '.', and does not start with '.'. Listings return full names
- * and omit invalid ones.
+ * and omit invalid ones. A listing that cannot be proven complete fails, and then has no entries.
  *
  * The caller owns each struct objstore_call and must not move it until on_done runs or
  * objstore_cancel returns. on_done runs once, never from inside the starting function. It may reuse
@@ -64,7 +64,7 @@ struct objstore_call {
     struct rcbuf *bytes;              /* get: the contents; take a reference to keep them */
     struct objstore_entry *entries;   /* list: sorted bytewise by name */
     size_t count;
-    bool has_more; /* list: continue with `after` set to the last name */
+    bool has_more; /* list: continue with `after` set to the last name; implies count > 0 */
     /* Private to the store. NULL unless the call is in flight. */
     void *pending;
 };

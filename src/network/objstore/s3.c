@@ -8,7 +8,7 @@
  * A call first runs on the backup thread, which reads the credentials and hashes the body. It then
  * sends a signed request (s3_request.c) and interprets the response (s3_error.c). It is retried
  * only for clock skew or an unsupported header, up to S3_TRIES attempts. A listing also continues
- * past pages without valid names. At most LIMIT_OBJECT_CALLS calls run at once, including abandoned
+ * past up to S3_LIST_PAGES_MAX pages without valid names. At most LIMIT_OBJECT_CALLS calls run at once, including abandoned
  * ones on the worker.
  *
  * Invariants:
@@ -157,20 +157,25 @@ static void put_mode_adopt(struct s3_store *s, const struct s3_call *call)
 
 /* ---- response ---- */
 
-/* Returns false if the page had no valid names and the next one must be requested. */
+/* Returns false if the page had no new valid names and the next one must be requested. */
 static bool process_list_page(struct s3_call *call)
 {
     struct slice xml = call->http.response == NULL ? SLICE_NULL : rcbuf_slice(call->http.response);
+    const char *problem = "too many consecutive pages have no new name of this repository";
     if (s3_xml_parse_list(xml, &call->page, &call->result) != 0) {
-        (void)objstore_result_fail(&call->result, ERR_IO,
-                                   "%s: %s did not return a valid S3 response; check the endpoint",
-                                   call->store->base.url, call->store->endpoint.addr);
+        problem = call->page.problem;
+    } else if (call->result.count > 0 || !call->page.is_truncated) {
+        call->result.has_more |= call->page.is_truncated;
         return true;
-    }
-    if (call->result.count == 0 && call->page.is_truncated && call->page.token.len > 0) {
+    } else if (++call->pages < S3_LIST_PAGES_MAX) {
         return false;
     }
-    call->result.has_more |= call->page.is_truncated;
+    (void)objstore_result_fail(
+        &call->result, ERR_IO,
+        "%s: cannot prove that the listing is complete: %s; check that %s is an S3 service with "
+        "ListObjectsV2 and that no proxy changes the query or the response, or copy the repository "
+        "to a directory and use file://",
+        call->store->base.url, problem, call->store->endpoint.addr);
     return true;
 }
 
@@ -309,8 +314,10 @@ static void s3_list(struct objstore *o, const char *parent, const char *after, b
 {
     struct s3_call *call = call_create(o, S3_LIST, parent);
     (void)snprintf(call->after, sizeof(call->after), "%s", after == NULL ? "" : after);
-    call->page = (struct s3_list_page){
-        .prefix = call->store->endpoint.prefix, .after = call->after, .dirs_only = dirs_only};
+    call->page = (struct s3_list_page){.prefix = call->store->endpoint.prefix,
+                                       .parent = call->name,
+                                       .after = call->after,
+                                       .dirs_only = dirs_only};
     call_begin(call, c);
 }
 

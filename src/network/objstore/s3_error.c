@@ -89,9 +89,11 @@ void s3_fail_rejected(struct s3_call *call, const struct s3_error *e)
             req->region, s->endpoint.region, req->region);
         return;
     }
+    /* A listing has no key. Its caller must not take the error for an empty repository. */
+    const char *code = call->op == S3_LIST && strcmp(e->code, "NoSuchKey") == 0 ? "" : e->code;
     const struct error_rule *r = error_rules;
     while ((r->status != 0 && r->status != req->status) ||
-           (r->code != NULL && strcmp(r->code, e->code) != 0)) {
+           (r->code != NULL && strcmp(r->code, code) != 0)) {
         r++;
     }
     if (call->op == S3_REMOVE && r->err == ERR_NOT_FOUND) {

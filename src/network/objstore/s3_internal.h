@@ -13,7 +13,7 @@
 #include "objstore/sigv4.h"
 #include "net/tls_profile.h"
 
-enum { S3_TRIES = 5, S3_HEADERS_MAX = 8, S3_PUT_FALLBACK_MS = 3600000 };
+enum { S3_TRIES = 5, S3_HEADERS_MAX = 8, S3_LIST_PAGES_MAX = 1000, S3_PUT_FALLBACK_MS = 3600000 };
 
 /* Which optional headers a PUT carries. Some servers reject them with 501. */
 enum s3_put_mode {
@@ -73,6 +73,7 @@ struct s3_call {
     bool was_unsupported;       /* a 501 was seen */
     bool is_checking_existence; /* the current request is the GET before an unconditional PUT */
     struct s3_list_page page;
+    unsigned pages; /* list: pages that added no entry */
     struct s3_request request;
     struct objstore_http_request http;
     struct objstore_call result;

@@ -13,6 +13,7 @@
 struct element {
     struct slice tag; /* "/Contents" for a closing tag */
     struct slice text;
+    bool is_empty; /* <tag/> */
 };
 
 static bool element_next(struct slice *in, struct element *out)
@@ -28,6 +29,7 @@ static bool element_next(struct slice *in, struct element *out)
     }
     struct slice tag = slice_make(rest.data, (size_t)(close - rest.data));
     rest = slice_skip(rest, tag.len + 1);
+    out->is_empty = tag.len > 0 && tag.data[tag.len - 1] == '/';
     const uint8_t *space = tag.len == 0 ? NULL : memchr(tag.data, ' ', tag.len);
     out->tag = space == NULL ? tag : slice_make(tag.data, (size_t)(space - tag.data));
     const uint8_t *end = rest.len == 0 ? NULL : memchr(rest.data, '<', rest.len);
@@ -41,7 +43,7 @@ struct slice s3_xml_element(struct slice xml, const char *name)
     struct element e;
     while (element_next(&xml, &e)) {
         if (slice_equal_cstr(e.tag, name)) {
-            return e.text;
+            return e.is_empty ? SLICE_NULL : e.text;
         }
     }
     return SLICE_NULL;
@@ -49,71 +51,178 @@ struct slice s3_xml_element(struct slice xml, const char *name)
 
 /* ---- listings ---- */
 
-struct entry {
-    struct slice name;
-    uint64_t bytes;
-};
+/* The functions that return a string return the reason to reject the page, or NULL. */
 
-static void entry_add(const struct s3_list_page *page, const struct entry *e,
-                      struct objstore_call *out)
+/* Advances `in` past the end tag `end`, and sets *out to the XML before it. Returns false if there
+ * is no such tag. */
+static bool content_cut(struct slice *in, const char *end, struct slice *out)
 {
-    char name[LIMIT_OBJECT_NAME_BYTES + 2];
-    struct slice prefix = slice_cstr(page->prefix);
-    if (!slice_has_prefix(e->name, prefix)) {
-        return;
+    const uint8_t *at = in->len == 0 ? NULL : memmem(in->data, in->len, end, strlen(end));
+    if (at == NULL) {
+        return false;
     }
-    struct slice s = slice_skip(e->name, prefix.len);
-    if (s.len == 0 || s.len >= sizeof(name) || memchr(s.data, '\0', s.len) != NULL) {
-        return;
+    *out = slice_make(in->data, (size_t)(at - in->data));
+    *in = slice_skip(*in, out->len + strlen(end));
+    return true;
+}
+
+/* Sets *out to the part of `key` below the listed directory. Returns false if it is elsewhere. */
+static bool key_below_parent(const struct s3_list_page *page, struct slice key, struct slice *out)
+{
+    const char *const parts[] = {page->prefix, page->parent, page->parent[0] == '\0' ? "" : "/"};
+    for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
+        if (!slice_has_prefix(key, slice_cstr(parts[i]))) {
+            return false;
+        }
+        key = slice_skip(key, strlen(parts[i]));
     }
-    memcpy(name, s.data, s.len);
-    /* A directory name must end with a slash. */
-    size_t len = page->dirs_only && name[s.len - 1] == '/' ? s.len - 1 : s.len;
-    name[len] = '\0';
-    if (!objstore_name_is_valid(name) || (page->dirs_only && len == s.len)) {
-        return;
+    *out = key;
+    return true;
+}
+
+/* Checks a key or a common prefix against the request's prefix and delimiter. */
+static const char *key_check(const struct s3_list_page *page, struct slice key, bool is_dir)
+{
+    struct slice rest;
+    if (key.len == 0) {
+        return "an entry has no name";
     }
-    memcpy(name, s.data, s.len);
-    name[s.len] = '\0';
-    const char *last = out->count > 0 ? out->entries[out->count - 1].name : page->after;
-    if (strcmp(name, last) > 0) {
-        (void)objstore_result_add_entry(out, name, e->bytes);
+    if (!key_below_parent(page, key, &rest) || (is_dir && rest.len == 0)) {
+        return "the server ignored the prefix parameter";
     }
+    if (rest.len == 0) {
+        return NULL; /* a marker for the listed directory itself */
+    }
+    bool is_nested = memchr(rest.data, '/', rest.len - 1) != NULL;
+    bool is_expected =
+        page->dirs_only ? !is_nested && (!is_dir || rest.data[rest.len - 1] == '/') : !is_dir;
+    return is_expected ? NULL : "the server ignored the delimiter parameter";
+}
+
+/* Copies the name in a key that passed key_check. Returns false if it is not a valid name. */
+static bool name_copy(const struct s3_list_page *page, struct slice key,
+                      char out[LIMIT_OBJECT_NAME_BYTES + 2])
+{
+    struct slice s = slice_skip(key, strlen(page->prefix));
+    size_t slash = page->dirs_only ? 1 : 0;
+    if (s.len <= strlen(page->parent) + slash || s.len - slash > LIMIT_OBJECT_NAME_BYTES ||
+        memchr(s.data, '\0', s.len) != NULL) {
+        return false;
+    }
+    memcpy(out, s.data, s.len);
+    out[s.len - slash] = '\0';
+    bool is_valid = objstore_name_is_valid(out);
+    memcpy(out + s.len - slash, "/", slash);
+    out[s.len] = '\0';
+    return is_valid;
+}
+
+static const char *entry_add(struct s3_list_page *page, struct slice key, struct slice size,
+                             struct objstore_call *out)
+{
+    char name[sizeof(page->last)];
+    uint64_t bytes;
+    if (!name_copy(page, key, name)) {
+        return NULL;
+    }
+    int order = strcmp(name, page->last);
+    if (order < 0) {
+        return "the names are not in ascending order, or a page was repeated";
+    }
+    if (gocompat_parse_uint(gocompat_trim(size), 10, 64, &bytes) != 0) {
+        return "an object has no valid Size";
+    }
+    memcpy(page->last, name, strlen(name) + 1);
+    if (order > 0 && strcmp(name, page->after) > 0) {
+        (void)objstore_result_add_entry(out, name, bytes);
+    }
+    return NULL;
+}
+
+/* Reads the rest of a Contents element. */
+static const char *object_read(struct slice *in, struct s3_list_page *page,
+                               struct objstore_call *out)
+{
+    struct slice xml, unused;
+    if (!content_cut(in, "</Contents>", &xml)) {
+        return "the response ends early";
+    }
+    struct slice key = s3_xml_element(xml, "Key"), size = s3_xml_element(xml, "Size");
+    if (content_cut(&xml, "<Contents>", &unused)) {
+        return "an entry is not closed";
+    }
+    const char *problem = key_check(page, key, false);
+    return problem != NULL || page->dirs_only ? problem : entry_add(page, key, size, out);
+}
+
+/* Reads the rest of a CommonPrefixes element. Some servers put all prefixes into one. */
+static const char *directories_read(struct slice *in, struct s3_list_page *page,
+                                    struct objstore_call *out)
+{
+    struct slice xml;
+    struct element e;
+    const char *problem = NULL;
+    if (!content_cut(in, "</CommonPrefixes>", &xml)) {
+        return "the response ends early";
+    }
+    while (problem == NULL && element_next(&xml, &e)) {
+        if (slice_equal_cstr(e.tag, "Prefix")) {
+            problem = key_check(page, e.text, true);
+            if (problem == NULL && page->dirs_only) {
+                problem = entry_add(page, e.text, SLICE_LIT("0"), out);
+            }
+        }
+    }
+    return problem;
+}
+
+/* Sets is_truncated and token. A token is followed even if IsTruncated is false. */
+static const char *continuation_read(struct slice xml, struct s3_list_page *page)
+{
+    struct slice flag = gocompat_trim(s3_xml_element(xml, "IsTruncated"));
+    struct slice token = s3_xml_element(xml, "NextContinuationToken");
+    if (!slice_equal_cstr(flag, "true") && !slice_equal_cstr(flag, "false")) {
+        return "IsTruncated is neither true nor false";
+    }
+    if (slice_equal_cstr(flag, "true") && token.len == 0) {
+        return "a truncated page has no continuation token, as in version 1 of ListObjects";
+    }
+    if (token.len > 0 && slice_equal(token, buf_slice(&page->token))) {
+        return "the server repeated a continuation token";
+    }
+    page->is_truncated = token.len > 0;
+    buf_clear(&page->token);
+    buf_append_slice(&page->token, token);
+    return NULL;
+}
+
+static const char *page_read(struct slice in, struct s3_list_page *page, struct objstore_call *out)
+{
+    struct element e;
+    struct slice xml;
+    do {
+        if (!element_next(&in, &e)) {
+            return "the server did not return a valid S3 response";
+        }
+    } while (!slice_equal_cstr(e.tag, "ListBucketResult"));
+    if (!content_cut(&in, "</ListBucketResult>", &xml)) {
+        return "the response ends early";
+    }
+    const char *problem = continuation_read(xml, page);
+    while (problem == NULL && element_next(&xml, &e)) {
+        if (slice_equal_cstr(e.tag, "Contents") && !e.is_empty) {
+            problem = object_read(&xml, page, out);
+        } else if (slice_equal_cstr(e.tag, "CommonPrefixes") && !e.is_empty) {
+            problem = directories_read(&xml, page, out);
+        }
+    }
+    return problem;
 }
 
 int s3_xml_parse_list(struct slice xml, struct s3_list_page *page, struct objstore_call *result)
 {
-    struct element e;
-    struct entry entry = {SLICE_NULL, 0};
-    uint64_t size;
-    bool is_list = false, is_in_entry = false;
-    /* Objects are Contents elements with a Key. Directories are CommonPrefixes elements with a
-     * Prefix. */
-    const char *entry_tag = page->dirs_only ? "CommonPrefixes" : "Contents";
-    const char *end = page->dirs_only ? "/CommonPrefixes" : "/Contents";
-    const char *name = page->dirs_only ? "Prefix" : "Key";
-    page->is_truncated = false;
-    buf_clear(&page->token);
-    while (element_next(&xml, &e)) {
-        is_list |= slice_equal_cstr(e.tag, "ListBucketResult");
-        if (slice_equal_cstr(e.tag, entry_tag)) {
-            entry = (struct entry){SLICE_NULL, 0};
-            is_in_entry = true;
-        } else if (is_in_entry && slice_equal_cstr(e.tag, name)) {
-            entry.name = e.text;
-        } else if (is_in_entry && slice_equal_cstr(e.tag, "Size")) {
-            entry.bytes = gocompat_parse_uint(e.text, 10, 64, &size) == 0 ? size : 0;
-        } else if (is_in_entry && slice_equal_cstr(e.tag, end)) {
-            entry_add(page, &entry, result);
-            is_in_entry = false;
-        } else if (slice_equal_cstr(e.tag, "IsTruncated")) {
-            page->is_truncated = slice_equal_cstr(e.text, "true");
-        } else if (slice_equal_cstr(e.tag, "NextContinuationToken")) {
-            buf_clear(&page->token);
-            buf_append_slice(&page->token, e.text);
-        }
-    }
-    return is_list ? 0 : ERR_MALFORMED;
+    page->problem = page_read(xml, page, result);
+    return page->problem == NULL ? 0 : ERR_MALFORMED;
 }
 
 /* ---- errors ---- */

@@ -5,6 +5,10 @@
  * This is a scanner for a few elements, not an XML parser. A key that needs escapes or non-ASCII
  * characters is not a valid object name and is skipped.
  *
+ * A restore takes the last listed object for the newest one, so a page is accepted only if it
+ * proves that nothing is missing. A server that ignores start-after is accepted, because it only
+ * returns additional names.
+ *
  * Thread: any; the functions are pure.
  * See test/fuzz/s3_xml_fuzz.c.
  */
@@ -13,16 +17,22 @@
 
 #include "objstore/objstore.h"
 
+/* The request and the progress of one listing call, which may need several pages. */
 struct s3_list_page {
     const char *prefix; /* stripped from keys: "" or "prefix/" */
+    const char *parent; /* the listed directory below `prefix`: "" or "name" */
     const char *after;  /* names up to and including this one are skipped */
     bool dirs_only;
     bool is_truncated; /* another page follows; request it with `token` */
     struct buf token;
+    char last[LIMIT_OBJECT_NAME_BYTES + 2]; /* the last valid name, even if it was skipped */
+    const char *problem;                    /* static text: why the page was rejected */
 };
 
 /* Appends the entries of a ListObjectsV2 response to `result` in ascending order, and updates
- * is_truncated and token. Returns ERR_MALFORMED if it is not a listing. */
+ * is_truncated, token and last. Returns ERR_MALFORMED and sets page->problem if the response is not
+ * a listing, contradicts the request, or neither ends the listing nor says how to continue it.
+ * `result` may then hold some of the entries. */
 MUST_USE int s3_xml_parse_list(struct slice xml, struct s3_list_page *page,
                                struct objstore_call *result);
 

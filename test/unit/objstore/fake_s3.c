@@ -150,12 +150,14 @@ static void handle_list(struct fake_s3 *f, struct pending_request *v, struct sli
 {
     struct buf prefix = BUF_INIT, after = BUF_INIT, delimiter = BUF_INIT;
     if (f->foreign_pages > 0) {
-        f->foreign_pages--;
-        respond(
-            f, v->req, 200, NULL,
-            SLICE_LIT("<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>"
-                      "log</NextContinuationToken><Contents><Key>prod/their file</Key></Contents>"
-                      "</ListBucketResult>"));
+        struct buf xml = BUF_INIT;
+        buf_printf(&xml,
+                   "<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>%u"
+                   "</NextContinuationToken><Contents><Key>prod/their file</Key></Contents>"
+                   "</ListBucketResult>",
+                   f->foreign_pages--);
+        respond(f, v->req, 200, NULL, buf_slice(&xml));
+        buf_deinit(&xml);
         mem_free(v);
         return;
     }

@@ -118,6 +118,32 @@ static void listing_skips_pages_of_foreign_names(void **state)
     assert_false(bed->call.has_more);
 }
 
+static void listing_without_progress_fails(void **state)
+{
+    (void)state;
+    fake->foreign_pages = 5000;
+    bed->call.timeout_ms = 600000;
+    assert_int_equal(bed_list(bed, "", NULL, false), ERR_IO);
+    assert_non_null(strstr(bed->call.error, "too many consecutive pages"));
+    assert_int_equal(fake->requests, 1000);
+}
+
+static void failed_listing_has_no_entries(void **state)
+{
+    (void)state;
+    fake->injected_count = 1;
+    fake->injected_status = 200;
+    fake->injected_body = "<ListBucketResult><IsTruncated>false</IsTruncated>"
+                          "<Contents><Key>prod/b</Key><Size>1</Size></Contents>"
+                          "<Contents><Key>prod/a</Key><Size>1</Size></Contents></ListBucketResult>";
+    assert_int_equal(bed_list(bed, "", NULL, false), ERR_IO);
+    assert_int_equal(bed->call.count, 0);
+    fake->injected_count = 1;
+    fake->injected_status = 404;
+    fake->injected_body = "<Error><Code>NoSuchKey</Code></Error>";
+    assert_int_equal(bed_list(bed, "", NULL, false), ERR_NET);
+}
+
 /* ---- errors ---- */
 
 struct error_case {
@@ -356,6 +382,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(clock_skew_costs_one_retry, setup, teardown),
         cmocka_unit_test_setup_teardown(falls_back_without_conditional_writes, setup, teardown),
         cmocka_unit_test_setup_teardown(listing_skips_pages_of_foreign_names, setup, teardown),
+        cmocka_unit_test_setup_teardown(listing_without_progress_fails, setup, teardown),
+        cmocka_unit_test_setup_teardown(failed_listing_has_no_entries, setup, teardown),
         cmocka_unit_test_setup_teardown(errors_suggest_a_remedy, setup, teardown),
         cmocka_unit_test_setup_teardown(only_no_such_key_means_missing, setup, teardown),
         cmocka_unit_test_setup_teardown(html_response_is_not_a_listing, setup, teardown),

@@ -17,6 +17,10 @@
     "<Contents><Key>" key "</Key><LastModified>2026-12-19T22:44:03.000Z</LastModified>"            \
     "<ETag>&quot;x&quot;</ETag><Size>" size "</Size></Contents>"
 #define DIRECTORY_OF(prefix) "<CommonPrefixes><Prefix>" prefix "</Prefix></CommonPrefixes>"
+#define LAST_PAGE(entries) HEAD "<IsTruncated>false</IsTruncated>" entries "</ListBucketResult>"
+#define PAGE(token, entries)                                                                       \
+    HEAD "<IsTruncated>true</IsTruncated><NextContinuationToken>" token                            \
+         "</NextContinuationToken>" entries "</ListBucketResult>"
 
 static void check(const char *xml, struct s3_list_page *page, int want_err, const char *want)
 {
@@ -27,7 +31,7 @@ static void check(const char *xml, struct s3_list_page *page, int want_err, cons
         buf_printf(&got, "%s:%llu ", result.entries[i].name,
                    (unsigned long long)result.entries[i].bytes);
     }
-    assert_string_equal(buf_cstr(&got), want);
+    assert_string_equal(want_err == 0 ? buf_cstr(&got) : "", want);
     objstore_call_deinit(&result);
     buf_deinit(&got);
 }
@@ -35,37 +39,89 @@ static void check(const char *xml, struct s3_list_page *page, int want_err, cons
 static void listing_keeps_only_valid_names(void **state)
 {
     (void)state;
-    struct s3_list_page page = {.prefix = "prod/", .after = "a"};
-    check(HEAD "<IsTruncated>true</IsTruncated><NextContinuationToken>1ueG/+=</"
-               "NextContinuationToken>" FILE_OF("prod/a", "1")
-                   FILE_OF("prod/b/c.zst", "18446744073709551615") FILE_OF("other/d", "1")
-                       FILE_OF("prod/.hidden", "1") FILE_OF("prod/with space", "1")
-                           FILE_OF("prod/", "0") FILE_OF("prod/b&amp;c", "1")
-                               FILE_OF("prod/b/a", "1") FILE_OF("prod/d/", "0")
-                                   FILE_OF("prod/e", "x") "</ListBucketResult>",
-          &page, 0, "b/c.zst:18446744073709551615 e:0 ");
+    struct s3_list_page page = {.prefix = "prod/", .parent = "", .after = "a"};
+    check(PAGE("1ueG/+=", FILE_OF("prod/a", "1") FILE_OF("prod/b/c.zst", "18446744073709551615")
+                              FILE_OF("prod/.hidden", "1") FILE_OF("prod/with space", "1") FILE_OF(
+                                  "prod/", "0") FILE_OF("prod/b&amp;c", "1") FILE_OF("prod/d/", "0")
+                                  FILE_OF("prod/e", "2") FILE_OF("prod/e", "2")),
+          &page, 0, "b/c.zst:18446744073709551615 e:2 ");
     assert_true(page.is_truncated);
     assert_string_equal(buf_cstr(&page.token), "1ueG/+=");
-    check(HEAD "<IsTruncated>false</IsTruncated></ListBucketResult>", &page, 0, "");
+    check(LAST_PAGE("<NextContinuationToken />\n<CommonPrefixes />"), &page, 0, "");
     assert_false(page.is_truncated);
     assert_int_equal(page.token.len, 0);
+    check(LAST_PAGE("<NextContinuationToken>t</NextContinuationToken>"), &page, 0, "");
+    assert_true(page.is_truncated);
     buf_deinit(&page.token);
 }
 
 static void directories_are_common_prefixes(void **state)
 {
     (void)state;
-    struct s3_list_page page = {.prefix = "", .after = "", .dirs_only = true};
-    check(HEAD FILE_OF("file", "3") DIRECTORY_OF("0001-a/") DIRECTORY_OF("0002-b/")
-              DIRECTORY_OF("x y/") DIRECTORY_OF("c") DIRECTORY_OF("/") "</ListBucketResult>",
-          &page, 0, "0001-a/:0 0002-b/:0 ");
+    struct s3_list_page page = {.prefix = "", .parent = "p", .after = "", .dirs_only = true};
+    check(LAST_PAGE(FILE_OF("p/", "0") FILE_OF("p/file", "3") FILE_OF("p/marker/", "0")
+                        DIRECTORY_OF("p//") DIRECTORY_OF("p/1/")
+                            DIRECTORY_OF("p/2/</Prefix><Prefix>p/3/") DIRECTORY_OF("p/x y/")),
+          &page, 0, "p/1/:0 p/2/:0 p/3/:0 ");
+}
+
+static void listing_that_may_be_incomplete_is_rejected(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *problem;
+        bool dirs_only;
+        const char *xml;
+    } rows[] = {
+        {"IsTruncated", false, HEAD "</ListBucketResult>"},
+        {"IsTruncated", false, HEAD "<IsTruncated>yes</IsTruncated></ListBucketResult>"},
+        {"no continuation token", false, PAGE("", "<NextMarker>prod/log/2</NextMarker>")},
+        {"no continuation token", false, PAGE("", FILE_OF("prod/log/2", "1"))},
+        {"repeated a continuation token", false, PAGE("previous", "")},
+        {"order", false, LAST_PAGE(FILE_OF("prod/log/3", "1") FILE_OF("prod/log/2", "1"))},
+        {"order", false, LAST_PAGE(FILE_OF("prod/log/0", "1"))},
+        {"order", true, LAST_PAGE(DIRECTORY_OF("prod/log/3/") DIRECTORY_OF("prod/log/2/"))},
+        {"prefix", false, LAST_PAGE(FILE_OF("prod/logs", "1"))},
+        {"prefix", false, LAST_PAGE(FILE_OF("prod%2Flog%2F2", "1"))},
+        {"prefix", true, LAST_PAGE(DIRECTORY_OF("prod/log/"))},
+        {"prefix", true, LAST_PAGE(DIRECTORY_OF("prod/"))},
+        {"delimiter", true, LAST_PAGE(FILE_OF("prod/log/2/x", "1"))},
+        {"delimiter", true, LAST_PAGE(DIRECTORY_OF("prod/log/2"))},
+        {"delimiter", false, LAST_PAGE(DIRECTORY_OF("prod/log/2/"))},
+        {"Size", false, LAST_PAGE(FILE_OF("prod/log/2", "x"))},
+        {"no name", false, LAST_PAGE(FILE_OF("<![CDATA[prod/log/2]]>", "1"))},
+        {"not closed", false, LAST_PAGE("<Contents><Key>x</Key>" FILE_OF("prod/log/2", "1"))},
+        {"ends early", false, LAST_PAGE("<Contents><Key>prod/log/2</Key>")},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        struct s3_list_page page = {.prefix = "prod/",
+                                    .parent = "log",
+                                    .after = "",
+                                    .dirs_only = rows[i].dirs_only,
+                                    .last = "log/1"};
+        buf_append_cstr(&page.token, "previous");
+        check(rows[i].xml, &page, ERR_MALFORMED, "");
+        assert_non_null(strstr(page.problem, rows[i].problem));
+        buf_deinit(&page.token);
+    }
+}
+
+static void every_truncated_body_is_rejected(void **state)
+{
+    (void)state;
+    char xml[] = LAST_PAGE(FILE_OF("prod/a", "1") FILE_OF("prod/b", "1"));
+    for (size_t len = strlen(xml); len > 0; len--) {
+        struct s3_list_page page = {.prefix = "prod/", .parent = "", .after = ""};
+        xml[len - 1] = '\0';
+        check(xml, &page, ERR_MALFORMED, "");
+    }
 }
 
 static void malformed_listing_is_rejected(void **state)
 {
     (void)state;
     static const char *const texts[] = {"", "<", "<html>login</html>", "<Contents", "{}", ">"};
-    struct s3_list_page page = {.prefix = "", .after = ""};
+    struct s3_list_page page = {.prefix = "", .parent = "", .after = ""};
     for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
         check(texts[i], &page, ERR_MALFORMED, "");
     }
@@ -90,6 +146,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(listing_keeps_only_valid_names),
         cmocka_unit_test(directories_are_common_prefixes),
+        cmocka_unit_test(listing_that_may_be_incomplete_is_rejected),
+        cmocka_unit_test(every_truncated_body_is_rejected),
         cmocka_unit_test(malformed_listing_is_rejected),
         cmocka_unit_test(errors_are_read_as_plain_text),
     };
