@@ -224,3 +224,6 @@ def test_one_501_drops_no_safeguard(t):
     s3.reject = lambda h, body: 'If-None-Match' in h.headers and (501, b'')
     s.ctl('backup', 'wait')
     assert 'rejects If-None-Match' in s.log() and 'does not support conditional writes' in s.ctl('backup', 'status')[0]
+    accepted = [h for m, _, h in list(s3.requests) if m == 'PUT' and 'If-None-Match' not in h]
+    assert accepted and all(h['x-amz-checksum-sha256'] for h in accepted)
+    assert 'rejects x-amz-checksum-sha256' not in s.log()

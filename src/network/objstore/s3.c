@@ -128,31 +128,34 @@ static bool call_prepare_retry(struct s3_call *call, const struct s3_error *e)
     }
     bool is_unsupported = call->http.status == 501 || strcmp(e->code, "NotImplemented") == 0 ||
                           strstr(e->message, "nsupported header") != NULL;
-    if (call->op != S3_PUT || !is_unsupported || call->put_mode == S3_PUT_MODE_NO_CONDITION) {
+    if (call->op != S3_PUT || !is_unsupported || call->put_mode == S3_PUT_MODE_NEITHER) {
         return false;
     }
     /* One 501 may come from a proxy that is restarting, so the same request is repeated first. */
     call->put_mode += call->was_unsupported ? 1 : 0;
     call->was_unsupported = true;
-    call->is_checking_existence = call->put_mode == S3_PUT_MODE_NO_CONDITION;
+    call->is_checking_existence = (call->put_mode & S3_PUT_MODE_NO_CONDITION) != 0;
     return true;
 }
 
 /* Remembers the mode of a successful PUT. A downgrade is logged and lasts S3_PUT_FALLBACK_MS. */
 static void put_mode_adopt(struct s3_store *s, const struct s3_call *call)
 {
-    if (call->put_mode > s->put_mode) {
-        log_warn(call->put_mode == S3_PUT_MODE_NO_CONDITION
-                     ? "the S3 server rejects If-None-Match; each upload now checks first that its "
-                       "name is free, which does not protect against a simultaneous writer"
-                     : "the S3 server rejects x-amz-checksum-sha256; uploads continue without it",
+    unsigned dropped = call->put_mode & ~(unsigned)s->put_mode;
+    if ((dropped & S3_PUT_MODE_NO_CONDITION) != 0) {
+        log_warn("the S3 server rejects If-None-Match; each upload now checks first that its "
+                 "name is free, which does not protect against a simultaneous writer",
+                 LOG_STR("repository", s->base.url));
+    }
+    if ((dropped & S3_PUT_MODE_NO_CHECKSUM) != 0) {
+        log_warn("the S3 server rejects x-amz-checksum-sha256; uploads continue without it",
                  LOG_STR("repository", s->base.url));
     }
     if (call->was_unsupported) {
         s->put_mode_until_ms = env_mono_ms(s->env) + S3_PUT_FALLBACK_MS;
     }
     s->put_mode = call->put_mode;
-    s->base.lacks_conditional_put = call->put_mode == S3_PUT_MODE_NO_CONDITION;
+    s->base.lacks_conditional_put = (call->put_mode & S3_PUT_MODE_NO_CONDITION) != 0;
 }
 
 /* ---- response ---- */
@@ -300,7 +303,7 @@ static void s3_put(struct objstore *o, const char *name, struct rcbuf *body,
     struct s3_store *s = call->store;
     call->body = rcbuf_ref(body);
     call->put_mode = env_mono_ms(s->env) < s->put_mode_until_ms ? s->put_mode : S3_PUT_MODE_FULL;
-    call->is_checking_existence = call->put_mode == S3_PUT_MODE_NO_CONDITION;
+    call->is_checking_existence = (call->put_mode & S3_PUT_MODE_NO_CONDITION) != 0;
     call_begin(call, c);
 }
 

@@ -35,8 +35,8 @@ struct slice s3_config_value(struct slice text, const char *section, const char 
             struct slice name = gocompat_trim(slice_make(line.data, (size_t)(equals - line.data)));
             struct slice value = gocompat_trim(slice_skip(line, (size_t)(equals - line.data) + 1));
             bool is_right_level =
-                parent == NULL ? !is_nested : is_nested && slice_equal_cstr(block, parent);
-            found = is_right_level && slice_equal_cstr(name, key) ? value : found;
+                parent == NULL ? !is_nested : is_nested && s3_profile_key_is(block, parent);
+            found = is_right_level && s3_profile_key_is(name, key) ? value : found;
             block = is_nested ? block : value.len == 0 ? name : SLICE_NULL;
         }
     }

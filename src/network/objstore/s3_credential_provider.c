@@ -11,6 +11,7 @@
 #include <strings.h>
 
 #include "objstore/http.h"
+#include "base/gocompat.h"
 #include "objstore/internal.h"
 #include "objstore/s3_xml.h"
 #include "objstore/s3_endpoint.h"
@@ -230,12 +231,12 @@ static void start_step(struct s3_credential_provider *p, enum step step, const c
     }
 }
 
-/* Role names and tokens are inserted into the next request, so they must be printable ASCII without
- * spaces. */
-static bool is_printable(struct slice s)
+/* Role names and tokens are inserted into the next request, so they must be printable ASCII. A
+ * space is valid in a header value, such as "Bearer TOKEN", but not in a path. */
+static bool is_printable(struct slice s, bool allows_space)
 {
     for (size_t i = 0; i < s.len; i++) {
-        if (s.data[i] <= ' ' || s.data[i] >= 0x7f) {
+        if (s.data[i] < ' ' || s.data[i] >= 0x7f || (s.data[i] == ' ' && !allows_space)) {
             return false;
         }
     }
@@ -264,7 +265,7 @@ static void on_end(struct objstore_http_request *req, int err)
         notify_waiters(p, err != 0 ? err_text(err) : error);
     } else if (p->step == STEP_CREDENTIALS) {
         process_credentials(p, text);
-    } else if (!is_printable(text)) {
+    } else if (!is_printable(text, false)) {
         notify_waiters(p, "this machine has no IAM role");
     } else if (p->step == STEP_TOKEN) {
         buf_clear(&p->token);
@@ -291,13 +292,10 @@ void s3_credential_provider_get(struct s3_credential_provider *p, struct slice i
         p->env->exec, &p->timer,
         p->kind == KIND_IMDS && p->allows_imds_v1 ? S3_IMDS_TOKEN_MS : S3_CREDENTIAL_TIMEOUT_MS);
     buf_clear(&p->token);
-    buf_append_slice(&p->token, identity_token.len > 0 || p->env_token == NULL
-                                    ? identity_token
-                                    : slice_cstr(p->env_token));
-    while (p->token.len > 0 && p->token.data[p->token.len - 1] == '\n') {
-        p->token.len--;
-    }
-    if (p->token.len > 0 && !is_printable(buf_slice(&p->token))) {
+    bool is_from_env = identity_token.len == 0 && p->env_token != NULL;
+    buf_append_slice(&p->token,
+                     gocompat_trim(is_from_env ? slice_cstr(p->env_token) : identity_token));
+    if (p->token.len > 0 && !is_printable(buf_slice(&p->token), p->kind == KIND_CONTAINER)) {
         notify_waiters(p, "the token is not a single line of printable text");
     } else if (p->kind == KIND_WEB_IDENTITY) {
         p->step = STEP_CREDENTIALS;

@@ -5,6 +5,7 @@
 #include "objstore/s3_credentials.h"
 
 #include <stdio.h>
+#include <strings.h>
 #include <time.h>
 
 #include "base/gocompat.h"
@@ -63,6 +64,12 @@ static struct slice line_cut(struct slice *text)
     return gocompat_trim(line);
 }
 
+bool s3_profile_key_is(struct slice name, const char *key)
+{
+    return name.len > 0 && name.len == strlen(key) &&
+           strncasecmp((const char *)name.data, key, name.len) == 0;
+}
+
 static void parse_ini_line(struct slice line, struct s3_credentials *out)
 {
     const uint8_t *equals = memchr(line.data, '=', line.len);
@@ -71,10 +78,10 @@ static void parse_ini_line(struct slice line, struct s3_credentials *out)
     }
     struct slice name = gocompat_trim(slice_make(line.data, (size_t)(equals - line.data)));
     struct slice value = gocompat_trim(slice_skip(line, (size_t)(equals - line.data) + 1));
-    struct buf *to = slice_equal_cstr(name, "aws_access_key_id")       ? &out->access_key_id
-                     : slice_equal_cstr(name, "aws_secret_access_key") ? &out->secret_key
-                     : slice_equal_cstr(name, "aws_session_token")     ? &out->session_token
-                                                                       : NULL;
+    struct buf *to = s3_profile_key_is(name, "aws_access_key_id")       ? &out->access_key_id
+                     : s3_profile_key_is(name, "aws_secret_access_key") ? &out->secret_key
+                     : s3_profile_key_is(name, "aws_session_token")     ? &out->session_token
+                                                                        : NULL;
     if (to != NULL) {
         buf_clear(to);
         buf_append_slice(to, value);

@@ -25,6 +25,9 @@ void s3_credentials_deinit(struct s3_credentials *s);
 /* Replaces *to with a copy of *from. */
 void s3_credentials_copy(struct s3_credentials *to, const struct s3_credentials *from);
 
+/* Returns whether `name` is `key` in an AWS profile. As in AWS's tools, case is ignored in keys,
+ * but not in section names. */
+bool s3_profile_key_is(struct slice name, const char *key);
 /* Parses the section [profile] of a file in the format of ~/.aws/credentials. */
 MUST_USE int s3_credentials_parse_ini(struct slice text, const char *profile,
                                       struct s3_credentials *out);

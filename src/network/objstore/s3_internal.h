@@ -13,14 +13,15 @@
 #include "objstore/sigv4.h"
 #include "net/tls_profile.h"
 
-enum { S3_TRIES = 5, S3_HEADERS_MAX = 8, S3_LIST_PAGES_MAX = 1000, S3_PUT_FALLBACK_MS = 3600000 };
+enum { S3_TRIES = 6, S3_HEADERS_MAX = 8, S3_LIST_PAGES_MAX = 1000, S3_PUT_FALLBACK_MS = 3600000 };
 
-/* Which optional headers a PUT carries. Some servers reject them with 501. */
+/* Bits for the optional headers that a PUT omits. Some servers reject them with 501. The modes are
+ * tried in numeric order, so that a header is omitted only if the server rejects it. */
 enum s3_put_mode {
-    S3_PUT_MODE_FULL,
-    S3_PUT_MODE_NO_CHECKSUM, /* the signed x-amz-content-sha256 still protects the body */
-    /* also without If-None-Match; a GET first checks that the name is free */
-    S3_PUT_MODE_NO_CONDITION,
+    S3_PUT_MODE_FULL = 0,
+    S3_PUT_MODE_NO_CHECKSUM = 1,  /* the signed x-amz-content-sha256 still protects the body */
+    S3_PUT_MODE_NO_CONDITION = 2, /* no If-None-Match; a GET first checks that the name is free */
+    S3_PUT_MODE_NEITHER = S3_PUT_MODE_NO_CHECKSUM | S3_PUT_MODE_NO_CONDITION,
 };
 
 struct s3_store {

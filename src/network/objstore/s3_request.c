@@ -45,10 +45,10 @@ static void headers_fill(struct s3_call *call)
     bool is_put = call->op == S3_PUT && !call->is_checking_existence;
     call->http.count = 0;
     header_add(call, "host", slice_cstr(call->store->endpoint.host));
-    if (is_put && call->put_mode != S3_PUT_MODE_NO_CONDITION) {
+    if (is_put && (call->put_mode & S3_PUT_MODE_NO_CONDITION) == 0) {
         header_add(call, "if-none-match", SLICE_LIT("*"));
     }
-    if (is_put && call->put_mode == S3_PUT_MODE_FULL) {
+    if (is_put && (call->put_mode & S3_PUT_MODE_NO_CHECKSUM) == 0) {
         base64_encode(&r->checksum, slice_make(call->body_hash, sizeof(call->body_hash)),
                       BASE64_STD);
         header_add(call, "x-amz-checksum-sha256", buf_slice(&r->checksum));

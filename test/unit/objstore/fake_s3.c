@@ -267,6 +267,7 @@ static void on_request(void *arg, struct net_http_req *req)
         return;
     }
     f->requests++;
+    f->had_checksum = net_http_header(req, "x-amz-checksum-sha256").len > 0;
     if (f->injected_count > 0) {
         f->injected_count--;
         respond(f, req, f->injected_status, f->injected_region, slice_cstr(f->injected_body));
@@ -276,7 +277,8 @@ static void on_request(void *arg, struct net_http_req *req)
         respond_error(f, req, 403, "SignatureDoesNotMatch");
     } else if (!slice_equal_cstr(token, f->token == NULL ? "" : f->token)) {
         respond_error(f, req, 400, "ExpiredToken");
-    } else if (f->is_legacy && net_http_header(req, "if-none-match").len > 0) {
+    } else if ((f->is_legacy && net_http_header(req, "if-none-match").len > 0) ||
+               (f->rejects_checksum && f->had_checksum)) {
         respond_error(f, req, 501, "NotImplemented");
     } else {
         struct pending_request *v = mem_zalloc(sizeof(*v));

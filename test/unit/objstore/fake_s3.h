@@ -25,6 +25,8 @@ struct fake_s3 {
     const char *token;       /* required x-amz-security-token; NULL if none is expected */
     unsigned foreign_pages;  /* number of upcoming listing pages that hold only foreign names */
     bool is_legacy;          /* rejects conditional writes as not implemented */
+    bool rejects_checksum;   /* the same for x-amz-checksum-sha256 */
+    bool had_checksum;       /* the last request had that header */
     bool closes_connections; /* closes the connection after each response */
     /* number of upcoming requests that get the response described by the next three fields */
     unsigned injected_count;

@@ -107,6 +107,23 @@ static void falls_back_without_conditional_writes(void **state)
     assert_false(bed->store->lacks_conditional_put);
 }
 
+static void only_rejected_headers_are_dropped(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 4; i++) {
+        fake->is_legacy = (i & 1) != 0;
+        fake->rejects_checksum = (i & 2) != 0;
+        sim_advance_ms(sim_of(bed->env), UINT64_C(3600) * 1000);
+        for (int put = 0; put < 2; put++) { /* the second uses the remembered mode */
+            assert_int_equal(bed_put(bed, "a", "x"), 0);
+            assert_int_equal(fake->had_checksum, !fake->rejects_checksum);
+            assert_int_equal(bed->store->lacks_conditional_put, fake->is_legacy);
+            assert_int_equal(bed_put(bed, "a", "y"), ERR_EXISTS);
+            assert_int_equal(bed_remove(bed, "a"), 0);
+        }
+    }
+}
+
 static void listing_skips_pages_of_foreign_names(void **state)
 {
     (void)state;
@@ -361,6 +378,40 @@ static void container_and_web_identity_send_token(void **state)
     }
 }
 
+static void container_token_may_contain_spaces(void **state)
+{
+    (void)state;
+    static const char *const tokens[] = {"Bearer a b", "Bearer a b\r\n", "Bearer a\r\nX: y", "a\nb",
+                                         "a\rb"};
+    fake->identity_token = "Bearer a b";
+    for (size_t i = 0; i < ARRAY_LEN(tokens); i++) {
+        const char *const with[] = {"AWS_CONTAINER_CREDENTIALS_FULL_URI",
+                                    "http://s3:9000/container", "AWS_CONTAINER_AUTHORIZATION_TOKEN",
+                                    tokens[i], NULL};
+        reopen_store(with);
+        assert_int_equal(bed_get(bed, "a"), i < 2 ? ERR_NOT_FOUND : ERR_ACCESS);
+        assert_int_equal(strstr(bed->call.error, "not a single line") == NULL, i < 2);
+    }
+    assert_int_equal(fake->credentials_issued, 2);
+}
+
+static void profile_keys_ignore_case(void **state)
+{
+    (void)state;
+    static const char *const files[] = {"AWS_SHARED_CREDENTIALS_FILE", "AWS_CONFIG_FILE"};
+    static const char text[] = "[default]\nAWS_ACCESS_KEY_ID=" FAKE_S3_ACCESS "\n"
+                               "AWS_SECRET_ACCESS_KEY = " FAKE_S3_SECRET "\n"
+                               "Aws_Session_Token = MixedCase\n"
+                               "[DEFAULT]\naws_access_key_id = other\n";
+    assert_int_equal(env_write_file(bed->env->disk, "/profile", SLICE_LIT(text), 0600), 0);
+    fake->token = "MixedCase";
+    for (size_t i = 0; i < ARRAY_LEN(files); i++) {
+        const char *const with[] = {files[i], "/profile", NULL};
+        reopen_store(with);
+        assert_int_equal(bed_get(bed, "a"), ERR_NOT_FOUND);
+    }
+}
+
 static void missing_credentials_suggest_a_remedy(void **state)
 {
     (void)state;
@@ -381,6 +432,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(large_object_round_trips, setup, teardown),
         cmocka_unit_test_setup_teardown(clock_skew_costs_one_retry, setup, teardown),
         cmocka_unit_test_setup_teardown(falls_back_without_conditional_writes, setup, teardown),
+        cmocka_unit_test_setup_teardown(only_rejected_headers_are_dropped, setup, teardown),
         cmocka_unit_test_setup_teardown(listing_skips_pages_of_foreign_names, setup, teardown),
         cmocka_unit_test_setup_teardown(listing_without_progress_fails, setup, teardown),
         cmocka_unit_test_setup_teardown(failed_listing_has_no_entries, setup, teardown),
@@ -395,6 +447,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(instance_credentials_are_cached_and_refreshed, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(container_and_web_identity_send_token, setup, teardown),
+        cmocka_unit_test_setup_teardown(container_token_may_contain_spaces, setup, teardown),
+        cmocka_unit_test_setup_teardown(profile_keys_ignore_case, setup, teardown),
         cmocka_unit_test_setup_teardown(missing_credentials_suggest_a_remedy, setup, teardown),
     };
     return cmocka_run_group_tests_name("object/s3", tests, NULL, NULL);
