@@ -4,15 +4,18 @@ resemble a total loss, startup fails with instructions.
 """
 import base64
 import http.client
+import os
 import re
 import shutil
+import signal
 import ssl
 import time
+from pathlib import Path
 
 from backup_encrypt_test import key_pair
 import backup_test
 from backup_test import Writer, newest, wait_for_revision
-from cairn_test import HANG_S, until
+from cairn_test import HANG_S, Skip, until
 
 
 def cluster(t, **kw):
@@ -266,6 +269,46 @@ def test_membership_comes_from_the_backup(t):
     c.start()
     assert [member['name'] for member in c.json('member', 'list')['members']] == ['m1']
     assert c.ctl('get', 'a', '--print-value-only')[0].strip() == '1'
+
+
+def test_sighup_before_serving(t):
+    """The member survives while it waits for a restore or for a quorum, and reloads when it serves."""
+    c, url = cluster(t)
+    first, *rest = c.members
+
+    def start_with_sighup(waiting):
+        first.log_path.write_text('')
+        first.start()
+        wait_for(first, waiting)
+        first.process.send_signal(signal.SIGHUP)
+        for m in rest:
+            m.start()
+        until('the member reloads or exits', lambda: 'no TLS files to reload' in first.log() or not first.is_running())
+        assert first.is_running(), first.process.returncode
+        c.wait()
+
+    start_with_sighup('pre-candidate')
+    wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
+    lose(c.members)
+    for m in c.members:
+        m.env = {'ETCD_RESTORE': 'latest'}
+    start_with_sighup('waiting for the other members')
+    assert c.ctl('get', 'a', '--print-value-only')[0] == '1\n'
+
+
+def test_sigterm_stops_a_waiting_member_with_pid_1(t):
+    """The kernel discards signals that have their default action if the process is a container's first."""
+    unshare = ['unshare', '--pid', '--kill-child']
+    if t.run([*unshare, 'true'], ok=False)[2] != 0:
+        raise Skip('no PID namespaces here')
+    m = cluster(t)[0].members[0]
+    m.prefix = unshare
+    for signo in signal.SIGTERM, signal.SIGINT:
+        m.log_path.write_text('')
+        m.start()
+        wait_for(m, 'pre-candidate')
+        os.kill(int(Path(f'/proc/{m.process.pid}/task/{m.process.pid}/children').read_text()), signo)
+        assert m.process.wait(HANG_S) == 128 + signo
 
 
 def test_restore_without_a_lost_machine(t):

@@ -262,13 +262,28 @@ void os_signal_unwatch(struct env *env, int signo)
     }
 }
 
-void os_die_by_signal(int signo)
+void os_signal_block(int signo, bool is_blocked)
 {
     sigset_t only;
-    (void)signal(signo, SIG_DFL);
     sigemptyset(&only);
     sigaddset(&only, signo);
-    (void)pthread_sigmask(SIG_UNBLOCK, &only, NULL);
+    (void)pthread_sigmask(is_blocked ? SIG_BLOCK : SIG_UNBLOCK, &only, NULL);
+}
+
+static void on_exit_signal(int signo)
+{
+    _exit(128 + signo);
+}
+
+void os_signal_exit_on(int signo)
+{
+    (void)signal(signo, on_exit_signal);
+}
+
+void os_die_by_signal(int signo)
+{
+    (void)signal(signo, SIG_DFL);
+    os_signal_block(signo, false);
     (void)raise(signo);
     _exit(128 + signo); /* the signal's default action did not terminate the process */
 }

@@ -91,6 +91,12 @@ MUST_USE int os_signal_watch(struct env *env, int signo, void (*cb)(void *arg, i
                              void *arg);
 /* Restores the signal's default action. */
 void os_signal_unwatch(struct env *env, int signo);
+/* Blocks or unblocks the signal in the calling thread. Threads of this module block all signals,
+ * so a blocked signal stays pending and is delivered once when it is unblocked. */
+void os_signal_block(int signo, bool is_blocked);
+/* Makes the signal end the process immediately with status 128 + signo, until it is watched. For
+ * PID 1, where the kernel discards signals that have their default action. */
+void os_signal_exit_on(int signo);
 /* Restores the signal's default action and raises it, so that the process dies by that signal
  * (cli.md 1.9). */
 _Noreturn void os_die_by_signal(int signo);

@@ -156,7 +156,8 @@ static const char man_tail[] =
     ".SH SIGNALS\n"
     "SIGTERM and SIGINT shut the member down gracefully; it then terminates by the same signal. "
     "Before the member is ready, they terminate it immediately. SIGHUP reloads the TLS files, and "
-    "the quota from the configuration file. Acknowledged writes survive any signal.\n"
+    "the quota from the configuration file; during startup it is deferred until the member is "
+    "ready. Acknowledged writes survive any signal.\n"
     ".SH EXIT STATUS\n0: help or version was printed. 1: invalid configuration, startup failure or "
     "fatal error. 2: invalid command line syntax.\n"
     ".SH SEE ALSO\n.BR cairnctl (1),\n.BR cairnutl (1)\n";

@@ -380,8 +380,18 @@ static void log_console_url(const struct config *c)
     }
 }
 
-/* Installs the signal handlers. Until the member serves, a signal kills the process immediately,
- * because nothing needs a graceful shutdown. */
+/* Until the member serves, SIGHUP stays pending, so that a reload neither kills the process nor is
+ * lost. SIGTERM and SIGINT end the process immediately, because nothing needs a graceful shutdown. */
+static void startup_signals_init(void)
+{
+    os_signal_block(SIGHUP, true);
+    if (os_pid() == 1) {
+        os_signal_exit_on(SIGTERM);
+        os_signal_exit_on(SIGINT);
+    }
+}
+
+/* Installs the signal handlers. */
 static void on_serving(void *run)
 {
     struct program *p = container_of(run, struct program, run);
@@ -392,6 +402,8 @@ static void on_serving(void *run)
     }
     if (os_signal_watch(p->env, SIGHUP, on_hangup, p) != 0) {
         log_warn("cannot handle SIGHUP; TLS files are only reloaded periodically");
+    } else {
+        os_signal_block(SIGHUP, false);
     }
     log_console_url(&p->run.config);
 }
@@ -471,9 +483,11 @@ int main(int argc, char **argv)
     if (backup_verify_is_requested(argc, argv)) {
         return backup_verify_main(argc, argv);
     }
+    startup_signals_init();
     p.is_etcd = compat_mode_is_etcd(argc, argv);
     flags_init(&p.flags);
     int rc = run(&p, argc, argv);
+    os_signal_block(SIGHUP, true); /* its handler is removed with the environment */
     failpoint_close(p.failpoints);
     if (p.env != NULL) {
         os_env_destroy(p.env);
