@@ -26,7 +26,22 @@ def test_recover_from_the_surviving_disk(t):
     assert f'committed    up to revision {revision}\n' in text and 'unconfirmed  later revisions' in text, text
     for r in report['restore']:
         assert f"on {r['name']}:\n  {r['command']}\n".replace(str(t.dir / 'recovered.db'), 'again.db') in text, text
+        assert (str(survivor.data_dir) in r['command']) == (r['name'] == survivor.name), r
+        if r['name'] != survivor.name:
+            _, err, rc = t.run(['sh', '-c', r['command']], ok=False)
+            assert rc != 0 and 'DATA_DIR: set it to' in err, err
     restore(t, c, report)
+
+
+def test_every_member_has_its_own_wal_dir(t):
+    c = Cluster(t)
+    for m in c.members:
+        m.args = ['--wal-dir', str(t.dir / f'wal-{m.name}')]
+    survivor, _ = lose(c.start())
+    _, report = recover(t, survivor.data_dir, t.dir / 'recovered.db', *survivor.args)
+    for m in c.members:
+        shutil.rmtree(m.args[1])
+    restore(t, c, report, wal_dir=lambda m: m.args[1])
 
 
 def test_learners_added_after_the_last_backend_commit(t):

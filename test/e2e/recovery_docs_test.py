@@ -195,7 +195,7 @@ def test_quorum_loss(t):
     assert [name for _, name in commands] == r.members, commands
     r.run(move_aside)
     for command, name in commands:
-        r.at(name, command)
+        r.at(name, f'DATA_DIR={DATA_DIR}; {command}')
     r.run(start_members)
     assert '/registry/pods/prod/1' in r.run(verify)
     assert_restored(r, before, old_revision)

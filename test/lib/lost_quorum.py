@@ -58,18 +58,18 @@ def recover(t, data_dir, file, *flags):
     return seen, report
 
 
-def restore(t, cluster, report, program='cairnutl'):
-    """Runs the printed restore commands, with a separate directory per member because all share one machine.
+def restore(t, cluster, report, program='cairnutl', wal_dir=lambda m: ''):
+    """Runs the printed restore commands in a shell, after the steps that the output lists.
 
     Checks that the new cluster serves all keys, including the unacknowledged one.
     """
     assert [r['name'] for r in report['restore']] == [m.name for m in cluster.members]
     for m, r in zip(cluster.members, report['restore']):
-        command = shlex.split(r['command'])
-        assert command[0] == 'cairnutl'
-        m.data_dir = t.dir / f'new-{m.name}'
-        command[command.index('--data-dir') + 1] = str(m.data_dir)
-        t.run([str(t.bin(program)), *command[1:]])
+        assert r['command'].startswith('cairnutl ')
+        if m.data_dir.exists():
+            m.data_dir.rename(t.dir / f'old-{m.name}')
+        command = r['command'].replace('cairnutl', shlex.quote(str(t.bin(program))), 1)
+        t.run(['sh', '-c', command], env={'DATA_DIR': str(m.data_dir), 'WAL_DIR': wal_dir(m)})
     cluster.start()
     for i in range(KEYS):
         assert cluster.ctl('get', f'k{i}')[0] == f'k{i}\nv{i}\n'

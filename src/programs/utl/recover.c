@@ -183,7 +183,8 @@ static void show_next_steps(struct recover *r)
             out,
             "To recover, run this command on every surviving member. Choose the member whose last "
             "entry has the\n"
-            "highest term; if terms are equal, choose the highest index. On that member, run:\n\n");
+            "highest term; if terms are equal, choose the highest index. Run the command that is\n"
+            "printed on that member. For this member, it is:\n\n");
     }
     buf_printf(out, "  %s recover", r->u->cli->app->name);
     if (r->paths.wal_dir[0] != '\0') {
@@ -195,6 +196,26 @@ static void show_next_steps(struct recover *r)
 }
 
 /* ---- the restore commands ---- */
+
+/* Only the survivor's directories are known. The command of another member takes them from shell
+ * variables, and fails if they are not set. */
+static void put_directories(const struct recover *r, const char *name, struct buf *out)
+{
+    bool has_wal_dir = r->paths.wal_dir[0] != '\0';
+    if (strcmp(name, offline_member_name(&r->member)) != 0) {
+        buf_append_cstr(out,
+                        " --data-dir \"${DATA_DIR:?set it to the data directory of this member}\"");
+        if (has_wal_dir) {
+            buf_append_cstr(out,
+                            " --wal-dir \"${WAL_DIR?set it to the WAL directory of this member}\"");
+        }
+        return;
+    }
+    put_flag(out, "--data-dir", r->paths.data_dir);
+    if (has_wal_dir) {
+        put_flag(out, "--wal-dir", r->paths.wal_dir);
+    }
+}
 
 /* Appends the `snapshot restore` command for one member. All commands produce the same new
  * cluster. */
@@ -213,10 +234,7 @@ static int put_command(struct recover *r, struct slice members, const char *name
     buf_printf(out, "%s snapshot restore ", r->u->cli->app->name);
     put_shell_word(out, r->file);
     put_flag(out, "--name", name);
-    put_flag(out, "--data-dir", r->paths.data_dir);
-    if (r->paths.wal_dir[0] != '\0') {
-        put_flag(out, "--wal-dir", r->paths.wal_dir);
-    }
+    put_directories(r, name, out);
     put_flag(out, "--initial-cluster", buf_cstr(&next.members));
     put_flag(out, "--initial-cluster-token", buf_cstr(&next.token));
     put_flag(out, "--initial-advertise-peer-urls", buf_cstr(&next.urls));
@@ -272,6 +290,27 @@ static void show_certainty(struct recover *r)
                certain);
 }
 
+static void show_preparation(struct recover *r)
+{
+    struct buf *out = &r->u->out;
+    bool has_wal_dir = r->paths.wal_dir[0] != '\0';
+    buf_printf(out,
+               "\nCopy %s to the same path on every machine. On each one, stop the member and\n"
+               "move its old data directory%s aside.\n",
+               r->file, has_wal_dir ? " and WAL directory" : "");
+    if (r->member.members.count > 1) {
+        buf_printf(
+            out,
+            "This disk does not record the directories of the other members. On each of them, "
+            "first\n"
+            "set the shell variable DATA_DIR to its --data-dir (ETCD_DATA_DIR).\n%s.\n",
+            has_wal_dir
+                ? "Set WAL_DIR to its --wal-dir, or to an empty string if it has none"
+                : "If it has a --wal-dir, move that aside too and add the flag to its command");
+    }
+    buf_append_cstr(out, "Then create the new data directories:\n\n");
+}
+
 static int show_result(struct recover *r)
 {
     struct buf *out = &r->u->out;
@@ -288,10 +327,7 @@ static int show_result(struct recover *r)
     buf_append_cstr(
         out, "\nIf this member was behind, a continuous backup may be newer. Compare with\n"
              "`cairnutl backup ls URL`, and restore the backup if its revision is higher.\n");
-    buf_printf(out,
-               "\nCopy %s to every machine. On each one, move the old data directory aside and "
-               "create a new one:\n\n",
-               r->file);
+    show_preparation(r);
     int err = put_commands(r, out);
     buf_append_cstr(out, "\nThen make the members' user the owner of the new directories, and "
                          "start all members. Revisions\n"
