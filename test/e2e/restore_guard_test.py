@@ -4,6 +4,7 @@ settings, repeated restores, and clones (--restore-from).
 """
 import re
 import shutil
+import time
 
 from backup_test import Writer, newest, utl, wait_for_revision
 from cairn_test import until
@@ -163,6 +164,44 @@ def test_a_point_that_was_restored_before(t):
     wait_for_revision(t, url, put(c, 'a', '3'), timeline=2)
     lose([m])
     assert 'timeline 3' in failed_start_log(m, **settings)  # the confirmation is valid once
+
+
+def test_a_target_in_an_abandoned_timeline(t):
+    """Timelines 2 and 3 were restored from 1, and 4 from 2. The error names the timeline that has the target."""
+    c, url, first = lost_cluster(t)
+    m = c.members[0]
+    targets = {}
+
+    def add_timeline(number, point):
+        start(c, ETCD_RESTORE=point, ETCD_RESTORE_ABANDON=str(number - 1))
+        wait_for_revision(t, url, put(c, 'a', 'early'), timeline=number - 1)
+        revision = put(c, 'a', str(number))
+        at = int(wait_for_revision(t, url, revision, timeline=number - 1)[1]) + 2
+        until('the time is inside the backup', lambda: c.ctl('backup', 'wait') and newest(t, url)[-1][1] > at + 1)
+        lose([m])
+        targets[number] = revision, time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime(at))
+
+    def follow_advice(number, *args):
+        for target in targets[number]:
+            _, err, rc = utl(t, 'get', 'point.db', url, '--to', target, *args, ok=False)
+            advice = re.findall(r'use (--timeline) (\d+)', err)
+            assert rc != 0 and advice == [('--timeline', str(number))] and 'one of these' not in err, err
+            assert f'restored revision {targets[number][0]} ' in utl(t, 'get', 'point.db', url, '--to', target, *advice[0])[0]
+            (t.dir / 'point.db').unlink()
+
+    add_timeline(2, 'latest')
+    add_timeline(3, f'1:{first}')
+    follow_advice(2)
+    add_timeline(4, f'2:{targets[2][0]}')
+    follow_advice(3)
+    follow_advice(2, '--timeline', 3)
+    assert f'restored revision {targets[2][0]} ' in utl(t, 'get', 'parent.db', url, '--to', targets[2][0])[0]
+    assert 'use --timeline' not in utl(t, 'get', 'point.db', url, '--to', targets[3][0] + 100, ok=False)[1]
+    for target in targets[3]:
+        advice, = re.findall(r'use CAIRN_RESTORE=([-:\w]+)', failed_start_log(m, CAIRN_RESTORE=str(target)))
+        assert advice == f'3:{target}'
+    start(c, CAIRN_RESTORE=advice)
+    assert get(c, 'a') == '3'
 
 
 def test_a_drill_does_not_block_the_real_restore(t):

@@ -312,6 +312,17 @@ int auto_restore_pin_check(struct auto_restore *ar, const char *file)
 
 /* ---- the download ---- */
 
+/* Returns `err`. If the target was not found, the error names the other timelines that have it. */
+static int timeline_suggest(struct auto_restore *ar, size_t tried, struct backup_target target,
+                            int err)
+{
+    if (err == ERR_NOT_FOUND) {
+        backup_timeline_suggest(ar->timelines, ar->timeline_count, tried, target, "CAIRN_RESTORE",
+                                ar->error);
+    }
+    return err;
+}
+
 static int point_fetch(struct auto_restore *ar, size_t from, struct backup_target target,
                        const char *file, struct backup_point *out)
 {
@@ -321,8 +332,9 @@ static int point_fetch(struct auto_restore *ar, size_t from, struct backup_targe
              LOG_STR("repository", ar->fetch.store->url), LOG_STR("target", ar->options.restore),
              LOG_STR("newest-time", time),
              LOG_I64("newest-revision", ar->end_at_download.revision));
-    return backup_fetch_point(&ar->fetch, ar->timelines[from].timeline, target, file, out,
-                              ar->error);
+    int err =
+        backup_fetch_point(&ar->fetch, ar->timelines[from].timeline, target, file, out, ar->error);
+    return timeline_suggest(ar, from, target, err);
 }
 
 static int timeline_choose(struct auto_restore *ar, size_t *out)
@@ -337,9 +349,11 @@ static int timeline_choose(struct auto_restore *ar, size_t *out)
     ar->end_at_download = ar->last_end = ar->timelines[*out];
     ar->last_end_ms = ar->listed_ms;
     /* The newest timeline is watched for a live cluster, even if the point lies in an ancestor. */
-    return ar->timeline == 0 ? backup_timeline_for_target(ar->timelines, ar->timeline_count,
-                                                          ar->target, out, ar->error)
-                             : 0;
+    if (ar->timeline == 0) {
+        err = backup_timeline_for_target(ar->timelines, ar->timeline_count, ar->target, out,
+                                         ar->error);
+    }
+    return timeline_suggest(ar, *out, ar->target, err);
 }
 
 void auto_restore_discard(struct auto_restore *ar)

@@ -218,6 +218,53 @@ static bool is_between(const struct backup_timeline_info *child,
            t.at < child->first_revision && !belongs_to_parent(child, parent, t);
 }
 
+/* Returns true if `t` is between the first base backup and the end. Gaps are not detected. */
+static bool covers_target(const struct backup_timeline_info *info, struct backup_target t)
+{
+    if (info->first_revision == 0) {
+        return false;
+    }
+    if (t.kind == BACKUP_TO_TIME) {
+        return t.at >= info->first_time_s && t.at <= info->time_s;
+    }
+    return t.kind == BACKUP_TO_REVISION && t.at >= info->first_revision && t.at <= info->revision;
+}
+
+static bool is_covered(const struct backup_timeline_info *timelines, size_t count,
+                       struct backup_target t)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (covers_target(&timelines[i], t)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void backup_timeline_suggest(const struct backup_timeline_info *timelines, size_t count,
+                             size_t tried, struct backup_target target, const char *setting,
+                             struct buf *error)
+{
+    bool is_time = target.kind == BACKUP_TO_TIME;
+    for (size_t i = 0; i < count; i++) {
+        uint32_t number = timelines[i].timeline.number;
+        if (i == tried || !covers_target(&timelines[i], target)) {
+            continue;
+        }
+        buf_printf(error, ". Timeline %" PRIu32 " covers that %s; to restore it from there, use ",
+                   number, is_time ? "time" : "revision");
+        if (setting == NULL) {
+            buf_printf(error, "--timeline %" PRIu32, number);
+        } else if (is_time) {
+            char time[BACKUP_RFC3339_BYTES];
+            backup_time_rfc3339(target.at, time);
+            buf_printf(error, "%s=%" PRIu32 ":%s", setting, number, time);
+        } else {
+            buf_printf(error, "%s=%" PRIu32 ":%" PRId64, setting, number, target.at);
+        }
+    }
+}
+
 int backup_timeline_for_target(const struct backup_timeline_info *timelines, size_t count,
                                struct backup_target target, size_t *chosen, struct buf *error)
 {
@@ -242,7 +289,9 @@ int backup_timeline_for_target(const struct backup_timeline_info *timelines, siz
             backup_point_describe(error, parent->revision, parent->time_s);
             buf_printf(error, ", and timeline %" PRIu32 " begins at ", child->timeline.number);
             backup_point_describe(error, child->first_revision, child->first_time_s);
-            buf_append_cstr(error, ". Restore one of these revisions");
+            if (!is_covered(timelines, count, target)) {
+                buf_append_cstr(error, ". Restore one of these revisions");
+            }
             return ERR_NOT_FOUND;
         }
         if (!belongs_to_parent(child, parent, target)) {

@@ -162,13 +162,21 @@ int backup_cmd_fetch_point(struct backup_cmd *c, const char *path, struct backup
         buf_append_cstr(c->error, ", or a relative time such as -10m");
     }
     err = err != 0 ? err : backup_cmd_choose_timeline(c);
-    if (err == 0 && cli_number(c->ctx, "timeline") == 0) {
+    if (err != 0) {
+        return err;
+    }
+    if (cli_number(c->ctx, "timeline") == 0) {
         err = backup_timeline_for_target(c->timelines, c->timeline_count, target, &c->chosen,
                                          c->error);
     }
-    return err != 0 ? err
-                    : backup_fetch_point(&c->fetch, c->timelines[c->chosen].timeline, target, path,
-                                         out, c->error);
+    if (err == 0) {
+        err = backup_fetch_point(&c->fetch, c->timelines[c->chosen].timeline, target, path, out,
+                                 c->error);
+    }
+    if (err == ERR_NOT_FOUND) {
+        backup_timeline_suggest(c->timelines, c->timeline_count, c->chosen, target, NULL, c->error);
+    }
+    return err;
 }
 
 void backup_cmd_print_point(struct backup_cmd *c, const struct backup_point *p, const char *where)
