@@ -38,6 +38,18 @@ static struct backend_view *pin_view(void *arg, int64_t *out_first_buffered_rev)
     return core_pin_view(core_of(arg));
 }
 
+static uint64_t applied_index(void *arg)
+{
+    struct core_status st;
+    core_status(core_of(arg), &st);
+    return st.applied;
+}
+
+static bool poll_committed(void *arg, uint64_t index)
+{
+    return core_poll_index_committed(core_of(arg), index);
+}
+
 static struct bolt_corruption corruption(void *arg)
 {
     return core_db_corruption(core_of(arg));
@@ -122,7 +134,8 @@ void backup_agent_init(struct backup_agent *b, struct objstore *to)
     struct backup_uploader_options o = {
         .env = driver_env(driver),
         .repo = &b->repo,
-        .source = {upload_token, store, pin_view, corruption, barrier, b},
+        .source = {upload_token, store, pin_view, applied_index, poll_committed, corruption,
+                   barrier, b},
         .cluster_id = core_cluster_id(driver_core(driver)),
         .member_id = core_member_id(driver_core(driver)),
         .is_new = st.rev <= 1 && st.snapshot_index == 0 && st.committed <= RAFT_MEMBERS_MAX,

@@ -9,11 +9,13 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
-#include "schema/schema.h"
 #include "wire/kv.h"
 
 enum { ZSTD_LEVEL = 1, FIELD_HEADER_BYTES = 2 * VARINT_BYTES_MAX };
-enum { F_RECORD = 1, F_ROW = 2 };
+enum { F_RECORD = 1, F_ROW = 2, F_LEASE_LIST = 3 };
+/* A list of this size is repeated in every segment. With two uploaders, one may have stored a lease
+ * that the other never saw. */
+enum { SHORT_LEASE_LIST_BYTES = 1024 };
 enum { RECORD_REV = 1, RECORD_VALUE };
 enum { ROW_BUCKET = 1, ROW_KEY, ROW_VALUE };
 enum { SCAN_STOP = 1 }; /* a callback result that ends the scan */
@@ -227,10 +229,44 @@ static int add_state(struct encoder *k)
     struct sha256 *sha = sha256_create();
     sha256_update(sha, k->field.data, k->field.len);
     sha256_finish(sha, hash);
-    if (err == 0 && memcmp(hash, k->m->state_hash, SHA256_BYTES) != 0) {
-        memcpy(k->m->state_hash, hash, SHA256_BYTES);
+    if (err == 0 && memcmp(hash, k->m->hashes.state, SHA256_BYTES) != 0) {
+        memcpy(k->m->hashes.state, hash, SHA256_BYTES);
         k->m->header.has_state = true;
         err = backup_packer_add(k->pack, buf_slice(&k->field));
+    }
+    buf_clear(&k->field);
+    return err;
+}
+
+struct lease_list {
+    struct buf *out;
+    uint64_t last_id;
+};
+
+static int on_lease_row(void *arg, struct slice key, struct slice value)
+{
+    struct lease_list *l = arg;
+    struct schema_lease lease;
+    uint8_t bytes[2 * VARINT_BYTES_MAX];
+    (void)key;
+    int err = schema_lease_decode(value, &lease);
+    if (err == 0) {
+        size_t n = varint_put(bytes, (uint64_t)lease.id - l->last_id);
+        buf_append(l->out, bytes, n + varint_put(bytes + n, (uint64_t)lease.ttl_s));
+        l->last_id = (uint64_t)lease.id;
+    }
+    return err;
+}
+
+static int add_lease_list(struct encoder *k)
+{
+    struct lease_list l = {.out = &k->field};
+    int err = schema_bucket_walk(backend_view_tx(k->m->view), SCHEMA_LEASE, on_lease_row, &l);
+    err = err == ERR_NOT_FOUND ? 0 : err;
+    uint64_t hash = fnv1a64(k->field.data, k->field.len);
+    if (err == 0 && (hash != k->m->hashes.leases || k->field.len <= SHORT_LEASE_LIST_BYTES)) {
+        k->m->hashes.leases = hash;
+        err = add_field(k, F_LEASE_LIST);
     }
     buf_clear(&k->field);
     return err;
@@ -265,13 +301,15 @@ static int segment_encode(struct encoder *k)
         err = 0;
     }
     err = err == SCAN_STOP ? 0 : err;
+    m->is_partial = m->is_partial || h->to < m->newest;
+    m->name = (struct backup_segment){
+        .to = h->to, .from = h->from, .time_s = marks_truncate(h, m->now_s)};
+    bool has_same_users =
+        h->mark_count > 0 && h->marks[h->mark_count - 1].auth_version == h->auth_version;
     err = err != 0 ? err : add_leases(k);
-    err = err != 0 ? err : add_state(k);
-    if (err == 0) {
-        m->name = (struct backup_segment){
-            .to = h->to, .from = h->from, .time_s = marks_truncate(h, m->now_s)};
-        err = backup_fingerprint(m->view, h->to, &m->name.fingerprint);
-    }
+    err = err != 0 || (m->is_partial && !has_same_users) ? err : add_state(k);
+    err = err != 0 || m->is_partial ? err : add_lease_list(k);
+    err = err != 0 ? err : backup_fingerprint(m->view, h->to, &m->name.fingerprint);
     return err != 0 ? err : backup_packer_finish(k->pack, h, &m->object);
 }
 
@@ -383,6 +421,38 @@ static int read_row(struct decoder *x, struct slice field)
                : x->r->on_row(x->r->arg, bucket, part[ROW_KEY], part[ROW_VALUE]);
 }
 
+int backup_lease_list_next(struct slice *list, struct schema_lease *lease)
+{
+    uint64_t step;
+    uint64_t ttl_s;
+    if (list->len == 0) {
+        return ERR_END;
+    }
+    size_t a = varint_get(list->data, list->len, &step);
+    size_t b = a == 0 ? 0 : varint_get(list->data + a, list->len - a, &ttl_s);
+    if (b == 0 || (uint64_t)lease->id + step == 0) {
+        return ERR_MALFORMED;
+    }
+    *list = slice_skip(*list, a + b);
+    lease->id = (int64_t)((uint64_t)lease->id + step);
+    lease->ttl_s = (int64_t)ttl_s;
+    return 0;
+}
+
+static int read_lease_list(struct decoder *x, struct slice field)
+{
+    struct schema_lease lease = {0};
+    struct slice rest = field;
+    int err = 0;
+    while (err == 0) {
+        err = backup_lease_list_next(&rest, &lease);
+    }
+    if (err == ERR_END && x->r->on_lease_list != NULL) {
+        x->r->on_lease_list(x->r->arg, field);
+    }
+    return err == ERR_END ? 0 : err;
+}
+
 /* Decodes one field and sets *used to its size. Returns ERR_AGAIN if the field is incomplete. */
 static int read_field(struct decoder *x, struct slice in, size_t *used)
 {
@@ -401,9 +471,10 @@ static int read_field(struct decoder *x, struct slice in, size_t *used)
     }
     struct slice field = slice_make(in.data + a + b, (size_t)len);
     *used = a + b + (size_t)len;
-    return tag >> 3 == F_RECORD ? read_record(x, field)
-           : tag >> 3 == F_ROW  ? read_row(x, field)
-                                : 0;
+    return tag >> 3 == F_RECORD       ? read_record(x, field)
+           : tag >> 3 == F_ROW        ? read_row(x, field)
+           : tag >> 3 == F_LEASE_LIST ? read_lease_list(x, field)
+                                      : 0;
 }
 
 static int on_bytes(void *arg, struct slice bytes)

@@ -6,9 +6,12 @@
  * The records of the bucket `key` are sorted by revision and have equal bytes on every member.
  * Scanning a read transaction from a revision on therefore yields the increment, on any member and
  * without a hook or queue in the write path. A segment also holds the leases that its records use.
- * It holds all users, roles, members and versions (the "state") if they changed since this uploader
- * last sent them. Alarms, compactions and the consistent index describe a member or a file and are
- * never included.
+ * Alarms, compactions and the consistent index describe a member or a file and are never included.
+ *
+ * Users, roles, members and versions (the "state") and the list of all leases have no history, so
+ * the database shows them only as of its newest revision. A segment holds each as a whole if it
+ * changed since this uploader last sent it. A partial segment, which leaves a backlog, holds no
+ * lease list, and the state only if its last time mark proves that the users were the same then.
  *
  * Invariants:
  * - I1: A segment holds only whole revisions.
@@ -25,12 +28,19 @@
 #include "backup/object_format.h"
 #include "backup/seal.h"
 #include "base/hash.h"
+#include "schema/schema.h"
 
 enum {
     /* At this compressed size, a segment ends with the current revision. */
     BACKUP_SEGMENT_BYTES = 4 << 20,
     /* Largest record that a reader accepts. */
     BACKUP_RECORD_BYTES_MAX = 1 << 30,
+};
+
+/* Identifies the state and the lease list. All zero: unknown. */
+struct backup_state_hashes {
+    uint8_t state[SHA256_BYTES];
+    uint64_t leases;
 };
 
 struct backup_segment_writer {
@@ -43,8 +53,10 @@ struct backup_segment_writer {
     int64_t digest_to;
     /* In: `from`, the IDs and the candidate time marks. Out: the complete header. */
     struct backup_header header;
-    /* In: hash of the state in the repository. Out: hash of the current state. */
-    uint8_t state_hash[SHA256_BYTES];
+    /* In: what the repository holds. Out: what it holds with this segment. */
+    struct backup_state_hashes hashes;
+    /* In: the view has revisions above `newest`. Out: above header.to. */
+    bool is_partial;
     /* Out. */
     struct backup_segment name;
     struct rcbuf *object; /* the caller owns this reference */
@@ -78,7 +90,13 @@ struct backup_segment_reader {
      * storageVersion of meta. If NULL, rows are validated and skipped. */
     int (*on_row)(void *arg, unsigned bucket, struct slice key, struct slice value);
     void *arg;
+    /* Receives the valid list of all leases, for backup_lease_list_next. May be NULL. */
+    void (*on_lease_list)(void *arg, struct slice list);
 };
+
+/* Consumes the next lease of *list. `lease` holds the previous one, and begins zeroed. Returns
+ * ERR_END after the last, or ERR_MALFORMED. */
+MUST_USE int backup_lease_list_next(struct slice *list, struct schema_lease *lease);
 
 /* Decompresses and parses a segment, given the results of backup_header_read. Returns 0, a
  * callback's nonzero result, or ERR_CORRUPT, ERR_MALFORMED or ERR_NOMEM. */

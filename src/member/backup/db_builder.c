@@ -43,6 +43,10 @@ struct backup_builder {
     struct changed_key *newest;
     uint64_t state_index; /* highest Raft index of users and roles so far */
     int64_t state_time_s;
+    struct buf lease_list; /* the newest one */
+    uint64_t lease_index;  /* its Raft index, or that of the base backup */
+    bool has_lease_list;
+    struct map lease_ttls; /* ID -> TTL, of the leases that records use */
     bool has_replaced;
     struct map digests; /* revision -> hash of its records, where segments overlap */
     int64_t forked_at;  /* two segments differ at this revision; 0: none */
@@ -51,7 +55,9 @@ struct backup_builder {
     int64_t overlap_after;
     int64_t digest_revision; /* the revision that `digest` is being computed for */
     uint64_t digest;
+    uint64_t index;
     bool has_state;
+    bool skips_lease_list;
 };
 
 /* ---- transactions ---- */
@@ -111,7 +117,7 @@ int backup_builder_open(const struct backup_builder_options *o, struct backup_bu
     struct backup_builder *b = mem_zalloc(sizeof(*b));
     b->o = *o;
     b->o.path = NULL;
-    b->state_index = o->base_index;
+    b->state_index = b->lease_index = o->base_index;
     b->state_time_s = o->base_time_s;
     struct bolt_options bo = {.disk = o->disk,
                               .path = o->path,
@@ -127,6 +133,7 @@ int backup_builder_open(const struct backup_builder_options *o, struct backup_bu
     }
     map_init(&b->keys);
     map_init(&b->digests);
+    map_init(&b->lease_ttls);
     arena_init(&b->arena, ARENA_BYTES);
     err = tx_begin(b);
     err = err != 0 ? err : schema_tx_clear_alarms(b->tx);
@@ -147,6 +154,8 @@ void backup_builder_close(struct backup_builder *b)
     bolt_db_close(b->db);
     map_deinit(&b->keys);
     map_deinit(&b->digests);
+    map_deinit(&b->lease_ttls);
+    buf_deinit(&b->lease_list);
     arena_deinit(&b->arena);
     mem_free(b);
 }
@@ -256,11 +265,33 @@ static int on_record(void *arg, struct backend_rev rev, struct slice value)
     return err != 0 || rev.is_tombstone ? err : record_put(b, rev, value);
 }
 
+static void on_lease_list(void *arg, struct slice list)
+{
+    struct backup_builder *b = arg;
+    if (!b->skips_lease_list && b->index >= b->lease_index) {
+        buf_clear(&b->lease_list);
+        buf_append_slice(&b->lease_list, list);
+        b->lease_index = b->index;
+        b->has_lease_list = true;
+    }
+}
+
+static int lease_remember(struct backup_builder *b, struct slice row)
+{
+    struct schema_lease lease;
+    int err = schema_lease_decode(row, &lease);
+    if (err == 0 && lease.id != 0 && lease.ttl_s > 0) {
+        /* NOLINTNEXTLINE(performance-no-int-to-ptr): the map's value is never dereferenced. */
+        (void)map_put(&b->lease_ttls, (uint64_t)lease.id, (void *)(uintptr_t)lease.ttl_s);
+    }
+    return err;
+}
+
 static int on_row(void *arg, unsigned bucket, struct slice key, struct slice value)
 {
     struct backup_builder *b = arg;
-    if (bucket != SCHEMA_LEASE && !b->has_state) {
-        return 0;
+    if (bucket == SCHEMA_LEASE || !b->has_state) {
+        return bucket == SCHEMA_LEASE ? lease_remember(b, value) : 0;
     }
     int err = schema_tx_put(b->tx, (enum schema_bucket)bucket, key, value);
     return err != 0 ? err : tx_account(b, key.len + value.len);
@@ -308,6 +339,8 @@ int backup_builder_add(struct backup_builder *b, const struct backup_plan_segmen
     }
     b->after = part->after;
     b->overlap_after = part->overlap_after;
+    b->skips_lease_list = part->skips_lease_list || part->name.to > b->o.revision;
+    b->index = err == 0 ? header.index : 0;
     b->has_state = err == 0 && header.has_state && !part->skips_state &&
                    state_is_newer(b, &header, part->name.time_s);
     if (b->has_state) {
@@ -315,7 +348,7 @@ int backup_builder_add(struct backup_builder *b, const struct backup_plan_segmen
         b->state_time_s = part->name.time_s;
         err = state_clear(b);
     }
-    const struct backup_segment_reader reader = {on_record, on_row, b};
+    const struct backup_segment_reader reader = {on_record, on_row, b, on_lease_list};
     err = err != 0 ? err : backup_segment_read(&header, content, &reader);
     err = err != 0 ? err : overlap_check(b);
     if (b->forked_at != 0) {
@@ -377,18 +410,18 @@ static int base_cleanup(struct backup_builder *b)
     return err == ERR_END ? 0 : err;
 }
 
-static int lease_ensure(struct bolt_bucket *leases, int64_t id)
+static int lease_ensure(struct bolt_bucket *leases, struct schema_lease lease)
 {
     uint8_t key[SCHEMA_LEASE_KEY_BYTES];
     struct bolt_value v;
-    store_be64(key, (uint64_t)id);
+    store_be64(key, (uint64_t)lease.id);
     int err = bolt_bucket_get(leases, 0, slice_make(key, sizeof(key)), &v);
     if (err != ERR_NOT_FOUND) {
         bolt_value_release(&v);
         return err;
     }
     struct buf row = BUF_INIT;
-    schema_lease_encode(&row, &(struct schema_lease){.id = id, .ttl_s = BACKUP_LEASE_TTL_S});
+    schema_lease_encode(&row, &lease);
     err = bolt_bucket_put(leases, slice_make(key, sizeof(key)), buf_slice(&row));
     buf_deinit(&row);
     return err;
@@ -397,15 +430,26 @@ static int lease_ensure(struct bolt_bucket *leases, int64_t id)
 static int leases_complete(struct backup_builder *b)
 {
     struct bolt_bucket *leases;
-    int err =
-        bolt_bucket_open(b->tx, NULL, 0, slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_LEASE]), &leases);
+    struct slice list = buf_slice(&b->lease_list);
+    struct schema_lease lease = {0};
+    int err = b->has_lease_list ? schema_tx_clear_leases(b->tx) : 0;
+    err = err != 0 ? err
+                   : bolt_bucket_open(b->tx, NULL, 0, slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_LEASE]),
+                                      &leases);
+    while (err == 0 && backup_lease_list_next(&list, &lease) == 0) {
+        err = lease_ensure(leases, lease);
+    }
     for (const struct changed_key *c = b->newest; err == 0 && c != NULL; c = c->previous) {
-        err = c->is_live && c->lease != 0 ? lease_ensure(leases, c->lease) : 0;
+        if (c->is_live && c->lease != 0) {
+            int64_t ttl_s = (int64_t)(uintptr_t)map_get(&b->lease_ttls, (uint64_t)c->lease);
+            lease = (struct schema_lease){c->lease, ttl_s != 0 ? ttl_s : BACKUP_LEASE_TTL_S};
+            err = lease_ensure(leases, lease);
+        }
     }
     return err;
 }
 
-/* Adds missing leases, and applies the overrides. */
+/* Stores the leases, and applies the overrides. */
 static int leases_and_auth_finish(struct backup_builder *b)
 {
     int err = b->o.overrides.no_leases ? schema_tx_clear_leases(b->tx) : leases_complete(b);

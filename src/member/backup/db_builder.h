@@ -12,7 +12,8 @@
  *   base backup are removed. The file then records a scheduled compaction.
  * - Users, roles, members and versions are replaced as a whole from the segment with the highest
  *   Raft index.
- * - A lease that a live key uses and no object contains gets BACKUP_LEASE_TTL_S.
+ * - So are the leases. Those that live keys use are added, with BACKUP_LEASE_TTL_S if no object
+ *   has their TTL.
  * - Alarms are removed, because they refer to members of the old cluster.
  *
  * Call backup_builder_open, backup_builder_add for each segment in plan order, then

@@ -15,6 +15,10 @@
 enum {
     UPLOADER_TICK_MS = 1000, /* also bounds the delay until a waiting compaction is noticed */
     UPLOADER_STOP_TIMEOUT_MS = 2000,
+    UPLOADER_CUT_POLL_MS = 20, /* while a segment waits for a commit */
+    UPLOADER_CUT_MS = 1000,    /* longest such wait */
+    /* A segment's time is at most this long after the start of the last linearizable read. */
+    UPLOADER_CURRENT_MS = 2000,
     /* Longest time that a failing repository holds back a compaction (R2). */
     UPLOADER_PIN_MS = 30000,
     UPLOADER_BASE_TIMEOUT_MS = 600000,
@@ -188,16 +192,19 @@ struct backup_uploader {
     bool lacks_key;
     char timeline_note[OBJSTORE_ERROR_BYTES];
     uint64_t timeline_note_ms;
-    bool lacks_parent_writes;    /* see backup_uploader_stats */
-    bool has_log;                /* the change log can continue from `rev` */
-    bool has_base;               /* a complete base backup exists at or after gapless_from */
-    int64_t rev;                 /* S: the repository is complete up to here */
-    int64_t gapless_from;        /* the change log has no gap after this revision */
-    struct backup_link head;     /* the segment that ends at `rev` */
-    struct backup_digest digest; /* up to rev, if there is a head */
-    uint8_t sent_state_hash[SHA256_BYTES]; /* last state uploaded */
+    bool lacks_parent_writes;        /* see backup_uploader_stats */
+    bool has_log;                    /* the change log can continue from `rev` */
+    bool has_base;                   /* a complete base backup exists at or after gapless_from */
+    int64_t rev;                     /* S: the repository is complete up to here */
+    int64_t gapless_from;            /* the change log has no gap after this revision */
+    struct backup_link head;         /* the segment that ends at `rev` */
+    struct backup_digest digest;     /* up to rev, if there is a head */
+    struct backup_state_hashes sent; /* of the users and leases that were uploaded last */
+    uint64_t cut_index;              /* the next segment waits until this Raft index is committed */
+    uint64_t cut_ms;                 /* start of that wait; 0: no segment is due */
     int64_t point_s;
-    uint64_t log_ms;           /* when the last uploaded segment was started; 0: the next is due */
+    uint64_t log_ms;           /* when the last uploaded segment became due; 0: the next is due */
+    uint64_t segment_due_ms;   /* when the current segment became due */
     uint64_t job_start_ms;     /* when the current segment or piece was started */
     uint64_t base_priority_ms; /* until this time, a base backup goes before the next segment */
     uint64_t point_ms;         /* time of the newest recovery point */
@@ -210,9 +217,8 @@ struct backup_uploader {
 
     struct backup_segment_writer segment;
     struct backup_seal segment_seal;
-    bool is_segment_partial; /* the member has more revisions than the segment holds */
-    int64_t log_offset_ms;   /* clock offset used for the segment's marks */
-    uint64_t log_marks_ms;   /* time of the segment's last mark */
+    int64_t log_offset_ms;                 /* clock offset used for the segment's marks */
+    uint64_t log_marks_ms;                 /* time of the segment's last mark */
     struct backup_quorum_hash quorum_hash; /* not uploaded yet; revision 0: none */
     struct uploader_base base;
     /* an abandoned base backup; pieces 1 to abandoned.piece must be deleted */
@@ -229,10 +235,9 @@ struct backup_uploader {
     bool wants_pin;
     uint64_t pin_ms;
 
-    /* The repository's clock in its last response (0: unknown), and the monotonic time of that
-     * response. */
-    int64_t repo_clock_ms;
-    uint64_t repo_clock_seen_ms;
+    int64_t clock_offset_ms; /* the repository's clock minus the monotonic clock, or a bit more */
+    uint64_t clock_seen_ms;  /* when that was measured; 0: never */
+    bool has_read_clock;     /* in this term */
 
     /* Time marks, and the linearizable reads that produce them. */
     struct backup_mark_history marks;
@@ -244,6 +249,8 @@ struct backup_uploader {
     uint64_t read_done;     /* number of the last successful read */
     uint64_t read_wanted;   /* UPLOADER_AWAIT_READ waits for this number */
     uint64_t applied_index; /* Raft index after read_done */
+    uint64_t current_ms;    /* start of that read: the member has every earlier write */
+    uint64_t read_done_ms;  /* its end */
 
     /* Failures. */
     uint64_t retry_ms; /* earliest time of the next request */
@@ -320,7 +327,15 @@ bool uploader_is_known(const struct backup_uploader *s, uint64_t id);
 void uploader_known_add(struct backup_uploader *s, uint64_t id);
 /* Makes `id` the current timeline and raises its known revision. */
 void uploader_known_advance(struct backup_uploader *s, uint64_t id, int64_t revision);
-/* Returns the repository's clock minus the monotonic clock. */
+/* uploader_time_marks.c */
+/* Starts a request that makes the repository report its clock. */
+void uploader_clock_read(struct backup_uploader *s);
+/* Takes note of the repository's time in the response to s->call. */
+void uploader_clock_update(struct backup_uploader *s, int64_t time_ms);
+/* Returns the Unix time at `mono_ms` by the repository's clock, rounded down. */
+int64_t uploader_repo_time_at_s(const struct backup_uploader *s, uint64_t mono_ms);
+/* Returns the repository's clock minus the monotonic clock. The member's own wall clock stands in
+ * only until the repository has reported a time. */
 int64_t uploader_clock_offset_ms(const struct backup_uploader *s);
 /* Returns the current Unix time by the repository's clock. */
 int64_t uploader_repo_time_s(const struct backup_uploader *s);

@@ -36,7 +36,11 @@ struct replay {
     struct backup_chain chain;
     uint64_t base_index;
     bool is_chained;
-    int64_t covered_s; /* time of the last segment that was applied */
+    /* Users and roles have no revision, so two marks enclose the target. */
+    uint64_t users;                 /* backup_auth_version of the file so far */
+    struct backup_mark users_known; /* the last moment up to the target that had these users */
+    struct backup_mark users_bound; /* the first moment from the target on; revision 0: none yet */
+    uint64_t interval_s;
     size_t done;
 };
 
@@ -216,62 +220,84 @@ static int base_download(struct replay *r)
     return err;
 }
 
-/* ---- the change log ---- */
+/* ---- users, roles and leases ---- */
 
-/* Returns the last mark at or before the target in the current segment. */
-static struct backup_mark mark_at_target(const struct replay *r,
-                                         const struct backup_segment *segment)
+static bool is_time_target(const struct replay *r)
 {
-    const struct backup_header *h = r->header;
-    if (r->target.kind == BACKUP_TO_TIME) {
-        return (struct backup_mark){r->target.at, r->plan.revision, r->auth_version};
-    }
-    size_t i = 0;
-    while (i + 1 < h->mark_count && h->marks[i + 1].revision <= r->plan.revision) {
-        i++;
-    }
-    return h->mark_count == 0 ? (struct backup_mark){0, segment->to, h->auth_version} : h->marks[i];
+    return r->target.kind == BACKUP_TO_TIME;
 }
 
-/* Decides whether to apply a segment's users and roles, which are as of its end. If it ends after
- * the target, the marks show whether they changed before the target or after it. */
-static int state_decide(struct replay *r, struct backup_builder *b,
-                        const struct backup_segment *segment, bool *out_applies_state)
+/* The time in a name is rounded down. */
+static bool may_end_after_target(const struct replay *r, const struct backup_segment *segment)
+{
+    return segment->to > r->plan.revision || (is_time_target(r) && segment->time_s >= r->target.at);
+}
+
+/* Decides whether to apply a segment's users and roles, which are as of its end. They must not have
+ * a change from after the target. */
+static bool state_applies(const struct replay *r, const struct backup_segment *segment)
 {
     const struct backup_header *h = r->header;
-    bool is_later = segment->to > r->plan.revision ||
-                    (r->target.kind == BACKUP_TO_TIME && segment->time_s > r->target.at);
-    struct backup_mark mark = mark_at_target(r, segment);
-    uint64_t current;
-    *out_applies_state = true;
-    if (!h->has_state || !is_later) {
-        return 0;
+    uint64_t at_target = r->auth_version;
+    if (h->auth_version == 0) { /* version 0.2.0 did not record it */
+        return segment->from < r->plan.revision || !may_end_after_target(r, segment);
     }
-    if (mark.auth_version == 0 || h->auth_version == 0) { /* not recorded */
-        *out_applies_state = segment->from < r->plan.revision;
-        return 0;
+    if (at_target == 0 && !may_end_after_target(r, segment)) {
+        return true;
     }
-    if (mark.revision > r->plan.revision) {
-        /* The marks around the target were lost in a restart.  Only the last upload is known. */
-        mark = (struct backup_mark){r->covered_s, r->plan.revision, mark.auth_version};
-    } else if (h->auth_version <= mark.auth_version) {
-        return 0;
+    for (size_t i = 0; !is_time_target(r) && i < h->mark_count; i++) {
+        at_target = h->marks[i].revision <= r->plan.revision ? h->marks[i].auth_version : at_target;
     }
-    int err = backup_builder_auth_version(b, &current, r->error);
-    *out_applies_state = err == 0 && current < mark.auth_version;
-    if (*out_applies_state &&
-        segment->time_s - mark.time_s - BACKUP_TIME_PRECISION_S > (int64_t)h->interval_s) {
-        buf_printf(
-            r->error,
-            "the users and roles at that point are not in the backup: they changed at an unknown "
-            "time while uploads were interrupted. The nearest recovery points are revision %" PRId64
-            " and ",
-            segment->from);
-        backup_point_describe(r->error, segment->to, segment->time_s);
-        return ERR_NOT_FOUND;
+    return h->auth_version <= at_target;
+}
+
+static void users_observe(struct replay *r, struct backup_mark m)
+{
+    bool is_after = m.revision > r->plan.revision || (is_time_target(r) && m.time_s > r->target.at);
+    if (!is_after && m.auth_version <= r->users && m.revision >= r->users_known.revision) {
+        r->users_known = m;
+    } else if (is_after && r->users_bound.revision == 0) {
+        r->users_bound = m;
     }
+}
+
+static int users_track(struct replay *r, struct backup_builder *b,
+                       const struct backup_segment *segment)
+{
+    const struct backup_header *h = r->header;
+    const struct backup_mark end = {segment->time_s, segment->to, h->auth_version};
+    int err = backup_builder_auth_version(b, &r->users, r->error);
+    for (size_t i = 0; i < h->mark_count; i++) {
+        users_observe(r, h->marks[i]);
+    }
+    users_observe(r, end);
+    if (segment->to == r->plan.revision && r->users_bound.revision == 0) {
+        r->users_bound = end;
+    }
+    r->interval_s = h->interval_s;
     return err;
 }
+
+/* Users may be one upload interval older than the target. The ones in between are lost if they
+ * changed twice while uploads were interrupted. */
+static int users_verify(const struct replay *r)
+{
+    const struct backup_mark *known = &r->users_known;
+    if (r->users_bound.auth_version <= r->users ||
+        (!is_time_target(r) && known->revision == r->plan.revision) ||
+        r->users_bound.time_s - known->time_s - BACKUP_TIME_PRECISION_S <= (int64_t)r->interval_s) {
+        return 0;
+    }
+    buf_append_cstr(r->error,
+                    "the users and roles at that point are not in the backup: they changed "
+                    "while uploads were interrupted. The nearest earlier recovery point is ");
+    backup_point_describe(r->error, known->revision, known->time_s);
+    buf_printf(r->error, ". To accept an earlier state, restore revision %" PRId64 " explicitly",
+               known->revision);
+    return ERR_NOT_FOUND;
+}
+
+/* ---- the change log ---- */
 
 static int segment_apply(struct replay *r, struct backup_builder *b,
                          struct backup_plan_segment part)
@@ -280,7 +306,6 @@ static int segment_apply(struct replay *r, struct backup_builder *b,
     struct backup_seal seal;
     struct buf text = BUF_INIT;
     bool is_valid;
-    bool applies_state;
     int err = segment_load(r, &part.name, &seal, &is_valid);
     if (err != 0) {
         return err;
@@ -293,12 +318,8 @@ static int segment_apply(struct replay *r, struct backup_builder *b,
         return 0;
     }
     part.after = r->chain.revision > reached ? reached : INT64_MAX;
-    err = state_decide(r, b, &part.name, &applies_state);
-    if (err != 0) {
-        return err;
-    }
-    part.skips_state = !applies_state;
-    r->covered_s = part.name.to <= r->plan.revision ? part.name.time_s : r->covered_s;
+    part.skips_state = !state_applies(r, &part.name);
+    part.skips_lease_list = may_end_after_target(r, &part.name);
     err = backup_builder_add(b, &part, rcbuf_slice(r->f->call.bytes), &text);
     if (err != 0) {
         backup_segment_name(&r->timeline, &part.name, name);
@@ -307,7 +328,7 @@ static int segment_apply(struct replay *r, struct backup_builder *b,
                    part.name.from < reached ? part.name.from : reached);
     }
     buf_deinit(&text);
-    return err;
+    return err != 0 ? err : users_track(r, b, &part.name);
 }
 
 static int chain_verify(struct replay *r)
@@ -350,11 +371,15 @@ static int log_apply(struct replay *r, int64_t *out_last)
         return err;
     }
     backup_chain_init(&r->chain, &p->base, r->base_index);
-    r->covered_s = p->base.time_s;
+    r->users_known = (struct backup_mark){p->base.time_s, p->base.revision};
+    r->users_bound =
+        (struct backup_mark){r->target.at, is_time_target(r) ? p->revision : 0, r->auth_version};
+    err = backup_builder_auth_version(b, &r->users, r->error);
     for (size_t i = 0; err == 0 && i < p->part_count; i++) {
         err = segment_apply(r, b, p->parts[i]);
     }
     err = err != 0 ? err : chain_verify(r);
+    err = err != 0 ? err : users_verify(r);
     backup_chain_deinit(&r->chain);
     if (err != 0) {
         backup_builder_close(b);

@@ -58,6 +58,7 @@ struct backup_plan_segment {
     int64_t after;         /* its records above this revision are applied; INT64_MAX: none */
     int64_t overlap_after; /* later segments repeat only revisions above this one */
     bool skips_state;      /* its users, roles and members are newer than the target */
+    bool skips_lease_list; /* its list of leases is */
 };
 
 struct backup_plan {

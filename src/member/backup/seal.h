@@ -37,12 +37,14 @@ struct backup_digest {
 struct backup_link {
     char name[BACKUP_NAME_BYTES]; /* "": the chain starts here */
     uint64_t hash;       /* of a segment: its digest; of a piece: the start of its checksum */
-    uint64_t raft_index; /* of the database that it was read from */
+    uint64_t raft_index; /* as in its seal */
 };
 
 struct backup_seal {
     uint64_t timeline_id; /* backup_timeline_id of the origin object */
     struct backup_link previous;
+    /* The repository holds every change up to this Raft index. A partial segment repeats that of
+     * its predecessor. */
     uint64_t raft_index;
     struct backup_digest digest; /* segments only */
     uint64_t bytes_before;       /* pieces only: stored size of all earlier pieces */

@@ -17,7 +17,8 @@ enum {
 
 static bool is_same_state(const struct backup_sample *a, const struct backup_sample *b)
 {
-    return a->revision == b->revision && a->auth_version == b->auth_version;
+    return a->revision == b->revision && a->auth_version == b->auth_version &&
+           a->raft_index == b->raft_index;
 }
 
 void backup_marks_add(struct backup_mark_history *h, struct backup_sample sample)
@@ -70,7 +71,9 @@ uint64_t backup_marks_fill(const struct backup_mark_history *h, uint64_t sent_ms
     uint64_t last_ms = sent_ms;
     header->mark_count = 0;
     for (size_t i = first_sample(h, sent_ms, header->from);
-         i < h->count && h->samples[i].revision <= *newest; i++) {
+         i < h->count && h->samples[i].revision <= *newest &&
+         h->samples[i].raft_index <= header->index;
+         i++) {
         const struct backup_sample *s = &h->samples[i];
         if (header->mark_count == BACKUP_MARKS_MAX) {
             int64_t covered = s[-1].revision;
@@ -79,7 +82,7 @@ uint64_t backup_marks_fill(const struct backup_mark_history *h, uint64_t sent_ms
         }
         int64_t time_ms = (int64_t)s->mono_ms + offset_ms;
         header->marks[header->mark_count++] = (struct backup_mark){
-            time_ms < 0 ? 0 : (time_ms + 500) / 1000, s->revision, s->auth_version};
+            time_ms < 0 ? 0 : (time_ms + 999) / 1000, s->revision, s->auth_version};
         last_ms = s->mono_ms > last_ms ? s->mono_ms : last_ms;
     }
     return last_ms;
@@ -160,15 +163,41 @@ void backup_time_search_add(struct backup_time_search *s, const struct backup_se
     }
 }
 
-/* True if some name claims a revision above `revision` before `time_s`. */
+/* Returns the index of the first name that claims a revision above `revision` before `time_s`, or
+ * segment_count. */
+static size_t overtaking_find(const struct backup_list *l, int64_t revision, int64_t time_s)
+{
+    size_t i = 0;
+    while (i < l->segment_count &&
+           (l->segments[i].to <= revision || l->segments[i].time_s >= time_s)) {
+        i++;
+    }
+    return i;
+}
+
 static bool is_overtaken(const struct backup_list *l, int64_t revision, int64_t time_s)
 {
-    for (size_t i = l->segment_count; i > 0 && l->segments[i - 1].to > revision; i--) {
-        if (l->segments[i - 1].time_s < time_s) {
-            return true;
+    return overtaking_find(l, revision, time_s) < l->segment_count;
+}
+
+/* Returns true if the times before segment `jump`, where a clock went backward, can be trusted:
+ * most segments of the disputed period precede it. A simple majority suffices, because wrong times
+ * on this side make a restore early, never late. */
+static bool outvotes_later(const struct backup_list *l, size_t jump)
+{
+    size_t earlier = 0;
+    size_t later = 0;
+    int64_t disputed_until_s = 0;
+    for (size_t i = 0; i < l->segment_count; i++) {
+        int64_t time_s = l->segments[i].time_s;
+        if (i < jump && time_s > l->segments[jump].time_s) {
+            earlier++;
+            disputed_until_s = time_s > disputed_until_s ? time_s : disputed_until_s;
+        } else if (i >= jump && time_s < disputed_until_s) {
+            later++;
         }
     }
-    return false;
+    return earlier > later;
 }
 
 /* Returns true if a lower revision is recorded for a later time and the objects up to `revision`
@@ -265,8 +294,8 @@ int backup_time_search_finish(const struct backup_time_search *s, const struct b
         return ERR_NOT_FOUND;
     }
     /* A higher revision well before this time means that one of the two clocks was wrong. */
-    bool has_bracket =
-        s->bracket.is_set && !is_overtaken(l, s->bracket_end, s->time_s - BACKUP_TIME_PRECISION_S);
+    size_t jump = overtaking_find(l, s->bracket_end, s->time_s - BACKUP_TIME_PRECISION_S);
+    bool has_bracket = s->bracket.is_set && (jump == l->segment_count || outvotes_later(l, jump));
     if (has_bracket || (!s->bracket.is_set && neighbors_are_usable(s, l))) {
         *out = has_bracket ? s->bracket : s->before;
         if (!is_outvoted(s, l, out->mark.revision)) {

@@ -30,9 +30,11 @@ enum {
 
 /* A mark that has not been converted to the repository's clock yet. */
 struct backup_sample {
-    uint64_t mono_ms;
+    uint64_t mono_ms; /* end of the read: the state has no later write */
     int64_t revision;
     uint64_t auth_version;
+    uint64_t raft_index;
+    uint64_t start_ms; /* start of the read: the state has every earlier write */
 };
 
 struct backup_mark_history {
@@ -48,7 +50,8 @@ uint64_t backup_marks_last_ms(const struct backup_mark_history *h, int64_t revis
 /* Frees the samples and leaves an empty history. */
 void backup_marks_deinit(struct backup_mark_history *h);
 
-/* Fills header->marks for the segment that starts after revision header->from.
+/* Fills header->marks for the segment that starts after revision header->from, and is read at the
+ * Raft index header->index. Times are rounded up, so that a restore is never late.
  *
  * sent_ms    monotonic time up to which the repository has marks.
  * offset_ms  the repository's clock minus the monotonic clock.

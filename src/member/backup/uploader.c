@@ -62,6 +62,8 @@ static void state_reset(struct backup_uploader *s)
     uploader_search_reset(s);
     s->must_restart = s->wants_restart = false;
     s->segment_waits = 0;
+    s->cut_ms = 0;
+    s->has_read_clock = false;
     s->lacks_key = false;
     s->quorum_hash = (struct backup_quorum_hash){0};
     s->abandoned.piece = 0; /* retention deletes them after a day (backup/retention.h) */
@@ -174,8 +176,7 @@ bool uploader_call_finish(struct backup_uploader *s)
             uploader_failure_clear(s, UPLOADER_CALL_LOG);
         }
         if (s->call.server_time_ms > 0) {
-            s->repo_clock_ms = s->call.server_time_ms;
-            s->repo_clock_seen_ms = now;
+            uploader_clock_update(s, s->call.server_time_ms);
         }
         s->failing_ms = 0;
         s->backoff_ms = 0;
@@ -217,7 +218,8 @@ static void head_advance(struct backup_uploader *s)
     s->rev = m->name.to;
     s->point_s = m->name.time_s;
     s->digest = m->digest;
-    s->head = (struct backup_link){.hash = s->segment_seal.hash, .raft_index = m->header.index};
+    s->head = (struct backup_link){.hash = s->segment_seal.hash,
+                                   .raft_index = s->segment_seal.raft_index};
     backup_segment_name(&s->timeline, &m->name, s->head.name);
     uploader_known_advance(s, s->timeline_id, s->rev);
 }
@@ -243,10 +245,13 @@ static void on_segment_put(struct objstore_call *c)
      * the same users. */
     bool already_exists = c->err == ERR_EXISTS;
     c->err = already_exists ? 0 : c->err;
-    if (uploader_call_finish(s)) {
-        bool is_partial = s->is_segment_partial || m->name.to < m->newest;
+    bool is_stored = uploader_call_finish(s);
+    /* A failed upload may have stored its leases too, so the next segment must replace them. */
+    s->sent.leases = 0;
+    if (is_stored) {
+        bool is_partial = m->is_partial;
         head_advance(s);
-        s->log_ms = is_partial ? 0 : s->job_start_ms; /* 0: the next one is due at once */
+        s->log_ms = is_partial ? 0 : s->segment_due_ms; /* 0: the next one is due at once */
         /* A partial segment leaves a backlog, so its recovery point is older than its upload. */
         uint64_t point_ms = is_partial ? backup_marks_last_ms(&s->marks, s->rev) : s->job_start_ms;
         s->point_ms = s->has_base ? u64_max(point_ms, s->point_ms) : s->point_ms;
@@ -257,11 +262,7 @@ static void on_segment_put(struct objstore_call *c)
         s->stats.bytes += bytes;
         s->stats.objects++;
         if (!already_exists) {
-            /* A partial segment's users are newer than its records, so the next one repeats
-             * them. */
-            if (!is_partial) {
-                memcpy(s->sent_state_hash, m->state_hash, sizeof(s->sent_state_hash));
-            }
+            s->sent = m->hashes;
             marks_advance(s);
             s->stats.quorum_hashes += m->header.quorum_hash.revision != 0 ? 1 : 0;
             /* A quorum hash that arrived during the upload goes into the next segment. */
@@ -269,6 +270,7 @@ static void on_segment_put(struct objstore_call *c)
                 s->quorum_hash = (struct backup_quorum_hash){0};
             }
         }
+        s->is_flush_requested = s->is_flush_requested || already_exists;
         s->wants_pin = true;
     }
     uploader_step(s);
@@ -284,12 +286,12 @@ static void segment_run(struct env_job *job)
     if (s->job_err == 0) {
         char name[BACKUP_NAME_BYTES];
         backup_segment_name(&s->timeline, &s->segment.name, name);
-        s->segment_seal =
-            (struct backup_seal){.timeline_id = s->timeline_id,
-                                 .previous = s->head,
-                                 .recipients_id = cms_recipients_id(s->options.recipients),
-                                 .raft_index = s->segment.header.index,
-                                 .digest = s->segment.digest};
+        s->segment_seal = (struct backup_seal){
+            .timeline_id = s->timeline_id,
+            .previous = s->head,
+            .recipients_id = cms_recipients_id(s->options.recipients),
+            .raft_index = s->segment.is_partial ? s->head.raft_index : s->segment.header.index,
+            .digest = s->segment.digest};
         backup_seal_attach(&s->options.repo->trust, name, &s->segment_seal, &s->segment.object);
     }
 }
@@ -335,14 +337,48 @@ static void times_prepare(struct backup_uploader *s, struct backup_segment_write
     s->log_offset_ms = uploader_clock_offset_ms(s);
     s->log_marks_ms =
         backup_marks_fill(&s->marks, s->marks_sent_ms, s->log_offset_ms, &m->newest, &m->header);
-    s->is_segment_partial = m->newest < newest;
-    m->now_s = s->is_segment_partial ? m->header.marks[m->header.mark_count - 1].time_s
-                                     : uploader_repo_time_s(s);
+    m->is_partial = m->newest < newest;
+    m->now_s = m->is_partial
+                   ? m->header.marks[m->header.mark_count - 1].time_s
+                   : uploader_repo_time_at_s(
+                         s, u64_min(s->job_start_ms, s->current_ms + UPLOADER_CURRENT_MS));
     /* Two segments without records would have the same name within one second. */
     if (m->newest == s->rev && m->now_s <= s->point_s &&
         m->now_s >= s->point_s - BACKUP_TIME_PRECISION_S) {
         m->now_s = s->point_s + 1;
     }
+}
+
+static uint64_t applied_index(const struct backup_uploader *s)
+{
+    return s->options.source.applied_index(s->options.source.arg);
+}
+
+/* Returns true once the file has all entries that were applied when the segment became due. */
+static bool cut_is_ready(struct backup_uploader *s)
+{
+    uint64_t now = uploader_now_ms(s);
+    if (s->cut_ms == 0) {
+        s->cut_ms = now;
+        s->cut_index = applied_index(s);
+    }
+    if (s->is_stopping || now - s->cut_ms >= UPLOADER_CUT_MS ||
+        s->options.source.poll_committed(s->options.source.arg, s->cut_index)) {
+        s->segment_due_ms = s->cut_ms;
+        s->cut_ms = 0;
+        return true;
+    }
+    uploader_schedule_tick(s);
+    return false;
+}
+
+/* A segment without changes only shows that the cluster had none up to now (R3). At shutdown, one
+ * is enough. */
+static bool may_upload_heartbeat(const struct backup_uploader *s, const struct backend_view *view)
+{
+    return backend_view_index(view) >= s->cut_index &&
+           uploader_now_ms(s) <= s->current_ms + UPLOADER_CURRENT_MS &&
+           !(s->is_stopping && s->job_start_ms + UPLOADER_STOP_TIMEOUT_MS >= s->stop_ms);
 }
 
 /* Starts building the next segment. Returns false if there is nothing to upload. */
@@ -352,23 +388,20 @@ static bool segment_start(struct backup_uploader *s)
     ensure(s->has_log && m->view == NULL);
     int64_t newest;
     struct backend_view *view = uploader_pin_view(s, &newest);
-    bool is_idle = newest == s->rev;
+    bool has_changes = newest > s->rev || backend_view_index(view) > s->head.raft_index;
     if (mvcc_history_rev(s->mvcc) > s->rev) { /* R1: checked after the view is pinned */
         backend_view_unpin(view);
         gap_record(s);
         return false;
     }
-    /* Skip an empty segment while writes wait for the next commit. At shutdown, upload one at most,
-     * because users may have changed. */
-    bool has_final_segment =
-        s->is_stopping && s->job_start_ms + UPLOADER_STOP_TIMEOUT_MS >= s->stop_ms;
-    if (newest < s->rev || (is_idle && (has_final_segment || mvcc_rev(s->mvcc) > s->rev))) {
+    if (newest < s->rev || (!has_changes && !may_upload_heartbeat(s, view))) {
         backend_view_unpin(view);
         return false;
     }
     s->job_start_ms = uploader_now_ms(s);
     s->is_flush_requested = false;
-    *m = (struct backup_segment_writer){.view = view, .newest = newest};
+    *m = (struct backup_segment_writer){.view = view, .newest = newest, .hashes = s->sent};
+    m->header.index = backend_view_index(view);
     m->header.cluster_id = s->options.cluster_id;
     m->header.member_id = s->options.member_id;
     m->header.from = s->rev;
@@ -376,7 +409,6 @@ static bool segment_start(struct backup_uploader *s)
     m->header.interval_s = (s->options.interval_ms + 999) / 1000;
     times_prepare(s, m);
     digest_prepare(s, m);
-    memcpy(m->state_hash, s->sent_state_hash, sizeof(m->state_hash));
     uploader_submit_job(s, segment_run, segment_done);
     return true;
 }
@@ -387,7 +419,8 @@ static bool segment_is_due(const struct backup_uploader *s)
         return false;
     }
     uint64_t age = uploader_now_ms(s) - s->log_ms;
-    bool is_idle = mvcc_rev(s->mvcc) <= s->rev;
+    /* Users and leases change without a revision. */
+    bool is_idle = mvcc_rev(s->mvcc) <= s->rev && applied_index(s) <= s->head.raft_index;
     /* Other readers hold compactions too; uploading in a loop would not release those. */
     bool blocks_compaction = s->has_pin && mvcc_compact_state(s->mvcc) == MVCC_COMPACT_BLOCKED &&
                              s->rev < mvcc_compact_target(s->mvcc);
@@ -465,7 +498,7 @@ static void active_step(struct backup_uploader *s)
     if (is_base_first) {
         base_work_step(s);
     }
-    if (s->is_busy || (segment_is_due(s) && segment_start(s))) {
+    if (s->is_busy || (segment_is_due(s) && cut_is_ready(s) && segment_start(s))) {
         return;
     }
     if (!is_base_first) {
@@ -497,6 +530,8 @@ void uploader_step(struct backup_uploader *s)
     } else if (s->state != UPLOADER_STANDBY && uploader_now_ms(s) >= s->retry_ms) {
         if (s->state == UPLOADER_ACTIVE) {
             active_step(s);
+        } else if (!s->is_stopping && s->term != 0 && !s->has_read_clock) {
+            uploader_clock_read(s);
         } else if (!s->is_stopping) {
             uploader_search_run(s);
         }
@@ -521,7 +556,8 @@ static void calls_cancel(struct backup_uploader *s)
 static uint64_t tick_delay(const struct backup_uploader *s)
 {
     uint64_t now = uploader_now_ms(s);
-    uint64_t next = now + UPLOADER_TICK_MS;
+    bool awaits_commit = s->cut_ms != 0 && now - s->cut_ms < UPLOADER_CUT_MS;
+    uint64_t next = now + (awaits_commit ? UPLOADER_CUT_POLL_MS : UPLOADER_TICK_MS);
     uint64_t segment_due_ms =
         s->state == UPLOADER_ACTIVE && s->has_log ? s->log_ms + s->options.interval_ms : next;
     uint64_t piece_due_ms = s->base.is_open ? s->base.next_ms : next;

@@ -21,7 +21,8 @@
  * - R2: A view is held for at most UPLOADER_BASE_TIMEOUT_MS; a slower base backup is copied to a
  *   file first. A compaction is delayed by at most one tick while the repository responds, and by
  *   UPLOADER_PIN_MS when it does not.
- * - R3: All stored times use the repository's clock, because a member's clock may jump by years.
+ * - R3: All stored times use the repository's clock, which is read before anything is written. A
+ *   time is stored only if a linearizable read has shown that the member was current then.
  * - R4: A base backup that does not fit never takes space from the change log. Its pieces are
  *   deleted at once.
  * - R5: The timeline's origin object is read before every upload. A repository that was swapped,
@@ -63,6 +64,10 @@ struct backup_source {
     /* Pins a view of the last commit. `*out_first_buffered_rev` is the first revision that is not
      * committed yet, or INT64_MAX if there is none. */
     struct backend_view *(*pin_view)(void *arg, int64_t *out_first_buffered_rev);
+    /* Returns the Raft index of the last applied entry. */
+    uint64_t (*applied_index)(void *arg);
+    /* Returns true if a view would contain that entry. Otherwise requests a commit. */
+    bool (*poll_committed)(void *arg, uint64_t applied_index);
     /* Returns the counts of corrupt pages in the database file. */
     struct bolt_corruption (*corruption)(void *arg);
     /* Starts a linearizable read and calls `done` once, later. Returns false instead if the member

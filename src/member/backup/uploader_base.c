@@ -137,8 +137,9 @@ static void base_start(struct backup_uploader *s)
                                        .member_id = s->options.member_id,
                                        .from = rev,
                                        .to = rev};
+    /* The time is rounded up, because a restore to it must contain no later write. */
     m->name = (struct backup_base){
-        .revision = rev, .time_s = uploader_repo_time_s(s), .random = (uint32_t)random};
+        .revision = rev, .time_s = uploader_repo_time_s(s) + 1, .random = (uint32_t)random};
     m->piece_bytes = s->options.piece_bytes;
     int err = backup_base_writer_begin(m, i->view);
     if (err != 0) {
@@ -157,8 +158,10 @@ static void base_start(struct backup_uploader *s)
         s->wants_pin = true;
         s->head = (struct backup_link){0};
         s->marks_sent_ms = i->start_ms;
-        memset(s->sent_state_hash, 0, sizeof(s->sent_state_hash));
+        s->sent = (struct backup_state_hashes){0};
     }
+    s->sent.leases =
+        0; /* the base backup may have a lease that comes and goes between two segments */
     i->seal = (struct backup_seal){.timeline_id = s->timeline_id,
                                    .previous = s->head,
                                    .recipients_id = cms_recipients_id(s->options.recipients),

@@ -328,7 +328,7 @@ static void on_catalog(struct backup_catalog *c)
 static void catalog_start(struct backup_uploader *s)
 {
     uploader_search_reset(s);
-    memset(s->sent_state_hash, 0, sizeof(s->sent_state_hash));
+    s->sent = (struct backup_state_hashes){0};
     uploader_call_prepare(s, NULL, 0);
     s->search.catalog = (struct backup_catalog){.store = s->options.repo->store,
                                                 .trust = &s->options.repo->trust,

@@ -6,6 +6,7 @@
 #include "base/thread_role.h"
 #include "core/internal.h"
 #include "core/components.h"
+#include "core/db_access.h"
 
 size_t core_raft_progress(const struct core *c, struct raft_member_status *out, size_t max)
 {
@@ -77,6 +78,11 @@ struct apply *core_apply(struct core *c)
 {
     assert_thread(THREAD_MAIN);
     return state_machine_applier(c->machine);
+}
+
+bool core_poll_index_committed(struct core *c, raft_index index)
+{
+    return state_machine_poll_index_durable(c->machine, index);
 }
 
 struct mvcc_store *core_store(struct core *c)

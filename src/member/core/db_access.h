@@ -115,6 +115,9 @@ int64_t core_history_rev(struct core *c);
 /* Returns the first revision that is still in the write buffer, and therefore in no view. Returns
  * INT64_MAX if there is none. */
 int64_t core_first_buffered_rev(struct core *c);
+/* Returns true if a view would contain the applied entry `index`. Otherwise requests a commit
+ * without waiting for the batch interval. */
+bool core_poll_index_committed(struct core *c, raft_index index);
 /* Returns the MVCC store, for the backup uploader only; borrowed. The uploader follows the store's
  * history and pins revisions against compaction. Narrow functions would only rename that
  * interface. */

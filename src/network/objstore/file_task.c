@@ -206,6 +206,7 @@ static int put_as(struct file_task *t, const char *tmp, const char *path)
 static void put_existing(struct file_task *t, const char *tmp, const char *path, bool is_dir)
 {
     struct env_disk *disk = t->env->disk;
+    struct env_stat st;
     int err = is_dir ? 0 : file_write(t, tmp, SLICE_NULL);
     if (is_dir) {
         (void)objstore_result_fail(&t->result, ERR_IO, "%s: cannot write %s: it is a directory",
@@ -215,6 +216,7 @@ static void put_existing(struct file_task *t, const char *tmp, const char *path,
     } else {
         (void)objstore_result_fail(&t->result, ERR_EXISTS, "%s: %s already exists", t->url,
                                    t->name);
+        t->result.server_time_ms = disk->ops->stat(disk, tmp, &st) == 0 ? st.mtime_ms : 0;
     }
     (void)disk->ops->unlink(disk, tmp);
     (void)env_sync_parent(disk, path); /* an earlier put may have ended before this step */

@@ -59,7 +59,7 @@ struct world {
     int64_t now_s;
     int64_t uploaded; /* last uploaded revision */
     bool needs_base;  /* the change log cannot continue from `uploaded` */
-    uint8_t state[SHA256_BYTES];
+    struct backup_state_hashes sent;
     size_t gaps;
     size_t points;
 };
@@ -261,13 +261,13 @@ static void upload_segment(struct world *w)
     struct backup_segment_writer m = {.view = backend_view_pin(w->backend), .now_s = w->now_s};
     m.newest = view_rev(w);
     m.header.from = w->uploaded;
-    memcpy(m.state_hash, w->state, sizeof(m.state_hash));
+    m.hashes = w->sent;
     if (mvcc_history_rev(w->store) > w->uploaded) {
         w->needs_base = true;
         w->gaps++;
     } else {
         segment_make(w, &m);
-        memcpy(w->state, m.state_hash, sizeof(m.state_hash));
+        w->sent = m.hashes;
         w->uploaded = m.name.to;
     }
     backend_view_unpin(m.view);

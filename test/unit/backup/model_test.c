@@ -155,8 +155,7 @@ static bool overlaps(const struct model_world *w, size_t i, int64_t from_ms, int
 static bool had_users(const struct model_world *w, uint64_t users, int64_t from_ms, int64_t to_ms)
 {
     for (size_t i = 0; i < w->state_count; i++) {
-        if (w->states[i].users == users &&
-            overlaps(w, i, from_ms - USERS_SLACK_MS, to_ms + USERS_SLACK_MS)) {
+        if (w->states[i].users == users && overlaps(w, i, from_ms - USERS_SLACK_MS, to_ms)) {
             return true;
         }
     }
@@ -175,7 +174,7 @@ static void result_check(struct trial *t)
         const struct model_state *s = &w->states[i];
         if (s->revision == t->got.revision && s->keys == t->got.keys &&
             (s->timelines >> t->timeline & 1) != 0 &&
-            (!is_timed || overlaps(w, i, at_ms - 3000, at_ms + 1000))) {
+            (!is_timed || overlaps(w, i, at_ms - 3000, at_ms))) {
             has_keys = true;
             has_users |= is_timed ? had_users(w, t->got.users, at_ms, at_ms)
                                   : had_users(w, t->got.users, s->begin_ms, end_ms(w, i));

@@ -66,6 +66,16 @@ static const struct row {
       "30-30@220 210=30 220=30"},
      150,
      REJECTED},
+    {"one start with a clock that was behind",
+     {"5-10@5004 5000=5 5004=10", "10-20@5008 5004=10 5005=12 5006=14 5008=20",
+      "20-30@5012 5008=20 5012=30", "30-40@1420 1418=30 1420=40", "40-50@5030 5028=40 5030=50"},
+     5005,
+     12},
+    {"a clock that was ahead does not claim a time after the end",
+     {"5-10@100 100=10", "10-12@162 160=10 161=11 162=12", "12-20@112 110=12 111=20",
+      "20-30@116 111=20 115=30"},
+     161,
+     REJECTED},
 };
 
 static void object_parse(const char *text, struct backup_segment *log, struct backup_header *head)

@@ -761,7 +761,7 @@ static void on_call_done(struct objstore_call *call)
     (void)call;
 }
 
-/* Removes the only segment of the repository. Returns its contents, and its name in `name`. */
+/* Removes the first segment of the repository. Returns its contents, and its name in `name`. */
 static struct rcbuf *segment_take(struct world *w, struct backup_fetch *f, char *name)
 {
     const struct backup_timeline timeline = {1, core_cluster_id(driver_core(w->m.driver))};
@@ -769,7 +769,7 @@ static struct rcbuf *segment_take(struct world *w, struct backup_fetch *f, char 
     struct backup_list list;
     struct buf error = BUF_INIT;
     assert_int_equal(backup_fetch_list(f, timeline, (struct backup_target){0}, &list, &error), 0);
-    assert_int_equal(list.segment_count, 1);
+    assert_true(list.segment_count > 0);
     backup_segment_name(&timeline, &list.segments[0], name);
     backup_list_deinit(&list);
     objstore_get(w->reliable_store, name, &call);
@@ -796,6 +796,8 @@ static void timeline_awaiting_its_first_segment_is_joined(void **state)
     settle(w, 0);
     backup_end(w);
     struct rcbuf *segment = segment_take(w, &f, name);
+    char final_name[BACKUP_NAME_BYTES];
+    rcbuf_unref(segment_take(w, &f, final_name)); /* from the shutdown */
     char *known = data_dir_path_from_snap(driver_snap_dir(w->m.driver), DATA_DIR_BACKUP_TIMELINES);
     assert_int_equal(w->m.env.disk->ops->unlink(w->m.env.disk, known), 0);
     backup_begin(w);
