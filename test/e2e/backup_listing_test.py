@@ -5,8 +5,9 @@ revision.
 import re
 from concurrent.futures import ThreadPoolExecutor
 
+from backup_test import utl
 from cairn_test import until
-from restore_exactness_test import put, server
+from restore_exactness_test import put, repository, server
 from tiny_s3 import KEYS, TinyS3
 
 VERSION_1 = ('list-type', 'start-after', 'continuation-token')
@@ -67,3 +68,27 @@ def test_s3_listing_is_complete_or_an_error(t):
         for out, err, rc in get, check:
             assert rc != 0 and 'verified' not in out and text in err and 'ListObjectsV2' in err, (name, out, err)
         assert not (t.dir / f'{name}.db').exists()
+
+
+def test_a_broken_link_does_not_hide_objects(t):
+    """The target of a link may be on a volume that is not mounted."""
+    path, url = repository(t)
+    s = server(t, url).start()
+    put(s, 'a')
+    revision = put(s, 'b')
+    s.kill()
+    timeline, = path.glob('0001-*')
+    for link in timeline / 'log', timeline:
+        link.rename(t.dir / 'moved')
+        for target in t.dir / 'unmounted', link.name:
+            link.symlink_to(target)
+            out, err, rc = utl(t, 'get', 'point.db', url, ok=False)
+            assert rc != 0 and 'symbolic link' in err, (link, target, out, err)
+            link.unlink()
+        (t.dir / 'moved').rename(link)
+    assert f'restored revision {revision} ' in utl(t, 'get', 'point.db', url)[0]
+    for segment in list(timeline.glob(f'log/*{revision}-*')):
+        segment.unlink()
+        segment.symlink_to(t.dir / 'unmounted')
+    out, err, rc = utl(t, 'get', 'older.db', url, ok=False)
+    assert rc != 0, (out, err)

@@ -107,18 +107,15 @@ static bool is_after_cursor(const struct file_task *t, const char *full_name, bo
 
 static int entry_stat(struct directory *f, struct entry *e)
 {
-    struct env_disk *disk = f->task->env->disk;
     if (e->has_stat) {
         return 0;
     }
     struct buf path = BUF_INIT;
-    int err = disk->ops->stat(disk, path_in(f, e->name, &path), &e->stat);
+    int err = file_task_stat(f->task, path_in(f, e->name, &path), &e->stat);
     buf_deinit(&path);
     e->has_stat = true;
     e->exists = err == 0;
-    /* ERR_INVALID: a symbolic link loop */
-    bool is_gone = err == ERR_NOT_FOUND || err == ERR_INVALID;
-    return err == 0 || is_gone ? 0 : file_task_fail(f->task, err, "stat", e->name);
+    return err == 0 || err == ERR_NOT_FOUND ? 0 : file_task_fail(f->task, err, "stat", e->name);
 }
 
 static int item_visit(struct directory *f, const struct item *i)
@@ -133,7 +130,7 @@ static int item_visit(struct directory *f, const struct item *i)
     int err = entry_stat(f, i->entry);
     const struct env_stat *st = &i->entry->stat;
     /* A link is listed but not entered.  Hiding it could hide the newest data; reading it fails. */
-    bool is_dir = st->is_dir && (t->dirs_only || !st->is_link);
+    bool is_dir = st->is_link ? t->dirs_only : st->is_dir;
     if (err != 0 || !i->entry->exists || is_dir != i->as_dir) {
         return err;
     }

@@ -69,9 +69,28 @@ const char *file_task_path(const struct file_task *t, const char *name, struct b
     return buf_cstr(out);
 }
 
-int file_task_link_check(struct file_task *t)
+int file_task_stat(const struct file_task *t, const char *path, struct env_stat *out)
 {
     struct env_disk *disk = t->env->disk;
+    struct env_file *f;
+    int err = disk->ops->stat(disk, path, out);
+    if (err != ERR_NOT_FOUND && err != ERR_INVALID) { /* ERR_INVALID: a symbolic link loop */
+        return err;
+    }
+    /* This open does not follow a link, so it distinguishes a broken link from a missing name. */
+    err = disk->ops->open(disk, path, ENV_OPEN_READ | ENV_OPEN_REGULAR, 0, &f);
+    if (err == ERR_INVALID) {
+        *out = (struct env_stat){.is_link = true};
+        return 0;
+    }
+    if (err == 0) {
+        f->ops->close(f);
+    }
+    return err == ERR_NOT_FOUND ? err : disk->ops->stat(disk, path, out); /* created meanwhile */
+}
+
+int file_task_link_check(struct file_task *t)
+{
     struct buf path = BUF_INIT;
     struct env_stat st;
     int err = 0;
@@ -79,7 +98,7 @@ int file_task_link_check(struct file_task *t)
         if (t->name[len] == '/' || t->name[len] == '\0') {
             buf_clear(&path);
             buf_printf(&path, "%s/%.*s", t->root, (int)len, t->name);
-            if (disk->ops->stat(disk, buf_cstr(&path), &st) != 0) {
+            if (file_task_stat(t, buf_cstr(&path), &st) != 0) {
                 break; /* the operation itself reports it */
             }
             err = !st.is_link

@@ -50,6 +50,8 @@ void file_task_remove(struct file_task *t);
 int file_task_fail(struct file_task *t, int err, const char *action, const char *name);
 /* Fails if any component of t->name is a symbolic link. Runs before each operation. */
 int file_task_link_check(struct file_task *t);
+/* Like the disk's stat, but succeeds for a symbolic link without a target and sets only is_link. */
+MUST_USE int file_task_stat(const struct file_task *t, const char *path, struct env_stat *out);
 /* Fails if the root directory is missing. Distinguishes an unmounted store from a missing
  * object. */
 int file_task_root_check(struct file_task *t);
