@@ -25,7 +25,10 @@ int clock_gettime(clockid_t id, struct timespec *ts)
 {
     int rv = (int)syscall(SYS_clock_gettime, id, ts);
     const char *off = getenv("TEST_CLOCK_AHEAD_S");
-    ts->tv_sec += id == CLOCK_REALTIME && off != NULL ? atol(off) : 0;
+    if (id == CLOCK_REALTIME && off != NULL) {
+        long long ns = ts->tv_sec * 1000000000LL + ts->tv_nsec + (long long)(atof(off) * 1e9);
+        *ts = (struct timespec){ns / 1000000000, ns % 1000000000};
+    }
     return rv;
 }
 '''

@@ -36,3 +36,20 @@ def wipe(path, pages):
     with open(path, 'r+b') as f:
         for page in pages:
             os.pwrite(f.fileno(), b'\xee' * PAGE, page * PAGE)
+
+
+def without_checksums(data):
+    """Returns the file as bbolt would have written it, so that any byte of a value can be changed."""
+    out = bytearray(data)
+    for run in runs(data):
+        elements = run.page * PAGE + 16
+        count = struct.unpack_from('<H', data, run.page * PAGE + 10)[0]
+        for i in range(count):
+            kind, pos, key_len, value_len = struct.unpack_from('<IIII', data, elements + 16 * i)
+            if run.is_branch:
+                struct.pack_into('<I', out, elements + 16 * count + 5 * i, 0)
+            elif kind == BUCKET and value_len == 21:
+                struct.pack_into('<I', out, elements + 16 * i + pos + key_len + 16, 0)
+    for meta in (0, PAGE):
+        out[meta + 80:meta + 160] = bytes(80)
+    return bytes(out)

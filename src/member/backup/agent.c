@@ -12,6 +12,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "core/conditions.h"
 #include "core/db_access.h"
 
 static struct core *core_of(void *arg)
@@ -24,7 +25,9 @@ static uint64_t upload_token(void *arg)
 {
     const struct backup_agent *b = arg;
     /* A new token makes the uploader read the repository again, which it must after a swap. */
-    return b->election.token == 0 ? 0 : b->election.token + ((uint64_t)b->probe.swaps << 32);
+    return b->election.token == 0 || core_is_diverged(core_of(arg))
+               ? 0
+               : b->election.token + ((uint64_t)b->probe.swaps << 32);
 }
 
 static struct mvcc_store *store(void *arg)
@@ -108,15 +111,33 @@ static void find_origin(const struct backup_agent *b, struct backup_origin *out)
     }
 }
 
-static void on_quorum_hash_stored(void *arg)
+static void on_swap(void *arg)
+{
+    struct backup_agent *b = arg;
+    backup_observer_follow(&b->observer, (struct backup_timeline){0}, 0, 0);
+}
+
+static bool compare_hash(void *arg, int64_t revision)
+{
+    struct backup_agent *b = arg;
+    if (core_is_disputed(core_of(b))) {
+        backup_uploader_hash_done(b->uploader, NULL);
+        return true;
+    }
+    if (b->options.on_base_backup != NULL && !b->is_draining) {
+        b->options.on_base_backup(b->options.base_backup_arg);
+    }
+    return quorum_check_begin(&b->quorum_check, revision);
+}
+
+static void on_verification_due(void *arg, const struct backup_uploader_position *position)
 {
     const struct backup_agent *b = arg;
-    struct backup_uploader_position claim;
-    if (b->options.on_verifiable != NULL && backup_uploader_get_position(b->uploader, &claim)) {
-        char name[BACKUP_NAME_BYTES];
-        char id[sizeof("0123456789abcdef")];
-        (void)snprintf(id, sizeof(id), "%" PRIx64, claim.timeline_id);
-        backup_timeline_path(&claim.timeline, id, name);
+    char name[BACKUP_NAME_BYTES];
+    char id[sizeof("0123456789abcdef")];
+    if (b->options.on_verifiable != NULL && !b->is_draining) {
+        (void)snprintf(id, sizeof(id), "%" PRIx64, position->timeline_id);
+        backup_timeline_path(&position->timeline, id, name);
         b->options.on_verifiable(b->options.arg, name);
     }
 }
@@ -135,7 +156,7 @@ void backup_agent_init(struct backup_agent *b, struct objstore *to)
         .env = driver_env(driver),
         .repo = &b->repo,
         .source = {upload_token, store, pin_view, applied_index, poll_committed, corruption,
-                   barrier, b},
+                   barrier, compare_hash, b},
         .cluster_id = core_cluster_id(driver_core(driver)),
         .member_id = core_member_id(driver_core(driver)),
         .is_new = st.rev <= 1 && st.snapshot_index == 0 && st.committed <= RAFT_MEMBERS_MAX,
@@ -150,7 +171,8 @@ void backup_agent_init(struct backup_agent *b, struct objstore *to)
     };
     find_origin(b, &o.origin);
     b->uploader = backup_uploader_create(&o);
-    b->probe = (struct backup_probe){.env = o.env, .store = to, .cluster_id = o.cluster_id};
+    b->probe = (struct backup_probe){
+        .env = o.env, .store = to, .cluster_id = o.cluster_id, .on_swap = on_swap, .arg = b};
     b->prune = (struct backup_prune){.repo = &b->repo,
                                      .retention = b->options.retention,
                                      .requires_encryption = b->recipients != NULL};
@@ -160,17 +182,21 @@ void backup_agent_init(struct backup_agent *b, struct objstore *to)
                                           .uploader = b->uploader,
                                           .probe = &b->probe,
                                           .presence_check = &b->presence_check,
+                                          .observer = &b->observer,
+                                          .quorum_check = &b->quorum_check,
                                           .tls = b->options.tls,
                                           .pool = b->options.pool};
-    b->presence_check = (struct backup_presence_check){
-        .repo = &b->repo, .uploader = b->uploader, .probe = &b->probe};
+    b->observer = (struct backup_observer){
+        .repo = &b->repo, .uploader = b->uploader, .interval_ms = o.interval_ms};
+    b->presence_check = (struct backup_presence_check){.repo = &b->repo,
+                                                       .uploader = b->uploader,
+                                                       .probe = &b->probe,
+                                                       .on_verification_due = on_verification_due,
+                                                       .arg = b};
     b->quorum_check = (struct quorum_check){.driver = driver,
                                             .uploader = b->uploader,
-                                            .presence_check = &b->presence_check,
                                             .peers = b->options.peers,
-                                            .timeout_ms = b->options.request_timeout_ms,
-                                            .on_stored = on_quorum_hash_stored,
-                                            .arg = b};
+                                            .timeout_ms = b->options.request_timeout_ms};
 }
 
 /* Invalid certificates fail the startup, so that a mistake never results in an unencrypted
@@ -243,7 +269,7 @@ void backup_agent_start(struct backup_agent *b)
         agent_election_start(&b->election);
         backup_uploader_start(b->uploader);
         backup_presence_check_start(&b->presence_check);
-        quorum_check_start(&b->quorum_check);
+        backup_observer_start(&b->observer);
     }
 }
 
@@ -283,6 +309,7 @@ void backup_agent_stop(struct backup_agent *b, void (*on_stopped)(void *arg), vo
         ensure(b->is_draining);
         agent_election_stop(&b->election);
         backup_probe_stop(&b->probe);
+        backup_observer_stop(&b->observer);
         backup_prune_stop(&b->prune);
         backup_presence_check_stop(&b->presence_check);
         b->on_stopped = on_stopped;
@@ -337,14 +364,12 @@ void backup_agent_collect(const struct backup_agent *b, struct metrics *m)
         {METRIC_BACKUP_IMAGE_TIMESTAMP_SECONDS, (double)st.base_s},
         {METRIC_BACKUP_INTACT_TIMESTAMP_SECONDS, (double)b->presence_check.intact_s},
         {METRIC_BACKUP_IS_SHIPPING, st.is_uploading},
-        {METRIC_BACKUP_LAG_SECONDS, (double)st.lag_ms / 1e3},
         {METRIC_BACKUP_OBJECTS_TOTAL, (double)st.objects},
-        {METRIC_BACKUP_REVISION, (double)st.revision},
         {METRIC_BACKUP_SENT_BYTES_TOTAL, (double)st.bytes},
         {METRIC_BACKUP_SUPERSEDED, b->probe.is_superseded},
     };
     for (size_t i = 0; i < ARRAY_LEN(all); i++) {
         metric_set(metrics_with(m, all[i].id, labels), all[i].value);
     }
-    backup_agent_collect_problems(b, m);
+    backup_agent_collect_status(b, m);
 }

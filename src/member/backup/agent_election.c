@@ -9,6 +9,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "core/conditions.h"
 #include "core/db_access.h"
 
 enum {
@@ -36,9 +37,9 @@ static uint64_t now_ms(const struct agent_election *e)
 
 /* ---- this member's state ---- */
 
-static bool is_later(const struct backup_member_state *a, const struct backup_member_state *b)
+static bool has_wrong_data(const struct agent_election *e)
 {
-    return a->timeline != b->timeline ? a->timeline > b->timeline : a->revision > b->revision;
+    return core_is_diverged(core_of(e)) || e->quorum_check->is_outvoted;
 }
 
 static bool is_healthy(const struct agent_election *e)
@@ -46,8 +47,8 @@ static bool is_healthy(const struct agent_election *e)
     struct core *core = core_of(e);
     struct core_status st;
     core_status(core, &st);
-    return st.leader != 0 && !e->is_lagging && !e->is_resigning && !core_is_learner(core) &&
-           !core_is_diverged(core) && !apply_has_alarm(core_apply(core), SCHEMA_ALARM_CORRUPT);
+    return st.leader != 0 && !e->is_resigning && !core_is_learner(core) && !has_wrong_data(e) &&
+           !apply_has_alarm(core_apply(core), SCHEMA_ALARM_CORRUPT);
 }
 
 void agent_election_state(const struct agent_election *e, struct backup_member_state *out)
@@ -61,14 +62,14 @@ void agent_election_state(const struct agent_election *e, struct backup_member_s
     *out = (struct backup_member_state){
         .member_id = core_member_id(core),
         .repo_id = e->probe->repo_id,
-        .is_eligible = is_healthy(e),
+        .is_eligible = st.is_current && is_healthy(e),
         .is_failing = e->probe->is_failing || is_broken || now_ms(e) < e->holdoff_until_ms,
         .is_uploading = st.is_uploading,
         .is_leader = core_is_leader(core),
-        .timeline = e->newest.timeline,
-        .revision = e->newest.revision,
+        .timeline = e->observer->timeline.number,
+        .revision = e->observer->revision,
         .history_rev = history < 0 ? 0 : history,
-        .point_s = e->newest.point_s,
+        .point_s = e->observer->time_s,
         .lag_ms = st.lag_ms,
         .has_point = st.is_uploading && st.has_point,
         .pieces = st.pieces,
@@ -123,6 +124,7 @@ size_t agent_election_reports(const struct agent_election *e, struct backup_repo
         }
         if (p->has_state && backup_report_decode(buf_slice(&p->report), r) == 0) {
             r->state.lag_ms = add_saturating(r->state.lag_ms, now_ms(e) - p->response_ms);
+            r->observed.lag_ms = add_saturating(r->observed.lag_ms, now_ms(e) - p->response_ms);
             r->access_age_ms = add_saturating(r->access_age_ms, now_ms(e) - p->response_ms);
         } else {
             *r = (struct backup_report){.state.member_id = p->id};
@@ -171,6 +173,25 @@ static void update_holdoff(struct agent_election *e)
     }
 }
 
+void agent_election_follow(struct agent_election *e)
+{
+    struct backup_member_state states[RAFT_MEMBERS_MAX + 1];
+    const struct backup_member_state *uploader = NULL;
+    for (size_t i = 0, n = collect_states(e, states); i < n; i++) {
+        if (states[i].has_point &&
+            (uploader == NULL || (states[i].is_eligible && !uploader->is_eligible))) {
+            uploader = &states[i];
+        }
+    }
+    const struct backup_lineage own = backup_probe_own_timeline(e->probe);
+    if (uploader != NULL) {
+        const struct backup_timeline timeline = {uploader->timeline, e->probe->cluster_id};
+        backup_observer_follow(e->observer, timeline, uploader->timeline_id, uploader->point_s);
+    } else if (own.timeline.number > e->observer->timeline.number && own.id != 0) {
+        backup_observer_follow(e->observer, own.timeline, own.id, 0);
+    }
+}
+
 static void decide(struct agent_election *e)
 {
     ensure(e->token == 0 || e->token == e->last_token);
@@ -181,6 +202,7 @@ static void decide(struct agent_election *e)
         e->token = is_uploader ? ++e->last_token : 0;
         log_debug("backup uploader role changed", LOG_BOOL("is-uploader", is_uploader));
     }
+    agent_election_follow(e);
 }
 
 /* ---- polling peers ---- */
@@ -247,7 +269,9 @@ static void on_response(void *arg, const struct net_response *a)
             backup_uploader_learn_timeline(e->uploader, p->state.timeline_id,
                                            p->state.timeline_revision, p->state.has_point);
         }
-        e->newest = !p->has_other_repo && is_later(&p->state, &e->newest) ? p->state : e->newest;
+        if (!p->has_other_repo && report.distrust.to != 0) {
+            (void)backup_observer_distrust(e->observer, &report.distrust);
+        }
     } else {
         p->has_state = false;
         p->missing_reason = missing_reason_of(a);
@@ -364,15 +388,41 @@ static void poll_peers(struct agent_election *e)
 
 /* ---- lifecycle ---- */
 
+/* Without a completed comparison since its start, the member's last agreement is unknown. The start
+ * of the newest base backup stands in. The end of a dispute does not show who
+ * was wrong, so it only requires a new base backup. */
+static void distrust_update(struct agent_election *e)
+{
+    struct core *core = core_of(e);
+    struct backup_observer *o = e->observer;
+    struct backup_uploader_stats st;
+    struct core_status now;
+    backup_uploader_stats(e->uploader, &st);
+    core_status(core, &now);
+    struct backup_distrust d = {.timeline = o->timeline,
+                                .from = o->revision,
+                                .to = o->revision,
+                                .time_s = (st.objects > 0 ? st.now_s : o->time_s) + 1};
+    if (has_wrong_data(e) && !e->has_distrusted_itself && (o->revision != 0 || st.objects > 0)) {
+        d.timeline.number = st.objects > 0 && st.timeline != 0 ? st.timeline : o->timeline.number;
+        d.timeline.cluster_id = core_cluster_id(core);
+        d.member_id = core_member_id(core);
+        d.to = st.objects > 0 && now.rev > d.to ? now.rev : d.to;
+        d.from = core_agreed_rev(core) != 0 ? core_agreed_rev(core) : o->base.revision;
+        d.from = d.from < d.to ? d.from : d.to;
+        e->has_distrusted_itself = backup_observer_distrust(o, &d);
+    } else if (o->revision != 0 && e->was_disputed && !core_is_disputed(core) &&
+               !has_wrong_data(e)) {
+        e->was_disputed = !backup_observer_distrust(o, &d);
+    }
+    e->was_disputed = e->was_disputed || core_is_disputed(core);
+}
+
 static void on_timer(struct env_timer *timer)
 {
     struct agent_election *e = container_of(timer, struct agent_election, timer);
     struct env_exec *exec = driver_env(e->driver)->exec;
-    struct core_status st;
-    core_status(core_of(e), &st);
-    /* compared with the commit index of the previous poll */
-    e->is_lagging = st.applied < e->committed;
-    e->committed = st.committed;
+    distrust_update(e);
     poll_peers(e);
     decide(e);
     exec->ops->timer_start(exec, timer, POLL_INTERVAL_MS);

@@ -10,6 +10,9 @@
  * A member whose uploads have failed reports itself as failing for a while, so that another one
  * takes over. A repository that it can read may still reject its writes.
  *
+ * A member that is found to hold wrong data stops uploading and creates a distrust record. The other
+ * members store it too, in case that member cannot.
+ *
  * The struct is part of struct backup_agent. At most one request per peer is in flight.
  *
  * Thread: main. See test/unit/backup/uploader_election_test.c; test/e2e/backup_uploader_test.py;
@@ -18,7 +21,9 @@
 #ifndef BACKUP_AGENT_ELECTION_H
 #define BACKUP_AGENT_ELECTION_H
 
+#include "backup/observer.h"
 #include "backup/presence_check.h"
+#include "backup/quorum_check.h"
 #include "backup/uploader.h"
 #include "backup/status.h"
 #include "backup/repo_probe.h"
@@ -56,6 +61,8 @@ struct agent_election {
     struct backup_uploader *uploader;
     struct backup_probe *probe;
     const struct backup_presence_check *presence_check;
+    struct backup_observer *observer;
+    const struct quorum_check *quorum_check;
     const struct net_tls_factory *tls; /* for dialing peers; NULL: no URL needs TLS */
     struct net_conn_pool *pool;        /* NULL: connections are not reused */
     /* Output. */
@@ -65,10 +72,8 @@ struct agent_election {
     uint64_t last_token;
     struct election_peer peers[RAFT_MEMBERS_MAX];
     size_t peer_count;
-    /* the newest timeline and uploaded revision that any peer has reported */
-    struct backup_member_state newest;
-    raft_index committed; /* at the last tick */
-    bool is_lagging;
+    bool was_disputed; /* and no distrust record has followed yet */
+    bool has_distrusted_itself;
     bool is_resigning;
     uint64_t holdoff_ms; /* length of the last holdoff; doubles per failure, up to 60 s */
     uint64_t holdoff_until_ms;
@@ -82,6 +87,8 @@ void agent_election_resign(struct agent_election *e);
 void agent_election_stop(struct agent_election *e);
 /* Fills `out` with the state that this member reports. */
 void agent_election_state(const struct agent_election *e, struct backup_member_state *out);
+/* Points the observer at the uploader's timeline, or else at this cluster's newest one. */
+void agent_election_follow(struct agent_election *e);
 /* Fills one report per other member, at most RAFT_MEMBERS_MAX, and returns their number. Their
  * strings are borrowed until the event loop runs again. */
 size_t agent_election_reports(const struct agent_election *e, struct backup_report *out);

@@ -28,6 +28,7 @@ struct backup_agent {
     struct backup_repo repo;
     struct backup_uploader *uploader; /* NULL: no backup is configured */
     struct backup_probe probe;
+    struct backup_observer observer;
     struct backup_prune prune;
     struct agent_election election;
     struct core_read barrier;
@@ -40,7 +41,7 @@ struct backup_agent {
 void backup_agent_init(struct backup_agent *b, struct objstore *to);
 /* Like backup_agent_close, but does not free `b`. */
 void backup_agent_deinit(struct backup_agent *b);
-/* Sets cairn_backup_problems; part of backup_agent_collect. */
-void backup_agent_collect_problems(const struct backup_agent *b, struct metrics *m);
+/* Sets the metrics that come from the cluster's status; part of backup_agent_collect. */
+void backup_agent_collect_status(const struct backup_agent *b, struct metrics *m);
 
 #endif

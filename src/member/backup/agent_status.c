@@ -7,6 +7,9 @@
 
 #include <stdio.h>
 
+#include "base/bytes.h"
+#include "core/conditions.h"
+
 /* An uploader that has seen no verification result for this long reports it.  Verification reads
  * about 20 MB/s, so a large database takes hours. */
 enum { UNVERIFIED_MS = 6 * 3600 * 1000 };
@@ -30,10 +33,6 @@ static void add_uploader_problems(const struct backup_agent *b,
     add_if(r, BACKUP_PROBLEM_OBJECT_REJECTED, b->presence_check.rejected);
     if (st->lacks_key) {
         backup_report_add(r, BACKUP_PROBLEM_KEY_MISSING, SLICE_NULL);
-    }
-    if (b->quorum_check.lacks_majority) {
-        add_if(r, BACKUP_PROBLEM_VERIFICATION_BLOCKED,
-               "the members did not return a majority of equal hashes");
     }
     if (st->has_point && r->state.verification.time_s == 0 && st->uploading_ms > UNVERIFIED_MS) {
         add_if(r, BACKUP_PROBLEM_VERIFICATION_OLD, "it has never been verified");
@@ -68,15 +67,14 @@ static void own_report(const struct backup_agent *b, struct backup_report *r)
     *r = (struct backup_report){.name = slice_cstr(m != NULL ? m->name : ""),
                                 .url = slice_cstr(b->store->url),
                                 .interval_ms = b->options.interval_ms,
-                                .access_age_ms = backup_probe_age_ms(&b->probe),
+                                .access_age_ms = u64_max(backup_probe_age_ms(&b->probe),
+                                                         backup_observer_age_ms(&b->observer)),
+                                .observed = backup_observer_result(&b->observer),
                                 .base_s = st.base_s};
     r->location = b->store->location != NULL ? slice_cstr(b->store->location) : r->url;
+    r->distrust = b->observer.is_distrust_pending ? b->observer.distrust : r->distrust;
     agent_election_state(&b->election, &r->state);
     if (st.is_uploading) {
-        /* The uploader notices a swap only with its next tick. */
-        if (b->probe.swaps > 0 && env_mono_ms(b->probe.env) - b->probe.swap_ms < st.uploading_ms) {
-            r->state.has_point = false;
-        }
         if (b->presence_check.run.position.timeline.number == st.timeline) {
             r->oldest_s = b->presence_check.oldest_s;
         }
@@ -93,6 +91,10 @@ static void own_report(const struct backup_agent *b, struct backup_report *r)
         backup_report_add(r, BACKUP_PROBLEM_NO_CONDITIONS, SLICE_NULL);
     }
     add_key_mismatch(b, r);
+    if (core_is_disputed(core) || b->observer.is_distrust_pending ||
+        (b->quorum_check.is_outvoted && !core_is_diverged(core))) {
+        backup_report_add(r, BACKUP_PROBLEM_DATA_DIFFERS, SLICE_NULL);
+    }
     add_if(r, st.lacks_parent_writes ? BACKUP_PROBLEM_WRITES_MISSING : BACKUP_PROBLEM_NEW_TIMELINE,
            st.timeline_note);
     if (st.has_vanished) {
@@ -113,6 +115,10 @@ static void handle_requests(struct backup_agent *b, uint64_t requests)
     }
     if ((requests & BACKUP_REQUEST_ACCESS) != 0) {
         backup_probe_refresh(&b->probe);
+    }
+    if (requests != 0) {
+        agent_election_follow(&b->election);
+        backup_observer_refresh(&b->observer, (requests & BACKUP_REQUEST_ACCESS) != 0);
     }
 }
 
@@ -171,11 +177,15 @@ void backup_agent_verified(struct backup_agent *b, const char *problem)
     }
 }
 
-void backup_agent_collect_problems(const struct backup_agent *b, struct metrics *m)
+void backup_agent_collect_status(const struct backup_agent *b, struct metrics *m)
 {
     struct backup_agent_status *s = mem_alloc(sizeof(*s));
     size_t counts[BACKUP_PROBLEM_COUNT] = {0};
     if (backup_agent_evaluate(b, s)) {
+        const struct backup_observation *point = &s->status.observer->observed;
+        const char *store[] = {b->store->url};
+        metric_set(metrics_with(m, METRIC_BACKUP_LAG_SECONDS, store), (double)point->lag_ms / 1e3);
+        metric_set(metrics_with(m, METRIC_BACKUP_REVISION, store), (double)point->revision);
         for (size_t i = 0; i < s->status.count; i++) {
             counts[s->status.findings[i].id]++;
         }

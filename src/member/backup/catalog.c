@@ -75,7 +75,7 @@ static void on_directories(struct objstore_call *call)
             c->timelines[c->count++] = (struct backup_timeline_info){.timeline = timeline};
         }
     }
-    if (call->err == 0 && call->has_more && call->count > 0) {
+    if (call->err == 0 && call->has_more) {
         char *after = mem_strdup(call->entries[call->count - 1].name);
         objstore_list(c->store, "", after, true, call);
         mem_free(after);

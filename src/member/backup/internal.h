@@ -19,10 +19,14 @@ enum {
     UPLOADER_CUT_MS = 1000,    /* longest such wait */
     /* A segment's time is at most this long after the start of the last linearizable read. */
     UPLOADER_CURRENT_MS = 2000,
+    /* A member gives up uploading if it completes no read, or its next request is overdue, for this
+     * long. */
+    UPLOADER_STALL_MS = 4000,
     /* Longest time that a failing repository holds back a compaction (R2). */
     UPLOADER_PIN_MS = 30000,
     UPLOADER_BASE_TIMEOUT_MS = 600000,
     UPLOADER_RETRY_MS = 1000,
+    UPLOADER_VOTE_RETRY_MS = 250,
     UPLOADER_RETRY_MAX_MS = 30000,
     UPLOADER_CALL_TIMEOUT_MS = 10000, /* plus the transfer time of the body at the following rate */
     UPLOADER_MIN_BYTES_PER_MS = 64,   /* an uplink of 0.5 Mbit/s */
@@ -141,6 +145,14 @@ struct uploader_pending_put {
     void (*on_done)(struct objstore_call *c);
 };
 
+/* The comparison of this member's hash with the other voters' (R7). */
+enum uploader_vote {
+    UPLOADER_VOTE_DUE,
+    UPLOADER_VOTE_RUNNING,
+    UPLOADER_VOTE_LOST,
+    UPLOADER_VOTE_WON
+};
+
 /* The base backup in progress. */
 struct uploader_base {
     struct backup_base_writer writer;
@@ -207,7 +219,7 @@ struct backup_uploader {
     uint64_t segment_due_ms;   /* when the current segment became due */
     uint64_t job_start_ms;     /* when the current segment or piece was started */
     uint64_t base_priority_ms; /* until this time, a base backup goes before the next segment */
-    uint64_t point_ms;         /* time of the newest recovery point */
+    uint64_t point_ms;         /* when the newest complete segment became due */
     uint64_t log_bytes;        /* since the last base backup */
     uint64_t log_segments;
     int64_t base_s;
@@ -217,15 +229,19 @@ struct backup_uploader {
 
     struct backup_segment_writer segment;
     struct backup_seal segment_seal;
-    int64_t log_offset_ms;                 /* clock offset used for the segment's marks */
-    uint64_t log_marks_ms;                 /* time of the segment's last mark */
-    struct backup_quorum_hash quorum_hash; /* not uploaded yet; revision 0: none */
+    int64_t log_offset_ms; /* clock offset used for the segment's marks */
+    uint64_t log_marks_ms; /* time of the segment's last mark */
     struct uploader_base base;
     /* an abandoned base backup; pieces 1 to abandoned.piece must be deleted */
     struct backup_base abandoned;
-    bool is_full;             /* the repository is full; the log waits until a piece is deleted */
-    uint64_t next_base_ms;    /* earliest start of the next base backup */
-    uint64_t base_backoff_ms; /* last delay after the repository was full */
+    bool is_full;     /* the repository is full; the log waits until a piece is deleted */
+    uint64_t vote_ms; /* start of the running vote, or the earliest time of the next */
+    int64_t vote_rev;
+    uint64_t next_base_ms;     /* earliest start of the next base backup */
+    uint64_t base_backoff_ms;  /* last delay after the repository was full */
+    enum uploader_vote vote;   /* for the new timeline, or the base backup in progress */
+    unsigned lost_votes;       /* consecutive */
+    bool has_unconfirmed_base; /* version 0.2.0 uploaded the newest one, without a vote */
     char *copy_path;
     bool must_copy; /* the last base backup timed out, so copy the database first */
     struct env_job cleanup_job;
@@ -255,8 +271,9 @@ struct backup_uploader {
     /* Failures. */
     uint64_t retry_ms; /* earliest time of the next request */
     uint64_t backoff_ms;
-    uint64_t call_ms;    /* start of the last request */
-    uint64_t failing_ms; /* start of the first failed request; 0: the last one succeeded */
+    uint64_t call_ms;     /* start of the last request */
+    uint64_t call_end_ms; /* end of the last request */
+    uint64_t failing_ms;  /* start of the first failed request; 0: the last one succeeded */
     enum uploader_call_kind call_kind;
     struct uploader_failure failures[UPLOADER_CALL_KINDS];
     uint32_t failed_piece;   /* the base backup failure clears when this piece succeeds */
@@ -349,6 +366,8 @@ void uploader_on_mark_timer(struct env_timer *t);
 /* uploader_base.c */
 /* Returns true if a new base backup should start now. */
 bool uploader_base_is_due(const struct backup_uploader *s);
+/* Advances the vote at `revision`. Returns false if it is lost; the next one may begin at vote_ms. */
+bool uploader_vote_step(struct backup_uploader *s, int64_t revision);
 /* Starts a base backup or performs its next step. */
 void uploader_base_step(struct backup_uploader *s);
 /* Frees the base backup in progress, if any. Uploaded pieces remain. */

@@ -85,15 +85,6 @@ static void base_verify(struct backup_lister *l)
     backup_read_start(&l->read, name);
 }
 
-static bool has_passed_target(const struct backup_lister *l)
-{
-    /* Segments that overlap the target follow it closely, so the listing can stop at a page that
-     * starts after the target. */
-    return l->is_in_log && !l->lists_whole_log && l->target.kind == BACKUP_TO_REVISION &&
-           l->list.segment_count > LIMIT_OBJECT_NAMES &&
-           l->list.segments[l->list.segment_count - LIMIT_OBJECT_NAMES].from > l->target.at;
-}
-
 static void on_names(struct objstore_call *c)
 {
     struct backup_lister *l = c->arg;
@@ -108,7 +99,7 @@ static void on_names(struct objstore_call *c)
         l->on_done(l);
         return;
     }
-    if (c->has_more && c->count > 0 && !has_passed_target(l)) {
+    if (c->has_more) {
         const char *last = c->entries[c->count - 1].name;
         (void)snprintf(l->after, sizeof(l->after), "%s", last);
         if (strlen(last) < sizeof(l->after)) {
@@ -130,8 +121,11 @@ void backup_lister_start(struct backup_lister *l)
 {
     ensure(l->list.base_count == 0 && l->list.segment_count == 0);
     backup_list_init(&l->list, l->timeline);
-    l->is_in_log = false;
+    l->is_in_log = l->lists_after != NULL;
     l->after[0] = '\0';
+    if (l->is_in_log) {
+        backup_segment_name(&l->timeline, l->lists_after, l->after);
+    }
     list_next_page(l);
 }
 

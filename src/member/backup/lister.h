@@ -22,9 +22,10 @@ struct backup_lister {
     struct objstore *store;
     struct backup_timeline timeline;
     struct backup_target target;
-    bool lists_whole_log;     /* also the change log before the base backup */
-    struct backup_repo *repo; /* NULL: the base backup is not verified */
-    uint64_t timeline_id;     /* with repo */
+    bool lists_whole_log;                     /* also the change log before the base backup */
+    const struct backup_segment *lists_after; /* list only the change log after it; may be NULL */
+    struct backup_repo *repo;                 /* NULL: the base backup is not verified */
+    uint64_t timeline_id;                     /* with repo */
     void (*on_done)(struct backup_lister *l);
     void *arg;
     /* Out. */

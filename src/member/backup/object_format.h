@@ -62,8 +62,8 @@ struct backup_header {
     uint32_t piece;     /* piece number, starting at 1 */
     uint32_t piece_count;
     bool has_state; /* segment: holds all users, roles and members */
-    struct backup_quorum_hash
-        quorum_hash;       /* segment: for a revision up to `to`; revision 0: none */
+    /* Piece: at `to`. Segment of version 0.2.0: at a revision up to `to`. Revision 0: none. */
+    struct backup_quorum_hash quorum_hash;
     uint64_t auth_version; /* segment: at the time of the upload */
     uint64_t interval_s;   /* segment: the upload interval, rounded up */
     uint64_t format;       /* set when reading */

@@ -119,6 +119,16 @@ void backup_verify_record_name(const struct backup_timeline *timeline,
                timeline->cluster_id, r->revision, time, outcome_names[r->outcome]);
 }
 
+void backup_distrust_name(const struct backup_distrust *d, char out[BACKUP_NAME_BYTES])
+{
+    char time[BACKUP_TIME_BYTES];
+    backup_time_compact(d->time_s, time);
+    name_print(out,
+               "%04" PRIu32 "-%016" PRIx64 "/log/distrust-%016" PRIx64 "-%019" PRId64 "-%019" PRId64
+               "-%s",
+               d->timeline.number, d->timeline.cluster_id, d->member_id, d->from, d->to, time);
+}
+
 void backup_segment_list_start(const struct backup_timeline *timeline, int64_t rev,
                                char out[BACKUP_NAME_BYTES])
 {
@@ -230,6 +240,15 @@ bool backup_base_parse(const char *name, struct backup_timeline *timeline, struc
     }
     backup_base_name(timeline, out, formatted);
     return strcmp(name, formatted) == 0;
+}
+
+bool backup_distrust_parse(const char *name, struct backup_distrust *out)
+{
+    return parse_timeline(&name, &out->timeline) && parse_literal(&name, "log/distrust-") &&
+           parse_number(&name, 16, 16, &out->member_id) && parse_literal(&name, "-") &&
+           parse_revision(&name, &out->from) && parse_literal(&name, "-") &&
+           parse_revision(&name, &out->to) && parse_literal(&name, "-") &&
+           parse_time(&name, &out->time_s) && *name == '\0';
 }
 
 bool backup_verify_record_parse(const char *name, struct backup_timeline *timeline,

@@ -42,6 +42,9 @@ void backup_base_name(const struct backup_timeline *timeline, const struct backu
 /* Writes the name of a verification record. */
 void backup_verify_record_name(const struct backup_timeline *timeline,
                                const struct backup_verify_record *r, char out[BACKUP_NAME_BYTES]);
+/* Writes the name of a distrust record. It sorts after all segments, so that every listing of the
+ * change log returns it. */
+void backup_distrust_name(const struct backup_distrust *d, char out[BACKUP_NAME_BYTES]);
 /* Writes the start-after key for listing the segments that end at `rev` or above. */
 void backup_segment_list_start(const struct backup_timeline *timeline, int64_t rev,
                                char out[BACKUP_NAME_BYTES]);
@@ -51,6 +54,8 @@ bool backup_segment_parse(const char *name, struct backup_timeline *timeline,
                           struct backup_segment *out);
 /* Parses the name of a piece. Returns false for any other name. */
 bool backup_base_parse(const char *name, struct backup_timeline *timeline, struct backup_base *out);
+/* Parses the name of a distrust record. Returns false for any other name. */
+bool backup_distrust_parse(const char *name, struct backup_distrust *out);
 /* Parses the name of a verification record. Returns false for any other name. */
 bool backup_verify_record_parse(const char *name, struct backup_timeline *timeline,
                                 struct backup_verify_record *out);

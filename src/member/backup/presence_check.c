@@ -395,6 +395,24 @@ static void run_if_due(struct backup_presence_check *a,
     }
 }
 
+/* The first segment after the base backup is awaited, because listings may lag. */
+static void verify_if_due(struct backup_presence_check *a, const struct backup_uploader_stats *st,
+                          const struct backup_uploader_position *position)
+{
+    bool is_overdue =
+        a->has_results && (a->newest.time_s + PRESENCE_CHECK_VERIFY_MS / 1000 < st->base_s ||
+                           (a->has_failed && a->newest.time_s < st->base_s));
+    uint64_t pause_ms = a->has_failed ? PRESENCE_CHECK_VERIFY_FAILED_MS : PRESENCE_CHECK_VERIFY_MS;
+    if ((st->bases != a->verification_bases || is_overdue) && st->point_s > st->base_s &&
+        (a->verification_ms == 0 || now_ms(a) - a->verification_ms >= pause_ms)) {
+        a->verification_ms = now_ms(a);
+        a->verification_bases = st->bases;
+        a->on_verification_due(a->arg, position);
+    }
+    /* keeps a failed verification visible after a change of uploader */
+    a->wants_results |= !a->has_results && st->uploading_ms < PRESENCE_CHECK_SETTLE_MS;
+}
+
 static void on_timer(struct env_timer *t)
 {
     struct backup_presence_check *a = container_of(t, struct backup_presence_check, timer);
@@ -404,6 +422,7 @@ static void on_timer(struct env_timer *t)
     if (!a->is_busy && !stats.is_uploading) {
         results_reset(a);
     } else if (!a->is_busy && backup_uploader_get_position(a->uploader, &position)) {
+        verify_if_due(a, &stats, &position);
         run_if_due(a, &position);
     }
     a->repo->env->exec->ops->timer_start(a->repo->env->exec, t, TICK_MS);

@@ -13,6 +13,10 @@
  * backup is small. Other corruption at rest is left to the daily verification. Listings may lag, so
  * an object counts as missing only PRESENCE_CHECK_SETTLE_MS after its upload.
  *
+ * It also starts a verification after a new base backup, at most every PRESENCE_CHECK_VERIFY_MS.
+ * One is due as well if the repository has no recent result, because the member that uploaded the
+ * base backup may have stopped before verifying it.
+ *
  * Corruption starts a new base backup. If a request to the repository fails, the check is repeated.
  *
  * Ownership: the repository, probe and uploader are borrowed until backup_presence_check_stop.
@@ -31,6 +35,8 @@ enum {
     /* With two settling periods, a missing object is detected within ten minutes. */
     PRESENCE_CHECK_PERIOD_MS = 480000,
     PRESENCE_CHECK_SETTLE_MS = 30000,
+    PRESENCE_CHECK_VERIFY_MS = 12 * 3600 * 1000,
+    PRESENCE_CHECK_VERIFY_FAILED_MS = 3600 * 1000, /* the same after a failed verification */
     PRESENCE_CHECK_RESULTS_MAX = 16, /* newest verification records that are authenticated */
 };
 
@@ -54,6 +60,8 @@ struct backup_presence_check {
     struct backup_repo *repo;
     struct backup_uploader *uploader;
     const struct backup_probe *probe;
+    void (*on_verification_due)(void *arg, const struct backup_uploader_position *position);
+    void *arg;
     /* Out: problems, or "".  All results are empty while another member uploads. */
     char conflict[OBJSTORE_ERROR_BYTES];   /* why this timeline is not the default of a restore */
     char corruption[OBJSTORE_ERROR_BYTES]; /* why its newest recovery point cannot be restored */
@@ -72,6 +80,8 @@ struct backup_presence_check {
     bool is_busy;
     bool wants_results;
     uint64_t next_ms;
+    uint64_t verification_ms;    /* start of the last verification; 0: none */
+    uint64_t verification_bases; /* the uploader's count of base backups then */
     struct presence_check_run run;
     struct backup_chain verified;            /* of the previous run */
     struct backup_uploader_position settled; /* at least PRESENCE_CHECK_SETTLE_MS old */

@@ -114,7 +114,7 @@ static void on_names(struct objstore_call *c)
             (a->repo->trust.key_count > 0 ? result_insert : result_accept)(a, &r);
         }
     }
-    if (c->has_more && c->count > 0) {
+    if (c->has_more) {
         char *after = mem_strdup(c->entries[c->count - 1].name);
         results_list(a, after);
         mem_free(after);

@@ -2,10 +2,8 @@
  *
  * The HashKV that a majority of the members had at one revision.
  *
- * A member with a corrupt disk would upload corrupt data that matches its own hash. The uploader
- * therefore requests HashKV at one revision from all members, and stores the majority's response in
- * the change log. Hashes are comparable only if they have the same compact revision. Verification
- * (backup/verify.c) restores that revision and compares.
+ * backup/quorum_check.h collects it. Hashes are comparable only if they have the same compact
+ * revision.
  *
  * Thread: any. No I/O.
  * See docs/reference/backup-format.md; test/unit/backup/verify_test.c.

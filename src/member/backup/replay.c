@@ -32,6 +32,7 @@ struct replay {
     uint64_t auth_version;        /* at a time target; 0: not recorded */
     struct buf rejected;          /* the reason for the first rejected object */
     /* One attempt. */
+    struct backup_list list;
     struct backup_plan plan;
     struct backup_chain chain;
     uint64_t base_index;
@@ -65,6 +66,20 @@ static int fail_disk(struct replay *r, int err, const char *what)
     buf_printf(r->error, "%s %s: ", what, r->path);
     env_disk_error(d, r->error);
     return err;
+}
+
+/* Completes the error message, which names the object so far. */
+static int fail_distrusted(struct replay *r, const struct backup_distrust *d)
+{
+    char name[BACKUP_NAME_BYTES];
+    backup_distrust_name(d, name);
+    buf_printf(
+        r->error,
+        " is not trusted: member %" PRIx64 " uploaded it, and was then found to hold wrong "
+        "data. Restore a point before it, or after the next base backup. To accept data that "
+        "may be wrong, delete the object %s/%s",
+        d->member_id, r->f->store->url, name);
+    return ERR_NOT_FOUND;
 }
 
 static bool is_rejection(int err)
@@ -163,6 +178,20 @@ static int time_resolve(struct replay *r, const struct backup_list *l)
 
 /* ---- the base backup ---- */
 
+static int base_trust_check(struct replay *r)
+{
+    const struct backup_base *base = &r->plan.base;
+    for (size_t i = 0; i < r->list.distrust_count; i++) {
+        const struct backup_distrust *d = &r->list.distrusts[i];
+        if (d->member_id == r->header->member_id && base->revision >= d->from &&
+            backup_base_precedes(base, d)) {
+            buf_printf(r->error, "the base backup of revision %" PRId64, base->revision);
+            return fail_distrusted(r, d);
+        }
+    }
+    return 0;
+}
+
 static int pieces_join(struct replay *r, struct backup_base_join *j)
 {
     struct backup_base base = r->plan.base;
@@ -172,6 +201,7 @@ static int pieces_join(struct replay *r, struct backup_base_join *j)
         struct backup_seal seal;
         backup_base_name(&r->timeline, &base, name);
         int err = object_load(r, name, &seal, r->error);
+        err = err != 0 ? err : base_trust_check(r);
         if (err != 0) {
             return err;
         }
@@ -299,6 +329,23 @@ static int users_verify(const struct replay *r)
 
 /* ---- the change log ---- */
 
+/* Fails if the target needs a record that a member uploaded while it may have held wrong data.
+ * `reached` is the revision before the first one that the segment adds. */
+static int segment_trust_check(struct replay *r, const struct backup_segment *segment,
+                               int64_t reached)
+{
+    for (size_t i = 0; reached < r->plan.revision && i < r->list.distrust_count; i++) {
+        const struct backup_distrust *d = &r->list.distrusts[i];
+        if (d->member_id == r->header->member_id && segment->to > d->from && segment->to <= d->to &&
+            r->plan.revision > d->from) {
+            buf_printf(r->error, "the change log after revision %" PRId64,
+                       reached > d->from ? reached : d->from);
+            return fail_distrusted(r, d);
+        }
+    }
+    return 0;
+}
+
 static int segment_apply(struct replay *r, struct backup_builder *b,
                          struct backup_plan_segment part)
 {
@@ -318,6 +365,10 @@ static int segment_apply(struct replay *r, struct backup_builder *b,
         return 0;
     }
     part.after = r->chain.revision > reached ? reached : INT64_MAX;
+    err = segment_trust_check(r, &part.name, part.after);
+    if (err != 0) {
+        return err;
+    }
     part.skips_state = !state_applies(r, &part.name);
     part.skips_lease_list = may_end_after_target(r, &part.name);
     err = backup_builder_add(b, &part, rcbuf_slice(r->f->call.bytes), &text);
@@ -454,17 +505,16 @@ static int nearest_point_confirm(struct replay *r, const struct backup_list *l)
 static int plan_make(struct replay *r)
 {
     ensure(r->plan.parts == NULL); /* the previous attempt has freed its plan */
-    struct backup_list l;
-    int err = backup_fetch_list(r->f, r->timeline, r->target, &l, r->error);
+    backup_list_deinit(&r->list);
+    int err = backup_fetch_list(r->f, r->timeline, r->target, &r->list, r->error);
     if (err != 0) {
         return err;
     }
     bool is_unresolved = r->target.kind == BACKUP_TO_TIME && r->target.revision == 0;
-    err = is_unresolved ? time_resolve(r, &l) : 0;
-    if (err == 0 && backup_plan_make(&l, r->target, &r->plan, r->error) != 0) {
-        err = nearest_point_confirm(r, &l);
+    err = is_unresolved ? time_resolve(r, &r->list) : 0;
+    if (err == 0 && backup_plan_make(&r->list, r->target, &r->plan, r->error) != 0) {
+        err = nearest_point_confirm(r, &r->list);
     }
-    backup_list_deinit(&l);
     if (err == ERR_NOT_FOUND && r->rejected.len > 0) {
         buf_printf(&r->rejected, ". Without the rejected objects, %s", buf_cstr(r->error));
         buf_clear(r->error);
@@ -517,6 +567,7 @@ int backup_fetch_point(struct backup_fetch *f, struct backup_timeline timeline,
         err = attempt(&r, out);
     }
     mem_free(r.header);
+    backup_list_deinit(&r.list);
     buf_deinit(&r.rejected);
     if (err != 0) {
         (void)env_remove_large(f->disk, path);

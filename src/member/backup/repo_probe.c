@@ -27,11 +27,11 @@ static void call_prepare(struct backup_probe *s, void (*on_done)(struct objstore
 
 /* ---- other clusters ---- */
 
-struct backup_timeline backup_probe_own_timeline(const struct backup_probe *s)
+struct backup_lineage backup_probe_own_timeline(const struct backup_probe *s)
 {
-    struct backup_timeline own = {0};
+    struct backup_lineage own = {0};
     for (size_t i = 0; i < s->lineage_count; i++) {
-        own = s->lineages[i].timeline.cluster_id == s->cluster_id ? s->lineages[i].timeline : own;
+        own = s->lineages[i].timeline.cluster_id == s->cluster_id ? s->lineages[i] : own;
     }
     return own;
 }
@@ -60,7 +60,7 @@ static void foreign_timeline_log(const struct backup_probe *s, const struct back
  * and again if an origin that appears later shows that it supersedes this cluster. */
 static void timelines_evaluate(struct backup_probe *s)
 {
-    struct backup_timeline own = backup_probe_own_timeline(s);
+    struct backup_timeline own = backup_probe_own_timeline(s).timeline;
     bool was_superseded = s->is_superseded;
     s->is_superseded = false;
     for (size_t i = 0; own.number != 0 && i < s->lineage_count; i++) {
@@ -169,6 +169,7 @@ static void on_origin(struct objstore_call *c)
         /* treat an invalid origin as having no parent */
         b->origin = (struct backup_origin){0};
     }
+    b->id = c->err == 0 ? backup_timeline_id(rcbuf_slice(c->bytes)) : 0;
     s->is_next_origin_read[s->read_count++] = c->err == 0;
     origins_read(s);
 }
@@ -197,7 +198,7 @@ static void on_timelines(struct objstore_call *c)
             lineage_add(s, timeline);
         }
     }
-    if (c->has_more && c->count > 0) {
+    if (c->has_more) {
         buf_clear(&s->after);
         buf_append_cstr(&s->after, c->entries[c->count - 1].name);
         objstore_list(s->store, "", buf_cstr(&s->after), true, c);
@@ -246,9 +247,11 @@ static void repo_id_update(struct backup_probe *s, struct slice about)
         s->repo_id = 1; /* unparsable: all members use the same placeholder */
     }
     if (old != 0 && old != s->repo_id) {
-        memset(s->is_origin_read, 0, sizeof(s->is_origin_read));
         s->swaps++;
-        s->swap_ms = env_mono_ms(s->env);
+        s->lineage_count = 0;
+        if (s->on_swap != NULL) {
+            s->on_swap(s->arg);
+        }
         log_error("the backup repository was replaced or emptied; check the mount or the bucket",
                   LOG_STR("repository", s->store->url));
     }
@@ -257,7 +260,6 @@ static void repo_id_update(struct backup_probe *s, struct slice about)
 static void on_about(struct objstore_call *c)
 {
     struct backup_probe *s = c->arg;
-    s->repo_clock_ms = c->err == 0 ? c->server_time_ms : s->repo_clock_ms;
     if (c->err == ERR_NOT_FOUND && !s->has_put_about) {
         s->has_put_about = true;
         about_put(s);

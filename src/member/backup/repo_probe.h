@@ -37,10 +37,11 @@ struct backup_probe {
     struct env *env;
     struct objstore *store;
     uint64_t cluster_id;
+    void (*on_swap)(void *arg); /* see `swaps`; may be NULL */
+    void *arg;
     /* Out. */
     uint64_t repo_id; /* from `about`; 0: not read yet; 1: malformed */
     uint32_t swaps;   /* changes of repo_id, caused by a mount, an unmount or deletion */
-    uint64_t swap_ms; /* monotonic time of the last change */
     bool is_failing;  /* the last probe failed */
     char error[OBJSTORE_ERROR_BYTES]; /* the repository's error text */
     /* consecutive successful writes; above 1, the repository overwrites objects */
@@ -49,7 +50,6 @@ struct backup_probe {
     bool is_superseded; /* a cluster restored from this one writes to the repository */
     struct backup_lineage lineages[BACKUP_PROBE_TIMELINES_MAX]; /* in name order */
     size_t lineage_count;
-    int64_t repo_clock_ms; /* the repository's clock in the last read of `about`; 0: unknown */
     /* Private. */
     struct env_timer timer;
     struct objstore_call call;
@@ -81,6 +81,6 @@ uint64_t backup_probe_age_ms(const struct backup_probe *s);
 void backup_probe_stop(struct backup_probe *s);
 
 /* Returns the newest timeline with this cluster's ID. Its number is 0 if there is none. */
-struct backup_timeline backup_probe_own_timeline(const struct backup_probe *s);
+struct backup_lineage backup_probe_own_timeline(const struct backup_probe *s);
 
 #endif

@@ -115,7 +115,7 @@ static int objects_visit(const struct backup_fetch *f, const char *start,
         for (size_t i = 0; is_more && i < q.call.count; i++) {
             is_more = visit(arg, q.call.entries[i].name);
         }
-        is_more = is_more && q.call.has_more && q.call.count > 0;
+        is_more = is_more && q.call.has_more;
         mem_free(after);
         after = is_more ? mem_strdup(q.call.entries[q.call.count - 1].name) : NULL;
     }

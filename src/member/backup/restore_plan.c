@@ -23,6 +23,7 @@ void backup_list_deinit(struct backup_list *l)
 {
     mem_free(l->bases);
     mem_free(l->segments);
+    mem_free(l->distrusts);
     *l = (struct backup_list){.timeline = l->timeline};
 }
 
@@ -59,11 +60,37 @@ static int piece_add(struct backup_list *l, const struct backup_base *i, uint64_
     return err;
 }
 
+static int distrust_add(struct backup_list *l, const struct backup_distrust *d)
+{
+    int err = grow((void **)&l->distrusts, l->distrust_count, &l->distrust_cap, sizeof(*d));
+    if (err == 0) {
+        l->distrusts[l->distrust_count++] = *d;
+    }
+    return err;
+}
+
+bool backup_list_lacks_trusted_base(const struct backup_list *l, const struct backup_base *base,
+                                    int64_t revision)
+{
+    for (size_t i = 0; i < l->distrust_count; i++) {
+        const struct backup_distrust *d = &l->distrusts[i];
+        if (backup_base_precedes(base, d) ||
+            (base->revision < d->to && base->revision < revision)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int backup_list_add(struct backup_list *l, const char *name, uint64_t bytes)
 {
     struct backup_timeline timeline;
     struct backup_base base;
     struct backup_segment segment;
+    struct backup_distrust distrust;
+    if (backup_distrust_parse(name, &distrust)) {
+        return distrust_add(l, &distrust);
+    }
     bool is_piece = backup_base_parse(name, &timeline, &base);
     if (!is_piece && !backup_segment_parse(name, &timeline, &segment)) {
         return 0;

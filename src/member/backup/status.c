@@ -12,12 +12,9 @@ enum {
     DAY_S = 86400,
     BASE_OLD_S = 2 * DAY_S,
     VERIFICATION_OLD_S = 3 * DAY_S,
-    /* An idle cluster uploads every third interval.  With the default interval the limits are one
-     * minute and five minutes. */
-    IDLE_INTERVALS = 3,
-    INTERVAL_DEFAULT_MS = 4000,
-    LATE_MS = 48000,
-    STOPPED_MS = 288000,
+    STOPPED_MS = 288000,  /* in addition to the limit of `log-late`: five minutes by default */
+    OLD_LATE_MS = 60000,  /* version 0.2.0 reports the age of its last heartbeat as the lag */
+    REPORT_AGE_MS = 2500, /* members poll each other's reports every 2 s */
 };
 
 _Static_assert(BACKUP_PROBLEM_COUNT <= 64, "backup_report.problems has one bit per problem");
@@ -88,8 +85,8 @@ static const struct backup_report *find_uploader(const struct backup_status *s, 
     unsigned best_rank = 0;
     for (size_t i = 0; i < s->report_count; i++) {
         const struct backup_member_state *w = &s->reports[i].state;
-        unsigned rank = (w->repo_id == repository ? 4U : 0) | (w->is_failing ? 0 : 2U) |
-                        (w->has_point ? 1U : 0);
+        unsigned rank = (w->repo_id == repository ? 8U : 0) | (w->is_eligible ? 4U : 0) |
+                        (w->is_failing ? 0 : 2U) | (w->has_point ? 1U : 0);
         if (w->is_uploading && (best == NULL || rank > best_rank ||
                                 (rank == best_rank && w->member_id < best->state.member_id))) {
             best = &s->reports[i];
@@ -99,17 +96,68 @@ static const struct backup_report *find_uploader(const struct backup_status *s, 
     return best;
 }
 
+/* Returns true if `r` has observed the timeline that the uploader writes. */
+static bool observes_uploader(const struct backup_status *s, const struct backup_report *r)
+{
+    return s->uploader == NULL || (r->observed.timeline == s->uploader->state.timeline &&
+                                   r->state.repo_id == s->uploader->state.repo_id);
+}
+
+/* Another member's confirmation is preferred, because the uploader may see objects that no other
+ * machine can read. */
+static unsigned observer_rank(const struct backup_status *s, const struct backup_report *r)
+{
+    bool is_witness = r != s->uploader && r->state.is_eligible && !r->state.is_failing;
+    if (!observes_uploader(s, r) || r->observed.revision == 0) {
+        return r == s->uploader ? 1 : 0;
+    }
+    return !r->observed.is_confirmed || s->uploader == NULL ? 2
+           : is_witness                                     ? 5
+           : r == s->uploader                               ? 4
+                                                            : 3;
+}
+
+static const struct backup_report *find_observer(const struct backup_status *s)
+{
+    const struct backup_report *best = s->reports;
+    for (const struct backup_report *r = s->reports; r < s->reports + s->report_count; r++) {
+        const struct backup_observation *a = &r->observed, *b = &best->observed;
+        bool is_newer = a->timeline != b->timeline   ? a->timeline > b->timeline
+                        : a->revision != b->revision ? a->revision > b->revision
+                                                     : a->lag_ms < b->lag_ms;
+        if (observer_rank(s, r) > observer_rank(s, best) ||
+            (observer_rank(s, r) == observer_rank(s, best) && is_newer)) {
+            best = r;
+        }
+    }
+    return best;
+}
+
+static void evaluate_lag(struct backup_status *s, bool is_final)
+{
+    const struct backup_report *r = s->observer;
+    uint64_t late_ms = r->interval_ms != 0 ? BACKUP_LATE_INTERVALS * r->interval_ms : OLD_LATE_MS;
+    late_ms += is_final || r == s->reports ? 0 : REPORT_AGE_MS;
+    if (r->observed.lag_ms > late_ms + STOPPED_MS) {
+        finding_add(s, BACKUP_PROBLEM_LOG_STOPPED, r);
+        return;
+    }
+    bool is_late =
+        !r->observed.is_confirmed || !observes_uploader(s, r) || r->observed.lag_ms > late_ms;
+    /* One member alone may see an outdated copy of the repository. */
+    for (size_t i = 0; !is_late && i < s->report_count; i++) {
+        r = &s->reports[i];
+        is_late = r->observed.is_late && observes_uploader(s, r) && !r->state.is_failing;
+    }
+    if (is_late && s->uploader->state.has_point) {
+        finding_add(s, BACKUP_PROBLEM_LOG_LATE, r);
+    }
+}
+
 /* All times are by the repository's clock. */
 static void evaluate_uploader(struct backup_status *s, const struct backup_report *r)
 {
     const struct backup_member_state *w = &r->state;
-    uint64_t idle_ms =
-        IDLE_INTERVALS * (r->interval_ms != 0 ? r->interval_ms : INTERVAL_DEFAULT_MS);
-    if (w->lag_ms > idle_ms + STOPPED_MS) {
-        finding_add(s, BACKUP_PROBLEM_LOG_STOPPED, r);
-    } else if (w->lag_ms > idle_ms + LATE_MS) {
-        finding_add(s, BACKUP_PROBLEM_LOG_LATE, r);
-    }
     if (!w->has_point) {
         finding_add(s, BACKUP_PROBLEM_NO_POINT, r);
     } else if (r->base_s > 0 && w->point_s - r->base_s > BASE_OLD_S) {
@@ -126,7 +174,8 @@ static void evaluate_uploader(struct backup_status *s, const struct backup_repor
 /* Every member that reads the repository reports these; one finding is enough. */
 static bool is_shared(enum backup_problem_id id)
 {
-    return id == BACKUP_PROBLEM_SUPERSEDED || id == BACKUP_PROBLEM_NO_CONDITIONS;
+    return id == BACKUP_PROBLEM_SUPERSEDED || id == BACKUP_PROBLEM_NO_CONDITIONS ||
+           id == BACKUP_PROBLEM_DATA_DIFFERS;
 }
 
 static bool is_repeated(const struct backup_status *s, enum backup_problem_id id)
@@ -147,6 +196,7 @@ void backup_status_evaluate(const struct backup_report *reports, size_t count, b
     uint64_t repository = common_repository(out);
     bool sees_all = true;
     out->uploader = find_uploader(out, repository);
+    out->observer = find_observer(out);
     for (size_t i = 0; i < count; i++) {
         const struct backup_report *r = &reports[i];
         for (enum backup_problem_id id = 0; id < BACKUP_PROBLEM_COUNT; id++) {
@@ -160,6 +210,7 @@ void backup_status_evaluate(const struct backup_report *reports, size_t count, b
         sees_all = sees_all && !backup_report_has(r, BACKUP_PROBLEM_STATUS_DENIED);
     }
     if (out->uploader != NULL) {
+        evaluate_lag(out, is_final);
         evaluate_uploader(out, out->uploader);
     } else if (sees_all || is_final) {
         finding_add(out, BACKUP_PROBLEM_NO_UPLOADER, NULL);
@@ -178,12 +229,18 @@ static void append_printable(struct buf *out, struct slice text)
 static void append_detail(const struct backup_finding *f, struct buf *out)
 {
     const struct backup_report *r = f->member;
-    struct slice detail = f->id == BACKUP_PROBLEM_OTHER_REPOSITORY ? r->url : r->details[f->id];
+    bool is_lag = f->id == BACKUP_PROBLEM_LOG_LATE || f->id == BACKUP_PROBLEM_LOG_STOPPED;
+    struct slice detail = f->id == BACKUP_PROBLEM_OTHER_REPOSITORY ? r->url
+                          : is_lag                                 ? r->observed.error
+                                                                   : r->details[f->id];
     if (detail.len > 0) {
         buf_append_cstr(out, ": ");
         append_printable(out, detail);
-    } else if (f->id == BACKUP_PROBLEM_LOG_LATE || f->id == BACKUP_PROBLEM_LOG_STOPPED) {
-        buf_printf(out, ": no new recovery point for %" PRIu64 " s", r->state.lag_ms / 1000);
+    } else if (is_lag) {
+        buf_printf(out, ": %s for %" PRIu64 " s",
+                   r->observed.is_confirmed ? "no new recovery point"
+                                            : "no current recovery point found",
+                   r->observed.lag_ms / 1000);
     } else if (f->id == BACKUP_PROBLEM_NO_POINT && r->state.pieces_total > 0) {
         buf_printf(out, ": %" PRIu32 " of %" PRIu32 " parts of the base backup are uploaded",
                    r->state.pieces, r->state.pieces_total);

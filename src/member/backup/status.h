@@ -3,7 +3,7 @@
  * The backup status of a cluster, derived from one report per member.
  *
  * Each member describes its own part in a report: its election state (backup/uploader_election.h),
- * its access to the repository and, on the uploader, the state of base backups, the change log and
+ * its access to the repository, the recovery point that it sees there and, on the uploader, the state of base backups, the change log and
  * verification. backup_status_evaluate turns the reports into findings. `backup status`, `doctor`,
  * the console, metrics and alerts all show its result, so they cannot disagree. problems.def lists
  * the possible findings. Beyond BACKUP_FINDINGS_MAX, the least severe are dropped.
@@ -18,6 +18,8 @@
 #include "backup/types.h"
 
 enum { BACKUP_DETAIL_BYTES = 512, BACKUP_REPORT_BYTES_MAX = 32768, BACKUP_FINDINGS_MAX = 128 };
+/* The status is green only while the lag is at most this many upload intervals. */
+enum { BACKUP_LATE_INTERVALS = 3 };
 
 enum backup_severity { BACKUP_OK, BACKUP_NOTE, BACKUP_WARNING, BACKUP_CRITICAL };
 
@@ -61,7 +63,7 @@ enum backup_request {
 struct backup_member_state {
     uint64_t member_id;
     uint64_t repo_id;    /* of its repository; 0: not read yet */
-    bool is_eligible;    /* knows a leader, has applied all committed entries, is not corrupt */
+    bool is_eligible;    /* completes linearizable reads, and is not corrupt */
     bool is_failing;     /* its requests to the repository fail */
     bool is_uploading;   /* is the current uploader */
     bool is_leader;      /* is the Raft leader */
@@ -69,7 +71,7 @@ struct backup_member_state {
     int64_t revision;    /* the repository is complete up to here in that timeline */
     int64_t history_rev; /* compaction has removed no record above this revision */
     int64_t point_s;     /* time of `revision`, by the repository's clock */
-    uint64_t lag_ms;     /* uploader only: age of the newest recovery point */
+    uint64_t lag_ms;     /* uploader only: since it read its newest recovery point */
     bool has_point;      /* uploader only: there is a recovery point */
     struct backup_verify_record
         verification; /* uploader only: the newest result; time_s 0: none yet */
@@ -81,10 +83,23 @@ struct backup_member_state {
     int64_t timeline_revision; /* that timeline was written up to here; 0: unknown */
 };
 
+/* The newest recovery point, as one member has found it in the repository (backup/observer.h). */
+struct backup_observation {
+    uint32_t timeline; /* 0: none */
+    int64_t revision;  /* 0: none */
+    int64_t time_s;
+    uint64_t lag_ms;    /* the point has every write that is older than this, if is_confirmed */
+    bool is_confirmed;  /* otherwise lag_ms is the time for which the member has tried */
+    bool is_late;       /* a poll missed a write that was BACKUP_LATE_INTERVALS old */
+    struct slice error; /* why `latest` cannot be restored; may be empty */
+};
+
 struct backup_report {
     struct backup_member_state state;
-    struct slice name;      /* of the member */
-    struct slice url;       /* of its repository */
+    struct backup_observation observed;
+    struct backup_distrust distrust; /* one that the member could not store yet; `to` 0: none */
+    struct slice name;               /* of the member */
+    struct slice url;                /* of its repository */
     struct slice location;  /* the same with its parameters, for objstore_open; empty: unknown */
     uint64_t interval_ms;   /* --backup-interval; 0: unknown (0.2.0, or no report was received) */
     uint64_t access_age_ms; /* since its last completed access check began; UINT64_MAX: none yet */
@@ -122,6 +137,7 @@ struct backup_status {
     const struct backup_report *reports;
     size_t report_count;
     const struct backup_report *uploader; /* NULL: none is known */
+    const struct backup_report *observer; /* whose observation gives the lag; never NULL */
     enum backup_severity severity;        /* of the worst finding */
     enum backup_severity areas[BACKUP_AREA_COUNT];
     struct backup_finding findings[BACKUP_FINDINGS_MAX]; /* the most severe first */

@@ -5,6 +5,8 @@
 #include "backup/status.h"
 #include "backup/uploader_election.h"
 
+#include <stdio.h>
+
 #include "base/err.h"
 #include "wire/kv.h"
 
@@ -19,6 +21,15 @@ enum report_field {
     R_PROBLEM,
     R_LOCATION,
     R_OLDEST,
+    R_TIMELINE, /* of the observation */
+    R_REVISION,
+    R_TIME,
+    R_LAG,
+    R_IS_CONFIRMED,
+    R_IS_LATE,
+    R_ERROR,
+    R_DISTRUST, /* the object's name */
+    R_COUNT,
 };
 enum problem_field { P_NAME = 1, P_DETAIL };
 enum finding_field { F_PROBLEM = 1, F_SEVERITY, F_TEXT, F_ADVICE };
@@ -58,6 +69,18 @@ void backup_report_encode(const struct backup_report *r, struct buf *out)
     wire_append_u64(out, R_ACCESS_AGE, r->access_age_ms);
     wire_append_u64(out, R_BASE, (uint64_t)r->base_s);
     wire_append_u64(out, R_OLDEST, (uint64_t)r->oldest_s);
+    wire_append_u64(out, R_TIMELINE, r->observed.timeline);
+    wire_append_u64(out, R_REVISION, (uint64_t)r->observed.revision);
+    wire_append_u64(out, R_TIME, (uint64_t)r->observed.time_s);
+    wire_append_u64(out, R_LAG, r->observed.lag_ms);
+    wire_append_u64(out, R_IS_CONFIRMED, r->observed.is_confirmed);
+    wire_append_u64(out, R_IS_LATE, r->observed.is_late);
+    wire_append_bytes(out, R_ERROR, r->observed.error);
+    if (r->distrust.to != 0) {
+        char name[BACKUP_NAME_BYTES];
+        backup_distrust_name(&r->distrust, name);
+        wire_append_bytes(out, R_DISTRUST, slice_cstr(name));
+    }
     for (enum backup_problem_id id = 0; id < BACKUP_PROBLEM_COUNT; id++) {
         if (backup_report_has(r, id)) {
             start = out->len;
@@ -86,19 +109,48 @@ static int problem_decode(struct slice in, struct backup_report *r)
     return s.err;
 }
 
-/* 0.2.0 has one flag for all failures, and no reason. */
-static void add_old_failure(struct backup_report *r)
+/* 0.2.0 observes nothing, so its uploader's claim stands in. It has one flag for all failures, and
+ * no reason. */
+static void old_report_complete(struct backup_report *r)
 {
-    if (r->state.is_failing) {
-        backup_report_add(
-            r, r->state.is_uploading ? BACKUP_PROBLEM_LOG_FAILING : BACKUP_PROBLEM_NO_ACCESS,
-            SLICE_NULL);
+    const struct backup_member_state *w = &r->state;
+    if (w->is_uploading) {
+        r->observed = (struct backup_observation){w->timeline, w->revision, w->point_s, w->lag_ms,
+                                                  w->has_point};
     }
+    if (w->is_failing) {
+        backup_report_add(
+            r, w->is_uploading ? BACKUP_PROBLEM_LOG_FAILING : BACKUP_PROBLEM_NO_ACCESS, SLICE_NULL);
+    }
+}
+
+static int distrust_decode(struct slice in, struct backup_distrust *out)
+{
+    char name[BACKUP_NAME_BYTES];
+    (void)snprintf(name, sizeof(name), "%.*s", (int)in.len, (const char *)in.data);
+    return backup_distrust_parse(name, out) && out->from <= out->to ? 0 : ERR_MALFORMED;
+}
+
+static int numbers_decode(const uint64_t n[R_COUNT], struct backup_report *r)
+{
+    r->interval_ms = n[R_INTERVAL];
+    r->access_age_ms = n[R_ACCESS_AGE];
+    r->base_s = (int64_t)n[R_BASE];
+    r->oldest_s = (int64_t)n[R_OLDEST];
+    r->observed = (struct backup_observation){
+        (uint32_t)n[R_TIMELINE], (int64_t)n[R_REVISION], (int64_t)n[R_TIME], n[R_LAG],
+        n[R_IS_CONFIRMED] != 0,  n[R_IS_LATE] != 0,      r->observed.error};
+    bool is_valid = n[R_INTERVAL] <= INTERVAL_MAX_MS && n[R_BASE] <= INT64_MAX / 1000 &&
+                    n[R_OLDEST] <= INT64_MAX / 1000 && n[R_TIME] <= INT64_MAX / 1000 &&
+                    n[R_TIMELINE] <= BACKUP_TIMELINES_MAX &&
+                    n[R_REVISION] <= (uint64_t)BACKUP_REV_MAX;
+    return is_valid ? 0 : ERR_MALFORMED;
 }
 
 int backup_report_decode(struct slice in, struct backup_report *out)
 {
     struct backup_report r = {0};
+    uint64_t n[R_COUNT] = {0};
     struct slice state = in;
     struct wire_scan s;
     int err = in.len > BACKUP_REPORT_BYTES_MAX ? ERR_MALFORMED : 0;
@@ -108,21 +160,20 @@ int backup_report_decode(struct slice in, struct backup_report *out)
             r.name = s.field == R_NAME ? s.bytes : r.name;
             r.url = s.field == R_URL ? s.bytes : r.url;
             r.location = s.field == R_LOCATION ? s.bytes : r.location;
-            err = s.field == R_PROBLEM ? problem_decode(s.bytes, &r) : 0;
-        } else if (s.type == WIRE_VARINT) {
-            r.interval_ms = s.field == R_INTERVAL ? s.number : r.interval_ms;
-            r.access_age_ms = s.field == R_ACCESS_AGE ? s.number : r.access_age_ms;
-            r.base_s = s.field == R_BASE ? (int64_t)s.number : r.base_s;
-            r.oldest_s = s.field == R_OLDEST ? (int64_t)s.number : r.oldest_s;
+            r.observed.error = s.field == R_ERROR ? s.bytes : r.observed.error;
+            err = s.field == R_PROBLEM    ? problem_decode(s.bytes, &r)
+                  : s.field == R_DISTRUST ? distrust_decode(s.bytes, &r.distrust)
+                                          : 0;
+        } else if (s.type == WIRE_VARINT && s.field < R_COUNT) {
+            n[s.field] = s.number;
         }
     }
     if (err != 0 || s.err != 0 || backup_member_state_decode(state, &r.state) != 0 ||
-        r.interval_ms > INTERVAL_MAX_MS || r.base_s < 0 || r.base_s > INT64_MAX / 1000 ||
-        r.oldest_s < 0 || r.oldest_s > INT64_MAX / 1000) {
+        numbers_decode(n, &r) != 0) {
         return ERR_MALFORMED;
     }
     if (state.data == in.data) {
-        add_old_failure(&r);
+        old_report_complete(&r);
     }
     *out = r;
     return 0;
@@ -148,10 +199,10 @@ void backup_status_encode(const struct backup_status *s, struct buf *out)
     const struct backup_report *r = s->uploader != NULL ? s->uploader : &s->reports[0];
     const struct backup_member_state *w = &r->state;
     wire_append_bytes(out, S_URL, s->reports[0].url);
-    wire_append_u64(out, S_TIMELINE, w->timeline);
-    wire_append_u64(out, S_REVISION, (uint64_t)w->revision);
-    wire_append_u64(out, S_POINT, (uint64_t)w->point_s);
-    wire_append_u64(out, S_LAG, w->lag_ms);
+    wire_append_u64(out, S_TIMELINE, s->observer->observed.timeline);
+    wire_append_u64(out, S_REVISION, (uint64_t)s->observer->observed.revision);
+    wire_append_u64(out, S_POINT, (uint64_t)s->observer->observed.time_s);
+    wire_append_u64(out, S_LAG, s->observer->observed.lag_ms);
     wire_append_bytes(out, S_UPLOADER, s->uploader != NULL ? r->name : SLICE_NULL);
     wire_append_u64(out, S_IS_FAILING, w->is_failing || !w->has_point);
     wire_append_u64(out, S_CHECK_REVISION, (uint64_t)w->verification.revision);
@@ -194,6 +245,9 @@ static int old_status_decode(const uint64_t n[S_REPORT], struct slice url, struc
         .name = uploader,
         .url = url,
     };
+    const struct backup_member_state *w = &out->state;
+    out->observed =
+        (struct backup_observation){w->timeline, w->revision, w->point_s, w->lag_ms, w->has_point};
     return 0;
 }
 

@@ -39,15 +39,6 @@ void backup_marks_add(struct backup_mark_history *h, struct backup_sample sample
     h->samples[h->count++] = sample;
 }
 
-uint64_t backup_marks_last_ms(const struct backup_mark_history *h, int64_t revision)
-{
-    size_t count = h->count;
-    while (count > 0 && h->samples[count - 1].revision > revision) {
-        count--;
-    }
-    return count > 0 ? h->samples[count - 1].mono_ms : 0;
-}
-
 void backup_marks_deinit(struct backup_mark_history *h)
 {
     mem_free(h->samples);

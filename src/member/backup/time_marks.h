@@ -45,8 +45,6 @@ struct backup_mark_history {
 
 /* Appends a sample. Of a run of samples with equal state, only the first and the last are kept. */
 void backup_marks_add(struct backup_mark_history *h, struct backup_sample sample);
-/* Returns the monotonic time of the last sample at or below `revision`, or 0 if there is none. */
-uint64_t backup_marks_last_ms(const struct backup_mark_history *h, int64_t revision);
 /* Frees the samples and leaves an empty history. */
 void backup_marks_deinit(struct backup_mark_history *h);
 

@@ -55,6 +55,7 @@ MUST_USE int backup_about_parse(struct slice in, uint64_t *out_repo_id);
 struct backup_lineage {
     struct backup_timeline timeline;
     struct backup_origin origin;
+    uint64_t id; /* backup_timeline_id; 0: unknown */
 };
 
 /* Returns true if `from` is an ancestor of `timeline` according to `all`. Two timelines with the

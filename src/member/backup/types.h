@@ -124,7 +124,17 @@ static inline bool backup_is_complete(const struct backup_listed_base *base)
     return base->name.piece == base->name.piece_count;
 }
 
-/* The base backups and segments of one timeline. */
+/* Names a distrust record: a member was found to hold wrong data. Its segments that end in the
+ * revisions (from, to] are not restored, nor are its base backups of [from, to] up to time_s. */
+struct backup_distrust {
+    struct backup_timeline timeline;
+    uint64_t member_id; /* 0: unknown; only a new base backup is needed */
+    int64_t from;
+    int64_t to;
+    int64_t time_s;
+};
+
+/* The base backups, segments and distrust records of one timeline. */
 struct backup_list {
     struct backup_timeline timeline;
     struct backup_listed_base *bases; /* sorted by revision, time and random part */
@@ -134,6 +144,9 @@ struct backup_list {
     size_t segment_count;
     size_t segment_cap;
     uint64_t log_bytes; /* stored size of all segments */
+    struct backup_distrust *distrusts;
+    size_t distrust_count;
+    size_t distrust_cap;
 };
 
 /* Frees the arrays and leaves an empty list. */

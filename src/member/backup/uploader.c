@@ -58,6 +58,9 @@ static void state_reset(struct backup_uploader *s)
     uploader_base_release(s);
     rcbuf_unref(s->segment.object);
     s->segment.object = NULL;
+    if (s->state == UPLOADER_WRITE_ORIGIN) {
+        s->timeline_note[0] = '\0'; /* that timeline was not started */
+    }
     s->state = UPLOADER_STANDBY;
     uploader_search_reset(s);
     s->must_restart = s->wants_restart = false;
@@ -65,7 +68,10 @@ static void state_reset(struct backup_uploader *s)
     s->cut_ms = 0;
     s->has_read_clock = false;
     s->lacks_key = false;
-    s->quorum_hash = (struct backup_quorum_hash){0};
+    s->lost_votes = 0;
+    s->vote_ms = 0;
+    s->vote = UPLOADER_VOTE_DUE;
+    s->has_unconfirmed_base = false;
     s->abandoned.piece = 0; /* retention deletes them after a day (backup/retention.h) */
     s->is_full = false;
     s->next_base_ms = s->base_backoff_ms = 0;
@@ -170,6 +176,7 @@ bool uploader_call_finish(struct backup_uploader *s)
     ensure(s->is_busy && !s->is_in_job);
     uint64_t now = uploader_now_ms(s);
     s->is_busy = false;
+    s->call_end_ms = now;
     if (s->call.err == 0) {
         uploader_failure_clear(s, UPLOADER_CALL_OTHER);
         if (s->call_kind == UPLOADER_CALL_LOG) {
@@ -249,12 +256,9 @@ static void on_segment_put(struct objstore_call *c)
     /* A failed upload may have stored its leases too, so the next segment must replace them. */
     s->sent.leases = 0;
     if (is_stored) {
-        bool is_partial = m->is_partial;
         head_advance(s);
-        s->log_ms = is_partial ? 0 : s->segment_due_ms; /* 0: the next one is due at once */
-        /* A partial segment leaves a backlog, so its recovery point is older than its upload. */
-        uint64_t point_ms = is_partial ? backup_marks_last_ms(&s->marks, s->rev) : s->job_start_ms;
-        s->point_ms = s->has_base ? u64_max(point_ms, s->point_ms) : s->point_ms;
+        s->log_ms = m->is_partial ? 0 : s->segment_due_ms; /* 0: the next one is due at once */
+        s->point_ms = m->is_partial ? s->point_ms : s->segment_due_ms;
         uint64_t now = uploader_now_ms(s);
         s->base_priority_ms = now + u64_min(now - s->job_start_ms, s->options.interval_ms);
         s->log_bytes += bytes;
@@ -264,11 +268,6 @@ static void on_segment_put(struct objstore_call *c)
         if (!already_exists) {
             s->sent = m->hashes;
             marks_advance(s);
-            s->stats.quorum_hashes += m->header.quorum_hash.revision != 0 ? 1 : 0;
-            /* A quorum hash that arrived during the upload goes into the next segment. */
-            if (m->header.quorum_hash.revision == s->quorum_hash.revision) {
-                s->quorum_hash = (struct backup_quorum_hash){0};
-            }
         }
         s->is_flush_requested = s->is_flush_requested || already_exists;
         s->wants_pin = true;
@@ -405,7 +404,6 @@ static bool segment_start(struct backup_uploader *s)
     m->header.cluster_id = s->options.cluster_id;
     m->header.member_id = s->options.member_id;
     m->header.from = s->rev;
-    m->header.quorum_hash = s->quorum_hash;
     m->header.interval_s = (s->options.interval_ms + 999) / 1000;
     times_prepare(s, m);
     digest_prepare(s, m);
@@ -424,7 +422,7 @@ static bool segment_is_due(const struct backup_uploader *s)
     /* Other readers hold compactions too; uploading in a loop would not release those. */
     bool blocks_compaction = s->has_pin && mvcc_compact_state(s->mvcc) == MVCC_COMPACT_BLOCKED &&
                              s->rev < mvcc_compact_target(s->mvcc);
-    return blocks_compaction || s->is_stopping ||
+    return s->log_ms == 0 || blocks_compaction || s->is_stopping ||
            (s->is_flush_requested && age >= UPLOADER_TICK_MS) ||
            age >= s->options.interval_ms * (is_idle ? UPLOADER_IDLE_INTERVALS : 1);
 }
@@ -606,6 +604,7 @@ void backup_uploader_start(struct backup_uploader *s)
     ensure(!s->tick.is_active && !s->is_stopping);
     s->options.env->exec->ops->timer_start(s->options.env->exec, &s->tick, UPLOADER_TICK_MS);
     s->passive_ms = uploader_now_ms(s) + UPLOADER_PASSIVE_MS;
+    s->read_done_ms = uploader_now_ms(s);
     uploader_marks_schedule(s);
 }
 
@@ -640,6 +639,16 @@ void backup_uploader_destroy(struct backup_uploader *s)
     mem_free(s);
 }
 
+/* An active uploader makes a request at least every third interval, unless its disk hangs. */
+static uint64_t failing_for_ms(const struct backup_uploader *s)
+{
+    uint64_t now = uploader_now_ms(s);
+    uint64_t due_ms =
+        s->call_end_ms + UPLOADER_IDLE_INTERVALS * s->options.interval_ms + UPLOADER_STALL_MS;
+    bool is_overdue = s->state == UPLOADER_ACTIVE && (!s->is_busy || s->is_in_job) && now > due_ms;
+    return s->failing_ms != 0 ? now - s->failing_ms : is_overdue ? now - due_ms : 0;
+}
+
 void backup_uploader_stats(const struct backup_uploader *s, struct backup_uploader_stats *out)
 {
     *out = s->stats;
@@ -655,7 +664,8 @@ void backup_uploader_stats(const struct backup_uploader *s, struct backup_upload
     out->timeline = s->timeline.number;
     out->has_point = uploader_has_point(s);
     out->revision = s->rev;
-    out->failing_ms = s->failing_ms == 0 ? 0 : uploader_now_ms(s) - s->failing_ms;
+    out->failing_ms = failing_for_ms(s);
+    out->is_current = uploader_now_ms(s) - s->read_done_ms <= UPLOADER_STALL_MS;
     /* no segment has been uploaded yet */
     out->point_s = s->point_s > 0 ? s->point_s : s->base_s;
     out->base_s = s->base_s;

@@ -29,6 +29,7 @@
  *   for example by a late mount, gets no object of the wrong timeline.
  * - R6: After each segment, a base backup has priority for as long as the segment took, and at most
  *   one interval. On a slow repository the next segment is always due, and would starve it.
+ * - R7: Neither a timeline nor a base backup is stored before a majority has confirmed the member's hash.
  *
  * Failed requests are retried forever, with a backoff from 1 s to 30 s. The first failure of the
  * change log and of a base backup is logged at once, then every five minutes.
@@ -47,6 +48,7 @@
 #include "backup/restore_plan.h"
 #include "mvcc/mvcc.h"
 #include "backup/repo.h"
+#include "backup/time_marks.h"
 
 /* The applied state of a member after a linearizable read. */
 struct backup_applied_state {
@@ -76,6 +78,9 @@ struct backup_source {
                               void (*done)(void *user, int err,
                                            const struct backup_applied_state *at),
                               void *user);
+    /* Starts comparing the member's hash at `revision` with the other voters'. The result goes to
+     * backup_uploader_hash_done. Returns false instead if the last comparison has not ended. */
+    bool (*compare_hash)(void *arg, int64_t revision);
     void *arg;
 };
 
@@ -107,11 +112,12 @@ struct backup_uploader_stats {
     int64_t revision;    /* the repository is complete up to here */
     int64_t point_s;     /* time of `revision`; 0: none yet */
     int64_t base_s;      /* time of the newest complete base backup; 0: none */
-    uint64_t lag_ms;     /* age of the newest recovery point; 0 unless uploading */
+    uint64_t lag_ms;     /* since its newest recovery point was read; 0 unless uploading */
     uint64_t bytes;      /* uploaded */
     uint64_t objects;    /* uploaded */
     uint64_t failures;   /* failed requests */
-    uint64_t failing_ms; /* time since requests began to fail; 0: the last one succeeded */
+    uint64_t failing_ms; /* time since requests began to fail or to be overdue; 0: neither */
+    bool is_current;     /* a linearizable read has completed in the last seconds */
     /* The repository's error text, or "" while uploads succeed. Borrowed from the uploader. The
      * texts remain after a handover, until this member uploads again. */
     const char *log_error;
@@ -125,8 +131,7 @@ struct backup_uploader_stats {
     uint64_t known_id;         /* for other members: see backup_uploader_learn_timeline */
     int64_t known_revision;
     uint64_t gaps;
-    uint64_t bases;         /* complete base backups uploaded */
-    uint64_t quorum_hashes; /* uploaded */
+    uint64_t bases; /* complete base backups uploaded */
     /* Progress of a base backup without which the current state cannot be restored. pieces_total is
      * 0 if there is none. */
     uint32_t pieces; /* uploaded */
@@ -171,9 +176,13 @@ bool backup_uploader_get_position(const struct backup_uploader *s,
                                   struct backup_uploader_position *out);
 /* Uploads the change log without waiting for the interval, but at most once per second. */
 void backup_uploader_flush(struct backup_uploader *s);
-/* Stores `quorum_hash` in the header of the next segment. */
-void backup_uploader_set_quorum_hash(struct backup_uploader *s,
-                                     const struct backup_quorum_hash *quorum_hash);
+/* Ends source.compare_hash. `hash` is NULL if no majority confirmed this member's hash. */
+void backup_uploader_hash_done(struct backup_uploader *s, const struct backup_quorum_hash *hash);
+/* Returns the results of this member's linearizable reads; borrowed until the next one. */
+const struct backup_mark_history *backup_uploader_reads(const struct backup_uploader *s);
+/* Like backup_uploader_force_base, unless the uploader already has a newer base backup than `base`,
+ * or is waiting for one. */
+void backup_uploader_replace_base(struct backup_uploader *s, const struct backup_base *base);
 /* Records another member's report that this cluster wrote the timeline with this ID, up to
  * `revision`. A report about another timeline than the current one is ignored, unless it comes from
  * the uploader and this member is not uploading. */

@@ -14,6 +14,7 @@
  * one remain to be deleted. A piece is built only after the previous one is stored.
  */
 #include "backup/internal.h"
+#include "base/backoff.h"
 #include "base/err.h"
 #include "base/log.h"
 #include "base/thread_role.h"
@@ -36,11 +37,13 @@ bool uploader_base_is_due(const struct backup_uploader *s)
     uint64_t bytes = (uint64_t)s->base_bytes > UPLOADER_LOG_BYTES ? (uint64_t)s->base_bytes
                                                                   : (uint64_t)UPLOADER_LOG_BYTES;
     bool is_wanted =
-        !s->has_log || !s->has_base || base_may_be_corrupt(s) ||
+        !s->has_log || !s->has_base || s->has_unconfirmed_base || base_may_be_corrupt(s) ||
         s->log_segments >= UPLOADER_LOG_OBJECTS || s->log_bytes >= bytes ||
         uploader_repo_time_s(s) - s->base_s >=
             (s->options.base_max_age_s != 0 ? s->options.base_max_age_s : UPLOADER_BASE_AGE_S);
-    return is_wanted && uploader_now_ms(s) >= s->next_base_ms;
+    uint64_t now = uploader_now_ms(s);
+    return is_wanted && now >= s->next_base_ms && s->read_done > 0 &&
+           now - s->read_done_ms <= UPLOADER_STALL_MS; /* R3 */
 }
 
 /* ---- the temporary copy ---- */
@@ -132,6 +135,7 @@ static void base_start(struct backup_uploader *s)
                                 .start_ms = uploader_now_ms(s),
                                 .corruption_count = corruption_stats(s).detected};
     i->progress_log_ms = i->start_ms;
+    s->vote = UPLOADER_VOTE_DUE;
     i->view = uploader_pin_view(s, &rev);
     m->header = (struct backup_header){.cluster_id = s->options.cluster_id,
                                        .member_id = s->options.member_id,
@@ -182,6 +186,7 @@ static void base_complete(struct backup_uploader *s)
     s->base_s = i->writer.name.time_s;
     s->base_rev = i->writer.name.revision;
     s->base_corruption_count = i->corruption_count;
+    s->has_unconfirmed_base = false;
     s->base_bytes = i->bytes;
     s->stats.bases++;
     s->base_backoff_ms = 0;
@@ -189,7 +194,6 @@ static void base_complete(struct backup_uploader *s)
     s->log_segments = 0;
     if (!s->has_base && s->has_log && i->writer.name.revision >= s->gapless_from) {
         s->has_base = true;
-        s->point_ms = i->start_ms;
     }
     log_info("base backup completed", LOG_I64("revision", i->writer.name.revision),
              LOG_U64("compressed-bytes", i->bytes), LOG_U64("parts", i->writer.name.piece_count),
@@ -355,6 +359,47 @@ static void piece_done(struct env_job *job)
     uploader_step(s);
 }
 
+/* ---- the vote on the hash (R7) ---- */
+
+void backup_uploader_hash_done(struct backup_uploader *s, const struct backup_quorum_hash *hash)
+{
+    if (s->vote == UPLOADER_VOTE_RUNNING) {
+        s->vote = hash != NULL ? UPLOADER_VOTE_WON : UPLOADER_VOTE_LOST;
+        s->base.writer.header.quorum_hash = hash != NULL ? *hash : (struct backup_quorum_hash){0};
+        s->lost_votes = hash != NULL ? 0 : s->lost_votes + 1;
+        s->options.env->exec->ops->timer_start(s->options.env->exec, &s->tick, 0);
+    }
+}
+
+/* A vote is repeated once at the same revision, for voters that lagged. After that the revision may
+ * be compacted. Each vote reads the whole database on all voters, so there is a backoff. */
+bool uploader_vote_step(struct backup_uploader *s, int64_t revision)
+{
+    const struct backup_source *source = &s->options.source;
+    uint64_t now = uploader_now_ms(s);
+    bool is_repeated = s->lost_votes % 2 == 1;
+    if (s->vote == UPLOADER_VOTE_DUE && now >= s->vote_ms) {
+        s->vote = UPLOADER_VOTE_RUNNING;
+        s->vote_ms = now;
+        s->vote_rev = is_repeated && !s->base.is_open ? s->vote_rev : revision;
+        if (!source->compare_hash(source->arg, s->vote_rev)) {
+            s->vote = UPLOADER_VOTE_DUE;
+        }
+    } else if (s->vote == UPLOADER_VOTE_LOST) {
+        s->vote = UPLOADER_VOTE_DUE;
+        s->vote_ms = now +
+                     backoff_ms(s->lost_votes, UPLOADER_VOTE_RETRY_MS, UPLOADER_RETRY_MAX_MS) +
+                     (is_repeated ? 0 : UPLOADER_PAUSE_FACTOR * (now - s->vote_ms));
+        if (s->lost_votes > 2) {
+            uploader_failure_set(s, UPLOADER_CALL_BASE,
+                                 "no majority of the voters confirms this member's hash; start all "
+                                 "members and run `cairnctl doctor`");
+        }
+        return is_repeated;
+    }
+    return true;
+}
+
 void uploader_base_step(struct backup_uploader *s)
 {
     struct uploader_base *i = &s->base;
@@ -368,7 +413,12 @@ void uploader_base_step(struct backup_uploader *s)
     if (!i->is_open) {
         return;
     }
-    if (i->piece != NULL) {
+    if (s->vote != UPLOADER_VOTE_WON) {
+        if (!uploader_vote_step(s, i->writer.name.revision)) {
+            s->next_base_ms = s->vote_ms;
+            uploader_base_release(s);
+        }
+    } else if (i->piece != NULL) {
         if (now >= s->base_retry_ms) {
             piece_put(s);
         }

@@ -32,10 +32,9 @@ void backup_uploader_flush(struct backup_uploader *s)
     }
 }
 
-void backup_uploader_set_quorum_hash(struct backup_uploader *s,
-                                     const struct backup_quorum_hash *quorum_hash)
+const struct backup_mark_history *backup_uploader_reads(const struct backup_uploader *s)
 {
-    s->quorum_hash = *quorum_hash;
+    return &s->marks;
 }
 
 void backup_uploader_restart(struct backup_uploader *s)
@@ -49,6 +48,13 @@ void backup_uploader_force_base(struct backup_uploader *s)
     if (s->state == UPLOADER_ACTIVE) {
         s->has_base = false;
         s->gapless_from = s->rev;
+    }
+}
+
+void backup_uploader_replace_base(struct backup_uploader *s, const struct backup_base *base)
+{
+    if (s->has_base && s->base_rev <= base->revision && s->base_s <= base->time_s) {
+        backup_uploader_force_base(s);
     }
 }
 

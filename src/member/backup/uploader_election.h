@@ -12,7 +12,7 @@
  * 4. It is a follower.
  * 5. It has the lowest member ID.
  *
- * A member that knows no leader, lags behind or is corrupt is not eligible. During a partition two
+ * A member that completes no linearizable reads or holds wrong data is not eligible. During a partition two
  * members may upload at once. That duplicates objects but is safe (backup/chain.h).
  *
  * Thread: any. No I/O.

@@ -31,7 +31,7 @@ static bool is_transition(enum uploader_state from, enum uploader_state to)
     bool picks_candidate = from == UPLOADER_LIST_TIMELINES || from == UPLOADER_COMPARE;
     switch (to) {
     case UPLOADER_STANDBY: return from >= UPLOADER_LIST_TIMELINES && from <= UPLOADER_COMPARE;
-    case UPLOADER_LIST_TIMELINES:
+    case UPLOADER_LIST_TIMELINES: return picks_candidate || from == UPLOADER_WRITE_ORIGIN;
     case UPLOADER_LIST_CANDIDATE:
     case UPLOADER_WRITE_ORIGIN: return picks_candidate;
     case UPLOADER_READ_HEAD: return from == UPLOADER_LIST_CANDIDATE || from == UPLOADER_READ_HEAD;
@@ -138,6 +138,19 @@ static void position_clear(struct backup_uploader *s)
     s->base_s = 0;
 }
 
+/* A member with wrong data would refute the timeline of its own cluster (R7). The decision is
+ * repeated after a vote that was lost, because the repository may have changed by then. */
+static void origin_step(struct backup_uploader *s)
+{
+    if (s->vote == UPLOADER_VOTE_WON) {
+        origin_put(s);
+    } else if (!uploader_vote_step(s, mvcc_rev(s->mvcc))) {
+        s->retry_ms = s->vote_ms;
+        s->timeline_note[0] = '\0';
+        state_set(s, UPLOADER_LIST_TIMELINES);
+    }
+}
+
 static void timeline_begin(struct backup_uploader *s, struct backup_origin origin)
 {
     ensure(s->term != 0);
@@ -182,6 +195,15 @@ static bool is_restored_from(const struct backup_uploader *s, const struct backu
            (o->parent_id == 0 || !e->has_origin || o->parent_id == e->id);
 }
 
+/* Returns true if the candidate differs from this member because its uploader had diverged. */
+static bool has_wrong_data(const struct backup_uploader *s)
+{
+    const struct backup_list *l = &s->search.lister.list;
+    const struct backup_listed_base *base = backup_list_base(l, s->search.lister.target);
+    return s->search.comparison.is_refuted && l->distrust_count > 0 &&
+           (base == NULL || backup_list_lacks_trusted_base(l, &base->name, INT64_MAX));
+}
+
 /* Records for the status why `parent` was not continued, and whether its last writes are missing. */
 static void timeline_note_set(struct backup_uploader *s, const struct backup_timeline_info *parent,
                               int64_t shared_revision, const char *reason)
@@ -189,7 +211,8 @@ static void timeline_note_set(struct backup_uploader *s, const struct backup_tim
     /* In any other case, a compaction may only have removed the records to compare. */
     bool has_diverged =
         s->search.comparison.is_refuted || parent->timeline.cluster_id != s->options.cluster_id;
-    s->lacks_parent_writes = has_diverged && shared_revision < parent->revision;
+    s->lacks_parent_writes =
+        has_diverged && shared_revision < parent->revision && !has_wrong_data(s);
     s->timeline_note_ms = uploader_now_ms(s);
     if (s->lacks_parent_writes) {
         (void)snprintf(s->timeline_note, sizeof(s->timeline_note),
@@ -499,6 +522,7 @@ static void base_adopt(struct backup_uploader *s)
         }
     }
     buf_deinit(&error);
+    s->has_unconfirmed_base = !l->base_seal.is_chained;
     s->gapless_from = s->has_base ? base->name.revision : s->rev;
     s->base_s = base == NULL ? 0 : base->name.time_s;
     s->base_rev = base == NULL ? 0 : base->name.revision;
@@ -583,6 +607,9 @@ static bool is_proven(const struct backup_uploader *s)
 static const char *unproven_reason(const struct backup_uploader *s)
 {
     const struct backup_timeline_info *e = s->search.candidate;
+    if (has_wrong_data(s)) {
+        return "a member uploaded wrong data to it";
+    }
     if (s->search.comparison.is_refuted) {
         return "this cluster's history differs from it, as after a snapshot restore or disk "
                "rollback";
@@ -649,7 +676,8 @@ void uploader_search_decide(struct backup_uploader *s)
         child_begin(s, NULL, false);
     } else if ((is_related_now && !is_refuted) || is_upgraded_from(s)) {
         child_begin(s, unproven_reason(s), is_own);
-    } else if (is_related_now && !uploader_is_known(s, f->candidate->id) && f->remaining > 0) {
+    } else if (is_related_now && !uploader_is_known(s, f->candidate->id) && f->remaining > 0 &&
+               !has_wrong_data(s)) {
         candidate_next(s); /* a copy of this cluster branched off; its parent may still be ours */
     } else if (awaits_first_segment(s)) {
         s->segment_waits++;
@@ -658,7 +686,7 @@ void uploader_search_decide(struct backup_uploader *s)
     } else if (!f->lists_whole_log) {
         f->lists_whole_log = true; /* to find where the two histories diverge */
         state_set(s, UPLOADER_LIST_CANDIDATE);
-    } else if (is_related_now || shares_history(s)) {
+    } else if (is_related_now || shares_history(s) || (is_own && has_wrong_data(s))) {
         child_begin(s, unproven_reason(s), false);
     } else {
         candidate_next(s);
@@ -680,7 +708,7 @@ static void step(struct backup_uploader *s)
         }
         break;
     case UPLOADER_COMPARE: uploader_compare(s); break;
-    case UPLOADER_WRITE_ORIGIN: origin_put(s); break;
+    case UPLOADER_WRITE_ORIGIN: origin_step(s); break;
     case UPLOADER_CONFIRM_ORIGIN: uploader_origin_get(s, on_origin_confirmed); break;
     case UPLOADER_STANDBY:
     case UPLOADER_ACTIVE: break;
@@ -697,5 +725,5 @@ void uploader_search_run(struct backup_uploader *s)
     do {
         before = s->state;
         step(s);
-    } while (!s->is_busy && s->state != before);
+    } while (!s->is_busy && s->state != before && uploader_now_ms(s) >= s->retry_ms);
 }

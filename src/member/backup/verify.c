@@ -2,11 +2,10 @@
  *
  * Verifies a backup by a trial restore that is compared with the cluster's own hash.
  *
- * Verification reads the newest base backup and the whole change log after it. The last quorum hash
- * in that log (backup/quorum_hash.h) is the HashKV that a majority of the members had at one
- * revision. That revision is restored with the same history, the file's structure is checked, and
- * its HashKV is compared. If that log has no usable quorum hash yet, the previous base backup is
- * verified as well.
+ * Verification reads the base backup that `latest` uses, and the whole change log after it. That
+ * base backup records the HashKV that a majority of the members had at its revision
+ * (backup/quorum_check.h). The revision is restored with the same history, the file's structure is
+ * checked, and its HashKV is compared. Version 0.2.0 recorded the hash in a later segment instead.
  *
  * Without the decryption key of an encrypted backup, verification can only show that all objects
  * are present and unchanged.
@@ -142,6 +141,16 @@ static int log_read(struct verifier *c, const struct backup_plan *p)
     return err;
 }
 
+static void base_hash_read(struct verifier *c)
+{
+    struct backup_header *header = mem_alloc(sizeof(*header));
+    struct slice content;
+    if (backup_header_read(rcbuf_slice(c->f->call.bytes), header, &content) == 0) {
+        c->out->quorum_hash = header->quorum_hash;
+    }
+    mem_free(header);
+}
+
 /* Verifies pieces `first` to `last` of the plan's base backup. */
 static int pieces_read(struct verifier *c, const struct backup_plan *p, uint32_t first,
                        uint32_t last)
@@ -155,6 +164,9 @@ static int pieces_read(struct verifier *c, const struct backup_plan *p, uint32_t
         backup_base_name(&c->timeline, &base, name);
         err = object_read(c, name, &seal, &is_opaque);
         c->is_opaque = c->is_opaque || is_opaque;
+        if (err == 0 && !is_opaque && base.piece == 1) {
+            base_hash_read(c);
+        }
         c->base_index = seal.raft_index;
         c->is_base_encrypted = seal.is_encrypted;
         progress(c, base.piece, base.piece_count);
@@ -214,10 +226,11 @@ static int file_check(struct verifier *c)
     return err;
 }
 
-static int restore_and_compare(struct verifier *c, const struct backup_base *before)
+static int restore_and_compare(struct verifier *c, const struct backup_base *base)
 {
-    const struct backup_target t = {
-        .kind = BACKUP_TO_REVISION, .at = c->out->quorum_hash.revision, .before_base = *before};
+    struct backup_target t = {
+        .kind = BACKUP_TO_REVISION, .at = c->out->quorum_hash.revision, .before_base = *base};
+    t.before_base.time_s++; /* not a base backup that was completed meanwhile */
     struct backup_point point;
     c->f->is_verifying = c->f->has_history = true;
     c->f->history_from = c->out->quorum_hash.compact_revision;
@@ -230,7 +243,7 @@ static int restore_and_compare(struct verifier *c, const struct backup_base *bef
     return err;
 }
 
-/* ---- choosing the base backup ---- */
+/* ---- the recovery point ---- */
 
 /* Describes an incomplete newest base backup. Pieces are uploaded in order, so either the upload is
  * in progress or pieces were deleted. */
@@ -249,87 +262,67 @@ static void incomplete_describe(const struct backup_list *l, struct buf *error)
 
 /* Returns ERR_END if there is nothing to verify yet, and ERR_CORRUPT if the change log has a
  * gap. */
-static int plan_find(struct verifier *c, const struct backup_target *t, struct backup_plan *p)
+static int plan_find(struct verifier *c, struct backup_plan *p)
 {
+    const struct backup_target latest = {.kind = BACKUP_LATEST};
     struct backup_list l;
     struct buf incomplete = BUF_INIT;
-    int err = backup_fetch_list(c->f, c->timeline, *t, &l, c->error);
+    int err = backup_fetch_list(c->f, c->timeline, latest, &l, c->error);
     if (err != 0) {
         return err;
     }
-    bool is_first = t->before_base.revision == 0;
-    if (is_first) {
-        incomplete_describe(&l, &incomplete);
-    }
-    err = backup_plan_make(&l, *t, p, c->error);
-    if (err != 0 && is_first && backup_list_base(&l, *t) != NULL) {
-        err = ERR_CORRUPT;
-    } else if (err != 0) {
-        buf_clear(c->error);
-        buf_append_cstr(c->error, incomplete.len > 0
-                                      ? buf_cstr(&incomplete)
-                                      : "the backup has no hash to compare with yet; the members "
-                                        "record one after each base backup. Try again later");
+    incomplete_describe(&l, &incomplete);
+    if (backup_plan_make(&l, latest, p, c->error) != 0) {
+        err = backup_list_base(&l, latest) != NULL ? ERR_CORRUPT : ERR_END;
+        buf_printf(c->error, incomplete.len > 0 ? "; %s" : "%s", buf_cstr(&incomplete));
+    } else if (backup_list_lacks_trusted_base(&l, &p->base, p->revision)) {
+        buf_append_cstr(c->error,
+                        "a member held wrong data after the newest base backup. A running "
+                        "cluster uploads a new one; try again after that");
         err = ERR_END;
-    } else if (is_first) {
-        c->out->revision = p->revision;
-        if (incomplete.len > 0) {
-            log_warn(buf_cstr(&incomplete));
-        }
+    } else if (incomplete.len > 0) {
+        log_warn(buf_cstr(&incomplete));
     }
+    c->out->revision = p->revision;
     buf_deinit(&incomplete);
     backup_list_deinit(&l);
     return err;
 }
 
-/* Verifies from the base backup that `t` selects. Returns ERR_AGAIN, with `t` moved to the previous
- * base backup, if no quorum hash follows this one or the hash predates its last compaction. */
-static int base_verify(struct verifier *c, struct backup_target *t)
+/* Returns ERR_END if there is no hash to compare with. */
+static int plan_verify(struct verifier *c, const struct backup_plan *p)
 {
-    struct backup_plan p;
-    int err = plan_find(c, t, &p);
-    if (err != 0) {
-        return err;
-    }
-    err = pieces_read(c, &p, 1, 1);
-    err = err != 0 ? err : log_read(c, &p);
-    if (err == 0 && (c->is_opaque || c->out->quorum_hash.revision == 0)) {
-        err = pieces_read(c, &p, 2, p.base.piece_count);
+    int err = pieces_read(c, p, 1, 1);
+    err = err != 0 ? err : log_read(c, p);
+    bool has_hash = c->out->quorum_hash.revision != 0;
+    if (err == 0 && (c->is_opaque || !has_hash)) {
+        err = pieces_read(c, p, 2, p->base.piece_count);
     }
     if (err == 0 && !c->is_opaque) {
-        err =
-            c->out->quorum_hash.revision == 0 ? ERR_AGAIN : restore_and_compare(c, &t->before_base);
+        err = has_hash ? restore_and_compare(c, &p->base) : ERR_RPC_COMPACTED;
     }
-    /* The newest base backup passed. An older one only serves to find a quorum hash. */
-    if (t->before_base.revision != 0 && c->out->quorum_hash.revision == 0 &&
-        (is_corruption(err) || err == ERR_ACCESS)) {
-        buf_clear(c->error);
-        buf_append_cstr(c->error,
-                        "the newest base backup has no hash to compare with yet. Try again later");
-        err = ERR_END;
+    if (err != ERR_RPC_COMPACTED) {
+        return err;
     }
-    if (err == ERR_AGAIN || err == ERR_RPC_COMPACTED) {
-        c->out->quorum_hash = (struct backup_quorum_hash){0};
-        t->before_base = p.base;
-        err = ERR_AGAIN;
-    }
-    backup_plan_deinit(&p);
-    return err;
+    buf_clear(c->error);
+    buf_append_cstr(c->error, "the newest base backup has no hash to compare with, because version "
+                              "0.2.0 wrote it. Members of a later version replace it");
+    return ERR_END;
 }
 
 int backup_verify(struct backup_fetch *f, struct backup_timeline timeline, const char *path,
                   struct backup_verify_result *out, struct buf *error)
 {
-    struct backup_target t = {.kind = BACKUP_LATEST};
     struct verifier c = {.f = f, .timeline = timeline, .path = path, .out = out, .error = error};
+    struct backup_plan plan = {0};
     *out = (struct backup_verify_result){0};
     int err = backup_fetch_timeline_id(f, timeline, &c.timeline_id, error);
     if (err != 0) {
         return err;
     }
-    while ((err = base_verify(&c, &t)) == ERR_AGAIN) {
-        buf_clear(error);
-    }
+    err = plan_find(&c, &plan);
+    err = err != 0 ? err : plan_verify(&c, &plan);
+    backup_plan_deinit(&plan);
     if (err == ERR_END) {
         return ERR_NOT_FOUND;
     }

@@ -45,6 +45,16 @@ void core_set_disputed(struct core *c, bool is_disputed)
     c->integrity.is_disputed = is_disputed;
 }
 
+void core_set_agreed_rev(struct core *c, int64_t rev)
+{
+    c->integrity.agreed_rev = rev > c->integrity.agreed_rev ? rev : c->integrity.agreed_rev;
+}
+
+int64_t core_agreed_rev(const struct core *c)
+{
+    return c->integrity.agreed_rev;
+}
+
 /* Only entries up to the last Raft snapshot are ever purged, so a missing later entry means
  * corruption. A zeroed sector looks like the end of the log. */
 static bool is_corruption(const struct core *c, const struct raft_log_read *read, int err)

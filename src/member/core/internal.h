@@ -195,7 +195,8 @@ struct core_sends {
 
 struct core_integrity {
     bool is_diverged;
-    bool is_disputed; /* see core_set_disputed */
+    bool is_disputed;   /* see core_set_disputed */
+    int64_t agreed_rev; /* see core_set_agreed_rev */
     bool is_wal_corrupt;
     bool has_wal_failure;     /* since the last leadership transfer */
     uint64_t pages_intact_ms; /* last time at which no page was unrepaired */
@@ -633,8 +634,6 @@ void core_log_read_done(struct core *c, struct core_job *job);
 
 /* Transfers leadership if this member is unfit to lead. */
 void core_integrity_tick(struct core *c);
-/* Returns the state set by core_set_disputed. */
-bool core_is_disputed(const struct core *c);
 /* Marks the data as diverged until the process exits. */
 void core_integrity_diverged(struct core *c);
 /* Reading old entries for a follower failed with `err`. */

@@ -17,6 +17,7 @@
  */
 #include "base/backoff.h"
 #include "base/log.h"
+#include "core/conditions.h"
 #include "core/internal.h"
 
 enum { RETRY_FIRST_MS = 200, RETRY_MAX_MS = 10000 };

@@ -89,6 +89,7 @@ static void chunk_verified(struct divergence_check *c)
         wait_ms(c, DIVERGENCE_CHECK_CHUNK_MS);
         return;
     }
+    core_set_agreed_rev(core_of(c), c->chunk.last_rev);
     if (c->passes++ == 0) {
         log_info("stored data matches the other members", LOG_I64("revision", c->chunk.last_rev));
     }

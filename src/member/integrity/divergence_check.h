@@ -16,7 +16,7 @@
  * 0.2.0). A diverged member rejects digest requests, so it is not counted either. A dispute also
  * ends when all members that differed have been removed from the cluster.
  *
- * A pass runs after startup, after every repair, and then after pauses of 1 to 20 minutes. At 1 GB
+ * A pass runs after startup, after every repair, with every base backup, and then after pauses of 1 to 20 minutes. At 1 GB
  * it takes about 5 minutes, so a difference is found within about 30.
  *
  * The caller owns the struct. Zero it, set the input fields and call divergence_check_start.
@@ -88,7 +88,7 @@ struct divergence_check {
  * DIVERGENCE_CHECK_FIRST_MS. */
 void divergence_check_start(struct divergence_check *c);
 /* Starts a pass after DIVERGENCE_CHECK_CHUNK_MS, or that long after the running one. Call it after
- * a repair. */
+ * a repair, and before a base backup. */
 void divergence_check_soon(struct divergence_check *c);
 /* Stops the check. Calls on_ended(c->arg) once when its jobs have finished, possibly before
  * returning. `on_ended` may be NULL. */

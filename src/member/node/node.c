@@ -94,7 +94,7 @@ static void on_diverged(void *arg)
     service_on_diverged(n->parts.service);
 }
 
-static void on_repaired(void *arg)
+static void compare_soon(void *arg)
 {
     struct node *n = arg;
     divergence_check_soon(&n->divergence);
@@ -387,6 +387,8 @@ static int open_backup(struct node *n, struct buf *error)
         .request_timeout_ms = c->service.request_timeout_ms,
         .on_verifiable = c->events->on_backup_verifiable,
         .arg = c->arg,
+        .on_base_backup = compare_soon,
+        .base_backup_arg = n,
     };
     o.to.env = c->env;
     return backup_agent_open(&o, &n->parts.backup, error);
@@ -414,7 +416,7 @@ int node_open(const struct node_config *config, struct node **out, struct buf *e
     n->page_repair.tls = n->config.peer_dial_tls;
     n->page_repair.pool = n->pool;
     n->page_repair.marker = resync_marker_get(config->env->disk, config->driver.data_dir);
-    n->page_repair.on_repaired = on_repaired;
+    n->page_repair.on_repaired = compare_soon;
     n->page_repair.arg = n;
     n->parts.divergence = &n->divergence;
     n->divergence = (struct divergence_check){.driver = n->parts.driver,

@@ -2,9 +2,8 @@
  *
  * `backup status` and `backup wait`. Not available as etcdctl.
  *
- * `wait` returns when the repository has the revision of the moment at which it started, in a
- * recovery point that was cut after that moment. The second condition covers users and roles, which
- * have no revision.
+ * `wait` returns when a member has found a recovery point in the repository that holds everything
+ * from before the command started.
  */
 #include "ctl/backup.h"
 
@@ -71,6 +70,29 @@ static void show_verification(const struct backup_verify_record *r, struct buf *
     }
 }
 
+static void show_point(const struct backup_status *s, struct buf *out)
+{
+    const struct backup_observation *o = &s->observer->observed;
+    char time[BACKUP_RFC3339_BYTES];
+    if (o->revision == 0) {
+        buf_append_cstr(
+            out,
+            s->uploader != NULL && !s->uploader->state.has_point
+                ? "nothing uploaded yet"
+                : "newest revision unknown; `cairnutl backup ls URL` reads it from the repository");
+        return;
+    }
+    backup_time_rfc3339(o->time_s, time);
+    buf_printf(out, "revision %" PRId64 " (%s)", o->revision, time);
+    if (s->uploader != NULL && o->is_confirmed) {
+        buf_printf(out, ", %" PRIu64 " s ago", o->lag_ms / 1000);
+    }
+    if (s->uploader != NULL) {
+        buf_append_cstr(out, ", uploaded by ");
+        buf_append_slice(out, s->uploader->name);
+    }
+}
+
 static void show(const struct backup_status *s, struct buf *out)
 {
     const struct backup_report *r = shown_report(s);
@@ -78,23 +100,11 @@ static void show(const struct backup_status *s, struct buf *out)
     char time[BACKUP_RFC3339_BYTES];
     buf_printf(out, "repository    %s: ", area_state(s, BACKUP_AREA_REPOSITORY));
     buf_append_slice(out, r->url.len > 0 ? r->url : s->reports[0].url);
-    if (w->timeline > 0) {
-        buf_printf(out, ", timeline %" PRIu32, w->timeline);
+    if (s->observer->observed.timeline > 0) {
+        buf_printf(out, ", timeline %" PRIu32, s->observer->observed.timeline);
     }
     buf_printf(out, "\nchange log    %s: ", area_state(s, BACKUP_AREA_LOG));
-    if (w->revision > 0) {
-        backup_time_rfc3339(w->point_s, time);
-        buf_printf(out, "revision %" PRId64 " (%s)", w->revision, time);
-    } else if (s->uploader != NULL && w->timeline > 0) {
-        buf_append_cstr(out, "nothing uploaded yet");
-    } else {
-        buf_append_cstr(
-            out, "newest revision unknown; `cairnutl backup ls URL` reads it from the repository");
-    }
-    if (s->uploader != NULL && w->revision > 0) {
-        buf_printf(out, ", %" PRIu64 " s ago, uploaded by ", w->lag_ms / 1000);
-        buf_append_slice(out, r->name);
-    }
+    show_point(s, out);
     buf_printf(out, "\nbase backup   %s", area_state(s, BACKUP_AREA_BASE));
     if (s->uploader != NULL && r->base_s > 0) {
         backup_time_rfc3339(r->base_s, time);
@@ -134,14 +144,17 @@ static void show_json(const struct backup_status *s, struct buf *out)
         [BACKUP_DIFFERS] = "damaged", [BACKUP_EQUAL] = "equal", [BACKUP_INTACT] = "intact"};
     const struct backup_report *r = shown_report(s);
     const struct backup_member_state *w = &r->state;
+    const struct backup_observation *o = &s->observer->observed;
     char time[BACKUP_RFC3339_BYTES];
     buf_append_cstr(out, "{\"store\":");
     json_put_go_string(out, r->url.len > 0 ? r->url : s->reports[0].url);
-    buf_printf(out, ",\"life\":%" PRIu32 ",\"revision\":%" PRId64, w->timeline, w->revision);
-    if (w->revision > 0) {
-        backup_time_rfc3339(w->point_s, time);
-        buf_printf(out, ",\"time\":\"%s\",\"age_ms\":%" PRIu64, time, w->lag_ms);
+    buf_printf(out, ",\"life\":%" PRIu32 ",\"revision\":%" PRId64, o->timeline, o->revision);
+    if (o->revision > 0) {
+        backup_time_rfc3339(o->time_s, time);
+        buf_printf(out, ",\"time\":\"%s\",\"age_ms\":%" PRIu64, time, o->lag_ms);
     }
+    buf_append_cstr(out, ",\"confirmed_by\":");
+    json_put_go_string(out, o->is_confirmed ? s->observer->name : SLICE_NULL);
     buf_append_cstr(out, ",\"shipper\":");
     json_put_go_string(out, s->uploader != NULL ? r->name : SLICE_NULL);
     if (w->pieces_total > 0) {
@@ -206,6 +219,16 @@ static int status_run(struct ctl *c, struct ctl_backup *b)
 
 /* ---- wait ---- */
 
+/* The uploader must have cut a segment, because only that stores the time marks up to then. */
+static bool has_point_since(const struct backup_status *s, int64_t revision, uint64_t waited_ms)
+{
+    const struct backup_observation *o = &s->observer->observed;
+    const struct backup_member_state *w = s->uploader != NULL ? &s->uploader->state : NULL;
+    return w != NULL && w->has_point && waited_ms >= CUT_MS && w->lag_ms <= waited_ms - CUT_MS &&
+           o->is_confirmed && o->timeline == w->timeline && o->revision >= revision &&
+           o->lag_ms <= waited_ms;
+}
+
 int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t max_ms)
 {
     struct ctl *c = b->c;
@@ -219,9 +242,7 @@ int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t max_ms)
         if (rc != 0) {
             return rc;
         }
-        const struct backup_member_state *w = s->uploader != NULL ? &s->uploader->state : NULL;
-        if (w != NULL && w->has_point && w->revision >= revision && waited_ms >= CUT_MS &&
-            w->lag_ms <= waited_ms - CUT_MS) {
+        if (has_point_since(s, revision, waited_ms)) {
             return 0;
         }
         if (!has_explained && waited_ms >= EXPLAIN_AFTER_MS && s->severity >= BACKUP_WARNING) {

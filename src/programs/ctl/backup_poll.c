@@ -229,7 +229,8 @@ static bool has_results(const struct backup_status *s, uint64_t waited_ms)
             return false;
         }
     }
-    return true;
+    /* The members may be about to find the next recovery point. */
+    return s->count == 0 || s->findings[0].id != BACKUP_PROBLEM_LOG_LATE || waited_ms > FRESH_MS;
 }
 
 static void add_timeouts(struct ctl_backup *b, uint64_t waited_ms)

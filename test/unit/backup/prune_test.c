@@ -74,7 +74,7 @@ static void probe_identifies_the_repository_and_detects_outages(void **state)
     struct backup_probe *a = probe_start(0, 7), *b = probe_start(1, 7);
     sim_advance_ms(sim, 1000);
     assert_true(a->has_listed && a->repo_id != 0 && a->repo_id == b->repo_id);
-    assert_int_equal(backup_probe_own_timeline(a).number, 0);
+    assert_int_equal(backup_probe_own_timeline(a).timeline.number, 0);
     sim_bucket_cut(a->store, true); /* only this machine loses access */
     sim_advance_ms(sim, BACKUP_PROBE_PERIOD_MS + BACKUP_PROBE_RETRY_MS + 1000);
     assert_true(a->is_failing && !b->is_failing);
@@ -94,7 +94,7 @@ static void probe_detects_a_superseded_timeline(void **state)
     origin_put(own, old);
     struct backup_probe *s = probe_start(0, own.cluster_id);
     sim_advance_ms(sim, 1000);
-    assert_int_equal(backup_probe_own_timeline(s).number, own.number);
+    assert_int_equal(backup_probe_own_timeline(s).timeline.number, own.number);
     assert_true(!s->is_superseded);
     origin_put(unrelated, (struct backup_timeline){0});
     sim_advance_ms(sim, BACKUP_PROBE_PERIOD_MS + 1000);

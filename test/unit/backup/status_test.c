@@ -22,10 +22,12 @@ static void make_healthy(void)
 {
     static const char *const names[MEMBERS] = {"m1", "m2", "m3"};
     for (size_t i = 0; i < MEMBERS; i++) {
-        reports[i] = (struct backup_report){.state = {.member_id = i + 1, .repo_id = 7},
-                                            .name = slice_cstr(names[i]),
-                                            .url = SLICE_LIT("file:///r"),
-                                            .interval_ms = 4000};
+        reports[i] = (struct backup_report){
+            .state = {.member_id = i + 1, .repo_id = 7, .is_eligible = true, .timeline = 1},
+            .observed = {1, 9, NOW_S, 5000 + i, true},
+            .name = slice_cstr(names[i]),
+            .url = SLICE_LIT("file:///r"),
+            .interval_ms = 4000};
     }
     reports[1].state.is_uploading = reports[1].state.has_point = true;
     reports[1].state.point_s = reports[1].base_s = NOW_S;
@@ -71,13 +73,6 @@ static void uploader_problems_become_findings(void **state)
     struct backup_member_state *w = &reports[1].state;
     make_healthy();
     expect("", BACKUP_OK);
-    w->lag_ms = 60001;
-    expect("log-late 2\n", BACKUP_WARNING);
-    w->lag_ms = 300001;
-    expect("log-stopped 2\n", BACKUP_CRITICAL);
-    w->lag_ms = 300001;
-    reports[1].interval_ms = 3600000;
-    expect("", BACKUP_OK);
     w->has_point = false;
     expect("no-recovery-point 2\n", BACKUP_WARNING);
     reports[1].base_s -= 3 * DAY_S;
@@ -87,6 +82,40 @@ static void uploader_problems_become_findings(void **state)
     expect("verification-old 2\n", BACKUP_WARNING);
     w->is_uploading = false;
     expect("no-uploader 0\n", BACKUP_CRITICAL);
+}
+
+static void lag_set(uint64_t m1_ms, uint64_t m2_ms, uint64_t m3_ms)
+{
+    reports[0].observed.lag_ms = m1_ms;
+    reports[1].observed.lag_ms = m2_ms;
+    reports[2].observed.lag_ms = m3_ms;
+}
+
+static void the_lag_comes_from_the_other_members(void **state)
+{
+    (void)state;
+    make_healthy();
+    lag_set(12000, 99000, 99000);
+    expect("", BACKUP_OK);
+    lag_set(12001, 0, 99000);
+    expect("log-late 1\n", BACKUP_WARNING);
+    lag_set(400000, 0, 303000);
+    expect("log-stopped 3\n", BACKUP_CRITICAL);
+    lag_set(300001, 0, 400000);
+    reports[0].interval_ms = 3600000;
+    expect("", BACKUP_OK);
+    /* Members without linearizable reads cannot judge, so the uploader's observation counts. */
+    lag_set(99000, 0, 99000);
+    reports[0].state.is_eligible = reports[2].state.is_eligible = false;
+    expect("", BACKUP_OK);
+    reports[2].observed.is_late = true;
+    expect("log-late 3\n", BACKUP_WARNING);
+    reports[1].state.timeline = 2;
+    expect("log-late 2\n", BACKUP_WARNING);
+    for (size_t i = 0; i < MEMBERS; i++) {
+        reports[i].observed.is_confirmed = false;
+    }
+    expect("log-late 1\n", BACKUP_WARNING);
 }
 
 static void member_problems_become_findings(void **state)
@@ -134,6 +163,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(uploader_problems_become_findings),
+        cmocka_unit_test(the_lag_comes_from_the_other_members),
         cmocka_unit_test(member_problems_become_findings),
         cmocka_unit_test(reports_of_other_versions_are_decoded),
     };

@@ -19,6 +19,7 @@
 #include "backup/agent_internal.h"
 #include "backup/fetch.h"
 #include "backup/fetch_internal.h"
+#include "backup/internal.h"
 #include "base/err.h"
 #include "base/prng.h"
 #include "member_fixture.h"
@@ -96,7 +97,6 @@ static void world_close(struct world *w)
     mem_free(w);
 }
 
-/* Key k0 always exists, because members have no hash to compare without any key. */
 static void write_some(struct world *w, int count)
 {
     char key[16];
@@ -138,7 +138,7 @@ static void assert_verified(struct world *w)
     if (err != 0 || v.outcome != BACKUP_EQUAL) {
         fail_msg("%s: %s", err_text(err), buf_cstr(&error));
     }
-    assert_true(v.quorum_hash.revision > 1);
+    assert_true(v.quorum_hash.revision > 0);
     buf_deinit(&error);
     assert_false(env_exists(w->fetch.disk, "trial"));
 }
@@ -263,8 +263,60 @@ static void backup_matches_the_member_despite_compactions(void **state)
         compact_some(w);
         mf_wait_ms(&w->m, IDLE_MS);
         assert_verified(w);
+        backup_uploader_force_base(w->backup.uploader);
+        compact_some(w);
+        mf_wait_ms(&w->m, IDLE_MS);
+        assert_verified(w);
         world_close(w);
     }
+}
+
+/* HashKV has special cases for a store without live keys and for the compacted revision. */
+static void a_compacted_store_without_keys_is_verified(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1);
+    struct backup_uploader_position position;
+    assert_int_equal(mf_put(&w->m, "k1", "x"), 0);
+    assert_int_equal(mf_delete(&w->m, "k1"), 0);
+    mf_wait_ms(&w->m, IDLE_MS);
+    assert_int_equal(mf_compact(&w->m, 3, true), 0);
+    backup_uploader_force_base(w->backup.uploader);
+    mf_wait_ms(&w->m, IDLE_MS);
+    assert_true(backup_uploader_get_position(w->backup.uploader, &position));
+    assert_verified(w);
+    world_close(w);
+}
+
+static bool confirm_a_wrong_hash(void *arg, int64_t revision)
+{
+    const struct backup_agent *b = arg;
+    backup_uploader_hash_done(b->uploader, &(struct backup_quorum_hash){revision, -1, 7});
+    return true;
+}
+
+static bool confirm_nothing(void *arg, int64_t revision)
+{
+    (void)revision;
+    backup_uploader_hash_done(((struct backup_agent *)arg)->uploader, NULL);
+    return true;
+}
+
+static void no_piece_is_uploaded_without_a_majority(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1);
+    struct backup_uploader_stats st;
+    struct names bases;
+    w->backup.uploader->options.source.compare_hash = confirm_nothing;
+    write_some(w, 10);
+    mf_wait_ms(&w->m, 2 * BACKUP_PROBE_PERIOD_MS);
+    names_list(w, "image", &bases);
+    assert_int_equal(bases.count, 0);
+    assert_int_equal(w->backup.probe.lineage_count, 0);
+    backup_uploader_stats(w->backup.uploader, &st);
+    assert_true(!st.has_point && strstr(st.base_error, "no majority") != NULL);
+    world_close(w);
 }
 
 static void hash_mismatch_is_detected(void **state)
@@ -274,12 +326,9 @@ static void hash_mismatch_is_detected(void **state)
     write_some(w, 10);
     mf_wait_ms(&w->m, 2 * IDLE_MS);
     assert_verified(w);
-    struct mvcc_hash_value h;
-    struct backup_uploader_position claim;
-    assert_true(backup_uploader_get_position(w->backup.uploader, &claim));
-    assert_int_equal(mf_hash_kv(&w->m, claim.revision, &h), 0);
-    const struct backup_quorum_hash wrong = {claim.revision, h.compact_rev, h.hash + 1};
-    backup_uploader_set_quorum_hash(w->backup.uploader, &wrong);
+    /* The second base backup is verified, although the first one has a hash too. */
+    w->backup.uploader->options.source.compare_hash = confirm_a_wrong_hash;
+    backup_uploader_force_base(w->backup.uploader);
     mf_wait_ms(&w->m, IDLE_MS);
     assert_differs(w, "a majority of the members had");
     world_close(w);
@@ -492,6 +541,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(quorum_hash_needs_a_majority_of_all_members),
         cmocka_unit_test(backup_matches_the_member_despite_compactions),
+        cmocka_unit_test(a_compacted_store_without_keys_is_verified),
+        cmocka_unit_test(no_piece_is_uploaded_without_a_majority),
         cmocka_unit_test(hash_mismatch_is_detected),
         cmocka_unit_test(corrupt_segment_is_detected),
         cmocka_unit_test(missing_object_is_reported),
