@@ -108,6 +108,7 @@
 #define LIMIT_SENDER_BYTES                                                                         \
     (1u << 20) /* offloaded to the send thread; the main thread sends the rest itself */
 /* Response bytes waiting for slow clients (http/client_quota.h, net/eviction.c). */
+#define LIMIT_RESPONSE_BUFFER_BYTES_MIN (1u << 20) /* so that /metrics fits any --memory-limit */
 #define LIMIT_UNSENT_GUARANTEED (4u << 20)
 #define LIMIT_UNSENT_BACKPRESSURE                                                                  \
     (1u << 20) /* per connection; above it, responses are produced only as it drains */

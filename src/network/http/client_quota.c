@@ -109,8 +109,8 @@ static void compute_limits(struct client_quota_limits b[CLIENT_QUOTA_KINDS],
                                                                   .conn = inflight / 4 * 3,
                                                                   .address = inflight / 4 * 3,
                                                                   .global = inflight / 8 * 7};
-    uint64_t unsent =
-        u64_max(memory_fraction(o, 8, LIMIT_RESPONSE_BUFFER_BYTES), 2 * LIMIT_UNSENT_GUARANTEED);
+    uint64_t unsent = u64_max(memory_fraction(o, 8, LIMIT_RESPONSE_BUFFER_BYTES),
+                              LIMIT_RESPONSE_BUFFER_BYTES_MIN);
     b[CLIENT_QUOTA_UNSENT_BYTES] =
         (struct client_quota_limits){.guaranteed = LIMIT_UNSENT_GUARANTEED,
                                      .conn = unsent / 2,
