@@ -65,12 +65,13 @@ func checkHashes(h *history, _ *eventLog) (v verdict) {
 	return v
 }
 
-// checkRestores accepts a refusal only for a random revision, and only if the nearest recovery point is restorable.
+// checkRestores accepts a refusal only for a random revision, and only if the nearest recovery point is restorable
+// or a diverged member uploaded the revision.
 func checkRestores(h *history, log *eventLog) (v verdict) {
 	refused := 0
 	for _, r := range h.Restores {
 		switch {
-		case r.Source == sourceRandomRevision && gapRefusal.MatchString(r.Error):
+		case r.Source == sourceRandomRevision && (gapRefusal.MatchString(r.Error) || distrustRefusal.MatchString(r.Error)):
 			refused++
 		case r.Error != "":
 			v.failf("%s, revision %d: %s", r.Source, r.Target, r.Error)

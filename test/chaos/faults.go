@@ -64,18 +64,18 @@ var faultKinds = []*faultKind{
 	{name: "repository-frozen", scope: scopeAll, claims: claimRepository | claimProcess, inject: injectFrozenRepository,
 		probe: probeFreeze, unsuitable: needsBackup},
 	{name: "repository-backlog", scope: scopeAll, claims: claimRepository | claimClients, awaitsRestore: true,
-		inject: injectBacklog, unsuitable: needsBackupRule},
-	{name: "idle", scope: scopeAll, claims: claimClients, inject: injectIdle, unsuitable: needsBackupRule},
+		inject: injectBacklog, unsuitable: needsBackup},
+	{name: "idle", scope: scopeAll, claims: claimClients, inject: injectIdle, unsuitable: needsBackup},
 	// The uploader is not known in advance, so this fault claims all machines.
 	{name: "uploader-frozen", scope: scopeAll, claims: claimMachine | claimClients, awaitsRestore: true,
-		inject: injectFrozenUploader, probe: probeFreeze, unsuitable: needsBackupRule},
+		inject: injectFrozenUploader, probe: probeFreeze, unsuitable: needsBackup},
 	// Another fault could make the diverged member send its database to a peer, which gives the wrong value a majority.
 	{name: "diverge", losesData: true, isAlone: true, awaitsRestore: true, inject: injectDivergence,
 		unsuitable: needsDivergenceCheck},
 	{name: "clock-start-behind", scope: scopeAny, claims: claimProcess | claimClock, awaitsRestore: true,
 		inject: injectStartInThePast, probe: probeClocks, unsuitable: needsAllClocks},
 	{name: "clock-skew", scope: scopeAny, claims: claimClock, inject: injectClockSkew, probe: probeClocks,
-		unsuitable: needsBackupRule},
+		unsuitable: needsBackup},
 }
 
 func probeFreeze(c *cluster) error { return c.scratch.probeFreeze() }
@@ -103,18 +103,11 @@ func needsBackup(cfg *config) string {
 	return ""
 }
 
-func needsBackupRule(cfg *config) string {
-	if !cfg.backupRule {
-		return "needs -backup-rule"
-	}
-	return needsBackup(cfg)
-}
-
 func needsDivergenceCheck(cfg *config) string {
 	if cfg.etcdMembers > 0 {
 		return "etcd takes no part in the divergence check"
 	}
-	return needsBackupRule(cfg)
+	return needsBackup(cfg)
 }
 
 // needsAllClocks is for a fault that claims processes. It cannot move from an etcd member to one that it has not claimed.
@@ -122,7 +115,7 @@ func needsAllClocks(cfg *config) string {
 	if cfg.etcdMembers > 0 {
 		return "the clock of an etcd member cannot be moved"
 	}
-	return needsBackupRule(cfg)
+	return needsBackup(cfg)
 }
 
 func faultNames() (names []string) {

@@ -36,7 +36,6 @@ type config struct {
 	selfTest    bool
 	recheck     string
 
-	backupRule     bool
 	backupInterval time.Duration
 	backupSlack    time.Duration
 }
@@ -62,7 +61,6 @@ func parseConfig() (*config, error) {
 	})
 	flag.BoolVar(&c.selfTest, "self-test", false, "also plant faults in the history; each checker must detect its own")
 	flag.StringVar(&c.recheck, "recheck", "", "check this history.json.gz again instead of running a cluster")
-	flag.BoolVar(&c.backupRule, "backup-rule", false, "check restores after a green backup status, and inject its faults")
 	flag.DurationVar(&c.backupInterval, "backup-interval", 2*time.Second, "the members' --backup-interval")
 	flag.DurationVar(&c.backupSlack, "backup-slack", 0, "age beyond three intervals that the backup rule tolerates")
 	flag.Parse()
@@ -88,8 +86,6 @@ func parseConfig() (*config, error) {
 }
 
 func (c *config) hasCairn() bool { return c.etcdMembers < c.members }
-
-func (c *config) checksBackup() bool { return c.backupRule && c.hasCairn() }
 
 // backupWindow is the time for which the backup status must be green, and the age that `latest` may then have.
 func (c *config) backupWindow() time.Duration { return greenIntervals * c.backupInterval }

@@ -31,6 +31,9 @@ var gapRefusal = regexp.MustCompile(`(?:has a gap from revision .* restore|betwe
 	`its first recovery point is|users and roles at that point are not in the backup: .*? points? (?:is|are)) ` +
 	`revision (\d+)`)
 
+// distrustRefusal matches the error for a revision that a diverged member uploaded.
+var distrustRefusal = regexp.MustCompile(`is not trusted: member [0-9a-f]+ uploaded it`)
+
 // awaitBackup returns when the continuous backup holds all writes.
 func awaitBackup(c *cluster) error {
 	if !c.cfg.hasCairn() {

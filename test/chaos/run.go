@@ -45,7 +45,7 @@ func runTest(cfg *config) int {
 	}
 
 	var backup *backupMonitor
-	if cfg.checksBackup() {
+	if cfg.hasCairn() {
 		r.history.Backup = &backupHistory{MaxAge: cfg.backupWindow() + cfg.backupSlack, Polls: map[string]int{}}
 		if backup, err = newBackupMonitor(c); err != nil {
 			fatal(exitFail, err)
