@@ -85,7 +85,7 @@ var plants = []struct {
 		r.Facts = slices.DeleteFunc(r.Facts, func(name string) bool { return name == userRoleFact("root", "root") })
 	}},
 	{"backup", "missing lease", "lease 0 is missing", func(h *history, _ *eventLog) {
-		plantFact(h, leaseFact(0), false, func(window span) fact { return fact{span{0, window.From - 1}, span{never, never}} })
+		plantFact(h, leaseFact(0), false, func(span) fact { return fact{Removed: span{never, never}} })
 	}},
 	{"backup", "revoked lease that is back", "lease 0 is present", func(h *history, _ *eventLog) {
 		plantFact(h, leaseFact(0), true, func(window span) fact { return fact{Removed: span{0, window.From - 1}} })

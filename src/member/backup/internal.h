@@ -229,7 +229,6 @@ struct backup_uploader {
 
     struct backup_segment_writer segment;
     struct backup_seal segment_seal;
-    int64_t log_offset_ms; /* clock offset used for the segment's marks */
     uint64_t log_marks_ms; /* time of the segment's last mark */
     struct uploader_base base;
     /* an abandoned base backup; pieces 1 to abandoned.piece must be deleted */

@@ -22,7 +22,7 @@
 #ifndef BACKUP_OBJECT_FORMAT_H
 #define BACKUP_OBJECT_FORMAT_H
 
-#include "backup/quorum_hash.h"
+#include "backup/types.h"
 #include "base/rcbuf.h"
 
 enum {

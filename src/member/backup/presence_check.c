@@ -30,6 +30,12 @@ static void problem_set(const struct backup_presence_check *a, char problem[OBJS
     (void)snprintf(problem, OBJSTORE_ERROR_BYTES, "%s", text);
 }
 
+/* Returns true if listings must show the uploader's base backup by now. */
+static bool is_settled(const struct backup_presence_check *a)
+{
+    return now_ms(a) - a->base_ms >= PRESENCE_CHECK_SETTLE_MS;
+}
+
 static void run_free(struct backup_presence_check *a)
 {
     struct presence_check_run *r = &a->run;
@@ -66,11 +72,9 @@ static void run_end(struct backup_presence_check *a, const char *corruption, boo
                  LOG_I64("revision", r->position.revision));
         backup_uploader_force_base(a->uploader);
     }
-    bool is_complete = a->settled.timeline_id == r->position.timeline_id &&
-                       a->settled.base_revision == r->position.base_revision;
     bool is_good = !is_corrupt && a->conflict[0] == '\0' && a->rejected[0] == '\0';
-    a->next_ms = now_ms(a) +
-                 (is_good && is_complete ? PRESENCE_CHECK_PERIOD_MS : 2 * PRESENCE_CHECK_SETTLE_MS);
+    a->next_ms = now_ms(a) + (is_good && is_settled(a) ? PRESENCE_CHECK_PERIOD_MS
+                                                       : 2 * PRESENCE_CHECK_SETTLE_MS);
     a->runs++;
     run_free(a);
     presence_check_results_start(a);
@@ -123,11 +127,6 @@ static void chain_evaluate(struct backup_presence_check *a)
     bool is_foreign = err != 0 && own_chain_is_complete(a);
     if (err != 0 && r->rejected[0] != '\0') {
         buf_printf(&error, " (%s)", r->rejected);
-    }
-    if (err == 0 && a->settled.timeline_id == r->position.timeline_id &&
-        point.revision < a->settled.revision) {
-        buf_printf(&error, "the change log from revision %" PRId64 " to %" PRId64 " is missing",
-                   point.revision + 1, a->settled.revision);
     }
     backup_chain_deinit(&a->verified);
     a->verified = r->chain;
@@ -214,9 +213,7 @@ static void base_missing(struct backup_presence_check *a)
 {
     struct presence_check_run *r = &a->run;
     struct buf error = BUF_INIT;
-    if (a->settled.timeline_id != r->position.timeline_id ||
-        a->settled.base_revision != r->position.base_revision ||
-        a->settled.base_s != r->position.base_s) {
+    if (!is_settled(a)) {
         run_abort(a);
         return;
     }
@@ -363,8 +360,7 @@ static void results_reset(struct backup_presence_check *a)
     a->newest = (struct backup_verify_record){0};
     a->last_result_s = 0;
     a->next_ms = 0;
-    a->settled = a->recent = (struct backup_uploader_position){0};
-    a->recent_ms = 0;
+    a->run.position.base_s = 0;
 }
 
 static uint64_t timelines_hash(const struct backup_probe *s)
@@ -381,13 +377,10 @@ static void run_if_due(struct backup_presence_check *a,
 {
     const struct backup_uploader_position *last = &a->run.position;
     uint64_t hash = timelines_hash(a->probe);
-    if (a->recent_ms == 0 || now_ms(a) - a->recent_ms >= PRESENCE_CHECK_SETTLE_MS) {
-        a->settled = a->recent;
-        a->recent = *position;
-        a->recent_ms = now_ms(a);
-    }
-    if (now_ms(a) >= a->next_ms || hash != a->timelines_hash ||
-        position->timeline_id != last->timeline_id || position->base_s != last->base_s) {
+    bool has_new_base =
+        position->timeline_id != last->timeline_id || position->base_s != last->base_s;
+    a->base_ms = has_new_base ? now_ms(a) : a->base_ms;
+    if (now_ms(a) >= a->next_ms || hash != a->timelines_hash || has_new_base) {
         a->timelines_hash = hash;
         run_start(a, position);
     } else if (a->wants_results) {

@@ -11,13 +11,13 @@
  * It runs after a takeover, a new base backup or a new timeline, and every
  * PRESENCE_CHECK_PERIOD_MS. A segment is read again only if its size changed, unless the whole
  * backup is small. Other corruption at rest is left to the daily verification. Listings may lag, so
- * an object counts as missing only PRESENCE_CHECK_SETTLE_MS after its upload.
+ * a base backup counts as missing only PRESENCE_CHECK_SETTLE_MS after its upload.
  *
  * It also starts a verification after a new base backup, at most every PRESENCE_CHECK_VERIFY_MS.
  * One is due as well if the repository has no recent result, because the member that uploaded the
  * base backup may have stopped before verifying it.
  *
- * Corruption starts a new base backup. If a request to the repository fails, the check is repeated.
+ * Missing objects at the end of the change log are left to backup/observer.h. Corruption starts a new base backup. If a request to the repository fails, the check is repeated.
  *
  * Ownership: the repository, probe and uploader are borrowed until backup_presence_check_stop.
  * Thread: main.
@@ -83,14 +83,12 @@ struct backup_presence_check {
     uint64_t verification_ms;    /* start of the last verification; 0: none */
     uint64_t verification_bases; /* the uploader's count of base backups then */
     struct presence_check_run run;
-    struct backup_chain verified;            /* of the previous run */
-    struct backup_uploader_position settled; /* at least PRESENCE_CHECK_SETTLE_MS old */
-    struct backup_uploader_position recent;
-    uint64_t recent_ms;
-    uint64_t timelines_hash;    /* of the probe's timelines at the previous run */
-    uint32_t followed_timeline; /* newest timeline that made the uploader restart */
-    int64_t last_result_s;      /* time of the newest record that was processed */
-    struct objstore_call call;  /* lists and reads the records */
+    struct backup_chain verified; /* of the previous run */
+    uint64_t base_ms;             /* when the uploader's base backup was first checked */
+    uint64_t timelines_hash;      /* of the probe's timelines at the previous run */
+    uint32_t followed_timeline;   /* newest timeline that made the uploader restart */
+    int64_t last_result_s;        /* time of the newest record that was processed */
+    struct objstore_call call;    /* lists and reads the records */
     struct backup_verify_record results[PRESENCE_CHECK_RESULTS_MAX]; /* newest first */
     size_t result_count;
     size_t result_at;

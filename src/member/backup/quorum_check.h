@@ -51,6 +51,10 @@ struct quorum_check {
     int64_t revision;
 };
 
+/* Finds the value that more than half of `member_count` members returned. That count includes
+ * members that did not respond. Returns false if there is no majority. No I/O. */
+bool backup_quorum_hash_find(const struct backup_quorum_hash *responses, size_t count,
+                             size_t member_count, struct backup_quorum_hash *out);
 /* Starts a round at `revision`, which ends with backup_uploader_hash_done, possibly before this call
  * returns. Returns false instead if a round is running or the check is stopped. */
 bool quorum_check_begin(struct quorum_check *c, int64_t revision);

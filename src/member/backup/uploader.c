@@ -231,15 +231,6 @@ static void head_advance(struct backup_uploader *s)
     uploader_known_advance(s, s->timeline_id, s->rev);
 }
 
-/* If the upload revealed that the clock was wrong, the next segment repeats the marks. */
-static void marks_advance(struct backup_uploader *s)
-{
-    int64_t error_ms = uploader_clock_offset_ms(s) - s->log_offset_ms;
-    if (error_ms > -2 * UPLOADER_MARK_SLACK_MS && error_ms < 2 * UPLOADER_MARK_SLACK_MS) {
-        s->marks_sent_ms = s->log_marks_ms;
-    }
-}
-
 static void on_segment_put(struct objstore_call *c)
 {
     struct backup_uploader *s = c->arg;
@@ -267,7 +258,7 @@ static void on_segment_put(struct objstore_call *c)
         s->stats.objects++;
         if (!already_exists) {
             s->sent = m->hashes;
-            marks_advance(s);
+            s->marks_sent_ms = s->log_marks_ms;
         }
         s->is_flush_requested = s->is_flush_requested || already_exists;
         s->wants_pin = true;
@@ -333,9 +324,8 @@ static void digest_prepare(const struct backup_uploader *s, struct backup_segmen
 static void times_prepare(struct backup_uploader *s, struct backup_segment_writer *m)
 {
     int64_t newest = m->newest;
-    s->log_offset_ms = uploader_clock_offset_ms(s);
-    s->log_marks_ms =
-        backup_marks_fill(&s->marks, s->marks_sent_ms, s->log_offset_ms, &m->newest, &m->header);
+    s->log_marks_ms = backup_marks_fill(&s->marks, s->marks_sent_ms, uploader_clock_offset_ms(s),
+                                        &m->newest, &m->header);
     m->is_partial = m->newest < newest;
     m->now_s = m->is_partial
                    ? m->header.marks[m->header.mark_count - 1].time_s

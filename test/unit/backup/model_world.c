@@ -5,6 +5,7 @@
  */
 #include <stdio.h>
 
+#include "backup/internal.h"
 #include "base/err.h"
 #include "model.h"
 #include "restore/restore.h"
@@ -104,8 +105,10 @@ static void uploads_record(struct model_world *w, const struct model_uploader *u
     struct backup_uploader_stats st;
     backup_uploader_stats(u->backup.uploader, &st);
     assert_true(st.timeline < 64);
+    /* A base backup may be ahead of the change log. */
+    int64_t base_revision = st.base_s != 0 ? u->backup.uploader->base_rev : 0;
     for (size_t i = w->state_count - 1; st.timeline != 0; i = w->states[i].parent) {
-        if (w->states[i].revision <= st.revision) {
+        if (w->states[i].revision <= st.revision || w->states[i].revision <= base_revision) {
             state_assign(w, &w->states[i], st.timeline);
         }
         if (w->states[i].parent == i) {
