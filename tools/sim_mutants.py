@@ -292,7 +292,7 @@ MUTANTS = [
     ('backup-always-green', 'guarantee 6: the status omits the results of the presence check', 'backup/model',
      [('src/member/backup/agent_status.c', 'add_if(r, BACKUP_PROBLEM_UNRESTORABLE, b->presence_check.corruption);', '')]),
     ('backup-kept-by-own-clock', "retention and recovery point times use the member's own clock",
-     'backed-up', [('src/member/backup/uploader_time_marks.c', 's->repo_clock_ms != 0 ?', 's->repo_clock_ms < 0 ?')]),
+     'backed-up', [('src/member/backup/uploader_time_marks.c', 'return s->clock_seen_ms == 0', 'return s->clock_seen_ms < UINT64_MAX')]),
     ('backup-images-mix', 'two members upload parts of different base backups under one name', 'backed-up',
      [('src/member/backup/uploader_base.c', '.random = (uint32_t)random};', '.random = (uint32_t)(random & 0)};')]),
     ('revived-within-reach', "revisions of a restored cluster are above the point's, not above those of earlier restores",

@@ -313,9 +313,11 @@ static int users_track(struct replay *r, struct backup_builder *b,
 static int users_verify(const struct replay *r)
 {
     const struct backup_mark *known = &r->users_known;
+    int64_t age_s = r->users_bound.time_s - known->time_s; /* negative: a clock was wrong */
     if (r->users_bound.auth_version <= r->users ||
         (!is_time_target(r) && known->revision == r->plan.revision) ||
-        r->users_bound.time_s - known->time_s - BACKUP_TIME_PRECISION_S <= (int64_t)r->interval_s) {
+        (age_s >= -BACKUP_TIME_PRECISION_S &&
+         age_s - BACKUP_TIME_PRECISION_S <= (int64_t)r->interval_s)) {
         return 0;
     }
     buf_append_cstr(r->error,

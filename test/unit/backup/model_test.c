@@ -251,13 +251,25 @@ static bool is_between_timelines(const struct trial *t, int64_t revision)
     return false;
 }
 
+/* Returns true if a rollback or restore has discarded the state at the target time. */
+static bool is_abandoned(const struct trial *t)
+{
+    const struct model_state *wanted = marked_state(t);
+    const struct model_state *s = &t->w->states[t->w->state_count - 1];
+    while (s != wanted && s != &t->w->states[s->parent]) {
+        s = &t->w->states[s->parent];
+    }
+    return wanted != NULL && s != wanted;
+}
+
 static bool rejection_is_justified(struct trial *t)
 {
     const struct model_world *w = t->w;
     if (t->timeline == 0) {
         struct inventory inv = inventory_of(t->copy, t->number, INT64_MAX);
         bool is_between =
-            (t->target.kind == BACKUP_TO_TIME && !is_marked(w, t->target.at)) ||
+            (t->target.kind == BACKUP_TO_TIME &&
+             (!is_marked(w, t->target.at) || is_abandoned(t))) ||
             (t->target.kind == BACKUP_TO_REVISION && is_between_timelines(t, t->target.at));
         return t->number == 0
                    ? is_between || w->may_be_unrelated || w->had_skew || is_tampered(t->copy)
