@@ -136,6 +136,19 @@ def test_status_without_quorum_shows_what_the_repository_holds(t):
     assert not found['is_green'] and keys(restored(t, url)) == ['a', 'b', 'c']
 
 
+def test_an_invalid_segment_is_not_forgotten(t):
+    path, url = repository(t)
+    s = server(t, url).start()
+    put(s, 'a')
+    until_green(s)
+    revision = s.json('put', 'b', 'value')['header']['revision']
+    [segment] = until('the upload', lambda: list(path.glob(f'0*/log/{revision:019}-{revision - 1:019}-*')))
+    segment.write_bytes(segment.read_bytes()[:-1])
+    until('the segment is noticed, or replaced', lambda: not status(s)['is_green'] or len(bases(path)) > 1)
+    put(s, 'c')  # waits for a recovery point
+    assert keys(restored(t, url)) == ['a', 'b', 'c']
+
+
 # ---- a base backup counts only if a majority agrees with its hash ----
 
 def change_value(m):
@@ -213,6 +226,45 @@ def test_uploads_of_a_diverged_member_are_distrusted(t, corrupt):
         assert keys(restored(t, url, '--to', suspect)) == ['a', 'b', 'k']
 
 
+def test_a_divergence_during_an_outage_is_not_forgotten(t):
+    path, url = repository(t)
+    c = cluster(t, url)
+    put(c, 'a')
+    c.ctl('put', 'k', VALUE)
+    put(c, 'b')
+    wrong, before = uploader(c), bases(path)
+    away = path.rename(t.dir / 'away')
+    wrong.stop()
+    change_value(wrong)
+    wrong.start()
+    until_diverged(wrong)
+    for m in c.members:
+        m.stop()
+    away.rename(path)
+    c.start()
+    until('a distrust record', lambda: list(path.glob('0*/log/distrust-*')))
+    until('a new base backup', lambda: bases(path) - before)
+    until_green(wrong)
+    assert value(restored(t, url), 'k') == VALUE
+
+
+def test_a_record_from_the_future_causes_few_base_backups(t):
+    """With a backoff from 1 s, the fifth replacement is due after 15 s."""
+    path, url = repository(t)
+    s = server(t, url).start()
+    revision = put(s, 'a')
+    record = next(path.glob('0*/log')) / f'distrust-{1:016x}-{1:019}-{revision:019}-20990101T000000Z'
+    started = time.monotonic()
+    record.touch()
+    until('three replacements', lambda: len(bases(path)) >= 4)
+    time.sleep(5)
+    assert not status(s)['is_green']
+    assert 2 ** (len(bases(path)) - 2) - 1 <= time.monotonic() - started
+    record.unlink()
+    until_green(s)
+    assert keys(restored(t, url)) == ['a']
+
+
 # ---- users, roles and leases belong to the recovery point ----
 
 def write_backlog(s, name):
@@ -246,6 +298,7 @@ def test_users_inside_an_outage_with_a_backlog(t):
     err = restore_error(t, url, '--to', with_mallory)
     assert 'users and roles at that point are not in the backup' in err, err
     assert users(restored(t, url, '--to', err.split('restore revision ')[1].split()[0])) == ['alice']
+    assert 'z4' in keys(restored(t, url, '--to', with_mallory, '--without-auth'))
 
 
 def test_users_and_leases_of_an_idle_cluster(t):
@@ -265,6 +318,7 @@ def test_users_and_leases_of_an_idle_cluster(t):
     changed = time.monotonic()
     until('a status that covers the changes', lambda: (now := time.monotonic()) and status(s)['age_ms'] < (now - changed) * 1000)
     s.kill()
+    assert 'matches a majority' in utl(t, 'check', url)[0]
     r = restored(t, url)
     assert users(r) == [] and leases(r) == {used, without_keys}
     r = restored(t, url, '--to', earlier)

@@ -191,6 +191,7 @@ void backup_agent_init(struct backup_agent *b, struct objstore *to)
     b->presence_check = (struct backup_presence_check){.repo = &b->repo,
                                                        .uploader = b->uploader,
                                                        .probe = &b->probe,
+                                                       .observer = &b->observer,
                                                        .on_verification_due = on_verification_due,
                                                        .arg = b};
     b->quorum_check = (struct quorum_check){.driver = driver,

@@ -147,6 +147,9 @@ static bool is_elected(const struct agent_election *e)
             return core_is_leader(core_of(e));
         }
     }
+    if (e->token == 0 && e->observer->is_distrust_pending) {
+        return false; /* the record explains why the timeline may differ from this member */
+    }
     bool has_probed = e->probe->repo_id != 0 || e->probe->is_failing;
     size_t n = collect_states(e, states);
     return has_probed && backup_elect_uploader(states, n) == 0;
@@ -269,9 +272,9 @@ static void on_response(void *arg, const struct net_response *a)
             backup_uploader_learn_timeline(e->uploader, p->state.timeline_id,
                                            p->state.timeline_revision, p->state.has_point);
         }
-        if (!p->has_other_repo && report.distrust.to != 0) {
-            (void)backup_observer_distrust(e->observer, &report.distrust);
-        }
+        const struct backup_distrust d = {.member_id = p->id};
+        p->was_distrusted = report.needs_distrust && !p->has_other_repo &&
+                            (p->was_distrusted || backup_observer_distrust(e->observer, &d));
     } else {
         p->has_state = false;
         p->missing_reason = missing_reason_of(a);
@@ -388,34 +391,52 @@ static void poll_peers(struct agent_election *e)
 
 /* ---- lifecycle ---- */
 
-/* Without a completed comparison since its start, the member's last agreement is unknown. The start
- * of the newest base backup stands in. The end of a dispute does not show who
- * was wrong, so it only requires a new base backup. */
-static void distrust_update(struct agent_election *e)
+/* Only the process that found the divergence knows when the member last agreed. The bounds from the
+ * uploader cover a request that is still in flight. */
+static struct backup_distrust own_distrust(const struct agent_election *e,
+                                           const struct backup_uploader_stats *st)
 {
     struct core *core = core_of(e);
+    struct core_status now;
+    core_status(core, &now);
+    struct backup_distrust d = {.member_id = core_member_id(core),
+                                .from = has_wrong_data(e) ? core_agreed_rev(core) : 0};
+    if (st->objects > 0) {
+        d.timeline = (struct backup_timeline){st->timeline, core_cluster_id(core)};
+        d.to = now.rev;
+        d.time_s = st->now_s + 1;
+    }
+    return d;
+}
+
+/* The end of a dispute does not show who was wrong, so its record names no member. */
+static void distrust_update(struct agent_election *e)
+{
     struct backup_observer *o = e->observer;
     struct backup_uploader_stats st;
-    struct core_status now;
-    backup_uploader_stats(e->uploader, &st);
-    core_status(core, &now);
-    struct backup_distrust d = {.timeline = o->timeline,
-                                .from = o->revision,
-                                .to = o->revision,
-                                .time_s = (st.objects > 0 ? st.now_s : o->time_s) + 1};
-    if (has_wrong_data(e) && !e->has_distrusted_itself && (o->revision != 0 || st.objects > 0)) {
-        d.timeline.number = st.objects > 0 && st.timeline != 0 ? st.timeline : o->timeline.number;
-        d.timeline.cluster_id = core_cluster_id(core);
-        d.member_id = core_member_id(core);
-        d.to = st.objects > 0 && now.rev > d.to ? now.rev : d.to;
-        d.from = core_agreed_rev(core) != 0 ? core_agreed_rev(core) : o->base.revision;
-        d.from = d.from < d.to ? d.from : d.to;
-        e->has_distrusted_itself = backup_observer_distrust(o, &d);
-    } else if (o->revision != 0 && e->was_disputed && !core_is_disputed(core) &&
-               !has_wrong_data(e)) {
-        e->was_disputed = !backup_observer_distrust(o, &d);
+    if (o->timeline.number == 0 && e->probe->has_listed && !e->probe->is_failing &&
+        backup_probe_own_timeline(e->probe).timeline.number == 0 &&
+        o->distrust.timeline.number == 0) {
+        o->is_distrust_pending = false; /* nothing has been uploaded */
     }
-    e->was_disputed = e->was_disputed || core_is_disputed(core);
+    if (e->is_own_distrust && !o->is_distrust_pending) {
+        backup_uploader_set_needs_distrust(e->uploader, false);
+        e->is_own_distrust = false;
+    }
+    if (has_wrong_data(e) && !e->had_wrong_data) {
+        backup_uploader_set_needs_distrust(e->uploader, true);
+        e->had_wrong_data = true;
+        e->is_own_distrust = false;
+    }
+    backup_uploader_stats(e->uploader, &st);
+    if (st.needs_distrust && !e->is_own_distrust) {
+        const struct backup_distrust d = own_distrust(e, &st);
+        e->is_own_distrust = backup_observer_distrust(o, &d);
+    } else if (e->was_disputed && !core_is_disputed(core_of(e))) {
+        e->was_disputed =
+            !has_wrong_data(e) && !backup_observer_distrust(o, &(struct backup_distrust){0});
+    }
+    e->was_disputed = e->was_disputed || core_is_disputed(core_of(e));
 }
 
 static void on_timer(struct env_timer *timer)
@@ -439,6 +460,7 @@ void agent_election_start(struct agent_election *e)
 void agent_election_resign(struct agent_election *e)
 {
     e->is_resigning = true;
+    distrust_update(e);
 }
 
 void agent_election_stop(struct agent_election *e)

@@ -10,8 +10,8 @@
  * A member whose uploads have failed reports itself as failing for a while, so that another one
  * takes over. A repository that it can read may still reject its writes.
  *
- * A member that is found to hold wrong data stops uploading and creates a distrust record. The other
- * members store it too, in case that member cannot.
+ * A member that is found to hold wrong data stops uploading and creates a distrust record. While that is
+ * pending, the other members store one too, in case that member is replaced first.
  *
  * The struct is part of struct backup_agent. At most one request per peer is in flight.
  *
@@ -43,6 +43,7 @@ struct election_peer {
     unsigned misses;                    /* consecutive polls without a response */
     bool was_polled;                    /* it has responded, or counts as down */
     bool has_state;
+    bool was_distrusted; /* for its current request */
     bool is_forbidden;   /* it responds with 403 */
     bool has_other_repo; /* it uses a different repository; already logged */
     struct backup_member_state state;
@@ -72,8 +73,9 @@ struct agent_election {
     uint64_t last_token;
     struct election_peer peers[RAFT_MEMBERS_MAX];
     size_t peer_count;
-    bool was_disputed; /* and no distrust record has followed yet */
-    bool has_distrusted_itself;
+    bool was_disputed;    /* and no distrust record has followed yet */
+    bool had_wrong_data;  /* at the last tick */
+    bool is_own_distrust; /* the observer's pending record is about this member */
     bool is_resigning;
     uint64_t holdoff_ms; /* length of the last holdoff; doubles per failure, up to 60 s */
     uint64_t holdoff_until_ms;

@@ -72,7 +72,7 @@ static void own_report(const struct backup_agent *b, struct backup_report *r)
                                 .observed = backup_observer_result(&b->observer),
                                 .base_s = st.base_s};
     r->location = b->store->location != NULL ? slice_cstr(b->store->location) : r->url;
-    r->distrust = b->observer.is_distrust_pending ? b->observer.distrust : r->distrust;
+    r->needs_distrust = b->election.is_own_distrust && b->observer.is_distrust_pending;
     agent_election_state(&b->election, &r->state);
     if (st.is_uploading) {
         if (b->presence_check.run.position.timeline.number == st.timeline) {
@@ -82,7 +82,9 @@ static void own_report(const struct backup_agent *b, struct backup_report *r)
     } else if (r->state.is_failing && !b->probe.is_failing) {
         /* It passes the access check, but has just handed over because its uploads failed. */
         backup_report_add(r, BACKUP_PROBLEM_NO_ACCESS,
-                          slice_cstr(st.log_error[0] != '\0' ? st.log_error : st.base_error));
+                          slice_cstr(st.log_error[0] != '\0'    ? st.log_error
+                                     : st.base_error[0] != '\0' ? st.base_error
+                                                                : "its uploads have stalled"));
     }
     if (b->probe.is_failing) {
         backup_report_add(r, BACKUP_PROBLEM_NO_ACCESS, slice_cstr(b->probe.error));
@@ -92,6 +94,7 @@ static void own_report(const struct backup_agent *b, struct backup_report *r)
     }
     add_key_mismatch(b, r);
     if (core_is_disputed(core) || b->observer.is_distrust_pending ||
+        (core_is_diverged(core) && !b->election.had_wrong_data) ||
         (b->quorum_check.is_outvoted && !core_is_diverged(core))) {
         backup_report_add(r, BACKUP_PROBLEM_DATA_DIFFERS, SLICE_NULL);
     }
@@ -115,6 +118,7 @@ static void handle_requests(struct backup_agent *b, uint64_t requests)
     }
     if ((requests & BACKUP_REQUEST_ACCESS) != 0) {
         backup_probe_refresh(&b->probe);
+        b->presence_check.is_requested = true;
     }
     if (requests != 0) {
         agent_election_follow(&b->election);

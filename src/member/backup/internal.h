@@ -133,6 +133,7 @@ struct uploader_known {
     uint64_t ids[UPLOADER_KNOWN_MAX]; /* the current timeline first; 0: unused */
     int64_t revision;                 /* this cluster uploaded ids[0] up to here */
     bool started_empty;
+    bool needs_distrust;
     struct buf fingerprints; /* backup/snapshot_fingerprints.h */
     bool is_dirty;
     struct buf text; /* file content while it is being saved */
@@ -174,6 +175,7 @@ struct backup_uploader {
     uint64_t term;
     struct mvcc_store *mvcc;
     struct env_timer tick;
+    uint64_t tick_ms;
     struct objstore_call call;
     struct env_job job;
     int job_err;

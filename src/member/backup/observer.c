@@ -8,6 +8,8 @@
 
 #include <stdio.h>
 
+#include "backup/timeline.h"
+#include "base/backoff.h"
 #include "base/bytes.h"
 #include "base/err.h"
 
@@ -17,6 +19,8 @@ enum {
     REFRESH_FULL_MS = 1000, /* between such full polls */
     TIMEOUT_MS = 10000,     /* of a request, plus the transfer time of a segment at this rate */
     MIN_BYTES_PER_MS = 64,
+    REPLACE_MS = 1000, /* backoff of base backups, in case a record can never be satisfied */
+    REPLACE_MAX_MS = 6 * 3600 * 1000,
     FUTURE_S = 10, /* a name this far ahead of the uploader's newest one had a wrong clock */
 };
 
@@ -63,6 +67,59 @@ uint64_t backup_observer_age_ms(const struct backup_observer *o)
     return o->timeline.number == 0 ? 0 : now_ms(o) - (o->full_ms != 0 ? o->full_ms : o->since_ms);
 }
 
+/* ---- distrust ---- */
+
+bool backup_observer_distrust(struct backup_observer *o, const struct backup_distrust *d)
+{
+    if (o->is_distrust_pending) {
+        return false;
+    }
+    o->distrust = *d;
+    o->is_distrust_pending = true;
+    backup_observer_refresh(o, true);
+    return true;
+}
+
+static void on_distrust_put(struct objstore_call *c)
+{
+    struct backup_observer *o = c->arg;
+    o->is_distrust_pending = c->err != 0 && c->err != ERR_EXISTS;
+}
+
+/* Completes the pending record from a full listing. `base` may be NULL. */
+static void distrust_put(struct backup_observer *o, const struct backup_listed_base *base)
+{
+    struct backup_distrust d = o->distrust;
+    struct backup_timeline_info end;
+    char name[BACKUP_NAME_BYTES];
+    backup_timeline_set_bounds(&end, &o->lister.list);
+    d.timeline = d.timeline.number != 0 ? d.timeline : o->timeline;
+    if (backup_timeline_is_same(d.timeline, o->timeline)) {
+        d.to = end.revision > d.to ? end.revision : d.to;
+        d.from = d.from == 0 && base != NULL ? base->name.revision : d.from;
+        d.time_s = base != NULL && base->name.time_s > d.time_s ? base->name.time_s : d.time_s;
+    }
+    struct rcbuf *empty = rcbuf_from(SLICE_LIT(""));
+    backup_distrust_name(&d, name);
+    o->put.on_done = on_distrust_put;
+    o->put.arg = o;
+    o->put.timeout_ms = TIMEOUT_MS;
+    objstore_put(o->repo->store, name, empty, &o->put);
+    rcbuf_unref(empty);
+}
+
+static void base_replace(struct backup_observer *o)
+{
+    if (o->lister.list.distrust_count != o->distrust_count) {
+        o->distrust_count = o->lister.list.distrust_count;
+        o->replacements = 0;
+        o->replace_ms = 0;
+    }
+    if (now_ms(o) >= o->replace_ms && backup_uploader_replace_base(o->uploader, &o->base)) {
+        o->replace_ms = now_ms(o) + backoff_ms(++o->replacements, REPLACE_MS, REPLACE_MAX_MS);
+    }
+}
+
 /* ---- one poll ---- */
 
 static void poll_cancel(struct backup_observer *o)
@@ -87,23 +144,37 @@ static void poll_end(struct backup_observer *o, const char *error)
     poll_cancel(o);
 }
 
+static bool is_listed(const struct backup_observer *o, const struct backup_segment *segment)
+{
+    const struct backup_list *l = &o->lister.list;
+    size_t i = l->segment_count;
+    while (i > 0 && backup_segment_compare(&l->segments[i - 1], segment) > 0) {
+        i--;
+    }
+    return i > 0 && backup_segment_compare(&l->segments[i - 1], segment) == 0;
+}
+
 static void on_head(struct backup_read *r)
 {
     struct backup_observer *o = r->arg;
     struct backup_timeline timeline;
+    struct backup_segment segment;
+    ensure(backup_segment_parse(r->name, &timeline, &segment));
     if (r->call.err != 0) {
+        o->rejected = backup_read_is_rejected(r) ? segment : o->rejected;
         poll_end(o, backup_read_is_rejected(r) ? r->call.error : NULL);
         return;
     }
-    ensure(backup_segment_parse(r->name, &timeline, &o->head));
     /* With two uploaders or a wrong clock, the last name of a revision may not be the newest. */
-    bool is_older = o->head.to == o->revision && r->seal.raft_index < o->raft_index &&
-                    o->raft_index != UINT64_MAX;
+    bool is_older = segment.to == o->revision && r->seal.raft_index < o->raft_index &&
+                    o->raft_index != UINT64_MAX && (!o->is_full || is_listed(o, &o->head));
     o->raft_index = !r->seal.is_chained ? UINT64_MAX
                     : is_older          ? o->raft_index
                                         : r->seal.raft_index;
-    o->revision = o->head.to;
-    o->time_s = o->head.time_s;
+    o->rejected = (struct backup_segment){0};
+    o->head = segment;
+    o->revision = segment.to;
+    o->time_s = segment.time_s;
     poll_end(o, "");
 }
 
@@ -130,8 +201,9 @@ static const char *names_check(struct backup_observer *o, int64_t revision)
 {
     const struct backup_list *l = &o->lister.list;
     if (backup_list_lacks_trusted_base(l, &o->base, revision)) {
-        backup_uploader_replace_base(o->uploader, &o->base);
-        return "a member held wrong data, so a new base backup is needed";
+        base_replace(o);
+        return "a member held wrong data, so a new base backup is needed; if none helps, remove "
+               "the wrong log/distrust-* object";
     }
     bool has_gap = l->segment_count > 0 && l->segments[l->segment_count - 1].to > revision;
     return has_gap ? "the change log has a gap" : NULL;
@@ -142,6 +214,9 @@ static void on_listed(struct backup_lister *lister)
     struct backup_observer *o = lister->arg;
     const struct backup_listed_base *base = backup_list_base(&lister->list, lister->target);
     char name[BACKUP_NAME_BYTES];
+    if (lister->call.err == 0 && o->is_full && o->is_distrust_pending && o->put.pending == NULL) {
+        distrust_put(o, base);
+    }
     if (lister->call.err != 0 || (o->is_full && base == NULL)) {
         poll_end(o, lister->call.err != 0 ? NULL : "the timeline has no complete base backup");
         return;
@@ -150,6 +225,9 @@ static void on_listed(struct backup_lister *lister)
     int64_t start = o->is_full ? o->base.revision : o->revision;
     const struct backup_segment *head = head_find(o, start);
     const char *error = names_check(o, head != NULL ? head->to : start);
+    if (is_listed(o, &o->rejected) && !backup_segment_precedes(&o->rejected, &o->base)) {
+        head = &o->rejected;
+    }
     if (error == NULL && head != NULL && backup_segment_compare(head, &o->head) != 0) {
         backup_segment_name(&o->timeline, head, name);
         o->read =
@@ -174,7 +252,7 @@ static void poll_start(struct backup_observer *o, bool is_full)
 {
     ensure(!o->is_busy && o->timeline.number != 0);
     o->is_busy = true;
-    o->is_full = is_full || o->wants_full || o->head.to == 0;
+    o->is_full = is_full || o->wants_full || o->head.to == 0 || o->is_distrust_pending;
     o->start_ms = now_ms(o);
     o->lister = (struct backup_lister){.store = o->repo->store,
                                        .timeline = o->timeline,
@@ -184,40 +262,6 @@ static void poll_start(struct backup_observer *o, bool is_full)
                                        .on_done = on_listed,
                                        .arg = o};
     backup_lister_start(&o->lister);
-}
-
-/* ---- distrust ---- */
-
-static void on_distrust_put(struct objstore_call *c)
-{
-    struct backup_observer *o = c->arg;
-    o->is_distrust_pending = c->err != 0 && c->err != ERR_EXISTS;
-}
-
-static void distrust_put(struct backup_observer *o)
-{
-    char name[BACKUP_NAME_BYTES];
-    struct rcbuf *empty = rcbuf_from(SLICE_LIT(""));
-    backup_distrust_name(&o->distrust, name);
-    o->put.on_done = on_distrust_put;
-    o->put.arg = o;
-    o->put.timeout_ms = TIMEOUT_MS;
-    objstore_put(o->repo->store, name, empty, &o->put);
-    rcbuf_unref(empty);
-}
-
-bool backup_observer_distrust(struct backup_observer *o, const struct backup_distrust *d)
-{
-    ensure(d->from <= d->to && d->timeline.number != 0);
-    if (o->is_distrust_pending) {
-        return false;
-    }
-    if (d->member_id != o->distrust.member_id || d->to != o->distrust.to) {
-        o->distrust = *d;
-        o->is_distrust_pending = true;
-        distrust_put(o);
-    }
-    return true;
 }
 
 /* ---- scheduling ---- */
@@ -231,13 +275,11 @@ static void poll_if_due(struct backup_observer *o)
     uint64_t pause_ms = 2 * lag_ms >= 3 * o->interval_ms ? o->interval_ms / 4 : late_ms;
     pause_ms = held == NULL ? u64_min(lag_ms, o->interval_ms) / 4 : pause_ms;
     pause_ms = lag_ms > late_ms ? o->interval_ms : pause_ms; /* polling faster does not help */
+    pause_ms = o->is_distrust_pending ? u64_min(pause_ms, REFRESH_FULL_MS) : pause_ms;
     /* After a clock went backward, a new segment of the same revision sorts before the head. */
     bool may_be_hidden = missing != NULL && missing->revision == o->revision &&
                          lag_ms > 2 * o->interval_ms && backup_observer_age_ms(o) > o->interval_ms;
     if (o->full_ms == 0 || now_ms(o) - o->start_ms >= pause_ms) {
-        if (o->is_distrust_pending && o->put.pending == NULL) {
-            distrust_put(o);
-        }
         poll_start(o, may_be_hidden);
     }
 }
@@ -261,7 +303,7 @@ void backup_observer_follow(struct backup_observer *o, struct backup_timeline ti
         o->timeline_id = id;
         o->revision = o->time_s = 0;
         o->raft_index = o->full_ms = 0;
-        o->head = (struct backup_segment){0};
+        o->head = o->rejected = (struct backup_segment){0};
         o->base = (struct backup_base){0};
         o->error[0] = '\0';
         o->since_ms = now_ms(o);

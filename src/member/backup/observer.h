@@ -14,7 +14,7 @@
  * first, on request, and while `latest` cannot be restored.
  *
  * The observer also stores distrust records (backup/types.h), and has the uploader replace a base
- * backup that precedes one.
+ * backup that precedes one. An invalid segment is read again in each poll until no restore needs it.
  *
  * Ownership: the repository and uploader are borrowed until backup_observer_stop.
  * Thread: main.
@@ -36,13 +36,14 @@ struct backup_observer {
     struct backup_timeline timeline;  /* number 0: none yet */
     int64_t revision;                 /* of the newest recovery point; 0: none */
     struct backup_base base;          /* the newest base backup at the last full poll */
-    struct backup_distrust distrust;  /* the last one that was stored, or is pending */
-    bool is_distrust_pending;         /* it is not in the repository yet */
+    struct backup_distrust distrust;  /* with is_distrust_pending: its lower bounds */
+    bool is_distrust_pending;         /* a record is not in the repository yet */
     char error[OBJSTORE_ERROR_BYTES]; /* why `latest` cannot be restored, or "" */
     /* Private. */
     uint64_t timeline_id;
     int64_t uploader_time_s;
-    struct backup_segment head; /* the newest verified segment; `to` 0: none */
+    struct backup_segment head;     /* the newest verified segment; `to` 0: none */
+    struct backup_segment rejected; /* an invalid one; `to` 0: none */
     int64_t time_s;
     uint64_t raft_index; /* UINT64_MAX: not recorded, because version 0.2.0 wrote the head */
     struct env_timer timer;
@@ -52,10 +53,13 @@ struct backup_observer {
     bool is_busy;
     bool is_full;
     bool wants_full;
-    uint64_t since_ms; /* when the observation of this timeline began */
-    uint64_t start_ms; /* start of the newest poll */
-    uint64_t seen_ms;  /* start of the last poll that had a result */
-    uint64_t full_ms;  /* start of the last full poll that ended; 0: none */
+    uint64_t since_ms;     /* when the observation of this timeline began */
+    uint64_t start_ms;     /* start of the newest poll */
+    uint64_t seen_ms;      /* start of the last poll that had a result */
+    uint64_t full_ms;      /* start of the last full poll that ended; 0: none */
+    size_t distrust_count; /* in the last listing */
+    unsigned replacements; /* base backups that were requested for these records */
+    uint64_t replace_ms;   /* earliest time of the next request */
 };
 
 /* Starts polling. `o` must be zeroed, with the inputs set. */
@@ -66,8 +70,9 @@ void backup_observer_follow(struct backup_observer *o, struct backup_timeline ti
                             int64_t uploader_time_s);
 /* Polls now for a client, unless a poll has just run. `is_full` requests a full poll. */
 void backup_observer_refresh(struct backup_observer *o, bool is_full);
-/* Stores `d` in the repository, and retries until that succeeds. Returns false instead while
- * another record is pending. */
+/* Stores a distrust record that covers `d` and everything that the timeline holds at the next full
+ * poll, and retries until that succeeds. d->from 0 selects the newest base backup, and a timeline
+ * number 0 the observed timeline. Returns false instead while another record is pending. */
 bool backup_observer_distrust(struct backup_observer *o, const struct backup_distrust *d);
 /* Compares the last observation with this member's reads up to now. */
 struct backup_observation backup_observer_result(const struct backup_observer *o);

@@ -73,8 +73,9 @@ static void run_end(struct backup_presence_check *a, const char *corruption, boo
         backup_uploader_force_base(a->uploader);
     }
     bool is_good = !is_corrupt && a->conflict[0] == '\0' && a->rejected[0] == '\0';
-    a->next_ms = now_ms(a) + (is_good && is_settled(a) ? PRESENCE_CHECK_PERIOD_MS
-                                                       : 2 * PRESENCE_CHECK_SETTLE_MS);
+    uint64_t pause_ms =
+        is_good && is_settled(a) ? PRESENCE_CHECK_PERIOD_MS : 2 * PRESENCE_CHECK_SETTLE_MS;
+    a->next_ms = r->is_extra && is_good ? a->next_ms : now_ms(a) + pause_ms;
     a->runs++;
     run_free(a);
     presence_check_results_start(a);
@@ -261,7 +262,8 @@ static void on_listed(struct backup_lister *lister)
         plan_failed(a, &error);
     } else {
         memcpy(r->rejected, lister->rejected, sizeof(r->rejected));
-        r->reads_all = r->plan.part_count + base->name.piece_count <= SMALL_OBJECTS &&
+        r->reads_all = !r->is_extra &&
+                       r->plan.part_count + base->name.piece_count <= SMALL_OBJECTS &&
                        lister->list.log_bytes + (uint64_t)base->bytes <= SMALL_BYTES;
         r->read =
             (struct backup_read){.repo = a->repo, .timeline_id = lister->timeline_id, .arg = a};
@@ -339,7 +341,8 @@ static void run_start(struct backup_presence_check *a,
         a->oldest_s = 0;
     }
     a->is_busy = true;
-    a->run = (struct presence_check_run){.position = *position};
+    a->run = (struct presence_check_run){.position = *position, .start_ms = now_ms(a)};
+    a->is_requested = false;
     a->run.catalog = (struct backup_catalog){
         .store = a->repo->store, .trust = &a->repo->trust, .on_done = on_catalog, .arg = a};
     backup_catalog_start(&a->run.catalog);
@@ -383,6 +386,10 @@ static void run_if_due(struct backup_presence_check *a,
     if (now_ms(a) >= a->next_ms || hash != a->timelines_hash || has_new_base) {
         a->timelines_hash = hash;
         run_start(a, position);
+    } else if ((a->is_requested || (a->observer->error[0] != '\0' && a->corruption[0] == '\0')) &&
+               now_ms(a) - a->run.start_ms >= PRESENCE_CHECK_EXTRA_MS) {
+        run_start(a, position);
+        a->run.is_extra = true;
     } else if (a->wants_results) {
         presence_check_results_start(a);
     }

@@ -8,7 +8,7 @@
  *     choose the default timeline -> verify the base backup -> verify the chain
  *     -> read the verification records (presence_check_results.c)
  *
- * It runs after a takeover, a new base backup or a new timeline, and every
+ * It runs after a takeover, a new base backup or a new timeline, on request, and every
  * PRESENCE_CHECK_PERIOD_MS. A segment is read again only if its size changed, unless the whole
  * backup is small. Other corruption at rest is left to the daily verification. Listings may lag, so
  * a base backup counts as missing only PRESENCE_CHECK_SETTLE_MS after its upload.
@@ -28,6 +28,7 @@
 
 #include "backup/catalog.h"
 #include "backup/chain.h"
+#include "backup/observer.h"
 #include "backup/uploader.h"
 #include "backup/repo_probe.h"
 
@@ -35,6 +36,7 @@ enum {
     /* With two settling periods, a missing object is detected within ten minutes. */
     PRESENCE_CHECK_PERIOD_MS = 480000,
     PRESENCE_CHECK_SETTLE_MS = 30000,
+    PRESENCE_CHECK_EXTRA_MS = 5000, /* between runs for a client, or for an error of the observer */
     PRESENCE_CHECK_VERIFY_MS = 12 * 3600 * 1000,
     PRESENCE_CHECK_VERIFY_FAILED_MS = 3600 * 1000, /* the same after a failed verification */
     PRESENCE_CHECK_RESULTS_MAX = 16, /* newest verification records that are authenticated */
@@ -43,6 +45,8 @@ enum {
 /* The state of one run. */
 struct presence_check_run {
     struct backup_uploader_position position;
+    uint64_t start_ms;
+    bool is_extra; /* it reads only objects that are new */
     struct backup_catalog catalog;
     struct backup_lister lister;
     struct backup_plan plan;
@@ -60,6 +64,8 @@ struct backup_presence_check {
     struct backup_repo *repo;
     struct backup_uploader *uploader;
     const struct backup_probe *probe;
+    const struct backup_observer *observer;
+    bool is_requested; /* a client wants a run; cleared when it starts */
     void (*on_verification_due)(void *arg, const struct backup_uploader_position *position);
     void *arg;
     /* Out: problems, or "".  All results are empty while another member uploads. */

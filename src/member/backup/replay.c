@@ -314,7 +314,7 @@ static int users_verify(const struct replay *r)
 {
     const struct backup_mark *known = &r->users_known;
     int64_t age_s = r->users_bound.time_s - known->time_s; /* negative: a clock was wrong */
-    if (r->users_bound.auth_version <= r->users ||
+    if (r->users_bound.auth_version <= r->users || r->f->overrides.no_auth ||
         (!is_time_target(r) && known->revision == r->plan.revision) ||
         (age_s >= -BACKUP_TIME_PRECISION_S &&
          age_s - BACKUP_TIME_PRECISION_S <= (int64_t)r->interval_s)) {
@@ -324,7 +324,10 @@ static int users_verify(const struct replay *r)
                     "the users and roles at that point are not in the backup: they changed "
                     "while uploads were interrupted. The nearest earlier recovery point is ");
     backup_point_describe(r->error, known->revision, known->time_s);
-    buf_printf(r->error, ". To accept an earlier state, restore revision %" PRId64 " explicitly",
+    buf_printf(r->error,
+               ". To accept an earlier state, restore revision %" PRId64
+               " explicitly. To get the keys with earlier users and authentication disabled, add "
+               "--without-auth to `backup get FILE`, and restore that snapshot",
                known->revision);
     return ERR_NOT_FOUND;
 }

@@ -97,9 +97,9 @@ struct backup_observation {
 struct backup_report {
     struct backup_member_state state;
     struct backup_observation observed;
-    struct backup_distrust distrust; /* one that the member could not store yet; `to` 0: none */
-    struct slice name;               /* of the member */
-    struct slice url;                /* of its repository */
+    bool needs_distrust;    /* the member held wrong data, and could not record that yet */
+    struct slice name;      /* of the member */
+    struct slice url;       /* of its repository */
     struct slice location;  /* the same with its parameters, for objstore_open; empty: unknown */
     uint64_t interval_ms;   /* --backup-interval; 0: unknown (0.2.0, or no report was received) */
     uint64_t access_age_ms; /* since its last completed access check began; UINT64_MAX: none yet */

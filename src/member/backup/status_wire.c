@@ -5,8 +5,6 @@
 #include "backup/status.h"
 #include "backup/uploader_election.h"
 
-#include <stdio.h>
-
 #include "base/err.h"
 #include "wire/kv.h"
 
@@ -28,7 +26,7 @@ enum report_field {
     R_IS_CONFIRMED,
     R_IS_LATE,
     R_ERROR,
-    R_DISTRUST, /* the object's name */
+    R_NEEDS_DISTRUST,
     R_COUNT,
 };
 enum problem_field { P_NAME = 1, P_DETAIL };
@@ -76,11 +74,7 @@ void backup_report_encode(const struct backup_report *r, struct buf *out)
     wire_append_u64(out, R_IS_CONFIRMED, r->observed.is_confirmed);
     wire_append_u64(out, R_IS_LATE, r->observed.is_late);
     wire_append_bytes(out, R_ERROR, r->observed.error);
-    if (r->distrust.to != 0) {
-        char name[BACKUP_NAME_BYTES];
-        backup_distrust_name(&r->distrust, name);
-        wire_append_bytes(out, R_DISTRUST, slice_cstr(name));
-    }
+    wire_append_u64(out, R_NEEDS_DISTRUST, r->needs_distrust);
     for (enum backup_problem_id id = 0; id < BACKUP_PROBLEM_COUNT; id++) {
         if (backup_report_has(r, id)) {
             start = out->len;
@@ -124,16 +118,10 @@ static void old_report_complete(struct backup_report *r)
     }
 }
 
-static int distrust_decode(struct slice in, struct backup_distrust *out)
-{
-    char name[BACKUP_NAME_BYTES];
-    (void)snprintf(name, sizeof(name), "%.*s", (int)in.len, (const char *)in.data);
-    return backup_distrust_parse(name, out) && out->from <= out->to ? 0 : ERR_MALFORMED;
-}
-
 static int numbers_decode(const uint64_t n[R_COUNT], struct backup_report *r)
 {
     r->interval_ms = n[R_INTERVAL];
+    r->needs_distrust = n[R_NEEDS_DISTRUST] != 0;
     r->access_age_ms = n[R_ACCESS_AGE];
     r->base_s = (int64_t)n[R_BASE];
     r->oldest_s = (int64_t)n[R_OLDEST];
@@ -161,9 +149,7 @@ int backup_report_decode(struct slice in, struct backup_report *out)
             r.url = s.field == R_URL ? s.bytes : r.url;
             r.location = s.field == R_LOCATION ? s.bytes : r.location;
             r.observed.error = s.field == R_ERROR ? s.bytes : r.observed.error;
-            err = s.field == R_PROBLEM    ? problem_decode(s.bytes, &r)
-                  : s.field == R_DISTRUST ? distrust_decode(s.bytes, &r.distrust)
-                                          : 0;
+            err = s.field == R_PROBLEM ? problem_decode(s.bytes, &r) : 0;
         } else if (s.type == WIRE_VARINT && s.field < R_COUNT) {
             n[s.field] = s.number;
         }

@@ -513,7 +513,7 @@ void uploader_step(struct backup_uploader *s)
     }
     assert_invariants(s);
     role_update(s);
-    if (s->known.is_dirty && !s->is_stopping) {
+    if (s->known.is_dirty && (!s->is_stopping || s->known.needs_distrust)) {
         uploader_known_save(s);
     } else if (s->state != UPLOADER_STANDBY && uploader_now_ms(s) >= s->retry_ms) {
         if (s->state == UPLOADER_ACTIVE) {
@@ -564,6 +564,9 @@ static void on_tick(struct env_timer *t)
     struct backup_uploader *s = container_of(t, struct backup_uploader, tick);
     ensure(!s->is_stopped);
     uint64_t now = uploader_now_ms(s);
+    /* The time for which the whole process was paused does not make a request overdue. */
+    s->call_end_ms = now - s->tick_ms > UPLOADER_STALL_MS ? now : s->call_end_ms;
+    s->tick_ms = now;
     if (s->has_pin && now - s->pin_ms > UPLOADER_PIN_MS) {
         uploader_unpin(s);
     }
@@ -635,7 +638,8 @@ static uint64_t failing_for_ms(const struct backup_uploader *s)
     uint64_t now = uploader_now_ms(s);
     uint64_t due_ms =
         s->call_end_ms + UPLOADER_IDLE_INTERVALS * s->options.interval_ms + UPLOADER_STALL_MS;
-    bool is_overdue = s->state == UPLOADER_ACTIVE && (!s->is_busy || s->is_in_job) && now > due_ms;
+    bool is_overdue =
+        s->state == UPLOADER_ACTIVE && (!s->is_busy || s->is_in_job) && s->tick_ms > due_ms;
     return s->failing_ms != 0 ? now - s->failing_ms : is_overdue ? now - due_ms : 0;
 }
 
@@ -648,6 +652,7 @@ void backup_uploader_stats(const struct backup_uploader *s, struct backup_upload
     out->lacks_parent_writes = s->lacks_parent_writes;
     out->now_s = uploader_repo_time_s(s);
     out->has_vanished = s->vanished_id != 0;
+    out->needs_distrust = s->known.needs_distrust;
     out->lacks_key = s->lacks_key;
     out->known_id = s->known.ids[0];
     out->known_revision = s->known.revision;

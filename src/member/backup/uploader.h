@@ -126,6 +126,7 @@ struct backup_uploader_stats {
     const char *timeline_note; /* why a timeline was not continued in the last day, or "" */
     bool lacks_parent_writes;  /* the timeline in timeline_note has writes that the cluster lacks */
     bool has_vanished;         /* the timeline in use disappeared from the repository */
+    bool needs_distrust;       /* this member held wrong data, and no record says so yet */
     bool lacks_key;            /* the timeline is authenticated, and this member has no key */
     int64_t now_s;             /* by the repository's clock */
     uint64_t known_id;         /* for other members: see backup_uploader_learn_timeline */
@@ -181,13 +182,15 @@ void backup_uploader_hash_done(struct backup_uploader *s, const struct backup_qu
 /* Returns the results of this member's linearizable reads; borrowed until the next one. */
 const struct backup_mark_history *backup_uploader_reads(const struct backup_uploader *s);
 /* Like backup_uploader_force_base, unless the uploader already has a newer base backup than `base`,
- * or is waiting for one. */
-void backup_uploader_replace_base(struct backup_uploader *s, const struct backup_base *base);
+ * or is waiting for one. Returns false in that case. */
+bool backup_uploader_replace_base(struct backup_uploader *s, const struct backup_base *base);
 /* Records another member's report that this cluster wrote the timeline with this ID, up to
  * `revision`. A report about another timeline than the current one is ignored, unless it comes from
  * the uploader and this member is not uploading. */
 void backup_uploader_learn_timeline(struct backup_uploader *s, uint64_t timeline_id,
                                     int64_t revision, bool is_from_uploader);
+/* Sets stats.needs_distrust, which survives a restart. */
+void backup_uploader_set_needs_distrust(struct backup_uploader *s, bool is_needed);
 /* Chooses the timeline and proves its head again, as after a takeover. A base backup in progress is
  * completed first. */
 void backup_uploader_restart(struct backup_uploader *s);

@@ -51,11 +51,13 @@ void backup_uploader_force_base(struct backup_uploader *s)
     }
 }
 
-void backup_uploader_replace_base(struct backup_uploader *s, const struct backup_base *base)
+bool backup_uploader_replace_base(struct backup_uploader *s, const struct backup_base *base)
 {
-    if (s->has_base && s->base_rev <= base->revision && s->base_s <= base->time_s) {
+    bool is_replaced = s->has_base && s->base_rev <= base->revision && s->base_s <= base->time_s;
+    if (is_replaced) {
         backup_uploader_force_base(s);
     }
+    return is_replaced;
 }
 
 /* ---- failures ---- */

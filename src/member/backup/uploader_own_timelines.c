@@ -8,7 +8,8 @@
  * is kept in memory only.
  *
  * The file also records that the member started without data. Such a cluster is not a restored copy
- * of any timeline, even if its clients repeat the same first writes.
+ * of any timeline, even if its clients repeat the same first writes. And it records that a
+ * distrust record is pending, because the restart that repairs a diverged member would forget it.
  *
  * Without the file, the member relies on its peers and on comparing records.
  */
@@ -23,8 +24,9 @@
 #include "env/data_dir.h"
 
 enum { FILE_MODE = 0600, LINE_BYTES = 17 };
-/* A line of the file.  No timeline has this ID, because those are odd. */
+/* Lines of the file.  No timeline has these IDs, because those are odd. */
 #define STARTED_EMPTY UINT64_C(2)
+#define NEEDS_DISTRUST UINT64_C(4)
 
 void uploader_known_load(struct backup_uploader *s)
 {
@@ -32,11 +34,12 @@ void uploader_known_load(struct backup_uploader *s)
     char *path = data_dir_path_from_snap(s->options.snap_dir, DATA_DIR_BACKUP_TIMELINES);
     size_t count = 0;
     int err = env_read_file(s->options.env->disk, path,
-                            (size_t)(UPLOADER_KNOWN_MAX + 1) * LINE_BYTES, &text);
+                            (size_t)(UPLOADER_KNOWN_MAX + 2) * LINE_BYTES, &text);
     for (size_t i = 0; err == 0 && i < text.len / LINE_BYTES; i++) {
         uint64_t id = 0;
         err = hex_parse(slice_make(text.data + i * LINE_BYTES, LINE_BYTES - 1), &id);
         s->known.started_empty |= id == STARTED_EMPTY;
+        s->known.needs_distrust |= id == NEEDS_DISTRUST;
         if (id % 2 == 1 && count < UPLOADER_KNOWN_MAX) {
             s->known.ids[count++] = id;
         }
@@ -83,7 +86,16 @@ void uploader_known_save(struct backup_uploader *s)
     if (s->known.started_empty) {
         buf_printf(&s->known.text, "%016" PRIx64 "\n", STARTED_EMPTY);
     }
+    if (s->known.needs_distrust) {
+        buf_printf(&s->known.text, "%016" PRIx64 "\n", NEEDS_DISTRUST);
+    }
     uploader_submit_job(s, save_run, save_done);
+}
+
+void backup_uploader_set_needs_distrust(struct backup_uploader *s, bool is_needed)
+{
+    s->known.is_dirty |= s->known.needs_distrust != is_needed;
+    s->known.needs_distrust = is_needed;
 }
 
 bool uploader_is_known(const struct backup_uploader *s, uint64_t id)

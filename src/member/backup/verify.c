@@ -35,7 +35,8 @@ struct verifier {
     uint64_t timeline_id;
     uint64_t base_index;
     bool is_base_encrypted;
-    bool is_opaque; /* an object is encrypted, and there is no decryption key */
+    bool lacks_users; /* they changed in a partial segment, and no later one has them */
+    bool is_opaque;   /* an object is encrypted, and there is no decryption key */
 };
 
 /* Returns true for errors that mean that the backup differs from what was written. */
@@ -92,6 +93,7 @@ static int segment_read(struct verifier *c, const struct backup_plan *p,
     struct backup_seal seal;
     bool is_opaque;
     header->quorum_hash = (struct backup_quorum_hash){0};
+    header->mark_count = 0;
     backup_segment_name(&c->timeline, segment, name);
     int err = object_read(c, name, &seal, &is_opaque);
     if (err == 0 && c->is_base_encrypted && !seal.is_encrypted && !c->f->allows_plaintext) {
@@ -114,6 +116,14 @@ static int segment_read(struct verifier *c, const struct backup_plan *p,
     return err;
 }
 
+static void users_track(struct verifier *c, const struct backup_header *h,
+                        const struct backup_chain_entry *e)
+{
+    bool is_partial = e->is_chained && e->raft_index != h->index;
+    bool has_change = h->marks[0].auth_version != h->marks[h->mark_count - 1].auth_version;
+    c->lacks_users = is_partial && !h->has_state && (c->lacks_users || has_change);
+}
+
 /* Reads the plan's whole change log, and keeps the last quorum hash that is restorable from its
  * base backup. */
 static int log_read(struct verifier *c, const struct backup_plan *p)
@@ -128,6 +138,9 @@ static int log_read(struct verifier *c, const struct backup_plan *p)
         if (err == 0 && header->quorum_hash.revision >= p->base.revision &&
             header->quorum_hash.revision <= p->revision) {
             c->out->quorum_hash = header->quorum_hash;
+        }
+        if (err == 0 && header->mark_count > 0) {
+            users_track(c, header, &chain.entries[i]);
         }
         if (err == 0) {
             progress(c, i + 1, p->part_count);
@@ -294,6 +307,13 @@ static int plan_verify(struct verifier *c, const struct backup_plan *p)
 {
     int err = pieces_read(c, p, 1, 1);
     err = err != 0 ? err : log_read(c, p);
+    if (err == 0 && c->lacks_users) {
+        buf_append_cstr(c->error,
+                        "the change log ends inside a backlog, before the upload of a change "
+                        "to users or roles, so `latest` may be refused. A running cluster "
+                        "completes it; try again after that");
+        return ERR_END;
+    }
     bool has_hash = c->out->quorum_hash.revision != 0;
     if (err == 0 && (c->is_opaque || !has_hash)) {
         err = pieces_read(c, p, 2, p->base.piece_count);
@@ -305,8 +325,9 @@ static int plan_verify(struct verifier *c, const struct backup_plan *p)
         return err;
     }
     buf_clear(c->error);
-    buf_append_cstr(c->error, "the newest base backup has no hash to compare with, because version "
-                              "0.2.0 wrote it. Members of a later version replace it");
+    buf_append_cstr(c->error,
+                    "the newest base backup has no hash to compare with, because an earlier "
+                    "version wrote it. A running cluster replaces it within a day");
     return ERR_END;
 }
 

@@ -21,6 +21,7 @@
 #include "server/server.h"
 
 enum { DISK_SPACE_FACTOR = 3, READ_BYTES_PER_S = 5 << 20, MEMORY_MIN_BYTES = 128 << 20 };
+enum { TRIES_MAX = 9, RETRY_MS = 1000 };
 
 bool backup_verify_is_requested(int argc, char **argv)
 {
@@ -102,6 +103,12 @@ static int verify_and_report(struct child *c, struct buf *error)
     int64_t now_s = c->env->clock->ops->wall_ns(c->env->clock) / 1000000000;
     uint64_t id;
     int err = backup_verify(&c->fetch, c->timeline, c->file, &v, error);
+    /* The uploader is about to complete a backlog or a replacement base backup. */
+    for (unsigned tries = 1; err == ERR_NOT_FOUND && tries < TRIES_MAX; tries++) {
+        buf_clear(error);
+        os_loop_run_for(c->env, (uint64_t)RETRY_MS << tries);
+        err = backup_verify(&c->fetch, c->timeline, c->file, &v, error);
+    }
     err = err != 0 ? err : backup_fetch_timeline_id(&c->fetch, c->timeline, &id, error);
     if (err != 0) {
         return err;

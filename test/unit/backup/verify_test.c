@@ -341,6 +341,7 @@ static void corrupt_segment_is_detected(void **state)
     write_some(w, 10);
     mf_wait_ms(&w->m, 2 * IDLE_MS);
     const struct sim_bucket_faults corrupting = {.corrupted = 1000};
+    backup_presence_check_stop(&w->backup.presence_check); /* it would start a new base backup */
     sim_bucket_faults_set(w->bucket, &corrupting);
     write_some(w, 10);
     mf_wait_ms(&w->m, IDLE_MS);
