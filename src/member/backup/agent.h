@@ -4,7 +4,9 @@
  *
  * Every member has an agent. The agents poll each other and elect one uploader, which copies every
  * committed change to the repository within seconds. The uploader also checks that the newest
- * recovery point can be restored, and deletes expired backups. All agents observe the newest recovery point in the repository, and report their status (backup/status.h). A backup problem never stops the member.
+ * recovery point can be restored, and deletes expired backups. All agents observe the newest
+ * recovery point in the repository, and report their status (backup/status.h). A backup problem
+ * never stops the member.
  *
  *     open -> start -> prepare_stop -> stop -> close
  *
@@ -38,9 +40,8 @@ struct backup_agent_options {
     struct net_conn_pool *pool;        /* NULL: connections are not reused */
     const struct service_peers *peers; /* for the quorum hash requests; NULL: there are no peers */
     uint64_t request_timeout_ms;       /* of those requests */
-    /* A verification is due. Call
-     * backup_agent_verified afterwards. `timeline` is the timeline's directory, a slash, and its ID
-     * in hex. May be NULL. */
+    /* A verification is due. Call backup_agent_verified afterwards. `timeline` is the timeline's
+     * directory, a slash, and its ID in hex. May be NULL. */
     void (*on_verifiable)(void *arg, const char *timeline);
     void *arg;
     /* A base backup begins. HashKV is a CRC, like the page checksums, so it misses corruption that

@@ -144,7 +144,7 @@ static bool is_elected(const struct agent_election *e)
             return false; /* that peer may be uploading */
         }
         if (e->peers[i].is_forbidden) {
-            return core_is_leader(core_of(e));
+            return core_is_leader(core_of(e)) && !has_wrong_data(e);
         }
     }
     if (e->token == 0 && e->observer->is_distrust_pending) {
@@ -415,8 +415,7 @@ static void distrust_update(struct agent_election *e)
     struct backup_observer *o = e->observer;
     struct backup_uploader_stats st;
     if (o->timeline.number == 0 && e->probe->has_listed && !e->probe->is_failing &&
-        backup_probe_own_timeline(e->probe).timeline.number == 0 &&
-        o->distrust.timeline.number == 0) {
+        backup_probe_own_timeline(e->probe).id == 0 && o->distrust.timeline.number == 0) {
         o->is_distrust_pending = false; /* nothing has been uploaded */
     }
     if (e->is_own_distrust && !o->is_distrust_pending) {

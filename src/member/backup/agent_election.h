@@ -10,8 +10,8 @@
  * A member whose uploads have failed reports itself as failing for a while, so that another one
  * takes over. A repository that it can read may still reject its writes.
  *
- * A member that is found to hold wrong data stops uploading and creates a distrust record. While that is
- * pending, the other members store one too, in case that member is replaced first.
+ * A member that is found to hold wrong data stops uploading and creates a distrust record. While
+ * that is pending, the other members store one too, in case that member is replaced first.
  *
  * The struct is part of struct backup_agent. At most one request per peer is in flight.
  *

@@ -163,8 +163,8 @@ struct backup_verify_result {
  * temporary database is created at `path`, which must not exist, and removed again.
  *
  * Returns 0 if there is a result in *out. For BACKUP_DIFFERS, `error` describes the corruption.
- * Returns ERR_NOT_FOUND if there is no trusted base backup with a quorum hash yet. Any other error means that
- * verification could not run. `error` must be empty. */
+ * Returns ERR_NOT_FOUND if there is no trusted base backup with a quorum hash yet. Any other error
+ * means that verification could not run. `error` must be empty. */
 MUST_USE int backup_verify(struct backup_fetch *f, struct backup_timeline timeline,
                            const char *path, struct backup_verify_result *out, struct buf *error);
 /* Records the result in the repository, where the members read it. The object's name holds the

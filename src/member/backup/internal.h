@@ -367,7 +367,8 @@ void uploader_on_mark_timer(struct env_timer *t);
 /* uploader_base.c */
 /* Returns true if a new base backup should start now. */
 bool uploader_base_is_due(const struct backup_uploader *s);
-/* Advances the vote at `revision`. Returns false if it is lost; the next one may begin at vote_ms. */
+/* Advances the vote at `revision`. Returns false if it is lost; the next one may begin at
+ * vote_ms. */
 bool uploader_vote_step(struct backup_uploader *s, int64_t revision);
 /* Starts a base backup or performs its next step. */
 void uploader_base_step(struct backup_uploader *s);

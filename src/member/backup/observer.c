@@ -195,8 +195,8 @@ static const struct backup_segment *head_find(const struct backup_observer *o, i
     return head;
 }
 
-/* Returns why the names show that `latest` cannot be restored, or NULL. `revision` is the end of the
- * change log up to its first gap. */
+/* Returns why the names show that `latest` cannot be restored, or NULL. `revision` is the end of
+ * the change log up to its first gap. */
 static const char *names_check(struct backup_observer *o, int64_t revision)
 {
     const struct backup_list *l = &o->lister.list;

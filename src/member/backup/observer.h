@@ -14,7 +14,8 @@
  * first, on request, and while `latest` cannot be restored.
  *
  * The observer also stores distrust records (backup/types.h), and has the uploader replace a base
- * backup that precedes one. An invalid segment is read again in each poll until no restore needs it.
+ * backup that precedes one. An invalid segment is read again in each poll until no restore needs
+ * it.
  *
  * Ownership: the repository and uploader are borrowed until backup_observer_stop.
  * Thread: main.

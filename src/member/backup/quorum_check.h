@@ -3,8 +3,8 @@
  * Compares this member's HashKV with that of the other voters before a base backup is uploaded.
  *
  * A member with wrong data would upload a base backup that matches its own hash. The uploader
- * therefore starts a round at the revision of each base backup, and uploads it only if a majority of
- * the voters returns the same hash as this member:
+ * therefore starts a round at the revision of each base backup, and uploads it only if a majority
+ * of the voters returns the same hash as this member:
  *
  *     local HashKV, and /members/hashkv of all voters (etcd too) -> find the majority -> uploader
  *
@@ -55,8 +55,8 @@ struct quorum_check {
  * members that did not respond. Returns false if there is no majority. No I/O. */
 bool backup_quorum_hash_find(const struct backup_quorum_hash *responses, size_t count,
                              size_t member_count, struct backup_quorum_hash *out);
-/* Starts a round at `revision`, which ends with backup_uploader_hash_done, possibly before this call
- * returns. Returns false instead if a round is running or the check is stopped. */
+/* Starts a round at `revision`, which ends with backup_uploader_hash_done, possibly before this
+ * call returns. Returns false instead if a round is running or the check is stopped. */
 bool quorum_check_begin(struct quorum_check *c, int64_t revision);
 /* Cancels the requests to peers, and starts no further round. Idempotent. */
 void quorum_check_stop(struct quorum_check *c);

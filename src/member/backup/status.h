@@ -3,10 +3,11 @@
  * The backup status of a cluster, derived from one report per member.
  *
  * Each member describes its own part in a report: its election state (backup/uploader_election.h),
- * its access to the repository, the recovery point that it sees there and, on the uploader, the state of base backups, the change log and
- * verification. backup_status_evaluate turns the reports into findings. `backup status`, `doctor`,
- * the console, metrics and alerts all show its result, so they cannot disagree. problems.def lists
- * the possible findings. Beyond BACKUP_FINDINGS_MAX, the least severe are dropped.
+ * its access to the repository, the recovery point that it sees there and, on the uploader, the
+ * state of base backups, the change log and verification. backup_status_evaluate turns the reports
+ * into findings. `backup status`, `doctor`, the console, metrics and alerts all show its result, so
+ * they cannot disagree. problems.def lists the possible findings. Beyond BACKUP_FINDINGS_MAX, the
+ * least severe are dropped.
  *
  * Ownership: reports borrow their texts, and a status borrows its reports.
  * Thread: any. No I/O.

@@ -29,7 +29,8 @@
  *   for example by a late mount, gets no object of the wrong timeline.
  * - R6: After each segment, a base backup has priority for as long as the segment took, and at most
  *   one interval. On a slow repository the next segment is always due, and would starve it.
- * - R7: Neither a timeline nor a base backup is stored before a majority has confirmed the member's hash.
+ * - R7: Neither a timeline nor a base backup is stored before a majority has confirmed the member's
+ *   hash.
  *
  * Failed requests are retried forever, with a backoff from 1 s to 30 s. The first failure of the
  * change log and of a base backup is logged at once, then every five minutes.

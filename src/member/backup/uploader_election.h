@@ -12,8 +12,8 @@
  * 4. It is a follower.
  * 5. It has the lowest member ID.
  *
- * A member that completes no linearizable reads or holds wrong data is not eligible. During a partition two
- * members may upload at once. That duplicates objects but is safe (backup/chain.h).
+ * A member that completes no linearizable reads or holds wrong data is not eligible. During a
+ * partition two members may upload at once. That duplicates objects but is safe (backup/chain.h).
  *
  * Thread: any. No I/O.
  * See test/unit/backup/uploader_election_test.c, test/fuzz/backup_status_fuzz.c.

@@ -204,7 +204,8 @@ static bool has_wrong_data(const struct backup_uploader *s)
            (base == NULL || backup_list_lacks_trusted_base(l, &base->name, INT64_MAX));
 }
 
-/* Records for the status why `parent` was not continued, and whether its last writes are missing. */
+/* Records for the status why `parent` was not continued, and whether its last writes are
+ * missing. */
 static void timeline_note_set(struct backup_uploader *s, const struct backup_timeline_info *parent,
                               int64_t shared_revision, const char *reason)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Core state that only the node, the driver, the backup and the integrity checks need, mostly for health conditions (health/conditions.def).
+ * Core state that only the node, the driver, the backup and the integrity checks need, mostly for
+ * health conditions (health/conditions.def).
  *
  * Thread: main.
  */

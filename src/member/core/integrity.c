@@ -108,7 +108,8 @@ void core_integrity_tick(struct core *c)
     if (backend_corruption(state_machine_backend(c->machine)).missing == 0) {
         x->pages_intact_ms = c->now_ms;
     }
-    /* A transfer can time out or find no active voter, so it is retried until leadership has moved. */
+    /* A transfer can time out or find no active voter, so it is retried until leadership has
+     * moved. */
     x->has_wal_failure = x->has_wal_failure && replica_is_leader(c->replica);
     if (c->now_ms < x->transfer_ms) {
         return;

@@ -127,7 +127,8 @@ static void vote_count(struct divergence_check *c, const struct digest_response 
     const struct digest_response *own = &c->own;
     bool has_chunk = peer->rev >= c->chunk.last_rev || peer->index >= own->index;
     if (peer->index == own->index && peer->rev != own->rev) {
-        /* The same log has produced another number of revisions, which no common chunk need show. */
+        /* The same log has produced another number of revisions, which no common chunk need
+         * show. */
         difference_add(c, peer->member_id, (uint64_t)peer->rev);
     } else if (peer->hash == own->hash) {
         c->agreeing++;

@@ -16,8 +16,8 @@
  * 0.2.0). A diverged member rejects digest requests, so it is not counted either. A dispute also
  * ends when all members that differed have been removed from the cluster.
  *
- * A pass runs after startup, after every repair, with every base backup, and then after pauses of 1 to 20 minutes. At 1 GB
- * it takes about 5 minutes, so a difference is found within about 30.
+ * A pass runs after startup, after every repair, with every base backup, and then after pauses of 1
+ * to 20 minutes. At 1 GB it takes about 5 minutes, so a difference is found within about 30.
  *
  * The caller owns the struct. Zero it, set the input fields and call divergence_check_start.
  *

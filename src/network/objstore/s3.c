@@ -8,8 +8,8 @@
  * A call first runs on the backup thread, which reads the credentials and hashes the body. It then
  * sends a signed request (s3_request.c) and interprets the response (s3_error.c). It is retried
  * only for clock skew or an unsupported header, up to S3_TRIES attempts. A listing also continues
- * past up to S3_LIST_PAGES_MAX pages without valid names. At most LIMIT_OBJECT_CALLS calls run at once, including abandoned
- * ones on the worker.
+ * past up to S3_LIST_PAGES_MAX pages without valid names. At most LIMIT_OBJECT_CALLS calls run at
+ * once, including abandoned ones on the worker.
  *
  * Invariants:
  * - I1: a call is on the worker, waiting for credentials, waiting for a response, or being

@@ -381,7 +381,8 @@ static void log_console_url(const struct config *c)
 }
 
 /* Until the member serves, SIGHUP stays pending, so that a reload neither kills the process nor is
- * lost. SIGTERM and SIGINT end the process immediately, because nothing needs a graceful shutdown. */
+ * lost. SIGTERM and SIGINT end the process immediately, because nothing needs a graceful
+ * shutdown. */
 static void startup_signals_init(void)
 {
     os_signal_block(SIGHUP, true);

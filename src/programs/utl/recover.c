@@ -23,7 +23,8 @@
 #include "restore/new_cluster.h"
 
 enum {
-    /* above any revision that a client can have seen; see docs/how-to/recover-from-quorum-loss.md */
+    /* above any revision that a client can have seen; see
+     * docs/how-to/recover-from-quorum-loss.md */
     REVISION_BUMP = 1000000000,
     PROGRESS_MS = 2000,
     TIME_BYTES = 40,
