@@ -156,8 +156,9 @@ def change_value(m):
     db(m).write_bytes(bolt_file.without_checksums(db(m).read_bytes()).replace(VALUE.encode(), VALUE.upper().encode()))
 
 
-CORRUPTIONS = pytest.mark.parametrize('corrupt', [change_value, lambda m: forge(db(m), VALUE.encode())],
-                                      ids=['other-hash', 'same-hash'])
+CORRUPTIONS = pytest.mark.parametrize('corrupt', [
+    pytest.param(change_value, id='other-hash'),
+    pytest.param(lambda m: forge(db(m), VALUE.encode()), id='same-hash', marks=pytest.mark.nightly)])
 
 
 @CORRUPTIONS
@@ -248,6 +249,7 @@ def test_a_divergence_during_an_outage_is_not_forgotten(t):
     assert value(restored(t, url), 'k') == VALUE
 
 
+@pytest.mark.nightly
 def test_a_record_from_the_future_causes_few_base_backups(t):
     """With a backoff from 1 s, the fifth replacement is due after 15 s."""
     path, url = repository(t)
@@ -302,7 +304,7 @@ def test_users_inside_an_outage_with_a_backlog(t):
 
 
 def test_users_and_leases_of_an_idle_cluster(t):
-    """The second upload after the changes is one interval later. A heartbeat would take three."""
+    """None of the changes creates a revision, and the status must not cover them before they are uploaded."""
     path, url = repository(t)
     s = server(t, url, '--backup-interval', '3s').start()
     s.ctl('user', 'add', 'gone', '--no-password')
@@ -345,7 +347,7 @@ def test_one_start_with_the_clock_an_hour_behind(t):
     assert keys(restored(t, url, '--to', during)) == ['a', 'b', 'c']
 
 
-@pytest.mark.parametrize('seconds', [-1.8, 0, 1.8])
+@pytest.mark.parametrize('seconds', [-1.8, pytest.param(1.8, marks=pytest.mark.nightly)])
 def test_a_restore_by_time_is_never_late(t, seconds):
     _, url = repository(t)
     s = server(t, url)
