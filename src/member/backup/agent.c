@@ -43,9 +43,7 @@ static struct backend_view *pin_view(void *arg, int64_t *out_first_buffered_rev)
 
 static uint64_t applied_index(void *arg)
 {
-    struct core_status st;
-    core_status(core_of(arg), &st);
-    return st.applied;
+    return core_applied_index(core_of(arg));
 }
 
 static bool poll_committed(void *arg, uint64_t index)

@@ -397,13 +397,11 @@ static struct backup_distrust own_distrust(const struct agent_election *e,
                                            const struct backup_uploader_stats *st)
 {
     struct core *core = core_of(e);
-    struct core_status now;
-    core_status(core, &now);
     struct backup_distrust d = {.member_id = core_member_id(core),
                                 .from = has_wrong_data(e) ? core_agreed_rev(core) : 0};
     if (st->objects > 0) {
         d.timeline = (struct backup_timeline){st->timeline, core_cluster_id(core)};
-        d.to = now.rev;
+        d.to = core_rev(core);
         d.time_s = st->now_s + 1;
     }
     return d;

@@ -74,7 +74,7 @@ struct agent_election {
     struct election_peer peers[RAFT_MEMBERS_MAX];
     size_t peer_count;
     bool was_disputed;    /* and no distrust record has followed yet */
-    bool had_wrong_data;  /* at the last tick */
+    bool had_wrong_data;  /* at any tick so far */
     bool is_own_distrust; /* the observer's pending record is about this member */
     bool is_resigning;
     uint64_t holdoff_ms; /* length of the last holdoff; doubles per failure, up to 60 s */

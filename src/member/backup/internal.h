@@ -286,6 +286,8 @@ struct backup_uploader {
 
 /* Returns the monotonic time. */
 uint64_t uploader_now_ms(const struct backup_uploader *s);
+/* Returns true if a linearizable read completed within the last UPLOADER_STALL_MS. */
+bool uploader_is_current(const struct backup_uploader *s);
 /* Starts the next job or request, unless one is in flight. */
 void uploader_step(struct backup_uploader *s);
 /* Processes the completion of s->call. Returns true on success. Otherwise records the failure and

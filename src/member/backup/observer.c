@@ -46,20 +46,26 @@ static const struct backup_sample *first_missing(const struct backup_observer *o
     return held < h->count ? &h->samples[held] : NULL;
 }
 
+/* `held` is the newest read whose result the repository holds, or NULL. */
+static uint64_t lag_since(const struct backup_observer *o, const struct backup_sample *held)
+{
+    return now_ms(o) - (held != NULL ? held->start_ms : o->since_ms);
+}
+
 struct backup_observation backup_observer_result(const struct backup_observer *o)
 {
     const struct backup_sample *held;
     const struct backup_sample *missing = first_missing(o, &held);
-    return (struct backup_observation){
-        .timeline = o->timeline.number,
-        .revision = o->revision,
-        .time_s = o->time_s,
-        .lag_ms = now_ms(o) - (held != NULL ? held->start_ms : o->since_ms),
-        .is_confirmed = held != NULL,
-        .is_late = missing != NULL &&
-                   u64_max(missing->mono_ms, o->since_ms) + BACKUP_LATE_INTERVALS * o->interval_ms <
-                       o->seen_ms,
-        .error = slice_cstr(o->error)};
+    return (struct backup_observation){.timeline = o->timeline.number,
+                                       .revision = o->revision,
+                                       .time_s = o->time_s,
+                                       .lag_ms = lag_since(o, held),
+                                       .is_confirmed = held != NULL,
+                                       .is_late = missing != NULL &&
+                                                  u64_max(missing->mono_ms, o->since_ms) +
+                                                          BACKUP_LATE_INTERVALS * o->interval_ms <
+                                                      o->seen_ms,
+                                       .error = slice_cstr(o->error)};
 }
 
 uint64_t backup_observer_age_ms(const struct backup_observer *o)
@@ -138,7 +144,6 @@ static void poll_end(struct backup_observer *o, const char *error)
     if (error != NULL) {
         (void)snprintf(o->error, sizeof(o->error), "%s", error);
         o->seen_ms = o->start_ms;
-        o->wants_full = error[0] != '\0';
     }
     o->full_ms = o->is_full ? o->start_ms : o->full_ms;
     poll_cancel(o);
@@ -252,7 +257,7 @@ static void poll_start(struct backup_observer *o, bool is_full)
 {
     ensure(!o->is_busy && o->timeline.number != 0);
     o->is_busy = true;
-    o->is_full = is_full || o->wants_full || o->head.to == 0 || o->is_distrust_pending;
+    o->is_full = is_full || o->error[0] != '\0' || o->head.to == 0 || o->is_distrust_pending;
     o->start_ms = now_ms(o);
     o->lister = (struct backup_lister){.store = o->repo->store,
                                        .timeline = o->timeline,
@@ -270,7 +275,7 @@ static void poll_if_due(struct backup_observer *o)
 {
     const struct backup_sample *held;
     const struct backup_sample *missing = first_missing(o, &held);
-    uint64_t lag_ms = backup_observer_result(o).lag_ms;
+    uint64_t lag_ms = lag_since(o, held);
     uint64_t late_ms = BACKUP_LATE_INTERVALS * o->interval_ms;
     uint64_t pause_ms = 2 * lag_ms >= 3 * o->interval_ms ? o->interval_ms / 4 : late_ms;
     pause_ms = held == NULL ? u64_min(lag_ms, o->interval_ms) / 4 : pause_ms;

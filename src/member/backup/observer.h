@@ -53,7 +53,6 @@ struct backup_observer {
     struct objstore_call put;
     bool is_busy;
     bool is_full;
-    bool wants_full;
     uint64_t since_ms;     /* when the observation of this timeline began */
     uint64_t start_ms;     /* start of the newest poll */
     uint64_t seen_ms;      /* start of the last poll that had a result */

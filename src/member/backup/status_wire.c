@@ -103,14 +103,19 @@ static int problem_decode(struct slice in, struct backup_report *r)
     return s.err;
 }
 
-/* 0.2.0 observes nothing, so its uploader's claim stands in. It has one flag for all failures, and
- * no reason. */
+/* Version 0.2.0 observes nothing, so the uploader's own report stands in for an observation. */
+static struct backup_observation old_observation(const struct backup_member_state *w)
+{
+    return (struct backup_observation){w->timeline, w->revision, w->point_s, w->lag_ms,
+                                       w->has_point};
+}
+
+/* Version 0.2.0 has one flag for all failures, and no reason. */
 static void old_report_complete(struct backup_report *r)
 {
     const struct backup_member_state *w = &r->state;
     if (w->is_uploading) {
-        r->observed = (struct backup_observation){w->timeline, w->revision, w->point_s, w->lag_ms,
-                                                  w->has_point};
+        r->observed = old_observation(w);
     }
     if (w->is_failing) {
         backup_report_add(
@@ -231,9 +236,7 @@ static int old_status_decode(const uint64_t n[S_REPORT], struct slice url, struc
         .name = uploader,
         .url = url,
     };
-    const struct backup_member_state *w = &out->state;
-    out->observed =
-        (struct backup_observation){w->timeline, w->revision, w->point_s, w->lag_ms, w->has_point};
+    out->observed = old_observation(&out->state);
     return 0;
 }
 

@@ -24,6 +24,11 @@ uint64_t uploader_now_ms(const struct backup_uploader *s)
     return env_mono_ms(s->options.env);
 }
 
+bool uploader_is_current(const struct backup_uploader *s)
+{
+    return uploader_now_ms(s) - s->read_done_ms <= UPLOADER_STALL_MS;
+}
+
 /* ---- pins and views ---- */
 
 static void pin_move(struct backup_uploader *s)
@@ -660,7 +665,7 @@ void backup_uploader_stats(const struct backup_uploader *s, struct backup_upload
     out->has_point = uploader_has_point(s);
     out->revision = s->rev;
     out->failing_ms = failing_for_ms(s);
-    out->is_current = uploader_now_ms(s) - s->read_done_ms <= UPLOADER_STALL_MS;
+    out->is_current = uploader_is_current(s);
     /* no segment has been uploaded yet */
     out->point_s = s->point_s > 0 ? s->point_s : s->base_s;
     out->base_s = s->base_s;

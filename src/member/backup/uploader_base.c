@@ -41,9 +41,8 @@ bool uploader_base_is_due(const struct backup_uploader *s)
         s->log_segments >= UPLOADER_LOG_OBJECTS || s->log_bytes >= bytes ||
         uploader_repo_time_s(s) - s->base_s >=
             (s->options.base_max_age_s != 0 ? s->options.base_max_age_s : UPLOADER_BASE_AGE_S);
-    uint64_t now = uploader_now_ms(s);
-    return is_wanted && now >= s->next_base_ms && s->read_done > 0 &&
-           now - s->read_done_ms <= UPLOADER_STALL_MS; /* R3 */
+    return is_wanted && uploader_now_ms(s) >= s->next_base_ms && s->read_done > 0 &&
+           uploader_is_current(s); /* R3 */
 }
 
 /* ---- the temporary copy ---- */
@@ -164,8 +163,8 @@ static void base_start(struct backup_uploader *s)
         s->marks_sent_ms = i->start_ms;
         s->sent = (struct backup_state_hashes){0};
     }
-    s->sent.leases =
-        0; /* the base backup may have a lease that comes and goes between two segments */
+    /* The base backup may have a lease that comes and goes between two segments. */
+    s->sent.leases = 0;
     i->seal = (struct backup_seal){.timeline_id = s->timeline_id,
                                    .previous = s->head,
                                    .recipients_id = cms_recipients_id(s->options.recipients),
