@@ -330,4 +330,4 @@ def test_restore_without_a_lost_machine(t):
     assert c.ctl('get', 'a', '--print-value-only', members=rest)[0].strip() == '1'
     assert len(c.json('member', 'list', members=rest)['members']) == 2
     output = failed_start_log(late)
-    assert 'is not a member' in output and 'member add m3' in output, output[-3000:]
+    assert 'is not one of its members' in output and 'member add m3 --learner' in output, output[-3000:]

@@ -170,7 +170,7 @@ static enum restore_action startup_decide(struct auto_restore *ar)
         .repo_detail = buf_cstr(&detail),
         .newest = buf_cstr(&newest),
         .cluster_id = flags_cluster_id(ar),
-        .is_existing = ar->options.is_existing,
+        .is_existing = ar->member->is_join,
         .name = ar->member->name,
         .peer_urls = buf_cstr(&urls),
     };
@@ -358,7 +358,7 @@ static bool is_expected_to_join(const struct auto_restore *ar)
 {
     struct restore_live_peer peer;
     auto_restore_find_live_peer(ar, &peer);
-    return ar->options.is_existing && peer.member_id != 0 && !peer.is_started;
+    return ar->member->is_join && peer.member_id != 0 && !peer.is_started;
 }
 
 /* Discards the staged member. Returns 0 if this machine joins a cluster that was only unreachable,

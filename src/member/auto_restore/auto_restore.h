@@ -29,7 +29,6 @@
 struct auto_restore_options {
     const struct node_config *config; /* of the future member: env, name, listeners, TLS */
     const struct strv *peer_urls;     /* --initial-advertise-peer-urls */
-    bool is_existing;                 /* --initial-cluster-state=existing */
     struct restore_staging staging;   /* the member's directories */
 
     /* How to read the repository to restore from; `store` is NULL if none is configured. `wait`

@@ -78,16 +78,6 @@ static void poll_done(struct auto_restore_peer *peer)
     }
 }
 
-static bool is_ours(const struct auto_restore *ar, const struct member *m)
-{
-    const struct strv *urls = ar->options.peer_urls;
-    bool matches = false;
-    for (size_t i = 0; i < urls->count; i++) {
-        matches = matches || strv_contains(&m->peer_urls, urls->items[i]);
-    }
-    return matches;
-}
-
 static void on_members(void *arg, const struct net_response *a)
 {
     struct auto_restore_peer *peer = arg;
@@ -101,7 +91,7 @@ static void on_members(void *arg, const struct net_response *a)
         for (size_t i = 0; i < ms.count; i++) {
             const struct member *m = &ms.members[i];
             peer->live.is_serving = peer->live.is_serving || m->client_urls.count > 0;
-            if (is_ours(peer->owner, m)) {
+            if (member_has_any_peer_url(m, peer->owner->options.peer_urls)) {
                 peer->live.member_id = m->id;
                 peer->live.is_started = member_is_started(m);
                 peer->live.is_published = m->client_urls.count > 0;

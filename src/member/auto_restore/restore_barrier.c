@@ -6,29 +6,18 @@
 #include "base/err.h"
 #include "base/gocompat.h"
 #include "base/hex.h"
+#include "membership/join.h"
 
 /* ---- the startup decision ---- */
 
 static void disk_lost_describe(const struct restore_startup *s, struct buf *error)
 {
-    const struct restore_live_peer *l = &s->live_peer;
-    buf_printf(error, "the cluster is still running (%s responds), but this machine has no data",
-               l->url);
-    if (l->member_id != 0) {
-        buf_printf(error,
-                   ". Replace this member instead of restoring: run `cairnctl member replace %s` "
-                   "against the other members and follow its instructions",
-                   s->name);
-    } else {
-        buf_printf(error,
-                   " and is not a member. Run `cairnctl member add %s --peer-urls=%s` against the "
-                   "other members, then start this one with ETCD_INITIAL_CLUSTER_STATE=existing "
-                   "and the ETCD_INITIAL_CLUSTER that the command prints",
-                   s->name, s->peer_urls);
-    }
-    buf_append_cstr(
-        error,
-        ". If the other members have lost quorum, see docs/how-to/recover-from-quorum-loss.md");
+    buf_printf(error,
+               "the cluster is still running (%s responds), but this machine has no data. Replace "
+               "this member instead of restoring: run `cairnctl member replace %s` against the "
+               "other members and follow its instructions. If the other members have lost quorum, "
+               "see docs/how-to/recover-from-quorum-loss.md",
+               s->live_peer.url, s->name);
 }
 
 /* A peer is running. Allows the start only if its cluster expects this machine to be empty. */
@@ -38,8 +27,14 @@ static enum restore_action decide_with_live_peer(const struct restore_startup *s
     bool is_known = l->member_id != 0;
     bool is_added = is_known && !l->is_started;
     bool is_bootstrapping = is_known && !l->is_published && l->cluster_id == s->cluster_id;
-    bool is_unknown_joiner = !is_known && s->is_existing; /* the join reports a clearer error */
-    if (is_added || is_unknown_joiner || (is_bootstrapping && l->is_serving)) {
+    if (is_added || !is_known) {
+        if (s->is_existing) {
+            return RESTORE_ACTION_START; /* the join compares the member list with the flags */
+        }
+        join_describe_outsider(l->url, is_added, s->name, s->peer_urls, error);
+        return RESTORE_ACTION_EXIT;
+    }
+    if (is_bootstrapping && l->is_serving) {
         return RESTORE_ACTION_START;
     }
     if (is_bootstrapping) {

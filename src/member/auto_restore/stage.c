@@ -153,7 +153,7 @@ static int cluster_derive(struct auto_restore *ar, const char *file, const struc
             ar->options.start_revision != 0 ? ar->options.start_revision : ar->min_start_revision;
         err = backup_restored_init(&spec, start_revision, out, ar->error);
     }
-    if (err == ERR_INVALID && ar->options.is_existing) {
+    if (err == ERR_INVALID && ar->member->is_join) {
         buf_append_cstr(ar->error, ". " RESTORE_JOIN_ADVICE);
     }
     if (err == ERR_INVALID && !ar->options.has_restore_from) {

@@ -212,6 +212,84 @@ static int parse_members(struct join *j, const struct join_response *r)
     return 0;
 }
 
+/* A member that has published client URLs has run before. Its votes and acknowledged entries were
+ * lost with its disk, so it must not rejoin. */
+static int reject_if_bootstrapped(struct join *j)
+{
+    const struct member *self = membership_find_name(&j->local, j->name);
+    const struct member *remote = membership_find(&j->remotes, self->id);
+    if (remote == NULL || remote->client_urls.count == 0) {
+        return 0;
+    }
+    char text[SCHEMA_ID_KEY_MAX + 40];
+    (void)snprintf(text, sizeof(text), "member %" PRIx64, self->id);
+    return fail(j, ERR_EXISTS, text, " has already been bootstrapped");
+}
+
+/* Returns true if `member add` has created a member for this machine in the remote cluster. */
+static bool is_added_remotely(const struct join *j, const struct member *self)
+{
+    for (size_t i = 0; i < j->remotes.count; i++) {
+        const struct member *m = &j->remotes.members[i];
+        if (!member_is_started(m) && member_has_any_peer_url(m, &self->peer_urls)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void join_describe_outsider(const char *url, bool is_added, const char *name, const char *peer_urls,
+                            struct buf *error)
+{
+    buf_printf(
+        error,
+        "this machine has no data and is set to create a new cluster, but the cluster at %s ", url);
+    if (is_added) {
+        buf_printf(error,
+                   "has added this machine. Start it with ETCD_INITIAL_CLUSTER_STATE=existing and "
+                   "the ETCD_INITIAL_CLUSTER that `member add` printed. To print them again, run "
+                   "`cairnctl member replace %s --peer-urls=%s` against that cluster",
+                   name, peer_urls);
+        return;
+    }
+    buf_printf(error,
+               "is running, and this machine is not one of its members. To join it, run `cairnctl "
+               "member add %s --learner --peer-urls=%s` against it, start this machine with the "
+               "settings that the command prints, and run `cairnctl member promote %s`. If it has "
+               "lost quorum, see docs/how-to/recover-from-quorum-loss.md. If both machines belong "
+               "to one new cluster, give them the same ETCD_INITIAL_CLUSTER and "
+               "ETCD_INITIAL_CLUSTER_TOKEN",
+               name, peer_urls, name);
+}
+
+/* A member that bootstraps beside a running cluster can never join it, and could form a second
+ * cluster with other empty machines. */
+static int reject_if_outsider(struct join *j)
+{
+    const struct member *self = membership_find_name(&j->local, j->name);
+    bool is_added = is_added_remotely(j, self);
+    if (!is_added &&
+        (!j->opts.rejects_other_clusters || membership_find(&j->remotes, self->id) != NULL)) {
+        return 0;
+    }
+    struct buf urls = BUF_INIT;
+    strv_join(&urls, &self->peer_urls, ",");
+    j->phase = JOIN_DONE;
+    j->err = ERR_EXISTS;
+    join_describe_outsider(j->urls.items[j->url], is_added, j->name, buf_cstr(&urls), &j->error);
+    buf_deinit(&urls);
+    return j->err;
+}
+
+static void check_bootstrap(struct join *j)
+{
+    if (reject_if_bootstrapped(j) != 0 || reject_if_outsider(j) != 0) {
+        return;
+    }
+    j->url++;
+    j->phase = j->opts.rejects_other_clusters ? JOIN_MEMBERS : JOIN_DONE;
+}
+
 static void on_members_response(struct join *j, const struct join_response *r)
 {
     int err = parse_members(j, r);
@@ -223,8 +301,10 @@ static void on_members_response(struct join *j, const struct join_response *r)
         j->url++;
         return;
     }
-    if (j->is_empty || !j->opts.is_existing) {
+    if (j->is_empty) {
         j->phase = JOIN_DONE;
+    } else if (!j->opts.is_existing) {
+        check_bootstrap(j);
     } else if (match(j) == 0) {
         begin_versions(j);
     }
@@ -261,20 +341,6 @@ void join_on_response(struct join *j, const struct join_response *response)
 
 /* ---- result ---- */
 
-/* A member that has published client URLs has run before. Its votes and acknowledged entries were
- * lost with its disk, so it must not rejoin. */
-static int reject_if_bootstrapped(struct join *j)
-{
-    const struct member *self = membership_find_name(&j->local, j->name);
-    const struct member *remote = membership_find(&j->remotes, self->id);
-    if (remote == NULL || remote->client_urls.count == 0) {
-        return 0;
-    }
-    char text[SCHEMA_ID_KEY_MAX + 40];
-    (void)snprintf(text, sizeof(text), "member %" PRIx64, self->id);
-    return fail(j, ERR_EXISTS, text, " has already been bootstrapped");
-}
-
 static int finish_existing(struct join *j, enum compat_version *out_version)
 {
     static const char what[] = "cannot fetch cluster info from peer urls: ";
@@ -298,8 +364,8 @@ int join_finish(struct join *j, struct join_result *out, struct buf *error)
     enum compat_version compat_version = COMPAT_LATEST;
     ensure(!join_next_request(j, &q));
     int err = j->err;
-    if (err == 0) {
-        err = j->opts.is_existing ? finish_existing(j, &compat_version) : reject_if_bootstrapped(j);
+    if (err == 0 && j->opts.is_existing) {
+        err = finish_existing(j, &compat_version);
     }
     if (err != 0) {
         buf_append_slice(error, buf_slice(&j->error));

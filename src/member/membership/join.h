@@ -9,9 +9,9 @@
  *
  *   join_create -> (join_next_request -> GET -> join_on_response)* -> join_finish
  *
- * For a new cluster it requests /members from the other peer URLs until one responds. For an
- * existing cluster it continues until a list is empty, which is an error, or matches the flags. It
- * then requests /version from every other member.
+ * For a new cluster it requests /members from the other peer URLs until one responds, or from
+ * all of them with `rejects_other_clusters`. For an existing cluster it continues until a list is
+ * empty, which is an error, or matches the flags. It then requests /version from every other member.
  *
  * Errors: functions return ERR_* and append etcd's message to *error. Thread: any.
  * See peer-protocol 6.1, 6.2; cli.md 1.6; test/unit/membership/join_test.c.
@@ -35,6 +35,9 @@ struct join_options {
     const struct url_resolver *resolver; /* NULL compares URLs as text */
     bool is_existing;
     bool has_discovery;
+    /* A new cluster is not created while any peer runs in a cluster without this member. etcd
+     * creates it. */
+    bool rejects_other_clusters;
     size_t max_learners;
     uint32_t request_timeout_ms; /* for /version; T in client-api 2.0.4 */
 };
@@ -74,10 +77,17 @@ struct join_result {
 
 /* Returns the result, which the caller frees with join_result_deinit.
  *
- * Errors: ERR_EXISTS (this member was already bootstrapped), ERR_NOT_FOUND (no member list),
- * ERR_INVALID (the list differs from the flags), ERR_VERSION, ERR_LIMIT (too many learners). */
+ * Errors: ERR_EXISTS (this member was already bootstrapped, or must not create a new cluster),
+ * ERR_NOT_FOUND (no member list), ERR_INVALID (the list differs from the flags), ERR_VERSION,
+ * ERR_LIMIT (too many learners). */
 MUST_USE int join_finish(struct join *j, struct join_result *out, struct buf *error);
 /* Frees both member lists. */
 void join_result_deinit(struct join_result *r);
+
+/* Appends why an empty machine must not create a new cluster while a member of another cluster
+ * responds at `url`, and how to join that cluster. `is_added`: it has an unstarted member with this
+ * machine's `peer_urls`, which are comma-separated. */
+void join_describe_outsider(const char *url, bool is_added, const char *name, const char *peer_urls,
+                            struct buf *error);
 
 #endif

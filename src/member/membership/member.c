@@ -36,6 +36,16 @@ void member_copy(struct member *out, const struct member *from)
     strv_copy(&out->client_urls, &from->client_urls);
 }
 
+bool member_has_any_peer_url(const struct member *m, const struct strv *urls)
+{
+    for (size_t i = 0; i < urls->count; i++) {
+        if (strv_contains(&m->peer_urls, urls->items[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- JSON encoding ---- */
 
 static void put_raft_fields(struct buf *out, const struct member *m)

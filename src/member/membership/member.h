@@ -42,6 +42,8 @@ void member_init(struct member *m);
 void member_deinit(struct member *m);
 /* Makes a deep copy into the uninitialized `out`. */
 void member_copy(struct member *out, const struct member *from);
+/* Returns true if one of `urls` is, as text, a peer URL of the member. */
+bool member_has_any_peer_url(const struct member *m, const struct strv *urls);
 /* Returns true if the member has a name, like etcd's IsStarted. */
 static inline bool member_is_started(const struct member *m)
 {

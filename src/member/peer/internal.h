@@ -120,6 +120,7 @@ struct peer_pipe {
     struct peer_post *post; /* the message in flight */
     uint64_t used_ms;
     int status;
+    const char *rejection; /* peer_rejection_reason of the response; static */
     /* a response has arrived on this connection, so the peer accepts our certificate */
     bool has_response;
 };
@@ -235,6 +236,11 @@ void peer_deactivate_with_reason(struct peer *p, const char *action, int err, co
  * nothing to add. The text is valid while `client` is. */
 const char *peer_no_response_reason(const struct peer *p, const struct net_http_client *client,
                                     int err);
+/* Returns true if the response is a rejection by a member of another cluster. */
+bool peer_is_cluster_mismatch(const struct peer *p, const struct h1_head *head);
+/* Explains a response that rejects a Raft request, or returns "" if there is nothing to add to
+ * ERR_REJECTED. The text is static. */
+const char *peer_rejection_reason(const struct peer *p, const struct h1_head *head);
 /* Switches to the next URL after a failure. */
 void peer_url_rotate(struct peer *p);
 /* Records an X-Server-Version header, if it is valid. */

@@ -135,6 +135,24 @@ const char *peer_no_response_reason(const struct peer *p, const struct net_http_
     return tls_error;
 }
 
+bool peer_is_cluster_mismatch(const struct peer *p, const struct h1_head *head)
+{
+    struct slice cluster = h1_head_get(head, "X-Etcd-Cluster-Id");
+    return head->status == 412 && cluster.len > 0 &&
+           !slice_equal_cstr(cluster, p->transport->cluster_hex);
+}
+
+const char *peer_rejection_reason(const struct peer *p, const struct h1_head *head)
+{
+    switch (head->status) {
+    case 404: return "it does not know this member";
+    case 412:
+        return peer_is_cluster_mismatch(p, head) ? "cluster ID mismatch"
+                                                 : "member ID mismatch or incompatible version";
+    default: return "";
+    }
+}
+
 void peer_set_version(struct peer *p, struct slice text)
 {
     struct semver v;

@@ -40,8 +40,10 @@ static void post_failed(struct peer_pipe *pipe, int err)
     p->pipeline.retry_ms = now_of(p) + PEER_REDIAL_MIN_MS;
     peer_report_add(p->transport, p->id, PEER_REPORT_UNREACHABLE);
     bool has_no_response = pipe->client != NULL && !pipe->has_response;
-    peer_deactivate_with_reason(
-        p, "post", err, has_no_response ? peer_no_response_reason(p, pipe->client, err) : "");
+    const char *reason = err == ERR_REJECTED ? pipe->rejection
+                         : has_no_response   ? peer_no_response_reason(p, pipe->client, err)
+                                             : "";
+    peer_deactivate_with_reason(p, "post", err, reason);
     peer_url_rotate(p);
     pipe_close(pipe);
 }
@@ -53,6 +55,7 @@ static void on_response(void *arg, const struct h1_head *head)
     struct peer_pipe *pipe = arg;
     pipe->status = head->status;
     pipe->has_response = true;
+    pipe->rejection = peer_rejection_reason(pipe->peer, head);
     peer_set_version(pipe->peer, h1_head_get(head, "X-Server-Version"));
 }
 
@@ -72,7 +75,7 @@ static void on_end(void *arg)
         if (pipe->status == 403) {
             peer_report_add(p->transport, p->id, PEER_REPORT_REMOVED);
         }
-        post_failed(pipe, ERR_REFUSED);
+        post_failed(pipe, ERR_REJECTED);
     }
     pipe_send_next(pipe);
 }

@@ -164,7 +164,7 @@ static void on_end(void *arg)
     struct peer_probe *b = arg;
     struct env_clock *clock = b->peer->transport->env->clock;
     int64_t their_ns = 0;
-    int err = b->status == 200 ? peer_probe_parse(buf_slice(&b->body), &their_ns) : ERR_REFUSED;
+    int err = b->status == 200 ? peer_probe_parse(buf_slice(&b->body), &their_ns) : ERR_REJECTED;
     if (err != 0 || b->sent_ns == 0) {
         peer_url_rotate(b->peer);
         probe_failed(b, err);

@@ -87,7 +87,7 @@ static void finish(struct snap_out *out, int err)
         p->stats.snapshots_failed++;
         if (out->status != 500 && out->read_err == 0) { /* a 500 shows that the URL works */
             peer_url_rotate(p);
-            peer_deactivate(p, "post", err);
+            peer_deactivate_with_reason(p, "post", err, failure_text(out, err));
         }
         peer_report_add(t, p->id, PEER_REPORT_UNREACHABLE);
         peer_report_add(t, p->id, PEER_REPORT_SNAPSHOT_FAILED);
@@ -125,7 +125,7 @@ static void on_end(void *arg)
     if (out->status == 403) {
         peer_report_add(out->transport, out->peer->id, PEER_REPORT_REMOVED);
     }
-    finish(out, out->status == 204 && out->is_sent ? 0 : ERR_REFUSED);
+    finish(out, out->status == 204 && out->is_sent ? 0 : ERR_REJECTED);
 }
 
 static void on_writable(void *arg)

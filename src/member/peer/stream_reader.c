@@ -71,8 +71,7 @@ static void log_rejection(const struct peer_reader *r, const struct h1_head *hea
 {
     const struct peer *p = r->peer;
     struct slice cluster = h1_head_get(head, "X-Etcd-Cluster-Id");
-    if (head->status == 412 && cluster.len > 0 &&
-        !slice_equal_cstr(cluster, p->transport->cluster_hex)) {
+    if (peer_is_cluster_mismatch(p, head)) {
         /* Start scripts search for the error field (docs/reference/log.md). */
         log_warn("request sent was ignored by remote peer due to cluster ID mismatch",
                  LOG_STR("remote-peer-id", p->hex), LOG_SLICE("remote-peer-cluster-id", cluster),
@@ -97,6 +96,10 @@ static void on_rejected(struct peer_reader *r, const struct h1_head *head)
         log_rejection(r, head);
     }
     r->last_status = head->status;
+    /* A member that is still joining rejects streams but accepts posts, so it stays active. */
+    if (p->active_since_ms == 0) {
+        peer_deactivate_with_reason(p, "dial", ERR_REJECTED, peer_rejection_reason(p, head));
+    }
     peer_url_rotate(p);
     end_and_redial(r, true);
 }

@@ -85,7 +85,7 @@ static void on_end(void *arg)
     struct net_request_handle *a = arg;
     bool is_accepted =
         a->request.accepts_any_status || a->status == 200 || a->status == 404 || a->status == 412;
-    attempt_done(a, is_accepted ? 0 : ERR_REFUSED);
+    attempt_done(a, is_accepted ? 0 : ERR_REJECTED);
 }
 
 static void on_down(void *arg, int err)

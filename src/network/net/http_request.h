@@ -26,7 +26,7 @@ enum { NET_REQUEST_IDLE_MS = 2500 };
 struct net_request_handle;
 
 struct net_response {
-    /* 0, or the last attempt's error if all URLs failed: ERR_REFUSED also for an unacceptable
+    /* 0, or the last attempt's error if all URLs failed: ERR_REJECTED for an unacceptable
      * status, ERR_TIMED_OUT, ERR_TOO_LARGE for the body, or another error of the connection */
     int err;
     int status;

@@ -636,6 +636,7 @@ static void build_driver(const struct config *c, struct driver_config *d)
         .max_learners = (uint32_t)flag_int(f, FLAG_ID_MAX_LEARNERS),
         .boot_defrag_bytes = flag_uint(f, FLAG_ID_BOOTSTRAP_DEFRAG_THRESHOLD_MEGABYTES) << 20,
         .no_strict_reconfig_check = !flag_bool(f, FLAG_ID_STRICT_RECONFIG_CHECK),
+        .is_join = strcmp(flag_text(f, FLAG_ID_INITIAL_CLUSTER_STATE), "existing") == 0,
         .force_new_cluster = flag_bool(f, FLAG_ID_FORCE_NEW_CLUSTER),
         .pin = compat_pin_find(flag_text(f, FLAG_ID_COMPATIBILITY_VERSION)),
         .discards_v2_data =
@@ -768,7 +769,6 @@ static void build_connections(const struct flags *f, struct node_config *m)
 /* Sets the options that belong to the process rather than the member. */
 static void build_process(const struct flags *f, struct server_config *s)
 {
-    s->is_existing = strcmp(flag_text(f, FLAG_ID_INITIAL_CLUSTER_STATE), "existing") == 0;
     s->feature_gates = flag_text(f, FLAG_ID_FEATURE_GATES);
     s->is_metrics_extensive = strcmp(flag_text(f, FLAG_ID_METRICS), "extensive") == 0;
     s->tracing = (struct tracing_config){

@@ -38,7 +38,6 @@ struct server_config {
     /* the validated list; owned by the flags, which outlive the server */
     const char *feature_gates;
     struct server_tls *tls; /* watched for renewed certificates; NULL: no TLS */
-    bool is_existing;       /* --initial-cluster-state=existing: the first start joins a cluster */
     /* called when the member serves clients, with the arg of server_create */
     void (*on_ready)(void *arg);
 };

@@ -358,8 +358,8 @@ const struct doctor_check doctor_checks[] = {
     {"unstarted", DOCTOR_WARNING, "member_not_started", .measure_member = is_unstarted,
      .migration = DOCTOR_MIGRATION_BLOCKED,
      .message = "the voting member at $P has not joined yet, but already counts toward the quorum",
-     .remedy = "Start it with the settings that `cairnctl member add` printed, or run `cairnctl "
-               "member remove $I`."},
+     .remedy = "Start it with the settings that `cairnctl member add` printed. If the cluster has "
+               "a quorum without it, you can run `cairnctl member remove $I` instead."},
     {"leader", DOCTOR_CRITICAL, "no_leader", .measure_member = is_leaderless, .covers = "no_leader",
      .message = "has no leader, so its writes and linearizable reads fail",
      .remedy = "Its log names the members that it cannot reach. Check those members and their peer "
@@ -419,8 +419,10 @@ const struct doctor_check doctor_checks[] = {
     {"lag", DOCTOR_WARNING, "member_lagging", .measure_member = lag,
      .migration = DOCTOR_MIGRATION_BLOCKED, .limit = 1000, .unit = DOCTOR_COUNT,
      .message = "is $V Raft entries behind, so its reads are slow or stale",
-     .remedy = "Check its disk, its CPU and its connection to the leader. If it never catches up, "
-               "stop it and run `cairnctl member replace $N`."},
+     .remedy =
+         "Check its disk, its CPU and its connection to the leader. If it never catches up and "
+         "the other members have a quorum without it, stop it and run `cairnctl member replace "
+         "$N`."},
     {"clock", DOCTOR_WARNING, "clock_skew", .measure_member = clock_error, .limit = 2,
      .unit = DOCTOR_SECONDS, .message = "its clock is off by $V", .remedy = SET_CLOCK},
     {"certificate", DOCTOR_CRITICAL, "certificate_expiring",
@@ -480,7 +482,8 @@ const struct doctor_check doctor_checks[] = {
      .unit = DOCTOR_COUNT,
      .message =
          "the cluster has $V voting members, which tolerate no more failures than one member fewer",
-     .remedy = "Add or remove one member, so that the number is odd."},
+     .remedy = "Add a member with `cairnctl member add --learner` and promote it, so that the "
+               "number is odd."},
 };
 
 const size_t doctor_check_count = ARRAY_LEN(doctor_checks);

@@ -74,7 +74,8 @@ static int check_stopped(struct replace *r)
             "  It is a learner. To make it a voting member, run `cairnctl member promote %s`.\n",
             r->name);
     } else {
-        buf_append_cstr(&c->advice, "  To replace it anyway, stop it first.\n");
+        buf_append_cstr(&c->advice, "  To replace it anyway, stop it first. The other voting "
+                                    "members must be a majority.\n");
     }
     return cli_fail(&c->fail, CLI_RC_ERROR, "cannot replace %s: it is still running at %s", r->name,
                     m->endpoint);

@@ -87,7 +87,6 @@ int server_auto_restore(struct server_run *r)
     struct auto_restore_options o = {
         .config = &r->config.server.member,
         .peer_urls = &r->config.advertise_peer_urls,
-        .is_existing = r->config.server.is_existing,
         .staging = {.disk = r->env->disk,
                     .append_errno = os_append_errno,
                     .data_dir = r->config.data_dir,

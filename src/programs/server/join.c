@@ -63,7 +63,7 @@ static int run_requests(struct join_client *c, struct join_result *out, struct b
     return join_finish(c->join, out, error);
 }
 
-int server_join(struct env *env, const struct config *config, struct join_result *out,
+int server_join(struct env *env, const struct config *config, bool is_etcd, struct join_result *out,
                 struct buf *error)
 {
     const struct driver_config *dc = &config->server.member.driver;
@@ -75,8 +75,9 @@ int server_join(struct env *env, const struct config *config, struct join_result
         .name = dc->name,
         .advertised = &config->advertise_peer_urls,
         .resolver = &resolver.base,
-        .is_existing = config->server.is_existing,
+        .is_existing = dc->is_join,
         .has_discovery = config->discovery_endpoints.count > 0,
+        .rejects_other_clusters = !is_etcd,
         .max_learners = dc->max_learners,
         .request_timeout_ms = (uint32_t)config->server.member.service.request_timeout_ms,
     };

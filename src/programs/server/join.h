@@ -12,8 +12,9 @@
 #include "config/config.h"
 
 /* Runs the event loop until every request has completed or timed out. On success, the caller frees
- * `out` with join_result_deinit. On an error, etcd's text is appended to `error`. Thread: main. */
-MUST_USE int server_join(struct env *env, const struct config *config, struct join_result *out,
-                         struct buf *error);
+ * `out` with join_result_deinit. On an error, etcd's text is appended to `error`.
+ * `is_etcd`: the program runs under etcd's name. Thread: main. */
+MUST_USE int server_join(struct env *env, const struct config *config, bool is_etcd,
+                         struct join_result *out, struct buf *error);
 
 #endif

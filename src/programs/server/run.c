@@ -14,6 +14,7 @@
 #include "server/join.h"
 #include "server/pki.h"
 #include "server/discovery_v3.h"
+#include "wal/wal.h"
 
 enum { FD_LIMIT_MIN = 150 };
 
@@ -103,7 +104,7 @@ static int check_data_dir(struct server_run *r)
 {
     int rc = server_data_dir_check(r);
     char *wal = server_wal_dir(r);
-    r->is_initialized = env_exists(r->env->disk, wal);
+    r->is_initialized = wal_exists(r->env->disk, wal);
     mem_free(wal);
     return rc;
 }
@@ -265,7 +266,7 @@ static int discover_v3(struct server_run *r)
         mem_free(wal);
         return SERVER_RUN_CONTINUE;
     }
-    if (r->config.server.is_existing) {
+    if (r->config.server.member.driver.is_join) {
         return SERVER_RUN_CONTINUE; /* join_cluster rejects this combination */
     }
     return server_discover_v3(r->env, &r->config, &r->error) == 0 ? SERVER_RUN_CONTINUE
@@ -285,7 +286,7 @@ static int join_cluster(struct server_run *r)
 {
     struct server_config *sc = &r->config.server;
     struct driver_config *dc = &sc->member.driver;
-    bool is_alone = !sc->is_existing && strchr(dc->initial_cluster, ',') == NULL;
+    bool is_alone = !dc->is_join && strchr(dc->initial_cluster, ',') == NULL;
     if (r->is_initialized) {
         return SERVER_RUN_CONTINUE;
     }
@@ -293,15 +294,14 @@ static int join_cluster(struct server_run *r)
     if (is_alone) {
         return SERVER_RUN_CONTINUE;
     }
-    if (server_join(r->env, &r->config, &r->joined, &r->error) != 0) {
+    if (server_join(r->env, &r->config, r->is_etcd, &r->joined, &r->error) != 0) {
         return bootstrap_failed(r, buf_cstr(&r->error));
     }
-    if (sc->is_existing) {
+    if (dc->is_join) {
         struct semver cluster = compat_rules(r->joined.compat_version)->version;
         if (compat_pin_check(dc->pin, cluster, "the cluster", &r->error) != 0) {
             return bootstrap_failed(r, buf_cstr(&r->error));
         }
-        dc->is_join = true;
         dc->existing = &r->joined.remotes;
         dc->existing_cluster_id = r->joined.cluster_id;
         dc->new_compat_version = r->joined.compat_version;

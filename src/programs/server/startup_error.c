@@ -150,7 +150,8 @@ static void cluster_unreachable(const struct startup_error *f, struct buf *probl
     buf_append_cstr(
         next,
         "--initial-cluster-state=existing joins a running cluster, so start the other members "
-        "first; to create a new cluster, set --initial-cluster-state=new on all members");
+        "first, and check the network and the peer certificates. Only if the cluster has never "
+        "existed, set --initial-cluster-state=new on all members");
 }
 
 static void not_added(const struct startup_error *f, struct buf *problem, struct buf *next)
@@ -158,8 +159,8 @@ static void not_added(const struct startup_error *f, struct buf *problem, struct
     buf_printf(problem, "--initial-cluster does not match the members of the running cluster: %s",
                f->initial_cluster);
     buf_printf(next,
-               "run `cairnctl member add %s --peer-urls=%s` against a healthy member; it prints "
-               "the correct --initial-cluster for this member",
+               "run `cairnctl member replace %s --peer-urls=%s` against a healthy member. It adds "
+               "this machine as a learner unless it was already added, and prints its settings",
                f->name, f->advertise_peer);
 }
 

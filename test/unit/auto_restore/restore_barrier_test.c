@@ -172,7 +172,13 @@ static const struct startup_row startup_rows[] = {
      "member replace m1"},
     {"starts late and was excluded", RESTORE_MODE_RESTORE, RESTORE_REPO_HAS_BACKUP,
      RUNNING(.cluster_id = OTHER), false, RESTORE_ACTION_EXIT,
-     "is not a member. Run `cairnctl member add m1"},
+     "`cairnctl member add m1 --learner --peer-urls=http://m1:2380`"},
+    {"added, but still set to create a cluster", RESTORE_MODE_REFUSE, RESTORE_REPO_HAS_BACKUP,
+     RUNNING(.cluster_id = OTHER, .member_id = ME, .is_serving = true), false, RESTORE_ACTION_EXIT,
+     "has added this machine"},
+    {"the same after --force-new-cluster, which keeps the cluster ID", RESTORE_MODE_RESTORE,
+     RESTORE_REPO_HAS_BACKUP, RUNNING(.cluster_id = OURS, .member_id = ME, .is_serving = true),
+     false, RESTORE_ACTION_EXIT, "has added this machine"},
 };
 
 static void startup_decisions_match_the_table(void **state)

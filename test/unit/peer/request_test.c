@@ -549,7 +549,7 @@ static void outgoing_request_tries_each_url(void **state)
     b->auto_response = "HTTP/1.1 500 Internal Server Error\r\nContent-Length: 0\r\n\r\n";
     (void)request_start(b, &g, "http://them:2380");
     sim_advance_ms(b->sim, 100);
-    assert_true(g.count == 4 && g.err == ERR_REFUSED && g.status == 500);
+    assert_true(g.count == 4 && g.err == ERR_REJECTED && g.status == 500);
     struct net_request_handle *a = request_start(b, &g, "http://us:2380");
     net_request_cancel(a);
     net_request_cancel(NULL);
