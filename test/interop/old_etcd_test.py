@@ -177,8 +177,11 @@ def test_rejected_promotion_stays_rejected(t, release):
 def test_learner_that_only_etcd_accepts_is_added_by_a_restart(t):
     """etcd does not count the updated learner, so only Cairn rejects the next one."""
     etcd = t.reference('3.5.16')['etcd']
-    c = Cluster(t, binary=etcd, args=FAST).start()
+    c = Cluster(t, binary=etcd, args=FAST)
     m1, m2, m3 = voters = list(c.members)
+    # A joining etcd asks only the lowest peer URL for the member list, and m1's will lack m5.
+    m3.peer_port, m2.peer_port, m1.peer_port = sorted((m.peer_port for m in voters), key=str)
+    c.start()
     add_updated_learner(c, 'm4', etcd, voters)
     replace(t, m1)
     c.wait(voters)
@@ -211,6 +214,7 @@ def test_received_snapshot_has_the_promoted_voters(t):
 
 def test_recover_lists_the_promoted_voters(t):
     c = grown_cluster(t)
+    c.ctl('defrag', members=c.members[:1])  # commits the database, whose index the summary describes
     for m in c.members:
         m.kill()
     seen, report = recover(t, c.members[0].data_dir, t.dir / 'recovered.db')
