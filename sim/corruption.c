@@ -110,7 +110,8 @@ static uint64_t wal_bit(struct run *r, struct slice file)
         }
         struct slice framed = slice_make(file.data + at, (size_t)(len + pad));
         if (wal_record_parse(slice_make(framed.data, (size_t)len), &rec) == 0 && rec.data.len > 0 &&
-            !wal_record_is_torn(framed, at) && prng_below(&r->prng, ++seen) == 0) {
+            rec.type != WAL_RECORD_CRC && !wal_record_is_torn(framed, at) &&
+            prng_below(&r->prng, ++seen) == 0) {
             bit = bit_within(r, (size_t)(rec.data.data - file.data), rec.data.len);
         }
         at += framed.len;

@@ -98,8 +98,8 @@ func (f *fault) corruptPages(path string) error {
 // injectCorruptWAL changes a key inside a WAL record. The member may refuse to start, and must not serve that key. A
 // WAL cannot be repaired, so the member is then replaced.
 //
-// The record's frame stays intact. A damaged frame looks like a torn write, and etcd's format then drops the following
-// entries without an error.
+// The record's frame stays intact. In the last write, or in the WAL of an etcd member, a damaged frame looks like a torn
+// write, and the following entries are dropped.
 func injectCorruptWAL(f *fault) error {
 	m := f.targets[0]
 	m.allowExit(f.name)

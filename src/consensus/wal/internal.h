@@ -34,6 +34,7 @@ struct wal {
     enum wal_mode mode;
     bool no_sync;
     bool zero_segments;
+    bool marks_syncs;
     unsigned max_segments;
     int failed; /* first write or sync error (I4) */
 
@@ -41,6 +42,7 @@ struct wal {
     size_t segment_count;
     size_t segment_cap;
     struct raft_entry_id start; /* snapshot at which the WAL was opened */
+    raft_index applied;         /* see wal_options */
 
     struct buf metadata; /* encoded metadata record, repeated in every segment */
     struct raft_hard_state hard_state;
@@ -52,6 +54,7 @@ struct wal {
     struct buf write_buf; /* encoded records that are not written yet; reused */
     bool is_dirty;
     bool needs_sync;
+    bool wants_sync_mark; /* nothing was buffered since the last fdatasync */
     struct {
         uint64_t offset;
         uint8_t bytes[24]; /* length, type and CRC of its first record */
@@ -96,6 +99,23 @@ void wal_prealloc_discard(struct wal *w);
  * writable, and the caller closes it. Returns NULL if no segment can be recycled. */
 struct env_file *wal_claim_oldest(struct env_disk *disk, const char *dir, unsigned max_segments,
                                   const char *to);
+
+/* The bytes of the last segment between its last readable record and its trailing zeros. */
+struct wal_remains {
+    uint64_t start;
+    uint64_t end;     /* equals `start` if there are none */
+    bool has_records; /* other records follow the unreadable one */
+    bool was_synced;  /* one of them is a sync mark */
+};
+
+/* Examines the last segment from `offset` on. `last` is the index of the last readable entry.
+ * Returns 0, ERR_CORRUPT if a synced record is unreadable, or a disk error. */
+MUST_USE int wal_remains_inspect(struct wal *w, raft_index last, struct wal_remains *out);
+/* Saves and zeroes the remains, and allocates the rest of the segment. Returns 0 or a disk
+ * error. */
+MUST_USE int wal_remains_remove(struct wal *w, const struct wal_remains *r);
+/* Returns true if `dir` holds a file in which wal_remains_remove() has saved records. */
+bool wal_has_removed_records(struct env_disk *disk, const char *dir);
 
 /* Returns the active segment. */
 static inline struct wal_source *wal_tail(const struct wal *w)

@@ -4,8 +4,8 @@
  *
  * The first segment is written under a name that every etcd ignores and is renamed once it is
  * durable, so a WAL is either complete or absent. Replay processes the records in order, and later
- * entries overwrite earlier ones with the same or a higher index. The rest of the last segment is
- * then zeroed.
+ * entries overwrite earlier ones with the same or a higher index. tail.c then examines the rest of
+ * the last segment.
  *
  * Invariants:
  * O1  entries[k] has index start.index + 1 + k.
@@ -23,7 +23,7 @@ enum { FOREIGN_NAME_BYTES = 192 };
 
 static int replay_record(struct wal *w, struct wal_decoder *d, const struct wal_record *rec,
                          struct wal_contents *c);
-static int replay_end(struct wal *w, struct wal_decoder *d, int end);
+static int replay_end(struct wal *w, struct wal_decoder *d, struct wal_contents *c);
 
 /* ---- contents ---- */
 
@@ -227,12 +227,14 @@ int wal_read_all(struct wal *w, struct wal_contents *out)
             break;
         }
     }
-    err = replay_end(w, &d, err);
-    if (err == 0 && w->mode != WAL_MODE_READ && !c.has_metadata) {
+    bool is_torn = err == ERR_TRUNCATED && d.source_index + 1 == w->segment_count;
+    if (err != ERR_END && !is_torn) {
+        wal_decoder_error(&d, &w->error);
+    } else if (w->mode != WAL_MODE_READ && !c.has_metadata) {
         buf_printf(&w->error, "wal: no metadata record");
         err = ERR_MALFORMED;
-    } else if (err != 0) {
-        wal_decoder_error(&d, &w->error);
+    } else {
+        err = replay_end(w, &d, &c);
     }
     wal_decoder_deinit(&d);
     if (err != 0) {
@@ -343,37 +345,36 @@ static int replay_record(struct wal *w, struct wal_decoder *d, const struct wal_
     }
 }
 
-/* Data after the last record was never acknowledged. It is zeroed so that it cannot be mistaken for
- * records after new ones have been appended before it. */
-static int zero_to_end(struct wal *w, struct wal_source *tail)
+static int replay_end(struct wal *w, struct wal_decoder *d, struct wal_contents *c)
 {
-    ensure(w->offset <= tail->size);
-    if (w->offset == tail->size) {
-        return 0;
-    }
-    int err = tail->file->ops->truncate(tail->file, w->offset);
-    if (err == 0) {
-        err = tail->file->ops->preallocate(tail->file, tail->size);
-    }
-    if (err != 0) {
-        buf_printf(&w->error, "wal: cannot zero the end of the last segment: ");
-        env_disk_error(w->disk, &w->error);
-    }
-    return err;
-}
-
-static int replay_end(struct wal *w, struct wal_decoder *d, int end)
-{
-    if (w->mode == WAL_MODE_READ) {
-        return end == ERR_END || end == ERR_TRUNCATED ? 0 : end;
-    }
-    if (end != ERR_END) {
-        return end;
-    }
     ensure(d->source_index + 1 == w->segment_count);
     ensure(d->valid_off % 8 == 0);
+    struct wal_remains remains;
     w->offset = d->valid_off;
     w->crc = d->crc;
+    int err = wal_remains_inspect(w, w->start.index + c->count, &remains);
+    c->may_lack_records = remains.has_records || wal_has_removed_records(w->disk, w->dir);
+    if (err != 0 || w->mode == WAL_MODE_READ) {
+        return err;
+    }
     w->is_dirty = true; /* the replayed records may never have been synced */
-    return zero_to_end(w, wal_tail(w));
+    return wal_remains_remove(w, &remains);
+}
+
+int wal_recover(const struct wal_options *opts, struct raft_entry_id snapshot, struct wal **out,
+                struct wal_contents *contents)
+{
+    struct wal *w;
+    int err = wal_open(opts, snapshot, true, &w);
+    if (err != 0) {
+        return err;
+    }
+    err = wal_read_all(w, contents);
+    if (err != 0) {
+        wal_error(w, opts->error);
+        wal_free(w);
+        return err;
+    }
+    *out = w;
+    return 0;
 }

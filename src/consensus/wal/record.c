@@ -37,7 +37,7 @@ static size_t record_head(enum wal_record_type type, uint32_t crc, size_t data_l
     out[n++] = (uint8_t)type;
     out[n++] = 0x10;
     n += varint_put(out + n, crc);
-    if (type != WAL_RECORD_CRC) {
+    if (type != WAL_RECORD_CRC || data_len > 0) {
         out[n++] = 0x1a;
         n += varint_put(out + n, data_len);
     }
@@ -50,7 +50,10 @@ void wal_record_put(struct buf *out, enum wal_record_type type, struct slice hea
 {
     uint8_t rec[HEAD_MAX];
     size_t data_len = head.len + tail.len;
-    uint32_t crc = crc32c(crc32c(*rolling_crc, head.data, head.len), tail.data, tail.len);
+    uint32_t crc = *rolling_crc;
+    if (type != WAL_RECORD_CRC) {
+        crc = crc32c(crc32c(crc, head.data, head.len), tail.data, tail.len);
+    }
     size_t rec_len = record_head(type, crc, data_len, rec);
     size_t len = rec_len + data_len;
     size_t pad = (8 - len % 8) % 8;
@@ -75,9 +78,40 @@ void wal_record_put(struct buf *out, enum wal_record_type type, struct slice hea
 
 void wal_record_put_crc(struct buf *out, uint32_t rolling_crc)
 {
-    uint32_t c = rolling_crc;
-    wal_record_put(out, WAL_RECORD_CRC, SLICE_NULL, SLICE_NULL, &c);
-    ensure(c == rolling_crc);
+    wal_record_put(out, WAL_RECORD_CRC, SLICE_NULL, SLICE_NULL, &rolling_crc);
+}
+
+void wal_record_put_sync_mark(struct buf *out, uint32_t rolling_crc, uint64_t off)
+{
+    uint8_t data[sizeof(uint32_t)];
+    store_le32(data, (uint32_t)off);
+    wal_record_put(out, WAL_RECORD_CRC, slice_make(data, sizeof(data)), SLICE_NULL, &rolling_crc);
+}
+
+/* Consumes the byte `tag` and the varint after it. */
+static bool take_field(struct slice *s, uint8_t tag, uint64_t *out)
+{
+    size_t n = s->len > 1 && s->data[0] == tag ? varint_get(s->data + 1, s->len - 1, out) : 0;
+    *s = slice_skip(*s, n > 0 ? 1 + n : 0);
+    return n > 0;
+}
+
+enum wal_record_kind wal_record_recognize(struct slice bytes, uint64_t off)
+{
+    uint64_t len, pad, type, crc, data_len;
+    if (bytes.len < WAL_FRAME_BYTES) {
+        return WAL_NO_RECORD;
+    }
+    wal_frame_decode(load_le64(bytes.data), &len, &pad);
+    const uint8_t *head = bytes.data + WAL_FRAME_BYTES;
+    struct slice s = slice_make(head, u64_min(bytes.len, WAL_RECOGNIZE_BYTES) - WAL_FRAME_BYTES);
+    if ((len + pad) % 8 != 0 || !take_field(&s, 0x08, &type) || !take_field(&s, 0x10, &crc) ||
+        !take_field(&s, 0x1a, &data_len) || data_len != len - (uint64_t)(s.data - head)) {
+        return WAL_NO_RECORD;
+    }
+    bool is_mark = type == WAL_RECORD_CRC && data_len == sizeof(uint32_t) && s.len >= data_len &&
+                   load_le32(s.data) == (uint32_t)off;
+    return is_mark ? WAL_SYNC_MARK : WAL_OTHER_RECORD;
 }
 
 int wal_record_parse(struct slice in, struct wal_record *out)

@@ -8,6 +8,10 @@
  * `length` is little-endian. Its low 56 bits are n. Its top byte is 0x80 | pad if n is not a
  * multiple of 8. `crc` is a rolling CRC-32C over the data of all records up to and including this
  * one.
+ *
+ * A *sync mark* states that all earlier bytes of the segment were durable before it was written. It
+ * is a CRC record, which etcd accepts anywhere and whose data etcd ignores. Its data is the low 32
+ * bits of its own offset, so that a copy of a WAL inside a client's value is not taken for a mark.
  */
 #ifndef WAL_RECORD_H
 #define WAL_RECORD_H
@@ -40,6 +44,15 @@ void wal_record_put(struct buf *out, enum wal_record_type type, struct slice hea
                     struct slice tail, uint32_t *rolling_crc);
 /* Appends the CRC record that starts a segment. */
 void wal_record_put_crc(struct buf *out, uint32_t rolling_crc);
+/* Appends a sync mark that will be written at `off` of its segment. */
+void wal_record_put_sync_mark(struct buf *out, uint32_t rolling_crc, uint64_t off);
+
+enum wal_record_kind { WAL_NO_RECORD, WAL_OTHER_RECORD, WAL_SYNC_MARK };
+enum { WAL_RECOGNIZE_BYTES = 32 };
+
+/* Returns what starts at `bytes`, which are at `off` of their segment. Reads at most
+ * WAL_RECOGNIZE_BYTES, and checks only that the frame and the record's header agree. */
+enum wal_record_kind wal_record_recognize(struct slice bytes, uint64_t off);
 
 /* Decodes a walpb.Record without its frame. `out->data` points into `in`. Returns 0 or
  * ERR_MALFORMED. */

@@ -41,6 +41,8 @@ struct wal *wal_new(const struct wal_options *opts, enum wal_mode mode)
     w->mode = mode;
     w->no_sync = opts->no_sync;
     w->zero_segments = opts->zero_segments;
+    w->marks_syncs = opts->marks_syncs;
+    w->applied = opts->applied;
     w->max_segments = opts->max_segments;
     buf_init(&w->metadata);
     buf_init(&w->write_buf);
@@ -153,6 +155,16 @@ static uint64_t cut_threshold(const struct wal *w)
     return is_early ? w->segment_bytes / EARLY_CUT_DIVISOR : w->segment_bytes;
 }
 
+/* The mark travels with the next records, so it costs no write of its own. */
+static void put_sync_mark(struct wal *w)
+{
+    if (w->wants_sync_mark) {
+        ensure(w->write_buf.len == 0);
+        wal_record_put_sync_mark(&w->write_buf, w->crc, w->offset);
+        w->wants_sync_mark = false;
+    }
+}
+
 int wal_append(struct wal *w, const struct raft_entry *entries, size_t count,
                const struct raft_hard_state *hs)
 {
@@ -186,6 +198,7 @@ int wal_write(struct wal *w)
 static void put_entry(struct wal *w, const struct raft_entry *e)
 {
     ensure(e->index > 0);
+    put_sync_mark(w);
     uint8_t head[RAFTPB_ENTRY_HEAD_MAX];
     size_t n = raftpb_entry_head(e, w->encoding, head);
     wal_record_put(&w->write_buf, WAL_RECORD_ENTRY, slice_make(head, n), e->data, &w->crc);
@@ -195,6 +208,7 @@ static void put_entry(struct wal *w, const struct raft_entry *e)
 static void put_hard_state(struct wal *w, const struct raft_hard_state *hs)
 {
     ensure(hs->term >= w->hard_state.term);
+    put_sync_mark(w);
     /* Encodes on the stack instead of calling raftpb_hard_state_encode(), which needs a buf. */
     uint8_t bytes[3 * (1 + VARINT_BYTES_MAX)];
     size_t n = 0;
@@ -245,6 +259,7 @@ int wal_sync(struct wal *w)
         if (err != 0) {
             return wal_fail(w, err, "fdatasync failed");
         }
+        w->wants_sync_mark = w->marks_syncs;
     }
     w->sync_count++;
     w->is_dirty = false;
@@ -261,6 +276,7 @@ bool wal_needs_sync(const struct wal *w)
 void wal_put_snapshot(struct wal *w, const struct raft_snapshot_meta *snap)
 {
     struct buf bytes = BUF_INIT;
+    put_sync_mark(w);
     ensure(w->write_buf.len % 8 == 0);
     raftpb_wal_snapshot_encode(&bytes, snap, w->encoding);
     wal_record_put(&w->write_buf, WAL_RECORD_SNAPSHOT, buf_slice(&bytes), SLICE_NULL, &w->crc);

@@ -16,7 +16,7 @@
  * I3  Every segment of a writable WAL holds an OFD lock. The last one is active.
  * I4  Nothing is written after a failed write or sync; later writes return the same error.
  *
- * Errors: ERR_TRUNCATED (torn tail, repairable); ERR_CHECKSUM and ERR_MALFORMED (corruption);
+ * Errors: ERR_TRUNCATED, ERR_CHECKSUM, ERR_MALFORMED and ERR_CORRUPT (corruption);
  * ERR_GAP (missing segment or entries); ERR_MISMATCH (conflicting snapshot or metadata);
  * ERR_NOT_FOUND; ERR_LOCKED; or a disk error. The message, with file and offset, comes from
  * wal_error(), or is appended to `opts->error`.
@@ -41,6 +41,8 @@ struct wal_options {
     enum raftpb_encoding encoding;
     bool no_sync;       /* --unsafe-no-fsync */
     bool zero_segments; /* also zero-fill new segments, which speeds up later syncs */
+    bool marks_syncs;   /* write sync marks (record.h), which etcd does not */
+    raft_index applied; /* for opening: an entry that is known to have been synced; 0: none */
     /* With zero_segments, recycle the oldest segment if there are more than this; 0 = never. */
     unsigned max_segments;
     struct buf *error; /* for failures of the call that takes these options; may be NULL */
@@ -70,6 +72,9 @@ struct wal_contents {
     size_t cap;
     bool has_metadata;
     bool has_snapshot; /* the record of the starting snapshot was found */
+    /* Records follow an unreadable one, and nothing shows whether they had been synced. Also true
+     * while a file *.wal.removed-N from an earlier start exists. */
+    bool may_lack_records;
 };
 
 /* Initializes empty contents. */
@@ -90,18 +95,17 @@ MUST_USE int wal_open(const struct wal_options *opts, struct raft_entry_id snaps
 /* Replays the WAL into `out`, which the caller releases with wal_contents_deinit(). On an error
  * `out` is unchanged, except as noted below.
  *
- * A writable WAL is then zeroed after its last record and is ready for appending. A torn tail
- * returns ERR_TRUNCATED (see wal_repair). A missing snapshot record is not an error; check
+ * A torn record in the last segment counts as the end. It returns ERR_CORRUPT instead if there is
+ * evidence that it had been synced (tail.c).
+ *
+ * A writable WAL is then zeroed after its last record and is ready for appending. Intact records in
+ * that part are first saved as <segment>.removed-N. A missing snapshot record is not an error; check
  * `has_snapshot`.
  *
- * In a read-only WAL a torn tail counts as the end. A missing snapshot record returns
- * ERR_NOT_FOUND, but `out` is still filled. */
+ * In a read-only WAL a missing snapshot record returns ERR_NOT_FOUND, but `out` is still filled. */
 MUST_USE int wal_read_all(struct wal *w, struct wal_contents *out);
-/* Truncates a torn tail of the last segment, after copying the segment to <name>.broken. Other
- * corruption is returned as an error. */
-MUST_USE int wal_repair(const struct wal_options *opts);
-/* Opens the WAL for writing and replays it into `contents`. If the tail is torn, repairs it and
- * retries once. */
+/* Opens the WAL for writing and replays it into `contents`, with the errors of wal_open() and
+ * wal_read_all(). */
 MUST_USE int wal_recover(const struct wal_options *opts, struct raft_entry_id snapshot,
                          struct wal **out, struct wal_contents *contents);
 /* Announces that wal_close() follows soon. This stops the zero-filling of preallocated segments,

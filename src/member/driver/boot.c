@@ -139,6 +139,7 @@ static struct wal_options wal_options_of(struct driver *d, struct buf *error)
         .encoding = d->compat.rules->encoding,
         .no_sync = d->config.no_sync,
         .zero_segments = true,
+        .marks_syncs = true,
         .max_segments = d->config.max_wals,
         .error = error,
     };
@@ -201,11 +202,14 @@ static int read_wal(struct boot *b)
     struct buf cause = BUF_INIT;
     struct wal_options o = wal_options_of(d, &cause);
     struct raft_entry_id at = {b->snap.term, b->snap.index};
+    o.applied = schema_of(b)->consistent_index;
     wal_contents_init(&b->contents);
     int err = wal_recover(&o, at, &d->wal, &b->contents);
     if (err == ERR_LOCKED) {
         err = boot_fail(b, err, "the WAL in %s is in use by another process: %s", d->wal_dir,
                         buf_cstr(&cause));
+    } else if (err == ERR_NO_SPACE) {
+        err = boot_fail(b, err, "cannot write to %s: %s", d->wal_dir, buf_cstr(&cause));
     } else if (err != 0) {
         err = boot_fail(b, err, "cannot read the WAL: %s", buf_cstr(&cause));
     }
@@ -217,6 +221,7 @@ static int read_wal(struct boot *b)
         return boot_fail(b, ERR_CORRUPT, "the WAL in %s has no metadata record", d->wal_dir);
     }
     b->metadata = b->contents.metadata;
+    d->stats.has_removed_wal_records = b->contents.may_lack_records;
     return 0;
 }
 
@@ -227,7 +232,7 @@ static int check_wal_covers_database(struct boot *b)
         return boot_fail(
             b, ERR_CORRUPT,
             "the database holds entry %llu but the WAL in %s ends at %llu: WAL files are "
-            "missing; " DB_GENERATION_RECOVERY_HINT,
+            "missing or damaged; " DB_GENERATION_RECOVERY_HINT,
             (unsigned long long)schema_of(b)->consistent_index, b->d->wal_dir,
             (unsigned long long)last);
     }

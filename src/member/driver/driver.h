@@ -241,9 +241,10 @@ struct driver_stats {
     uint64_t unrepaired_pages; /* those whose contents are still unknown */
     uint64_t scrubbed_ms;      /* env_mono_ms at the end of the last scrub pass; 0: none yet */
     uint64_t slow_applies;
-    uint64_t late_heartbeats;  /* leader ticks that were more than two intervals apart */
-    bool has_lost_wal_segment; /* see wal_has_lost_segment */
-    int wal_preallocation_err; /* of the last attempt to create the next WAL segment */
+    uint64_t late_heartbeats;     /* leader ticks that were more than two intervals apart */
+    bool has_lost_wal_segment;    /* see wal_has_lost_segment */
+    bool has_removed_wal_records; /* see wal_contents.may_lack_records */
+    int wal_preallocation_err;    /* of the last attempt to create the next WAL segment */
 };
 /* Returns the live counters; borrowed. */
 const struct driver_stats *driver_stats(const struct driver *d);

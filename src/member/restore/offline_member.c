@@ -119,9 +119,12 @@ static int read_received_snapshot(struct dir_reader *r)
 
 /* ---- WAL ---- */
 
+#define SEE_CORRUPT_DISK                                                                           \
+    "See docs/how-to/recover-from-quorum-loss.md#if-the-surviving-disk-is-corrupt"
+
 static int report_wal_error(struct dir_reader *r, int err, const char *text)
 {
-    buf_printf(r->error, "cannot read the WAL in %s: %s", r->wal_dir,
+    buf_printf(r->error, "cannot read the WAL in %s: %s. " SEE_CORRUPT_DISK, r->wal_dir,
                text[0] != '\0' ? text : err_text(err));
     return err;
 }
@@ -147,6 +150,7 @@ static void summarize_wal(struct offline_member *s, const struct wal_contents *c
                           const struct raft_snapshot_meta *snap)
 {
     s->ids = c->metadata;
+    s->may_lack_writes = c->may_lack_records;
     s->last = (struct raft_entry_id){snap->term, snap->index};
     for (size_t i = 0; i < c->count; i++) {
         s->log_bytes += c->entries[i].data.len;
@@ -274,7 +278,8 @@ static int read_all(struct dir_reader *r)
     if (err == 0 && s->last.index < s->index) {
         buf_printf(r->error,
                    "the database has applied entry %" PRIu64
-                   ", but the WAL in %s ends at entry %" PRIu64 ": WAL files are missing",
+                   ", but the WAL in %s ends at entry %" PRIu64
+                   ": WAL files are missing or damaged. " SEE_CORRUPT_DISK,
                    s->index, r->wal_dir, s->last.index);
         err = ERR_CORRUPT;
     }

@@ -71,6 +71,8 @@ static int open_backend(struct db_generation *e, struct buf *error)
         err = error_append(
             error, err, "the data directory %s is in use: another process holds %s; stop it first",
             opts->data_dir, path);
+    } else if (err == ERR_NO_SPACE) {
+        err = error_append(error, err, "cannot write to the database %s: %s", path, err_text(err));
     } else if (err != 0) {
         err = error_append(
             error, err,

@@ -16,7 +16,7 @@
 #include "server/discovery_v3.h"
 #include "wal/wal.h"
 
-enum { FD_LIMIT_MIN = 150 };
+enum { FD_LIMIT_MIN = 150, DISK_FULL_RETRY_MS = 2000 };
 
 int server_run_failed(const struct server_run *r, const char *etcd_message, const char *text)
 {
@@ -324,9 +324,22 @@ static void on_end(void *arg, int rc)
     os_loop_stop(r->env);
 }
 
+/* A member with data waits for disk space, because its cluster needs it back unattended. */
 static int create(struct server_run *r, struct buf *error)
 {
-    return server_create(&r->config.server, on_end, r, &r->server, error);
+    const struct env_wait wait = os_wait(r->env);
+    for (;;) {
+        int err = server_create(&r->config.server, on_end, r, &r->server, error);
+        if (err != ERR_NO_SPACE || !r->is_initialized) {
+            return err;
+        }
+        log_error("the disk is full; the member starts when there is space",
+                  LOG_STR("next", STARTUP_DISK_FULL_ADVICE), LOG_STR("error", buf_cstr(error)));
+        (void)!os_sd_notify(
+            "STATUS=the disk is full; waiting for space\nEXTEND_TIMEOUT_USEC=60000000");
+        buf_clear(error);
+        wait.pause(wait.arg, DISK_FULL_RETRY_MS);
+    }
 }
 
 static int open_member(struct server_run *r)

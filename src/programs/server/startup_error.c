@@ -108,6 +108,14 @@ static void read_only(const struct startup_error *f, struct buf *problem, struct
         "[Service] section; otherwise, check `dmesg` for why the disk is mounted read-only");
 }
 
+static void disk_full(const struct startup_error *f, struct buf *problem, struct buf *next)
+{
+    bool is_data;
+    buf_append_cstr(problem, "the disk is full: ");
+    buf_append_slice(problem, affected_path(f, &is_data));
+    buf_append_cstr(next, STARTUP_DISK_FULL_ADVICE);
+}
+
 static void no_such_file(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
     buf_append_cstr(problem, "file not found: ");
@@ -219,6 +227,8 @@ static const struct {
     {"bind: invalid argument", no_such_port},
     {"ermission denied", permission_denied},
     {"ead-only file system", read_only},
+    {"o space left on device", disk_full},
+    {"isk quota exceeded", disk_full},
     {"is in use: another process", data_dir_locked},
     {DB_GENERATION_RECOVERY_HINT, unusable_database},
     {": no such file or directory", no_such_file},

@@ -14,6 +14,10 @@
 
 #include "base/buf.h"
 
+#define STARTUP_DISK_FULL_ADVICE                                                                   \
+    "free space on that disk or enlarge it. The member's files are intact; do not delete any of "  \
+    "them"
+
 /* The error text and the relevant settings. No field may be NULL. */
 struct startup_error {
     const char *error;

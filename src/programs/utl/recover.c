@@ -133,6 +133,7 @@ static void show_json(struct recover *r)
                "],\"term\":%" PRIu64 ",\"index\":%" PRIu64 ",\"committed\":%" PRIu64
                ",\"revision\":%" PRId64 ",\"revision_index\":%" PRIu64,
                s->last.term, s->last.index, s->committed, s->revision, s->index);
+    buf_printf(out, ",\"may_lack_writes\":%s", s->may_lack_writes ? "true" : "false");
     if (s->last_write_ms > 0) {
         struct buf time = BUF_INIT;
         put_time(&time, s->last_write_ms);
@@ -141,6 +142,16 @@ static void show_json(struct recover *r)
         buf_deinit(&time);
     }
     buf_append_cstr(out, "}\n");
+}
+
+static void show_damage(struct recover *r)
+{
+    if (r->member.may_lack_writes) {
+        buf_append_cstr(
+            &r->u->out,
+            "damaged WAL  records after an unreadable one are not included. If the cause was\n"
+            "             not a power cut, acknowledged writes may be missing.\n");
+    }
 }
 
 static void show_summary(struct recover *r)
@@ -160,6 +171,7 @@ static void show_summary(struct recover *r)
         put_time(out, s->last_write_ms);
         buf_append_byte(out, '\n');
     }
+    show_damage(r);
 }
 
 static void show_next_steps(struct recover *r)
@@ -177,8 +189,9 @@ static void show_next_steps(struct recover *r)
         if (voters > 1) {
             buf_printf(out,
                        "If the data directories of %zu of the %zu members are intact, stop here\n"
-                       "and start those members. No data is lost in that case.\n\n",
-                       voters / 2 + 1, voters);
+                       "and start those members. No data is lost in that case.\n%s\n",
+                       voters / 2 + 1, voters,
+                       r->member.may_lack_writes ? "Do not count this directory as intact.\n" : "");
         }
         buf_append_cstr(
             out,
@@ -277,8 +290,10 @@ static void show_certainty(struct recover *r)
 {
     struct buf *out = &r->u->out;
     int64_t certain = r->replayed.committed.revision, all = r->replayed.all.revision;
-    buf_printf(out, "%s contains all data of %s, up to revision %" PRId64 ".\n", r->file,
-               name_of(r), all);
+    bool is_partial = r->member.may_lack_writes;
+    buf_printf(out, "%s contains %s data of %s, up to revision %" PRId64 ".\n", r->file,
+               is_partial ? "the readable" : "all", name_of(r), all);
+    show_damage(r);
     if (certain == all) {
         buf_append_cstr(out, "committed    all revisions\n");
         return;
@@ -318,8 +333,11 @@ static int show_result(struct recover *r)
     if (r->is_json) {
         buf_append_byte(out, '{');
         put_string(out, "file", r->file);
-        buf_printf(out, ",\"revision\":%" PRId64 ",\"certain_revision\":%" PRId64 ",\"restore\":[",
-                   r->replayed.all.revision, r->replayed.committed.revision);
+        buf_printf(out,
+                   ",\"revision\":%" PRId64 ",\"certain_revision\":%" PRId64
+                   ",\"may_lack_writes\":%s,\"restore\":[",
+                   r->replayed.all.revision, r->replayed.committed.revision,
+                   r->member.may_lack_writes ? "true" : "false");
         int err = put_commands(r, out);
         buf_append_cstr(out, "]}\n");
         return err;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of WAL corruption handling (storage-formats 3.10). A torn tail is truncated and reported,
+ * Tests of WAL corruption handling (storage-formats 3.10). A torn tail is removed and reported,
  * other corruption is rejected, and no input causes a crash.
  */
 #include <setjmp.h>
@@ -125,8 +125,130 @@ static void garbage_after_a_zero_length_is_zeroed(void **state)
     for (uint64_t i = off; i < segment(&f)->len; i++) {
         assert_int_equal(segment(&f)->data[i], 0);
     }
-    assert_null(memfs_find(f.fs, WAL_SEG0 ".broken"));
     wal_fixture_deinit(&f);
+}
+
+/* Writes `batches` separately synced groups of 8 entries with a hard state each. Returns the end of
+ * the records, and the start of the last group in *out_last. */
+static uint64_t make_marked_wal(struct wal_fixture *f, size_t batches, uint64_t *out_last)
+{
+    wal_fixture_init(f);
+    f->opts.marks_syncs = true;
+    wal_fixture_create(f, 64 << 10);
+    for (size_t i = 0; i < batches; i++) {
+        *out_last = wal_offset(f->wal);
+        wal_fixture_append(f, 1 + i * 8, 8, 1, 300, (i + 1) * 8);
+    }
+    uint64_t end = wal_offset(f->wal);
+    wal_fixture_close(f);
+    return end;
+}
+
+/* Asserts that readers and writers reject the WAL, and that it stays unchanged. */
+static void expect_rejected(struct wal_fixture *f, const char *message)
+{
+    struct buf before = BUF_INIT;
+    struct wal *reader;
+    buf_append_slice(&before, buf_slice(segment(f)));
+    assert_int_equal(wal_fixture_recover(f, 0, 0), ERR_CORRUPT);
+    assert_non_null(strstr(buf_cstr(&f->error), message));
+    assert_true(slice_equal(buf_slice(&before), buf_slice(segment(f))));
+    assert_int_equal(wal_open(&f->opts, (struct raft_entry_id){0, 0}, false, &reader), 0);
+    assert_int_equal(wal_read_all(reader, &f->contents), ERR_CORRUPT);
+    assert_int_equal(wal_close(reader), 0);
+    buf_deinit(&before);
+    wal_fixture_deinit(f);
+}
+
+static void any_lost_sector_before_a_sync_mark_is_corruption(void **state)
+{
+    (void)state;
+    struct wal_fixture f;
+    uint64_t last = UINT64_MAX;
+    for (uint64_t off = 512; off + 512 <= last; off += 512) {
+        (void)make_marked_wal(&f, 4, &last);
+        memset(segment(&f)->data + off, 0, 512);
+        expect_rejected(&f, "although it had been synced");
+    }
+}
+
+static void a_damaged_length_before_a_sync_mark_is_corruption(void **state)
+{
+    (void)state;
+    static const uint64_t lengths[] = {0, 32 << 10, UINT64_C(1) << 40};
+    for (size_t i = 0; i < ARRAY_LEN(lengths); i++) {
+        struct wal_fixture f;
+        uint64_t second, last;
+        (void)make_marked_wal(&f, 2, &second);
+        wal_fixture_deinit(&f);
+        (void)make_marked_wal(&f, 3, &last);
+        store_le64(segment(&f)->data + second, lengths[i]);
+        expect_rejected(&f, "although it had been synced");
+    }
+}
+
+static void an_unreadable_applied_entry_is_corruption(void **state)
+{
+    (void)state;
+    struct wal_fixture f;
+    uint64_t last;
+    (void)make_marked_wal(&f, 2, &last);
+    memset(segment(&f)->data + (last / 512 + 1) * 512, 0, 512);
+    f.opts.applied = 16;
+    expect_rejected(&f, "the database has applied");
+}
+
+/* A power cut keeps any subset of the sectors of the last write, including its hard state. */
+static void any_tear_of_the_last_write_is_repaired(void **state)
+{
+    (void)state;
+    size_t ambiguous = 0;
+    for (unsigned lost = 1; lost < 1 << 6; lost++) {
+        struct wal_fixture f;
+        struct buf before = BUF_INIT;
+        uint64_t last, end = make_marked_wal(&f, 2, &last);
+        for (uint64_t at = last; at < end; at++) {
+            segment(&f)->data[at] &= (lost >> (at / 512 - last / 512) & 1) != 0 ? 0 : 0xff;
+        }
+        buf_append_slice(&before, buf_slice(segment(&f)));
+        f.opts.applied = 8;
+        assert_int_equal(wal_fixture_recover(&f, 0, 0), 0);
+        assert_true(f.contents.count >= 8);
+        struct memfs_node *saved = memfs_find(f.fs, WAL_SEG0 ".removed-1");
+        assert_int_equal(f.contents.may_lack_records, saved != NULL);
+        if (saved != NULL) {
+            ambiguous++;
+            assert_memory_equal(saved->bytes.data, before.data + wal_offset(f.wal),
+                                saved->bytes.len);
+        }
+        wal_fixture_append(&f, f.contents.count + 1, 1, 2, 10, 0);
+        assert_int_equal(wal_fixture_recover(&f, 0, 0), 0);
+        assert_int_equal(f.contents.may_lack_records, saved != NULL);
+        buf_deinit(&before);
+        wal_fixture_deinit(&f);
+    }
+    assert_in_range(ambiguous, 32, 62);
+}
+
+static void a_wal_inside_a_torn_value_is_no_sync_mark(void **state)
+{
+    (void)state;
+    struct wal_fixture inner, f;
+    uint64_t last, end = make_marked_wal(&inner, 4, &last);
+    for (size_t shift = 0; shift < 8; shift++) {
+        (void)make_marked_wal(&f, 1, &last);
+        assert_int_equal(wal_fixture_recover(&f, 0, 0), 0);
+        uint64_t off = wal_offset(f.wal);
+        const struct raft_entry e = {
+            .term = 1, .index = 9, .data = slice_make(segment(&inner)->data + shift, end)};
+        assert_int_equal(wal_append(f.wal, &e, 1, NULL), 0);
+        wal_fixture_close(&f);
+        memset(segment(&f)->data + (off / 512 + 1) * 512, 0, 512);
+        assert_int_equal(wal_fixture_recover(&f, 0, 0), 0);
+        assert_int_equal(f.contents.count, 8);
+        wal_fixture_deinit(&f);
+    }
+    wal_fixture_deinit(&inner);
 }
 
 static void corruption_before_last_record_is_rejected(void **state)
@@ -315,6 +437,11 @@ int main(void)
         cmocka_unit_test(repairs_length_beyond_file),
         cmocka_unit_test(corruption_inside_a_sector_is_rejected),
         cmocka_unit_test(garbage_after_a_zero_length_is_zeroed),
+        cmocka_unit_test(any_lost_sector_before_a_sync_mark_is_corruption),
+        cmocka_unit_test(a_damaged_length_before_a_sync_mark_is_corruption),
+        cmocka_unit_test(an_unreadable_applied_entry_is_corruption),
+        cmocka_unit_test(any_tear_of_the_last_write_is_repaired),
+        cmocka_unit_test(a_wal_inside_a_torn_value_is_no_sync_mark),
         cmocka_unit_test(corruption_before_last_record_is_rejected),
         cmocka_unit_test(torn_earlier_segment_is_rejected),
         cmocka_unit_test(any_truncation_yields_a_prefix),
