@@ -3,7 +3,9 @@
  * Leadership transfers that clients request (Maintenance.MoveLeader; Raft thesis 3.10).
  *
  * Raft completes or aborts a transfer within one election timeout, but reports neither. The waiting
- * requests are therefore checked on each tick and each leader change.
+ * requests are therefore checked on each tick and each leader change. A request fails as soon as the
+ * transfer has another outcome, where etcd waits until the client cancels it. If no leader is
+ * elected at all, it fails after the request timeout.
  *
  * Invariant: only a member that was leader when a request arrived queues it.
  */
@@ -19,7 +21,7 @@ void core_transfer(struct core *c, struct core_request *r)
     ensure(!list_node_is_linked(&r->node));
     uint64_t to = core_transfer_of(r)->member_id;
     const struct member *m = membership_find(core_members(c), to);
-    r->deadline_ms = UINT64_MAX;
+    r->deadline_ms = c->now_ms + core_request_timeout_ms(c);
     r->header_rev = state_machine_rev(c->machine);
     if (!replica_is_leader(c->replica)) {
         core_reply(c, r, ERR_RPC_NOT_LEADER);
@@ -34,6 +36,17 @@ void core_transfer(struct core *c, struct core_request *r)
     }
 }
 
+/* Returns true if a transfer to `to`, which is not the leader, has ended. */
+static bool has_failed(const struct core *c, uint64_t to, bool is_tick)
+{
+    uint64_t leader = replica_leader(c->replica);
+    if (leader != c->member_id) {
+        return leader != 0; /* a third member won */
+    }
+    /* Raft aborted the transfer, or this member was elected again. */
+    return is_tick && replica_raft_is_leader(c->replica) && replica_transferee(c->replica) != to;
+}
+
 void core_transfers_check(struct core *c, bool is_tick)
 {
     LIST_FOREACH (&c->transfers.waiting, n) {
@@ -43,9 +56,7 @@ void core_transfers_check(struct core *c, bool is_tick)
         if (replica_leader(c->replica) == to) {
             replica_log_transfer_finished(c->replica);
             core_reply(c, r, 0);
-        } else if (is_tick && replica_is_leader(c->replica) &&
-                   replica_transferee(c->replica) != to) {
-            /* Raft aborted the transfer */
+        } else if (has_failed(c, to, is_tick) || c->now_ms >= r->deadline_ms) {
             core_reply(c, r, ERR_RPC_TIMEOUT_LEADER_TRANSFER);
         }
     }

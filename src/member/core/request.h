@@ -37,7 +37,7 @@ enum core_kind {
      * after 1 s */
     CORE_CATCH_UP,
     CORE_CONF_CHANGE,     /* core_member_change; no timeout */
-    CORE_TRANSFER_LEADER, /* core_transfer; no timeout */
+    CORE_TRANSFER_LEADER, /* core_transfer */
     /* core_request: raises the compatibility version to one minor version above the cluster version
      * (architecture.md, Compatibility version) */
     CORE_RAISE_COMPAT_VERSION,
@@ -181,8 +181,8 @@ struct core_member_change {
 };
 
 /* A leadership transfer. It completes when `member_id` is the leader. Errors: ERR_RPC_NOT_LEADER,
- * ERR_RPC_BAD_TRANSFEREE (not a voter), ERR_RPC_TIMEOUT_LEADER_TRANSFER (Raft aborted it). If a
- * third member becomes the leader, the request keeps waiting. */
+ * ERR_RPC_BAD_TRANSFEREE (not a voter), ERR_RPC_TIMEOUT_LEADER_TRANSFER (Raft aborted it, another
+ * member was elected, or none was elected within the request timeout). */
 struct core_transfer {
     struct core_request req;
     uint64_t member_id;
