@@ -8,7 +8,7 @@ import threading
 import urllib.request
 
 import h2client
-from cairn_test import HANG_S, Skip
+from cairn_test import HANG_S, Skip, until
 
 TXN = 'mod("k1") > "0"\n\nput k1 "changed"\nget k1\n\nput k1 "created"\n\n'
 
@@ -297,3 +297,20 @@ def test_hash_and_status(t):
     s.stop()
     s.start()
     assert hashkv(8) == (1645425002, 8) and hashkv(10) == (3766724399, 8)
+
+
+def test_foreign_files_in_the_data_directory_are_kept(t):
+    s = t.server(args=['--snapshot-count=2', '--max-snapshots=1']).start()
+    s.stop()
+    zero = '0' * 16
+    directories = ['snap/tmp', 'snap/tmp1', 'snap/db.tmp.1', f'snap/{zero}.snap.db', f'snap/{zero}-{zero}.snap', 'wal/old']
+    names = [f'{d}/file' for d in directories] + ['snap/tmp.mine.snap', 'snap/db.tmp.mine', 'wal/copy.wal']
+    paths = [s.data_dir / 'member' / name for name in names]
+    for path in paths:
+        path.parent.mkdir(exist_ok=True)
+        path.write_text('mine')
+    s.start()
+    until('a purge', lambda: s.ctl('put', 'a', '1') and '"purged"' in s.log())
+    s.stop()
+    assert all(path.read_text() == 'mine' for path in paths)
+    assert 'failed to' not in s.log()

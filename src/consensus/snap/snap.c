@@ -20,14 +20,9 @@ struct name_list {
     struct buf text; /* NUL-separated */
     size_t count;
     bool (*filter)(const char *name);
+    struct env_disk *disk;
+    const char *dir;
 };
-
-static bool ends_with(const char *s, const char *end)
-{
-    size_t n = strlen(s);
-    size_t m = strlen(end);
-    return n >= m && strcmp(s + n - m, end) == 0;
-}
 
 static bool starts_with(const char *s, const char *start)
 {
@@ -51,33 +46,60 @@ static bool is_db_name(const char *name)
     return is_hex16(name) && strcmp(name + HEX_DIGITS, ".snap.db") == 0;
 }
 
-/* Matches tmp<digits> (a database being received), tmp.*.snap (a snapshot being saved), db.tmp.*
- * (defragmentation), and tmp.image and tmp.check (copies made for backup). */
+/* Matches `prefix`, at least one digit, and `suffix`. */
+static bool is_numbered(const char *name, const char *prefix, const char *suffix)
+{
+    if (!starts_with(name, prefix)) {
+        return false;
+    }
+    const char *rest = name + strlen(prefix);
+    size_t digits = strspn(rest, "0123456789");
+    return digits > 0 && strcmp(rest + digits, suffix) == 0;
+}
+
 static bool is_tmp_name(const char *name)
 {
-    const char *rest = name + strlen("tmp");
-    return starts_with(name, "tmp")
-               ? rest[strspn(rest, "0123456789")] == 0 || strcmp(rest, ".image") == 0 ||
-                     strcmp(rest, ".check") == 0 || (rest[0] == '.' && ends_with(rest, ".snap"))
-               : starts_with(name, "db.tmp.");
+    static const char *const fixed[] = {
+        "tmp.image", "tmp.check", /* copies made for backup */
+        "db.tmp.new",             /* a database being created */
+        "db.tmp.restored",        /* a database being restored */
+    };
+    for (size_t i = 0; i < ARRAY_LEN(fixed); i++) {
+        if (strcmp(name, fixed[i]) == 0) {
+            return true;
+        }
+    }
+    /* a snapshot being saved, a database being received, and the files of a defragmentation */
+    return (starts_with(name, "tmp.") && is_snap_name(name + strlen("tmp."))) ||
+           is_numbered(name, "tmp", "") || is_numbered(name, "db.tmp.", "") ||
+           is_numbered(name, "db.tmp.", ".tmp.new");
+}
+
+static bool is_directory(struct env_disk *disk, const char *dir, const char *name)
+{
+    struct env_stat st;
+    char *path = env_path_join(dir, name);
+    bool is_dir = disk->ops->stat(disk, path, &st) == 0 && st.is_dir;
+    mem_free(path);
+    return is_dir;
 }
 
 static int name_add(void *arg, const char *name)
 {
     struct name_list *l = arg;
     ensure(l->filter != NULL);
-    if (l->filter(name)) {
+    if (l->filter(name) && !is_directory(l->disk, l->dir, name)) {
         buf_append(&l->text, name, strlen(name) + 1);
         l->count++;
     }
     return 0;
 }
 
-/* Lists the names that pass `filter`, in ascending order. */
+/* Lists the files whose names pass `filter`, in ascending order. */
 static int names_list(struct env_disk *disk, const char *dir, bool (*filter)(const char *name),
                       struct name_list *l)
 {
-    *l = (struct name_list){BUF_INIT, 0, filter};
+    *l = (struct name_list){BUF_INIT, 0, filter, disk, dir};
     int err = disk->ops->list(disk, dir, name_add, l);
     if (err != 0) {
         buf_deinit(&l->text);
@@ -96,12 +118,18 @@ static const char *name_at(const struct name_list *l, size_t i)
     return name;
 }
 
-static int unlink_in(struct env_disk *disk, const char *dir, const char *name)
+/* A file that cannot be removed only wastes space, so the failure is logged, as in etcd. Returns
+ * true if the file is gone. */
+static bool remove_in(struct env_disk *disk, const char *dir, const char *name)
 {
     char *path = env_path_join(dir, name);
     int err = disk->ops->unlink(disk, path);
+    bool is_gone = err == 0 || err == ERR_NOT_FOUND;
+    if (!is_gone) {
+        log_warn("failed to remove file", LOG_STR("path", path), LOG_ERR(err));
+    }
     mem_free(path);
-    return err == ERR_NOT_FOUND ? 0 : err;
+    return is_gone;
 }
 
 /* ---- encoding ---- */
@@ -273,7 +301,7 @@ int snap_clean(struct env_disk *disk, const char *dir)
         log_info(starts_with(name, "db") ? "found orphaned defragmentation file; deleting"
                                          : "found orphaned temporary file; deleting",
                  LOG_STR("path", name));
-        err = unlink_in(disk, dir, name);
+        (void)remove_in(disk, dir, name);
     }
     buf_deinit(&l.text);
     return err;
@@ -287,7 +315,7 @@ int snap_release_dbs(struct env_disk *disk, const char *dir, raft_index index)
         const char *name = name_at(&l, i);
         if (strtoull(name, NULL, 16) < index) {
             log_info("found orphaned .snap.db file; deleting", LOG_STR("path", name));
-            err = unlink_in(disk, dir, name);
+            (void)remove_in(disk, dir, name);
         }
     }
     buf_deinit(&l.text);
@@ -302,8 +330,7 @@ int snap_purge(struct env_disk *disk, const char *dir, unsigned max)
     }
     int err = names_list(disk, dir, is_snap_name, &l);
     for (size_t i = 0; err == 0 && i + max < l.count; i++) {
-        err = unlink_in(disk, dir, name_at(&l, i));
-        if (err == 0) {
+        if (remove_in(disk, dir, name_at(&l, i))) {
             log_info("purged", LOG_STR("path", name_at(&l, i)));
         }
     }

@@ -9,7 +9,7 @@
  *
  * Invariants:
  * P1  A file with a final name is complete and durable.
- * P2  Files with unrecognized names are never read, renamed or removed.
+ * P2  Directories, and files with unrecognized names, are never read, renamed or removed.
  *
  * Functions that access the disk block and may return its error.
  * Thread: any. Functions that access the disk may run on the main thread only during startup and in
@@ -58,6 +58,8 @@ void snap_load(struct env_disk *disk, const char *dir, const struct raft_snapsho
                struct snap_file *out);
 
 /* ---- cleanup ---- */
+
+/* These functions fail only if `dir` cannot be listed. They log a file that they cannot remove. */
 
 /* Removes temporary files left by a crash. Call at startup. */
 MUST_USE int snap_clean(struct env_disk *disk, const char *dir);

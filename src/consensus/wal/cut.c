@@ -223,16 +223,16 @@ int wal_prealloc_end(struct wal *w, struct wal_prealloc_job *job)
         w->prealloc_path = job->path;
         w->prealloc_count++;
         w->is_short_of_space = w->is_out_of_space = false;
-    } else {
-        mem_free(job->path);
-        if (err == ERR_NO_SPACE) {
-            w->is_short_of_space = true;
-            w->is_out_of_space = job->is_out_of_space;
-        }
+    } else if (err == ERR_NO_SPACE) {
+        w->is_short_of_space = true;
+        w->is_out_of_space = job->is_out_of_space;
     }
     if (err != 0 && err != w->prealloc_err) { /* log once; it is retried every second */
-        log_error("failed to preallocate space when creating a new WAL",
+        log_error("failed to preallocate space when creating a new WAL", LOG_STR("path", job->path),
                   LOG_U64("size", w->segment_bytes), LOG_ERR(err));
+    }
+    if (err != 0) {
+        mem_free(job->path);
     }
     w->prealloc_err = err;
     job->file = NULL;

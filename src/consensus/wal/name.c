@@ -86,7 +86,7 @@ int wal_names_list(struct env_disk *disk, const char *dir, struct wal_names *out
         (void)error_append(error, err, "[readWALNames] cannot list %s: ", dir);
         env_disk_error(disk, error);
     } else if (out->count == 0) {
-        err = error_append(error, ERR_NOT_FOUND, "wal: file not found");
+        err = error_append(error, ERR_NOT_FOUND, "wal: file not found in %s", dir);
     }
     if (err != 0) {
         wal_names_deinit(out);

@@ -59,7 +59,7 @@ enum {
     UPLOADER_NOTE_MS = 24 * 3600 * 1000,
 };
 
-/* the next start removes all files that begin with "tmp" */
+/* the next start removes it (snap_clean) */
 #define UPLOADER_COPY_NAME "tmp.image"
 
 enum uploader_state {

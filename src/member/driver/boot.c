@@ -792,7 +792,11 @@ int boot_open(struct driver *d, struct buf *error)
     buf_deinit(&b.v2_json);
     db_generation_schema_drop(d->db);
     if (err != 0) {
-        buf_append_cstr(error, error_cstr(&b.error, err));
+        if (b.error.len == 0) {
+            (void)boot_fail(&b, err, "cannot open the data directory %s: %s", d->config.data_dir,
+                            err_text(err));
+        }
+        buf_append_cstr(error, buf_cstr(&b.error));
         boot_close(d);
     }
     buf_deinit(&b.error);

@@ -168,7 +168,10 @@ static void cleanup_removes_only_own_files(void **state)
     (void)state;
     struct memfs *fs = make_fs();
     static const char *const names[] = {"tmp123",
-                                        "tmp.x.snap",
+                                        "tmp.0000000000000001-0000000000000002.snap",
+                                        "tmp",
+                                        "tmp.mine.snap",
+                                        "db.tmp.mine",
                                         "db.tmp.77",
                                         "tmp.image",
                                         "tmp.check",
@@ -187,7 +190,10 @@ static void cleanup_removes_only_own_files(void **state)
     }
     assert_int_equal(snap_clean(&fs->disk, DIR), 0);
     assert_null(memfs_find(fs, DIR "/tmp123"));
-    assert_null(memfs_find(fs, DIR "/tmp.x.snap"));
+    assert_null(memfs_find(fs, DIR "/tmp.0000000000000001-0000000000000002.snap"));
+    assert_non_null(memfs_find(fs, DIR "/tmp"));
+    assert_non_null(memfs_find(fs, DIR "/tmp.mine.snap"));
+    assert_non_null(memfs_find(fs, DIR "/db.tmp.mine"));
     assert_null(memfs_find(fs, DIR "/db.tmp.77"));
     assert_null(memfs_find(fs, DIR "/tmp.image"));
     assert_null(memfs_find(fs, DIR "/tmp.check"));
