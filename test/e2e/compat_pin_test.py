@@ -226,7 +226,7 @@ def test_restored_directory_starts_with_the_same_pin(t, source):
     for pin, tool in (('3.5', 'etcdctl'), ('3.6', 'etcdutl'), ('3.7', 'etcdutl')):
         new = pinned(t.server(binary=t.bin('etcd'), data_dir=t.dir / pin), pin)
         _, log, rc = t.run([t.bin(tool), 'snapshot', 'restore', 'snapshot.db', f'--data-dir={new.data_dir}'], env=new.env, ok=False)
-        if pin < source:
+        if (pin, source) == ('3.6', '3.7'):
             assert rc != 0 and f'pinned to {pin}, but the snapshot has version {source}' in log, log
             assert not new.data_dir.exists()
         else:

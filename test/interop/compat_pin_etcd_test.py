@@ -1,4 +1,7 @@
-"""A pinned member on the data directories of real etcd 3.5 and 3.6. See also test/e2e/compat_pin_test.py."""
+"""A pinned member on the data directories of real etcd. See also test/e2e/compat_pin_test.py."""
+import pytest
+
+from cluster import Cluster
 from compat_pin_test import files, pinned, refusal, wait_for_versions
 
 
@@ -41,3 +44,31 @@ def test_upgrade_from_etcd_one_version_at_a_time(t):
         s.stop()
     s.binary = str(t.reference('3.7')['etcd'])
     assert s.start().ctl('get', 'a')[0] == 'a\n1\n'
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize('source, pin', [('3.5', '3.7'), ('3.7', '3.5'), ('3.7', '3.6')])
+def test_directory_restored_without_the_pin(t, source, pin):
+    """etcd's own etcdutl knows no pin. Real etcd serves the same combinations."""
+    s = pinned(t.server(), source).start()
+    wait_for_versions([s], source, source)
+    s.ctl('put', 'a', '1')
+    s.ctl('snapshot', 'save', 'snapshot.db')
+    c = Cluster(t, size=2, args=['--heartbeat-interval=20', '--election-timeout=200'])
+    for m in c.members:
+        t.run([t.reference('3.7')['etcdutl'], 'snapshot', 'restore', 'snapshot.db', f'--data-dir={m.data_dir}', f'--name={m.name}',
+               f'--initial-cluster={c.initial_cluster()}', f'--initial-advertise-peer-urls={m.peer_url}'])
+        pinned(m, pin)
+    m1 = c.members[0]
+    if pin == '3.6':
+        before = files(m1.data_dir)
+        log = refusal(m1)
+        assert 'the snapshot restored into' in log and 'saved before the upgrade to 3.7' in log, log
+        assert files(m1.data_dir) == before
+        return
+    for _ in range(2):
+        wait_for_versions(c.start().members, pin, pin)
+        assert c.ctl('get', 'a')[0] == 'a\n1\n'
+        for m in c.members:
+            m.kill()
+    assert 'the data directory' in refusal(pinned(m1, source))  # the exception ends with the first leader

@@ -17,6 +17,7 @@
 #include "env/data_dir.h"
 #include "membership/bootstrap.h"
 #include "membership/initial_cluster.h"
+#include "schema/compat_pin.h"
 #include "snap/snap.h"
 
 enum { DIR_MODE = 0700, FILE_MODE = 0600 };
@@ -295,6 +296,18 @@ static int detect_compat_version(struct boot *b, struct semver cluster)
     return boot_fail(b, err, "version \"%s\" is not supported", text);
 }
 
+/* A restored cluster takes the pin as its version if it cannot run at the snapshot's.
+ * pin_check_directory has rejected the snapshots for which etcd does not do that. */
+static void adopt_pin_after_restore(const struct boot *b, struct semver *cluster)
+{
+    const struct compat_rules *pin = b->d->compat.pin;
+    if (!compat_pin_allows(pin, *cluster) && pin_check_is_just_restored(&b->snap, &b->contents)) {
+        log_warn("the restored cluster takes the pinned compatibility version",
+                 LOG_STR("server-version", pin->server_version));
+        *cluster = pin->version;
+    }
+}
+
 /* ---- the database's copies of Raft's state ---- */
 
 static int write_repair(struct boot *b, const struct db_repair *repair)
@@ -342,6 +355,7 @@ static int repair_database(struct boot *b)
                         "To continue, " DB_GENERATION_RECOVERY_HINT,
                         d->config.data_dir, buf_cstr(&cause));
     } else {
+        adopt_pin_after_restore(b, &repair.cluster.cluster_version);
         /* The file of an unsupported version must not be written. */
         err = detect_compat_version(b, repair.cluster.cluster_version);
     }

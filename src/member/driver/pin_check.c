@@ -26,8 +26,16 @@ static struct semver version_after(const struct raft_entry *e, struct semver ver
     return version;
 }
 
+/* Term 1 never has a leader. It contains only the entries that add the first members. */
+bool pin_check_is_just_restored(const struct raft_snapshot_meta *snap,
+                                const struct wal_contents *contents)
+{
+    return snap->index > 0 && snap->term == 1 && contents->count == 0;
+}
+
 /* After a crash, the latest version change may be only in the WAL. */
-static struct semver version_after_replay(const struct wal_options *o, struct compat_db_version db)
+static struct semver version_after_replay(const struct wal_options *o, struct compat_db_version db,
+                                          bool *out_is_restored)
 {
     struct raft_snapshot_meta snap;
     struct wal *wal;
@@ -39,6 +47,8 @@ static struct semver version_after_replay(const struct wal_options *o, struct co
     struct semver version = db.version;
     wal_contents_init(&contents);
     (void)!wal_read_all(wal, &contents);
+    *out_is_restored =
+        db.consistent_index == snap.index && pin_check_is_just_restored(&snap, &contents);
     for (size_t i = 0; i < contents.count; i++) {
         const struct raft_entry *e = &contents.entries[i];
         struct semver next = e->index > db.consistent_index ? version_after(e, version) : version;
@@ -61,9 +71,14 @@ int pin_check_directory(const struct driver_config *config, struct buf *error)
     char *db_path = data_dir_path(config->data_dir, DATA_DIR_DB);
     char *wal_dir = data_dir_wal(config->data_dir, config->wal_dir);
     const struct wal_options o = {.disk = config->env->disk, .dir = wal_dir};
-    struct semver version = version_after_replay(&o, compat_db_version_read(o.disk, db_path));
-    buf_printf(&subject, "the data directory %s", config->data_dir);
-    int err = compat_pin_check(config->pin, version, buf_cstr(&subject), error);
+    bool is_restored = false;
+    struct semver version =
+        version_after_replay(&o, compat_db_version_read(o.disk, db_path), &is_restored);
+    buf_printf(&subject, "%s %s", is_restored ? "the snapshot restored into" : "the data directory",
+               config->data_dir);
+    int err = is_restored
+                  ? compat_pin_check_snapshot(config->pin, version, buf_cstr(&subject), error)
+                  : compat_pin_check(config->pin, version, buf_cstr(&subject), error);
     buf_deinit(&subject);
     mem_free(wal_dir);
     mem_free(db_path);

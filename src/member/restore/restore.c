@@ -100,7 +100,7 @@ static int check_pin(struct restore *r)
     struct semver version = compat_db_version_read(conf->disk, conf->file).version;
     r->raises_version =
         !semver_is_undecided(version) && conf->pin->compat_version > compat_highest(version);
-    return r->raises_version ? 0 : compat_pin_check(conf->pin, version, "the snapshot", r->error);
+    return compat_pin_check_snapshot(conf->pin, version, "the snapshot", r->error);
 }
 
 /* ---- copying the database ---- */

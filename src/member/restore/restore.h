@@ -31,8 +31,8 @@ struct restore_conf {
     /* `file` is synced, has no trailing hash, and may be consumed. It is renamed into place, or
      * copied if it is on another file system. It may be gone after a failure. */
     bool moves_file;
-    /* The compatibility version that must start on the directory (schema/compat_pin.h), or NULL. A
-     * newer snapshot is rejected with ERR_VERSION. One that is too old is raised to the pin. */
+    /* The compatibility version that must start on the directory (schema/compat_pin.h), or NULL. The
+     * snapshot must pass compat_pin_check_snapshot. One that is too old is raised to the pin. */
     const struct compat_rules *pin;
 };
 

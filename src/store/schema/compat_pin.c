@@ -18,18 +18,28 @@ const struct compat_rules *compat_pin_find(const char *text)
     return compat_rules(version);
 }
 
+bool compat_pin_allows(const struct compat_rules *pin, struct semver version)
+{
+    return pin == NULL || semver_is_undecided(version) ||
+           (pin->compat_version >= compat_lowest(version) &&
+            pin->compat_version <= compat_highest(version));
+}
+
+static void append_mismatch(const struct compat_rules *pin, struct semver version,
+                            const char *subject, struct buf *error)
+{
+    buf_printf(error, "the compatibility version is pinned to 3.%u, but %s has version %u.%u. ",
+               pin->version.minor, subject, version.major, version.minor);
+}
+
 int compat_pin_check(const struct compat_rules *pin, struct semver version, const char *subject,
                      struct buf *error)
 {
-    if (pin == NULL || semver_is_undecided(version)) {
+    if (compat_pin_allows(pin, version)) {
         return 0;
     }
     enum compat_version lowest = compat_lowest(version), highest = compat_highest(version);
-    if (pin->compat_version >= lowest && pin->compat_version <= highest) {
-        return 0;
-    }
-    buf_printf(error, "the compatibility version is pinned to 3.%u, but %s has version %u.%u. ",
-               pin->version.minor, subject, version.major, version.minor);
+    append_mismatch(pin, version, subject, error);
     if (pin->compat_version < lowest) {
         buf_printf(error,
                    "Use the image or --compatibility-version for 3.%u. To lower a running "
@@ -41,6 +51,22 @@ int compat_pin_check(const struct compat_rules *pin, struct semver version, cons
                    "or --compatibility-version for 3.%u",
                    (unsigned)highest);
     }
+    return ERR_VERSION;
+}
+
+int compat_pin_check_snapshot(const struct compat_rules *pin, struct semver version,
+                              const char *subject, struct buf *error)
+{
+    if (compat_pin_allows(pin, version) || pin->compat_version > compat_highest(version) ||
+        (pin->compat_version == COMPAT_3_5 && version.minor <= COMPAT_LATEST)) {
+        return 0;
+    }
+    unsigned lowest = (unsigned)compat_lowest(version);
+    append_mismatch(pin, version, subject, error);
+    buf_printf(error,
+               "Use the image or --compatibility-version for 3.%u on all members, or restore a "
+               "snapshot that was saved before the upgrade to %u.%u",
+               lowest, version.major, version.minor);
     return ERR_VERSION;
 }
 

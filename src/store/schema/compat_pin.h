@@ -17,12 +17,21 @@
 /* Returns the pin for exactly "3.5", "3.6" or "3.7", and NULL for any other text. */
 const struct compat_rules *compat_pin_find(const char *text);
 
-/* Checks that a member with `pin` may run on data of cluster version `version`. No pin and an
- * undecided version always pass. `subject` names the data in the message, as in "the cluster".
+/* Returns true if a member with `pin` may run on data of cluster version `version`. No pin and an
+ * undecided version always pass. */
+bool compat_pin_allows(const struct compat_rules *pin, struct semver version);
+
+/* Checks compat_pin_allows. `subject` names the data in the message, as in "the cluster".
  *
  * Returns 0, or ERR_VERSION with the reason and the next step appended to `error`. */
 MUST_USE int compat_pin_check(const struct compat_rules *pin, struct semver version,
                               const char *subject, struct buf *error);
+
+/* Like compat_pin_check, for a snapshot that starts a new cluster. That cluster has no members of
+ * the snapshot's version, so it may take the pin as its version instead. As with etcd, every older
+ * snapshot passes, and a newer one passes only with the pin 3.5. */
+MUST_USE int compat_pin_check_snapshot(const struct compat_rules *pin, struct semver version,
+                                       const char *subject, struct buf *error);
 
 /* The version of a database file, and the last Raft entry that the file contains. */
 struct compat_db_version {
