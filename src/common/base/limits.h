@@ -100,6 +100,7 @@
 /* a partly received request is stalled if, in this time, */
 #define LIMIT_REQUEST_STALL_MS 60000
 #define LIMIT_REQUEST_PROGRESS_BYTES 4096 /* it grows by less than this */
+#define LIMIT_WITHDRAWN_HOLD_MS 2000      /* for the first HTTP/2 request to a withdrawn server */
 #define LIMIT_DRAIN_MS 1000               /* wait for a client to acknowledge our shutdown */
 /* from opening a streaming call to its first message */
 #define LIMIT_FIRST_MESSAGE_MS 3600000

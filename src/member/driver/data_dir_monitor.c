@@ -36,7 +36,9 @@ void driver_fence(struct driver *d, const char *file, const char *dir, int err)
                                         : "truncated or overwritten");
     log_error("data files were removed or replaced; this member has stopped acknowledging writes, "
               "voting and serving reads. It keeps running because it holds the last open copy of "
-              "its data: run `cairnctl snapshot save FILE` against it before you stop it",
+              "its data: run `cairnctl --endpoints=ENDPOINT snapshot save FILE`, with your usual "
+              "credentials, before you stop it",
+              LOG_STR("endpoint", d->config.advertise_client_urls),
               LOG_STR("detail", d->files.lost_text));
     struct core_event ev = {.type = CORE_EV_FENCE};
     driver_step(d, &ev);

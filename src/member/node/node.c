@@ -178,6 +178,11 @@ static void on_fenced(void *arg)
         backup_agent_prepare_stop(n->parts.backup);
         node_listeners_pause(n, false);
         corruption_checker_stop(n->checker);
+        /* etcd's Go client does not retry a rejected write elsewhere. Clients of a sole member
+         * have no other endpoint, so they get the error, which explains the problem. */
+        if (core_members(driver_core(n->parts.driver))->count != 1) {
+            net_server_withdraw(n->parts.net);
+        }
         service_fence(n->parts.service);
         /* The others may be recreated empty, and their majority must not block `snapshot save`. */
         divergence_check_stop(&n->divergence, NULL);

@@ -546,6 +546,8 @@ int grpc_client_create(struct env *env, struct pool *pool, const struct grpc_cli
     list_init(&c->calls);
     list_init(&c->ready);
     struct h2_options o = {
+        .accepts_withdrawn =
+            true, /* the client library retries a rejected call on another member */
         .stream_window = GRPC_CLIENT_STREAM_WINDOW,
         .conn_window = CLIENT_CONN_WINDOW,
         .header_list_max = LIMIT_HEADER_LIST_BYTES,

@@ -289,6 +289,11 @@ uint64_t grpc_conn_last_call_ms(const struct grpc_conn *c)
     return c->last_call_ms;
 }
 
+bool grpc_conn_accepts_withdrawn(const struct grpc_conn *c)
+{
+    return h2_session_peer_accepts_withdrawn(c->h2);
+}
+
 size_t grpc_conn_stream_count(const struct grpc_conn *c)
 {
     return h2_session_stream_count(c->h2);

@@ -96,6 +96,8 @@ MUST_USE int grpc_conn_send(struct grpc_conn *c, struct http_out *out, size_t ma
 bool grpc_conn_is_done(const struct grpc_conn *c);
 /* Returns the bytes buffered for incomplete messages, which count against LIMIT_CONN_IN_BYTES. */
 size_t grpc_conn_partial_bytes(const struct grpc_conn *c);
+/* Returns whether the client wants to connect to a withdrawn server, as grpc/client.h does. */
+bool grpc_conn_accepts_withdrawn(const struct grpc_conn *c);
 /* Returns the number of open streams. */
 size_t grpc_conn_stream_count(const struct grpc_conn *c);
 /* Returns the monotonic start time of the latest call, or 0 if there was none. */

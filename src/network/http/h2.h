@@ -91,6 +91,7 @@ struct h2_session_ops {
 
 struct h2_options {
     bool is_server;
+    bool accepts_withdrawn;          /* client: see h2_session_peer_accepts_withdrawn */
     uint32_t max_concurrent_streams; /* announced in SETTINGS; 0: omitted */
     uint32_t stream_window;          /* bytes, announced; 0: omitted (65535) */
     uint32_t conn_window;            /* bytes; 0: 65535 */
@@ -145,6 +146,9 @@ bool h2_session_is_done(const struct h2_session *s);
 size_t h2_session_stream_count(const struct h2_session *s);
 /* Returns the bytes of frames other than DATA that wait for h2_session_send. */
 size_t h2_session_control_bytes(const struct h2_session *s);
+/* Returns whether the client has announced, with a private setting, that it wants to connect to a
+ * withdrawn server (net_server_withdraw). Other servers ignore the setting (RFC 9113, 6.5.2). */
+bool h2_session_peer_accepts_withdrawn(const struct h2_session *s);
 /* Queues a PING with the given payload. */
 void h2_session_ping(struct h2_session *s, const uint8_t opaque[8]);
 /* Queues GOAWAY(2^31-1, NO_ERROR) to announce a shutdown. New streams are still accepted. */

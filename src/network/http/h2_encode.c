@@ -79,7 +79,7 @@ static size_t setting_maybe(uint8_t *out, size_t n, unsigned id, uint32_t value)
 
 void h2_put_settings(struct h2_session *s, const struct h2_options *opts)
 {
-    uint8_t all[5 * 6];
+    uint8_t all[6 * 6];
     size_t n = 0;
     n = setting_maybe(all, n, H2_SET_STREAMS, opts->max_concurrent_streams);
     n = setting_maybe(all, n, H2_SET_WINDOW, opts->stream_window);
@@ -88,6 +88,7 @@ void h2_put_settings(struct h2_session *s, const struct h2_options *opts)
     if (!s->is_server) {
         buf_append_slice(&s->control, SLICE_LIT(H2_PREFACE));
         n = setting(all, n, H2_SET_PUSH, 0);
+        n = setting_maybe(all, n, H2_SET_ACCEPTS_WITHDRAWN, opts->accepts_withdrawn);
     }
     memcpy(h2_put_frame(s, n, H2_SETTINGS, 0, 0), all, n);
     if (s->conn_window > H2_WINDOW) {

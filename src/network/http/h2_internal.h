@@ -57,6 +57,7 @@ enum { /* settings */
        H2_SET_WINDOW = 4,
        H2_SET_FRAME = 5,
        H2_SET_HEADER_LIST = 6,
+       H2_SET_ACCEPTS_WITHDRAWN = 0xfca1, /* Cairn's own, from the experimental range */
 };
 
 enum {
@@ -135,6 +136,7 @@ struct h2_session {
     bool is_closed_to_requests; /* GOAWAY was received, or the stream IDs are exhausted */
     bool has_sent;
     bool has_settings; /* the peer's first SETTINGS frame has arrived */
+    bool peer_accepts_withdrawn;
     uint64_t now_ms;
 
     /* Streams. */

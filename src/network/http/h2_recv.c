@@ -408,6 +408,8 @@ static void on_setting(struct h2_session *s, unsigned id, uint32_t v)
         hpack_encoder_set_table_size(&s->encoder, v);
     } else if (id == H2_SET_STREAMS) {
         s->peer_streams_max = v;
+    } else if (id == H2_SET_ACCEPTS_WITHDRAWN) {
+        s->peer_accepts_withdrawn = v == 1;
     } else if (id == H2_SET_WINDOW && (v > H2_WINDOW_MAX || is_window_too_large(s, v))) {
         connection_error(s, H2_FLOW_CONTROL_ERROR);
     } else if (id == H2_SET_WINDOW) {

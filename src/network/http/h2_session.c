@@ -289,6 +289,11 @@ bool h2_session_is_done(const struct h2_session *s)
            !h2_session_wants_write(s);
 }
 
+bool h2_session_peer_accepts_withdrawn(const struct h2_session *s)
+{
+    return s->peer_accepts_withdrawn;
+}
+
 size_t h2_session_stream_count(const struct h2_session *s)
 {
     return s->stream_count;

@@ -306,7 +306,8 @@ static bool start_h2(struct net_conn *c)
         return false;
     }
     c->proto = PROTO_H2;
-    c->header_deadline_ms = 0;
+    c->is_held = c->server->is_withdrawn;
+    c->header_deadline_ms = c->is_held ? env_mono_ms(c->server->env) + LIMIT_WITHDRAWN_HOLD_MS : 0;
     c->tick_ms = grpc_conn_tick(c->h2, env_mono_ms(c->server->env));
     net_conn_rearm(c);
     net_conn_mark_dirty(c);
@@ -422,6 +423,8 @@ static void session_recv(struct net_conn *c, struct slice bytes)
         if (grpc_conn_recv(c->h2, bytes) != 0) {
             net_conn_flush(c); /* send any queued GOAWAY */
             net_conn_close(c, NET_CLOSE_FLUSH_MS);
+        } else if (c->is_held) {
+            net_conn_mark_dirty(c); /* the session reports its unsent output only once */
         }
         return;
     }
@@ -521,6 +524,17 @@ static void set_pause(struct net_conn *c)
     net_transport_pause(&c->transport, is_full || no_read);
 }
 
+/* Ends the silence toward a client that does not wait for our SETTINGS, or that has asked for them
+ * (net_server_withdraw). */
+static void maybe_release(struct net_conn *c)
+{
+    if (c->is_held && (grpc_conn_last_call_ms(c->h2) != 0 || grpc_conn_accepts_withdrawn(c->h2))) {
+        c->is_held = false;
+        c->header_deadline_ms = 0;
+        net_conn_rearm(c);
+    }
+}
+
 void net_conn_flush(struct net_conn *c)
 {
     if (c->transport.is_closing) {
@@ -531,7 +545,8 @@ void net_conn_flush(struct net_conn *c)
     bool is_broken =
         c->h2 != NULL && grpc_conn_has_pending_input(c->h2) && grpc_conn_resume(c->h2) != 0;
     count_bytes(c);
-    while (bytes > 0 && sent < budget &&
+    maybe_release(c);
+    while (!c->is_held && bytes > 0 && sent < budget &&
            net_transport_queued(&c->transport) < LIMIT_UNSENT_SOCKET) {
         bytes = flush_once(c, budget - sent); /* until the session has no more output */
         sent += bytes;
@@ -625,7 +640,7 @@ void net_conn_drain(struct net_conn *c)
         return;
     }
     c->is_draining = true;
-    if (c->h2 != NULL) {
+    if (c->h2 != NULL && !c->is_held) {
         grpc_conn_drain(c->h2);
     } else if (c->h1 != NULL) {
         h1_server_drain(c->h1);

@@ -75,6 +75,7 @@ struct net_conn {
     bool has_received;   /* data has arrived; with TLS, after the handshake */
     bool is_tls_decided;
     bool is_eof;
+    bool is_held; /* HTTP/2: nothing is sent yet, because the server is withdrawn */
     bool is_draining;
     bool is_socket_closed; /* the struct is freed when its calls have ended */
 };
@@ -98,6 +99,7 @@ struct net_server {
     struct net_server_stats stats;
     struct log_limit rejections;
     bool is_deferred;
+    bool is_withdrawn;
     bool is_draining;
     bool is_stopping;
     bool is_destroyed;            /* the deferred flush frees the server */

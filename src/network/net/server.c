@@ -118,6 +118,20 @@ void net_listener_set_paused(struct net_listener *l, bool is_paused)
     }
 }
 
+void net_server_withdraw(struct net_server *s)
+{
+    ensure(!s->is_withdrawn);
+    s->is_withdrawn = true;
+    LIST_FOREACH (&s->conns, n) {
+        struct net_conn *c = LIST_ENTRY(n, struct net_conn, node);
+        if (c->h2 != NULL && !c->transport.is_closing && !grpc_conn_accepts_withdrawn(c->h2)) {
+            /* Without a grace period, so that the client retries the calls that are in transit. */
+            grpc_conn_drain(c->h2);
+            grpc_conn_drain_end(c->h2);
+        }
+    }
+}
+
 void net_server_set_memory_pressure(struct net_server *s, bool is_under_pressure)
 {
     client_quota_table_set_pressure(s->quotas, is_under_pressure);
