@@ -9,6 +9,7 @@ import pytest
 
 from cairn_test import ROOT, until
 from conditions import expect_cleared, expect_condition
+from ctl_config_test import ctl, fails, write
 from doctor_test import clock_ahead
 from operations import ADMIN, Run, covers
 from pki import PkiCluster, PkiMember, is_rejected, peer_pair, pki, soak, tls_context
@@ -364,6 +365,25 @@ def test_renewals_and_rotation_under_load(t):
     c.members[0].kill()
     c.members[0].start()
     c.wait()
+
+
+def test_backup_commands_find_the_authentication_key(t):
+    (t.dir / 'store').mkdir()
+    url = f'file://{t.dir}/store'
+    c, m = single(t, args=['--backup-to', url])
+    c.start().ctl('backup', 'wait')
+    c.ctl('put', 'a', '1')
+    c.ctl('backup', 'wait')
+    for command in (['get', 'x.db'], ['get', 'x.db', '--to=-1s'], ['log', 'a'], ['check'], ['undelete', '--before-delete=a'],
+                    ['restore', '--name=m1', '--data-dir=new']):
+        _, err, rc = c.ctl('backup', *command, ok=False)
+        assert rc == 1 and 'the backup authentication key is missing' in err, (command, err)
+        assert 'another time' not in err and 'rejected' not in err, (command, err)
+    config = {'endpoints': [m.url], 'backup-auth-key-file': 'pki/backup-auth.key'}
+    env = {'CAIRNCTL_CONFIG': write(t, config, name='cairnctl.yaml')}
+    assert 'revision 2' in ctl(t, 'backup', 'log', 'a', url, env=env)[0]
+    assert 'key is missing' in fails(t, 'backup', 'log', 'a', url, '--endpoints=https://other:2379', env=env)
+    assert 'revision 2' in ctl(t, 'backup', 'log', 'a', url, f'--pki-dir={m.pki_dir}', name='cairnutl')[0]
 
 
 @pytest.mark.nightly

@@ -224,6 +224,21 @@ int backup_fetch_timelines(struct backup_fetch *f, struct backup_timeline_info *
     return err;
 }
 
+static int key_missing_error(const struct backup_fetch *f, struct buf *error)
+{
+    const struct backup_setting_names *n = f->setting_names;
+    buf_printf(error, "the backup authentication key is missing; the backup in %s needs it",
+               f->store->url);
+    if (n != NULL) {
+        buf_printf(
+            error,
+            ". Name its file with %s. With the built-in PKI, it is pki/backup-auth.key. If the "
+            "key is lost, %s reads the backup without detecting forged objects",
+            n->auth_key, n->allow_unauthenticated);
+    }
+    return ERR_ACCESS;
+}
+
 int backup_fetch_timeline_id(struct backup_fetch *f, struct backup_timeline timeline, uint64_t *out,
                              struct buf *error)
 {
@@ -235,6 +250,11 @@ int backup_fetch_timeline_id(struct backup_fetch *f, struct backup_timeline time
         backup_timeline_set_origin(&info, &f->trust, rcbuf_slice(f->call.bytes));
     } else if (err != ERR_NOT_FOUND && err != ERR_TOO_LARGE) {
         return call_result(f, error);
+    }
+    /* Every object would be rejected, which would look like a backup without recovery points. */
+    if (info.has_origin && info.seal.has_hmac && !info.seal.is_accepted &&
+        f->trust.key_count == 0) {
+        return key_missing_error(f, error);
     }
     *out = info.id;
     return 0;

@@ -86,7 +86,8 @@ MUST_USE int backup_fetch_list(struct backup_fetch *f, struct backup_timeline ti
                                struct backup_target target, struct backup_list *out,
                                struct buf *error);
 
-/* Sets *out to the ID of a timeline, or to 0 if its origin object is missing or corrupt. */
+/* Sets *out to the ID of a timeline, or to 0 if its origin object is missing or corrupt. Returns
+ * ERR_ACCESS if the timeline is authenticated and `f` has no key. */
 MUST_USE int backup_fetch_timeline_id(struct backup_fetch *f, struct backup_timeline timeline,
                                       uint64_t *out, struct buf *error);
 

@@ -31,6 +31,7 @@ struct replay {
     uint64_t timeline_id;         /* 0: not known yet */
     uint64_t auth_version;        /* at a time target; 0: not recorded */
     struct buf rejected;          /* the reason for the first rejected object */
+    bool lacks_key;               /* a segment could not be decrypted or authenticated */
     /* One attempt. */
     struct backup_list list;
     struct backup_plan plan;
@@ -116,6 +117,7 @@ static int segment_load(struct replay *r, const struct backup_segment *segment,
     if (is_rejection(err) || (err == ERR_ACCESS && r->f->call.err == 0)) {
         log_warn("rejected a change log object", LOG_STR("error", buf_cstr(&text)));
         buf_append_slice(&r->rejected, r->rejected.len == 0 ? buf_slice(&text) : SLICE_NULL);
+        r->lacks_key = r->lacks_key || err == ERR_ACCESS;
         err = 0;
     } else {
         buf_append_slice(r->error, buf_slice(&text));
@@ -521,7 +523,9 @@ static int plan_make(struct replay *r)
         err = nearest_point_confirm(r, &r->list);
     }
     if (err == ERR_NOT_FOUND && r->rejected.len > 0) {
-        buf_printf(&r->rejected, ". Without the rejected objects, %s", buf_cstr(r->error));
+        if (!r->lacks_key) { /* otherwise the target is probably there, so suggest no other */
+            buf_printf(&r->rejected, ". Without the rejected objects, %s", buf_cstr(r->error));
+        }
         buf_clear(r->error);
         buf_append_slice(r->error, buf_slice(&r->rejected));
         err = ERR_CORRUPT;

@@ -70,6 +70,9 @@ int ctl_backup_prepare(struct ctl *c, size_t url_index)
     if (rc == 0 && backup_cmd_resolve_time(c->env, c->cli, &c->fail.text) != 0) {
         rc = CLI_RC_BAD_ARGS;
     }
+    if (rc == 0 && !backup_cmd_has_auth_key_setting(c->cli)) {
+        rc = ctl_apply_config_backup_key(c);
+    }
     if (rc != 0 || c->cli->arg_count != url_index || backup_cmd_has_url_variable()) {
         return rc;
     }

@@ -237,7 +237,8 @@ static int use_file(struct ctl *c, const char *path, const struct ctl_config *co
     return 0;
 }
 
-int ctl_apply_config(struct ctl *c)
+static int with_file(struct ctl *c,
+                     int (*use)(struct ctl *c, const char *path, const struct ctl_config *config))
 {
     const char *path = c->is_etcd_name ? NULL : find_file(c);
     if (path == NULL) {
@@ -251,7 +252,7 @@ int ctl_apply_config(struct ctl *c)
     struct buf reason = BUF_INIT;
     int err = load(c, path, &config, &reason), rc = 0;
     if (err == 0) {
-        rc = use_file(c, path, &config);
+        rc = use(c, path, &config);
     } else if (err == ERR_ACCESS && is_cluster_given(c) && os_getenv(VARIABLE) == NULL) {
         /* A system file that only root can read must not lock other users out. */
         buf_printf(&c->config_note, "Configuration file: %s (not used: %s)\n", path,
@@ -264,4 +265,23 @@ int ctl_apply_config(struct ctl *c)
     }
     buf_deinit(&reason);
     return rc;
+}
+
+int ctl_apply_config(struct ctl *c)
+{
+    return with_file(c, use_file);
+}
+
+static int use_backup_key(struct ctl *c, const char *path, const struct ctl_config *config)
+{
+    (void)path;
+    if (!is_cluster_given(c) || are_endpoints_listed(c, config)) {
+        set_flag(c, "backup-auth-key-file", config->backup_auth_key_file);
+    }
+    return 0;
+}
+
+int ctl_apply_config_backup_key(struct ctl *c)
+{
+    return with_file(c, use_backup_key);
 }

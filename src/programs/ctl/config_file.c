@@ -79,6 +79,7 @@ static int read_member(struct reader *r, const struct yaml_value *v)
         {"cacert", &c->cacert, true},
         {"cert", &c->cert, true},
         {"key", &c->key, true},
+        {"backup-auth-key-file", &c->backup_auth_key_file, true},
         {"user", &c->user, false},
         {"password", &c->password, false},
         {"auth-jwt-token", &c->token, false},

@@ -22,6 +22,7 @@ struct ctl_config {
     const char *cacert; /* a path, like `cert` and `key`, which are both present or both absent */
     const char *cert;
     const char *key;
+    const char *backup_auth_key_file; /* a path */
     const char *user;
     const char *password; /* only with `user` */
     const char *token;    /* never with `user` */

@@ -84,6 +84,9 @@ MUST_USE int ctl_apply_env(struct ctl *c);
 /* Applies the configuration file to the flags that are still unset, except as etcdctl. Stores the
  * file's secrets in c->password and c->token, and sets c->config_note. Part of ctl_load_settings. */
 MUST_USE int ctl_apply_config(struct ctl *c);
+/* Applies only the file's backup authentication key, for a backup command that may need no
+ * cluster. */
+MUST_USE int ctl_apply_config_backup_key(struct ctl *c);
 /* Sets c->endpoints. Part of ctl_load_settings. */
 MUST_USE int ctl_discover(struct ctl *c);
 /* Creates a client for these endpoints and logs in if a user is given. The settings must be loaded.

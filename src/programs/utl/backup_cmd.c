@@ -8,8 +8,11 @@
 #include "base/log.h"
 #include "cli/failure.h"
 #include "os/os.h"
+#include "tls/pki.h"
 
-enum { PROGRESS_MS = 2000, DAY_HOURS = 24 };
+#define MEMBER_SETTINGS_FILE "/etc/default/cairn" /* read by cairn.service */
+
+enum { PROGRESS_MS = 2000, DAY_HOURS = 24, MEMBER_SETTINGS_BYTES_MAX = 1 << 20 };
 
 /* Logs progress every PROGRESS_MS, so a fast download logs nothing. */
 static void on_progress(void *arg, size_t done, size_t count)
@@ -102,16 +105,82 @@ static const char *key_file_of(struct cli_ctx *ctx)
     return cli_cstr(ctx, is_old ? old->text : cli_text(ctx, "backup-key"));
 }
 
+/* Sets `out` to the value of the last line that starts with `prefix`, if there is one. */
+static void assignment_find(struct slice text, const char *prefix, struct buf *out)
+{
+    while (text.len > 0) {
+        const uint8_t *end = memchr(text.data, '\n', text.len);
+        size_t len = end == NULL ? text.len : (size_t)(end - text.data) + 1;
+        struct slice line = gocompat_trim(slice_make(text.data, len));
+        text = slice_skip(text, len);
+        if (slice_has_prefix(line, slice_cstr(prefix))) {
+            struct slice v = slice_skip(line, strlen(prefix));
+            bool is_quoted = v.len >= 2 && (v.data[0] == '"' || v.data[0] == '\'');
+            buf_clear(out);
+            buf_append_slice(out, is_quoted ? slice_make(v.data + 1, v.len - 2) : v);
+        }
+    }
+}
+
+static void pki_key_find(struct env_disk *disk, const char *dir, struct buf *out)
+{
+    char *path = env_path_join(dir, PKI_BACKUP_KEY_FILE);
+    buf_append_cstr(out, dir[0] != '\0' && env_exists(disk, path) ? path : "");
+    mem_free(path);
+}
+
+/* Appends the key files of the member on this machine, if there is one and it has any. */
+static void member_key_find(struct env_disk *disk, struct buf *out)
+{
+    struct buf settings = BUF_INIT, dir = BUF_INIT;
+    if (env_read_file(disk, MEMBER_SETTINGS_FILE, MEMBER_SETTINGS_BYTES_MAX, &settings) == 0) {
+        assignment_find(buf_slice(&settings), "ETCD_BACKUP_AUTH_KEY_FILE=", out);
+        assignment_find(buf_slice(&settings), "CAIRN_BACKUP_AUTH_KEY_FILE=", out);
+        assignment_find(buf_slice(&settings), "ETCD_PKI_DIR=", &dir);
+        assignment_find(buf_slice(&settings), "CAIRN_PKI_DIR=", &dir);
+    }
+    if (out->len == 0) {
+        pki_key_find(disk, buf_cstr(&dir), out);
+    }
+    buf_wipe(&settings);
+    buf_deinit(&dir);
+}
+
+static const char *flag_or_setting(struct cli_ctx *ctx, const char *flag, const char *name)
+{
+    const char *value = cli_cstr(ctx, cli_text(ctx, flag));
+    value = value[0] != '\0' ? value : setting(name);
+    return value != NULL ? value : "";
+}
+
+bool backup_cmd_has_auth_key_setting(struct cli_ctx *ctx)
+{
+    return flag_or_setting(ctx, "backup-auth-key-file", "BACKUP_AUTH_KEY_FILE")[0] != '\0' ||
+           flag_or_setting(ctx, "pki-dir", "PKI_DIR")[0] != '\0';
+}
+
+static void auth_key_find(struct backup_cmd *c, struct buf *out)
+{
+    buf_append_cstr(out, flag_or_setting(c->ctx, "backup-auth-key-file", "BACKUP_AUTH_KEY_FILE"));
+    if (!backup_cmd_has_auth_key_setting(c->ctx)) {
+        member_key_find(c->env->disk, out);
+    } else if (out->len == 0) {
+        pki_key_find(c->env->disk, flag_or_setting(c->ctx, "pki-dir", "PKI_DIR"), out);
+    }
+}
+
 static int trust_load(struct backup_cmd *c)
 {
     static const struct backup_setting_names names = {
         "--backup-auth-key-file", "--allow-unauthenticated", "--allow-plaintext"};
-    const char *files = cli_cstr(c->ctx, cli_text(c->ctx, "backup-auth-key-file"));
+    struct buf files = BUF_INIT;
+    auth_key_find(c, &files);
     c->fetch.setting_names = &names;
     c->fetch.allows_plaintext = cli_bool(c->ctx, "allow-plaintext");
     c->fetch.trust.allows_unauthenticated = cli_bool(c->ctx, "allow-unauthenticated");
-    return backup_trust_load(&c->fetch.trust, c->env->disk,
-                             files[0] != '\0' ? files : setting("BACKUP_AUTH_KEY_FILE"), c->error);
+    int err = backup_trust_load(&c->fetch.trust, c->env->disk, buf_cstr(&files), c->error);
+    buf_deinit(&files);
+    return err;
 }
 
 int backup_cmd_open(struct backup_cmd *c, size_t url_arg_index)

@@ -23,7 +23,8 @@
 #define BACKUP_CMD_FLAGS                                                                           \
     {"backup-key", 0, CLI_STRING, NULL, "PEM private key that decrypts an encrypted backup"},         \
     {"backup-auth-key-file", 0, CLI_STRING, NULL,                                                  \
-     "comma-separated authentication key files (default: CAIRN_BACKUP_AUTH_KEY_FILE)"},            \
+     "comma-separated authentication key files (default: CAIRN_BACKUP_AUTH_KEY_FILE, or the key of this machine's member)"}, \
+    {"pki-dir", 0, CLI_STRING, NULL, "directory with the authentication key backup-auth.key"},     \
     {"allow-unauthenticated", 0, CLI_BOOL, NULL, "accept objects without checking their HMAC"},    \
     {"allow-plaintext", 0, CLI_BOOL, NULL, "with --backup-key, accept plaintext objects too"}
 /* clang-format on */
@@ -54,6 +55,9 @@ struct backup_cmd {
 
 /* Returns true if CAIRN_BACKUP_TO or ETCD_BACKUP_TO names a repository. */
 bool backup_cmd_has_url_variable(void);
+/* Returns true if a flag or variable names the authentication key or a PKI directory. Otherwise the
+ * commands use the key of the member that /etc/default/cairn configures, if it has one. */
+bool backup_cmd_has_auth_key_setting(struct cli_ctx *ctx);
 /* Replaces a relative --to ("-10m", "-1h30m", "-2d") with an absolute time by this machine's
  * clock, and logs the result. backup_cmd_open also calls it. Returns ERR_INVALID if it is not a
  * duration. */
