@@ -1,6 +1,7 @@
 """`cairnctl pki` and --pki-dir: issuing, renewal and CA rotation. `make pki-soak` runs the long form of the load test."""
 import fcntl
 import json
+import re
 import shutil
 import ssl
 import time
@@ -8,6 +9,7 @@ import time
 import pytest
 
 from cairn_test import ROOT, until
+from cluster import Member
 from conditions import expect_cleared, expect_condition
 from ctl_config_test import ctl, fails, write
 from doctor_test import clock_ahead
@@ -117,22 +119,133 @@ def test_member_certificates_are_not_users(t):
     assert c.ctl('--cert=pki/clients/app.crt', '--key=pki/clients/app.key', 'user', 'list', ok=False)[2] != 0
 
 
-def test_kubeadm_directory(t):
-    """One RSA CA, which two members share with kubeadm's own certificates."""
-    c = PkiCluster(t, names=['root', 'm2'], args=['--client-cert-auth=true', '--peer-cert-allowed-cn=cairn:member'])
-    etcd = t.dir / 'etcd'
+def enable_auth(c):
+    c.ctl('user', 'add', 'root:secret')
+    c.ctl('auth', 'enable')
+
+
+def curl(member, path, body, *args):
+    """Sends a request to the JSON gateway, and returns the response body."""
+    return member.t.run(['curl', '-sS', '--cacert', 'pki/member/ca.crt', '-d', json.dumps(body), *args, member.url + path])[0]
+
+
+def assert_needs_password(member, *cert_args):
+    """The JSON gateway accepts the certificate, but only a login grants access."""
+    assert 'user name is empty' in curl(member, '/v3/kv/range', {'key': 'YQ=='}, *cert_args)
+    token = json.loads(curl(member, '/v3/auth/authenticate', {'name': 'root', 'password': 'secret'}, *cert_args))['token']
+    assert '"revision"' in curl(member, '/v3/kv/range', {'key': 'YQ=='}, *cert_args, '-H', f'Authorization: {token}')
+
+
+def test_certificates_for_browsers_and_the_json_gateway(t):
+    c, m = single(t, args=['--bcrypt-cost=4'])
+    enable_auth(c.start())
+    password = re.search(r'^Password: (\w{32})$', pki(t, 'issue', 'root', '--browser')[0], re.M)[1]
+    assert set(contents(c.dir / 'clients')) == {'root.p12', 'root.p12.crt'}
+    assert (c.dir / 'clients/root.p12').stat().st_mode & 0o077 == 0
+    assert 'root.p12 already exists' in pki(t, 'issue', 'root', '--browser', ok=False)[1]
+    unpack = ['openssl', 'pkcs12', '-in', 'pki/clients/root.p12', '-nokeys', '-passin']
+    assert t.run([*unpack, f'pass:{password}'])[0].count('BEGIN CERTIFICATE') == 1, 'it must contain no CA'
+    assert t.run([*unpack, 'pass:'], ok=False)[2] != 0
+    assert_needs_password(m, '--cert-type', 'P12', '--cert', f'pki/clients/root.p12:{password}')
+    pki(t, 'issue', 'root', '--no-common-name', '--out=app')
+    assert_needs_password(m, '--cert', 'app/root.crt', '--key', 'app/root.key')
+    assert 'permission denied' in c.ctl('--cert=app/root.crt', '--key=app/root.key', 'get', 'a', ok=False)[1]
+    assert 'CommonName of client' in curl(m, '/v3/kv/range', {'key': 'YQ=='}, '--cert', 'pki/admin.pem')
+    for step in ('trust', 'switch'):
+        c.ctl('pki', 'rotate-ca', step, '--wait=60s')
+        m.install()
+    assert 'root.p12.crt is from the old CA' in step_error(c, 'retire')
+
+
+def test_export(t):
+    pki(t, 'init', '--ca-validity=48h')
+    export = ['export', 'out', '--pki-dir=pki/member']
+    for args in ([], ['--hosts=,'], ['--hosts=a:2379'], ['--hosts=a', '--validity=0'], ['--hosts=a', '--pki-dir=pki']):
+        assert pki(t, *export, *args, ok=False)[2] != 0 and not (t.dir / 'out').exists(), args
+    out = pki(t, *export, '--hosts=10.0.0.1,m1.example')[0]
+    files = contents(t.dir / 'out')
+    assert set(files) == {'ca.crt', 'member.crt', 'member.key', 'peer-ca.crt', 'peer.crt', 'peer.key'}
+    assert not any(secret in text for name, secret in contents(t.dir / 'pki/member').items() if name.endswith('.key')
+                   for text in files.values())
+    for name, ca in (('member', 'ca'), ('peer', 'peer-ca')):
+        assert (t.dir / f'out/{name}.key').stat().st_mode & 0o077 == 0
+        for host in (['-verify_ip', '10.0.0.1'], ['-verify_ip', '127.0.0.1'], ['-verify_hostname', 'm1.example']):
+            t.run(['openssl', 'verify', '-x509_strict', *host, '-CAfile', f'pki/member/{ca}.crt', f'out/{name}.crt'])
+    end = t.run(['openssl', 'x509', '-noout', '-enddate', '-in', 'out/member.crt'])[0].strip().partition('=')[2]
+    end_s = ssl.cert_time_to_seconds(end)
+    assert end_s <= time.time() + 2 * DAY_S and time.strftime('%FT%TZ', time.gmtime(end_s)) in out, out
+    for name in set(files) - {'peer.key'}:
+        (t.dir / 'out' / name).unlink()
+    assert 'peer.key already exists' in pki(t, *export, '--hosts=a', ok=False)[1]
+    assert contents(t.dir / 'out') == {'peer.key': files['peer.key']}
+    for path in (t.dir / 'pki/member').glob('peer-ca.*'):
+        path.unlink()
+    assert 'peer-ca.crt' in pki(t, 'export', 'new', '--pki-dir=pki/member', '--hosts=a', ok=False)[1]
+
+
+class ExportedMember(PkiMember):
+    """A member that runs etcd with the files and settings of `pki export`."""
+
+    def __init__(self, cluster, name, version):
+        super().__init__(cluster, name)
+        self.binary = str(self.t.reference(version)['etcd'])
+        out = pki(self.t, 'export', f'{name}-files', f'--pki-dir={self.pki_dir}', '--hosts=127.0.0.1')[0]
+        self.env = dict(line.split('=') for line in out.splitlines() if not line.startswith('#'))
+
+    def command(self):
+        return Member.command(self)
+
+
+@pytest.mark.parametrize('version, layout', [
+    ('3.7', 'rotation'), *(pytest.param(*case, marks=pytest.mark.nightly)
+                           for case in (('3.7', 'kubeadm'), ('3.6', 'plain'), ('3.5', 'plain')))])
+def test_exported_files_work_with_etcd(t, version, layout):
+    c, m = single(t, args=['--peer-cert-allowed-cn=cairn:member', '--bcrypt-cost=4'])
+    m.args = [f'--compatibility-version={version}']
+    if layout == 'kubeadm':
+        use_kubeadm_ca(c)
+    if layout == 'rotation':  # m is at the step trust, and etcd's files are from the step switch
+        pki(t, 'init', '--dir=new')
+        for name in ('ca.crt', 'peer-ca.crt'):
+            (c.dir / 'member' / name).write_text((m.pki_dir / name).read_text() + (t.dir / 'new/member' / name).read_text())
+        m.install()
+        for name in ('ca.key', 'peer-ca.key'):
+            shutil.copy(t.dir / 'new/member' / name, c.dir / 'member')
+    etcd = ExportedMember(c, 'm2', version)
+    c.members.append(etcd)
+    enable_auth(c.start())
+    etcd.ctl('put', 'a', '1')
+    assert m.ctl('get', 'a')[0] == 'a\n1\n'
+    for member in c.members:
+        assert_needs_password(member, '--cert', 'm2-files/member.crt', '--key', 'm2-files/member.key')
+        error = member.ctl('--cert=m2-files/member.crt', '--key=m2-files/member.key', 'get', 'a', ok=False)[1]
+        assert 'permission denied' in error, error
+
+
+def use_kubeadm_ca(c):
+    """Makes the members share a directory like kubeadm's, with one RSA CA. Returns its path."""
+    t, etcd = c.t, c.t.dir / 'etcd'
     etcd.mkdir()
     t.run(['openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-days', '3650', '-subj', '/CN=etcd-ca', '-addext',
            'keyUsage=critical,digitalSignature,keyEncipherment,keyCertSign', '-keyout', 'etcd/ca.key', '-out', 'etcd/ca.crt'])
-    for name in ('server.crt', 'server.key', 'peer.crt', 'peer.key'):
-        (etcd / name).write_text('belongs to kubeadm')
-    before = contents(etcd)
     pki(t, 'issue', 'root', '--dir=etcd')
     (c.dir / 'admin.pem').write_text((t.dir / 'root.crt').read_text() + (t.dir / 'root.key').read_text())
     shutil.copy(etcd / 'ca.crt', c.dir / 'member')
     c.update_clients()
+    shutil.rmtree(c.dir / 'member')
+    shutil.copytree(etcd, c.dir / 'member')
     for m in c.members:
         m.pki_dir = etcd
+    return etcd
+
+
+def test_kubeadm_directory(t):
+    """One RSA CA, which two members share with kubeadm's own certificates."""
+    c = PkiCluster(t, names=['root', 'm2'], args=['--client-cert-auth=true', '--peer-cert-allowed-cn=cairn:member'])
+    etcd = use_kubeadm_ca(c)
+    for name in ('server.crt', 'server.key', 'peer.crt', 'peer.key'):
+        (etcd / name).write_text('belongs to kubeadm')
+    before = contents(etcd)
     m = c.start().members[0]
     assert is_rejected(m, c.context, m.peer_port)
     peer = peer_pair(t, etcd / 'ca')

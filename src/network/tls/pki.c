@@ -6,6 +6,7 @@
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/pkcs12.h>
 #include <openssl/rand.h>
 #include <openssl/x509v3.h>
 
@@ -13,6 +14,8 @@
 #include "tls/internal.h"
 
 enum { CA_BACKDATE_S = 24 * 3600, CA_NAME_RANDOM_BYTES = 4, NS_PER_S = 1000000000 };
+
+#define HOST_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:"
 
 struct pki_ca {
     STACK_OF(X509) * certs;
@@ -104,10 +107,11 @@ static void append_pem(struct buf *out, X509 *cert, EVP_PKEY *key)
 
 /* ---- generating ---- */
 
-static bool set_identity(X509 *cert, EVP_PKEY *key, const char *name, int64_t end_s)
+static bool set_identity(X509 *cert, EVP_PKEY *key, const char *field, const char *name,
+                         int64_t end_s)
 {
     return X509_set_version(cert, X509_VERSION_3) == 1 && tls_cert_set_serial(cert) &&
-           X509_NAME_add_entry_by_txt(X509_get_subject_name(cert), "CN", MBSTRING_UTF8,
+           X509_NAME_add_entry_by_txt(X509_get_subject_name(cert), field, MBSTRING_UTF8,
                                       (const unsigned char *)name, -1, -1, 0) == 1 &&
            ASN1_TIME_set(X509_getm_notAfter(cert), (time_t)end_s) != NULL &&
            X509_set_pubkey(cert, key) == 1 &&
@@ -147,7 +151,7 @@ int pki_ca_generate(enum pki_side side, int64_t now_s, int64_t validity_s, struc
     bool ok = key != NULL && cert != NULL && RAND_bytes(suffix, sizeof(suffix)) == 1;
     buf_append_cstr(&name, ca_name_prefixes[side]);
     buf_append_hex(&name, slice_make(suffix, sizeof(suffix)));
-    ok = ok && set_identity(cert, key, buf_cstr(&name), now_s + validity_s) &&
+    ok = ok && set_identity(cert, key, "CN", buf_cstr(&name), now_s + validity_s) &&
          ASN1_TIME_set(X509_getm_notBefore(cert), (time_t)(now_s - CA_BACKDATE_S)) != NULL &&
          tls_cert_add_ext(cert, cert, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
          tls_cert_add_ext(cert, cert, NID_key_usage, "critical,keyCertSign,cRLSign") &&
@@ -179,7 +183,8 @@ int pki_issue(const struct pki_ca *ca, const struct pki_request *r, struct pki_p
     EVP_PKEY *key = EVP_EC_gen("P-256");
     X509 *cert = X509_new();
     bool ok = key != NULL && cert != NULL &&
-              set_identity(cert, key, r->name, end_s < ca_end_s ? end_s : ca_end_s) &&
+              set_identity(cert, key, r->is_anonymous ? "O" : "CN", r->name,
+                           end_s < ca_end_s ? end_s : ca_end_s) &&
               set_start(cert, ca->signer, r->now_s - r->validity_s / 2) &&
               tls_cert_add_ext(cert, ca->signer, NID_basic_constraints, "critical,CA:FALSE") &&
               tls_cert_add_ext(cert, ca->signer, NID_key_usage, "critical,digitalSignature") &&
@@ -190,6 +195,34 @@ int pki_issue(const struct pki_ca *ca, const struct pki_request *r, struct pki_p
     int err = finish(ok, cert, key, out, error);
     return err != 0 ? err
                     : pki_check(ca, r, buf_slice(&out->cert), buf_slice(&out->key), &end_s, error);
+}
+
+int pki_pair_to_pkcs12(const struct pki_pair *p, const char *label, const char *password,
+                       struct buf *out, struct buf *error)
+{
+    STACK_OF(X509) *certs = NULL;
+    EVP_PKEY *key = NULL;
+    PKCS12 *file = NULL;
+    unsigned char *der = NULL;
+    int err = tls_pem_certs(buf_slice(&p->cert), false, &certs, error);
+    err = err != 0 ? err : tls_pem_key(buf_slice(&p->key), &key, error);
+    if (err == 0) {
+        file = PKCS12_create(password, label, key, sk_X509_value(certs, 0), NULL, 0, 0, 0, 0, 0);
+    }
+    int len = file != NULL ? i2d_PKCS12(file, &der) : 0;
+    if (len > 0) {
+        buf_append(out, der, (size_t)len);
+    } else if (err == 0) {
+        buf_append_cstr(error, "cannot create a PKCS#12 file: ");
+        tls_error_text(error);
+        err = ERR_INVALID;
+    }
+    ERR_clear_error();
+    OPENSSL_free(der);
+    PKCS12_free(file);
+    EVP_PKEY_free(key);
+    sk_X509_pop_free(certs, X509_free);
+    return err;
 }
 
 /* ---- the CA ---- */
@@ -292,13 +325,24 @@ bool pki_ca_is_valid_at(const struct pki_ca *ca, int64_t at_s, struct buf *error
     return tls_cert_is_valid_at(ca->signer, at_s * NS_PER_S, error);
 }
 
-bool pki_ca_is_generated(const struct pki_ca *ca, enum pki_side side)
+/* Returns whether pki_ca_generate created the CA for this side, judged by its name. */
+static bool is_generated(X509 *cert, enum pki_side side)
 {
     struct buf name = BUF_INIT;
-    bool is_generated = tls_common_name(ca->signer, &name) &&
-                        slice_has_prefix(buf_slice(&name), slice_cstr(ca_name_prefixes[side]));
+    bool has_prefix = tls_common_name(cert, &name) &&
+                      slice_has_prefix(buf_slice(&name), slice_cstr(ca_name_prefixes[side]));
     buf_deinit(&name);
-    return is_generated;
+    return has_prefix;
+}
+
+bool pki_ca_is_shared(struct env_disk *d, const char *dir, const struct pki_ca *ca)
+{
+    char *cert = env_path_join(dir, "peer-ca.crt"), *key = env_path_join(dir, "peer-ca.key");
+    bool is_shared =
+        !is_generated(ca->signer, PKI_CLIENT_CA) && !env_exists(d, cert) && !env_exists(d, key);
+    mem_free(cert);
+    mem_free(key);
+    return is_shared;
 }
 
 /* ---- retired CAs ---- */
@@ -412,4 +456,29 @@ void pki_hosts_add(struct strv *hosts, const char *address)
         strv_add(hosts, buf_slice(&text));
     }
     buf_deinit(&text);
+}
+
+int pki_hosts_add_list(struct strv *hosts, const char *list, const char *flag, struct buf *error)
+{
+    struct strv items = {0};
+    int err = 0;
+    pki_hosts_add(hosts, "localhost:0");
+    pki_hosts_add(hosts, "127.0.0.1:0");
+    pki_hosts_add(hosts, "[::1]:0");
+    strv_split(&items, list, ',');
+    for (size_t i = 0; err == 0 && i < items.count; i++) {
+        const char *host = items.items[i], *colon = strchr(host, ':');
+        bool has_port = colon != NULL && colon == strrchr(host, ':');
+        if (has_port || host[strspn(host, HOST_CHARACTERS)] != '\0') {
+            buf_printf(error, "\"%s\" in --%s is not a DNS name or IP address", host, flag);
+            err = ERR_INVALID;
+        } else {
+            struct buf address = BUF_INIT;
+            buf_printf(&address, "[%s]:0", host);
+            pki_hosts_add(hosts, buf_cstr(&address));
+            buf_deinit(&address);
+        }
+    }
+    strv_deinit(&items);
+    return err;
 }

@@ -33,6 +33,7 @@ enum pki_role {
 struct pki_request {
     enum pki_role role;
     const char *name;  /* common name */
+    bool is_anonymous; /* `name` is the organization instead, so the certificate names no user */
     struct strv hosts; /* DNS names and IP addresses; borrowed; may be empty */
     int64_t now_s;
     int64_t validity_s; /* counted from now_s */
@@ -82,6 +83,9 @@ MUST_USE int pki_ca_create(const struct pki_pair *text, struct pki_ca **out, str
 /* Combines pki_pair_read and pki_ca_create. */
 MUST_USE int pki_ca_read(struct env_disk *d, const char *dir, enum pki_side side,
                          struct pki_ca **out, struct buf *error);
+/* Returns whether `dir` uses its client CA `ca` for peers too, as kubeadm's directory does. A CA
+ * from pki_ca_generate is never shared, even if the peer CA's files are missing. */
+bool pki_ca_is_shared(struct env_disk *d, const char *dir, const struct pki_ca *ca);
 /* Frees the CA, which may be NULL. */
 void pki_ca_destroy(struct pki_ca *ca);
 
@@ -103,14 +107,16 @@ void pki_retired_add(struct pki_retired *r, const struct pki_ca *before,
                      const struct pki_ca *after);
 /* Returns whether `ca` trusts a recorded CA. */
 bool pki_retired_has_any(const struct pki_retired *r, const struct pki_ca *ca);
-/* Returns whether pki_ca_generate created the signing CA for this side, judged by its name. */
-bool pki_ca_is_generated(const struct pki_ca *ca, enum pki_side side);
 
 /* Generates a key and a certificate, and verifies them with pki_check. The certificate is
  * backdated by half of r->validity_s, and limited to the CA's validity period. Fails if the CA is
  * not valid at r->now_s. The caller frees `out`, also after a failure. */
 MUST_USE int pki_issue(const struct pki_ca *ca, const struct pki_request *r, struct pki_pair *out,
                        struct buf *error);
+/* Appends a PKCS#12 file (RFC 7292) with the certificate and key from pki_issue, encrypted with
+ * `password`. It contains no CA certificate. A browser shows it as `label`. */
+MUST_USE int pki_pair_to_pkcs12(const struct pki_pair *p, const char *label, const char *password,
+                                struct buf *out, struct buf *error);
 /* Checks that the signing CA issued the certificate, and that it is valid at r->now_s for r's role
  * and hosts. Also checks that `key` matches, unless it is SLICE_NULL. Both are PEM text.
  *
@@ -122,5 +128,9 @@ MUST_USE int pki_check(const struct pki_ca *ca, const struct pki_request *r, str
 /* Adds the host of an address ("host:port", "[::1]:port" or "unix:/path") to `hosts`. Skips
  * duplicates and the wildcard addresses 0.0.0.0 and ::. */
 void pki_hosts_add(struct strv *hosts, const char *address);
+/* Adds the loopback addresses and `list`, the comma-separated DNS names and IP addresses of the
+ * flag --`flag`. Returns ERR_INVALID for any other item, and may have added some by then. */
+MUST_USE int pki_hosts_add_list(struct strv *hosts, const char *list, const char *flag,
+                                struct buf *error);
 
 #endif

@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `pki init` and `pki issue`. Neither contacts a cluster or replaces an existing file.
+ * `pki init`, `pki issue` and `pki export`. They never contact a cluster or replace a file.
  */
 #include "ctl/pki.h"
 
 #include <stdarg.h>
 
+#include "backup/types.h"
+
 enum {
     NS_PER_S = 1000000000,
     ADMIN_VALIDITY_S = 365 * 24 * 3600,
     BACKUP_KEY_BYTES = 32,
+    PASSWORD_BYTES = 16,
     NAME_BYTES_MAX = 64, /* ub-common-name of RFC 5280 */
 };
 
@@ -71,7 +74,7 @@ static int create_file(struct ctl *c, const char *path, struct slice content, ui
     if (err == ERR_EXISTS) {
         return cli_fail(&c->fail, CLI_RC_ERROR,
                         "%s already exists and is never overwritten. Move it away, or choose "
-                        "another directory with --out.",
+                        "another directory.",
                         path);
     }
     if (err != 0) {
@@ -88,21 +91,35 @@ static int create_file(struct ctl *c, const char *path, struct slice content, ui
     return rc;
 }
 
-/* Creates `dir`/`name`.key and .crt, or neither. */
-static int create_pair(struct ctl *c, const char *dir, const char *name, const struct pki_pair *p)
+struct new_file {
+    const char *name;
+    struct slice content;
+    uint32_t mode;
+};
+
+/* Creates all of the files in `dir`, or none. Creates `dir` with `dir_mode` if it is missing. */
+static int create_files(struct ctl *c, const char *dir, uint32_t dir_mode,
+                        const struct new_file *files, size_t count)
 {
     struct env_disk *d = c->env->disk;
-    const char *key_path = ctl_pki_path(c, "%s/%s.key", dir, name);
-    int rc = file_status(c, "create", dir, env_mkdir_all(d, dir, 0700));
-    rc = rc != 0 ? rc : create_file(c, key_path, buf_slice(&p->key), 0600);
-    if (rc != 0) {
-        return rc;
+    size_t created = 0;
+    int rc = file_status(c, "create", dir, env_mkdir_all(d, dir, dir_mode));
+    while (rc == 0 && created < count) {
+        const struct new_file *f = &files[created];
+        rc = create_file(c, ctl_pki_path(c, "%s/%s", dir, f->name), f->content, f->mode);
+        created += rc == 0;
     }
-    rc = create_file(c, ctl_pki_path(c, "%s/%s.crt", dir, name), buf_slice(&p->cert), 0644);
-    if (rc != 0) {
-        (void)d->ops->unlink(d, key_path);
+    for (size_t i = 0; rc != 0 && i < created; i++) {
+        (void)d->ops->unlink(d, ctl_pki_path(c, "%s/%s", dir, files[i].name));
     }
     return rc;
+}
+
+static int create_pair(struct ctl *c, const char *dir, const char *name, const struct pki_pair *p)
+{
+    const struct new_file files[] = {{ctl_pki_path(c, "%s.key", name), buf_slice(&p->key), 0600},
+                                     {ctl_pki_path(c, "%s.crt", name), buf_slice(&p->cert), 0644}};
+    return create_files(c, dir, 0700, files, ARRAY_LEN(files));
 }
 
 int ctl_pki_write_ca(struct ctl *c, const char *dir, enum pki_side side, const struct pki_pair *ca)
@@ -228,6 +245,46 @@ static int check_name(struct ctl *c, const char *name)
                     name, NAME_BYTES_MAX);
 }
 
+static int write_pem(struct ctl *c, const char *ca_dir, const char *dir,
+                     const struct pki_request *r, const struct pki_pair *pair)
+{
+    int rc = create_pair(c, dir, r->name, pair);
+    if (rc == 0) {
+        buf_printf(&c->out,
+                   "Issued a certificate %s. Connect with:\n"
+                   "  --cacert=%s/ca.crt --cert=%s/%s.crt --key=%s/%s.key\n",
+                   r->is_anonymous ? "without a common name, so it is not a user"
+                                   : ctl_pki_path(c, "for the user %s", r->name),
+                   ca_dir, dir, r->name, dir, r->name);
+    }
+    return rc;
+}
+
+/* Also writes the certificate as PEM, because rotate-ca cannot read the encrypted file. */
+static int write_pkcs12(struct ctl *c, const char *dir, const char *name,
+                        const struct pki_pair *pair)
+{
+    struct buf password = BUF_INIT, der = BUF_INIT;
+    append_random(c, PASSWORD_BYTES, &password);
+    int rc =
+        ctl_pki_status(c, pki_pair_to_pkcs12(pair, name, buf_cstr(&password), &der, &c->fail.text));
+    const struct new_file files[] = {
+        {ctl_pki_path(c, "%s.p12", name), buf_slice(&der), 0600},
+        {ctl_pki_path(c, "%s.p12.crt", name), buf_slice(&pair->cert), 0644}};
+    rc = rc != 0 ? rc : create_files(c, dir, 0700, files, ARRAY_LEN(files));
+    if (rc == 0) {
+        buf_printf(
+            &c->out,
+            "Import %s/%s.p12 into the browser as a personal certificate. It is not a user.\n"
+            "The file's password is shown only once.\n"
+            "Password: %s\n",
+            dir, name, buf_cstr(&password));
+    }
+    buf_wipe(&password);
+    buf_deinit(&der);
+    return rc;
+}
+
 static int issue(struct ctl *c, const char *ca_dir, const char *out_dir,
                  const struct pki_request *r)
 {
@@ -235,7 +292,10 @@ static int issue(struct ctl *c, const char *ca_dir, const char *out_dir,
     struct pki_pair pair = {0};
     int err = pki_ca_read(c->env->disk, ca_dir, PKI_CLIENT_CA, &ca, &c->fail.text);
     int rc = ctl_pki_status(c, err != 0 ? err : pki_issue(ca, r, &pair, &c->fail.text));
-    rc = rc != 0 ? rc : create_pair(c, out_dir, r->name, &pair);
+    if (rc == 0) {
+        rc = cli_bool(c->cli, "browser") ? write_pkcs12(c, out_dir, r->name, &pair)
+                                         : write_pem(c, ca_dir, out_dir, r, &pair);
+    }
     if (rc == 0 && pki_ca_expiry_s(ca) < r->now_s + r->validity_s) {
         buf_append_cstr(&c->err, "Warning: the CA expires before --validity ends, and so does this "
                                  "certificate. Rotate the CA.\n");
@@ -250,8 +310,11 @@ static int run_issue(struct cli_ctx *ctx)
     struct ctl *c = ctl_of(ctx);
     const char *dir = ctl_pki_dir(c), *out_dir = ctl_cstr(c, cli_text(ctx, "out"));
     const char *ca_dir = ctl_pki_path(c, "%s/" CTL_PKI_MEMBER_DIR, dir);
-    struct pki_request r = {
-        .role = PKI_CLIENT, .name = ctl_cstr(c, ctx->args[0]), .now_s = ctl_pki_now_s(c)};
+    struct pki_request r = {.role = PKI_CLIENT,
+                            .name = ctl_cstr(c, ctx->args[0]),
+                            .is_anonymous =
+                                cli_bool(ctx, "browser") || cli_bool(ctx, "no-common-name"),
+                            .now_s = ctl_pki_now_s(c)};
     if (env_exists(c->env->disk, ctl_pki_path(c, "%s/ca.key", dir))) {
         ca_dir = dir; /* a member's directory, or kubeadm's */
     }
@@ -261,13 +324,100 @@ static int run_issue(struct cli_ctx *ctx)
     }
     int rc = check_name(c, r.name);
     rc = rc != 0 ? rc : ctl_pki_validity(c, "validity", &r.validity_s);
-    rc = rc != 0 ? rc : issue(c, ca_dir, out_dir, &r);
-    if (rc == 0) {
-        buf_printf(&c->out,
-                   "Issued a certificate for the user %s. Connect with:\n"
-                   "  --cacert=%s/ca.crt --cert=%s/%s.crt --key=%s/%s.key\n",
-                   r.name, ca_dir, out_dir, r.name, out_dir, r.name);
+    return rc != 0 ? rc : issue(c, ca_dir, out_dir, &r);
+}
+
+/* ---- export ---- */
+
+struct export
+{
+    struct pki_ca *cas[PKI_SIDES];
+    struct pki_pair pairs[PKI_SIDES];
+    int64_t expiry_s; /* the earlier one of the two certificates */
+};
+
+/* etcd's JSON gateway connects to its own client port with the server certificate, so that one
+ * needs clientAuth too. It has no common name, and therefore is never a user. */
+static int issue_for_etcd(struct ctl *c, const char *dir, struct pki_request r, struct export *e)
+{
+    struct env_disk *d = c->env->disk;
+    struct buf *error = &c->fail.text;
+    int err = pki_ca_read(d, dir, PKI_CLIENT_CA, &e->cas[PKI_CLIENT_CA], error);
+    if (err == 0) {
+        bool is_shared = pki_ca_is_shared(d, dir, e->cas[PKI_CLIENT_CA]);
+        err = pki_ca_read(d, dir, is_shared ? PKI_CLIENT_CA : PKI_PEER_CA, &e->cas[PKI_PEER_CA],
+                          error);
     }
+    e->expiry_s = r.now_s + r.validity_s;
+    for (enum pki_side side = 0; err == 0 && side < PKI_SIDES; side++) {
+        int64_t ca_expiry_s = pki_ca_expiry_s(e->cas[side]);
+        e->expiry_s = ca_expiry_s < e->expiry_s ? ca_expiry_s : e->expiry_s;
+        r.is_anonymous = side == PKI_CLIENT_CA;
+        err = pki_issue(e->cas[side], &r, &e->pairs[side], error);
+    }
+    return ctl_pki_status(c, err);
+}
+
+static int write_export(struct ctl *c, const char *dir, const struct export *e)
+{
+    const struct new_file files[] = {
+        {"ca.crt", pki_ca_bundle(e->cas[PKI_CLIENT_CA]), 0644},
+        {"member.crt", buf_slice(&e->pairs[PKI_CLIENT_CA].cert), 0644},
+        {"member.key", buf_slice(&e->pairs[PKI_CLIENT_CA].key), 0600},
+        {"peer-ca.crt", pki_ca_bundle(e->cas[PKI_PEER_CA]), 0644},
+        {"peer.crt", buf_slice(&e->pairs[PKI_PEER_CA].cert), 0644},
+        {"peer.key", buf_slice(&e->pairs[PKI_PEER_CA].key), 0600},
+    };
+    return create_files(c, dir, 0755, files, ARRAY_LEN(files));
+}
+
+static void print_export(struct ctl *c, const char *dir, const struct export *e)
+{
+    char expiry[BACKUP_RFC3339_BYTES];
+    backup_time_rfc3339(e->expiry_s, expiry);
+    buf_printf(&c->out,
+               "# The certificates expire at %s and are not renewed automatically.\n"
+               "# Make etcd's user the owner of the files, and use these settings:\n"
+               "ETCD_CERT_FILE=%s/member.crt\n"
+               "ETCD_KEY_FILE=%s/member.key\n"
+               "ETCD_TRUSTED_CA_FILE=%s/ca.crt\n"
+               "ETCD_CLIENT_CERT_AUTH=true\n"
+               "ETCD_PEER_CERT_FILE=%s/peer.crt\n"
+               "ETCD_PEER_KEY_FILE=%s/peer.key\n"
+               "ETCD_PEER_TRUSTED_CA_FILE=%s/peer-ca.crt\n"
+               "ETCD_PEER_CLIENT_CERT_AUTH=true\n",
+               expiry, dir, dir, dir, dir, dir, dir);
+    if (pki_ca_count(e->cas[PKI_CLIENT_CA]) > 1 || pki_ca_count(e->cas[PKI_PEER_CA]) > 1) {
+        buf_append_cstr(&c->err,
+                        "Warning: the files trust several CAs, as during a CA rotation. `cairnctl "
+                        "pki rotate-ca` cannot continue while a member runs etcd. If possible, "
+                        "finish the rotation first, and export again.\n");
+    }
+}
+
+static int run_export(struct cli_ctx *ctx)
+{
+    struct ctl *c = ctl_of(ctx);
+    const char *dir = ctl_cstr(c, ctx->args[0]), *hosts = ctl_cstr(c, cli_text(ctx, "hosts"));
+    if (dir[0] == '\0' || hosts[strspn(hosts, ",")] == '\0') {
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
+                        "pki export needs a directory, and --hosts with the hosts of the member's "
+                        "client and peer URLs");
+    }
+    struct pki_request r = {.role = PKI_PEER, .name = PKI_MEMBER_NAME, .now_s = ctl_pki_now_s(c)};
+    struct export e = {0};
+    int rc = ctl_pki_status(c, pki_hosts_add_list(&r.hosts, hosts, "hosts", &c->fail.text));
+    rc = rc != 0 ? rc : ctl_pki_validity(c, "validity", &r.validity_s);
+    rc = rc != 0 ? rc : issue_for_etcd(c, ctl_cstr(c, cli_text(ctx, "pki-dir")), r, &e);
+    rc = rc != 0 ? rc : write_export(c, dir, &e);
+    if (rc == 0) {
+        print_export(c, dir, &e);
+    }
+    for (size_t side = 0; side < PKI_SIDES; side++) {
+        pki_ca_destroy(e.cas[side]);
+        pki_pair_deinit(&e.pairs[side]);
+    }
+    strv_deinit(&r.hosts);
     return rc;
 }
 
@@ -285,9 +435,21 @@ static int run_issue(struct cli_ctx *ctx)
 static const struct cli_flag init_flags[] = {DIR_FLAG, CA_VALIDITY_FLAG, {.name = NULL}};
 
 static const struct cli_flag issue_flags[] = {
+    {"browser", 0, CLI_BOOL, NULL,
+     "write a PKCS#12 file for a browser, and print its password; implies --no-common-name"},
     DIR_FLAG,
+    {"no-common-name", 0, CLI_BOOL, NULL,
+     "omit the common name, for a client of the JSON gateway that logs in with a password"},
     {"out", 0, CLI_STRING, NULL, "directory for the two files, instead of clients in --dir"},
     {"validity", 0, CLI_DURATION, "8760h", "lifetime of the certificate"},
+    {.name = NULL},
+};
+
+static const struct cli_flag export_flags[] = {
+    {"hosts", 0, CLI_STRING, NULL,
+     "IP addresses and DNS names of the member, comma-separated (required)"},
+    {"pki-dir", 0, CLI_STRING, "/etc/cairn/pki", "a member's --pki-dir, or pki/member"},
+    {"validity", 0, CLI_DURATION, "8760h", "lifetime of the certificates"},
     {.name = NULL},
 };
 
@@ -312,14 +474,35 @@ const struct cli_cmd ctl_pki_cmds[] = {
      .brief = "Issue a client certificate",
      .detail = "Writes NAME.crt and NAME.key, and never overwrites a file. With authentication "
                "enabled, the name is the client's user.\n\n"
+               "The JSON gateway and the console then reject a certificate that has a common name, "
+               "as etcd does. "
+               "Use --no-common-name for an application, or --browser, which writes NAME.p12 and "
+               "its certificate NAME.p12.crt. "
+               "Such a client logs in with a password.\n\n"
                "--dir may also be a member's --pki-dir, such as kubeadm's. The files are then "
                "written to the current directory by default.",
      .example = "  @ pki issue kube-apiserver\n\n"
                 "  # A certificate for one day\n"
-                "  @ pki issue alice --validity=24h --out=alice",
+                "  @ pki issue alice --validity=24h --out=alice\n\n"
+                "  # A certificate for the console\n"
+                "  @ pki issue alice --browser",
      .flags = issue_flags,
      .args = CLI_ARGS_ONE,
      .run = run_issue},
+    {.use = "export <directory>",
+     .brief = "Write a member's certificates as files, for a return to etcd",
+     .detail =
+         "Issues certificates for --hosts and the loopback addresses. Writes ca.crt, member.crt, "
+         "member.key, "
+         "peer-ca.crt, peer.crt and peer.key to the directory, and prints etcd's settings for "
+         "them. "
+         "It never writes a CA key, and never overwrites a file.\n\n"
+         "peer.crt has the common name cairn:member. member.crt has none, so it is not a user. "
+         "The certificates are not renewed automatically.",
+     .example = "  @ pki export /etc/etcd/pki --hosts=10.0.0.1",
+     .flags = export_flags,
+     .args = CLI_ARGS_ONE,
+     .run = run_export},
     {.use = "rotate-ca [trust|switch|retire|finish|cancel]",
      .brief = "Replace both CAs without downtime, in four steps",
      .detail = "Runs one step of a CA rotation in --dir, and prints what to do next. Without an "

@@ -19,7 +19,6 @@ enum {
 
 /* The value of the TLS flags, which appears in messages instead of a path. */
 #define IN_MEMORY "(from --pki-dir)"
-#define HOST_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:"
 
 /* The certificate of one port. */
 struct identity {
@@ -118,28 +117,6 @@ static int add_url_hosts(struct strv *hosts, const struct strv *urls, struct buf
     return 0;
 }
 
-static int add_extra_hosts(struct strv *hosts, const char *list, struct buf *error)
-{
-    struct strv extra = {0};
-    int err = 0;
-    strv_split(&extra, list, ',');
-    for (size_t i = 0; err == 0 && i < extra.count; i++) {
-        const char *host = extra.items[i], *colon = strchr(host, ':');
-        bool has_port = colon != NULL && colon == strrchr(host, ':');
-        if (has_port || host[strspn(host, HOST_CHARACTERS)] != '\0') {
-            buf_printf(error, "\"%s\" in --pki-extra-hosts is not a DNS name or IP address", host);
-            err = ERR_INVALID;
-        } else {
-            struct buf address = BUF_INIT;
-            buf_printf(&address, "[%s]:0", host);
-            pki_hosts_add(hosts, buf_cstr(&address));
-            buf_deinit(&address);
-        }
-    }
-    strv_deinit(&extra);
-    return err;
-}
-
 static int collect_hosts(struct server_pki *p, const struct config *c, struct buf *error)
 {
     const struct strv *urls[PKI_SIDES][3] = {
@@ -151,10 +128,9 @@ static int collect_hosts(struct server_pki *p, const struct config *c, struct bu
         for (size_t i = 0; err == 0 && i < ARRAY_LEN(urls[side]) && urls[side][i] != NULL; i++) {
             err = add_url_hosts(hosts, urls[side][i], error);
         }
-        err = err != 0 ? err : add_extra_hosts(hosts, "localhost,127.0.0.1,::1", error);
-        err = err != 0
-                  ? err
-                  : add_extra_hosts(hosts, flag_text(c->flags, FLAG_ID_PKI_EXTRA_HOSTS), error);
+        err = err != 0 ? err
+                       : pki_hosts_add_list(hosts, flag_text(c->flags, FLAG_ID_PKI_EXTRA_HOSTS),
+                                            "pki-extra-hosts", error);
     }
     return err;
 }
@@ -363,8 +339,7 @@ static int detect_layout(struct server_pki *p, struct buf *error)
         return ERR_INVALID;
     }
     int err = pki_ca_read(p->env->disk, p->dir, PKI_CLIENT_CA, &ca, error);
-    bool is_shared = err == 0 && !pki_ca_is_generated(ca, PKI_CLIENT_CA) &&
-                     !has_file(p, "peer-ca.crt") && !has_file(p, "peer-ca.key");
+    bool is_shared = err == 0 && pki_ca_is_shared(p->env->disk, p->dir, ca);
     p->identities[PKI_PEER_CA].ca_side = is_shared ? PKI_CLIENT_CA : PKI_PEER_CA;
     pki_ca_destroy(ca);
     return err;
