@@ -52,8 +52,7 @@ def test_added_machine_with_old_settings(t, has_backup):
         m2.binary, m2.env = str(t.bin(program)), env
         log = failed_start_log(m2)
         assert 'has added this machine' in log and not (m2.data_dir / 'member').exists(), log[-3000:]
-    m2.initial = ('existing', c.initial_cluster())  # still names m3
-    m2.initial = join_settings(follow_advice(c, failed_start_log(m2), 'member replace'))
+    m2.initial = ('existing', re.search(r'ETCD_INITIAL_CLUSTER=([^"\s]+)', log)[1])
     promote(c, m2.start())
 
 
@@ -105,3 +104,15 @@ def test_join_with_an_empty_wal_directory(t):
     (t.dir / 'wal').mkdir()
     m2.args = ['--wal-dir', str(t.dir / 'wal')]
     promote(c, m2.start())
+
+
+def test_an_unmounted_wal_directory_is_not_a_lost_member(t):
+    c = Cluster(t)
+    m = c.members[0]
+    m.args = ['--wal-dir', str(t.dir / 'wal')]
+    c.start().ctl('put', 'a', '1')
+    m.stop()
+    (t.dir / 'wal').rename(t.dir / 'elsewhere')
+    (t.dir / 'wal').mkdir()
+    log = failed_start_log(m)
+    assert 'there is no WAL in' in log and 'member replace' not in log, log[-3000:]

@@ -166,6 +166,9 @@ def test_one_member_fails(t):
 
     r.site['m3'].kill()
     r.at('m3', 'rm -rf /var/lib/cairn; install -d -m 0700 -o cairn -g cairn /var/lib/cairn')
+    r.at('m3', '''install -d -o cairn /var/lib/cairn/wal  # a separate WAL disk has survived
+                  echo old > /var/lib/cairn/wal/0000000000000000-0000000000000000.wal
+                  echo 'ETCD_WAL_DIR="/var/lib/cairn/wal"' >> /etc/default/cairn''')
     r.admin('until cairnctl put /registry/two-of-three 2; do sleep 1; done')
     r.settle()
     r.run(replace)

@@ -72,3 +72,23 @@ def test_directory_restored_without_the_pin(t, source, pin):
         for m in c.members:
             m.kill()
     assert 'the data directory' in refusal(pinned(m1, source))  # the exception ends with the first leader
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize('source, wrong', [('3.5', '3.7'), ('3.7', '3.5')])
+def test_one_wrong_pin_after_a_restore(t, source, wrong):
+    """The cluster version is replicated state, so one member must not change its own copy."""
+    s = pinned(t.server(), source).start()
+    wait_for_versions([s], source, source)
+    s.ctl('snapshot', 'save', 'snapshot.db')
+    c = Cluster(t, args=['--heartbeat-interval=20', '--election-timeout=200'])
+    for m in c.members:
+        t.run([t.reference('3.7')['etcdutl'], 'snapshot', 'restore', 'snapshot.db', f'--data-dir={m.data_dir}', f'--name={m.name}',
+               f'--initial-cluster={c.initial_cluster()}', f'--initial-advertise-peer-urls={m.peer_url}'])
+        pinned(m, wrong if m.name == 'm3' else source)
+    m3 = c.start().members[2]
+    assert all(f'"etcdcluster":"{source}.0"' in m.get('/version')[1] for m in c.members)
+    m3.stop()
+    assert 'the data directory' in refusal(m3)
+    pinned(m3, source).start()
+    wait_for_versions(c.wait().members, source, source)

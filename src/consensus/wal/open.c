@@ -353,6 +353,7 @@ static int replay_end(struct wal *w, struct wal_decoder *d, struct wal_contents 
     w->offset = d->valid_off;
     w->crc = d->crc;
     int err = wal_remains_inspect(w, w->start.index + c->count, &remains);
+    c->is_torn = remains.end > remains.start;
     c->may_lack_records = remains.has_records || wal_has_removed_records(w->disk, w->dir);
     if (err != 0 || w->mode == WAL_MODE_READ) {
         return err;

@@ -86,7 +86,8 @@ int wal_remains_inspect(struct wal *w, raft_index last, struct wal_remains *out)
     if (err != 0) {
         return disk_error(w, err, "cannot read the end of the last segment");
     }
-    if (out->was_synced) {
+    /* A segment gets its name only after its header is durable. */
+    if (out->was_synced || out->start == 0) {
         return tail_error(w, ERR_CORRUPT, "a record is unreadable although it had been synced");
     }
     if (out->end > out->start && last < w->applied) {

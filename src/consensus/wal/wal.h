@@ -75,6 +75,7 @@ struct wal_contents {
     /* Records follow an unreadable one, and nothing shows whether they had been synced. Also true
      * while a file *.wal.removed-N from an earlier start exists. */
     bool may_lack_records;
+    bool is_torn; /* the last segment ends with an unreadable record */
 };
 
 /* Initializes empty contents. */

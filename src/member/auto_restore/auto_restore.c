@@ -97,21 +97,21 @@ static void newest_describe(const struct auto_restore *ar, struct buf *out)
     }
 }
 
-static uint64_t flags_cluster_id(const struct auto_restore *ar)
+static void flags_ids_compute(struct auto_restore *ar)
 {
     struct initial_cluster ic = {0};
     struct membership ms;
     struct buf ignored = BUF_INIT;
-    uint64_t id = 0;
     membership_init(&ms);
     if (initial_cluster_parse(ar->member->initial_cluster, &ic, &ignored) == 0 &&
         initial_cluster_members(&ic, ar->member->initial_cluster_token, &ms, &ignored) == 0) {
-        id = membership_cluster_id(&ms);
+        const struct member *self = membership_find_name(&ms, ar->member->name);
+        ar->flags_cluster_id = membership_cluster_id(&ms);
+        ar->flags_member_id = self != NULL ? self->id : 0;
     }
     membership_deinit(&ms);
     initial_cluster_deinit(&ic);
     buf_deinit(&ignored);
-    return id;
 }
 
 /* Fills `newest` for RESTORE_REPO_HAS_BACKUP, and `detail` as described for
@@ -169,7 +169,7 @@ static enum restore_action startup_decide(struct auto_restore *ar)
         .repo_url = ar->fetch.store == NULL ? "" : ar->fetch.store->url,
         .repo_detail = buf_cstr(&detail),
         .newest = buf_cstr(&newest),
-        .cluster_id = flags_cluster_id(ar),
+        .cluster_id = ar->flags_cluster_id,
         .is_existing = ar->member->is_join,
         .name = ar->member->name,
         .peer_urls = buf_cstr(&urls),
@@ -555,6 +555,7 @@ int auto_restore_run(const struct auto_restore_options *options, struct auto_res
     ar->fetch.arg = ar;
     ar->destination.store = options->destination;
     *out = (struct auto_restore_result){0};
+    flags_ids_compute(ar);
     int err = decide(ar, out);
     ensure(ar->net == NULL && (err == 0 || !out->is_restored));
     auto_restore_peers_free(ar);

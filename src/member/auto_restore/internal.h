@@ -24,12 +24,15 @@ struct auto_restore_peer {
     struct buf body; /* its /cairn/restore response; `status` borrows from it */
     struct restore_barrier_status status;
     struct restore_live_peer live;
+    struct buf added_settings; /* `live` borrows it */
 };
 
 struct auto_restore {
     struct auto_restore_options options;
     struct env *env;
     const struct driver_config *member;
+    uint64_t flags_cluster_id; /* the IDs that a bootstrap would use; 0: the flags are invalid */
+    uint64_t flags_member_id;
     bool had_data_dir; /* before this start */
     struct buf *error; /* the reason for a failure */
 

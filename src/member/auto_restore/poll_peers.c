@@ -7,6 +7,7 @@
  */
 #include "auto_restore/internal.h"
 #include "membership/initial_cluster.h"
+#include "membership/join.h"
 #include "membership/peer_body.h"
 
 enum { POLL_TIMEOUT_MS = 2000 };
@@ -20,6 +21,7 @@ void auto_restore_peers_free(struct auto_restore *ar)
         mem_free(ar->peers[i].name);
         strv_deinit(&ar->peers[i].urls);
         buf_deinit(&ar->peers[i].body);
+        buf_deinit(&ar->peers[i].added_settings);
     }
     ar->peer_count = 0;
 }
@@ -78,6 +80,19 @@ static void poll_done(struct auto_restore_peer *peer)
     }
 }
 
+static void find_added_settings(struct auto_restore_peer *peer, const struct membership *ms)
+{
+    const struct auto_restore *ar = peer->owner;
+    const struct member self = {.id = ar->flags_member_id,
+                                .name = mem_strdup(ar->member->name),
+                                .peer_urls = *ar->options.peer_urls};
+    join_added_settings(ms, &self, &peer->added_settings);
+    if (peer->added_settings.len > 0) {
+        peer->live.added_settings = buf_cstr(&peer->added_settings);
+    }
+    mem_free(self.name);
+}
+
 static void on_members(void *arg, const struct net_response *a)
 {
     struct auto_restore_peer *peer = arg;
@@ -97,6 +112,7 @@ static void on_members(void *arg, const struct net_response *a)
                 peer->live.is_published = m->client_urls.count > 0;
             }
         }
+        find_added_settings(peer, &ms);
         membership_deinit(&ms);
     }
     poll_done(peer);

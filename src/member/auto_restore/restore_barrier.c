@@ -25,13 +25,13 @@ static enum restore_action decide_with_live_peer(const struct restore_startup *s
 {
     const struct restore_live_peer *l = &s->live_peer;
     bool is_known = l->member_id != 0;
-    bool is_added = is_known && !l->is_started;
     bool is_bootstrapping = is_known && !l->is_published && l->cluster_id == s->cluster_id;
-    if (is_added || !is_known) {
-        if (s->is_existing) {
-            return RESTORE_ACTION_START; /* the join compares the member list with the flags */
-        }
-        join_describe_outsider(l->url, is_added, s->name, s->peer_urls, error);
+    if (s->is_existing && (!is_known || !l->is_started)) {
+        return RESTORE_ACTION_START; /* the join compares the member list with the flags */
+    }
+    if (!is_known || l->added_settings != NULL) {
+        join_describe_outsider(l->url, is_known ? l->added_settings : "", s->name, s->peer_urls,
+                               error);
         return RESTORE_ACTION_EXIT;
     }
     if (is_bootstrapping && l->is_serving) {

@@ -254,6 +254,7 @@ struct core_versions {
     bool is_published; /* this run has published the member */
     /* started during a downgrade, so it lowers its version with the cluster */
     bool follows_downgrade;
+    bool has_changed;   /* the cluster version, since this start */
     bool may_leave_3_4; /* the operator has given up the rollback to etcd 3.4 */
 };
 

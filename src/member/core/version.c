@@ -13,7 +13,8 @@
  *                                 cluster's, like an etcd whose binary was replaced. The
  *                                 downgrade ends when all members have restarted.
  *
- * A pinned member (schema/compat_pin.h) always reports its pin instead.
+ * A pinned member (schema/compat_pin.h) always reports its pin instead. After a restore, it accepts the
+ * snapshot's version until the leader has proposed the one that all members report.
  *
  * Invariants:
  * - V1 The compatibility version is the pin. Without one, it is the cluster version or one minor
@@ -177,6 +178,12 @@ static bool is_held_at_3_4(const struct core *c, struct semver cluster, struct s
            is_same_minor(low, oldest) && !c->config.auto_upgrade && !c->versions.may_leave_3_4;
 }
 
+/* Returns true if the cluster version still comes from the snapshot that was restored. */
+static bool is_inherited(const struct core *c)
+{
+    return c->config.is_just_restored && !c->versions.has_changed;
+}
+
 static struct semver decide(const struct core *c, const struct version_range *all)
 {
     struct semver cluster = apply_cluster_version(state_machine_applier(c->machine));
@@ -195,7 +202,8 @@ static struct semver decide(const struct core *c, const struct version_range *al
         return none;
     }
     low.patch = 0;
-    return semver_compare(cluster, low) < 0 ? low : none;
+    bool is_too_new = is_inherited(c) && semver_compare(all->high, cluster) < 0;
+    return semver_compare(cluster, low) < 0 || is_too_new ? low : none;
 }
 
 /* Ends the downgrade once all members report the target version. */
@@ -272,7 +280,7 @@ static void enforce_pin(struct core *c)
 {
     struct buf reason = BUF_INIT;
     struct semver cluster = apply_cluster_version(state_machine_applier(c->machine));
-    if (c->versions.is_published &&
+    if (c->versions.is_published && !is_inherited(c) &&
         compat_pin_check(c->config.level->pin, cluster, "the cluster", &reason) != 0) {
         log_error("this member cannot run in its cluster", LOG_STR("error", buf_cstr(&reason)));
         core_fail(c, ERR_VERSION, "checking --compatibility-version against the cluster version");
@@ -367,6 +375,7 @@ void core_version_applied(struct core *c, const struct apply_result *res)
     if (!res->version_changed) {
         return;
     }
+    c->versions.has_changed = true;
     char text[SEMVER_TEXT_MAX];
     version_short(v, text);
     log_info("cluster version is updated", LOG_STR("cluster-version", text));

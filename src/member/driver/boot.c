@@ -17,7 +17,6 @@
 #include "env/data_dir.h"
 #include "membership/bootstrap.h"
 #include "membership/initial_cluster.h"
-#include "schema/compat_pin.h"
 #include "snap/snap.h"
 
 enum { DIR_MODE = 0700, FILE_MODE = 0600 };
@@ -296,18 +295,6 @@ static int detect_compat_version(struct boot *b, struct semver cluster)
     return boot_fail(b, err, "version \"%s\" is not supported", text);
 }
 
-/* A restored cluster takes the pin as its version if it cannot run at the snapshot's.
- * pin_check_directory has rejected the snapshots for which etcd does not do that. */
-static void adopt_pin_after_restore(const struct boot *b, struct semver *cluster)
-{
-    const struct compat_rules *pin = b->d->compat.pin;
-    if (!compat_pin_allows(pin, *cluster) && pin_check_is_just_restored(&b->snap, &b->contents)) {
-        log_warn("the restored cluster takes the pinned compatibility version",
-                 LOG_STR("server-version", pin->server_version));
-        *cluster = pin->version;
-    }
-}
-
 /* ---- the database's copies of Raft's state ---- */
 
 static int write_repair(struct boot *b, const struct db_repair *repair)
@@ -355,7 +342,6 @@ static int repair_database(struct boot *b)
                         "To continue, " DB_GENERATION_RECOVERY_HINT,
                         d->config.data_dir, buf_cstr(&cause));
     } else {
-        adopt_pin_after_restore(b, &repair.cluster.cluster_version);
         /* The file of an unsupported version must not be written. */
         err = detect_compat_version(b, repair.cluster.cluster_version);
     }
@@ -432,6 +418,7 @@ static int make_core(struct boot *b)
         .client_url_count = client_urls.count,
         .level = &d->compat,
         .auto_upgrade = dc->auto_upgrade,
+        .is_just_restored = pin_check_is_just_restored(&b->snap, &b->contents),
         .request_bytes_max = dc->request_bytes_max,
         .txn_ops_max = dc->txn_ops_max,
         .quota_bytes = quota_of(d),

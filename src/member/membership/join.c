@@ -226,30 +226,34 @@ static int reject_if_bootstrapped(struct join *j)
     return fail(j, ERR_EXISTS, text, " has already been bootstrapped");
 }
 
-/* Returns true if `member add` has created a member for this machine in the remote cluster. */
-static bool is_added_remotely(const struct join *j, const struct member *self)
+void join_added_settings(const struct membership *cluster, const struct member *self,
+                         struct buf *out)
 {
-    for (size_t i = 0; i < j->remotes.count; i++) {
-        const struct member *m = &j->remotes.members[i];
-        if (!member_is_started(m) && member_has_any_peer_url(m, &self->peer_urls)) {
-            return true;
+    bool is_added = false;
+    for (size_t i = 0; i < cluster->count; i++) {
+        const struct member *m = &cluster->members[i];
+        bool is_ours = member_has_any_peer_url(m, &self->peer_urls);
+        /* etcd 3.5 also forgets the name of a founding member that has never started. */
+        is_added = is_added || (is_ours && !member_is_started(m) && m->id != self->id);
+        for (size_t k = 0; k < m->peer_urls.count; k++) {
+            buf_printf(out, "%s%s=%s", out->len > 0 ? "," : "", is_ours ? self->name : m->name,
+                       m->peer_urls.items[k]);
         }
     }
-    return false;
+    out->len = is_added ? out->len : 0;
 }
 
-void join_describe_outsider(const char *url, bool is_added, const char *name, const char *peer_urls,
-                            struct buf *error)
+void join_describe_outsider(const char *url, const char *added_settings, const char *name,
+                            const char *peer_urls, struct buf *error)
 {
     buf_printf(
         error,
         "this machine has no data and is set to create a new cluster, but the cluster at %s ", url);
-    if (is_added) {
+    if (added_settings[0] != '\0') {
         buf_printf(error,
                    "has added this machine. Start it with ETCD_INITIAL_CLUSTER_STATE=existing and "
-                   "the ETCD_INITIAL_CLUSTER that `member add` printed. To print them again, run "
-                   "`cairnctl member replace %s --peer-urls=%s` against that cluster",
-                   name, peer_urls);
+                   "ETCD_INITIAL_CLUSTER=%s",
+                   added_settings);
         return;
     }
     buf_printf(error,
@@ -267,27 +271,19 @@ void join_describe_outsider(const char *url, bool is_added, const char *name, co
 static int reject_if_outsider(struct join *j)
 {
     const struct member *self = membership_find_name(&j->local, j->name);
-    bool is_added = is_added_remotely(j, self);
-    if (!is_added &&
-        (!j->opts.rejects_other_clusters || membership_find(&j->remotes, self->id) != NULL)) {
-        return 0;
+    struct buf added = BUF_INIT, urls = BUF_INIT;
+    join_added_settings(&j->remotes, self, &added);
+    bool is_outsider = j->has_cluster && membership_find(&j->remotes, self->id) == NULL;
+    if (added.len > 0 || (is_outsider && j->opts.rejects_other_clusters)) {
+        strv_join(&urls, &self->peer_urls, ",");
+        j->phase = JOIN_DONE;
+        j->err = ERR_EXISTS;
+        join_describe_outsider(j->urls.items[j->url], buf_cstr(&added), j->name, buf_cstr(&urls),
+                               &j->error);
     }
-    struct buf urls = BUF_INIT;
-    strv_join(&urls, &self->peer_urls, ",");
-    j->phase = JOIN_DONE;
-    j->err = ERR_EXISTS;
-    join_describe_outsider(j->urls.items[j->url], is_added, j->name, buf_cstr(&urls), &j->error);
+    buf_deinit(&added);
     buf_deinit(&urls);
     return j->err;
-}
-
-static void check_bootstrap(struct join *j)
-{
-    if (reject_if_bootstrapped(j) != 0 || reject_if_outsider(j) != 0) {
-        return;
-    }
-    j->url++;
-    j->phase = j->opts.rejects_other_clusters ? JOIN_MEMBERS : JOIN_DONE;
 }
 
 static void on_members_response(struct join *j, const struct join_response *r)
@@ -301,10 +297,11 @@ static void on_members_response(struct join *j, const struct join_response *r)
         j->url++;
         return;
     }
-    if (j->is_empty) {
+    if (!j->opts.is_existing) {
+        /* One response proves nothing: that peer may be joining, or may be an outsider itself. */
+        j->url += reject_if_bootstrapped(j) == 0 && reject_if_outsider(j) == 0;
+    } else if (j->is_empty) {
         j->phase = JOIN_DONE;
-    } else if (!j->opts.is_existing) {
-        check_bootstrap(j);
     } else if (match(j) == 0) {
         begin_versions(j);
     }

@@ -9,9 +9,9 @@
  *
  *   join_create -> (join_next_request -> GET -> join_on_response)* -> join_finish
  *
- * For a new cluster it requests /members from the other peer URLs until one responds, or from
- * all of them with `rejects_other_clusters`. For an existing cluster it continues until a list is
- * empty, which is an error, or matches the flags. It then requests /version from every other member.
+ * For a new cluster it requests /members from all other peer URLs. For an existing cluster it
+ * continues until a list is empty, which is an error, or matches the flags. It then requests
+ * /version from every other member.
  *
  * Errors: functions return ERR_* and append etcd's message to *error. Thread: any.
  * See peer-protocol 6.1, 6.2; cli.md 1.6; test/unit/membership/join_test.c.
@@ -84,10 +84,15 @@ MUST_USE int join_finish(struct join *j, struct join_result *out, struct buf *er
 /* Frees both member lists. */
 void join_result_deinit(struct join_result *r);
 
+/* If `member add` has created a member for this machine in `cluster`, writes the --initial-cluster
+ * with which it joins to `out`, which must be empty. `self` is this machine according to its
+ * flags. */
+void join_added_settings(const struct membership *cluster, const struct member *self,
+                         struct buf *out);
 /* Appends why an empty machine must not create a new cluster while a member of another cluster
- * responds at `url`, and how to join that cluster. `is_added`: it has an unstarted member with this
- * machine's `peer_urls`, which are comma-separated. */
-void join_describe_outsider(const char *url, bool is_added, const char *name, const char *peer_urls,
-                            struct buf *error);
+ * responds at `url`, and how to join that cluster. `added_settings` is from join_added_settings.
+ * `peer_urls` are this machine's, comma-separated. */
+void join_describe_outsider(const char *url, const char *added_settings, const char *name,
+                            const char *peer_urls, struct buf *error);
 
 #endif

@@ -150,7 +150,7 @@ static void summarize_wal(struct offline_member *s, const struct wal_contents *c
                           const struct raft_snapshot_meta *snap)
 {
     s->ids = c->metadata;
-    s->may_lack_writes = c->may_lack_records;
+    s->may_lack_writes = c->may_lack_records || c->is_torn;
     s->last = (struct raft_entry_id){snap->term, snap->index};
     for (size_t i = 0; i < c->count; i++) {
         s->log_bytes += c->entries[i].data.len;

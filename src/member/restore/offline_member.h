@@ -30,7 +30,7 @@ struct offline_member {
     int64_t revision;          /* the revision at `index` */
     uint64_t log_bytes;        /* payload of the WAL entries after the newest snapshot */
     int64_t last_write_ms;     /* modification time of the WAL; 0: unknown */
-    bool may_lack_writes;      /* see wal_contents.may_lack_records */
+    bool may_lack_writes;      /* the end of the WAL is or was damaged */
     struct bolt_tx *lock;
 };
 

@@ -245,15 +245,19 @@ static void print_script(struct replace *r, const Etcdserverpb__MemberAddRespons
     for (size_t i = 0; i < added->member->n_peerurls; i++) {
         buf_printf(&urls, "%s%s", i > 0 ? "," : "", added->member->peerurls[i]);
     }
-    buf_printf(out,
-               "# The replacement for %s was added with ID %" PRIx64
-               ". Run this script as root on its machine.\n"
-               "# The other settings in /etc/default/cairn must match those of the other members.\n"
-               "systemctl stop cairn\n"
-               "if [ -e /var/lib/cairn/default ]; then mv /var/lib/cairn/default "
-               "/var/lib/cairn/old-$(date +%%s); fi\n"
-               "cat >> /etc/default/cairn <<'EOF'\n",
-               r->name, added->member->id);
+    buf_printf(
+        out,
+        "# The replacement for %s was added with ID %" PRIx64
+        ". Run this script as root on its machine.\n"
+        "# The other settings in /etc/default/cairn must match those of the other members.\n"
+        "systemctl stop cairn\n"
+        "if [ -e /var/lib/cairn/default ]; then mv /var/lib/cairn/default "
+        "/var/lib/cairn/old-$(date +%%s); fi\n"
+        "wal=$(sed -n 's/^ETCD_WAL_DIR=//p' /etc/default/cairn | tail -n 1 | tr -d \"\\\"'\")\n"
+        "if [ -d \"$wal\" ]; then find \"$wal/\" -maxdepth 1 -name '*.wal*' -exec mv -t "
+        "\"$(mktemp -d /var/lib/cairn/old-wal-XXXXXX)\" {} +; fi\n"
+        "cat >> /etc/default/cairn <<'EOF'\n",
+        r->name, added->member->id);
     print_member_settings(out, added, slice_cstr(r->name), buf_slice(&urls));
     buf_append_cstr(out, "EOF\nsystemctl enable --now cairn\n");
     if (added->member->islearner && (r->old == NULL || !r->old->islearner)) {

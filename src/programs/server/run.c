@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "env/data_dir.h"
 #include "os/os.h"
 #include "schema/compat_pin.h"
 #include "server/startup_error.h"
@@ -104,7 +105,11 @@ static int check_data_dir(struct server_run *r)
 {
     int rc = server_data_dir_check(r);
     char *wal = server_wal_dir(r);
-    r->is_initialized = wal_exists(r->env->disk, wal);
+    char *db = data_dir_path(r->config.data_dir, DATA_DIR_DB);
+    /* A database with entries is not a first start, although its WAL may not be mounted. */
+    r->is_initialized = wal_exists(r->env->disk, wal) ||
+                        compat_db_version_read(r->env->disk, db).consistent_index > 0;
+    mem_free(db);
     mem_free(wal);
     return rc;
 }

@@ -167,8 +167,9 @@ static void not_added(const struct startup_error *f, struct buf *problem, struct
     buf_printf(problem, "--initial-cluster does not match the members of the running cluster: %s",
                f->initial_cluster);
     buf_printf(next,
-               "run `cairnctl member replace %s --peer-urls=%s` against a healthy member. It adds "
-               "this machine as a learner unless it was already added, and prints its settings",
+               "if `cairnctl member list` shows this machine's peer URL, set --initial-cluster to "
+               "exactly the listed members. Otherwise run `cairnctl member add %s --learner "
+               "--peer-urls=%s`, which prints the settings",
                f->name, f->advertise_peer);
 }
 

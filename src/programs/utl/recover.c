@@ -149,8 +149,8 @@ static void show_damage(struct recover *r)
     if (r->member.may_lack_writes) {
         buf_append_cstr(
             &r->u->out,
-            "damaged WAL  records after an unreadable one are not included. If the cause was\n"
-            "             not a power cut, acknowledged writes may be missing.\n");
+            "damaged WAL  the records from an unreadable one on are not included. If the cause\n"
+            "             was not a power cut, acknowledged writes may be missing.\n");
     }
 }
 

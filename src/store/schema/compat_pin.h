@@ -28,7 +28,7 @@ MUST_USE int compat_pin_check(const struct compat_rules *pin, struct semver vers
                               const char *subject, struct buf *error);
 
 /* Like compat_pin_check, for a snapshot that starts a new cluster. That cluster has no members of
- * the snapshot's version, so it may take the pin as its version instead. As with etcd, every older
+ * the snapshot's version, so its leader may set the pin as its version. As with etcd, every older
  * snapshot passes, and a newer one passes only with the pin 3.5. */
 MUST_USE int compat_pin_check_snapshot(const struct compat_rules *pin, struct semver version,
                                        const char *subject, struct buf *error);

@@ -88,8 +88,9 @@ static void new_cluster_is_bootstrapped(void **state)
                                                 {NULL, 0, NULL}};
     struct fixture s = {.endpoints = endpoints};
     assert_int_equal(run(&s, false, CLUSTER, "n1"), 0);
-    /* An empty list is a valid response, so no other peer is queried. */
-    assert_string_equal(buf_cstr(&s.requested), "http://h:2/members ");
+    /* An empty list comes from a member that is still joining, so the others are queried too. */
+    assert_string_equal(buf_cstr(&s.requested),
+                        "http://h:2/members http://h:3/members http://h:33/members ");
     assert_int_equal(s.result.members.count, 3);
     assert_int_equal(s.result.remotes.count, 0);
     assert_int_equal(s.result.compat_version, COMPAT_LATEST);
@@ -141,6 +142,29 @@ static void second_bootstrap_is_rejected(void **state)
     strv_deinit(&urls);
     buf_deinit(&body);
     buf_deinit(&want);
+}
+
+static void only_an_added_member_is_told_to_join(void **state)
+{
+    (void)state;
+    struct strv urls = {0};
+    strv_add(&urls, SLICE_LIT("http://h:1"));
+    uint64_t own_id = member_id_compute(&urls, "tok", -1);
+    for (uint64_t id = own_id; id <= own_id + 1; id++) {
+        struct buf body = BUF_INIT;
+        buf_printf(&body, "[" MEMBER("%llu", "\"http://h:1\"", "") "]", (unsigned long long)id);
+        const struct endpoint endpoints[] = {
+            {"http://h:2/members", 0x2f, "[" MEMBER("5", "\"http://h:2\"", ",\"name\":\"n2\"") "]"},
+            {"http://h:3/members", 0x1f, buf_cstr(&body)},
+            {NULL, 0, NULL}};
+        struct fixture s = {.endpoints = endpoints};
+        assert_int_equal(run(&s, false, CLUSTER, "n1"), id == own_id ? 0 : ERR_EXISTS);
+        assert_true(id == own_id || strstr(buf_cstr(&s.error), "CLUSTER=n1=http://h:1") != NULL);
+        join_result_deinit(&s.result);
+        fixture_deinit(&s);
+        buf_deinit(&body);
+    }
+    strv_deinit(&urls);
 }
 
 static void join_adopts_ids_and_version(void **state)
@@ -271,6 +295,7 @@ int main(void)
         cmocka_unit_test(new_cluster_is_bootstrapped),
         cmocka_unit_test(unreachable_peers_fail_only_a_join),
         cmocka_unit_test(second_bootstrap_is_rejected),
+        cmocka_unit_test(only_an_added_member_is_told_to_join),
         cmocka_unit_test(join_adopts_ids_and_version),
         cmocka_unit_test(stale_member_list_is_skipped),
         cmocka_unit_test(incompatible_joins_are_rejected),

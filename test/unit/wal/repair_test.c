@@ -187,6 +187,18 @@ static void a_damaged_length_before_a_sync_mark_is_corruption(void **state)
     }
 }
 
+static void a_lost_segment_header_is_corruption(void **state)
+{
+    (void)state;
+    struct wal_fixture f;
+    wal_fixture_init(&f);
+    wal_fixture_create(&f, 1024);
+    wal_fixture_append(&f, 1, 15, 1, 70, 5);
+    wal_fixture_close(&f);
+    memset(memfs_find(f.fs, WAL_DIR "/0000000000000001-0000000000000010.wal")->bytes.data, 0, 512);
+    expect_rejected(&f, "although it had been synced");
+}
+
 static void an_unreadable_applied_entry_is_corruption(void **state)
 {
     (void)state;
@@ -439,6 +451,7 @@ int main(void)
         cmocka_unit_test(garbage_after_a_zero_length_is_zeroed),
         cmocka_unit_test(any_lost_sector_before_a_sync_mark_is_corruption),
         cmocka_unit_test(a_damaged_length_before_a_sync_mark_is_corruption),
+        cmocka_unit_test(a_lost_segment_header_is_corruption),
         cmocka_unit_test(an_unreadable_applied_entry_is_corruption),
         cmocka_unit_test(any_tear_of_the_last_write_is_repaired),
         cmocka_unit_test(a_wal_inside_a_torn_value_is_no_sync_mark),
