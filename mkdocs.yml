@@ -89,8 +89,9 @@ nav:
       - how-to/tracing.md
       - how-to/console.md
   - Security:
-      - how-to/certificates.md
       - how-to/built-in-pki.md
+      - how-to/own-certificates.md
+      - how-to/certificates.md
       - how-to/authentication.md
       - how-to/audit-log.md
   - Deployment and migration:

@@ -55,7 +55,7 @@ def test_site_builds_and_needs_no_network(t):
     for path, html in pages.items():
         remote = re.findall(r'<(?:script|link|img|iframe)\b[^>]*(?:src|href)="(?:https?:)?//[^"]*|class="mermaid"', html)
         assert not remote, f'{path} loads from the network: {remote}'
-        assert not re.search(r'class="filename">(admin|all|m\d)<', html), f'{path} has an unexplained block title'
+        assert not re.search(r'class="filename">(admin|all|m\d)[<,]', html), f'{path} has an unexplained block title'
     assert any('Run on machine m1' in html for html in pages.values())
 
 

@@ -12,7 +12,7 @@ import image
 import operations
 from cairn_test import until
 from machines import Failed
-from operations import CLUSTER, INSTALL, Run, covers, not_run
+from operations import BUILT_IN, INSTALL, OWN, OWN_CLUSTER, Run, both_setups, covers, not_run
 
 not_run('how-to/tracing.md', 'Verify', 'needs a collector; test/e2e/tracing_test.py sends such a request')
 not_run(INSTALL, 'Install Debian packages', 'test/package/deb_test.py builds and installs the packages')
@@ -68,13 +68,13 @@ def expensive_clients(r):
             '> /dev/null 2>&1 &')
     for block in (top, by_requests):
         until('top shows the client and its requests',
-              lambda: re.search(r'KV/Range.*CLIENT\n[^\n]* 10\.0\.0\.100 \(client\)\n', r.run(block), re.S))
+              lambda: re.search(r'KV/Range.*CLIENT\n[^\n]* 10\.0\.0\.100 \((client|root)\)\n', r.run(block), re.S))
     r.admin('touch stop-load')
 
 
 def configuration_file(r):
-    create, verify = r.blocks('how-to/configure-cairnctl.md', 2)
-    r.run(create)
+    *create, verify = r.blocks('how-to/configure-cairnctl.md', 3)
+    r.run_all(create)
     assert r.run(verify).count('is healthy') == 3
     r.admin('rm /etc/cairn/cairnctl.yaml')
 
@@ -94,19 +94,20 @@ def audit_log_and_console(r):
     enable, put, find = r.blocks('how-to/audit-log.md', 3)
     r.run(enable)
     r.run(put)
-    assert '"certificate":"client"' in run_until_success(r, find)
-    enable, certificate, verify = r.blocks('how-to/console.md', 3)
-    r.run(certificate)
+    assert f'"certificate":"{"root" if r.setup == BUILT_IN else "client"}"' in run_until_success(r, find)
+    enable, built_in, own, verify = r.blocks('how-to/console.md', 4)
+    password = re.search(r'Password: (\w+)', (r.run(built_in) or '') + (r.run(own) or ''))[1]
+    verify = verify._replace(text=f'PASSWORD={password}\n{verify.text}')
     assert r.run(verify) == '404\n'
     r.run(enable)
     assert r.run(verify) == '200\n'
 
 
 def proxies(r):
-    gateway, health, certificate, proxy, put = r.blocks('how-to/proxy.md', 5)
+    gateway, health, *certificate, proxy, put = r.blocks('how-to/proxy.md', 6)
     in_background(r, gateway)
     assert 'is healthy' in run_until_success(r, health)
-    r.run(certificate)
+    r.run_all(certificate)
     in_background(r, proxy)
     run_until_success(r, put)
     assert r.admin('cairnctl get /proxy-test --print-value-only')[0] == '1\n'
@@ -130,12 +131,13 @@ def quota(r):
     r.run(auto_compaction)
 
 
-@covers(INSTALL, CLUSTER, ('how-to/upgrade.md', 'Upgrade Cairn'),
+@both_setups
+@covers(INSTALL, ('how-to/upgrade.md', 'Upgrade Cairn'),
         *(f'how-to/{page}.md' for page in ('maintenance', 'find-expensive-clients', 'monitoring', 'hardware-and-tuning',
                                            'audit-log', 'console', 'proxy', 'quota', 'configure-cairnctl')))
-def test_day_to_day(t):
+def test_day_to_day(t, setup):
     """These pages share one cluster, because setting it up takes most of a test's CPU time."""
-    r = Run(t)
+    r = Run(t, setup)
     r.start_all()
     for pages in (configuration_file, maintenance, expensive_clients, monitoring, audit_log_and_console, proxies, quota):
         pages(r)
@@ -147,23 +149,23 @@ def test_day_to_day(t):
     r.assert_equal()
 
 
+@both_setups
 @covers('how-to/authentication.md')
-def test_authentication(t):
-    r = Run(t)
+def test_authentication(t, setup):
+    r = Run(t, setup)
     r.start_all()
-    *steps, verify, password_user, disable = r.blocks('how-to/authentication.md', 9)
-    for step in steps:
-        r.run(step)
+    r.enable_authentication()
+    *steps, verify, password_user, disable = r.blocks('how-to/authentication.md', 10)
     out = r.run(verify)
     assert 'Authentication Status: true' in out and out.endswith('OK\nrejected, as expected\n'), out
-    assert 'permission denied' in r.admin('cairnctl --cert pki/app.crt --key pki/app.key get /registry/one', ok=False)[1]
+    assert 'permission denied' in r.admin('cairnctl --cert pki/clients/app.crt --key pki/clients/app.key get /registry/one', ok=False)[1]
     r.admin('cairnctl snapshot save backup.db && cairnctl --user "root:$(cat root.password)" user list')
     assert r.run(password_user).endswith('/app/greeting\nhello\n')
     assert 'permission denied' in r.admin('cairnctl --user "alice:$(cat alice.password)" put /app/a 1', ok=False)[1]
-    # Lock the admin out, and recover as the page describes.
-    r.admin('cairnctl user delete client')
-    assert 'common name of the client certificate' in r.admin('cairnctl snapshot save denied.db', ok=False)[1]
-    r.admin('export ETCDCTL_USER="root:$(cat root.password)"\n' + steps[1].text)
+    if setup == OWN:  # lock the admin out, and recover as the page describes
+        r.admin('cairnctl user delete client')
+        assert 'common name of the client certificate' in r.admin('cairnctl snapshot save denied.db', ok=False)[1]
+        r.admin('export ETCDCTL_USER="root:$(cat root.password)"\n' + steps[1].text)
     r.run(disable)
     assert 'Authentication Status: false' in r.admin('cairnctl auth status')[0]
 
@@ -182,9 +184,9 @@ def wait_for_new_certificate(r, show):
     return serial
 
 
-@covers('how-to/certificates.md')
+@covers(OWN_CLUSTER, 'how-to/certificates.md')
 def test_certificate_rotation(t):
-    r = Run(t)
+    r = Run(t, OWN)
     r.start_all()
     show, renew, install_renewed, new_cas, trust_both, issue, install, restart, trust_new, archive, verify = \
         r.blocks('how-to/certificates.md', 11)
@@ -218,9 +220,10 @@ def test_certificate_rotation(t):
     r.assert_equal()
 
 
+@both_setups
 @covers('how-to/add-member.md', 'how-to/remove-member.md', 'how-to/change-peer-address.md')
-def test_membership_changes(t):
-    r = Run(t, names=('m1', 'm2', 'm3', 'm4'))
+def test_membership_changes(t, setup):
+    r = Run(t, setup, names=('m1', 'm2', 'm3', 'm4'))
     r.members.remove('m4')
     r.start_all()
     r.prepare('m4')
@@ -248,22 +251,20 @@ def test_membership_changes(t):
     assert r.member_names() == ['m1', 'm2', 'm3']
     *steps, verify = r.blocks('how-to/change-peer-address.md', 5)
     r.at('m3', 'ip addr add 10.0.0.33/24 dev eth0')
-    for step in steps:
-        r.run(step)
+    r.run_all(steps)
     r.wait_healthy()
     assert 'https://10.0.0.33:2380' in r.run(verify)
     r.assert_equal()
 
 
+@both_setups
 @covers('how-to/discovery.md', 'get-started/single-member.md')
-def test_single_member_and_discovery(t):
-    r = Run(t, names=('m1', 'm2', 'm3', 'm4'))
+def test_single_member_and_discovery(t, setup):
+    r = Run(t, setup, names=('m1', 'm2', 'm3', 'm4'))
     r.members.remove('m4')
     r.site['admin'].sh('make install PREFIX=/usr', cwd=str(operations.ROOT))
-    make, _, client = r.blocks(CLUSTER, 3, 'Create the certificates')
-    r.run(make)
-    r.run(client)
-    r.site.everywhere(lambda m: r.prepare(m.name), [*r.members, 'm4'])
+    r.prepare_admin()
+    r.prepare(*r.members, 'm4')
     start, put, history, health = r.blocks('get-started/single-member.md', 4)
     in_background(r, start._replace(text=f'echo $BASHPID > /run/demo.pid; exec {start.text}'))
     run_until_success(r, health)
@@ -273,7 +274,7 @@ def test_single_member_and_discovery(t):
     until('the member has stopped', lambda: r.at('m1', 'ss -Hltn')[0] == '')
     # m4 is the discovery service.
     r.at('m4', 'echo ETCD_INITIAL_CLUSTER=m4=https://10.0.0.4:2380 >> /etc/default/cairn; systemctl start cairn')
-    for step in r.blocks('how-to/discovery.md', 3):
+    for step in r.blocks('how-to/discovery.md', 5):
         r.run(step)
     assert r.member_names() == ['m1', 'm2', 'm3']
     registered = r.admin('cairnctl --endpoints=https://10.0.0.4:2379 get /_etcd/registry/my-token/members --prefix')[0]
@@ -350,9 +351,9 @@ def run_pod(r):
 @covers('how-to/kubeadm.md')
 def test_static_pod(t):
     """Runs the manifest's command directly, with Cairn as `etcd`. test/containers/kubeadm_test.py uses a kubelet."""
-    r = Run(t, names=('m1',))
+    r = Run(t, OWN, names=('m1',))
     r.at('m1', 'make install PREFIX=/usr', cwd=str(operations.ROOT))
-    r.run(r.blocks(CLUSTER, 3, 'Create the certificates')[0])
+    r.run(r.blocks(OWN_CLUSTER, 3, 'Create the certificates')[0])
     r.at('m1', f'''install -D pki/ca.crt /etc/kubernetes/pki/etcd/ca.crt
 for pair in server peer healthcheck-client; do
   for end in crt key; do install -m 0600 pki/m1.$end /etc/kubernetes/pki/etcd/$pair.$end; done

@@ -8,12 +8,12 @@ import time
 
 import pytest
 
-from cairn_test import ROOT, until
+from cairn_test import until
 from cluster import Member
 from conditions import expect_cleared, expect_condition
 from ctl_config_test import ctl, fails, write
 from doctor_test import clock_ahead
-from operations import ADMIN, Run, covers
+from operations import BUILT_IN, CLUSTER, Run, covers
 from pki import PkiCluster, PkiMember, is_rejected, peer_pair, pki, soak, tls_context
 
 DAY_S = 86400
@@ -500,18 +500,12 @@ def test_backup_commands_find_the_authentication_key(t):
 
 
 @pytest.mark.nightly
-@covers('how-to/built-in-pki.md')
+@covers(CLUSTER, 'how-to/built-in-pki.md')
 def test_how_to(t):
-    r = Run(t)
-    install_cairn, = r.blocks('get-started/install.md', 1)
-    init, install, start, connect, issue, *steps = r.blocks('how-to/built-in-pki.md', 9)
-    r.run(install_cairn, cwd=str(ROOT))
-    r.site[ADMIN].sh('make install PREFIX=/usr', cwd=str(ROOT))
-    r.run(init)
-    r.run(install)
-    r.run(start, on=r.members)
-    r.run(connect)
-    r.prelude = connect
+    r = Run(t, BUILT_IN)
+    r.start_all()
+    install, _ = r.member_blocks()
+    issue, *steps = r.blocks('how-to/built-in-pki.md', 5)
     r.run(issue)
     for step in steps:
         r.run(step)

@@ -8,7 +8,7 @@ import re
 import time
 
 from cairn_test import ROOT, until
-from operations import DOCS, HANG_S, MEMBERS, Run, covers
+from operations import DOCS, HANG_S, MEMBERS, Run, both_setups, covers
 
 CLONE = 'how-to/clone-cluster.md'
 CONTINUOUS = 'how-to/continuous-backup.md'
@@ -29,11 +29,14 @@ REVISION_BUMP = 1_000_000_000
 TIME_FORMAT = '%Y-%m-%dT%H:%M:%SZ'
 
 
-def start(t, has_spare=False):
-    """Starts the three-member cluster with some keys. With `has_spare`, m4 exists but has nothing installed."""
-    r = Run(t, names=(*MEMBERS, 'm4') if has_spare else MEMBERS)
+def start(t, setup, has_spare=False):
+    """Starts the three-member cluster with authentication and some keys. With `has_spare`, m4 exists but has nothing
+    installed.
+    """
+    r = Run(t, setup, names=(*MEMBERS, 'm4') if has_spare else MEMBERS)
     r.members = list(MEMBERS)
     r.start_all()
+    r.enable_authentication()
     r.admin(f"""cairnctl put /registry/namespaces/prod '{{"metadata":{{}}}}'
                 for i in $(seq 5); do cairnctl put /registry/pods/prod/$i $i; done
                 cairnctl put {SETTINGS_KEY} good""")
@@ -103,10 +106,12 @@ def quiet_time(r):
     return now
 
 
+@both_setups
 @covers(SNAPSHOT)
-def test_snapshot_backup_and_restore(t):
-    r = start(t)
-    save, status, move_aside, restore, start_members, verify = r.blocks(SNAPSHOT, 6)
+def test_snapshot_backup_and_restore(t, setup):
+    r = start(t, setup)
+    *certificate, save, status, move_aside, restore, start_members, verify = r.blocks(SNAPSHOT, 8)
+    r.run_all(certificate)
     before = contents(r)
     r.assert_equal()
     r.run(save)
@@ -137,9 +142,10 @@ def test_snapshot_backup_and_restore(t):
     assert_old_data_kept(r, 'm3')
 
 
+@both_setups
 @covers(REPLACE, CORRUPTION, (DISASTER, 'Save a member whose data files were removed'))
-def test_one_member_fails(t):
-    r = start(t)
+def test_one_member_fails(t, setup):
+    r = start(t, setup)
     start_m3, replace, rejoin, promote, verify = r.blocks(REPLACE, 5)
     r.site['m3'].kill()
     # As in etcd, a request forwarded to a dead leader is lost, so the client retries.
@@ -181,9 +187,10 @@ def test_one_member_fails(t):
     r.assert_equal()
 
 
+@both_setups
 @covers(QUORUM, (DISASTER, 'Before you change anything'))
-def test_quorum_loss(t):
-    r = start(t)
+def test_quorum_loss(t, setup):
+    r = start(t, setup)
     inspect, recover, move_aside, start_members, verify, restore_alone = r.blocks(QUORUM, 6)
     r.assert_equal()
     before, old_revision = contents(r), revision(r)
@@ -216,9 +223,10 @@ def test_quorum_loss(t):
     assert r.member_names() == ['m1']
 
 
-def test_force_new_cluster(t):
+@both_setups
+def test_force_new_cluster(t, setup):
     """etcd's procedure for quorum loss is not recommended, but must keep working for existing runbooks."""
-    r = start(t)
+    r = start(t, setup)
     r.assert_equal()
     before = contents(r)
     lose(r, 'm2', 'm3')
@@ -273,9 +281,10 @@ def inspect_recovery_point(r, target):
     assert not (r.site.shared / 'inspect').exists()
 
 
+@both_setups
 @covers(CONTINUOUS, UNDELETE, VERIFY, POINT_IN_TIME)
-def test_bad_writes(t):
-    r = start(t)
+def test_bad_writes(t, setup):
+    r = start(t, setup)
     enable_backup(r)
     status, check = r.blocks(VERIFY, 2, 'Verify the backup')
     r.run(status)
@@ -323,9 +332,10 @@ def clone(r):
     r.admin('cairnctl backup status')
 
 
+@both_setups
 @covers(CLONE, LOST_CLUSTER, ENCRYPT)
-def test_everything_is_lost(t):
-    r = start(t, has_spare=True)
+def test_everything_is_lost(t, setup):
+    r = start(t, setup, has_spare=True)
     enable_backup(r)
     clone(r)
 
@@ -338,13 +348,12 @@ def test_everything_is_lost(t):
     assert_restored(r, before, old_revision)
     r.admin('cairnctl backup wait')
 
-    create_keys, install_keys, restart, read, check = r.blocks(ENCRYPT, 5)
-    r.run(create_keys)
-    r.run(install_keys)
+    *keys, restart, read, check = r.blocks(ENCRYPT, 7)
+    r.run_all(keys)
     restart_one_by_one(r, restart)
     r.admin('cairnctl put /registry/secrets/prod/a encrypted')
     r.run(read)
-    assert r.admin('cairnctl backup get plain.db --backup-auth-key-file backup-auth.key', ok=False)[2] != 0
+    assert r.admin('cairnctl backup get plain.db', ok=False)[2] != 0
     succeeds(r, check)
 
     before, old_revision = contents(r), revision(r)

@@ -10,7 +10,7 @@ import pytest
 
 import reference
 from cairn_test import ROOT, Skip
-from operations import CLUSTER, MEMBERS, Run, covers
+from operations import CLUSTER, MEMBERS, OWN, Run, both_setups, covers
 
 MIGRATE = 'how-to/migrate-from-etcd.md'
 RETURN = 'how-to/return-to-etcd.md'
@@ -51,17 +51,15 @@ install -d -m 0750 -o etcd -g etcd /etc/etcd/pki""")
 def start_etcd(r, version):
     """Starts an etcd cluster with the addresses, certificates and settings from the document."""
     install_etcd(r, version)
-    make, pair, client = r.blocks(CLUSTER, 3, 'Create the certificates')
-    r.run(make)
-    settings, start, _ = r.blocks(CLUSTER, 3, 'Start the members')
+    r.prepare_admin()
+    _, start, _ = r.blocks(CLUSTER, 3, 'Start the members')
 
     def as_etcd(text):
         return (text.replace('/etc/default/cairn', '/etc/default/etcd').replace('/etc/cairn', '/etc/etcd')
                 .replace('/var/lib/cairn', '/var/lib/etcd').replace('-o cairn -g cairn', '-o etcd -g etcd')
                 .replace('--no-block cairn', '--no-block etcd'))
 
-    r.run(client)
-    for block in (pair, settings):
+    for block in r.member_blocks():
         r.run(block._replace(text=as_etcd(block.text)), on=r.members)
     r.run(start._replace(text=as_etcd(start.text)))
 
@@ -113,10 +111,10 @@ def versions(r):
 
 def return_to_etcd(r, version):
     """Switches all members to the etcd that is installed."""
-    inspect, _, settings, switch, verify, show_version = r.blocks(RETURN, 6)
+    inspect, _, *settings, switch, verify, show_version = r.blocks(RETURN, 7)
     assert f'"etcdcluster":"{version}.0"' in r.run(inspect)
     for name in leader_last(r):
-        r.run(settings, on=[name])
+        r.run_all(settings, on=[name])
         r.run(switch, on=[name])
         check(r, verify)
         out = r.run(show_version, on=[name])
@@ -125,7 +123,7 @@ def return_to_etcd(r, version):
 
 @covers(MIGRATE, (UPGRADE, 'Raise the compatibility version'), (UPGRADE, 'Downgrade the compatibility version'))
 def migrate(t, version):
-    r = Run(t, install='PREFIX=/usr/local ETCD_NAMES=no')
+    r = Run(t, OWN, install='PREFIX=/usr/local ETCD_NAMES=no')
     install, inspect_block, migrate_block, after = r.blocks(MIGRATE, 4)
     r.site['admin'].sh('make install PREFIX=/usr/local ETCD_NAMES=no', cwd=str(ROOT))
     start_etcd(r, version)
@@ -159,14 +157,17 @@ def test_migration(t, version):
     migrate(t, version)
 
 
+@both_setups
 @covers(RETURN)
-def test_return_without_earlier_etcd(t):
+def test_return_without_earlier_etcd(t, setup):
     """The cluster has always run Cairn, which is also installed under etcd's names."""
     etcd = etcd_binary(t, '3.7')
-    r = Run(t)
+    r = Run(t, setup)
     r.start_all()
+    r.enable_authentication()
     r.admin(f'install -D {etcd} etcd-release/etcd')
     r.run(r.blocks(RETURN, 1, 'Install etcd')[0])
     load = Load(r)
     return_to_etcd(r, '3.7')
     load.stop()
+    assert r.at('m1', 'find /etc/etcd -name "*ca.key"')[0] == ''

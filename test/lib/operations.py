@@ -1,7 +1,8 @@
 """Parses the command blocks in docs/get-started and docs/how-to, and runs them on simulated machines.
 
-A block that opens with ```sh title="admin" (or m1 to m4, or all) runs on that machine. A test declares its pages with
-@covers(). An `sh` block without a title is not run, and must be declared with not_run().
+A block that opens with ```sh title="admin" (or m1 to m4, or all) runs on that machine. A title such as "admin, built-in PKI" or
+"admin, own certificates" limits it to one of the two cluster setups, and @both_setups runs a test with each.
+A test declares its pages with @covers(). An `sh` block without a title is not run, and must be declared with not_run().
 """
 import collections
 import functools
@@ -12,6 +13,8 @@ import subprocess
 import tempfile
 import time
 
+import pytest
+
 from cairn_test import ROOT
 from machines import ADDRESSES, ADMIN, Site
 
@@ -19,14 +22,20 @@ DOCS = ROOT / 'docs'
 DIRECTORIES = ('get-started', 'how-to')
 INSTALL = 'get-started/install.md'
 CLUSTER = 'get-started/tls-cluster.md'
+OWN_CLUSTER = 'how-to/own-certificates.md'
+BUILT_IN, OWN = 'built-in PKI', 'own certificates'
 MEMBERS = ('m1', 'm2', 'm3')
 HANG_S = 120
 
 # page: path below docs/. section: the nearest heading above the block. number: index among the page's `sh` blocks.
-# mark: the title, or None.
-Block = collections.namedtuple('Block', 'page section number mark text')
+# mark: the machine in the title, or None. setup: BUILT_IN, OWN, or None for both.
+Block = collections.namedtuple('Block', 'page section number mark setup text')
 
-_executed = set()  # (page, number) of the blocks that the current test has run
+# CI runs the default setup, and the nightly suite runs the other.
+both_setups = pytest.mark.parametrize('setup', [pytest.param(BUILT_IN, id='pki'),
+                                                pytest.param(OWN, id='openssl', marks=pytest.mark.nightly)])
+
+_executed = set()  # (page, number) of the blocks that the current test has run, or skipped for their setup
 _covered = set()  # (page, heading or None), from covers()
 _excused = {}  # (page, heading) -> number of untitled blocks, from not_run()
 
@@ -41,11 +50,11 @@ def read(page):
         elif opening is None and line.startswith('#'):
             section = line.lstrip('#').strip()
         elif opening is not None and fence:
-            shell = re.fullmatch(r'sh(?: title="(all|admin|m[1-4])")?', opening[2])
+            shell = re.fullmatch(rf'sh(?: title="(all|admin|m[1-4])(?:, ({BUILT_IN}|{OWN}))?")?', opening[2])
             assert shell or opening[2].split(' ')[0] in ('text', 'json', 'yaml', 'ini', 'mermaid'), \
                 f'{page}, "{section}": unknown language or title: {opening[0]}'
             if shell:
-                blocks.append(Block(page, section, len(blocks), shell[1], '\n'.join(lines)))
+                blocks.append(Block(page, section, len(blocks), shell[1], shell[2], '\n'.join(lines)))
             opening = None
         elif opening is not None:
             lines.append(line.removeprefix(opening[1]))
@@ -61,7 +70,7 @@ def titled(page, heading=None):
 def covers(*parts):
     """Decorates a test that runs every titled block of `parts`, and fails it if it omits one.
 
-    A part is a page, or a pair (page, heading).
+    A part is a page, or a pair (page, heading). A block for the other setup counts when it is passed to Run.run().
     """
     parts = [(part, None) if isinstance(part, str) else part for part in parts]
     _covered.update(parts)
@@ -139,14 +148,14 @@ def configured(t, install):
 
 class Run:
     """Runs command blocks on a Site. `members` are the machines that the mark `all` selects. `install` holds the
-    arguments of `make install`.
+    arguments of `make install`, and `setup` is BUILT_IN or OWN.
     """
 
-    def __init__(self, t, names=MEMBERS, install='PREFIX=/usr', **site):
-        self.t = t
+    def __init__(self, t, setup, names=MEMBERS, install='PREFIX=/usr', **site):
+        self.t, self.setup = t, setup
         self.site = Site(t, names, over_repo=configured(t, install) if os.getuid() == 0 else None, **site)
         self.members = list(names)
-        self.prelude = self.blocks(CLUSTER, 1, 'Configure the client')[0]
+        self.page = CLUSTER if setup == BUILT_IN else OWN_CLUSTER
 
     @staticmethod
     def blocks(page, count, heading=None):
@@ -160,7 +169,7 @@ class Run:
     def at(self, name, text, ok=True, cwd='/srv'):
         """Runs shell commands on a machine. On the admin machine, the client's variables are set first."""
         if name == ADMIN:
-            text = f'{self.prelude.text}\n{text}'
+            text = f'[ ! -e ~/cairn.env ] || . ~/cairn.env\n{text}'
         return self.site[name].sh(text, ok=ok, cwd=cwd)
 
     def admin(self, text, ok=True):
@@ -168,38 +177,53 @@ class Run:
         return self.at(ADMIN, text, ok)
 
     def run(self, block, on=None, cwd='/srv'):
-        """Runs the block on the machines that its mark names. Returns the stdout of the last one.
+        """Runs the block on the machines that its mark names. Returns the stdout of the last one, or None if the
+        block is for the other setup.
 
         With `on`, it adapts m1's block to these members and runs it on all of them concurrently.
         """
-        print(f'   {block.page} {block.number + 1} ({block.mark}{" as " + ",".join(on) if on else ""})', flush=True)
         _executed.add((block.page, block.number))
+        if block.setup not in (None, self.setup):
+            return None
+        print(f'   {block.page} {block.number + 1} ({block.mark}{" as " + ",".join(on) if on else ""})', flush=True)
         names = on or (self.members if block.mark == 'all' else [block.mark])
         outs = self.site.everywhere(
             lambda m: self.at(m.name, for_member(block.text, m.name) if on else block.text, cwd=cwd), names)
         return outs[-1][0]
 
-    def prepare(self, name):
-        """Installs Cairn, the certificates and the settings on a further machine, after start_all()."""
+    def run_all(self, blocks, on=None):
+        """Runs the blocks in order."""
+        for block in blocks:
+            self.run(block, on)
+
+    def prepare_admin(self):
+        """Creates the certificates, and configures the client."""
+        make, _, *client = self.blocks(self.page, 2 if self.setup == BUILT_IN else 3, 'Create the certificates')
+        self.run_all([make, *client, *self.blocks(self.page, 1, 'Configure the client')])
+
+    def member_blocks(self):
+        """Returns the blocks that install a member's certificates and its settings. Run them with `on`."""
+        return titled(self.page, 'Create the certificates')[1], titled(self.page, 'Start the members')[0]
+
+    def prepare(self, *names):
+        """Installs Cairn, the certificates and the settings on these machines, after prepare_admin()."""
         install, = self.blocks(INSTALL, 1)
-        self.run(install, on=[name], cwd=str(ROOT))
-        self.run(self.blocks(CLUSTER, 3, 'Create the certificates')[1], on=[name])
-        self.run(self.blocks(CLUSTER, 3, 'Start the members')[0], on=[name])
+        self.run(install, on=names, cwd=str(ROOT))
+        self.run_all(self.member_blocks(), on=names)
 
     def start_all(self):
         """Installs Cairn and sets up the TLS cluster, as most tests need first."""
-        install, = self.blocks(INSTALL, 1)
-        self.run(install, cwd=str(ROOT))
         self.site[ADMIN].sh('make install PREFIX=/usr', cwd=str(ROOT))
-        make, member, client, variables, settings, start, wait = self.blocks(CLUSTER, 7)
-        self.run(make)
-        self.run(member, on=self.members)
-        self.run(client)
-        self.run(variables)
-        self.run(settings, on=self.members)
+        self.prepare_admin()
+        self.prepare(*self.members)
+        _, start, wait = self.blocks(CLUSTER, 3, 'Start the members')
         self.run(start)
         self.run(wait)
         self.admin('cairnctl put /registry/one 1')
+
+    def enable_authentication(self):
+        """Runs the steps of the authentication page."""
+        self.run_all(self.blocks('how-to/authentication.md', 7, 'Enable RBAC'))
 
     @staticmethod
     def settle():
