@@ -8,6 +8,7 @@ import shutil
 import subprocess
 
 from cairn_test import HANG_S, ROOT, Skip
+from secrets_test import YAML_WITH_SECRET
 from tls_test import Certs, TlsServer
 
 HOME_FILE = 'home/.config/cairn/cairnctl.yaml'
@@ -130,6 +131,23 @@ def test_password_goes_only_to_the_listed_endpoints_and_user(t):
     write(t, {'endpoints': [listed.url], 'auth-jwt-token': 'forged'})
     err = fails(t, '--debug', 'get', 'k')
     assert 'invalid auth token' in err and 'forged' not in err, err
+
+
+def test_lone_password_does_not_select_the_identity_of_the_file(t):
+    for identity in ({'cert': '/cert', 'key': '/key'}, {'auth-jwt-token': 'x'}):
+        write(t, {'endpoints': ['a:1'], **identity})
+        for args, env in ((['--password=p'], {}), ([], {'ETCDCTL_PASSWORD': 'p'}), ([], {'ETCDCTL_PASSWORD': ''})):
+            assert 'needs --user' in fails(t, *args, 'get', 'k', env=env)
+        assert settings_of(t, '--password=p', '--user=u')['CERT'] == ''
+
+
+def test_yaml_errors_do_not_print_the_password(t):
+    for text in YAML_WITH_SECRET:
+        write(t, text)
+        err = fails(t, 'get', 'k')
+        assert 'cannot use the configuration file' in err and 'hunter2' not in err, (text, err)
+    write(t, 'endpoints: [a:1]\nauth-jwt-token: *hunter2')
+    assert "anchor '[redacted, line 2]'" in fails(t, 'get', 'k')
 
 
 def test_unusable_files(t):

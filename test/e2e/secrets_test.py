@@ -5,6 +5,10 @@ import socket
 from cairn_test import HANG_S, free_port
 
 SECRET = 'hunter2/xyzzy'
+# Unquoted passwords that YAML takes for an alias, a tagged value or a key.
+YAML_WITH_SECRET = ['password: *hunter2', 'password: !!int hunter2', 'password: &hunter2 [*hunter2]', 'password: {[hunter2]}',
+                    'password: {{hunter2}}', '~: {password: hunter2}', '{password:hunter2}', '{password: a,hunter2}',
+                    '{password: a,hunter2,hunter2}', 'password hunter2: a', 'backup-to: !!int s3://key:hunter2@bucket']
 
 
 def assert_hidden(text):
@@ -56,6 +60,17 @@ def test_secrets_in_the_wrong_place(t):
                 assert s.start(wait=False).process.wait(HANG_S) == 1, s.log()
             assert name != 'discovery-endpoints' or 'contains credentials' in s.log(), s.log()
             assert_hidden(s.log())
+
+
+def test_secrets_in_a_malformed_configuration_file(t):
+    """A file that parses reaches the warning about unknown keys. The invalid interval then ends the member."""
+    for name in ('cairn', 'etcd'):
+        for text in YAML_WITH_SECRET:
+            invalid = f'{{heartbeat-interval: 0, {text[1:]}' if text[0] == '{' else f'heartbeat-interval: 0\n{text}'
+            (t.dir / 'config.yaml').write_text(invalid)
+            out, err, rc = t.run([str(t.bin(name)), '--config-file=config.yaml'], ok=False)
+            assert rc == 1, (text, err)
+            assert_hidden(out + err)
 
 
 def get(port, target):

@@ -352,6 +352,8 @@ static void apply_object(struct reader *r, const struct yaml_value *object, cons
         } else if (flag_deprecated_find(buf_cstr(&name), name.len, &alias)) {
             set_deprecated(r, alias, v);
         } else if (r->flags->unknown_keys.count < FLAG_UNKNOWN_KEYS_MAX) {
+            buf_clear(&name);
+            buf_printf(&name, "%s%s", prefix, v->printable_key);
             strv_add(&r->flags->unknown_keys, buf_slice(&name));
         }
         buf_deinit(&name);

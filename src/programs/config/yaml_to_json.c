@@ -2,6 +2,7 @@
 #include "config/yaml_to_json.h"
 
 #include <math.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <yaml.h>
@@ -18,6 +19,8 @@ struct node {
     struct slice text;      /* a scalar's value, or an alias's anchor name */
     const char *tag;        /* "": none */
     bool is_plain;          /* a scalar without quotes or tag */
+    bool is_flow;           /* a mapping in braces */
+    size_t line;            /* counted from 1 */
     bool is_expanding;      /* an alias that is being expanded; detects cycles */
     const struct node *ref; /* an alias's target */
     struct node *first;     /* children; keys and values alternate in a mapping */
@@ -33,6 +36,7 @@ struct anchor {
 
 struct reader {
     bool is_strict; /* yaml_value_parse_strict */
+    bool may_hold_secret;
     struct arena *arena;
     struct buf *error;
     yaml_parser_t parser;
@@ -53,6 +57,17 @@ static int fail(const struct reader *r, const char *fmt, ...)
     buf_vprintf(r->error, fmt, ap);
     va_end(ap);
     return ERR_INVALID;
+}
+
+/* Returns what a message may show of `text`, which comes from the node `n`. */
+static const char *printable(const struct reader *r, const struct node *n, const char *text)
+{
+    if (!r->may_hold_secret) {
+        return text;
+    }
+    char mark[sizeof("[redacted, line 18446744073709551615]")];
+    (void)snprintf(mark, sizeof(mark), "[redacted, line %zu]", n->line);
+    return arena_strndup(r->arena, mark, strlen(mark));
 }
 
 /* ---- events to nodes ---- */
@@ -103,7 +118,7 @@ static int find_anchor(struct reader *r, const yaml_char_t *name, struct node *n
             return 0;
         }
     }
-    return fail(r, "yaml: unknown anchor '%s' referenced", (const char *)name);
+    return fail(r, "yaml: unknown anchor '%s' referenced", printable(r, n, (const char *)name));
 }
 
 static int read_node(struct reader *r, const yaml_event_t *e, size_t depth, struct node **out);
@@ -145,6 +160,7 @@ static int read_node(struct reader *r, const yaml_event_t *e, size_t depth, stru
         return fail(r, "yaml: more than %d values", YAML_VALUE_NODES_MAX);
     }
     int err;
+    n->line = e->start_mark.line + 1;
     if (e->type == YAML_ALIAS_EVENT) {
         n->kind = NODE_ALIAS;
         return find_anchor(r, e->data.alias.anchor, n);
@@ -156,6 +172,7 @@ static int read_node(struct reader *r, const yaml_event_t *e, size_t depth, stru
     }
     if (e->type == YAML_MAPPING_START_EVENT) {
         n->kind = NODE_MAPPING;
+        n->is_flow = e->data.mapping_start.style == YAML_FLOW_MAPPING_STYLE;
         err = set_anchor(r, e->data.mapping_start.anchor, n);
         return err != 0 ? err : read_children(r, n, YAML_MAPPING_END_EVENT, depth);
     }
@@ -360,7 +377,7 @@ static int convert_scalar(struct reader *r, const struct node *n, struct yaml_va
     }
     if (err == 0 && has_tag && tagged_kind != out->kind) {
         err = fail(r, "yaml: cannot decode %s `%s` as a %s", short_tag(out->kind),
-                   (const char *)n->text.data, short_tag(tagged_kind));
+                   printable(r, n, (const char *)n->text.data), short_tag(tagged_kind));
     }
     out->text = text.len > 0 ? copy_text(r, text.data, text.len) : n->text;
     buf_deinit(&text);
@@ -420,18 +437,18 @@ static void append_go_syntax(struct buf *out, const struct yaml_value *v)
 }
 
 /* JSON keys are strings. Other scalars are converted; null, arrays and objects are rejected. */
-static int check_key(const struct reader *r, const struct yaml_value *key,
+static int check_key(const struct reader *r, const struct node *n, const struct yaml_value *key,
                      const struct yaml_value *value)
 {
     struct buf text = BUF_INIT;
     int err = 0;
     if (key->kind == YAML_VALUE_ARRAY || key->kind == YAML_VALUE_OBJECT) {
         append_go_syntax(&text, key);
-        err = fail(r, "yaml: invalid map key: %s", buf_cstr(&text));
+        err = fail(r, "yaml: invalid map key: %s", printable(r, n, buf_cstr(&text)));
     } else if (key->kind == YAML_VALUE_NULL) {
         append_go_syntax(&text, value);
         err = fail(r, "unsupported map key of type: %%!s(<nil>), key: <nil>, value: %s",
-                   buf_cstr(&text));
+                   printable(r, n, buf_cstr(&text)));
     }
     buf_deinit(&text);
     return err;
@@ -465,7 +482,8 @@ static int count_value(struct reader *r, size_t depth)
 static int alias_open(struct reader *r, struct node *n)
 {
     if (n->is_expanding) {
-        return fail(r, "yaml: anchor '%s' value contains itself", (const char *)n->text.data);
+        return fail(r, "yaml: anchor '%s' value contains itself",
+                    printable(r, n, (const char *)n->text.data));
     }
     n->is_expanding = true;
     r->alias_depth++;
@@ -510,6 +528,15 @@ static int merge(struct reader *r, struct node *n, size_t depth, struct object *
     return err;
 }
 
+/* Returns false for a key that may be a misparsed value, as in {password:x} or {password: x,y}. */
+static bool is_ordinary_key(const struct node *map, const struct yaml_value *member)
+{
+    static const char characters[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_";
+    return strspn((const char *)member->key.data, characters) == member->key.len &&
+           !(map->is_flow && member->kind == YAML_VALUE_NULL);
+}
+
 static int convert_pairs(struct reader *r, const struct node *map, size_t depth, struct object *out)
 {
     int err = 0;
@@ -524,10 +551,12 @@ static int convert_pairs(struct reader *r, const struct node *map, size_t depth,
             err = convert_node(r, k->next, depth, &value);
         }
         if (err == 0) {
-            err = check_key(r, key, value);
+            err = check_key(r, k, key, value);
         }
         if (err == 0) {
+            const char *name = (const char *)key->text.data;
             value->key = key->text;
+            value->printable_key = is_ordinary_key(map, value) ? name : printable(r, k, name);
             append_item(r, out, value);
         }
     }
@@ -592,7 +621,7 @@ static int convert_node(struct reader *r, struct node *n, size_t depth, struct y
         err = convert_pairs(r, n, depth + 1, &o);
         const struct yaml_value *dropped = finish_object(&o);
         if (err == 0 && r->is_strict && dropped != NULL) {
-            err = fail(r, "yaml: key \"%s\" is repeated", (const char *)dropped->key.data);
+            err = fail(r, "yaml: key \"%s\" is repeated", dropped->printable_key);
         }
     }
     for (struct node *i = n->first; err == 0 && n->kind == NODE_SEQUENCE && i != NULL;
@@ -622,6 +651,14 @@ static int check_numbers(struct reader *r, const struct yaml_value *v)
     return err;
 }
 
+/* The secrets in the server's file are the discovery password and credentials in a URL. */
+static bool mentions_secret(struct arena *a, struct slice content)
+{
+    const char *text = content.len == 0 ? "" : arena_strndup(a, content.data, content.len);
+    bool is_utf16 = strlen(text) < content.len;
+    return is_utf16 || strcasestr(text, "password") != NULL || strchr(text, '@') != NULL;
+}
+
 static int parse(struct arena *a, struct slice content, bool is_strict,
                  const struct yaml_value **out, struct buf *error)
 {
@@ -630,6 +667,7 @@ static int parse(struct arena *a, struct slice content, bool is_strict,
     struct node *root;
     struct yaml_value *value;
     r->is_strict = is_strict;
+    r->may_hold_secret = is_strict || mentions_secret(a, content);
     r->arena = a;
     r->error = error;
     *out = &null;

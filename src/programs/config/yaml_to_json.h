@@ -7,6 +7,9 @@
  * go.yaml.in/yaml/v2: a merge overrides the keys before it, and later keys override the merge. Only
  * the first document is read.
  *
+ * etcd's messages quote the offending text, which may be an unquoted password. If the file may hold a
+ * secret, "[redacted, line N]" replaces that text.
+ *
  * Thread: any.
  * See test/unit/config/flags_test.c; test/fuzz/yaml_config_fuzz.c.
  */
@@ -37,9 +40,10 @@ enum yaml_value_kind {
 
 struct yaml_value {
     enum yaml_value_kind kind;
-    struct slice text; /* of a scalar, in JSON notation; a string has no quotes */
-    struct slice key;  /* set for a member of an object */
-    size_t order;      /* position among the members of its object */
+    struct slice text;         /* of a scalar, in JSON notation; a string has no quotes */
+    struct slice key;          /* set for a member of an object */
+    const char *printable_key; /* for messages: `key`, unless that may be a part of a secret */
+    size_t order;              /* position among the members of its object */
     /* of an array, or of an object (sorted by key, without duplicates) */
     const struct yaml_value **items;
     size_t count;
@@ -51,7 +55,7 @@ struct yaml_value {
 MUST_USE int yaml_value_parse(struct arena *a, struct slice content, const struct yaml_value **out,
                               struct buf *error);
 /* Like yaml_value_parse, but rejects input that it would ignore: a repeated key, and anything after
- * the first document. */
+ * the first document. It treats every file as one that may hold a secret. */
 MUST_USE int yaml_value_parse_strict(struct arena *a, struct slice content,
                                      const struct yaml_value **out, struct buf *error);
 

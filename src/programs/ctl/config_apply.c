@@ -188,6 +188,21 @@ static bool is_identity_given(struct ctl *c)
     return false;
 }
 
+/* Without a user, the password would be ignored, and the command would run as the file's identity. */
+static int check_lone_password(struct ctl *c, const char *path, const struct ctl_config *config)
+{
+    bool has_password = is_given(c, "password") || os_getenv("ETCDCTL_PASSWORD") != NULL;
+    bool has_other_identity =
+        config->user == NULL && (config->cert != NULL || config->token != NULL);
+    if (!has_password || !has_other_identity || is_identity_given(c)) {
+        return 0;
+    }
+    return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
+                    "--password or ETCDCTL_PASSWORD needs --user, because %s names no user. Add "
+                    "--user, or remove the password to use the file's %s",
+                    path, config->token != NULL ? "token" : "certificate");
+}
+
 /* The server chooses among the identities of a request, so the caller's replaces all of the file's. */
 static void use_credentials(struct ctl *c, const struct ctl_config *config)
 {
@@ -226,6 +241,7 @@ static int use_file(struct ctl *c, const char *path, const struct ctl_config *co
         return rc;
     }
     if (are_endpoints_listed(c, config)) {
+        rc = check_lone_password(c, path, config);
         use_credentials(c, config);
         buf_printf(&c->config_note, "Configuration file: %s\n", path);
     } else {
@@ -234,7 +250,7 @@ static int use_file(struct ctl *c, const char *path, const struct ctl_config *co
                    "endpoints)\n",
                    path);
     }
-    return 0;
+    return rc;
 }
 
 static int with_file(struct ctl *c,

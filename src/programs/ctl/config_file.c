@@ -99,7 +99,7 @@ static int read_member(struct reader *r, const struct yaml_value *v)
         return 0;
     }
     buf_append_cstr(r->error, "unknown key ");
-    gocompat_quote(r->error, v->key);
+    gocompat_quote(r->error, slice_cstr(v->printable_key));
     buf_append_cstr(r->error, "; the keys are endpoints");
     for (size_t i = 0; i < ARRAY_LEN(strings); i++) {
         buf_printf(r->error, ", %s", strings[i].key);
