@@ -258,6 +258,25 @@ def test_kubeadm_directory(t):
     assert contents(etcd) == before
 
 
+def test_kubeadm_node_name_and_reencoded_ca(t):
+    """Go compares the issuer with the CA's subject byte for byte, unlike OpenSSL."""
+    c, m = single(t, name='node-1.example')
+    etcd = use_kubeadm_ca(c)
+    c.start()
+    for context, port in ((None, None), (tls_context(etcd / 'ca.crt', c.dir / 'admin.pem'), m.peer_port)):
+        assert ('DNS', m.name) in served(m, context, port)['subjectAltName']
+    utf8, printable = b'\x0c\x07etcd-ca', b'\x13\x07etcd-ca'
+    assert utf8 in served(m, is_binary=True)
+    (t.dir / 'printable.cnf').write_text('[req]\nstring_mask=default\n')
+    t.run(['openssl', 'req', '-x509', '-config', 'printable.cnf', '-key', 'etcd/ca.key', '-days', '3650', '-subj', '/CN=etcd-ca',
+           '-addext', 'basicConstraints=critical,CA:TRUE', '-addext', 'subjectKeyIdentifier=hash', '-out', 'new.crt'])
+    (t.dir / 'new.crt').replace(etcd / 'ca.crt')
+    until('a certificate with the new issuer', lambda: printable in served(m, is_binary=True))
+    m.stop()
+    m.args = ['--name=.not a host']
+    c.start()
+
+
 def test_backup_key_and_restart_with_another_address_and_clock(t):
     c, m = single(t, args=[f'--backup-to=file://{t.dir}/backup', '--pki-cert-validity=24h'])
     (t.dir / 'backup').mkdir()
@@ -355,6 +374,7 @@ def test_retired_ca_is_not_trusted_again(t):
     c = PkiCluster(t, names=['m1', 'm2']).start()
     m1, m2 = c.members
     shutil.copy(c.dir / 'admin.pem', t.dir / 'old.pem')
+    shutil.copytree(c.dir / 'member', t.dir / 'oldest')
     for step in ('trust', 'switch', 'retire'):
         if step == 'retire':
             shutil.copytree(c.dir / 'member', t.dir / 'stale')
@@ -362,15 +382,30 @@ def test_retired_ca_is_not_trusted_again(t):
         c.ctl('pki', 'rotate-ca', step, '--wait=60s')
         m1.install()
         m2.install()
-    c.ctl('pki', 'rotate-ca', 'finish', '--wait=60s')
+    out = c.ctl('pki', 'rotate-ca', 'finish', '--wait=60s')[0]
+    archive, = c.dir.glob('rotation-*')
+    archived = contents(archive).values()
+    assert archive.name in out and len(archived) == 4 and not set(archived) & set(contents(c.dir / 'member').values())
     c.update_clients()
-    assert 'ca_mismatch' not in c.ctl('doctor', '-w', 'json', ok=False)[0]
+    assert '"ca_' not in c.ctl('doctor', '-w', 'json', ok=False)[0]
     shutil.copytree(t.dir / 'stale', m2.pki_dir, dirs_exist_ok=True)
     until('the outdated copy is rejected', lambda: 'was retired' in c.ctl('doctor', '-w', 'json', ok=False)[0])
     assert is_rejected(m2, tls_context(c.dir / 'member/ca.crt', t.dir / 'old.pem'))
     m2.kill()
     m2.start()
     until('doctor reports the difference', lambda: 'ca_mismatch' in c.ctl('doctor', '-w', 'json', ok=False)[0])
+    # If all members have the outdated copy, nothing differs.
+    m1.kill()
+    shutil.copytree(t.dir / 'stale', m1.pki_dir, dirs_exist_ok=True)
+    m1.start()
+    c.wait()
+    expect_condition(m1, 'ca_rotation_unfinished')
+    m1.install()
+    expect_cleared(m1, 'ca_rotation_unfinished')
+    m2.kill()
+    shutil.copytree(t.dir / 'oldest', m2.pki_dir, dirs_exist_ok=True)
+    m2.start()
+    until('doctor names the directory', lambda: 'may be outdated' in c.ctl('doctor', '--command-timeout=1s', ok=False)[0])
 
 
 def test_files_of_a_canceled_rotation_do_not_block_the_next(t):
@@ -385,13 +420,28 @@ def test_files_of_a_canceled_rotation_do_not_block_the_next(t):
     c.ctl('pki', 'rotate-ca', 'switch')
 
 
+def test_quick_and_interrupted_cancels(t):
+    c, m = single(t)
+    c.start()
+    before = {**contents(c.dir), 'rotation.lock': b''}
+    for _ in range(3):
+        c.ctl('pki', 'rotate-ca', 'trust')
+        shutil.copytree(c.dir / 'rotation', t.dir / 'rotation', dirs_exist_ok=True)
+        c.ctl('pki', 'rotate-ca', 'cancel')
+    assert contents(c.dir) == before, 'no copy of a key is left'
+    assert 'no rotation is in progress' in step_error(c, 'cancel')
+    shutil.copytree(t.dir / 'rotation', c.dir / 'rotation')  # as if the last action of cancel had failed
+    assert 'rotate-ca cancel`' in c.ctl('pki', 'rotate-ca')[0]
+    c.ctl('pki', 'rotate-ca', 'cancel')
+    assert contents(c.dir) == before
+
+
 def test_unusable_new_ca_is_rejected_and_can_be_canceled(t):
     c, m = single(t)
     c.start()
     before = contents(c.dir / 'member'), (c.dir / 'admin.pem').read_bytes()
     assert 'not yet valid' in step_error(c, 'trust', env=clock_ahead(t, 2 * DAY_S))
     assert 'expire within an hour' in step_error(c, 'trust', '--ca-validity=10m')
-    assert 'only between' in step_error(c, 'cancel')
     for _ in range(2):
         c.ctl('pki', 'rotate-ca', 'trust', '--ca-validity=2h')
     assert 'already exist' in step_error(c, 'trust', '--ca-validity=87600h')

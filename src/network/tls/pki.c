@@ -335,6 +335,17 @@ static bool is_generated(X509 *cert, enum pki_side side)
     return has_prefix;
 }
 
+bool pki_ca_has_same_signer(const struct pki_ca *a, const struct pki_ca *b)
+{
+    return X509_cmp(a->signer, b->signer) == 0;
+}
+
+bool pki_ca_is_in_rotation(const struct pki_ca *ca, enum pki_side side)
+{
+    int last = sk_X509_num(ca->certs) - 1;
+    return last > 0 && is_generated(sk_X509_value(ca->certs, last), side);
+}
+
 bool pki_ca_is_shared(struct env_disk *d, const char *dir, const struct pki_ca *ca)
 {
     char *cert = env_path_join(dir, "peer-ca.crt"), *key = env_path_join(dir, "peer-ca.key");

@@ -91,6 +91,11 @@ void pki_ca_destroy(struct pki_ca *ca);
 
 /* Returns the trusted certificates as PEM text, which `ca` owns. */
 struct slice pki_ca_bundle(const struct pki_ca *ca);
+/* Returns whether both have the identical certificate as their signing CA. */
+bool pki_ca_has_same_signer(const struct pki_ca *a, const struct pki_ca *b);
+/* Returns whether a CA from pki_ca_generate follows another one in the bundle, as it does between
+ * the steps trust and retire of a CA rotation. */
+bool pki_ca_is_in_rotation(const struct pki_ca *ca, enum pki_side side);
 /* Returns the number of trusted certificates. */
 size_t pki_ca_count(const struct pki_ca *ca);
 /* Writes a digest that identifies the trusted certificates, in order, and the signing CA. */

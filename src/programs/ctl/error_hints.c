@@ -37,7 +37,8 @@ static const struct cause causes[] = {
      PLAIN_TEXT},
     {"certificate signed by unknown authority",
      "the server's certificate is signed by an untrusted CA",
-     "  Pass the certificate of the CA that signed the server's certificate: --cacert=FILE\n"},
+     "  Pass the certificate of the CA that signed the server's certificate with --cacert=FILE.\n"
+     "  If you passed the current CA, the member's certificate or --pki-dir may be outdated.\n"},
     {"certificate has expired or is not yet valid",
      "the server's certificate has expired or is not yet valid",
      "  Renew the server's certificate, which it reloads automatically, or correct this machine's "

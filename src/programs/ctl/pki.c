@@ -154,6 +154,15 @@ static void append_random(struct ctl *c, size_t count, struct buf *out)
     }
 }
 
+const char *ctl_pki_unique_path(struct ctl *c, const char *prefix)
+{
+    struct buf suffix = BUF_INIT;
+    append_random(c, 4, &suffix);
+    const char *path = ctl_pki_path(c, "%s-%s", prefix, buf_cstr(&suffix));
+    buf_deinit(&suffix);
+    return path;
+}
+
 int ctl_pki_create_dir(struct ctl *c, const char *path,
                        int (*fill)(struct ctl *c, const char *dir, void *arg), void *arg)
 {
@@ -162,10 +171,7 @@ int ctl_pki_create_dir(struct ctl *c, const char *path,
         return cli_fail(&c->fail, CLI_RC_ERROR,
                         "%s already exists and is never overwritten. Choose another --dir.", path);
     }
-    struct buf name = BUF_INIT;
-    buf_printf(&name, "%s.tmp-", path);
-    append_random(c, 4, &name);
-    const char *tmp = buf_cstr(&name);
+    const char *tmp = ctl_pki_unique_path(c, ctl_pki_path(c, "%s.tmp", path));
     int rc = file_status(c, "create", path, d->ops->mkdir(d, tmp, 0700));
     if (rc == 0) {
         rc = fill(c, tmp, arg);
@@ -174,7 +180,6 @@ int ctl_pki_create_dir(struct ctl *c, const char *path,
         rc = rc != 0 ? rc : file_status(c, "sync", path, env_sync_parent(d, path));
         (void)env_remove_all(d, tmp);
     }
-    buf_deinit(&name);
     return rc;
 }
 

@@ -35,6 +35,8 @@ MUST_USE int ctl_pki_write_ca(struct ctl *c, const char *dir, enum pki_side side
                               const struct pki_pair *ca);
 /* Issues a certificate for the user root, valid for one year, and writes it to `dir`/admin.pem. */
 MUST_USE int ctl_pki_write_admin(struct ctl *c, const char *dir, const struct pki_pair *ca);
+/* Returns `prefix` followed by a hyphen and 8 random hexadecimal digits. */
+const char *ctl_pki_unique_path(struct ctl *c, const char *prefix);
 /* Creates the directory `path` atomically: fill(c, temporary directory, arg) writes the contents
  * and returns an exit status. Fails if `path` exists. */
 MUST_USE int ctl_pki_create_dir(struct ctl *c, const char *path,

@@ -172,35 +172,53 @@ static int write_phase(struct rotation *r, enum pki_side side, enum phase step)
                                             is_key ? 0600 : 0644, &c->fail.text));
 }
 
-static int archive(struct rotation *r, enum phase step)
+/* Ends the rotation by renaming the state directory to `to`. Then removes `unneeded`, a path in or
+ * equal to `to`, so that no copy of the current keys remains. */
+static int close_state_dir(struct rotation *r, enum phase step, const char *to,
+                           const char *unneeded)
 {
     struct ctl *c = r->c;
     struct env_disk *d = c->env->disk;
-    const char *to = ctl_pki_path(c, "%s-%" PRId64, r->state_dir, ctl_pki_now_s(c));
     int err = d->ops->rename(d, r->state_dir, to);
-    err = err != 0 ? err : env_sync_parent(d, to);
     if (err != 0) {
-        return ctl_pki_status(c, pki_file_error(d, "rename", r->state_dir, err, &c->fail.text));
+        (void)pki_file_error(d, "rename", r->state_dir, err, &c->fail.text);
+        buf_printf(&c->fail.text, ". Correct that, and run `cairnctl pki rotate-ca %s` again.",
+                   step_names[step]);
+        return ctl_pki_status(c, err);
     }
-    if (step == STEP_CANCEL) {
+    err = env_sync_parent(d, to);
+    err = err != 0 ? err : env_remove_all(d, unneeded);
+    if (err != 0) {
+        (void)pki_file_error(d, "remove", unneeded, err, &c->fail.text);
+        buf_printf(&c->fail.text,
+                   ". It holds the current CA keys, so remove it yourself. "
+                   "The step %s is otherwise complete.",
+                   step_names[step]);
+    }
+    return ctl_pki_status(c, err);
+}
+
+static int finish(struct rotation *r)
+{
+    struct ctl *c = r->c;
+    const char *to =
+        ctl_pki_unique_path(c, ctl_pki_path(c, "%s-%" PRId64, r->state_dir, ctl_pki_now_s(c)));
+    int rc = close_state_dir(r, PHASE_FINISH, to, ctl_pki_path(c, "%s/new", to));
+    if (rc == 0) {
         buf_printf(&c->out,
-                   "The rotation is canceled. Copy the files in %s to the --pki-dir of every "
-                   "member, and member/ca.crt to every client.\n",
-                   r->member_dir);
-        return 0;
+                   "The rotation is complete. The old CAs and their keys are archived in %s, which "
+                   "you can delete.\n"
+                   "If a key has leaked, restart the members one at a time, which closes the "
+                   "connections that were opened with an old certificate.\n",
+                   to);
     }
-    buf_printf(&c->out,
-               "The rotation is complete. The old CAs are archived in %s.\n"
-               "If a key has leaked, restart the members one at a time, which closes the "
-               "connections that were opened with an old certificate.\n",
-               to);
-    return 0;
+    return rc;
 }
 
 static int apply(struct rotation *r, enum phase step)
 {
     if (step == PHASE_FINISH) {
-        return archive(r, step);
+        return finish(r);
     }
     int rc = r->is_started ? 0 : ctl_pki_create_dir(r->c, r->state_dir, fill_state_dir, r);
     if (rc == 0 && step == PHASE_SWITCH) {
@@ -418,6 +436,13 @@ static void print_next(const struct rotation *r, enum phase done)
                          "admin.pem has been replaced.",
         [PHASE_RETIRE] = "Install member/ca.crt on every client. It now holds only the new CA.",
     };
+    if (done == PHASE_OLD && r->is_started) {
+        buf_append_cstr(
+            &r->c->out,
+            "The step trust or cancel was interrupted. Run `cairnctl pki rotate-ca trust` to "
+            "continue the rotation, or `cairnctl pki rotate-ca cancel` to end it.\n");
+        return;
+    }
     if (done == PHASE_OLD) {
         buf_append_cstr(&r->c->out, "To start a rotation, run `cairnctl pki rotate-ca trust`.\n");
         return;
@@ -434,7 +459,13 @@ static void print_next(const struct rotation *r, enum phase done)
 static int cancel(struct rotation *r)
 {
     struct ctl *c = r->c;
-    if (!r->is_started || r->highest > PHASE_TRUST) {
+    if (!r->is_started) {
+        return cli_fail(&c->fail, CLI_RC_ERROR,
+                        "no rotation is in progress. If you have canceled one, copy the files in "
+                        "%s to the --pki-dir of every member.",
+                        r->member_dir);
+    }
+    if (r->highest > PHASE_TRUST) {
         return cli_fail(&c->fail, CLI_RC_ERROR,
                         "a rotation can be canceled only between the steps trust and switch. The "
                         "next step is `cairnctl pki rotate-ca %s`.",
@@ -449,7 +480,15 @@ static int cancel(struct rotation *r)
     for (enum pki_side side = 0; rc == 0 && side < PKI_SIDES; side++) {
         rc = write_phase(r, side, PHASE_OLD);
     }
-    return rc != 0 ? rc : archive(r, STEP_CANCEL);
+    const char *tmp = ctl_pki_unique_path(c, ctl_pki_path(c, "%s.tmp", r->state_dir));
+    rc = rc != 0 ? rc : close_state_dir(r, STEP_CANCEL, tmp, tmp);
+    if (rc == 0) {
+        buf_printf(&c->out,
+                   "The rotation is canceled. Copy the files in %s to the --pki-dir of every "
+                   "member, and member/ca.crt to every client.\n",
+                   r->member_dir);
+    }
+    return rc;
 }
 
 /* The new CAs never change, so a later --ca-validity must agree with them. */

@@ -34,6 +34,7 @@ struct identity {
 struct outcome {
     uint8_t digests[PKI_SIDES][SHA256_BYTES];
     bool has_digests;
+    bool is_in_rotation;
     struct buf problem; /* empty if there is none */
 };
 
@@ -117,6 +118,19 @@ static int add_url_hosts(struct strv *hosts, const struct strv *urls, struct buf
     return 0;
 }
 
+/* kubeadm passes the node name as --name, and includes it in the certificates. */
+static void add_node_name(struct strv *hosts, const char *name)
+{
+    bool is_dns_name = name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789.-")] == '\0' &&
+                       name[0] != '.' && strstr(name, "..") == NULL;
+    if (is_dns_name) {
+        struct buf address = BUF_INIT;
+        buf_printf(&address, "%s:0", name);
+        pki_hosts_add(hosts, buf_cstr(&address));
+        buf_deinit(&address);
+    }
+}
+
 static int collect_hosts(struct server_pki *p, const struct config *c, struct buf *error)
 {
     const struct strv *urls[PKI_SIDES][3] = {
@@ -125,6 +139,9 @@ static int collect_hosts(struct server_pki *p, const struct config *c, struct bu
     int err = 0;
     for (size_t side = 0; err == 0 && side < PKI_SIDES; side++) {
         struct strv *hosts = &p->identities[side].request.hosts;
+        if (p->identities[PKI_PEER_CA].ca_side == PKI_CLIENT_CA) {
+            add_node_name(hosts, flag_text(c->flags, FLAG_ID_NAME));
+        }
         for (size_t i = 0; err == 0 && i < ARRAY_LEN(urls[side]) && urls[side][i] != NULL; i++) {
             err = add_url_hosts(hosts, urls[side][i], error);
         }
@@ -197,8 +214,10 @@ static int check_successor(const struct identity *id, const struct pki_ca *ca, b
         return ERR_MISMATCH;
     }
     /* A certificate that already ends with its CA cannot be extended. */
-    *out_needs_pair =
-        err != 0 || (is_in_last_third(&id->request, expiry_s) && expiry_s < pki_ca_expiry_s(ca));
+    bool is_due = is_in_last_third(&id->request, expiry_s) && expiry_s < pki_ca_expiry_s(ca);
+    /* The CA may have been signed again with its name in another encoding. OpenSSL still verifies
+     * the old certificate then, but Go compares names byte for byte. */
+    *out_needs_pair = err != 0 || is_due || !pki_ca_has_same_signer(id->ca, ca);
     return 0;
 }
 
@@ -270,10 +289,13 @@ static bool renew_all(struct server_pki *p)
 {
     buf_clear(&p->latest.problem);
     p->latest.has_digests = true;
+    p->latest.is_in_rotation = false;
     for (enum pki_side side = 0; side < PKI_SIDES; side++) {
+        const struct identity *id = &p->identities[side];
         if (renew_side(p, side) != 0) {
             p->latest.has_digests = false;
         }
+        p->latest.is_in_rotation |= id->ca != NULL && pki_ca_is_in_rotation(id->ca, id->ca_side);
     }
     return p->latest.has_digests;
 }
@@ -298,6 +320,7 @@ void server_pki_publish(struct server_pki *p, bool is_loaded)
 {
     memcpy(p->published.digests, p->latest.digests, sizeof(p->latest.digests));
     p->published.has_digests = p->latest.has_digests && is_loaded;
+    p->published.is_in_rotation = p->latest.is_in_rotation;
     buf_clear(&p->published.problem);
     buf_append_slice(&p->published.problem, buf_slice(&p->latest.problem));
 }
@@ -311,6 +334,7 @@ struct slice server_pki_digests(const struct server_pki *p)
 void server_pki_conditions(const struct server_pki *p, struct condition_set *set)
 {
     const struct buf *problem = &p->published.problem;
+    condition_raise_if(set, CONDITION_CA_ROTATION_UNFINISHED, p->published.is_in_rotation);
     if (problem->len > 0) {
         condition_raise(set, CONDITION_CERTIFICATE_RENEWAL_FAILING, "%.*s", (int)problem->len,
                         (const char *)problem->data);
@@ -367,8 +391,8 @@ static int start(struct server_pki *p, struct config *c, struct buf *error)
 {
     int err = check_conflicts(c->flags, error);
     err = err != 0 ? err : check_usable(c->flags, error);
-    err = err != 0 ? err : collect_hosts(p, c, error);
     err = err != 0 ? err : detect_layout(p, error);
+    err = err != 0 ? err : collect_hosts(p, c, error);
     if (err == 0 && !renew_all(p)) {
         buf_append_slice(error, buf_slice(&p->latest.problem));
         return ERR_INVALID;

@@ -43,7 +43,8 @@ void server_pki_publish(struct server_pki *p, bool is_loaded);
 /* Returns pki_ca_digest of the client CA and of the peer CA that TLS uses, concatenated. The slice
  * is empty while the member cannot confirm them, and is valid until the next publish. */
 struct slice server_pki_digests(const struct server_pki *p);
-/* Raises certificate_renewal_failing if the last renewal failed or a CA expires soon. */
+/* Raises certificate_renewal_failing if the last renewal failed or a CA expires soon, and
+ * ca_rotation_unfinished while the member trusts the old and the new CA of a rotation. */
 void server_pki_conditions(const struct server_pki *p, struct condition_set *set);
 
 #endif
