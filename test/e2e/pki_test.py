@@ -530,6 +530,24 @@ def test_renewals_and_rotation_under_load(t):
     c.wait()
 
 
+def test_promotion_through_a_follower_with_certificate_authentication(t):
+    c = PkiCluster(t, names=['m1', 'm2'], args=['--strict-reconfig-check=false']).start()
+    for command in ('user add root --no-password', 'user grant-role root root', 'auth enable'):
+        c.ctl(*command.split())
+    leader = c.leader()
+    follower, = (m for m in c.members if m is not leader)
+    learner = PkiMember(c, 'm3')
+    c.ctl('member', 'add', 'm3', '--learner', f'--peer-urls={learner.peer_url}')
+    c.members.append(learner)
+    learner.initial = ('existing', c.initial_cluster())
+    learner.start()
+    until('the learner has started', lambda: ', m3,' in leader.ctl('member', 'list')[0])
+    pki(t, 'issue', 'nobody')
+    denied = follower.ctl('member', 'promote', 'm3', '--cert=pki/clients/nobody.crt', '--key=pki/clients/nobody.key', ok=False)
+    assert denied[2] != 0 and 'true' in leader.ctl('member', 'list')[0], denied
+    follower.ctl('member', 'promote', 'm3')
+
+
 def test_backup_commands_find_the_authentication_key(t):
     (t.dir / 'store').mkdir()
     url = f'file://{t.dir}/store'

@@ -47,8 +47,10 @@ static void version(void *arg, struct buf *out)
     buf_printf(out, "{\"etcdserver\":\"%s\",\"etcdcluster\":\"%s\"}", rules->server_version, text);
 }
 
-static void promote(void *arg, uint64_t id, struct slice token, struct peer_request *r)
+static void promote(void *arg, uint64_t id, struct slice token, bool is_from_member,
+                    struct peer_request *r)
 {
+    (void)is_from_member;
     (void)arg;
     (void)id;
     (void)token;

@@ -32,10 +32,11 @@ static void promote_done(void *arg, int err, struct slice json)
     }
 }
 
-static void handle_promote(void *arg, uint64_t id, struct slice token, struct peer_request *r)
+static void handle_promote(void *arg, uint64_t id, struct slice token, bool is_from_member,
+                           struct peer_request *r)
 {
     const struct node *n = arg;
-    service_peer_promote(n->parts.service, id, token, promote_done, r);
+    service_peer_promote(n->parts.service, id, token, is_from_member, promote_done, r);
 }
 
 static void hash_done(void *arg, int err, const struct service_hash *h)

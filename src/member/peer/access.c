@@ -60,6 +60,11 @@ static const char *rejection_of(const struct peer_access *a, const struct net_ht
     return NULL;
 }
 
+bool peer_access_is_verified_member(const struct peer_access *a, const struct net_http_req *req)
+{
+    return net_http_is_verified(req) && rejection_of(a, req) == NULL;
+}
+
 static void log_suppressed(void *arg, const char *client, uint64_t lines)
 {
     (void)arg;

@@ -37,6 +37,9 @@ void peer_access_init(struct peer_access *a, struct env *env, bool allows_insecu
  * (rate-limited per client) and returns false; req must not be used after that. */
 bool peer_access_check(struct peer_access *a, struct net_http_req *req);
 
+/* Returns true if the caller of `req` has proven with a certificate that it is a member. */
+bool peer_access_is_verified_member(const struct peer_access *a, const struct net_http_req *req);
+
 /* Returns true if the rejection of `req` may be logged now, and otherwise counts it. Each remote
  * host has a separate budget for each `reason`, so that one kind of rejection does not hide
  * another. */

@@ -239,7 +239,8 @@ static void promote(struct peer_transport *t, struct peer_request *r)
     struct slice text = slice_skip(path, r->endpoint->path.len);
     uint64_t id = 0;
     if (gocompat_parse_uint(text, 10, 64, &id) == 0) {
-        t->endpoints->promote(t->arg, id, net_http_header(r->req, "Authorization"), r);
+        t->endpoints->promote(t->arg, id, net_http_header(r->req, "Authorization"),
+                              peer_access_is_verified_member(&t->access, r->req), r);
         return;
     }
     struct buf message = BUF_INIT;

@@ -38,8 +38,10 @@ struct peer_endpoints {
     void (*members)(void *arg, struct buf *out);
     /* Appends {"etcdserver":..,"etcdcluster":..[,"storage":..]}. */
     void (*version)(void *arg, struct buf *out);
-    /* Promotes learner `id`. `token` is the client's auth token and may be empty. */
-    void (*promote)(void *arg, uint64_t id, struct slice token, struct peer_request *r);
+    /* Promotes learner `id`. `token` is the client's auth token and may be empty. `is_from_member`: see
+     * peer_access_is_verified_member. */
+    void (*promote)(void *arg, uint64_t id, struct slice token, bool is_from_member,
+                    struct peer_request *r);
     void (*hash_kv)(void *arg, int64_t rev, struct peer_request *r); /* rev 0 = current */
     /* Both lease callbacks first wait until the current commit index is applied, or fail with
      * ERR_TIMED_OUT after 1 s. */

@@ -36,8 +36,7 @@ static void promote_done(void *user, int err, const struct membership *members)
     mem_free(p);
 }
 
-void service_peer_promote(struct service *s, uint64_t id, struct slice token,
-                          void (*on_done)(void *arg, int err, struct slice json), void *arg)
+static int check_root_token(struct service *s, struct slice token)
 {
     struct env *env = driver_env(s->driver);
     const struct auth_credentials caller = {
@@ -46,9 +45,15 @@ void service_peer_promote(struct service *s, uint64_t id, struct slice token,
     };
     struct auth_info identity;
     int err = core_auth_identify(s->core, &caller, env_mono_ms(env), &identity);
-    if (err == 0) {
-        err = core_auth_check_root(s->core, &identity);
-    }
+    return err != 0 ? err : core_auth_check_root(s->core, &identity);
+}
+
+void service_peer_promote(struct service *s, uint64_t id, struct slice token, bool is_from_member,
+                          void (*on_done)(void *arg, int err, struct slice json), void *arg)
+{
+    /* A client that authenticates with a certificate has no token. The member that forwards its
+     * request has authorized it, and could also propose the change through Raft. */
+    int err = is_from_member && token.len == 0 ? 0 : check_root_token(s, token);
     if (err != 0) {
         on_done(arg, err, SLICE_NULL);
         return;

@@ -132,9 +132,10 @@ void service_on_diverged(struct service *s);
 void service_peer_members(struct service *s, struct buf *out);
 /* Appends the JSON object for /version. */
 void service_peer_version(struct service *s, struct buf *out);
-/* Promotes learner `id`, through the leader if necessary. `token` must belong to root if
- * authentication is on. On success, `json` is the new member list, borrowed during on_done. */
-void service_peer_promote(struct service *s, uint64_t id, struct slice token,
+/* Promotes learner `id`, through the leader if necessary. If authentication is on, `token` must belong
+ * to root, or be empty in a request from a verified member. On success, `json` is the new member list,
+ * borrowed during on_done. */
+void service_peer_promote(struct service *s, uint64_t id, struct slice token, bool is_from_member,
                           void (*on_done)(void *arg, int err, struct slice json), void *arg);
 struct service_hash {
     int64_t rev; /* current revision of the store */

@@ -96,8 +96,10 @@ static void request_note(struct peer_fixture *b, int64_t number, bool flag, stru
     b->request = r;
 }
 
-static void handle_promote(void *arg, uint64_t id, struct slice token, struct peer_request *r)
+static void handle_promote(void *arg, uint64_t id, struct slice token, bool is_from_member,
+                           struct peer_request *r)
 {
+    (void)is_from_member;
     struct peer_fixture *b = arg;
     buf_append_slice(&b->request_token, token);
     request_note(b, (int64_t)id, false, r);

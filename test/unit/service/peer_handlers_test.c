@@ -70,10 +70,10 @@ static void peer_handlers_respond(void **state)
                compat_rules(COMPAT_3_6)->server_version);
     assert_string_equal(buf_cstr(&handler_output), buf_cstr(&want));
     buf_deinit(&want);
-    service_peer_promote(fx.service, 5, SLICE_LIT("tok"), on_json, NULL);
+    service_peer_promote(fx.service, 5, SLICE_LIT("tok"), false, on_json, NULL);
     fake_reply(fake_peek(CORE_CONF_CHANGE), ERR_RPC_LEARNER_NOT_READY);
     assert_int_equal(handler_err, ERR_RPC_LEARNER_NOT_READY);
-    service_peer_promote(fx.service, 5, SLICE_LIT("tok"), on_json, NULL);
+    service_peer_promote(fx.service, 5, SLICE_LIT("tok"), false, on_json, NULL);
     fake_reply(fake_peek(CORE_CONF_CHANGE), 0);
     assert_int_equal(handler_err, 0);
     assert_non_null(strstr(buf_cstr(&handler_output), "\"id\":17"));
@@ -106,7 +106,7 @@ static void peer_promote_is_forwarded_to_the_leader(void **state)
     (void)state;
     add_two_peers();
     fake.status.leader = 0x33;
-    service_peer_promote(fx.service, 5, SLICE_LIT("tok"), on_json, NULL);
+    service_peer_promote(fx.service, 5, SLICE_LIT("tok"), false, on_json, NULL);
     fake_reply(fake_peek(CORE_CONF_CHANGE), ERR_RPC_NOT_LEADER);
     assert_string_equal(fake.peer_requests[0].url, "http://h:3");
     assert_string_equal(fake.peer_requests[0].token, "tok");
