@@ -221,7 +221,7 @@ static void end_write(struct env_conn *c, const struct slice *parts, size_t coun
         return;
     }
     if (e->state == END_OPEN && e->peer == NULL) {
-        end_set_closed(e, ERR_NET, arrival_ns(e)); /* the peer responds with a reset */
+        end_set_closed(e, ERR_RESET, arrival_ns(e)); /* the peer responds with a reset */
         e->is_remote_close = true;
         return;
     }
@@ -330,7 +330,7 @@ static void peer_reset(struct sim_end *e)
         e->peer = NULL;
         peer->peer = NULL;
         if (peer->state != END_CLOSED) {
-            end_set_closed(peer, ERR_NET, due_ns);
+            end_set_closed(peer, ERR_RESET, due_ns);
             peer->is_remote_close = true;
         }
     }
@@ -359,7 +359,7 @@ static void keepalive_probe(struct sim_end *e)
     bool is_reachable = other == NULL || (!other->is_off && !sim_is_cut(s, e->host, other) &&
                                           !sim_is_cut(s, other, e->host));
     if (is_reachable) {
-        end_set_closed(e, ERR_NET, now_of(e));
+        end_set_closed(e, ERR_RESET, now_of(e));
     } else {
         e->probe_ns = now_of(e) + KEEPALIVE_NS;
     }
@@ -369,7 +369,7 @@ void sim_conn_reset(struct env_conn *c)
 {
     struct sim_end *e = end_of(c);
     peer_reset(e);
-    end_set_closed(e, ERR_NET, now_of(e));
+    end_set_closed(e, ERR_RESET, now_of(e));
 }
 
 /* ---- addresses ---- */
@@ -485,7 +485,7 @@ static int net_listen(struct env_net *n, const char *addr, const struct env_list
     }
     if (p.host != h || listener_find(h, p.key) != NULL) {
         mem_free(p.key);
-        return p.host != h ? ERR_NET : ERR_EXISTS;
+        return p.host != h ? ERR_NO_ADDRESS : ERR_EXISTS;
     }
     struct sim_listener *l = mem_zalloc(sizeof(*l));
     l->base.ops = &listener_ops;
@@ -523,7 +523,7 @@ static int net_connect(struct env_net *n, const char *addr, uint64_t timeout_ms,
     snprintf(e->peer_name, sizeof(e->peer_name), "%s", addr);
     if (h->is_retired) {
         e->peer_host = h;
-        end_set_closed(e, ERR_NET, now_of(e));
+        end_set_closed(e, ERR_RESET, now_of(e));
     } else if (p.host == NULL) {
         end_set_closed(e, ERR_NOT_FOUND, now_of(e));
     } else {
@@ -780,7 +780,7 @@ void sim_net_retire(struct sim_host *h, struct sim_host *successor, bool is_powe
         }
         e->must_drain = false;
         e->is_remote_close = false;
-        end_set_closed(e, ERR_NET, now_of(e));
+        end_set_closed(e, ERR_RESET, now_of(e));
         e->due_ns = now_of(e);
     }
 }

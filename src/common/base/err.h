@@ -14,6 +14,8 @@
 #ifndef BASE_ERR_H
 #define BASE_ERR_H
 
+#include <stdbool.h>
+
 #include "base/assert.h"
 
 /* Positive table positions, from which the negative codes below are derived. */
@@ -75,5 +77,11 @@ int err_is_rpc(int err);
 enum grpc_code err_grpc_code(int err);
 /* Returns the ERR_RPC_* code with exactly this message, or 0 if there is none. */
 int err_rpc_from_text(const char *text, unsigned long len);
+
+/* Returns true for ERR_NET and for its specific causes, such as ERR_NO_ROUTE. */
+static inline bool err_is_network(int err)
+{
+    return err == ERR_NET || (err <= ERR_RESET && err >= ERR_NO_ADDRESS);
+}
 
 #endif

@@ -178,7 +178,7 @@ static void on_down(void *arg, int err)
     }
     end_and_redial(r, !was_open);
     if (was_open) {
-        peer_detector_on_close(r->peer, r->channel, is_end || err == ERR_NET);
+        peer_detector_on_close(r->peer, r->channel, is_end || err_is_network(err));
     } else if (err == ERR_REFUSED) {
         peer_detector_on_refused(r->peer, r->url);
     }

@@ -237,7 +237,7 @@ static const char *down_reason(const struct net_channel *ch, int err)
     if (ch->close_reason != NULL || tls[0] != '\0') {
         return ch->close_reason != NULL ? ch->close_reason : tls;
     }
-    bool is_reset = ch->transport.is_connected && err == ERR_NET;
+    bool is_reset = ch->transport.is_connected && err == ERR_RESET;
     return is_reset ? "read: connection reset by peer" : err_text(err);
 }
 

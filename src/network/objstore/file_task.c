@@ -32,9 +32,10 @@ static const struct advice advice_table[] = {
 int file_task_fail(struct file_task *t, int err, const char *action, const char *name)
 {
     struct env_disk *disk = t->env->disk;
+    int kind = err_is_network(err) ? ERR_NET : err;
     struct advice a = {err, ERR_IO, "check the file system, its mount and the kernel log"};
     for (size_t i = 0; i < ARRAY_LEN(advice_table); i++) {
-        a = advice_table[i].disk_err == err ? advice_table[i] : a;
+        a = advice_table[i].disk_err == kind ? advice_table[i] : a;
     }
     struct buf cause = BUF_INIT;
     env_disk_error(disk, &cause);

@@ -21,10 +21,20 @@ struct cause {
 #define CLOSES_AT_ONCE "the server closed the connection and may require TLS"
 #define SPEAK_TLS "  If the server uses TLS, use https:// in --endpoints and pass --cacert=FILE.\n"
 #define PLAIN_TEXT "  Use http:// in --endpoints, and omit --cacert, --cert and --key.\n"
+#define CHECK_ROUTE                                                                                \
+    "  Check the address, that the machine is up, and that no firewall rejects the port.\n"
+#define CHECK_NETWORK                                                                              \
+    "  Check the address, and this machine's interfaces and routes (`ip route`).\n"
 
 /* The first match wins. */
 static const struct cause causes[] = {
     {"connection refused", "no server is listening", START},
+    {"no route to host", "the machine is unreachable", CHECK_ROUTE},
+    {"host is down", "the machine is unreachable", CHECK_ROUTE},
+    {"network is unreachable", "this machine cannot reach that network", CHECK_NETWORK},
+    {"network is down", "this machine cannot reach that network", CHECK_NETWORK},
+    {"cannot assign requested address", "this machine has no usable source address or port",
+     CHECK_NETWORK},
     {"no such file or directory", "the socket does not exist", START},
     {": not found", "cannot resolve the host name",
      "  Check the host name in --endpoints. To test name resolution, run `getent hosts NAME`.\n"},

@@ -24,6 +24,8 @@ static const struct {
 } reasons[] = {
     {DIAL "[::1]:2379: connection refused\"", "no server is listening (connection refused)",
      "systemctl start"},
+    {DIAL "10.0.0.9:2379: no route to host\"", "the machine is unreachable (no route to host)",
+     "firewall"},
     {DIAL "nowhere.invalid:2379: not found\"", "cannot resolve the host name (not found)",
      "getent"},
     {"nowhere: invalid argument", "invalid endpoint (nowhere: invalid argument)", "HOST:PORT"},

@@ -104,6 +104,7 @@ static void disk_errors_are_reported_and_leave_no_object(void **state)
         {SIM_OP_BIT(SIM_OP_MKDIR), ERR_ACCESS, ERR_ACCESS, "ReadWritePaths="},
         {SIM_OP_BIT(SIM_OP_SYNC), ERR_IO, ERR_IO, "kernel log"},
         {SIM_OP_BIT(SIM_OP_RENAME), ERR_NET, ERR_NET, "server"},
+        {SIM_OP_BIT(SIM_OP_RENAME), ERR_NO_ROUTE, ERR_NET, "server"},
         {SIM_OP_BIT(SIM_OP_SYNC_DIR), ERR_IO, ERR_IO, "kernel log"},
     };
     struct sim_disk *disk = sim_disk_of(bed->env);

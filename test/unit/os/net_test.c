@@ -511,7 +511,7 @@ static void a_reset_is_an_error(void **state)
     os_loop_run_for(env, 5);
     server.conn->ops->close(server.conn, 0); /* unread input makes the kernel send a reset */
     run_until_closes(2);
-    assert_int_equal(client.close_err, ERR_NET);
+    assert_int_equal(client.close_err, ERR_RESET);
     assert_int_equal(server.close_err, 0);
 }
 
@@ -598,7 +598,7 @@ static void listen_errors_are_distinguished(void **state)
     assert_string_equal(buf_cstr(&error), "address already in use");
     buf_deinit(&error);
     assert_int_equal(env->net->ops->listen(env->net, "192.0.2.1:0", NULL, on_accept, &server, &l),
-                     ERR_NET);
+                     ERR_NO_ADDRESS);
     assert_int_equal(env->net->ops->listen(env->net, "127.0.0.1", NULL, on_accept, &server, &l),
                      ERR_INVALID);
 }
@@ -726,9 +726,22 @@ static void serves_many_concurrent_connections(void **state)
     }
 }
 
+static void network_errors_keep_their_cause(void **state)
+{
+    (void)state;
+    static const int errnums[] = {ECONNRESET, ECONNABORTED, ENOTCONN, EHOSTUNREACH,
+                                  EHOSTDOWN,  ENETUNREACH,  ENETDOWN, EADDRNOTAVAIL};
+    for (size_t i = 0; i < ARRAY_LEN(errnums); i++) {
+        int err = os_err_from_errno(errnums[i]);
+        assert_true(err_is_network(err));
+        assert_int_equal(strcasecmp(err_text(err), strerror(errnums[i])), 0);
+    }
+}
+
 int os_net_tests(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(network_errors_keep_their_cause),
         cmocka_unit_test_setup_teardown(paused_listener_accepts_later, setup, teardown),
         cmocka_unit_test_setup_teardown(burst_is_spread_over_iterations, setup, teardown),
         cmocka_unit_test_setup_teardown(echo_over_ipv4, setup, teardown),

@@ -252,7 +252,8 @@ static void listen_reports_distinct_errors(void **state)
     struct env_listener *l;
     assert_int_equal(b->net->ops->listen(b->net, "b:2380", NULL, on_accept, &server, &l),
                      ERR_EXISTS);
-    assert_int_equal(b->net->ops->listen(b->net, "a:2380", NULL, on_accept, &server, &l), ERR_NET);
+    assert_int_equal(b->net->ops->listen(b->net, "a:2380", NULL, on_accept, &server, &l),
+                     ERR_NO_ADDRESS);
     assert_int_equal(b->net->ops->listen(b->net, "localhost:0", NULL, on_accept, &server, &l), 0);
     assert_string_equal(l->ops->local_name(l), "localhost:20000");
     listener->ops->close(listener);
@@ -328,7 +329,7 @@ static void a_crashed_host_resets_its_streams(void **state)
     sim_host_crash(sim_host_of(b));
     sim_run_ready(sim);
     assert_int_equal(client.closes, 1);
-    assert_int_equal(client.close_err, ERR_NET);
+    assert_int_equal(client.close_err, ERR_RESET);
     connect_to("b:2380");
     sim_run_ready(sim);
     assert_int_equal(client.close_err, ERR_REFUSED); /* the listener was dropped too */
@@ -340,8 +341,8 @@ static void resets_reach_both_ends(void **state)
     connect_pair();
     sim_conn_reset(client.conn);
     sim_run_ready(sim);
-    assert_int_equal(client.close_err, ERR_NET);
-    assert_int_equal(server.close_err, ERR_NET);
+    assert_int_equal(client.close_err, ERR_RESET);
+    assert_int_equal(server.close_err, ERR_RESET);
     assert_int_equal(client.closes + server.closes, 2);
 }
 
@@ -355,7 +356,7 @@ static void writing_to_a_closed_peer_is_an_error(void **state)
     write_text(&client, "x");
     sim_run_ready(sim);
     assert_int_equal(client.closes, 1);
-    assert_int_equal(client.close_err, ERR_NET);
+    assert_int_equal(client.close_err, ERR_RESET);
 }
 
 static void accept_failure_delays_connection(void **state)
