@@ -24,7 +24,7 @@ def test_the_clusters_repository_over_tls_and_encrypted(t):
     assert 'with --backup-key' in c.ctl('backup', 'get', 'no.db', ok=False)[1]
     assert f'revision {revision} ' in c.ctl('backup', 'get', 'a.db', f'--to={revision}', *with_key)[0]
     c.ctl('backup', 'restore', '--name', 'm1', '--data-dir', 'restored', *with_key)
-    c.ctl('backup', 'undelete', '--prefix', 'a', f'--to={revision}', '--apply', *with_key)
+    c.ctl('backup', 'undelete', '--prefix', 'a', f'--to={revision}', '--overwrite', '--apply', *with_key)
     assert c.ctl('get', 'a', '--print-value-only')[0] == '1\n'
     c.members[0].stop()
     _, err, rc = c.ctl('backup', 'ls', '--command-timeout=1s', ok=False)
@@ -57,7 +57,8 @@ def test_relative_times(t):
     then = time.time()
     time.sleep(5)
     s.ctl('put', 'a', 'new')
-    _, err, _ = s.ctl('backup', 'undelete', '--prefix', 'a', '--to', f'-{round(time.time() - then)}s', '--apply')
+    _, err, _ = s.ctl('backup', 'undelete', '--prefix', 'a', '--to', f'-{round(time.time() - then)}s', '--overwrite',
+                      '--apply')
     assert 'resolved a relative time' in err and s.ctl('get', 'a', '--print-value-only')[0] == 'old\n'
     for to, text in (('-10', 'not a relative time'), ('--5m', 'not a relative time'), ('-60000d', 'not a relative time'),
                      ('-2d', 'Error')):

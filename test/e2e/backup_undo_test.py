@@ -8,11 +8,26 @@ import re
 import signal
 import subprocess
 
+import pytest
+
 from backup_serve_test import start_with_backup
 from backup_test import utl, wait_for_revision
 from cairn_test import HANG_S, free_port, until
 
 SUMMARY = re.compile(r'(\d+) to add, (\d+) to revert, (?:(\d+) to delete, )?(\d+) unchanged')
+
+# A file repository's clock is the modification time of its files. This library advances it by 10 minutes.
+LATER_FILES = '''
+#define _GNU_SOURCE
+#include <fcntl.h>
+#include <sys/stat.h>
+int lstat64(const char *path, struct stat64 *st)
+{
+    int rv = fstatat64(AT_FDCWD, path, st, AT_SYMLINK_NOFOLLOW);
+    st->st_mtim.tv_sec += 600;
+    return rv;
+}
+'''
 
 
 def put(s, key, value):
@@ -83,6 +98,70 @@ def test_undelete_a_namespace(t):
     assert not (t.dir / 'backup-undo.tmp').exists()
 
 
+def test_undelete_a_prefix(t):
+    s, url = start_with_backup(t)
+    prefix = '/registry/secrets/'
+    put_many(s, [('/registry/secretstores/x', 'old'), *((f'{prefix}s{i}', 'old') for i in range(30))])
+    before = state(s)
+    deleted = s.json('del', prefix, '--prefix')['header']['revision']
+    put(s, f'{prefix}s1', 'new')  # a controller creates it again
+    wait_for_revision(t, url, s.json('del', '/registry/secretstores/x')['header']['revision'])
+    assert 'add --prefix' in utl(t, 'log', prefix[:-1], url)[0]
+    assert 'secretstores/x' in utl(t, 'log', prefix[:-1], url, '--prefix')[0]
+    log = utl(t, 'log', prefix, url, '--limit=2')[0].splitlines()
+    assert f'"{prefix}s1", version 1' in log[0] and log[1].endswith(f'revision {deleted}, "{prefix}s9" and 29 more'), log
+    assert utl(t, 'log', prefix, url, '--deletions')[0].splitlines()[:-1] == log[1:2]
+
+    def undelete(*args, ok=True):
+        return ''.join(s.ctl('backup', 'undelete', url, '--before-delete', *args, ok=ok)[:2])
+    assert 'pass it to --prefix as well' in undelete(f'{prefix}s', ok=False)
+    assert 'was not deleted' in undelete('/other/', ok=False)
+    assert summary_counts(undelete(f'{prefix}s', '--prefix', f'{prefix}s')) == [29, 0, 0, 0]
+    assert summary_counts(undelete(prefix, '--match', '*/s2?')) == [10, 0, 0, 0]
+    out = undelete(prefix, '--apply')
+    assert f'30 keys at revision {deleted}' in out and '29 applied' in out, out
+    assert f'! {prefix}s1  skipped' in out and '1 skipped because they exist' in out, out
+    assert s.ctl('get', f'{prefix}s1', '--print-value-only')[0] == 'new\n'
+    assert '1 applied' in undelete(prefix, '--overwrite', '--apply')
+    assert len(state(s) ^ before) == 1  # the unrelated deletion
+
+
+def test_prefix_deleted_in_several_steps(t):
+    """The user chooses the revision, because undoing only the newest deletion would look like a success."""
+    s, url = start_with_backup(t)
+    for name in 'abc':
+        good = put(s, f'/pods/{name}', kube_object(name))
+    before = state(s)
+    put(s, '/pods/a', kube_object('a', True))
+    s.ctl('del', '/pods/b')
+    put(s, '/pods/b', kube_object('b again'))
+    last = s.json('del', '/pods/', '--prefix')['header']['revision']
+    wait_for_revision(t, url, last)
+    _, err, rc = s.ctl('backup', 'undelete', url, '--before-delete', '/pods/', '--apply', ok=False)
+    assert rc != 0 and not state(s), err
+    assert re.findall(r'--to (\d+) .*\((\d+) deleted', err) == [(str(good), '4'), (str(last - 1), '3')], err
+    undelete = ['backup', 'undelete', url, '--prefix', '/pods/', '--to']
+    assert '1 of these keys will have a deletionTimestamp' in s.ctl(*undelete, str(last - 1))[0]
+    assert 'deletionTimestamp' not in s.ctl(*undelete, str(good), '--apply')[0] and state(s) == before
+    put(s, '/pods/c', kube_object('c', True))  # it is skipped, so its deletion continues
+    assert '1 of these keys will have a deletionTimestamp' in s.ctl(*undelete, str(good))[0]
+
+
+def test_earlier_deletion_under_a_prefix_stays_deleted(t):
+    s, url = start_with_backup(t)
+    put_many(s, ((f'/p/{name}', 'v') for name in 'abc'))
+    wait_for_revision(t, url, s.json('del', '/p/a')['header']['revision'])
+    s.stop()
+    t.run(['cc', '-shared', '-fPIC', '-o', 'later.so', '-x', 'c', '-'], input=LATER_FILES)
+    s.env = {'LD_PRELOAD': str(t.dir / 'later.so'), 'ASAN_OPTIONS': 'verify_asan_link_order=0'}
+    s.start()
+    before = state(s)
+    s.ctl('del', '/p/', '--prefix')
+    s.ctl('backup', 'wait')
+    s.ctl('backup', 'undelete', '--before-delete', '/p/', '--apply')
+    assert state(s) == before
+
+
 def test_roll_back_in_place(t):
     s, url = start_with_backup(t)
     lease = int(s.json('lease', 'grant', '10000')['ID'])
@@ -124,7 +203,8 @@ def test_interrupted_rollback_can_be_repeated(t):
     assert not (t.dir / 'backup-undo.tmp').exists()
 
 
-def test_concurrent_writes_are_preserved(t):
+@pytest.mark.parametrize('overwrites', (False, True))
+def test_concurrent_writes_are_preserved(t, overwrites):
     """Another client writes between the comparison and the update. The command blocks there because its output is
     not read.
     """
@@ -132,19 +212,24 @@ def test_concurrent_writes_are_preserved(t):
     keys = [f'k{i:04}' for i in range(9000)]
     put_many(s, ((k, 'then') for k in keys))
     rev = put(s, 'end', '1')
-    put_many(s, ((k, 'now') for k in keys))
+    if overwrites:
+        put_many(s, ((k, 'now') for k in keys))
+    else:
+        s.ctl('del', 'k', '--prefix')
     wait_for_revision(t, url, put(s, 'end', '2'))
     ctl = subprocess.Popen([t.bin('cairnctl'), '--endpoints', s.endpoint, 'backup', 'undelete', url, '--to', str(rev),
-                            '--prefix', 'k', '--apply'], cwd=t.dir, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+                            '--prefix', 'k', f'--overwrite={overwrites}', '--apply'],
+                           cwd=t.dir, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     t.processes.append(ctl)
     assert 'comparing revision' in ctl.stdout.readline()
     others = set(keys[::100])
     put_many(s, ((k, 'new') for k in others))
     s.ctl('del', keys[1])
     out, err = ctl.communicate(timeout=HANG_S)
-    assert out.count('skipped, modified concurrently') == 91 and '8909 applied' in out, out[-2000:]
-    assert ctl.returncode == 1 and '91 keys were skipped' in err, err
-    want = {(k, 'new' if k in others else 'then') for k in keys if k != keys[1]}
+    skipped = 91 if overwrites else 90
+    assert out.count('skipped, modified concurrently') == skipped and f'{9000 - skipped} applied' in out, out[-2000:]
+    assert (ctl.returncode, '91 keys were skipped' in err) == ((1, True) if overwrites else (0, False)), err
+    want = {(k, 'new' if k in others else 'then') for k in keys if k != keys[1] or not overwrites}
     assert {(base64.b64decode(k).decode(), base64.b64decode(v).decode()) for k, v in state(s, 'k')} == want
 
 

@@ -250,7 +250,17 @@ def test_force_new_cluster(t, setup):
 
 
 def undelete(r):
-    preview, apply, history, preview_key, apply_key = r.blocks(UNDELETE, 5)
+    find, preview_prefix, apply_prefix, preview, apply, history, preview_key, apply_key = r.blocks(UNDELETE, 8)
+    r.admin('for name in a b c; do cairnctl put /registry/secrets/prod/$name old; done')
+    r.admin('cairnctl put /registry/secrets/prod/a new')
+    before = contents(r)
+    r.admin("""cairnctl put /registry/secrets/prod/a old; cairnctl del /registry/secrets/ --prefix
+               cairnctl put /registry/secrets/prod/a new""")
+    assert '"/registry/secrets/prod/c" and 2 more' in r.run(find)
+    assert '! /registry/secrets/prod/a' in r.run(preview_prefix) and contents(r) != before
+    r.run(apply_prefix)
+    assert contents(r) == before
+
     before, good_revision = contents(r), revision(r)
     r.admin("""cairnctl put /registry/namespaces/prod '{"metadata":{"deletionTimestamp":"2026-12-19T22:44:03Z"}}'
                cairnctl del /registry/pods/prod/ --prefix; cairnctl del /registry/namespaces/prod""")

@@ -134,7 +134,15 @@ MUST_USE int backup_fetch_point(struct backup_fetch *f, struct backup_timeline t
                                 struct backup_target target, const char *path,
                                 struct backup_point *out, struct buf *error);
 
-/* ---- the history of one key ---- */
+/* ---- the history of a key or a prefix ---- */
+
+struct backup_key_query {
+    struct slice key;
+    bool is_prefix; /* selects every key that starts with `key` */
+    /* Unix time, or 0 for no limit. The scan ends at the first segment that is entirely older. The
+     * callback may change it. */
+    int64_t since_s;
+};
 
 struct backup_key_version {
     struct backend_rev rev; /* is_tombstone: the key was deleted */
@@ -142,12 +150,12 @@ struct backup_key_version {
     struct slice record;    /* an encoded KeyValue */
 };
 
-/* Calls `callback` for each version of `key` since the first base backup, newest first. The version
- * is valid only during the callback. A nonzero result stops the scan and is returned.
+/* Calls `callback` for each version of the selected keys since the first base backup, newest first.
+ * The version is valid only during the callback. A nonzero result stops the scan and is returned.
  * Errors: ERR_NOT_FOUND at a gap in the change log, ERR_CORRUPT, ERR_ACCESS or ERR_VERSION as in
  * backup_fetch_point, or the repository's, with the reason in `error`. */
 MUST_USE int backup_key_history(struct backup_fetch *f, struct backup_timeline timeline,
-                                struct slice key,
+                                const struct backup_key_query *query,
                                 int (*callback)(void *arg, const struct backup_key_version *v),
                                 void *arg, struct buf *error);
 

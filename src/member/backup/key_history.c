@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lists the versions of one key from the change log, newest first.
+ * Lists the versions of a key or a prefix from the change log, newest first.
  *
  * A user who asks when a key was deleted usually needs only the last hour of a week of log.
  * Segments are therefore read backward from the end, one base backup interval at a time, until the
@@ -22,11 +22,12 @@ struct history_scan {
     struct backup_fetch *f;
     struct backup_timeline timeline;
     uint64_t timeline_id;
-    struct slice key;
+    const struct backup_key_query *query;
     int (*callback)(void *arg, const struct backup_key_version *v);
     void *arg;
     struct buf *error;
     int64_t below; /* revisions from here on have been reported */
+    bool is_done;  /* the remaining segments are older than query->since_s */
     /* Versions in the current segment. */
     struct arena arena;
     struct backup_key_version *versions;
@@ -34,12 +35,17 @@ struct history_scan {
     size_t cap;
 };
 
+static bool is_selected(const struct backup_key_query *query, struct slice key)
+{
+    return query->is_prefix ? slice_has_prefix(key, query->key) : slice_equal(key, query->key);
+}
+
 static int on_record(void *arg, struct backend_rev rev, struct slice value)
 {
     struct history_scan *l = arg;
     struct wire_kv kv;
     int err = wire_kv_decode(value, &kv);
-    if (err == 0 && rev.main < l->below && slice_equal(kv.key, l->key)) {
+    if (err == 0 && rev.main < l->below && is_selected(l->query, kv.key)) {
         ARRAY_RESERVE(l->versions, l->count, l->cap, 8);
         l->versions[l->count++] = (struct backup_key_version){
             .rev = rev,
@@ -101,7 +107,7 @@ static int gap_report(struct history_scan *l, const struct backup_segment *befor
 {
     buf_printf(l->error,
                "the change log has a gap from revision %" PRId64 " to %" PRId64
-               ", so earlier changes of the key cannot be listed. Use --to with a revision or time",
+               ", so earlier changes cannot be listed. Use --to with a revision or time",
                before_gap->to + 1, l->below - 1);
     return ERR_NOT_FOUND;
 }
@@ -120,6 +126,10 @@ static int interval_report(struct history_scan *l, struct backup_target t,
     *out_base = base == NULL ? (struct backup_base){.revision = 0} : base->name;
     for (size_t i = base == NULL ? 0 : list.segment_count; err == 0 && i > 0; i--) {
         const struct backup_segment *segment = &list.segments[i - 1];
+        if (segment->time_s < l->query->since_s) {
+            l->is_done = true;
+            break;
+        }
         if (segment->from < segment->to && segment->from + 1 < l->below) {
             err = segment->to + 1 < l->below && l->below != INT64_MAX ? gap_report(l, segment)
                                                                       : segment_report(l, segment);
@@ -132,13 +142,14 @@ static int interval_report(struct history_scan *l, struct backup_target t,
     return err;
 }
 
-int backup_key_history(struct backup_fetch *f, struct backup_timeline timeline, struct slice key,
+int backup_key_history(struct backup_fetch *f, struct backup_timeline timeline,
+                       const struct backup_key_query *query,
                        int (*callback)(void *arg, const struct backup_key_version *v), void *arg,
                        struct buf *error)
 {
     struct history_scan l = {.f = f,
                              .timeline = timeline,
-                             .key = key,
+                             .query = query,
                              .callback = callback,
                              .arg = arg,
                              .error = error,
@@ -148,7 +159,7 @@ int backup_key_history(struct backup_fetch *f, struct backup_timeline timeline, 
     arena_init(&l.arena, 0);
     int err = backup_fetch_timeline_id(f, timeline, &l.timeline_id, error);
     err = err != 0 ? err : interval_report(&l, t, &base);
-    while (err == 0 && base.revision > 0) {
+    while (err == 0 && !l.is_done && base.revision > 0) {
         t = (struct backup_target){
             .kind = BACKUP_TO_REVISION, .at = base.revision, .before_base = base};
         err = interval_report(&l, t, &base);

@@ -460,8 +460,10 @@ static const struct cli_cmd upgrade_cmds[] = {
     "@ backup undelete " PROD_ARGS "\n"                                                            \
     "# Restore it\n"                                                                               \
     "@ backup undelete " PROD_ARGS " --apply\n"                                                    \
-    "# Restore a prefix to its state of 10 minutes ago\n"                                          \
-    "@ backup undelete --prefix /config/ --to -10m --apply"
+    "# Undo `del /registry/secrets/ --prefix`\n"                                                   \
+    "@ backup undelete --before-delete /registry/secrets/ --apply\n"                               \
+    "# Restore the missing and changed keys of a prefix to their state of 10 minutes ago\n"        \
+    "@ backup undelete --prefix /config/ --to -10m --overwrite --apply"
 
 static const struct cli_flag backup_flags[] = {
     BACKUP_CMD_FLAGS,
@@ -484,22 +486,24 @@ static const struct cli_cmd backup_cmds[] = {
                "If the repository is unavailable, it waits for up to one hour.",
      .example = "@ backup wait",
      .run = ctl_run_backup_wait},
-    {.use = "undelete [URL] --before-delete {key} --match {pattern}",
+    {.use = "undelete [URL] --before-delete {key or prefix} --match {pattern}",
      .brief = "Restore deleted or modified keys from the backup",
      .detail = "Compares the selected keys with a recovery point and lists those that are missing\n"
-               "or different. With --apply, restores them with ordinary transactions. It never\n"
-               "deletes a key. It skips keys with leases and keys that another client modifies\n"
-               "concurrently.\n\n"
+               "or different. With --apply, restores the missing keys with ordinary transactions.\n"
+               "It changes an existing key only with --overwrite, and never deletes one. It skips\n"
+               "keys with leases and keys that another client writes concurrently.\n\n"
                "--before-delete selects the last recovery point before the deletion of a key\n"
-               "began. For a Kubernetes namespace, that is before its objects were deleted.",
+               "began. For a Kubernetes namespace, that is before its objects were deleted. For a\n"
+               "prefix, it is the revision before the newest deletion of any of its keys. If that\n"
+               "followed another within 60 s, the command fails and suggests values for --to.",
      .example = UNDELETE_EXAMPLE,
      .flags = ctl_undelete_flags,
      .run = ctl_run_backup_undelete},
     {.use = "rollback [URL] --to {time or revision}",
      .brief = "Revert all keys of the running cluster to a recovery point",
-     .detail = "Point-in-time recovery in place. Works like undelete for all keys, and also\n"
-               "deletes keys that were created after the recovery point. Members, users, roles\n"
-               "and leases do not change, and revisions keep increasing.\n\n"
+     .detail = "Point-in-time recovery in place. Works like undelete --overwrite for all keys,\n"
+               "and also deletes keys that were created after the recovery point. Members, users,\n"
+               "roles and leases do not change, and revisions keep increasing.\n\n"
                "The rollback is not atomic. Stop all writers first, especially Kubernetes API\n"
                "servers, and start them again afterward. Without --apply, it is a dry run.",
      .example = "# Show what a rollback by 10 minutes would change, and the exact time\n"

@@ -11,8 +11,12 @@
 #include "base/error_text.h"
 #include "base/gocompat.h"
 #include "utl/kube.h"
+#include "wire/kv.h"
 
 enum { FOUND = 1 };
+
+/* Deletions under a prefix that are at most this far apart may belong to the same mistake. */
+enum { SERIES_GAP_S = 60 };
 
 static void file_close(struct ctl_recovery_point *s)
 {
@@ -51,7 +55,7 @@ static int file_open(struct ctl_recovery_point *s, struct backup_cmd *b)
     return err;
 }
 
-/* ---- --before-delete ---- */
+/* ---- --before-delete KEY ---- */
 
 static int on_version(void *arg, const struct backup_key_version *v)
 {
@@ -60,17 +64,26 @@ static int on_version(void *arg, const struct backup_key_version *v)
     return v->rev.is_tombstone ? FOUND : 0;
 }
 
+static int fail_not_deleted(struct backup_cmd *b, struct backup_key_query query)
+{
+    buf_append_cstr(b->error, query.is_prefix ? "the prefix " : "the key ");
+    gocompat_quote(b->error, query.key);
+    buf_append_cstr(b->error, " was not deleted in the period that this timeline covers. Run "
+                              "`cairnctl backup wait`, and check it with `cairnctl backup log`");
+    buf_append_cstr(b->error,
+                    query.is_prefix ? "" : ". If it is a prefix, pass it to --prefix as well");
+    return ERR_NOT_FOUND;
+}
+
 static int find_deletion(struct ctl_recovery_point *s, struct backup_cmd *b, struct slice key)
 {
     struct backup_key_version v;
     char time[BACKUP_RFC3339_BYTES];
-    int err = backup_key_history(&b->fetch, b->timelines[b->chosen].timeline, key, on_version, &v,
-                                 b->error);
+    const struct backup_key_query query = {.key = key};
+    int err = backup_key_history(&b->fetch, b->timelines[b->chosen].timeline, &query, on_version,
+                                 &v, b->error);
     if (err == 0) {
-        gocompat_quote(b->error, key);
-        buf_append_cstr(b->error, " was not deleted in the period that this timeline covers. Check "
-                                  "the key with `cairnctl backup log`");
-        return ERR_NOT_FOUND;
+        return fail_not_deleted(b, query);
     }
     if (err == FOUND) {
         s->revision = v.rev.main - 1;
@@ -114,17 +127,22 @@ static int find_version_before_deletion(struct ctl_recovery_point *s, struct bac
     return ERR_AGAIN;
 }
 
+static int open_revision(struct ctl_recovery_point *s, struct backup_cmd *b)
+{
+    struct backup_point point;
+    const struct backup_target t = {.kind = BACKUP_TO_REVISION, .at = s->revision};
+    int err = backup_fetch_point(&b->fetch, b->timelines[b->chosen].timeline, t, s->file, &point,
+                                 b->error);
+    return err != 0 ? err : file_open(s, b);
+}
+
 static int open_before_delete(struct ctl_recovery_point *s, struct backup_cmd *b, struct slice key)
 {
     int err = backup_cmd_choose_timeline(b);
     err = err != 0 ? err : find_deletion(s, b, key);
     b->fetch.has_history = true;
     while (err == 0) {
-        struct backup_point point;
-        const struct backup_target t = {.kind = BACKUP_TO_REVISION, .at = s->revision};
-        err = backup_fetch_point(&b->fetch, b->timelines[b->chosen].timeline, t, s->file, &point,
-                                 b->error);
-        err = err != 0 ? err : file_open(s, b);
+        err = open_revision(s, b);
         err = err != 0 ? err : find_version_before_deletion(s, b, key);
         if (err != ERR_AGAIN) {
             return err;
@@ -135,8 +153,93 @@ static int open_before_delete(struct ctl_recovery_point *s, struct backup_cmd *b
     return err;
 }
 
+/* ---- --before-delete PREFIX ---- */
+
+/* The newest deletion under a prefix, and those that lead up to it. */
+struct series {
+    struct backup_key_query query;
+    int64_t first_revision;
+    int64_t first_s;
+    int64_t last_revision;
+    int64_t last_s;
+    size_t count;      /* deleted keys */
+    size_t last_count; /* of those, in last_revision */
+};
+
+static bool is_terminating(const struct backup_key_version *v)
+{
+    struct wire_kv kv;
+    return wire_kv_decode(v->record, &kv) == 0 && kube_state_of(kv.value) == KUBE_TERMINATING;
+}
+
+static int on_prefix_version(void *arg, const struct backup_key_version *v)
+{
+    struct series *d = arg;
+    if (v->time_s < d->query.since_s) {
+        return FOUND;
+    }
+    /* Kubernetes begins a graceful deletion by writing a deletionTimestamp. */
+    if (!v->rev.is_tombstone && (d->count == 0 || !is_terminating(v))) {
+        return 0;
+    }
+    if (d->count == 0) {
+        d->last_revision = v->rev.main;
+        d->last_s = v->time_s;
+    }
+    d->first_revision = v->rev.main;
+    d->first_s = v->time_s;
+    d->count += v->rev.is_tombstone;
+    d->last_count += v->rev.is_tombstone && v->rev.main == d->last_revision;
+    d->query.since_s = v->time_s - SERIES_GAP_S;
+    return 0;
+}
+
+static int fail_series(struct backup_cmd *b, const struct series *d)
+{
+    char first[BACKUP_RFC3339_BYTES], last[BACKUP_RFC3339_BYTES];
+    backup_time_rfc3339(d->first_s, first);
+    backup_time_rfc3339(d->last_s, last);
+    buf_append_cstr(b->error, "the keys with the prefix ");
+    gocompat_quote(b->error, d->query.key);
+    buf_printf(b->error,
+               " were deleted in several steps, from %s to %s. Select them with --prefix or "
+               "--match, and replace --before-delete with one of:\n"
+               "  --to %" PRId64 "  before the first step (%zu deleted since)\n"
+               "  --to %" PRId64 "  before the last step (%zu deleted since)\n"
+               "`cairnctl backup log` lists the steps",
+               first, last, d->first_revision - 1, d->count, d->last_revision - 1, d->last_count);
+    return ERR_INVALID;
+}
+
+static int open_before_prefix_delete(struct ctl_recovery_point *s, struct backup_cmd *b,
+                                     struct backup_key_query query)
+{
+    struct series d = {.query = query};
+    char time[BACKUP_RFC3339_BYTES];
+    int err = backup_cmd_choose_timeline(b);
+    err = err != 0 ? err
+                   : backup_key_history(&b->fetch, b->timelines[b->chosen].timeline, &d.query,
+                                        on_prefix_version, &d, b->error);
+    if (err != 0 && err != FOUND) {
+        return err;
+    }
+    if (d.count == 0) {
+        return fail_not_deleted(b, query);
+    }
+    if (d.first_revision != d.last_revision) {
+        return fail_series(b, &d);
+    }
+    backup_time_rfc3339(d.last_s, time);
+    buf_printf(b->out,
+               "the newest deletion under this prefix removed %zu %s at revision %" PRId64
+               " (%s)\nto undo an earlier one, find it with `cairnctl backup log` and use --to\n",
+               d.count, d.count == 1 ? "key" : "keys", d.last_revision, time);
+    s->revision = d.last_revision - 1;
+    return open_revision(s, b);
+}
+
 int ctl_recovery_point_open(struct ctl_recovery_point *s, struct backup_cmd *b, const char *dir,
-                            struct slice key)
+                            struct backup_key_query deleted)
 {
     struct backup_point point;
     *s = (struct ctl_recovery_point){0};
@@ -146,8 +249,9 @@ int ctl_recovery_point_open(struct ctl_recovery_point *s, struct backup_cmd *b, 
     }
     s->file = tmpdir_path(&s->dir, "point.db");
     b->fetch.overrides.no_auth = true; /* only keys are read, so unknown users do not matter */
-    if (key.len > 0) {
-        return open_before_delete(s, b, key);
+    if (deleted.key.len > 0) {
+        return deleted.is_prefix ? open_before_prefix_delete(s, b, deleted)
+                                 : open_before_delete(s, b, deleted.key);
     }
     err = backup_cmd_fetch_point(b, s->file, &point);
     s->revision = point.revision;

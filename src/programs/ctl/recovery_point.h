@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Opens a recovery point of a backup for reading: the one that --to selects, or the last one before
- * the deletion of a key began.
+ * the deletion of a key or a prefix began.
  *
  * The point is restored to a file in a temporary directory (utl/tmpdir) and read from there,
  * without a server. The point before a deletion is found in three steps:
@@ -9,6 +9,10 @@
  * 1. Search the change log backward for the key's newest deletion, at revision D.
  * 2. Restore revision D - 1, with every version since the base backup.
  * 3. Step back through the key's versions while Kubernetes marks it as being deleted (utl/kube).
+ *
+ * For a prefix, the point is the revision before the newest deletion of any of its keys. If another
+ * deletion came shortly before that, the keys were deleted one by one or several times. Only the user
+ * knows where the mistake began, so the error names the revisions to choose from.
  *
  * Thread: main. Tests: test/e2e/backup_undo_test.py.
  */
@@ -29,11 +33,12 @@ struct ctl_recovery_point {
 };
 
 /* Restores and opens the point, using the temporary directory `dir`. `b` must be open, and its
- * event loop is run. An empty `key` selects the point of --to. On failure, returns ERR_* with the
- * text in the error buffer of `b`. With a key, ERR_NOT_FOUND can mean that it was never deleted,
- * and ERR_UNSUPPORTED means that Kubernetes encrypts its value. */
+ * event loop is run. An empty `deleted.key` selects the point of --to. On failure, returns ERR_* with
+ * the text in the error buffer of `b`. With a key, ERR_NOT_FOUND can mean that it was never deleted,
+ * ERR_UNSUPPORTED means that Kubernetes encrypts its value, and ERR_INVALID that a prefix has
+ * several deletions to choose from. */
 MUST_USE int ctl_recovery_point_open(struct ctl_recovery_point *s, struct backup_cmd *b,
-                                     const char *dir, struct slice key);
+                                     const char *dir, struct backup_key_query deleted);
 /* Closes the file and removes the directory. Also required after a failure. */
 void ctl_recovery_point_deinit(struct ctl_recovery_point *s);
 

@@ -51,9 +51,9 @@ struct slice undo_match_prefix(struct slice pattern)
 
 /* ---- the plan ---- */
 
-void undo_plan_init(struct undo_plan *p, bool has_deletions)
+void undo_plan_init(struct undo_plan *p, enum undo_scope scope)
 {
-    *p = (struct undo_plan){.has_deletions = has_deletions};
+    *p = (struct undo_plan){.scope = scope};
     arena_init(&p->arena, 0);
 }
 
@@ -82,7 +82,7 @@ void undo_compare(struct undo_plan *p, const struct wire_kv *old, const struct w
 {
     ensure(old != NULL || current != NULL);
     ensure(old == NULL || current == NULL || slice_equal(old->key, current->key));
-    if (old == NULL && !p->has_deletions) {
+    if (old == NULL && p->scope != UNDO_ALL) {
         return;
     }
     if (old != NULL && current != NULL && slice_equal(old->value, current->value)) {
@@ -91,21 +91,22 @@ void undo_compare(struct undo_plan *p, const struct wire_kv *old, const struct w
         p->leased++;
     } else if (old == NULL) {
         step_add(p, UNDO_DELETE, current, current->mod_revision);
+    } else if (current == NULL) {
+        step_add(p, UNDO_ADD, old, 0);
     } else {
-        step_add(p, current == NULL ? UNDO_ADD : UNDO_CHANGE, old,
-                 current == NULL ? 0 : current->mod_revision);
+        step_add(p, p->scope == UNDO_MISSING ? UNDO_KEEP : UNDO_CHANGE, old, current->mod_revision);
     }
 }
 
 static int compare_steps(const void *a, const void *b)
 {
     const struct undo_step *x = a, *y = b;
-    bool x_deletes = x->kind == UNDO_DELETE, y_deletes = y->kind == UNDO_DELETE;
-    if (x_deletes != y_deletes) {
-        return x_deletes ? 1 : -1;
+    static const int phases[UNDO_KINDS] = {[UNDO_DELETE] = 1, [UNDO_KEEP] = 2};
+    if (phases[x->kind] != phases[y->kind]) {
+        return phases[x->kind] - phases[y->kind];
     }
     if (x->create_rev != y->create_rev) {
-        return (x->create_rev < y->create_rev) == x_deletes ? 1 : -1;
+        return (x->create_rev < y->create_rev) == (x->kind == UNDO_DELETE) ? 1 : -1;
     }
     return slice_compare(x->key, y->key);
 }
@@ -117,15 +118,22 @@ void undo_plan_sort(struct undo_plan *p)
     }
 }
 
+size_t undo_plan_writes(const struct undo_plan *p)
+{
+    return p->count - p->kind_counts[UNDO_KEEP];
+}
+
 void undo_step_format(const struct undo_step *s, struct buf *out)
 {
-    static const char signs[UNDO_KINDS] = {'+', '~', '-'};
+    static const char signs[UNDO_KINDS] = {'+', '~', '-', '!'};
     struct buf quoted = BUF_INIT;
     gocompat_quote(&quoted, s->key);
     bool is_plain = quoted.len == s->key.len + 2 && memchr(s->key.data, ' ', s->key.len) == NULL;
     buf_printf(out, "%c ", signs[s->kind]);
     buf_append_slice(out, is_plain ? s->key : buf_slice(&quoted));
-    if (s->kind != UNDO_DELETE) {
+    if (s->kind == UNDO_KEEP) {
+        buf_append_cstr(out, "  skipped: it exists with a different value");
+    } else if (s->kind != UNDO_DELETE) {
         buf_printf(out, "  %zu bytes", s->bytes - s->key.len);
     }
     buf_append_byte(out, '\n');
@@ -153,6 +161,7 @@ void undo_txn_encode(const struct undo_step *steps, const struct slice *values, 
     ensure(count <= UNDO_TXN_OPS);
     for (size_t i = 0; i < count; i++) {
         struct slice key = steps[i].key;
+        ensure(steps[i].kind != UNDO_KEEP);
         compares[i] = (struct wire_compare){.result = WIRE_EQUAL,
                                             .target = WIRE_COMPARE_MOD,
                                             .key = key,

@@ -6,9 +6,9 @@
  *
  *     old  current
  *      v     -      add
- *      v     w      change back
+ *      v     w      change back, or keep (UNDO_MISSING)
  *      v     v      unchanged
- *      -     w      delete (only with has_deletions)
+ *      -     w      delete (only with UNDO_ALL)
  *
  * Steps run in order of creation, so that an owner exists before its dependents. Otherwise
  * Kubernetes would delete them again. Deletions come last, in reverse order. Keys with leases are
@@ -40,7 +40,15 @@ struct slice undo_match_prefix(struct slice pattern);
 
 /* ---- the plan ---- */
 
-enum undo_kind { UNDO_ADD, UNDO_CHANGE, UNDO_DELETE, UNDO_KINDS };
+/* Which keys a plan reverts. Each scope includes the previous one. */
+enum undo_scope {
+    UNDO_MISSING, /* keys that no longer exist */
+    UNDO_CHANGED, /* keys that have another value */
+    UNDO_ALL,     /* keys that the old state lacks */
+};
+
+/* UNDO_KEEP only reports a changed key that is out of scope. It is never executed. */
+enum undo_kind { UNDO_ADD, UNDO_CHANGE, UNDO_DELETE, UNDO_KEEP, UNDO_KINDS };
 
 struct undo_step {
     enum undo_kind kind;
@@ -51,7 +59,7 @@ struct undo_step {
 };
 
 struct undo_plan {
-    bool has_deletions; /* also delete keys that the old state lacks */
+    enum undo_scope scope;
     struct undo_step *steps;
     size_t count;
     size_t cap;
@@ -62,14 +70,17 @@ struct undo_plan {
 };
 
 /* Initializes an empty plan. */
-void undo_plan_init(struct undo_plan *p, bool has_deletions);
+void undo_plan_init(struct undo_plan *p, enum undo_scope scope);
 /* Frees the plan and its copies of the keys. */
 void undo_plan_deinit(struct undo_plan *p);
 /* Compares the old and the current version of one key, and adds a step if needed. NULL means that
  * the key does not exist in that state. */
 void undo_compare(struct undo_plan *p, const struct wire_kv *old, const struct wire_kv *current);
-/* Puts the steps in execution order. Call it after the last undo_compare. */
+/* Puts the steps in execution order, followed by those of UNDO_KEEP. Call it after the last
+ * undo_compare. */
 void undo_plan_sort(struct undo_plan *p);
+/* Returns the number of steps to execute. They are the first ones of a sorted plan. */
+size_t undo_plan_writes(const struct undo_plan *p);
 /* Appends a line such as "+ /registry/pods/prod/web  1204 bytes". */
 void undo_step_format(const struct undo_step *s, struct buf *out);
 

@@ -16,6 +16,7 @@
 #include "ctl/range_pager.h"
 #include "ctl/recovery_point.h"
 #include "ctl/undo.h"
+#include "utl/kube.h"
 
 enum { PAGE_KEYS = 256, OUT_BYTES = 64 << 10 };
 
@@ -31,11 +32,13 @@ enum { PAGE_KEYS = 256, OUT_BYTES = 64 << 10 };
 const struct cli_flag ctl_undelete_flags[] = {
     {"to", 0, CLI_STRING, NULL, BACKUP_CMD_TO_HELP},
     {"before-delete", 0, CLI_STRING, NULL,
-     "restore this key and the selected keys to their state before its deletion began"},
+     "restore the state before the newest deletion of this key began; it is a prefix if it ends "
+     "with / or equals --prefix"},
     {"prefix", 0, CLI_STRING, NULL, "select keys with this prefix"},
     {"match", 0, CLI_STRING, NULL,
      "select keys that match this pattern: * matches any text, including /, and ? matches one "
      "byte"},
+    {"overwrite", 0, CLI_BOOL, NULL, "also revert keys that exist with a different value"},
     POINT_FLAGS,
     {.name = NULL},
 };
@@ -51,12 +54,14 @@ struct undo {
     struct ctl_runtime run;
     struct ctl_recovery_point old;
     struct ctl_range_pager current;
-    const struct wire_kv *next; /* next key of `current` */
-    struct slice range;         /* common prefix of all selected keys */
-    struct slice prefix;        /* --prefix */
-    struct slice match;         /* --match */
-    struct slice key;           /* --before-delete; all three are empty if unset */
+    const struct wire_kv *next;      /* next key of `current` */
+    struct slice range;              /* common prefix of all selected keys */
+    struct slice prefix;             /* --prefix */
+    struct slice match;              /* --match */
+    struct slice key;                /* --before-delete KEY; all three are empty if unset */
+    struct backup_key_query deleted; /* --before-delete, as a key or a prefix */
     struct undo_plan plan;
+    size_t terminating; /* differing keys that will have a deletionTimestamp afterward */
     size_t done;
     size_t conflicts; /* steps skipped because of a concurrent write */
 };
@@ -102,7 +107,10 @@ static int on_old_key(void *arg, struct slice key)
                         err_text(err));
     }
     bool exists = u->next != NULL && slice_equal(u->next->key, key);
+    size_t steps = u->plan.count;
     undo_compare(&u->plan, &r.kv, exists ? u->next : NULL);
+    struct slice result = exists && u->plan.scope == UNDO_MISSING ? u->next->value : r.kv.value;
+    u->terminating += u->plan.count > steps && kube_state_of(result) == KUBE_TERMINATING;
     mvcc_offline_release(&r);
     return exists ? ctl_range_pager_next(&u->current, &u->next) : 0;
 }
@@ -133,12 +141,24 @@ static void show(struct undo *u)
     }
     buf_printf(&c->out, "%zu to add, %zu to revert, ", p->kind_counts[UNDO_ADD],
                p->kind_counts[UNDO_CHANGE]);
-    if (p->has_deletions) {
+    if (p->scope == UNDO_ALL) {
         buf_printf(&c->out, "%zu to delete, ", p->kind_counts[UNDO_DELETE]);
     }
     buf_printf(&c->out, "%zu unchanged\n", p->unchanged);
     if (p->leased > 0) {
         buf_printf(&c->out, "%zu skipped because they have leases\n", p->leased);
+    }
+    if (p->kind_counts[UNDO_KEEP] > 0) {
+        buf_printf(&c->out,
+                   "%zu skipped because they exist with a different value. Add --overwrite to "
+                   "revert them\n",
+                   p->kind_counts[UNDO_KEEP]);
+    }
+    if (u->terminating > 0 && p->scope != UNDO_ALL) {
+        buf_printf(&c->out,
+                   "warning: %zu of these keys will have a deletionTimestamp, so Kubernetes will "
+                   "delete them again. See docs/how-to/undelete.md#what-can-go-wrong\n",
+                   u->terminating);
     }
 }
 
@@ -212,13 +232,14 @@ static int apply(struct undo *u)
     struct undo_plan *p = &u->plan;
     int rc = 0;
     ctl_flush(u->c);
-    for (size_t at = 0; rc == 0 && at < p->count;) {
-        size_t n = undo_batch_size(p->steps + at, p->count - at);
+    for (size_t at = 0, end = undo_plan_writes(p); rc == 0 && at < end;) {
+        size_t n = undo_batch_size(p->steps + at, end - at);
         rc = batch_apply(u, p->steps + at, n);
         at += n;
     }
     buf_printf(&u->c->out, "%zu applied\n", u->done);
-    if (rc == 0 && u->conflicts > 0) {
+    /* With UNDO_MISSING, a conflict is a key that exists again, which is skipped on purpose. */
+    if (rc == 0 && u->conflicts > 0 && p->scope != UNDO_MISSING) {
         rc = cli_fail(&u->c->fail, CLI_RC_ERROR,
                       "%zu keys were skipped because another client modified them concurrently. "
                       "Review them, and run the command again to revert them too",
@@ -251,7 +272,7 @@ static int compare_and_apply(struct undo *u)
         show(u);
         if (cli_bool(c->cli, "apply")) {
             rc = apply(u);
-        } else if (u->plan.count > 0) {
+        } else if (undo_plan_writes(&u->plan) > 0) {
             buf_append_cstr(&c->out,
                             "dry run: nothing was changed. Add --apply to make these changes\n");
         }
@@ -279,7 +300,7 @@ static int undo_run(struct undo *u)
     if (rc == 0) {
         int err = backup_cmd_open(&b, 0);
         const char *dir = cli_cstr(c->cli, cli_text(c->cli, "dir"));
-        err = err != 0 ? err : ctl_recovery_point_open(&u->old, &b, dir, u->key);
+        err = err != 0 ? err : ctl_recovery_point_open(&u->old, &b, dir, u->deleted);
         rc = backup_cmd_close(&b, err);
         rc = rc != 0 ? rc : compare_and_apply(u);
         ctl_recovery_point_deinit(&u->old);
@@ -310,21 +331,26 @@ int ctl_run_backup_undelete(struct cli_ctx *ctx)
     if ((u.key.len > 0) == (cli_text(ctx, "to").len > 0)) {
         return cli_fail(
             &c->fail, CLI_RC_BAD_ARGS,
-            "specify either --to with a time or revision, or --before-delete with a key");
+            "specify either --to with a time or revision, or --before-delete with a key or prefix");
     }
     if (has_both || (u.key.len == 0 && u.prefix.len == 0 && u.match.len == 0)) {
         return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                         "specify either --prefix or --match; use --match '*' to select all keys");
     }
+    u.deleted = backup_cmd_key_query(u.key, u.key.len > 0 && slice_equal(u.key, u.prefix));
+    if (u.deleted.is_prefix) { /* it selects the keys, unless another flag does */
+        u.prefix = u.prefix.len == 0 && u.match.len == 0 ? u.key : u.prefix;
+        u.key = SLICE_NULL;
+    }
     u.range = u.match.len > 0 ? undo_match_prefix(u.match) : u.prefix.len > 0 ? u.prefix : u.key;
     u.range = u.key.len > 0 ? common_prefix(u.range, u.key) : u.range;
-    undo_plan_init(&u.plan, false);
+    undo_plan_init(&u.plan, cli_bool(ctx, "overwrite") ? UNDO_CHANGED : UNDO_MISSING);
     return undo_run(&u);
 }
 
 int ctl_run_backup_rollback(struct cli_ctx *ctx)
 {
     struct undo u = {.c = ctl_of(ctx)};
-    undo_plan_init(&u.plan, true);
+    undo_plan_init(&u.plan, UNDO_ALL);
     return undo_run(&u);
 }

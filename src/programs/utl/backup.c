@@ -12,6 +12,7 @@
 
 #include "backup/fetch.h"
 #include "backup/restored_cluster.h"
+#include "base/gocompat.h"
 #include "base/log.h"
 #include "utl/backup_cmd.h"
 #include "cli/failure.h"
@@ -38,7 +39,10 @@ const struct cli_flag utl_backup_get_flags[] = {
 
 const struct cli_flag utl_backup_log_flags[] = {
     BACKUP_CMD_TIMELINE_FLAG,
-    {"limit", 0, CLI_INT, "20", "maximum number of versions to show"},
+    {"prefix", 0, CLI_BOOL, NULL,
+     "show all keys that start with the argument; implied if it ends with /"},
+    {"deletions", 0, CLI_BOOL, NULL, "show only deletions"},
+    {"limit", 0, CLI_INT, "20", "maximum number of changes to show"},
     {.name = NULL},
 };
 
@@ -146,10 +150,25 @@ enum { LIMIT_REACHED = 1 };
 
 struct key_log {
     struct backup_cmd c;
-    int64_t remaining; /* versions still to print */
+    struct backup_key_query query;
+    bool shows_puts;
+    int64_t lines;
+    int64_t limit;
+    /* Deletions in one revision share a line, which stays open until the next version. */
+    int64_t deleted_revision;
+    size_t deleted_count;
 };
 
-static int on_version(void *arg, const struct backup_key_version *v)
+static void end_deletion_line(struct key_log *l)
+{
+    if (l->deleted_count > 1) {
+        buf_printf(l->c.out, " and %zu more", l->deleted_count - 1);
+    }
+    buf_append_cstr(l->c.out, l->deleted_count > 0 ? "\n" : "");
+    l->deleted_count = 0;
+}
+
+static int print_version(struct key_log *l, const struct backup_key_version *v)
 {
     static const char *const notes[] = {
         [KUBE_OTHER] = "",
@@ -157,7 +176,6 @@ static int on_version(void *arg, const struct backup_key_version *v)
         [KUBE_TERMINATING] = ", terminating",
         [KUBE_ENCRYPTED] = ", encrypted by Kubernetes",
     };
-    struct key_log *l = arg;
     struct buf *out = l->c.out;
     struct wire_kv kv;
     int err = wire_kv_decode(v->record, &kv);
@@ -166,37 +184,73 @@ static int on_version(void *arg, const struct backup_key_version *v)
     }
     print_point(out, v->rev.is_tombstone ? "delete" : "put", LOG_LABEL_WIDTH, v->rev.main,
                 v->time_s);
-    if (!v->rev.is_tombstone) {
-        buf_printf(out, ", version %" PRId64 ", %zu bytes%s", kv.version, kv.value.len,
+    if (l->query.is_prefix) {
+        buf_append_cstr(out, ", ");
+        gocompat_quote(out, kv.key);
+    }
+    if (v->rev.is_tombstone) {
+        l->deleted_revision = v->rev.main;
+        l->deleted_count = 1;
+    } else {
+        buf_printf(out, ", version %" PRId64 ", %zu bytes%s\n", kv.version, kv.value.len,
                    notes[kube_state_of(kv.value)]);
     }
-    buf_append_byte(out, '\n');
-    return --l->remaining > 0 ? 0 : LIMIT_REACHED;
+    l->lines++;
+    return 0;
+}
+
+static int on_version(void *arg, const struct backup_key_version *v)
+{
+    struct key_log *l = arg;
+    if (!v->rev.is_tombstone && !l->shows_puts) {
+        return 0;
+    }
+    if (v->rev.is_tombstone && l->deleted_count > 0 && v->rev.main == l->deleted_revision) {
+        l->deleted_count++;
+        return 0;
+    }
+    end_deletion_line(l);
+    int err = l->lines < l->limit ? print_version(l, v) : LIMIT_REACHED;
+    bool can_line_grow = l->query.is_prefix && l->deleted_count > 0;
+    return err == 0 && l->lines == l->limit && !can_line_grow ? LIMIT_REACHED : err;
+}
+
+static void print_log_end(struct key_log *l)
+{
+    const struct backup_timeline_info *chosen = &l->c.timelines[l->c.chosen];
+    buf_printf(l->c.out, "no %s%s this %s since the oldest base backup\n",
+               l->lines > 0 ? "other " : "", l->shows_puts ? "changes to" : "deletions of",
+               l->query.is_prefix ? "prefix" : "key");
+    if (l->lines == 0 && !l->query.is_prefix) {
+        buf_append_cstr(l->c.out, "to search all keys that start with this text, add --prefix\n");
+    }
+    if (chosen->has_origin && chosen->origin.parent.number != 0) {
+        buf_printf(l->c.out,
+                   "this covers only timeline %" PRIu32
+                   "; for earlier changes, add --timeline %" PRIu32 "\n",
+                   chosen->timeline.number, chosen->origin.parent.number);
+    }
 }
 
 int utl_run_backup_log(struct cli_ctx *ctx)
 {
-    struct key_log l = {.remaining = cli_number(ctx, "limit")};
-    if (ctx->arg_count == 0 || ctx->args[0].len == 0 || l.remaining <= 0) {
+    struct key_log l = {.limit = cli_number(ctx, "limit"),
+                        .shows_puts = !cli_bool(ctx, "deletions")};
+    if (ctx->arg_count == 0 || ctx->args[0].len == 0 || l.limit <= 0) {
         return cli_fail(&((struct utl *)ctx->user)->fail, CLI_RC_BAD_ARGS,
                         "backup log requires a key, and --limit must be greater than 0");
     }
+    l.query = backup_cmd_key_query(ctx->args[0], cli_bool(ctx, "prefix"));
     int err = cmd_open(&l.c, ctx, 1);
     err = err != 0 ? err : backup_cmd_choose_timeline(&l.c);
     err = err != 0 ? err
-                   : backup_key_history(&l.c.fetch, l.c.timelines[l.c.chosen].timeline,
-                                        ctx->args[0], on_version, &l, l.c.error);
+                   : backup_key_history(&l.c.fetch, l.c.timelines[l.c.chosen].timeline, &l.query,
+                                        on_version, &l, l.c.error);
+    end_deletion_line(&l);
     if (err == 0) {
-        buf_append_cstr(l.c.out, l.remaining < cli_number(ctx, "limit")
-                                     ? "no other changes to this key since the oldest base backup\n"
-                                     : "no changes to this key since the oldest base backup\n");
-        const struct backup_timeline_info *chosen = &l.c.timelines[l.c.chosen];
-        if (chosen->has_origin && chosen->origin.parent.number != 0) {
-            buf_printf(l.c.out,
-                       "this covers only timeline %" PRIu32
-                       "; for earlier changes, add --timeline %" PRIu32 "\n",
-                       chosen->timeline.number, chosen->origin.parent.number);
-        }
+        print_log_end(&l);
+    } else if (err == LIMIT_REACHED) {
+        buf_append_cstr(l.c.out, "to see earlier changes, raise --limit\n");
     }
     return backup_cmd_close(&l.c, err == LIMIT_REACHED ? 0 : err);
 }

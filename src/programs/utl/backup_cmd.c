@@ -274,3 +274,9 @@ int backup_cmd_close(struct backup_cmd *c, int err)
     mem_free(c->timelines);
     return err == 0 ? CLI_RC_OK : err == ERR_INVALID ? CLI_RC_BAD_ARGS : CLI_RC_ERROR;
 }
+
+struct backup_key_query backup_cmd_key_query(struct slice key, bool is_prefix)
+{
+    bool is_directory = key.len > 0 && key.data[key.len - 1] == '/';
+    return (struct backup_key_query){.key = key, .is_prefix = is_prefix || is_directory};
+}

@@ -77,4 +77,8 @@ void backup_cmd_print_point(struct backup_cmd *c, const struct backup_point *p, 
 /* Frees the state of `c` and returns the exit status for `err`. */
 int backup_cmd_close(struct backup_cmd *c, int err);
 
+/* Returns the query for a key argument, which it borrows. The argument is a prefix if `is_prefix` is
+ * set or if it ends with '/'. */
+struct backup_key_query backup_cmd_key_query(struct slice key, bool is_prefix);
+
 #endif

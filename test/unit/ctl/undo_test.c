@@ -87,20 +87,25 @@ static void plan_orders_and_prints_steps(void **state)
 {
     struct undo_plan p;
     (void)state;
-    undo_plan_init(&p, false);
+    undo_plan_init(&p, UNDO_MISSING);
+    fill(&p);
+    expect(&p, "+ g  1 bytes\n+ a  1 bytes\n! c  skipped: it exists with a different value\n");
+    assert_int_equal(undo_plan_writes(&p), 2);
+    undo_plan_deinit(&p);
+    undo_plan_init(&p, UNDO_CHANGED);
     fill(&p);
     expect(&p, "~ c  1 bytes\n+ g  1 bytes\n+ a  1 bytes\n");
     assert_int_equal(p.unchanged, 1);
     assert_int_equal(p.leased, 1);
     undo_plan_deinit(&p);
-    undo_plan_init(&p, true);
+    undo_plan_init(&p, UNDO_ALL);
     fill(&p);
     expect(&p, "~ c  1 bytes\n+ g  1 bytes\n+ a  1 bytes\n- d\n- e\n");
     assert_int_equal(p.steps[0].expected_mod_rev, 107);
     assert_int_equal(p.steps[1].expected_mod_rev, 0);
     assert_int_equal(p.steps[3].expected_mod_rev, 106);
     undo_plan_deinit(&p);
-    undo_plan_init(&p, false); /* keys that need quoting on a terminal */
+    undo_plan_init(&p, UNDO_MISSING); /* keys that need quoting on a terminal */
     compare(&p, "a b", "1", NULL, 1, 0);
     compare(&p, "c\x1b[31m", "1", NULL, 2, 0);
     expect(&p, "+ \"a b\"  1 bytes\n+ \"c\\x1b[31m\"  1 bytes\n");
