@@ -66,6 +66,15 @@ def test_connection_error_hints(t):
     assert err.endswith('\nError: context deadline exceeded\n'), err
 
 
+def test_no_endpoint_is_not_a_success(t):
+    cairnctl = str(t.bin('cairnctl'))
+    for command in ('doctor', 'endpoint health', 'endpoint status', 'endpoint hashkv', 'defrag', 'top', 'backup status'):
+        for flags, env in ((['--endpoints='], None), (['--endpoints= ,'], None), ([], {'ETCDCTL_ENDPOINTS': ','})):
+            out, err, rc = t.run([cairnctl, *flags, *command.split()], ok=False, env=env)
+            assert (out, rc) == ('', 2) and 'ETCDCTL_ENDPOINTS is empty' in err, (command, flags, out, err, rc)
+    t.run([str(t.bin('etcdctl')), '--endpoints=', 'endpoint', 'health'])  # as etcd's does
+
+
 def test_tls_error_hints(t):
     certs = Certs(t).server().cert('client', 'root')
     others = Certs(t, 'others').server().cert('client', 'root')

@@ -96,6 +96,21 @@ static int apply_env(struct ctl *c)
     return cli_fail(&c->fail, CLI_RC_ERROR, "conflicting environment variable");
 }
 
+/* Without an endpoint, a health check would check nothing and succeed, as etcdctl's does. */
+static int check_endpoints(struct ctl *c, const struct slice *endpoints, size_t count)
+{
+    bool is_accepted = c->is_etcd_name;
+    for (size_t i = 0; i < count; i++) {
+        is_accepted = is_accepted || gocompat_trim(endpoints[i]).len > 0;
+    }
+    if (is_accepted) {
+        return 0;
+    }
+    buf_append_cstr(&c->advice, "  --endpoints or ETCDCTL_ENDPOINTS is empty. Set it to the client "
+                                "URLs of the members.\n");
+    return cli_fail(&c->fail, CLI_RC_BAD_CONNECTION, "etcdclient: no available endpoints");
+}
+
 static int check_tls_flags(struct ctl *c)
 {
     static const char *const flags[] = {"cert", "key", "cacert"};
@@ -185,6 +200,7 @@ int ctl_load_settings(struct ctl *c)
                 ? ""
                 : "  --write-out (-w) must be one of simple, table, json, fields, protobuf.\n");
     }
+    rc = rc != 0 ? rc : check_endpoints(c, c->endpoints, c->endpoint_count);
     c->printer.is_hex = cli_bool(c->cli, "hex");
     c->printer.is_interactive = !c->is_etcd_name && os_is_tty(OS_STDOUT);
     c->printer.is_default_format =
@@ -370,7 +386,7 @@ int ctl_endpoints(struct ctl *c, struct slice **out, size_t *out_count)
     const struct cli_value *v = cli_value(c->cli, "endpoints");
     *out = v->list;
     *out_count = v->list_count;
-    return 0;
+    return check_endpoints(c, v->list, v->list_count);
 }
 
 /* ---- RPCs ---- */
