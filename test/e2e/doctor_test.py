@@ -240,6 +240,8 @@ def test_unstarted_members_and_learners(t):
     until('m2 is a learner', lambda: doctor(c, members=[first])[1] == {('learner', 'm2'): 'note'})
     c.ctl('member', 'promote', 'm2', members=[first])
     until('m2 is a voter', lambda: doctor(c, members=[first])[1] == {('voters', None): 'note'})
+    # The cluster rejects this until m2 has been connected for 5 s, and cairnctl waits for that.
+    c.ctl('member', 'add', 'm3', '--learner', '--peer-urls=http://127.0.0.1:1', members=[first])
 
 
 def test_endpoints_of_different_clusters(t):

@@ -221,13 +221,13 @@ class MixedCluster(Cluster):
         wait_for(f'{count} entries', lambda: index() > end)
         storm.end()
 
-    def assert_rejected(self, via, text, *args):
+    def assert_rejected(self, via, text, *args, **options):
         """Asserts that the command fails with `text`.
 
         Timeouts are retried. They occur when etcd's Raft still has the previous, rejected change pending.
         """
         def tried():
-            out, err, rc = self.ctl(*args, members=[via], ok=False)
+            out, err, rc = self.ctl(*args, members=[via], ok=False, **options)
             assert rc != 0, (args, out)
             return text in err or ('deadline' not in err and 'timed out' not in err and err)
         got = wait_for(args, tried)

@@ -253,7 +253,7 @@ def row_9_membership(c):
     m.stop()
     m.start()
     c.wait([m])
-    c.assert_rejected(m, 'unhealthy cluster', 'member', 'add', 'y', '--peer-urls=http://127.0.0.1:9')
+    c.assert_rejected(m, 'unhealthy cluster', 'member', 'add', 'y', '--peer-urls=http://127.0.0.1:9', ctl='etcdctl')
 
 
 def assert_exits_after_removal(c, m):

@@ -12,6 +12,10 @@ enum { CONNECT_WAIT_MS = 600 };
 
 enum { TRANSIENT_RETRY_MS = 60000, TRANSIENT_POLL_MS = 250 };
 
+/* Adding or removing a member fails with "unhealthy cluster" until the voters have been connected
+ * for 5 s. A longer failure means that a member is down. */
+enum { UNHEALTHY_RETRY_MS = 15000 };
+
 /* ---- helpers ---- */
 
 char *ctl_cstr(struct ctl *c, struct slice s)
@@ -391,11 +395,15 @@ int ctl_endpoints(struct ctl *c, struct slice **out, size_t *out_count)
 
 /* ---- RPCs ---- */
 
-static bool is_transient_error(const struct ctl *c)
+/* Returns how long to retry the call that failed with c->error. */
+static int retry_period_ms(const struct ctl *c)
 {
     struct slice desc = buf_slice(&c->error.desc);
-    return c->transient_err != 0 &&
-           err_rpc_from_text((const char *)desc.data, desc.len) == c->transient_err;
+    int err = err_rpc_from_text((const char *)desc.data, desc.len);
+    if (c->transient_err != 0 && err == c->transient_err) {
+        return TRANSIENT_RETRY_MS;
+    }
+    return err == ERR_RPC_UNHEALTHY && !c->is_etcd_name ? UNHEALTHY_RETRY_MS : 0;
 }
 
 int ctl_rpc(struct ctl *c, struct client *client, const char *method, unsigned flags,
@@ -407,8 +415,7 @@ int ctl_rpc(struct ctl *c, struct client *client, const char *method, unsigned f
                                  .timeout_ms =
                                      (flags & CTL_NO_TIMEOUT) != 0 ? 0 : ctl_timeout_ms(c)};
     int err = client_sync_call(client, &c->runner, &req, reply, &c->error);
-    for (int waited = 0; err != 0 && is_transient_error(c) && waited < TRANSIENT_RETRY_MS;
-         waited += TRANSIENT_POLL_MS) {
+    for (int waited = 0; err != 0 && waited < retry_period_ms(c); waited += TRANSIENT_POLL_MS) {
         ctl_sleep(c, TRANSIENT_POLL_MS);
         err = client_sync_call(client, &c->runner, &req, reply, &c->error);
     }

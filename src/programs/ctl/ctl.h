@@ -118,7 +118,7 @@ uint64_t ctl_timeout_ms(struct ctl *c);
 enum ctl_rpc_flag { CTL_RETRYABLE = 1, CTL_NO_TIMEOUT = 2 };
 /* Makes a unary call with the encoded request `body`, and stores the encoded response in `reply`.
  * `flags` is a mask of enum ctl_rpc_flag. On failure, returns exit status 1 and leaves the details
- * in c->error. */
+ * in c->error. As cairnctl, it retries "unhealthy cluster" for up to 15 s. */
 MUST_USE int ctl_rpc(struct ctl *c, struct client *client, const char *method, unsigned flags,
                      struct slice body, struct buf *reply);
 /* Like ctl_rpc, with protobuf-c messages. `resp`, of type `desc`, points into the CLI's arena.

@@ -262,8 +262,7 @@ static const struct {
     {ERR_RPC_TIMEOUT_CONN_LOST, QUORUM},
     {ERR_RPC_UNHEALTHY,
      "  Membership changes require that all members have been connected for 5 s.\n"
-     "  If a member has just started, retry. Otherwise run `cairnctl doctor` to find unreachable "
-     "members.\n"},
+     "  Run `cairnctl doctor` to find the unreachable members, and start or remove them.\n"},
     {ERR_RPC_FUTURE_REV, "  The cluster has not reached that revision. `cairnctl endpoint hashkv` "
                          "shows the current one.\n"},
     {ERR_RPC_COMPACTED,
