@@ -215,7 +215,9 @@ def test_history_version_and_recovery_window(t):
 def test_prefixes_wrap_only_at_slashes(t):
     s = t.server().start()
     put(s, '/registry/validating-webhook-configurations/a', 'v')
+    put(s, 'without-a-slash', 'v')
     b = open_console(t, s)
+    b.wait(r"/\(all keys\)\s+2\s/.test(document.querySelector('.costs article:nth-child(3)').innerText)")
     for width in (1200, PHONE[0]):
         b.size(width, 900)
         b.wait_text('validating-webhook', '.costs article:nth-child(3)')

@@ -287,7 +287,7 @@ static void print_sizes(const Cairnpb__TopResponse *r, unsigned columns, size_t 
         put_escaped(&name, slice_make(r->sizes[i]->prefix.data, r->sizes[i]->prefix.len));
         put_count(out, (double)r->sizes[i]->keys);
         put_size(out, (double)r->sizes[i]->bytes);
-        put_last_column(out, name.len > 0 ? buf_slice(&name) : SLICE_LIT("(all others)"), columns,
+        put_last_column(out, name.len > 0 ? buf_slice(&name) : SLICE_LIT("(all keys)"), columns,
                         ARRAY_LEN(names) * NUMBER_WIDTH);
         buf_deinit(&name);
     }
