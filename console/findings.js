@@ -8,13 +8,19 @@ import { max, quantileOf, sum } from './metrics.js';
 const ALARM = /memberID:(\d+) alarm:(\w+)/;
 const SEVERITIES = ['critical', 'warning', 'note'];
 const DAY_S = 86400;
+const OUTLIERS = 4; // slow samples that cause no finding
 const FREE_SPACE = 'Delete unneeded keys and compact, or raise the quota with `cairnctl quota --set SIZE`.';
 const RENEW = 'Renew it on the member, as docs/how-to/certificates.md describes.';
 
 const percent = (fraction) => `${Math.round(fraction * 100)} %`;
 
-// Returns the p99 of a histogram since the member started, or null with fewer than `least` observations.
-const p99 = (m, name, least) => (sum(m.families, `${name}_count`) >= least ? quantileOf(new Map(), m.families, name, 0.99) : null);
+// Returns the p99 of a histogram since the member started, for the slowest peer if it has one series per peer. Series
+// with fewer than `least` observations are ignored. Returns null if none is left.
+function p99({ families }, name, least) {
+  const values = (families.get(`${name}_count`) || []).filter((r) => r.value >= least)
+    .map((r) => quantileOf(new Map(), families, name, 0.99, { matches: (l) => l.To === r.labels.To, outliers: OUTLIERS }));
+  return values.length ? Math.max(...values) : null;
+}
 
 // etcd counts the whole file against the quota. Cairn counts only the data, and exports that figure from 80 % on.
 function quotaUsage({ families }) {

@@ -165,6 +165,23 @@ def test_findings(t):
     assert findings(backup_problem, backup=stopped) == ['critical log-stopped']
 
 
+def test_latency_findings(t):
+    """A few slow samples are no finding, and fast peers do not hide a slow one."""
+    b = open_console(t, t.server().start())
+
+    def findings(name, *series):
+        """Each series is (fast samples, slow samples)."""
+        families = [[f'{name}_count', [{'labels': {'To': i}, 'value': sum(s)} for i, s in enumerate(series)]],
+                    [f'{name}_bucket', [{'labels': {'To': i, 'le': le}, 'value': n} for i, s in enumerate(series)
+                                        for le, n in (('0.01', s[0]), ('9', sum(s)), ('+Inf', sum(s)))]]]
+        return b.run(f"""import('/console/findings.js').then(({{ findingsOf }}) => findingsOf({{
+          members: [{{ name: 'm1', state: 'up', status: {{}}, families: new Map({json.dumps(families)}) }}], own: {{}},
+        }}).map((f) => f.name))""")
+    network, disk = 'etcd_network_peer_round_trip_time_seconds', 'etcd_disk_wal_fsync_duration_seconds'
+    assert findings(network, (27, 1)) == findings(disk, (96, 4)) == []
+    assert findings(network, (1000, 0), (985, 15)) == ['network_slow'] and findings(disk, (95, 5)) == ['disk_slow']
+
+
 def test_findings_agree_with_doctor(t):
     """Names and severities are doctor's, and the console has each warning that a browser can check."""
     script = (ROOT / 'console/findings.js').read_text()

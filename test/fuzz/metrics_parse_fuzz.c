@@ -18,6 +18,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     ensure(text.len == 0);
     (void)metrics_parse_max(slice_make(data, size), "a");
-    (void)metrics_parse_quantile(slice_make(data, size), "a", 0.99, 1);
+    (void)metrics_parse_quantile(slice_make(data, size), "a", 0.99, 1, 1);
     return 0;
 }

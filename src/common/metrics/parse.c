@@ -118,9 +118,10 @@ static bool parse_bound(struct slice labels, double *out)
     return false;
 }
 
-static double quantile_of(const struct buckets *b, double q)
+static double quantile_of(const struct buckets *b, double q, double outliers)
 {
-    double rank = q * b->cumulative[b->count - 1];
+    double total = b->cumulative[b->count - 1];
+    double rank = fmin(q * total, total - outliers);
     size_t i = 0;
     while (i + 1 < b->count && b->cumulative[i] < rank) {
         i++;
@@ -140,7 +141,8 @@ static bool is_bucket(struct slice name, const char *family)
            slice_equal_cstr(slice_skip(name, n), "_bucket");
 }
 
-double metrics_parse_quantile(struct slice body, const char *family, double q, double count_min)
+double metrics_parse_quantile(struct slice body, const char *family, double q, double count_min,
+                              double outliers)
 {
     struct metrics_sample s;
     struct buckets b = {.count = 0};
@@ -154,7 +156,8 @@ double metrics_parse_quantile(struct slice body, const char *family, double q, d
             b.cumulative[b.count++] = s.value;
         }
         if (isinf(bound)) { /* +Inf is the last bucket of a series */
-            double value = s.value >= count_min && s.value > 0 ? quantile_of(&b, q) : NAN;
+            double value =
+                s.value >= count_min && s.value > outliers ? quantile_of(&b, q, outliers) : NAN;
             found = isnan(found) || value > found ? value : found;
             b.count = 0;
         }

@@ -28,8 +28,12 @@ double metrics_parse_max(struct slice body, const char *name);
 /* Estimates the quantile `q` (0 to 1) of a histogram like Prometheus's histogram_quantile, from at
  * most METRICS_BUCKETS_MAX buckets.
  *
+ * The `outliers` largest observations never decide the result. Without that, the p99 of fewer than
+ * 100 observations would be their maximum.
+ *
  * Returns the largest result among the series that have at least `count_min` observations, or NAN
  * if there is none. */
-double metrics_parse_quantile(struct slice body, const char *family, double q, double count_min);
+double metrics_parse_quantile(struct slice body, const char *family, double q, double count_min,
+                              double outliers);
 
 #endif

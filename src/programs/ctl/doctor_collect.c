@@ -19,6 +19,7 @@ enum {
     PROBE_TIMEOUT_MS = 2000,
     FSYNC_SAMPLES_MIN = 100, /* fewer samples give no meaningful p99 */
     ROUND_TRIP_SAMPLES_MIN = 20,
+    OUTLIERS = 4, /* slow samples that cause no finding; also in console/findings.js */
 };
 
 #define STATUS "/etcdserverpb.Maintenance/Status"
@@ -253,9 +254,10 @@ static void metrics_facts(struct slice metrics, double now_s, struct doctor_memb
     double changes = metrics_parse_max(metrics, "etcd_server_leader_changes_seen_total");
     m->has_metrics = metrics.len > 0;
     m->fsync_p99_s = metrics_parse_quantile(metrics, "etcd_disk_wal_fsync_duration_seconds", 0.99,
-                                            FSYNC_SAMPLES_MIN);
-    m->round_trip_p99_s = metrics_parse_quantile(
-        metrics, "etcd_network_peer_round_trip_time_seconds", 0.99, ROUND_TRIP_SAMPLES_MIN);
+                                            FSYNC_SAMPLES_MIN, OUTLIERS);
+    m->round_trip_p99_s =
+        metrics_parse_quantile(metrics, "etcd_network_peer_round_trip_time_seconds", 0.99,
+                               ROUND_TRIP_SAMPLES_MIN, OUTLIERS);
     m->stalled_s = metrics_parse_max(metrics, "cairn_disk_stalled_seconds");
     /* Version 0.2.0 exports only the second name of each pair. fmax ignores NAN. */
     m->corrupt_extents = fmax(metrics_parse_max(metrics, "cairn_db_corrupt_pages_total"),

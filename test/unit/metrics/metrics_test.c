@@ -16,6 +16,7 @@
 
 #include "metrics/grpc.h"
 #include "metrics/metrics.h"
+#include "metrics/parse.h"
 
 enum { LINE_BYTES = 1024 };
 
@@ -311,6 +312,23 @@ static void test_table_is_sorted(void **state)
     }
 }
 
+static double p99_of(int fast, int slow)
+{
+    struct buf body = BUF_INIT;
+    buf_printf(&body, "a_bucket{le=\"0.1\"} %d\na_bucket{le=\"1\"} %d\na_bucket{le=\"+Inf\"} %d\n",
+               fast, fast + slow, fast + slow);
+    double p99 = metrics_parse_quantile(buf_slice(&body), "a", 0.99, 20, 4);
+    buf_deinit(&body);
+    return p99;
+}
+
+static void test_outliers_do_not_decide_a_quantile(void **state)
+{
+    (void)state;
+    assert_true(p99_of(27, 1) < 0.11 && p99_of(96, 4) < 0.11 && p99_of(9950, 50) < 0.11);
+    assert_true(p99_of(23, 5) > 0.15 && p99_of(0, 20) > 0.15 && p99_of(9800, 200) > 0.15);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -322,6 +340,7 @@ int main(void)
         cmocka_unit_test(test_collectors_run_on_each_scrape),
         cmocka_unit_test(test_deprecated_names_are_exported),
         cmocka_unit_test(test_table_is_sorted),
+        cmocka_unit_test(test_outliers_do_not_decide_a_quantile),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
