@@ -10,7 +10,22 @@ const SEVERITIES = ['critical', 'warning', 'note'];
 const DAY_S = 86400;
 const OUTLIERS = 4; // slow samples that cause no finding
 const FREE_SPACE = 'Delete unneeded keys and compact, or raise the quota with `cairnctl quota --set SIZE`.';
-const RENEW = 'Renew it on the member, as docs/how-to/certificates.md describes.';
+const RENEW = 'Renew it on the member.';
+
+// Steps that fail without a quorum, as in src/programs/ctl/doctor.c.
+const QUORUM_STEPS = ['cairnctl alarm', 'cairnctl backup wait', 'cairnctl compaction', 'cairnctl downgrade',
+  'cairnctl member add', 'cairnctl member promote', 'cairnctl member remove', 'cairnctl member replace',
+  'cairnctl pki rotate-ca', 'cairnctl quota --set', 'cairnctl upgrade', 'keys and compact', 'Compact the history'];
+
+// The warnings and critical findings of `cairnctl doctor` that a browser cannot derive. The overview lists them.
+export const DOCTOR_ONLY = {
+  member_list_mismatch: 'different member lists',
+  ca_mismatch: 'different CAs',
+  restore_in_progress: 'restores in progress',
+  clock_skew: 'clock skew',
+  client_certificate_expiring: 'your client certificate',
+  passwords_without_tls: 'passwords without TLS',
+};
 
 const percent = (fraction) => `${Math.round(fraction * 100)} %`;
 
@@ -63,6 +78,10 @@ const isLeaderless = (m) => !conditionsOf(m).some((l) => l.condition === 'data_f
 // applies above `above` (default 0) or below `below`. Only the first check of a `group` that applies is reported.
 // `text(value)` follows the member's name.
 const CHECKS = [
+  { name: 'cluster_id_mismatch', severity: 'critical',
+    measure: (m, c) => Boolean(m.status?.header) && m.status.header.cluster_id !== c.own.header.cluster_id,
+    text: () => 'belongs to a different cluster',
+    action: 'Find out which cluster has the right data before you change any member.' },
   { name: 'member_unreachable', severity: 'warning', measure: (m) => m.state === 'down', text: () => 'is unreachable',
     action: 'Start it, or check its log and the network. If it is permanently lost, run `cairnctl member replace NAME`.' },
   { name: 'learner_not_started', group: 'unstarted', severity: 'warning', measure: (m) => m.state === 'new' && m.isLearner,
@@ -70,7 +89,7 @@ const CHECKS = [
     action: 'Start it with the settings that `cairnctl member replace` or `member add` printed.' },
   { name: 'member_not_started', group: 'unstarted', severity: 'warning', measure: (m) => m.state === 'new',
     text: () => 'has not joined yet, but already counts toward the quorum',
-    action: 'Start it with the settings that `cairnctl member add` printed, or remove it.' },
+    action: 'Start it with the settings that `member add` printed. To remove it instead, run `cairnctl member remove NAME`.' },
   { name: 'no_leader', severity: 'critical', measure: isLeaderless,
     text: () => 'has no leader, so its writes and linearizable reads fail',
     action: 'Its log names the members that it cannot reach. Check those members and their peer ports.' },
@@ -147,6 +166,17 @@ function alarmFindings({ own, nameOf }) {
   });
 }
 
+// Returns the finding with the member's name in its commands. Without a quorum, its action ends before the first sentence
+// that needs one, and its alarm cannot be disarmed. A sentence that mentions the quorum already states its condition.
+function withUsableAction(f, hasQuorum) {
+  const action = (f.action || '').replaceAll('NAME`', () => `${f.member || 'NAME'}\``);
+  if (hasQuorum) return { ...f, action };
+  const sentences = action.split(/(?<=\.) /);
+  const at = sentences.findIndex((s) => QUORUM_STEPS.some((step) => s.includes(step)) && !s.includes('quorum'));
+  if (at >= 0) sentences.splice(at, Infinity, 'Further steps need a quorum, and are shown when it is restored.');
+  return { ...f, action: sentences.join(' '), alarm: undefined };
+}
+
 // Returns how many more voting members may fail. It is negative if the quorum is lost.
 export function failuresTolerated(members) {
   const voters = members.filter((m) => !m.isLearner);
@@ -176,10 +206,12 @@ export function findingsOf(cluster) {
   const all = [...alarms, ...derived, ...members.flatMap(conditionFindings).filter((c) => !isCovered(c)), ...backups];
   if (failuresTolerated(members) < 0) {
     all.unshift({ name: 'quorum_lost', severity: 'critical', text: 'too few voting members respond for a quorum, so writes fail',
-      action: 'Start the unreachable members. Before you stop any member, run `cairnctl snapshot save FILE` against one that responds.' });
+      action: 'Start the unreachable members. Before you stop any member, run `cairnctl snapshot save FILE` against one that responds. '
+        + 'If they are permanently lost, run `cairnutl recover DATA-DIR` on a surviving member.' });
   }
+  const hasQuorum = failuresTolerated(members) >= 0 && Boolean(cluster.own.leader || members.some((m) => m.status?.leader));
   const merged = new Map();
-  for (const { member, ...f } of all) {
+  for (const { member, ...f } of all.map((one) => withUsableAction(one, hasQuorum))) {
     const key = JSON.stringify(f);
     if (!merged.has(key)) merged.set(key, { ...f, members: [] });
     if (member) merged.get(key).members.push(member);

@@ -7,14 +7,14 @@ import { call, history, idText, metrics } from './api.js';
 import { Chart } from './charts.js';
 import { Costs } from './costs.js';
 import { clock, count, dateTime, el, pathNodes, rate, size, span, withCode } from './dom.js';
-import { failuresTolerated, findingsOf } from './findings.js';
+import { DOCTOR_ONLY, failuresTolerated, findingsOf } from './findings.js';
 import { max, meanOf, quantileOf, sum } from './metrics.js';
 
 const POLL_INTERVAL_MS = 2000;
 const CHART_SPAN_MS = 3600000;
 const OTHER_MEMBER_TIMEOUT_MS = 2000;
 const FSYNC = 'etcd_disk_wal_fsync_duration_seconds';
-const FINDINGS_PAGE = 'docs/troubleshooting/doctor.md';
+const SCOPE = `Run \`cairnctl doctor\` for what this page does not check: ${Object.values(DOCTOR_ONLY).join(', ')}, and a migration from etcd.`;
 const STYLES = { critical: 'bad', warning: 'warn', note: 'note' };
 
 // ---- chart data ----
@@ -52,6 +52,13 @@ function headlineOf(findings) {
   if (worst === 'critical') return ['bad', has('quorum_lost') ? 'Quorum lost' : 'Unhealthy'];
   if (worst === 'warning') return ['warn', 'Needs attention'];
   return has('metrics_unavailable') ? ['new', 'Partly checked'] : ['good', 'Healthy'];
+}
+
+// Links to a finding's entry in docs/troubleshooting/doctor.md, which the member serves as text. A text fragment scrolls
+// to the heading; its syntax reserves "-".
+function entryLink(name) {
+  const heading = encodeURIComponent(`### ${name}`).replaceAll('-', '%2D');
+  return el('a', { href: `/console/doctor.md#:~:text=${heading}`, target: '_blank', rel: 'noopener' }, name);
 }
 
 function percent(share) {
@@ -96,7 +103,7 @@ export class Overview {
     this.facts = el('article', { class: 'card' });
     this.history = el('article', { class: 'card' });
     this.backup = el('article', { class: 'card backup' });
-    this.root.append(this.head, this.notices,
+    this.root.append(this.head, this.notices, el('p', { class: 'muted scope' }, withCode(SCOPE)),
       el('div', { class: 'grid four' }, this.charts.map(([c]) => c.node), this.space),
       this.members, el('div', { class: 'grid three' }, this.backup, this.facts, this.history), this.costs.node);
   }
@@ -248,7 +255,7 @@ export class Overview {
         el('p', {}, el('span', { class: 'severity' }, f.severity), ' ',
           el('strong', {}, withCode(`${f.members.length ? `${f.members.join(', ')}: ` : ''}${f.text}`))),
         f.action && el('p', {}, withCode(f.action)),
-        el('p', { class: 'muted reference' }, 'See ', el('code', {}, pathNodes(`${FINDINGS_PAGE}#${f.name}`)))),
+        el('p', { class: 'muted reference' }, 'Troubleshooting: ', entryLink(f.name))),
       f.alarm && this.context.writes && el('button', { type: 'button', onclick: disarm }, 'Disarm'));
   }
 

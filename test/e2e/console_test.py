@@ -8,6 +8,7 @@ import json
 import re
 import subprocess
 import time
+import urllib.parse
 import urllib.request
 
 from browser import Browser
@@ -114,12 +115,16 @@ def test_overview(t):
     b.wait("document.querySelector('.chart .line').getAttribute('d')")
     leader.kill()
     b.wait_text(f'{leader.name}: is unreachable', '.findings')
-    b.wait_text('docs/troubleshooting/doctor.md#member_unreachable', '.findings')
+    b.wait_text(f'cairnctl member replace {leader.name}', '.findings')
+    b.wait_text('clock skew', '.scope')
+    path, heading = b.wait("""document.querySelector('.findings a[href$=member_unreachable]').getAttribute('href')""").split('#:~:text=')
+    assert f'\n{urllib.parse.unquote(heading)}\n' in s.get(path)[1]
     assert not b.run("document.querySelector('h1').classList.contains('good')")
     b.wait("document.querySelectorAll('.events li').length > 1")
     next(m for m in c.members if m not in (s, leader)).kill()
     b.wait_text('No leader')
     b.wait_text('Quorum lost', 'h1')
+    assert 'cairnutl recover' in b.text('.findings') and 'member replace' not in b.text('.findings')
     s.kill()
     b.wait_text('This member is not responding')
 
@@ -134,7 +139,8 @@ def test_findings(t):
         member = json.dumps({'name': 'm1', 'state': 'up', 'status': {}, **member})
         return b.run(f"""import('/console/findings.js').then(({{ findingsOf }}) => findingsOf({{
           members: [{{ ...{member}, families: new Map([['up', []], ...{json.dumps(rows)}]) }}],
-          own: {{ errors: {json.dumps(errors)} }}, backup: {json.dumps(backup)}, nameOf: () => 'm1', nowS: 1000,
+          own: {{ errors: {json.dumps(errors)}, header: {{ cluster_id: '1' }} }},
+          backup: {json.dumps(backup)}, nameOf: () => 'm1', nowS: 1000,
           raftIndex: 5000,
         }}).map((f) => `${{f.severity}} ${{f.name}}`))""")
 
@@ -156,6 +162,7 @@ def test_findings(t):
             ({'etcd_server_has_leader': 0, **condition('data_files_lost', 'critical')}, ['critical data_files_lost']),
             (backup_problem, ['warning backup_problem'])):
         assert findings(values) == expected, values
+    assert findings({}, status={'header': {'cluster_id': '2'}, 'leader': '1'}) == ['critical cluster_id_mismatch']
     assert findings({}, status={'raftAppliedIndex': '4500'}) == []
     assert findings({}, status={'raftAppliedIndex': '1'}) == ['warning member_lagging']
     assert findings({}, status={'raftAppliedIndex': '1'}, isLearner=True) == [
@@ -183,17 +190,18 @@ def test_latency_findings(t):
 
 
 def test_findings_agree_with_doctor(t):
-    """Names and severities are doctor's, and the console has each warning that a browser can check."""
+    """Names and severities are doctor's, and the console has each warning or states that it lacks it."""
     script = (ROOT / 'console/findings.js').read_text()
     console = set(re.findall(r"name: '(\w+)',(?: group: '\w+',)? severity: '(\w+)'", script))
     console |= {(name, 'critical') for name in re.findall(r"\['(alarm_\w+)'", script)}
     doctor = {(name, severity.lower()) for severity, name in re.findall(
         r'DOCTOR_(CRITICAL|WARNING|NOTE), "(\w+)"', (ROOT / 'src/programs/ctl/doctor_checks.c').read_text())}
     assert console <= doctor, console - doctor
-    assert {name for name, severity in doctor - console if severity != 'note'} == {
-        'clock_skew', 'client_certificate_expiring', 'passwords_without_tls', 'cluster_id_mismatch', 'restore_in_progress',
-        'endpoint_unreachable', 'member_list_unavailable', 'conditions_unavailable', 'ca_mismatch',
-        'member_list_mismatch'}
+    listed = set(re.findall(r'(\w+):', re.search(r'DOCTOR_ONLY = {(.*?)}', script, re.S)[1]))
+    own_requests = {'endpoint_unreachable', 'member_list_unavailable', 'conditions_unavailable'}  # that doctor makes
+    assert {name for name, severity in doctor - console if severity != 'note'} == listed | own_requests
+    steps = re.search(r'quorum_steps\[\] = {(.*?)}', (ROOT / 'src/programs/ctl/doctor.c').read_text(), re.S)[1]
+    assert re.findall(r'"(.*?)"', steps) == re.findall(r"'(.*?)'", re.search(r'QUORUM_STEPS = \[(.*?)]', script, re.S)[1])
 
 
 def test_certificate_findings(t):

@@ -3,6 +3,8 @@ foreach name : ['style.css', 'icon.svg', 'api.js', 'dom.js', 'charts.js', 'costs
     'overview.js', 'value.js', 'keys.js', 'watch.js', 'main.js']
   console_files += meson.project_source_root() / 'console' / name
 endforeach
+# The findings link to this page.
+console_files += meson.project_source_root() / 'docs/troubleshooting/doctor.md'
 
 web_protos = []
 foreach name : ['header', 'mvccpb', 'kv', 'watch', 'lease', 'cluster', 'maintenance',

@@ -158,13 +158,23 @@ static void put_expiry(struct buf *out, double left_s)
     buf_append_cstr(out, left_s < 0 ? " ago" : "");
 }
 
+/* Returns true if too few voters respond, or if none of them has a leader. */
+static bool lacks_quorum(const struct doctor_state *s)
+{
+    size_t responding;
+    size_t voters = doctor_voters(s, &responding);
+    bool has_leader = false;
+    for (size_t i = 0; i < s->count; i++) {
+        has_leader = has_leader || (s->members[i].has_status && s->members[i].leader != 0);
+    }
+    return voters > 0 && (responding <= voters / 2 || !has_leader);
+}
+
 /* Replacing a member requires a quorum. */
 static void put_lost_disk_advice(struct buf *out, const struct doctor_state *s,
                                  const struct doctor_member *m)
 {
-    size_t responding;
-    size_t voters = doctor_voters(s, &responding);
-    if (responding > voters / 2) {
+    if (!lacks_quorum(s)) {
         buf_printf(out, "If its disk is lost, run `cairnctl member replace %s`.", m->name);
     } else {
         buf_append_cstr(out, "If a majority of the disks is permanently lost, see " DOCTOR_PAGE
@@ -219,6 +229,9 @@ static void expand_template(struct buf *out, const struct doctor_state *s,
     for (const char *p = template; *p != '\0'; p++) {
         if (*p == '$' && !f->check->is_verbatim) {
             put_placeholder(&expanded, s, f, *++p);
+        } else if (f->member != NULL && f->check->is_verbatim && strncmp(p, "NAME`", 5) == 0) {
+            put_name_or_id(&expanded, f->member); /* in the command of a member's condition */
+            p += 3;
         } else {
             buf_append_byte(&expanded, (uint8_t)*p);
         }
@@ -233,6 +246,51 @@ static void expand_template(struct buf *out, const struct doctor_state *s,
     }
     out->len -= out->len > begin && out->data[out->len - 1] == ' ';
     buf_deinit(&expanded);
+}
+
+/* ---- remedies ---- */
+
+/* Steps that fail without a quorum. They are recognized by their text, because members of any version
+ * supply remedies too. console/findings.js has the same list. */
+static const char *const quorum_steps[] = {
+    "cairnctl alarm",         "cairnctl backup wait",    "cairnctl compaction",
+    "cairnctl downgrade",     "cairnctl member add",     "cairnctl member promote",
+    "cairnctl member remove", "cairnctl member replace", "cairnctl pki rotate-ca",
+    "cairnctl quota --set",   "cairnctl upgrade",        "keys and compact",
+    "Compact the history",
+};
+
+static bool has_text(struct slice s, const char *text)
+{
+    return memmem(s.data, s.len, text, strlen(text)) != NULL;
+}
+
+/* A sentence that mentions the quorum already states its condition. */
+static bool needs_quorum(struct slice sentence)
+{
+    bool has_step = false;
+    for (size_t i = 0; i < ARRAY_LEN(quorum_steps); i++) {
+        has_step = has_step || has_text(sentence, quorum_steps[i]);
+    }
+    return has_step && !has_text(sentence, "quorum");
+}
+
+/* Writes the remedy to `out`, which must be empty. Without a quorum, it ends before the first
+ * sentence that needs one. */
+static void expand_remedy(struct buf *out, const struct doctor_state *s,
+                          const struct doctor_finding *f)
+{
+    expand_template(out, s, f, f->check->remedy);
+    for (size_t at = 0; at < out->len && lacks_quorum(s);) {
+        const uint8_t *stop = memmem(out->data + at, out->len - at, ". ", 2);
+        size_t end = stop == NULL ? out->len : (size_t)(stop + 2 - out->data);
+        if (needs_quorum(slice_make(out->data + at, end - at))) {
+            out->len = at;
+            buf_append_cstr(out, "Further steps need a quorum, and are shown when it is restored.");
+            return;
+        }
+        at = end;
+    }
 }
 
 /* ---- text output ---- */
@@ -278,7 +336,7 @@ static bool shares_remedy_with_next(const struct doctor_state *s, const struct d
         return false;
     }
     struct buf next = BUF_INIT;
-    expand_template(&next, s, &f->items[i + 1], f->items[i + 1].check->remedy);
+    expand_remedy(&next, s, &f->items[i + 1]);
     bool is_same = slice_equal(buf_slice(&next), remedy);
     buf_deinit(&next);
     return is_same;
@@ -317,7 +375,7 @@ void doctor_print(const struct doctor_state *s, const struct doctor_findings *f,
         buf_printf(out, "%-*s", INDENT, severities[finding->check->severity]);
         put_wrapped(out, buf_slice(&text));
         buf_clear(&text);
-        expand_template(&text, s, finding, finding->check->remedy);
+        expand_remedy(&text, s, finding);
         if (!shares_remedy_with_next(s, f, i, buf_slice(&text))) {
             put_remedy(out, finding->check, buf_slice(&text));
         }
@@ -353,7 +411,7 @@ static void put_finding(struct buf *out, const struct doctor_state *s,
     expand_template(&text, s, f, f->check->message);
     put_field(out, "what", buf_slice(&text));
     buf_clear(&text);
-    expand_template(&text, s, f, f->check->remedy);
+    expand_remedy(&text, s, f);
     put_field(out, "mend", buf_slice(&text));
     put_field(out, "identifier", slice_cstr(f->check->identifier));
     buf_clear(&text);

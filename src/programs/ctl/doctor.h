@@ -8,6 +8,8 @@
  * for a member, so the more severe row comes first. The conditions that members report about
  * themselves are added unless a finding of at least the same severity covers them.
  *
+ * Without a quorum, a remedy is printed only up to the first step that needs one.
+ *
  * If the cluster has an etcd member, the checks in doctor_migration.c run too, and the report ends
  * with a verdict on the migration to Cairn.
  *

@@ -339,8 +339,11 @@ const struct doctor_check doctor_checks[] = {
      .unit = DOCTOR_COUNT,
      .message = "too few voting members respond for a quorum ($V more needed); without a quorum, "
                 "writes fail",
-     .remedy = "Start the unreachable members. Before you stop any member, run `cairnctl snapshot "
-               "save FILE` against one that responds."},
+     .remedy =
+         "Start the unreachable members. Before you stop any member, run `cairnctl snapshot "
+         "save FILE` against one that responds. If they are permanently lost, run `cairnutl "
+         "recover DATA-DIR` on a surviving member, as docs/how-to/recover-from-quorum-loss.md "
+         "describes."},
     {"endpoint", DOCTOR_CRITICAL, "endpoint_unreachable", .measure_member = is_unknown_endpoint,
      .migration = DOCTOR_MIGRATION_UNVERIFIED, .message = "$R", .remedy = "$A"},
     {"member", DOCTOR_WARNING, "member_unreachable", .measure_member = is_unreachable,
@@ -358,7 +361,7 @@ const struct doctor_check doctor_checks[] = {
     {"unstarted", DOCTOR_WARNING, "member_not_started", .measure_member = is_unstarted,
      .migration = DOCTOR_MIGRATION_BLOCKED,
      .message = "the voting member at $P has not joined yet, but already counts toward the quorum",
-     .remedy = "Start it with the settings that `cairnctl member add` printed. If the cluster has "
+     .remedy = "Start it with the settings that `member add` printed. If the cluster has "
                "a quorum without it, you can run `cairnctl member remove $I` instead."},
     {"leader", DOCTOR_CRITICAL, "no_leader", .measure_member = is_leaderless, .covers = "no_leader",
      .message = "has no leader, so its writes and linearizable reads fail",

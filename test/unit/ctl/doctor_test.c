@@ -333,6 +333,48 @@ static void every_template_expands(void **s)
     buf_deinit(&out);
 }
 
+/* Returns whether the report for this one finding, as text or as JSON, contains `text`. */
+static bool advice_contains(const struct doctor_check *check, const char *text)
+{
+    struct buf out = BUF_INIT;
+    found.items[0] = (struct doctor_finding){check, &members[0], 3};
+    found.count = 1;
+    doctor_print(&state, &found, &out);
+    doctor_print_json(&state, &found, &out);
+    bool has = strstr(buf_cstr(&out), text) != NULL;
+    buf_deinit(&out);
+    return has;
+}
+
+static void advice_without_a_quorum_needs_none(void **s)
+{
+    (void)s;
+    static const char *const commands[] = {"`cairnctl member", "`cairnctl alarm", "`cairnctl quota",
+                                           "`cairnctl compaction", "`cairnctl upgrade"};
+    const struct doctor_check condition = {
+        .name = "a",
+        .identifier = "a",
+        .message = "",
+        .is_verbatim = true,
+        .remedy = "Restart it. If that fails, run `cairnctl member replace NAME`. Then wait."};
+    make_healthy();
+    assert_true(advice_contains(&condition, "run `cairnctl member replace m1`. Then wait."));
+    members[0].leader = members[1].leader = members[2].leader = 0;
+    assert_true(advice_contains(&condition, "Restart it. Further steps need a quorum"));
+    make_healthy();
+    state.member_list_difference = "";
+    members[1].has_status = members[2].has_status = false;
+    for (size_t i = 0; i < doctor_check_count; i++) {
+        const struct doctor_check *check = &doctor_checks[i];
+        bool is_conditional = advice_contains(check, "a quorum without it");
+        for (size_t k = 0; k < ARRAY_LEN(commands); k++) {
+            assert_true(is_conditional || !advice_contains(check, commands[k]));
+        }
+        assert_true(strcmp(check->name, "quorum") != 0 ||
+                    advice_contains(check, "cairnutl recover"));
+    }
+}
+
 static void make_etcd(void)
 {
     make_healthy();
@@ -434,6 +476,7 @@ int main(void)
         cmocka_unit_test(findings_print_as_text_and_json),
         cmocka_unit_test(expired_certificates_print_their_age),
         cmocka_unit_test(every_template_expands),
+        cmocka_unit_test(advice_without_a_quorum_needs_none),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
