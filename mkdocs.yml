@@ -38,6 +38,8 @@ plugins:
   - search:
       # Splits flags, metric names, paths and JSON log lines into words.
       separator: '[\s\-_,:;!=\[\]{}()"`/]+|\.(?!\d)|&[lg]t;'
+      # The tags of tools/docs_hooks.py. With the default of 1e6, one common word of a tag would outrank every title.
+      fields: {tags: {boost: 1000}}
 
 markdown_extensions:
   - tables

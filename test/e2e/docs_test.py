@@ -59,7 +59,7 @@ def test_site_builds_and_needs_no_network(t):
     assert any('Run on machine m1' in html for html in pages.values())
 
 
-def test_search_finds_a_flag(t):
+def test_search_finds_flags_and_situations(t):
     """Without docs/site.js, a query that starts with dashes finds nothing."""
     b = Browser(t)
     site, log, rc = build_site(t, '--no-strict')
@@ -75,6 +75,11 @@ def test_search_finds_a_flag(t):
     until('the web server listens', is_listening)
     b.open(f'http://127.0.0.1:{port}/index.html?q=--backup-interval')
     b.wait("""document.querySelector('.md-search-result a[href$="#--backup-interval"]')""")
+    for query, page in (('disk replaced', 'replace-member'), ('two nodes down', 'recover-from-quorum-loss'),
+                        ('back to etcd', 'return-to-etcd')):
+        b.run(f"""Object.assign(document.querySelector('.md-search__input'), {{ value: '{query}' }})
+                  .dispatchEvent(new KeyboardEvent('keyup'))""")
+        b.wait(f"document.querySelector('.md-search-result__item a')?.pathname === '/how-to/{page}.html'")
 
 
 def test_links_of_the_readme():
