@@ -48,6 +48,7 @@ struct tls_config {
     const char *crl_file;     /* server: DER or PEM; only serial numbers are used, as in etcd */
     bool needs_peer_cert;     /* server: even without ca_file, using the system's CAs */
     bool skips_verify;        /* client: accept any certificate */
+    bool defers_system_roots; /* load the system's CAs in the first handshake, not at creation */
     bool protects_live_peers; /* new CAs must verify the certificates of live connections */
     const char *server_name;  /* client: name to verify instead of the dialed host */
     const char *ciphers;      /* comma-separated Go names, already validated */
@@ -90,8 +91,8 @@ MUST_USE int tls_context_reload(struct tls_context *c, bool is_explicit, bool *o
 /* Returns true, and appends the reason to `error`, if the latest reload rejected the files. */
 bool tls_context_is_reload_rejected(struct tls_context *c, struct buf *error);
 
-/* Loads the system's CAs now. Otherwise the first handshake that needs them does so, once per
- * process as in Go. This takes about 60 ms. */
+/* Loads the system's CAs, once per process as in Go. tls_context_create does so for a context that
+ * needs them, unless `defers_system_roots` is set. Blocks for about 60 ms. Thread: any. */
 void tls_system_roots_prepare(void);
 
 #endif

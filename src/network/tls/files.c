@@ -77,6 +77,7 @@ struct block {
     char *name;
     unsigned char *data;
     long len;
+    bool has_headers;
 };
 
 /* Wipes the data, which may be a key. */
@@ -96,6 +97,7 @@ static bool block_next(BIO *pem, struct block *b)
          before = left, left = BIO_pending(pem)) {
         char *headers = NULL;
         is_read = PEM_read_bio(pem, &b->name, &headers, &b->data, &b->len) == 1;
+        b->has_headers = is_read && headers[0] != '\0';
         OPENSSL_free(headers);
     }
     ERR_clear_error();
@@ -191,6 +193,20 @@ int tls_pem_certs(struct slice pem, bool is_ca, STACK_OF(X509) * *out, struct bu
     }
     *out = certs;
     return 0;
+}
+
+void tls_pem_each_cert(struct slice pem, bool (*on_cert)(void *arg, struct slice der), void *arg)
+{
+    struct block b = {0};
+    BIO *text = memory_of(pem);
+    bool wants_more = true;
+    while (wants_more && block_next(text, &b)) {
+        if (is_cert_block(slice_cstr(b.name)) && !b.has_headers) {
+            wants_more = on_cert(arg, (struct slice){b.data, (size_t)b.len});
+        }
+    }
+    block_clear(&b);
+    BIO_free(text);
 }
 
 /* ---- keys ---- */

@@ -33,6 +33,9 @@ void tls_files_deinit(struct tls_files *f);
 /* Parses the certificates of a PEM text, in order. Finding none is an error for a certificate file
  * (as in Go's tls.X509KeyPair), but not for a CA file. */
 MUST_USE int tls_pem_certs(struct slice pem, bool is_ca, STACK_OF(X509) * *out, struct buf *error);
+/* Calls on_cert with the DER bytes of each CERTIFICATE block without headers, until it returns
+ * false. The bytes are not parsed, and are valid only during the call. */
+void tls_pem_each_cert(struct slice pem, bool (*on_cert)(void *arg, struct slice der), void *arg);
 /* Parses the first private key of a PEM text. */
 MUST_USE int tls_pem_key(struct slice pem, EVP_PKEY **out, struct buf *error);
 /* Parses a CRL in DER or PEM format. */
@@ -70,6 +73,8 @@ void tls_state_record_periods(struct tls_state *s, STACK_OF(X509) * cas);
 struct tls_state *tls_state_ref(struct tls_state *s);
 /* Drops a reference. `s` may be NULL. */
 void tls_state_unref(struct tls_state *s);
+/* Returns the system's CAs, which belong to the process. The first call loads them. */
+X509_STORE *tls_system_roots(void);
 /* Returns the trust anchors, or NULL if verification is off. May load the system's CAs. */
 X509_STORE *tls_state_roots(const struct tls_state *s);
 

@@ -3,7 +3,6 @@
  * Builds the immutable TLS state, an SSL_CTX, from the contents of the configured files.
  */
 #include <openssl/err.h>
-#include <pthread.h>
 
 #include "tls/cipher.h"
 #include "tls/internal.h"
@@ -109,29 +108,12 @@ static int load_pair(SSL_CTX *ctx, const struct tls_files *f, struct buf *error)
 
 /* ---- trust ---- */
 
-static X509_STORE *system_roots;
-
-static void system_roots_read(void)
-{
-    system_roots = X509_STORE_new();
-    ensure(system_roots != NULL);
-    (void)X509_STORE_set_default_paths(system_roots); /* the store may stay empty */
-    ERR_clear_error();
-}
-
-void tls_system_roots_prepare(void)
-{
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    ensure(pthread_once(&once, system_roots_read) == 0);
-}
-
 X509_STORE *tls_state_roots(const struct tls_state *s)
 {
     if (!s->verifies || s->has_cas) {
         return s->verifies ? SSL_CTX_get_cert_store(s->ssl) : NULL;
     }
-    tls_system_roots_prepare();
-    return system_roots;
+    return tls_system_roots();
 }
 
 /* Every certificate in the file is a trust anchor, as in Go's certificate pool. */
@@ -159,6 +141,8 @@ static int load_trust(struct tls_state *s, const struct tls_files *f, struct buf
     if (s->verifies && s->has_cas) {
         err = tls_pem_certs(buf_slice(&f->text[TLS_FILE_CA]), true, &cas, error);
         err = err != 0 ? err : use_cas(s, cas, error);
+    } else if (s->verifies && !conf->defers_system_roots) {
+        tls_system_roots_prepare();
     }
     if (err == 0 && f->has[TLS_FILE_CRL]) {
         err = tls_crl_parse(buf_slice(&f->text[TLS_FILE_CRL]), &s->crl, error);

@@ -227,6 +227,8 @@ static int open_dial(struct server_tls *t, const struct flags *f,
     conf.ca_file = files->ca;
     conf.server_name = files->dial_name;
     conf.skips_verify = files->is_self_signed;
+    /* Only a member with peer TLS is likely to dial with this context. */
+    conf.defers_system_roots = files != &t->peer || is_empty(files);
     conf.protects_live_peers = t->pki == NULL;
     conf.allowed_cns = names_of(cns);
     conf.allowed_hosts = names_of(hosts);
