@@ -84,7 +84,6 @@ def test_every_interface_reports_the_pin(t, program, pin):
     ('compatibility-version: 3.6\n', {}, '3.6'),
     ('compatibility-version: "3.5"\n', {}, '3.5'),
     ('', {VARIABLE: '3.6'}, '3.6'),
-    ('', {'ETCD_COMPATIBILITY_VERSION': '3.6'}, '3.6'),
     ('compatibility-version: 3.6\n', {VARIABLE: '3.6'}, '3.6'),
 ])
 def test_pin_holds_with_a_configuration_file(t, line, env, pin):
@@ -98,13 +97,12 @@ def test_pin_is_never_dropped_silently(t):
     for value in ('3.4', '3.8', '3.6.0', 'latest', ''):
         _, log, rc = t.run([t.bin('etcd'), f'--compatibility-version={value}'], ok=False)
         assert rc == 2 and CHOICES in log.splitlines()[0], log
-        for variable in (VARIABLE, 'ETCD_COMPATIBILITY_VERSION'):
-            for s in (t.server(), with_file(t.server())):
-                s.env = {variable: value}
-                assert CHOICES in refusal(s)
-            for command in (['etcd', '--version'], ['etcdctl', 'version'], ['etcdutl', 'snapshot', 'restore', 'x']):
-                _, log, rc = t.run([t.bin(command[0]), *command[1:]], env={variable: value}, ok=False)
-                assert rc == 1 and CHOICES in log, log
+        for s in (t.server(), with_file(t.server())):
+            s.env = {VARIABLE: value}
+            assert CHOICES in refusal(s)
+        for command in (['etcd', '--version'], ['etcdctl', 'version'], ['etcdutl', 'snapshot', 'restore', 'x']):
+            _, log, rc = t.run([t.bin(command[0]), *command[1:]], env={VARIABLE: value}, ok=False)
+            assert rc == 1 and CHOICES in log, log
         assert CHOICES in refusal(with_file(t.server(), f'compatibility-version: {value}\n'))
     s = with_file(t.server())
     s.args = ['--compatibility-version=3.6']
@@ -258,3 +256,65 @@ def test_automatic_restore_checks_the_pin_first(t):
     m1.env[VARIABLE] = '3.6'
     assert message in failed_start_log(m1)
     assert files(m1.data_dir) == staged and backup_files() == before
+
+
+OLD_SETTINGS = {'enable-v2': 'false', 'proxy': 'off', 'v2-deprecation': 'not-yet', 'discovery-fallback': 'proxy', 'discovery': '',
+                'proxy-dial-timeout': '1000'}
+
+
+def test_settings_of_etcd_3_5(t):
+    """test/interop/old_flags_test.py compares all flags with the real programs."""
+    s = t.server(binary=t.bin('etcd'), args=[*(f'--{k}={v}' for k, v in OLD_SETTINGS.items()), '--compatibility-version', '3.5'])
+    s.start().stop()
+    s.args, s.env = [], {VARIABLE: '3.5', **{f'ETCD_{k.upper().replace("-", "_")}': v for k, v in OLD_SETTINGS.items()}}
+    s.start().stop()
+    s.env['ETCD_DISCOVERY'] = 'https://discovery.invalid/token'  # etcd ignores it once the member has data
+    s.start().stop()
+    for number, (setting, cause) in enumerate([('discovery: https://discovery.invalid/token', 'v2 discovery'),
+                                               ('proxy: readonly', 'the v2 proxy')]):
+        new = with_file(t.server(name=f'new{number}'), f'{setting}\ncompatibility-version: 3.5\n')
+        assert f'{cause} is not supported' in refusal(new)
+    assert 'the v2 API is not supported' in refusal(pinned(t.server(name='v2', args=['--enable-v2']), '3.5'))
+    assert t.run([t.bin('etcd'), '--enable-v2=false'], env={VARIABLE: '3.6'}, ok=False)[2] == 2
+
+
+def test_variables_of_deployment_scripts_are_ignored(t):
+    s = t.server(binary=t.bin('etcd'))
+    s.env = {'ETCD_PKI_DIR': '/etc/ssl/etcd', 'ETCD_BACKUP_RETENTION': '7', 'ETCD_MEMORY_LIMIT': '512Mi', 'ETCD_BACKUP_KEEP': '7',
+             'ETCD_BACKUP_INTERVAL': '24h', 'ETCD_COMPATIBILITY_VERSION': 'v3', 'CAIRN_MEMORY_LIMIT': str(1 << 30)}
+    assert s.start().log().count('ignoring an environment variable with an invalid value') == 3
+    s.stop()
+    s.env = {'CAIRN_MEMORY_LIMIT': '512Mi'}
+    assert 'CAIRN_MEMORY_LIMIT' in refusal(s)
+
+
+def test_pins_two_versions_apart_do_not_stay_together(t):
+    """The first leader sets the provisional version 3.0, because m3 is absent."""
+    c = Cluster(t)
+    m1, m2, m3 = c.members
+    c.wait([pinned(m1, '3.5').start(), pinned(m2, '3.5').start()])
+    wait_for_versions([m1], '3.5', '3.0')
+    assert pinned(m3, '3.7').start().process.wait(HANG_S) == 1 and 'pinned to 3.7' in m3.log(), m3.log()[-2000:]
+    wait_for_versions([m1, m2], '3.5', '3.5')
+
+
+def test_failed_upgrade_raises_nothing(t):
+    c = Cluster(t, size=2)
+    m1, m2 = (pinned(m, '3.5') for m in c.members)
+    wait_for_versions(c.start().members, '3.5', '3.5')
+    restart(c, m1, '3.6')
+    m2.stop()
+    m2.env = {}
+    c.wait([m2.start()])
+    _, log, rc = c.ctl('upgrade', 'finish', ok=False)
+    assert rc != 0 and 'add --to=3.6' in log and versions(m2) == ('3.5', '3.5'), log
+    c.ctl('upgrade', 'finish', '--to=3.6')
+    wait_for_versions(c.members, '3.6', '3.6')
+
+
+def test_backup_restore_uses_the_pin(t):
+    (t.dir / 'store').mkdir()
+    url = f'file://{t.dir}/store'
+    t.server(args=['--backup-to', url]).start().ctl('backup', 'wait')
+    _, log, rc = t.run([t.bin('cairnutl'), 'backup', 'restore', url, '--name=default', '--data-dir=new'], env={VARIABLE: '3.6'}, ok=False)
+    assert rc == 1 and 'pinned to 3.6' in log and not (t.dir / 'new').exists(), log

@@ -199,8 +199,8 @@ def test_kubespray_environment(t):
 def test_cairn_variables_with_config_file(t):
     path = t.dir / 'c.yml'
     path.write_text('name: m1\n')
-    for name in ('CAIRN_BACKUP_INTERVAL', 'ETCD_BACKUP_INTERVAL'):
-        expect_flag_error(t, ['--config-file', str(path)], '--backup-interval=2h must be between 1s and 1h', env={name: '2h'})
+    expect_flag_error(t, ['--config-file', str(path)], '--backup-interval=2h must be between 1s and 1h',
+                      env={'CAIRN_BACKUP_INTERVAL': '2h'})
     _, err, _ = cairn(t, '--config-file', str(path), '--scrub-days=1', env={'CAIRN_DATA_DIR': 'x', 'CAIRN_PAGE_CACHE': 'x'})
     warnings = [x for x in lines(err) if x['level'] == 'warn']
     assert warnings[0]['flag'] == 'scrub-days', warnings

@@ -77,7 +77,7 @@ def test_empty_repository(t):
     assert 'is empty' in failed_start_log(m, ETCD_RESTORE='latest')
     args, c.args = c.args, []
     assert 'names a repository' in failed_start_log(m, ETCD_RESTORE='latest')
-    assert 'is empty' in failed_start_log(m, ETCD_RESTORE_FROM=url)
+    assert 'is empty' in failed_start_log(m, CAIRN_RESTORE_FROM=url)
     c.args = args
     start(c, CAIRN_RESTORE='refuse')  # the documented first start
     m.stop()
@@ -157,7 +157,7 @@ def test_a_point_that_was_restored_before(t):
     origin.rename(t.dir / 'origin')
     failed_start_log(m, ETCD_RESTORE=f'1:{timestamp}')
     (t.dir / 'origin').rename(origin)
-    settings = {'ETCD_RESTORE': f'1:{timestamp}', 'ETCD_RESTORE_ABANDON': '2'}
+    settings = {'ETCD_RESTORE': f'1:{timestamp}', 'CAIRN_RESTORE_ABANDON': '2'}
     start(c, **settings)
     assert re.search(rf'restore completed\W+revision\W+{revision}\W.*age-seconds', m.log()), m.log()[-3000:]
     assert get(c, 'a') == '1'
@@ -173,7 +173,7 @@ def test_a_target_in_an_abandoned_timeline(t):
     targets = {}
 
     def add_timeline(number, point):
-        start(c, ETCD_RESTORE=point, ETCD_RESTORE_ABANDON=str(number - 1))
+        start(c, ETCD_RESTORE=point, CAIRN_RESTORE_ABANDON=str(number - 1))
         wait_for_revision(t, url, put(c, 'a', 'early'), timeline=number - 1)
         revision = put(c, 'a', str(number))
         at = int(wait_for_revision(t, url, revision, timeline=number - 1)[1]) + 2
@@ -237,7 +237,7 @@ def test_the_old_cluster_uploads_to_a_later_timeline(t):
     wait_for_revision(t, url, 2, timeline=1)
     new = Cluster(t.part('new'), size=1, args=c.args)
     m = new.members[0]
-    m.env = {'ETCD_RESTORE': '1:latest', 'ETCD_RESTORE_ABANDON': '2'}
+    m.env = {'ETCD_RESTORE': '1:latest', 'CAIRN_RESTORE_ABANDON': '2'}
     m.start()
     # The third message comes after 20 s, and the quiet period is 8 s.
     until('the member waits or starts',
@@ -329,8 +329,8 @@ def test_read_only_repository(t):
     assert 'too low' in t.run([*command, '--start-revision', '1000'], ok=False)[1]
     out = t.run([*command, '--start-revision', '5000000000'])[0]
     assert 'starts at revision 5000000000' in out and re.search(r'from timeline 1 and is \S+ old', out), out
-    assert 'too low' in failed_start_log(m, ETCD_RESTORE='latest', ETCD_RESTORE_START_REVISION='1000')
-    start(c, ETCD_RESTORE='latest', ETCD_RESTORE_START_REVISION='7000000000')
+    assert 'too low' in failed_start_log(m, ETCD_RESTORE='latest', CAIRN_RESTORE_START_REVISION='1000')
+    start(c, ETCD_RESTORE='latest', CAIRN_RESTORE_START_REVISION='7000000000')
     assert get(c, 'a') == '1' and identity(c)[1] == 7000000000
 
 
@@ -354,7 +354,7 @@ def test_clone_of_a_running_cluster(t):
     wait_for_revision(t, url, put(production, 'a', '1'))
     staging, staging_url = staging_cluster(t, 3)
     for m in staging.members:  # each machine sees a different `latest`
-        m.env = {'ETCD_RESTORE_FROM': url}
+        m.env = {'CAIRN_RESTORE_FROM': url}
         wait_for_revision(t, url, put(production, 'tick', m.name))
         m.start()
         wait_for(m, 'waiting for the other members')
@@ -367,7 +367,7 @@ def test_clone_of_a_running_cluster(t):
     assert get(production, 'a') == '1'
     assert len(newest(t, url)) == 1 and not list((t.dir / 'store').glob('restore-*'))
     lose(staging.members)
-    log = failed_start_log(staging.members[0], ETCD_RESTORE_FROM=url)
+    log = failed_start_log(staging.members[0], CAIRN_RESTORE_FROM=url)
     assert 'already contains a backup' in log and 'CAIRN_RESTORE_ABANDON=1' in log, log
     start(staging, ETCD_RESTORE='latest')
     assert get(staging, 'a') == 'staging'
@@ -381,7 +381,7 @@ def test_clone_of_an_idle_cluster_has_its_newest_users(t):
     for m in staging.members:
         production.ctl('role', 'add', f'before-{m.name}')
         production.ctl('--command-timeout', '30s', 'backup', 'wait')
-        m.env = {'ETCD_RESTORE_FROM': url}
+        m.env = {'CAIRN_RESTORE_FROM': url}
         m.start()
         wait_for(m, 'waiting for the other members')
     staging.wait()
@@ -395,7 +395,7 @@ def test_rename_and_shrink_in_place(t):
     m = c.members[0]
     m.name = 'renamed'
     assert 'set CAIRN_RESTORE_FROM' in failed_start_log(m, ETCD_RESTORE='latest')
-    start(c, ETCD_RESTORE_FROM=url + '/')
+    start(c, CAIRN_RESTORE_FROM=url + '/')
     assert get(c, 'a') == '1' and [m['name'] for m in c.json('member', 'list')['members']] == ['renamed']
     wait_for_revision(t, url, put(c, 'a', '2'), timeline=1)
 

@@ -204,7 +204,10 @@ static int member_stage(struct auto_restore *ar, const char *file, const struct 
     }
     err = err != 0 ? err : plan_write(ar, p, &cluster, state_hash);
     if (err == 0) {
-        const struct restore_conf conf = backup_restored_conf(&cluster, ar->member->name, file);
+        const struct restore_staging *s = &ar->options.staging;
+        struct restore_conf conf =
+            restore_conf_make(s->disk, s->append_errno, ar->member->pin, ar->member->name);
+        backup_restored_apply(&cluster, file, &conf);
         err = directory_build(ar, &conf, &cluster.origin);
     }
     ar->is_staged = err == 0;

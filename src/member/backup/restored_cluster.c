@@ -192,18 +192,15 @@ void backup_restored_deinit(struct backup_restored_cluster *h)
     restore_new_cluster_deinit(&h->cluster);
 }
 
-struct restore_conf backup_restored_conf(struct backup_restored_cluster *h, const char *name,
-                                         const char *file)
+void backup_restored_apply(struct backup_restored_cluster *h, const char *file,
+                           struct restore_conf *conf)
 {
-    return (struct restore_conf){
-        .file = file,
-        .name = name,
-        .initial_cluster = buf_cstr(&h->cluster.members),
-        .initial_cluster_token = buf_cstr(&h->cluster.token),
-        .initial_advertise_peer_urls = buf_cstr(&h->cluster.urls),
-        .bump_revision = h->bump,
-        .is_mark_compacted = true,
-        .is_skip_hash_check = true, /* verified when the pieces were joined */
-        .moves_file = true,
-    };
+    conf->file = file;
+    conf->initial_cluster = buf_cstr(&h->cluster.members);
+    conf->initial_cluster_token = buf_cstr(&h->cluster.token);
+    conf->initial_advertise_peer_urls = buf_cstr(&h->cluster.urls);
+    conf->bump_revision = h->bump;
+    conf->is_mark_compacted = true;
+    conf->is_skip_hash_check = true; /* verified when the pieces were joined */
+    conf->moves_file = true;
 }

@@ -122,10 +122,10 @@ MUST_USE int backup_restored_reserve(const struct backup_fetch *f,
 /* Frees the strings of `h`. */
 void backup_restored_deinit(struct backup_restored_cluster *h);
 
-/* Returns the settings for restore_snapshot, which consumes `file`. They borrow from `h`. The
- * caller sets the disk and the directories. */
-struct restore_conf backup_restored_conf(struct backup_restored_cluster *h, const char *name,
-                                         const char *file);
+/* Sets the cluster and the source in `conf`, for restore_snapshot, which consumes `file`. The values
+ * borrow from `h`. */
+void backup_restored_apply(struct backup_restored_cluster *h, const char *file,
+                           struct restore_conf *conf);
 
 /* ---- evidence of ancestry in the new data directory ---- */
 

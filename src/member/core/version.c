@@ -198,7 +198,7 @@ static struct semver decide(const struct core *c, const struct version_range *al
     if (d.enabled) {
         return decide_downgrade(cluster, low, &d);
     }
-    if (semver_is_misdetected(cluster, low, all->high) || is_held_at_3_4(c, cluster, low)) {
+    if (is_held_at_3_4(c, cluster, low)) {
         return none;
     }
     low.patch = 0;

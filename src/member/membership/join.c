@@ -338,7 +338,7 @@ void join_on_response(struct join *j, const struct join_response *response)
 
 /* ---- result ---- */
 
-static int finish_existing(struct join *j, enum compat_version *out_version)
+static int finish_existing(struct join *j, struct semver *out_version)
 {
     static const char what[] = "cannot fetch cluster info from peer urls: ";
     if (!j->has_cluster) {
@@ -346,7 +346,7 @@ static int finish_existing(struct join *j, enum compat_version *out_version)
                     j->is_empty ? "failed to get raft cluster member(s) from the given URLs"
                                 : "could not retrieve cluster information from the given URLs");
     }
-    if (version_join_level(j->peer_versions, j->local.count, out_version) != 0) {
+    if (version_of_joined_cluster(j->peer_versions, j->local.count, out_version) != 0) {
         return fail(j, ERR_VERSION, "incompatible with current running cluster", "");
     }
     if (membership_learner_count(&j->remotes) > j->opts.max_learners) {
@@ -358,11 +358,11 @@ static int finish_existing(struct join *j, enum compat_version *out_version)
 int join_finish(struct join *j, struct join_result *out, struct buf *error)
 {
     struct join_request q;
-    enum compat_version compat_version = COMPAT_LATEST;
+    struct semver version = compat_rules(COMPAT_LATEST)->version;
     ensure(!join_next_request(j, &q));
     int err = j->err;
     if (err == 0 && j->opts.is_existing) {
-        err = finish_existing(j, &compat_version);
+        err = finish_existing(j, &version);
     }
     if (err != 0) {
         buf_append_slice(error, buf_slice(&j->error));
@@ -371,7 +371,8 @@ int join_finish(struct join *j, struct join_result *out, struct buf *error)
     *out = (struct join_result){
         .member_id = membership_find_name(&j->local, j->name)->id,
         .cluster_id = j->opts.is_existing ? j->cluster_id : membership_cluster_id(&j->local),
-        .compat_version = compat_version,
+        .cluster_version = version,
+        .compat_version = compat_lowest(version),
         .members = j->local,
     };
     membership_init(&j->local);

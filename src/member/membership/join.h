@@ -69,6 +69,7 @@ void join_on_response(struct join *j, const struct join_response *response);
 struct join_result {
     uint64_t member_id;
     uint64_t cluster_id;
+    struct semver cluster_version; /* may be older than every compatibility version */
     /* the cluster's compatibility version; COMPAT_LATEST for a new cluster */
     enum compat_version compat_version;
     struct membership members; /* the members from the flags, with their IDs */

@@ -86,10 +86,10 @@ static bool is_cluster_supported(const struct member_version_info *a, struct sem
 
 /* The joining member adopts the cluster version. While that is undecided (3.0.0), the lowest server
  * version predicts it. */
-int version_join_level(const struct member_version_info *others, size_t count,
-                       enum compat_version *out)
+int version_of_joined_cluster(const struct member_version_info *others, size_t count,
+                              struct semver *out)
 {
-    struct semver highest = {0}, low = {0}, high = {0}, v;
+    struct semver highest = {0}, low = {0}, v;
     for (size_t i = 0; i < count; i++) {
         const struct member_version_info *a = &others[i];
         if (!a->is_known) {
@@ -108,14 +108,11 @@ int version_join_level(const struct member_version_info *others, size_t count,
         highest = semver_compare(v, highest) > 0 ? v : highest;
         if (server_version(a, &v)) {
             low = semver_is_none(low) || semver_compare(v, low) < 0 ? v : low;
-            high = semver_compare(v, high) > 0 ? v : high;
         }
     }
     if (semver_is_none(highest)) {
         return ERR_VERSION;
     }
-    bool is_misled = semver_is_misdetected(highest, low, high);
-    bool uses_server_versions = semver_is_undecided(highest) && !semver_is_none(low);
-    *out = compat_lowest(is_misled ? high : uses_server_versions ? low : highest);
+    *out = semver_is_undecided(highest) && !semver_is_none(low) ? low : highest;
     return 0;
 }

@@ -32,9 +32,9 @@ MUST_USE int version_downgrade_check(struct semver cluster, struct semver target
 
 /* ---- joining ---- */
 
-/* Derives the compatibility version of a joining member from the other members' responses. Returns
+/* Derives the version of the cluster that a member joins from the other members' responses. Returns
  * ERR_VERSION if none reports a cluster version, or any reports an unsupported one. */
-MUST_USE int version_join_level(const struct member_version_info *others, size_t count,
-                                enum compat_version *out);
+MUST_USE int version_of_joined_cluster(const struct member_version_info *others, size_t count,
+                                       struct semver *out);
 
 #endif

@@ -60,6 +60,22 @@ static int fail_err(struct restore *r, int err, const char *what)
 
 /* ---- arguments ---- */
 
+struct restore_conf restore_conf_make(struct env_disk *disk,
+                                      void (*append_errno)(struct buf *error),
+                                      const struct compat_rules *pin, const char *name)
+{
+    return (struct restore_conf){.disk = disk,
+                                 .append_errno = append_errno,
+                                 .pin = pin,
+                                 .name = name,
+                                 .file = "",
+                                 .initial_cluster = "",
+                                 .initial_cluster_token = "",
+                                 .initial_advertise_peer_urls = "",
+                                 .data_dir = "",
+                                 .wal_dir = ""};
+}
+
 /* Builds the new cluster's membership from the flags. */
 static int read_cluster(struct restore *r)
 {

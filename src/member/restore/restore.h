@@ -36,6 +36,12 @@ struct restore_conf {
     const struct compat_rules *pin;
 };
 
+/* Returns the options with these fields set, and otherwise empty strings and zeros. Every caller
+ * starts from it, so that none forgets the pin. All pointers are borrowed. */
+struct restore_conf restore_conf_make(struct env_disk *disk,
+                                      void (*append_errno)(struct buf *error),
+                                      const struct compat_rules *pin, const char *name);
+
 /* Restores conf->file into the data directory, which must be missing or empty. `conf` is borrowed
  * for the call. On failure, appends a message to `error`, removes what it created and returns
  * ERR_*. Safe against a crash at any point (target_dir.h). Thread: any; blocks on the disk. */

@@ -20,9 +20,6 @@ int compat_mode_pin(const char *(*lookup)(const char *name), const struct compat
                     struct buf *error)
 {
     const char *name = "CAIRN_COMPATIBILITY_VERSION";
-    if (lookup(name) == NULL) {
-        name = "ETCD_COMPATIBILITY_VERSION";
-    }
     const char *text = lookup(name);
     const struct compat_rules *pin = text == NULL ? NULL : compat_pin_find(text);
     if (text != NULL && pin == NULL) {

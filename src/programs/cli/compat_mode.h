@@ -17,9 +17,9 @@
 /* Returns true if the base name of argv[0] starts with "etcd". Thread: any. */
 bool compat_mode_is_etcd(int argc, char *const *argv);
 
-/* Reads the pinned compatibility version from CAIRN_COMPATIBILITY_VERSION, or else from
- * ETCD_COMPATIBILITY_VERSION. `lookup` returns a variable's value or NULL. *out is NULL if neither
- * is set. Returns ERR_INVALID, with a message in `error`, for an invalid or empty value.
+/* Reads the pinned compatibility version from CAIRN_COMPATIBILITY_VERSION. `lookup` returns a
+ * variable's value or NULL. *out is NULL if it is not
+ * set. Returns ERR_INVALID, with a message in `error`, for an invalid or empty value.
  * Thread: any. */
 MUST_USE int compat_mode_pin(const char *(*lookup)(const char *name),
                              const struct compat_rules **out, struct buf *error);

@@ -342,13 +342,26 @@ void config_warn_deprecated(const struct flags *f)
     }
 }
 
+int config_check_backup_schedule(const struct flags *f, struct buf *error)
+{
+    struct backup_retention keep;
+    if (flag_int(f, FLAG_ID_BACKUP_INTERVAL) < BACKUP_INTERVAL_MIN_NS ||
+        flag_int(f, FLAG_ID_BACKUP_INTERVAL) > BACKUP_INTERVAL_MAX_NS) {
+        buf_printf(error, "--backup-interval=%s must be between 1s and 1h",
+                   flag_text(f, FLAG_ID_BACKUP_INTERVAL));
+        return ERR_INVALID;
+    }
+    return backup_retention_parse(flag_text(f, FLAG_ID_BACKUP_RETENTION), &keep, error);
+}
+
 /* The checks run in etcd's order, so that the same error is reported first. */
 int config_check(const struct flags *f, bool is_etcd_name, struct buf *error)
 {
     static int (*const checks[])(const struct flags *,
                                  struct buf *) = {check_other_urls,  check_discovery, check_timers,
                                                   check_client_urls, check_modes,     check_gates};
-    if (strcmp(flag_text(f, FLAG_ID_DISCOVERY_FALLBACK), "proxy") == 0) {
+    if (strcmp(flag_text(f, FLAG_ID_DISCOVERY_FALLBACK), "proxy") == 0 &&
+        f->syntax != compat_rules(COMPAT_3_5)) {
         buf_append_cstr(error,
                         "v2 proxy is deprecated, and --discovery-fallback can't be configured "
                         "as \"proxy\"");
@@ -373,15 +386,7 @@ int config_check(const struct flags *f, bool is_etcd_name, struct buf *error)
     if (err == 0) {
         err = check_tls(f, error);
     }
-    if (err == 0 && (flag_int(f, FLAG_ID_BACKUP_INTERVAL) < BACKUP_INTERVAL_MIN_NS ||
-                     flag_int(f, FLAG_ID_BACKUP_INTERVAL) > BACKUP_INTERVAL_MAX_NS)) {
-        buf_printf(error, "--backup-interval=%s must be between 1s and 1h",
-                   flag_text(f, FLAG_ID_BACKUP_INTERVAL));
-        err = ERR_INVALID;
-    }
-    struct backup_retention keep;
-    return err != 0 ? err
-                    : backup_retention_parse(flag_text(f, FLAG_ID_BACKUP_RETENTION), &keep, error);
+    return err != 0 ? err : config_check_backup_schedule(f, error);
 }
 
 /* ---- source address for dialing peers ---- */
@@ -456,6 +461,9 @@ int config_check_cluster(const struct config *c, bool is_initialized, struct buf
 {
     int64_t retention;
     struct initial_cluster ic = {0};
+    if (flags_removed_check(c->flags, is_initialized, error) != 0) {
+        return ERR_UNSUPPORTED;
+    }
     if (!is_initialized) {
         struct buf reason = BUF_INIT;
         int err = initial_cluster_parse(c->initial_cluster, &ic, &reason);

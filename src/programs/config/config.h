@@ -75,6 +75,8 @@ MUST_USE int config_log_rotation(const struct flags *f, struct os_log_rotation *
  * that the advertised client URLs are missing, for which etcd logs a second line. Without
  * `is_etcd_name`, etcd's warning about a shared HTTP and gRPC port is omitted. */
 MUST_USE int config_check(const struct flags *f, bool is_etcd_name, struct buf *error);
+/* Checks only --backup-interval and --backup-retention. Part of config_check. */
+MUST_USE int config_check_backup_schedule(const struct flags *f, struct buf *error);
 /* Logs a warning for each deprecated flag that was given. */
 void config_warn_deprecated(const struct flags *f);
 /* Logs a warning if the configuration file has unknown keys. */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "base/error_text.h"
 #include "base/gocompat.h"
 #include "base/url.h"
 
@@ -36,6 +37,37 @@ static const char *const ignored_names[] = {
     "vv",
     "test.coverprofile",
     "test.outputdir",
+};
+
+/* The extensions of version 0.2.0, which also have an ETCD_* variable. Later ones have none, because
+ * deployment scripts use such names for themselves. */
+static const struct {
+    const char *name;
+    bool is_tuning;
+} etcd_aliases[] = {
+    {"audit-log", false},
+    {"audit-log-files", true},
+    {"audit-log-reads", false},
+    {"audit-log-size", true},
+    {"background-io-mb", true},
+    {"backup-ca-file", false},
+    {"backup-credentials-file", false},
+    {"backup-encrypt-to", false},
+    {"backup-interval", true},
+    {"backup-keep", true},
+    {"backup-plain-peers", false},
+    {"backup-to", false},
+    {"console", true},
+    {"index-file-mb", true},
+    {"memory-limit", true},
+    {"net-threads", true},
+    {"page-cache", true},
+    {"repair", false},
+    {"repair-without-quorum", false},
+    {"restore", false},
+    {"restore-key-file", false},
+    {"restore-without", false},
+    {"scrub-days", true},
 };
 
 const struct flag_spec *flag_spec(enum flag_id id)
@@ -173,6 +205,10 @@ int flag_set(struct flags *f, enum flag_id id, const char *text, enum flag_sourc
         v->source = source; /* as in etcd, the flag counts as given but keeps its value */
         return 0;
     }
+    if (id == FLAG_ID_V2_DEPRECATION && f->syntax == compat_rules(COMPAT_3_5) &&
+        strcmp(text, "not-yet") == 0) {
+        text = s->def; /* etcd 3.5's default; v2 data is still rejected */
+    }
     int err = parse_text(s, text, source, &canonical, error);
     if (err == 0) {
         err = parse_number(s, text, &number, error);
@@ -213,6 +249,9 @@ void flags_deinit(struct flags *f)
     for (size_t i = 0; i < FLAG_DEPRECATED_COUNT; i++) {
         mem_free(f->old_name_text[i]);
         mem_free(f->new_name_text[i]);
+    }
+    for (size_t i = 0; i < FLAG_REMOVED_COUNT; i++) {
+        mem_free(f->removed[i].text);
     }
     strv_deinit(&f->command_names);
     strv_deinit(&f->unknown_keys);
@@ -361,6 +400,22 @@ static int set_from_command(struct flags *f, const struct flag_ref *n, const cha
     return err;
 }
 
+/* `value` follows the flag's "=" and may be NULL. Otherwise like parse_one. */
+static int parse_removed(struct flags *f, size_t index, const char *value, const char *next,
+                         size_t *used)
+{
+    if (value == NULL && flag_removed_is_bool(index)) {
+        value = "true";
+    } else if (value == NULL) {
+        value = next;
+        *used = 2;
+    }
+    if (value != NULL) {
+        flag_removed_set(f, index, value, FLAG_BY_COMMAND);
+    }
+    return value != NULL ? 0 : ERR_INVALID;
+}
+
 /* Parses one flag. Sets *used to 1, or to 2 if the next argument is its value. */
 static int parse_one(struct flags *f, const char *arg, const char *next, size_t *used,
                      struct buf *error)
@@ -373,6 +428,11 @@ static int parse_one(struct flags *f, const char *arg, const char *next, size_t 
     if (len == 0 || name[0] == '-' || name[0] == '=') {
         buf_printf(error, "bad flag syntax: %s", arg);
         return ERR_INVALID;
+    }
+    size_t removed;
+    if (flag_removed_find(f->syntax, name, len, &removed)) {
+        int err = parse_removed(f, removed, equals == NULL ? NULL : equals + 1, next, used);
+        return err == 0 ? 0 : error_append(error, err, "flag needs an argument: -%s", name);
     }
     if (!find_flag_ref(name, len, &n)) {
         if (is_ignored(name, len)) {
@@ -401,8 +461,22 @@ static int parse_one(struct flags *f, const char *arg, const char *next, size_t 
     return set_from_command(f, &n, next, error);
 }
 
+/* The pin may follow the flags that depend on it. */
+static void find_syntax(struct flags *f, char *const *argv, size_t count)
+{
+    const char *name = specs[FLAG_ID_COMPATIBILITY_VERSION].name;
+    for (size_t i = 0; i < count; i++) {
+        const char *arg = argv[i] + strspn(argv[i], "-");
+        const char *rest = strncmp(arg, name, strlen(name)) == 0 ? arg + strlen(name) : NULL;
+        if (rest != NULL && arg != argv[i] && (rest[0] == '=' || (rest[0] == 0 && i + 1 < count))) {
+            f->syntax = compat_pin_find(rest[0] == '=' ? rest + 1 : argv[i + 1]);
+        }
+    }
+}
+
 int flags_parse(struct flags *f, char *const *argv, size_t count, struct buf *error)
 {
+    find_syntax(f, argv, count);
     for (size_t i = 0; i < count;) {
         const char *arg = argv[i];
         bool is_end = strcmp(arg, "--") == 0;
@@ -438,6 +512,16 @@ static bool name_of_variable(const char *suffix, struct buf *out)
     return true;
 }
 
+/* Returns the index in etcd_aliases, or its length. */
+static size_t find_etcd_alias(const char *name)
+{
+    size_t i = 0;
+    while (i < ARRAY_LEN(etcd_aliases) && strcmp(etcd_aliases[i].name, name) != 0) {
+        i++;
+    }
+    return i;
+}
+
 static bool find_variable(const char *variable, struct flag_ref *out)
 {
     bool is_cairn = strncmp(variable, "CAIRN_", 6) == 0;
@@ -447,8 +531,31 @@ static bool find_variable(const char *variable, struct flag_ref *out)
     struct buf flag = BUF_INIT;
     bool is_found = name_of_variable(strchr(variable, '_') + 1, &flag) &&
                     find_flag_ref(buf_cstr(&flag), flag.len, out) && out->id != FLAG_ID_HELP &&
-                    out->id != FLAG_ID_VERSION && (!is_cairn || flag_is_extension(out->id));
+                    out->id != FLAG_ID_VERSION;
     buf_deinit(&flag);
+    if (!is_found || !flag_is_extension(out->id)) {
+        return is_found && !is_cairn;
+    }
+    return is_cairn || find_etcd_alias(out->name) < ARRAY_LEN(etcd_aliases);
+}
+
+bool flag_is_tuning_alias(const char *variable)
+{
+    struct flag_ref n;
+    return strncmp(variable, "ETCD_", 5) == 0 && find_variable(variable, &n) &&
+           flag_is_extension(n.id) && etcd_aliases[find_etcd_alias(n.name)].is_tuning;
+}
+
+static bool set_removed_variable(struct flags *f, const char *variable, const char *value)
+{
+    struct buf name = BUF_INIT;
+    size_t index;
+    bool is_found = strncmp(variable, "ETCD_", 5) == 0 && name_of_variable(variable + 5, &name) &&
+                    flag_removed_find(f->syntax, buf_cstr(&name), name.len, &index);
+    if (is_found && f->removed[index].source != FLAG_BY_COMMAND) {
+        flag_removed_set(f, index, value, FLAG_BY_ENV);
+    }
+    buf_deinit(&name);
     return is_found;
 }
 
@@ -494,7 +601,7 @@ static int set_from_variable(struct flags *f, const struct flag_ref *n, const ch
 int flags_apply_variable(struct flags *f, const char *name, const char *value, struct buf *error)
 {
     struct flag_ref n;
-    if (value[0] != 0 && is_ignored_variable(name)) {
+    if (value[0] != 0 && (is_ignored_variable(name) || set_removed_variable(f, name, value))) {
         return 0;
     }
     return find_variable(name, &n) ? set_from_variable(f, &n, name, value, error) : ERR_NOT_FOUND;

@@ -21,6 +21,7 @@
 
 #include "base/buf.h"
 #include "base/strv.h"
+#include "schema/compat_pin.h"
 
 enum flag_type {
     FLAG_STRING,
@@ -79,6 +80,7 @@ struct flag_value {
 
 enum {
     FLAG_DEPRECATED_COUNT = 25, /* the aliases of flags_deprecated.c */
+    FLAG_REMOVED_COUNT = 10,    /* the settings of flags_removed.c */
     FLAG_UNKNOWN_KEYS_MAX = 100,
 };
 
@@ -90,6 +92,10 @@ struct flags {
     /* For Cairn's renamed flags: the last value given under each name, or NULL. */
     char *old_name_text[FLAG_DEPRECATED_COUNT];
     char *new_name_text[FLAG_DEPRECATED_COUNT];
+    /* The pin that is known before parsing, or NULL. It selects the etcd version whose flags and
+     * variables are accepted. */
+    const struct compat_rules *syntax;
+    struct flag_value removed[FLAG_REMOVED_COUNT]; /* `text` is NULL if it was not given */
     struct strv command_names; /* flag names used on the command line, without duplicates */
     struct strv unknown_keys;  /* ignored keys of the file, at most FLAG_UNKNOWN_KEYS_MAX */
 };
@@ -112,16 +118,20 @@ void flags_init(struct flags *f);
 /* Frees the values. */
 void flags_deinit(struct flags *f);
 
-/* Parses the command line, without the program name. Returns:
+/* Parses the command line, without the program name. Its --compatibility-version replaces f->syntax.
+ * Returns:
  * - ERR_INVALID for a usage error (exit status 2);
  * - ERR_UNSUPPORTED for an argument that is not a flag (logged, exit status 1);
  * - ERR_END for --help or -h. */
 MUST_USE int flags_parse(struct flags *f, char *const *argv, size_t count, struct buf *error);
 /* Returns true for a setting that etcd does not have: every row of flags.def after --help. */
 bool flag_is_extension(enum flag_id id);
-/* Finds the setting of an environment variable: ETCD_<NAME> for every flag except --help and
- * --version, and CAIRN_<NAME> for extensions. Returns false for any other variable. */
+/* Finds the setting of an environment variable: ETCD_<NAME> for etcd's flags except --help and
+ * --version, CAIRN_<NAME> for extensions, and ETCD_<NAME> for the extensions of version 0.2.0. Returns
+ * false for any other variable. */
 bool flag_of_variable(const char *variable, enum flag_id *out);
+/* Returns true for an ETCD_* variable of version 0.2.0 whose setting is safe to leave at its default. */
+bool flag_is_tuning_alias(const char *variable);
 /* Calls flag_record_spelling for a variable that loses to another source and is not applied. */
 void flags_record_variable(struct flags *f, const char *name, const char *value);
 /* Applies one environment variable. Call it once per variable, because feature gates accumulate.
@@ -180,6 +190,16 @@ bool flag_texts_equal(enum flag_id id, const char *a, const char *b);
 MUST_USE int flags_deprecated_check(const struct flags *f, struct buf *error);
 /* Logs a warning for each alias that was used. For etcd's flags, it is the warning of etcd 3.6. */
 void flags_deprecated_warn(const struct flags *f);
+
+/* Finds the index of a setting that the etcd version `pin` has and etcd 3.7 lacks. `pin` may be NULL. */
+bool flag_removed_find(const struct compat_rules *pin, const char *name, size_t len, size_t *out);
+/* Returns true if the removed setting takes a boolean. */
+bool flag_removed_is_bool(size_t index);
+/* Records the value of a removed setting. */
+void flag_removed_set(struct flags *f, size_t index, const char *text, enum flag_source source);
+/* Returns ERR_UNSUPPORTED if a removed setting asks for a feature that Cairn lacks. `is_initialized`:
+ * the member has data. `error` must be empty. */
+MUST_USE int flags_removed_check(const struct flags *f, bool is_initialized, struct buf *error);
 
 /* Appends the synopsis, with the program name etcd or cairn. cairn's includes examples. Lines wrap
  * at `width` columns; 0 disables wrapping, as in etcd. */

@@ -319,6 +319,18 @@ static void set_deprecated(struct reader *r, size_t alias, const struct yaml_val
     buf_deinit(&reason);
 }
 
+/* The file may set the pin in a later line, so flags_removed_check decides whether the key counts. */
+static void record_removed(struct reader *r, struct slice key, const struct yaml_value *v)
+{
+    size_t index;
+    if ((v->kind == YAML_VALUE_STRING || v->kind == YAML_VALUE_BOOL) &&
+        flag_removed_find(compat_rules(COMPAT_3_5), (const char *)key.data, key.len, &index)) {
+        /* An unquoted `off` is a YAML boolean. */
+        bool is_off = !flag_removed_is_bool(index) && slice_equal_cstr(v->text, "false");
+        flag_removed_set(r->flags, index, is_off ? "" : (const char *)v->text.data, FLAG_BY_FILE);
+    }
+}
+
 static void apply_object(struct reader *r, const struct yaml_value *object, const char *prefix);
 
 static void apply_section(struct reader *r, const struct section *s, const struct yaml_value *v)
@@ -343,6 +355,7 @@ static void apply_object(struct reader *r, const struct yaml_value *object, cons
         size_t alias;
         buf_printf(&name, "%s%s", prefix, (const char *)v->key.data);
         const struct section *section = find_section(buf_cstr(&name));
+        record_removed(r, buf_slice(&name), v);
         if (section != NULL) {
             apply_section(r, section, v);
         } else if (find_key(buf_cstr(&name), &id)) {

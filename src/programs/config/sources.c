@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/strv.h"
 #include "os/os.h"
+#include "config/config.h"
 #include "config/redact.h"
 
 enum { CONFIG_FILE_BYTES_MAX = 1 << 20, RC_CONTINUE = -1, RC_ERROR = 1, RC_PANIC = 2 };
@@ -74,6 +75,26 @@ static bool is_extension_variable(const char *name, enum flag_id *out_id)
     return flag_of_variable(name, out_id) && flag_is_extension(*out_id);
 }
 
+/* etcd ignores such a variable, so a deployment script may use the name for something else. */
+static bool is_unusable_alias(const char *name, const char *value)
+{
+    struct flags alone;
+    struct buf error = BUF_INIT;
+    if (value[0] == 0 || !flag_is_tuning_alias(name)) {
+        return false;
+    }
+    flags_init(&alone);
+    bool is_unusable = flags_apply_variable(&alone, name, value, &error) != 0 ||
+                       config_check_backup_schedule(&alone, &error) != 0;
+    if (is_unusable) {
+        log_warn("ignoring an environment variable with an invalid value",
+                 LOG_STR("variable-name", name), LOG_STR("error", buf_cstr(&error)));
+    }
+    flags_deinit(&alone);
+    buf_deinit(&error);
+    return is_unusable;
+}
+
 static int on_variable(void *arg, const char *name, const char *value)
 {
     struct env_scan *w = arg;
@@ -81,7 +102,7 @@ static int on_variable(void *arg, const char *name, const char *value)
     bool is_read = is_cairn_variable(name) ? value[0] != 0
                    : w->has_file           ? value[0] != 0 && is_extension_variable(name, &id)
                                            : strncmp(name, "ETCD_", 5) == 0;
-    if (is_read && !strv_contains(&w->names, name)) {
+    if (is_read && !strv_contains(&w->names, name) && !is_unusable_alias(name, value)) {
         strv_add(&w->names, slice_cstr(name));
     }
     return 0;

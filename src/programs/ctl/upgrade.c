@@ -3,9 +3,9 @@
  * `upgrade finish`: raises the cluster one minor version at a time, to the newest version that all
  * members support (architecture.md, Compatibility version). Not available as etcdctl.
  *
- * Each step queries all members, raises those below the next version, and waits until the leader
- * has raised the cluster version. Nothing is raised while a member is unreachable, is pinned to an
- * older version, or runs an older etcd.
+ * Each step raises those below the next version, and waits until the leader
+ * has raised the cluster version. Nothing is raised while a member is unreachable, or is pinned to or
+ * runs an older etcd version than the target.
  */
 #include <inttypes.h>
 
@@ -161,9 +161,13 @@ static int check_members(struct upgrade *u, struct semver next)
             struct buf what = BUF_INIT;
             buf_printf(&what, "%s %u.%u, which keeps the cluster version at %u.%u. %s first.",
                        m->is_cairn ? "is pinned to" : "runs etcd", m->highest.major,
-                       m->highest.minor, u->cluster.major, u->cluster.minor,
+                       m->highest.minor, m->highest.major, m->highest.minor,
                        m->is_cairn ? "Change its image or --compatibility-version"
                                    : "Upgrade that member");
+            if (semver_compare(m->highest, u->cluster) > 0) {
+                buf_printf(&what, " To raise the cluster only that far, add --to=%u.%u.",
+                           m->highest.major, m->highest.minor);
+            }
             int rc = ctl_fail_member(u->c, m->member, buf_cstr(&what));
             buf_deinit(&what);
             return rc;
@@ -238,10 +242,11 @@ static int finish(struct upgrade *u, struct semver target)
     if (rc == 0 && semver_is_undecided(u->cluster)) { /* the leader is about to decide it */
         rc = wait_for_cluster(u, (struct semver){3, 1, 0});
     }
+    /* A step cannot be undone, so all steps are checked before the first. */
+    rc = rc != 0 || semver_compare(u->cluster, target) >= 0 ? rc : check_members(u, target);
     while (rc == 0 && semver_compare(u->cluster, target) < 0) {
         const struct semver next = {u->cluster.major, u->cluster.minor + 1, 0};
-        rc = check_members(u, next);
-        rc = rc != 0 ? rc : raise_members(u, next);
+        rc = raise_members(u, next);
         rc = rc != 0 ? rc : wait_for_cluster(u, next);
     }
     return rc;

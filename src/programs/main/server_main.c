@@ -134,6 +134,9 @@ static int parse_command(struct program *p, int argc, char **argv)
         (strcmp(argv[1], "version") == 0 || strcmp(argv[1], "-v") == 0)) {
         return show_version(p);
     }
+    /* An invalid pin is reported with the other variables. */
+    (void)!compat_mode_pin(os_getenv, &p->flags.syntax, &p->error);
+    buf_clear(&p->error);
     int err = flags_parse(&p->flags, argv + 1, argc > 0 ? (size_t)argc - 1 : 0, &p->error);
     if (err == ERR_END) {
         return show_help(p->is_etcd);

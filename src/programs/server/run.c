@@ -303,8 +303,7 @@ static int join_cluster(struct server_run *r)
         return bootstrap_failed(r, buf_cstr(&r->error));
     }
     if (dc->is_join) {
-        struct semver cluster = compat_rules(r->joined.compat_version)->version;
-        if (compat_pin_check(dc->pin, cluster, "the cluster", &r->error) != 0) {
+        if (compat_pin_check(dc->pin, r->joined.cluster_version, "the cluster", &r->error) != 0) {
             return bootstrap_failed(r, buf_cstr(&r->error));
         }
         dc->existing = &r->joined.remotes;

@@ -371,24 +371,19 @@ static int cluster_reserve(struct backup_cmd *c, const char *file, const struct 
     return err;
 }
 
-static int directory_create(struct backup_cmd *c, const char *file, const char *dir,
-                            const struct backup_point *p, const char *name)
+static int directory_create(struct backup_cmd *c, const char *file, const struct backup_point *p,
+                            struct restore_conf conf)
 {
-    struct env_disk *disk = c->env->disk;
     struct backup_restored_cluster cluster = {0};
     struct backup_reservation claim = {0};
-    int err = cluster_reserve(c, file, p, name, &claim, &cluster);
+    int err = cluster_reserve(c, file, p, conf.name, &claim, &cluster);
     if (err != 0) {
         return err;
     }
-    struct restore_conf conf = backup_restored_conf(&cluster, name, file);
-    conf.disk = disk;
-    conf.append_errno = os_append_errno;
-    conf.data_dir = dir;
-    conf.wal_dir = cli_cstr(c->ctx, cli_text(c->ctx, "wal-dir"));
+    backup_restored_apply(&cluster, file, &conf);
     err = restore_snapshot(&conf, c->error);
     if (err == 0) {
-        if (backup_origin_save(disk, dir, &cluster.origin) != 0) {
+        if (backup_origin_save(conf.disk, conf.data_dir, &cluster.origin) != 0) {
             struct buf cause = BUF_INIT;
             os_append_errno(&cause);
             log_warn("cannot write member/origin; the new cluster's backup will not record its "
@@ -396,7 +391,7 @@ static int directory_create(struct backup_cmd *c, const char *file, const char *
                      LOG_STR("error", buf_cstr(&cause)));
             buf_deinit(&cause);
         }
-        backup_cmd_print_point(c, p, dir);
+        backup_cmd_print_point(c, p, conf.data_dir);
         buf_printf(c->out,
                    "the new cluster starts at revision %" PRId64 "\ncluster ID %" PRIx64
                    " (must be the same on every machine)\n",
@@ -409,15 +404,10 @@ static int directory_create(struct backup_cmd *c, const char *file, const char *
 }
 
 /* Checks that the data directory can be created, before gigabytes are downloaded. */
-static int directory_check(struct backup_cmd *c, const char *dir, const char *name)
+static int directory_check(struct backup_cmd *c, const struct restore_conf *conf)
 {
-    const struct restore_conf conf = {.disk = c->env->disk,
-                                      .append_errno = os_append_errno,
-                                      .name = name,
-                                      .data_dir = dir,
-                                      .wal_dir = cli_cstr(c->ctx, cli_text(c->ctx, "wal-dir"))};
     struct restore_target_dir target;
-    restore_target_dir_init(&target, &conf);
+    restore_target_dir_init(&target, conf);
     int err = restore_target_dir_check(&target, c->error);
     restore_target_dir_deinit(&target);
     return err;
@@ -441,10 +431,13 @@ int utl_run_backup_restore(struct cli_ctx *ctx)
         file.len--;
     }
     buf_append_cstr(&file, ".point.db");
-    err = err != 0 ? err : directory_check(&c, buf_cstr(&dir), name);
+    struct restore_conf conf = {0};
+    err = err != 0 ? err : utl_restore_conf(ctx, c.env, &conf, c.error);
+    conf.data_dir = buf_cstr(&dir);
+    err = err != 0 ? err : directory_check(&c, &conf);
     err = err != 0 ? err : backup_cmd_fetch_point(&c, buf_cstr(&file), &point);
     if (err == 0) {
-        err = directory_create(&c, buf_cstr(&file), buf_cstr(&dir), &point, name);
+        err = directory_create(&c, buf_cstr(&file), &point, conf);
         (void)c.env->disk->ops->unlink(c.env->disk, buf_cstr(&file));
     }
     buf_deinit(&file);

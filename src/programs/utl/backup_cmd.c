@@ -26,7 +26,7 @@ static void on_progress(void *arg, size_t done, size_t count)
     }
 }
 
-/* Returns one of the server's own settings: CAIRN_<name>, or else its alias ETCD_<name>. */
+/* Returns a server setting of version 0.2.0: CAIRN_<name>, or else its alias ETCD_<name>. */
 static const char *setting(const char *name)
 {
     struct buf own = BUF_INIT, alias = BUF_INIT;
@@ -134,9 +134,7 @@ static void member_key_find(struct env_disk *disk, struct buf *out)
 {
     struct buf settings = BUF_INIT, dir = BUF_INIT;
     if (env_read_file(disk, MEMBER_SETTINGS_FILE, MEMBER_SETTINGS_BYTES_MAX, &settings) == 0) {
-        assignment_find(buf_slice(&settings), "ETCD_BACKUP_AUTH_KEY_FILE=", out);
         assignment_find(buf_slice(&settings), "CAIRN_BACKUP_AUTH_KEY_FILE=", out);
-        assignment_find(buf_slice(&settings), "ETCD_PKI_DIR=", &dir);
         assignment_find(buf_slice(&settings), "CAIRN_PKI_DIR=", &dir);
     }
     if (out->len == 0) {
@@ -146,26 +144,27 @@ static void member_key_find(struct env_disk *disk, struct buf *out)
     buf_deinit(&dir);
 }
 
-static const char *flag_or_setting(struct cli_ctx *ctx, const char *flag, const char *name)
+static const char *flag_or_setting(struct cli_ctx *ctx, const char *flag, const char *variable)
 {
     const char *value = cli_cstr(ctx, cli_text(ctx, flag));
-    value = value[0] != '\0' ? value : setting(name);
+    value = value[0] != '\0' ? value : os_getenv(variable);
     return value != NULL ? value : "";
 }
 
 bool backup_cmd_has_auth_key_setting(struct cli_ctx *ctx)
 {
-    return flag_or_setting(ctx, "backup-auth-key-file", "BACKUP_AUTH_KEY_FILE")[0] != '\0' ||
-           flag_or_setting(ctx, "pki-dir", "PKI_DIR")[0] != '\0';
+    return flag_or_setting(ctx, "backup-auth-key-file", "CAIRN_BACKUP_AUTH_KEY_FILE")[0] != '\0' ||
+           flag_or_setting(ctx, "pki-dir", "CAIRN_PKI_DIR")[0] != '\0';
 }
 
 static void auth_key_find(struct backup_cmd *c, struct buf *out)
 {
-    buf_append_cstr(out, flag_or_setting(c->ctx, "backup-auth-key-file", "BACKUP_AUTH_KEY_FILE"));
+    buf_append_cstr(out,
+                    flag_or_setting(c->ctx, "backup-auth-key-file", "CAIRN_BACKUP_AUTH_KEY_FILE"));
     if (!backup_cmd_has_auth_key_setting(c->ctx)) {
         member_key_find(c->env->disk, out);
     } else if (out->len == 0) {
-        pki_key_find(c->env->disk, flag_or_setting(c->ctx, "pki-dir", "PKI_DIR"), out);
+        pki_key_find(c->env->disk, flag_or_setting(c->ctx, "pki-dir", "CAIRN_PKI_DIR"), out);
     }
 }
 

@@ -104,6 +104,17 @@ static void warn_if_kubernetes(const struct restore_conf *conf)
     }
 }
 
+int utl_restore_conf(struct cli_ctx *ctx, struct env *env, struct restore_conf *out,
+                     struct buf *error)
+{
+    const struct compat_rules *pin = NULL;
+    int err = compat_mode_pin(os_getenv, &pin, error);
+    *out = restore_conf_make(env->disk, os_append_errno, pin, flag_cstr(ctx, "name"));
+    out->data_dir = flag_cstr(ctx, "data-dir");
+    out->wal_dir = flag_cstr(ctx, "wal-dir");
+    return err;
+}
+
 int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, struct buf *error)
 {
     uint64_t bump_by = (uint64_t)cli_number(ctx, "bump-revision");
@@ -119,22 +130,16 @@ int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, str
                                      "Set both if clients watch keys, as Kubernetes does");
         return CLI_RC_BAD_ARGS;
     }
-    struct restore_conf conf = {
-        .disk = env->disk,
-        .append_errno = os_append_errno,
-        .file = arena_strndup(&ctx->arena, ctx->args[0].data, ctx->args[0].len),
-        .name = flag_cstr(ctx, "name"),
-        .initial_cluster = flag_cstr(ctx, "initial-cluster"),
-        .initial_cluster_token = flag_cstr(ctx, "initial-cluster-token"),
-        .initial_advertise_peer_urls = flag_cstr(ctx, "initial-advertise-peer-urls"),
-        .data_dir = flag_cstr(ctx, "data-dir"),
-        .wal_dir = flag_cstr(ctx, "wal-dir"),
-        .bump_revision = bump_by,
-        .map_size = (uint64_t)cli_number(ctx, "initial-memory-map-size"),
-        .is_mark_compacted = is_mark_compacted,
-        .is_skip_hash_check = cli_bool(ctx, "skip-hash-check"),
-    };
-    int err = compat_mode_pin(os_getenv, &conf.pin, error);
+    struct restore_conf conf;
+    int err = utl_restore_conf(ctx, env, &conf, error);
+    conf.file = cli_cstr(ctx, ctx->args[0]);
+    conf.initial_cluster = flag_cstr(ctx, "initial-cluster");
+    conf.initial_cluster_token = flag_cstr(ctx, "initial-cluster-token");
+    conf.initial_advertise_peer_urls = flag_cstr(ctx, "initial-advertise-peer-urls");
+    conf.bump_revision = bump_by;
+    conf.map_size = (uint64_t)cli_number(ctx, "initial-memory-map-size");
+    conf.is_mark_compacted = is_mark_compacted;
+    conf.is_skip_hash_check = cli_bool(ctx, "skip-hash-check");
     err = err != 0 ? err : restore_snapshot(&conf, error);
     if (err == ERR_NOT_EMPTY && !is_etcd_name) {
         buf_append_cstr(error, "\n  Restore into a new or empty directory: --data-dir=NEW");

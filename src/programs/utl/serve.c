@@ -181,18 +181,13 @@ static int directory_create(struct backup_server *m)
 {
     char *file = tmpdir_path(&m->copy, "point.db");
     int err = backup_cmd_fetch_point(&m->cmd, file, &m->point);
-    const struct restore_conf conf = {
-        .disk = m->cmd.env->disk,
-        .append_errno = os_append_errno,
-        .file = file,
-        .name = NAME,
-        .initial_cluster = NAME "=" PEER_URL,
-        .initial_cluster_token = "",
-        .initial_advertise_peer_urls = PEER_URL,
-        .data_dir = m->data_dir,
-        .wal_dir = "",
-        .is_skip_hash_check = true, /* verified when the pieces were joined */
-    };
+    /* The temporary member is not pinned, so it can serve a backup of any version. */
+    struct restore_conf conf = restore_conf_make(m->cmd.env->disk, os_append_errno, NULL, NAME);
+    conf.file = file;
+    conf.initial_cluster = NAME "=" PEER_URL;
+    conf.initial_advertise_peer_urls = PEER_URL;
+    conf.data_dir = m->data_dir;
+    conf.is_skip_hash_check = true; /* verified when the pieces were joined */
     if (err == 0) {
         log_level_set(LOG_WARN); /* a temporary member's info messages are only noise */
         err = restore_snapshot(&conf, m->cmd.error);

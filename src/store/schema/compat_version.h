@@ -52,17 +52,6 @@ static inline bool semver_is_undecided(struct semver cluster)
 {
     return semver_is_none(cluster) || (cluster.major == 3 && cluster.minor == 0);
 }
-/* Returns true if the cluster version is undecided and the lowest and highest member versions are
- * at least two minor versions apart, which real etcd members never are.
- *
- * Cairn 0.1.0 wrongly chose 3.5 for a member that restarted before the cluster version was decided.
- * Such a member adopts the others' version when its binary is upgraded. Until then its version must
- * be ignored. */
-static inline bool semver_is_misdetected(struct semver cluster, struct semver low,
-                                         struct semver high)
-{
-    return semver_is_undecided(cluster) && low.major == high.major && low.minor + 1 < high.minor;
-}
 
 /* Everything that differs between the emulated etcd versions. */
 struct compat_rules {

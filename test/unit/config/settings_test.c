@@ -102,7 +102,7 @@ static const char *sample(const struct flag_spec *s)
     case FLAG_STRINGS:
     case FLAG_UNIQUE: break;
     }
-    return "sample";
+    return s == flag_spec(FLAG_ID_BACKUP_RETENTION) ? "17d" : "sample";
 }
 
 /* "a.b" becomes {"a": {"b": value}}. */
@@ -138,19 +138,39 @@ static void make_variable(const char *prefix, const char *name, const char *valu
     buf_printf(out, "=%s", value);
 }
 
+static bool was_in_0_2_0(const char *name)
+{
+    struct strv names = {0};
+    strv_split(&names,
+               "page-cache background-io-mb repair repair-without-quorum scrub-days index-file-mb "
+               "memory-limit net-threads "
+               "backup-to backup-interval backup-keep backup-plain-peers backup-credentials-file "
+               "backup-ca-file "
+               "backup-encrypt-to restore restore-without restore-key-file console audit-log "
+               "audit-log-reads audit-log-size audit-log-files",
+               ' ');
+    bool is_found = strv_contains(&names, name);
+    strv_deinit(&names);
+    return is_found;
+}
+
 static void check_name(enum flag_id id, const char *name, const char *value, const char *want)
 {
     struct buf flag = BUF_INIT, etcd = BUF_INIT, cairn = BUF_INIT;
+    bool is_new = flag_is_extension(id) && !was_in_0_2_0(name);
     const char *if_extension = flag_is_extension(id) ? want : NULL;
     buf_printf(&flag, "--%s=%s", name, value);
     make_variable("ETCD_", name, value, &etcd);
     make_variable("CAIRN_", name, value, &cairn);
     expect((struct start){.flags = buf_cstr(&flag)}, id, want);
-    expect((struct start){.variables = buf_cstr(&etcd)}, id, want);
+    expect((struct start){.variables = buf_cstr(&etcd)}, id, is_new ? NULL : want);
     expect((struct start){.variables = buf_cstr(&cairn)}, id, if_extension);
-    expect((struct start){.variables = buf_cstr(&etcd), .file = "{}"}, id, if_extension);
+    expect((struct start){.variables = buf_cstr(&etcd), .file = "{}"}, id,
+           is_new ? NULL : if_extension);
     expect((struct start){.variables = buf_cstr(&cairn), .file = "{}"}, id, if_extension);
-    expect_rejected((struct start){.flags = buf_cstr(&flag), .variables = buf_cstr(&etcd)});
+    if (!is_new) {
+        expect_rejected((struct start){.flags = buf_cstr(&flag), .variables = buf_cstr(&etcd)});
+    }
     if (flag_is_extension(id)) {
         expect_rejected((struct start){.flags = buf_cstr(&flag), .variables = buf_cstr(&cairn)});
     }
@@ -250,26 +270,26 @@ static void old_and_new_names_must_agree(void **state)
 {
     (void)state;
     static const struct start same[] = {
-        {"--backup-keep=a --backup-retention=a", NULL, NULL},
-        {"--backup-retention=a", "ETCD_BACKUP_KEEP=a", NULL},
-        {NULL, "CAIRN_BACKUP_RETENTION=a ETCD_BACKUP_KEEP=a", NULL},
-        {NULL, "CAIRN_BACKUP_KEEP=a", "backup-retention: a"},
-        {NULL, NULL, "backup-keep: a\nbackup-retention: a"},
+        {"--backup-keep=1d --backup-retention=1d", NULL, NULL},
+        {"--backup-retention=1d", "ETCD_BACKUP_KEEP=1d", NULL},
+        {NULL, "CAIRN_BACKUP_RETENTION=1d ETCD_BACKUP_KEEP=1d", NULL},
+        {NULL, "CAIRN_BACKUP_KEEP=1d", "backup-retention: 1d"},
+        {NULL, NULL, "backup-keep: 1d\nbackup-retention: 1d"},
     };
     static const struct start different[] = {
-        {"--backup-keep=a --backup-retention=b", NULL, NULL},
-        {"--backup-retention=a", "ETCD_BACKUP_KEEP=b", NULL},
-        {"--backup-keep=a", "CAIRN_BACKUP_RETENTION=b", NULL},
-        {NULL, "CAIRN_BACKUP_RETENTION=a CAIRN_BACKUP_KEEP=b", NULL},
-        {NULL, "CAIRN_BACKUP_KEEP=a", "backup-retention: b"},
-        {NULL, "ETCD_BACKUP_KEEP=a", "backup-retention: b"},
-        {NULL, NULL, "backup-keep: a\nbackup-retention: b"},
+        {"--backup-keep=1d --backup-retention=2d", NULL, NULL},
+        {"--backup-retention=1d", "ETCD_BACKUP_KEEP=2d", NULL},
+        {"--backup-keep=1d", "CAIRN_BACKUP_RETENTION=2d", NULL},
+        {NULL, "CAIRN_BACKUP_RETENTION=1d CAIRN_BACKUP_KEEP=2d", NULL},
+        {NULL, "CAIRN_BACKUP_KEEP=1d", "backup-retention: 2d"},
+        {NULL, "ETCD_BACKUP_KEEP=1d", "backup-retention: 2d"},
+        {NULL, NULL, "backup-keep: 1d\nbackup-retention: 2d"},
         {"--backup-plain-peers --peer-allow-insecure-extensions=false", NULL, NULL},
         {NULL, NULL, "backup-plain-peers: false\npeer-allow-insecure-extensions: true"},
         {NULL, "CAIRN_RESTORE=none ETCD_RESTORE=ask", NULL},
     };
     for (size_t i = 0; i < ARRAY_LEN(same); i++) {
-        expect(same[i], FLAG_ID_BACKUP_RETENTION, "a");
+        expect(same[i], FLAG_ID_BACKUP_RETENTION, "1d");
     }
     for (size_t i = 0; i < ARRAY_LEN(different); i++) {
         expect_rejected(different[i]);

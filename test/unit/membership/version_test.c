@@ -89,8 +89,7 @@ static void join_selects_compat_version(void **state)
         {{"3.7.1/3.7.0", "", NULL}, 0, COMPAT_3_7},
         /* undecided: use the future version */
         {{"3.6.14/3.0.0", "3.5.33/3.0.0", NULL}, 0, COMPAT_3_5},
-        /* caused by a bug in Cairn 0.1.0 */
-        {{"3.5.30/3.0.0", "3.7.1/3.0.0", NULL}, 0, COMPAT_3_7},
+        {{"3.5.30/3.0.0", "3.7.1/3.0.0", NULL}, 0, COMPAT_3_5},
         {{"x/3.0.0", NULL}, 0, COMPAT_3_5},
         {{"3.6.14/not_decided", "3.6.14/3.6.0", NULL}, 0, COMPAT_3_6},
         {{"3.4.30/3.4.0", NULL}, 0, COMPAT_3_5},
@@ -101,10 +100,10 @@ static void join_selects_compat_version(void **state)
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct member_version_info a[4];
-        enum compat_version got = 0;
+        struct semver got = {0};
         size_t n = parse_responses(cases[i].rows, a);
-        assert_int_equal(version_join_level(a, n, &got), cases[i].err);
-        assert_int_equal(got, cases[i].want);
+        assert_int_equal(version_of_joined_cluster(a, n, &got), cases[i].err);
+        assert_int_equal(cases[i].err == 0 ? compat_lowest(got) : 0, cases[i].want);
     }
 }
 
