@@ -102,7 +102,7 @@ static const char *sample(const struct flag_spec *s)
     case FLAG_STRINGS:
     case FLAG_UNIQUE: break;
     }
-    return s == flag_spec(FLAG_ID_BACKUP_RETENTION) ? "17d" : "sample";
+    return s == flag_spec(FLAG_ID_BACKUP_RETENTION) ? "all" : "sample";
 }
 
 /* "a.b" becomes {"a": {"b": value}}. */
