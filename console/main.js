@@ -61,7 +61,8 @@ dialog.querySelector('form').addEventListener('submit', async (event) => {
     showUser();
     route();
   } catch (e) {
-    dialog.querySelector('.error').textContent = e.message;
+    dialog.querySelector('.error').textContent = e.code !== 0 ? e.message :
+      `${e.message}. A login needs a quorum. Run cairnctl doctor with a client certificate, which works without one.`;
   } finally {
     form.elements.password.value = '';
   }

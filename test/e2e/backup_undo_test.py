@@ -157,9 +157,13 @@ def test_earlier_deletion_under_a_prefix_stays_deleted(t):
     s.start()
     before = state(s)
     s.ctl('del', '/p/', '--prefix')
-    s.ctl('backup', 'wait')
-    s.ctl('backup', 'undelete', '--before-delete', '/p/', '--apply')
+    s.ctl('backup', 'undelete', '--before-delete', '/p/', '--apply')  # waits for the upload by itself
     assert state(s) == before
+    s.stop()
+    s.args = []
+    s.start().ctl('del', '/p/b')
+    _, err, rc = s.ctl('backup', 'undelete', url, '--before-delete', '/p/', '--apply', ok=False)
+    assert rc == 1 and 'the newest deletion may be missing' in err, err
 
 
 def test_roll_back_in_place(t):

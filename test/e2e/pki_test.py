@@ -565,6 +565,13 @@ def test_backup_commands_find_the_authentication_key(t):
     assert 'revision 2' in ctl(t, 'backup', 'log', 'a', url, env=env)[0]
     assert 'key is missing' in fails(t, 'backup', 'log', 'a', url, '--endpoints=https://other:2379', env=env)
     assert 'revision 2' in ctl(t, 'backup', 'log', 'a', url, f'--pki-dir={m.pki_dir}', name='cairnutl')[0]
+    pki(t, 'init', '--dir=other')
+    err = fails(t, 'backup', 'get', 'x.db', url, '--to=-1s', '--pki-dir=other/member', name='cairnutl')
+    assert 'another key' in err and 'another time' not in err, err
+    m.stop()
+    m.args = ['--backup-auth-key-file=']
+    c.wait([m.start()]).ctl('put', 'b', '1')
+    assert 'a restore would reject its uploads' in c.ctl('backup', 'wait', ok=False)[1]
 
 
 @pytest.mark.nightly

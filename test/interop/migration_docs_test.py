@@ -111,7 +111,7 @@ def versions(r):
 
 def return_to_etcd(r, version):
     """Switches all members to the etcd that is installed."""
-    inspect, _, *settings, switch, verify, show_version = r.blocks(RETURN, 7)
+    inspect, _, *settings, switch, verify, show_version, _ = r.blocks(RETURN, 8)
     assert f'"etcdcluster":"{version}.0"' in r.run(inspect)
     for name in leader_last(r):
         r.run_all(settings, on=[name])
@@ -171,3 +171,8 @@ def test_return_without_earlier_etcd(t, setup):
     return_to_etcd(r, '3.7')
     load.stop()
     assert r.at('m1', 'find /etc/etcd -name "*ca.key"')[0] == ''
+    for name in leader_last(r):
+        r.run(r.blocks(RETURN, 1, 'Switch back to Cairn')[0], on=[name])
+        r.wait_healthy()
+    r.admin('cairnctl quota')  # which only Cairn members serve
+    assert ('CAIRN_PKI_DIR' in r.at('m1', 'cat /etc/default/cairn')[0]) == (setup != OWN)

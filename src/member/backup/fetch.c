@@ -251,9 +251,9 @@ int backup_fetch_timeline_id(struct backup_fetch *f, struct backup_timeline time
     } else if (err != ERR_NOT_FOUND && err != ERR_TOO_LARGE) {
         return call_result(f, error);
     }
+    f->has_other_key = info.has_origin && info.seal.has_hmac && !info.seal.is_accepted;
     /* Every object would be rejected, which would look like a backup without recovery points. */
-    if (info.has_origin && info.seal.has_hmac && !info.seal.is_accepted &&
-        f->trust.key_count == 0) {
+    if (f->has_other_key && f->trust.key_count == 0) {
         return key_missing_error(f, error);
     }
     *out = info.id;

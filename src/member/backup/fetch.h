@@ -69,6 +69,7 @@ struct backup_fetch {
      * call.bytes holds the last object that was downloaded. */
     struct objstore_call call;
     bool is_done;
+    bool has_other_key; /* no key matches the origin that backup_fetch_timeline_id read last */
 };
 
 /* Frees the last response. Does not close the repository. */

@@ -523,7 +523,8 @@ static int plan_make(struct replay *r)
         err = nearest_point_confirm(r, &r->list);
     }
     if (err == ERR_NOT_FOUND && r->rejected.len > 0) {
-        if (!r->lacks_key) { /* otherwise the target is probably there, so suggest no other */
+        if (!r->lacks_key &&
+            !r->f->has_other_key) { /* otherwise the target is probably there, so suggest no other */
             buf_printf(&r->rejected, ". Without the rejected objects, %s", buf_cstr(r->error));
         }
         buf_clear(r->error);

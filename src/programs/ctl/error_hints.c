@@ -262,7 +262,8 @@ static const struct {
     {ERR_RPC_TIMEOUT_CONN_LOST, QUORUM},
     {ERR_RPC_UNHEALTHY,
      "  Membership changes require that all members have been connected for 5 s.\n"
-     "  Run `cairnctl doctor` to find the unreachable members, and start or remove them.\n"},
+     "  Run `cairnctl doctor` to find the unreachable members, and start them. If one is lost\n"
+     "  and the others have a quorum, remove it first.\n"},
     {ERR_RPC_FUTURE_REV, "  The cluster has not reached that revision. `cairnctl endpoint hashkv` "
                          "shows the current one.\n"},
     {ERR_RPC_COMPACTED,

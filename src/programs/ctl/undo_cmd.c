@@ -17,8 +17,9 @@
 #include "ctl/recovery_point.h"
 #include "ctl/undo.h"
 #include "utl/kube.h"
+#include "wire/response.h"
 
-enum { PAGE_KEYS = 256, OUT_BYTES = 64 << 10 };
+enum { PAGE_KEYS = 256, OUT_BYTES = 64 << 10, UPLOAD_WAIT_MS = 10000 };
 
 #define POINT_FLAGS                                                                                \
     BACKUP_CMD_TIMELINE_FLAG,                                                                      \
@@ -251,17 +252,52 @@ static int apply(struct undo *u)
 /* ---- commands ---- */
 
 /* Checks connectivity and read permission before gigabytes are downloaded. */
-static int cluster_check(struct undo *u)
+static int cluster_check(struct undo *u, int64_t *out_revision)
 {
+    struct wire_range_resp response;
     struct buf body = BUF_INIT;
     struct buf reply = BUF_INIT;
     struct slice first = u->range.len > 0 ? u->range : slice_make("", 1);
     wire_range_req_encode(&body, &(struct wire_range_req){.key = first, .count_only = true});
     int rc = ctl_rpc(u->c, u->run.client, "/etcdserverpb.KV/Range", CTL_RETRYABLE, buf_slice(&body),
                      &reply);
+    if (rc == 0) {
+        int err = wire_range_resp_decode(buf_slice(&reply), &u->c->cli->arena, &response);
+        rc = err == 0 ? 0 : ctl_bad_reply(u->c, err);
+        *out_revision = err == 0 ? response.header.revision : 0;
+    }
     buf_deinit(&body);
     buf_deinit(&reply);
     return rc;
+}
+
+/* A failure does not matter here, because backup_end_check checks the result. */
+static void upload_await(struct undo *u, int64_t revision)
+{
+    struct ctl_backup *b = ctl_backup_create(u->c, u->run.client, true);
+    if (ctl_backup_poll(b, false, 0) == 0 && (!b->status.observer->observed.is_confirmed ||
+                                              b->status.observer->observed.revision < revision)) {
+        (void)!ctl_backup_await(b, revision, UPLOAD_WAIT_MS);
+    }
+    ctl_backup_destroy(b);
+    u->c->fail.rc = 0;
+    buf_clear(&u->c->fail.text);
+    buf_clear(&u->c->advice);
+}
+
+/* A backup that lacks the newest deletion would select an older one, which may have been intended. */
+static int backup_end_check(struct backup_cmd *b, int64_t revision)
+{
+    int err = backup_cmd_choose_timeline(b);
+    if (err != 0 || b->timelines[b->chosen].revision >= revision) {
+        return err;
+    }
+    buf_printf(b->error,
+               "the backup ends at revision %" PRId64 " and the cluster is at %" PRId64
+               ", so the newest deletion may be missing. Run `cairnctl backup wait`. If the backup "
+               "is failing, choose a revision with `cairnctl backup log` and pass it to --to",
+               b->timelines[b->chosen].revision, revision);
+    return ERR_NOT_FOUND;
 }
 
 static int compare_and_apply(struct undo *u)
@@ -296,9 +332,15 @@ static int undo_run(struct undo *u)
         return rc;
     }
     ctl_runtime_init(&u->run, c, client);
-    rc = cluster_check(u);
+    int64_t revision = 0;
+    bool needs_newest = u->deleted.key.len > 0 && cli_number(c->cli, "timeline") == 0;
+    rc = cluster_check(u, &revision);
+    if (rc == 0 && needs_newest) {
+        upload_await(u, revision);
+    }
     if (rc == 0) {
         int err = backup_cmd_open(&b, 0);
+        err = err != 0 || !needs_newest ? err : backup_end_check(&b, revision);
         const char *dir = cli_cstr(c->cli, cli_text(c->cli, "dir"));
         err = err != 0 ? err : ctl_recovery_point_open(&u->old, &b, dir, u->deleted);
         rc = backup_cmd_close(&b, err);
