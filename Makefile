@@ -280,7 +280,7 @@ deb:
 	@tools/deps.sh build deb
 	@tools/deb.sh $(BUILD)/deb
 
-## dist     build a tar file of static programs, with checksums and an SBOM, in build/dist/ (ARCH=arm64 cross-builds)
+## dist     build a tar file of static programs, with checksums, an SBOM and licenses, in build/dist/ (ARCH=arm64 cross-builds)
 dist:
 	@tools/deps.sh build dist
 	@$(if $(ARCH),tools/cross.sh,tools/dist.sh) $(BUILD)/dist $(ARCH)

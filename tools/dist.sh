@@ -1,5 +1,5 @@
 #!/bin/sh
-# make dist: builds statically linked programs and packs them into a tar file, with checksums and an SBOM.
+# make dist: builds statically linked programs and packs them into a tar file, with checksums, an SBOM and licenses.
 # usage: tools/dist.sh DIR [ARCH]      (ARCH: amd64 or arm64; the default is this machine's)
 #
 # The build is reproducible: it has no debug information, which would contain paths, and all files get one timestamp.
@@ -31,6 +31,7 @@ tree=$out/$name
 ninja -C "$build" installed > "$out/log" || { tail -n 40 "$out/log" >&2; exit 1; }
 
 rm -rf "$tree" "$out/installed"
+rm -f "$out/SHA256SUMS" "$out"/*"$name.oci.tar" # these images contain the programs of an earlier build
 DESTDIR=$out/installed meson install -C "$build" --no-rebuild --quiet
 mkdir -p "$tree/man" "$tree/completion/bash" "$tree/completion/zsh" "$tree/completion/fish" "$tree/systemd"
 from=$out/installed/usr
@@ -44,10 +45,11 @@ cp "$from"/lib/systemd/system/cairn.service "$from"/lib/sysusers.d/cairn.conf co
 cp LICENSE CHANGELOG.md SECURITY.md "$tree"
 CC=${prefix}gcc tools/sbom.py "$version" "$build" > "$out/$name.cdx.json"
 cp "$out/$name.cdx.json" "$tree/sbom.cdx.json"
+CC=${prefix}gcc tools/licenses.py "$build" "$tree/licenses"
 chmod -R u=rwX,go=rX "$tree"
 
 tar -C "$out" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -c "$name" \
     | gzip -9n > "$out/$name.tar.gz"
 rm -rf "$out/installed"
-(cd "$out" && sha256sum "$name.tar.gz" "$name.cdx.json" > SHA256SUMS)
+tools/checksums.sh "$out"
 echo "$out/$name.tar.gz"

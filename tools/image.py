@@ -8,10 +8,10 @@ For each architecture in DIR, it writes these files:
     cairn-VERSION-linux-ARCH.oci.tar            Cairn's own image, which runs as an unprivileged user
     etcd-3.X-cairn-VERSION-linux-ARCH.oci.tar   a replacement for the image of etcd 3.X, one per compatibility version
 
+It also updates DIR/SHA256SUMS. Every image has the licenses and the SBOM in /usr/share/doc/cairn.
 `docker load`, `podman load` and `ctr images import` accept them. The same programs always give the same bytes.
 """
 import datetime
-import functools
 import gzip
 import hashlib
 import io
@@ -19,6 +19,7 @@ import json
 import os
 import pathlib
 import re
+import subprocess
 import sys
 import tarfile
 
@@ -30,6 +31,10 @@ PROGRAMS = {'cairn': 'etcd', 'cairnctl': 'etcdctl', 'cairnutl': 'etcdutl'}
 ARGS = ['--data-dir=/var/lib/cairn', '--listen-client-urls=http://0.0.0.0:2379', '--advertise-client-urls=http://localhost:2379']
 HUGE_PAGES = 'GLIBC_TUNABLES=glibc.malloc.hugetlb=1'
 PORTS = {'2379/tcp': {}, '2380/tcp': {}}
+DOCUMENTS = 'usr/share/doc/cairn'
+# The marker in src/store/schema/compat_pin.c.
+PIN_PREFIX = b'cairn-built-in-pin='
+PIN_MARKER = PIN_PREFIX + b'---\0'
 EPOCH = int(os.environ.get('SOURCE_DATE_EPOCH', '0'))
 
 
@@ -72,6 +77,32 @@ def archive_path(directory, arch, minor=None):
     return directory / f'{f"etcd-{minor}-" if minor else ""}cairn-{cairn_version()}-linux-{arch}.oci.tar'
 
 
+def pinned_program(path, minor):
+    """Returns the bytes of a program whose built-in pin is `minor`, such as '3.5'.
+
+    Unlike a variable of the image, this pin stays with a program that is copied out or gets a new environment.
+    """
+    program, marker = path.read_bytes(), PIN_PREFIX + minor.encode() + b'\0'
+    assert len(marker) == len(PIN_MARKER), minor
+    if (count := program.count(PIN_MARKER)) != 1:
+        sys.exit(f'image.py: {path} has {count} pin markers instead of one: run make dist again')
+    return program.replace(PIN_MARKER, marker)
+
+
+def add_licenses(t, tree):
+    for component in json.loads((tree / 'sbom.cdx.json').read_text())['components']:
+        if not any(tree.glob(f'licenses/{component["name"]}/*')):
+            sys.exit(f'image.py: {tree} has no license text for {component["name"]}: run make dist again')
+    for directory in ['usr/share', 'usr/share/doc', DOCUMENTS]:
+        t.add(directory, mode=0o755, kind=tarfile.DIRTYPE)
+    for path in [tree / 'LICENSE', tree / 'sbom.cdx.json', tree / 'licenses', *sorted(tree.glob('licenses/**/*'))]:
+        name = f'{DOCUMENTS}/{path.relative_to(tree)}'
+        if path.is_dir():
+            t.add(name, mode=0o755, kind=tarfile.DIRTYPE)
+        else:
+            t.add(name, path.read_bytes())
+
+
 def cairn_layer(tree):
     t = Tar()
     for directory in ['etc', 'usr', 'usr/bin', 'var', 'var/lib']:
@@ -83,10 +114,11 @@ def cairn_layer(tree):
     for program, name in PROGRAMS.items():
         t.add(f'usr/bin/{program}', (tree / program).read_bytes(), mode=0o755)
         t.add(f'usr/bin/{name}', kind=tarfile.SYMTYPE, target=program, mode=0o777)
+    add_licenses(t, tree)
     return t.close()
 
 
-def etcd_layer(tree):
+def etcd_layer(tree, minor):
     """Has the paths and users of etcd's image. The files have etcd's names, which /proc/PID/exe then shows."""
     t = Tar()
     for directory in ['etc', 'usr', 'usr/local', 'usr/local/bin', 'var', 'var/lib']:
@@ -97,8 +129,9 @@ def etcd_layer(tree):
     t.add('etc/passwd', ''.join(f'{name}:x:{uid}:{uid}::/:\n' for name, uid in users.items()).encode())
     t.add('etc/group', ''.join(f'{name}:x:{gid}:\n' for name, gid in users.items()).encode())
     for program, name in PROGRAMS.items():
-        t.add(f'usr/local/bin/{name}', (tree / program).read_bytes(), mode=0o755)
+        t.add(f'usr/local/bin/{name}', pinned_program(tree / program, minor), mode=0o755)
         t.add(f'usr/local/bin/{program}', kind=tarfile.SYMTYPE, target=name, mode=0o777)
+    add_licenses(t, tree)
     return t.close()
 
 
@@ -107,16 +140,9 @@ def cairn_config():
             'Env': ['PATH=/usr/bin', HUGE_PAGES], 'ExposedPorts': PORTS, 'Volumes': {f'/{HOME}': {}}}
 
 
-def etcd_config(minor):
-    """The pin has the prefix CAIRN_, because that variable takes precedence over a configuration file."""
+def etcd_config():
     return {'User': '0', 'Cmd': ['/usr/local/bin/etcd'], 'WorkingDir': '/var/lib/etcd/', 'ExposedPorts': PORTS,
-            'Env': ['PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', HUGE_PAGES,
-                    f'CAIRN_COMPATIBILITY_VERSION={minor}']}
-
-
-@functools.cache
-def compress(layer):
-    return gzip.compress(layer, 9, mtime=0)
+            'Env': ['PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', HUGE_PAGES]}
 
 
 def archive(name, arch, layer, config, is_compressed=True):
@@ -132,7 +158,7 @@ def archive(name, arch, layer, config, is_compressed=True):
 
     def text(value, kind):
         return blob(json.dumps(value, separators=(',', ':')).encode(), kind)
-    packed = blob(compress(layer), 'layer.v1.tar+gzip') if is_compressed else blob(layer, 'layer.v1.tar')
+    packed = blob(gzip.compress(layer, 9, mtime=0), 'layer.v1.tar+gzip') if is_compressed else blob(layer, 'layer.v1.tar')
     config = text({
         'created': datetime.datetime.fromtimestamp(EPOCH, datetime.timezone.utc).strftime('%Y-%m-%dT%H:%M:%SZ'),
         'architecture': arch, 'os': 'linux', 'config': config,
@@ -157,8 +183,7 @@ def write_images(tree):
               'Labels': {'org.opencontainers.image.title': 'cairn', 'org.opencontainers.image.version': version,
                          'org.opencontainers.image.licenses': 'Apache-2.0'}}
     images = [(None, f'docker.io/library/cairn:{version}', cairn_layer(tree), cairn_config())]
-    layer = etcd_layer(tree)
-    images += [(minor, etcd_image_name(minor), layer, etcd_config(minor)) for minor in etcd_versions()]
+    images += [(minor, etcd_image_name(minor), etcd_layer(tree, minor), etcd_config()) for minor in etcd_versions()]
     for minor, name, files, config in images:
         path = archive_path(tree.parent, arch, minor)
         path.write_bytes(archive(name, arch, files, config | common))
@@ -172,6 +197,7 @@ def main():
         sys.exit(f'image.py: no programs in {out}: run make dist first')
     for tree in trees:
         write_images(tree)
+    subprocess.run([ROOT / 'tools/checksums.sh', out], check=True)
 
 
 if __name__ == '__main__':

@@ -32,44 +32,54 @@ def libraries(build):
     names = set(ALWAYS)
     for line in links:
         names |= set(re.findall(r'(?<=\s)/\S+\.a\b', line))
-        names |= {f'lib{n}.a' for n in re.findall(r'(?<=\s)-l(\S+)', line)}
+        names |= {n[1:] if n.startswith(':') else f'lib{n}.a' for n in re.findall(r'(?<=\s)-l(\S+)', line)}
     found = set()
     for name in names:
         path = name if name.startswith('/') else output(os.environ.get('CC', 'cc'), f'-print-file-name={name}').strip()
-        if os.path.isabs(path):
-            found.add(os.path.realpath(path))
+        if not os.path.isabs(path):
+            sys.exit(f'sbom.py: the programs are linked with {name}, but the compiler cannot find it')
+        found.add(os.path.realpath(path))
     return sorted(found)
 
 
 def package(path):
-    """Returns (source package, version) of a file. With a merged /usr, dpkg may list it without the /usr prefix."""
+    """Returns the binary package of a file. With a merged /usr, dpkg may list it without the /usr prefix."""
     for candidate in (path, path.removeprefix('/usr')):
         r = subprocess.run(['dpkg-query', '-S', candidate], capture_output=True, text=True)
         if r.returncode == 0:
-            name = r.stdout.split(': ')[0].split(',')[0]
-            return tuple(output('dpkg-query', '-W', '-f=${source:Package} ${source:Version}', name).split())
+            return r.stdout.split(': ')[0].split(',')[0]
     sys.exit(f'sbom.py: no Debian package provides {path}')
 
 
-def compiled_libraries():
-    """Returns a component for each Meson wrap file, whose source archive is named NAME_VERSION.orig.tar.gz."""
-    components = []
+def linked_packages(build):
+    return sorted({package(path) for path in libraries(build)})
+
+
+def source_of(name):
+    """Returns (source package, version) of a binary package."""
+    return tuple(output('dpkg-query', '-W', '-f=${source:Package} ${source:Version}', name).split())
+
+
+def wraps():
+    """Yields (name, version, settings) for each Meson wrap file, whose source archive is named NAME_VERSION.orig.tar.gz."""
     for path in sorted(ROOT.glob('subprojects/*.wrap')):
         parser = configparser.ConfigParser(interpolation=None)
         parser.read(path)
         wrap = parser['wrap-file']
-        name, version = wrap['source_filename'].removesuffix('.orig.tar.gz').split('_')
-        components.append({'type': 'library', 'bom-ref': name, 'name': name, 'version': version,
-                           'hashes': [{'alg': 'SHA-256', 'content': wrap['source_hash']}],
-                           'purl': f'pkg:generic/{name}@{version}?download_url={wrap["source_url"]}'})
-    return components
+        yield *wrap['source_filename'].removesuffix('.orig.tar.gz').split('_'), wrap
+
+
+def compiled_libraries():
+    return [{'type': 'library', 'bom-ref': name, 'name': name, 'version': version,
+             'hashes': [{'alg': 'SHA-256', 'content': wrap['source_hash']}],
+             'purl': f'pkg:generic/{name}@{version}?download_url={wrap["source_url"]}'} for name, version, wrap in wraps()]
 
 
 def main():
     version, build = sys.argv[1:3]
     release = dict(re.findall(r'^(\w+)="?([^"\n]*)', pathlib.Path('/etc/os-release').read_text(), re.M))
     distro = f'{release["ID"]}-{release.get("VERSION_ID", "")}'
-    parts = sorted({package(path) for path in libraries(build)})
+    parts = sorted({source_of(name) for name in linked_packages(build)})
     components = [{'type': 'library', 'bom-ref': name, 'name': name, 'version': v,
                    'purl': f'pkg:deb/debian/{name}@{urllib.parse.quote(v)}?arch=source&distro={distro}'}
                   for name, v in parts] + compiled_libraries()

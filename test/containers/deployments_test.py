@@ -10,7 +10,9 @@ import pytest
 
 import image
 from cairn_test import ROOT
-from kube_node import ARCH, MANIFEST, start_nodes
+from compat_pin_test import check_built_in_pin
+from image_files import image_files
+from kube_node import ARCH, MANIFEST, images, start_nodes
 
 ADDRESS = '10.0.0.1'
 TALOS_CIPHERS = ','.join(f'TLS_ECDHE_{key}_WITH_{cipher}' for key in ('ECDSA', 'RSA')
@@ -135,6 +137,12 @@ setsid ctr -n k8s.io run --net-host --read-only --mount type=bind,src=/var/lib/v
     node.wait_for(f'{run} etcdctl endpoint health')
     check_member(node, minor, 0)
     assert node.sh(f'{run} etcd --version')[0].startswith(f'etcd Version: {image.etcd_versions()[minor]}\n')
+
+
+def test_copied_programs_keep_the_pin(t):
+    """Some tools, such as kOps' etcd-manager, copy the programs out of the image and set their own environment."""
+    files = image_files(image.archive_path(images(t.build), ARCH, '3.5'))
+    check_built_in_pin(t, {name: files[f'usr/local/bin/{name}'] for name in image.PROGRAMS.values()})
 
 
 def test_any_user_restores_and_starts(t):

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs `make image-push` against a local registry, and reads the images back."""
+import gzip
+import hashlib
 import json
 import shutil
 import socket
@@ -7,6 +9,7 @@ import subprocess
 
 import image
 from cairn_test import ROOT, free_port, until
+from image_files import image_layer, placeholder_tree
 
 ARCHES = ['amd64', 'arm64']
 
@@ -35,10 +38,7 @@ def test_every_tag_has_both_architectures(t):
     for arch in ARCHES:
         _, log, rc = t.run(push, ok=False)
         assert rc != 0 and f'linux-{arch}.oci.tar does not exist' in log and not (t.dir / 'registry').exists(), log
-        tree = dist / f'cairn-{image.cairn_version()}-linux-{arch}'
-        tree.mkdir(parents=True)
-        for program in image.PROGRAMS:
-            (tree / program).write_text(f'{program} for {arch}')
+        tree = placeholder_tree(dist, arch)
         t.run([ROOT / 'tools/image.py', dist])
         shutil.rmtree(tree)
     t.run(push)
@@ -49,5 +49,5 @@ def test_every_tag_has_both_architectures(t):
         for arch in ARCHES:
             found = json.loads(t.run(['skopeo', '--override-arch', arch, 'inspect', '--config', '--tls-verify=false',
                                       f'docker://{registry}/{name}'])[0])
-            pins = [v for v in found['config']['Env'] if v.startswith('CAIRN_')]
-            assert found['architecture'] == arch and pins == ([f'CAIRN_COMPATIBILITY_VERSION={minor}'] if minor else [])
+            layer = gzip.decompress(image_layer(image.archive_path(dist, arch, minor)))
+            assert found['architecture'] == arch and found['rootfs']['diff_ids'] == [f'sha256:{hashlib.sha256(layer).hexdigest()}']

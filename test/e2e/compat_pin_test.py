@@ -12,6 +12,7 @@ import subprocess
 import pytest
 
 import auto_restore_test
+import image
 from auto_restore_test import failed_start_log, lose, wait_for
 from backup_test import wait_for_revision
 from cairn_test import HANG_S, free_port, until
@@ -91,6 +92,39 @@ def test_pin_holds_with_a_configuration_file(t, line, env, pin):
     s.env = env
     wait_for_versions([s.start()], pin, pin)
     assert t.run([*s.command(), '--version'], env=env)[0].startswith(f'etcd Version: {pin}.')
+
+
+def check_built_in_pin(t, programs):
+    """Runs the programs of the 3.5 image, given as {etcd's name: bytes}, with an empty environment."""
+    for name, data in programs.items():
+        (t.dir / name).write_bytes(data)
+        (t.dir / name).chmod(0o755)
+    version = image.etcd_versions()['3.5']
+    for tool in ('etcdctl', 'etcdutl'):
+        assert t.run(['env', '-i', f'./{tool}', 'version'])[0] == f'{tool} version: {version}\nAPI version: 3.5\n'
+    s = pinned(t.server(binary=t.bin('etcd')), '3.5').start()
+    wait_for_versions([s], '3.5', '3.5')
+    s.stop()
+    s.binary = str(t.dir / 'etcd')
+    for command in (s.command(), with_file(s).command()):
+        s.command = lambda: ['env', '-i', *command]
+        assert t.run([*s.command(), '--version'])[0].startswith(f'etcd Version: {version}\n')
+        s.start().ctl('put', 'a', '1')
+        # A cluster never exceeds the version that its members report.
+        wait_for_versions([s], '3.5', '3.5')
+        s.stop()
+
+
+def test_built_in_pin_is_the_default(t):
+    check_built_in_pin(t, {name: image.pinned_program(t.bin(name), '3.5') for name in image.PROGRAMS.values()})
+    assert t.run(['./etcdctl', 'version'], env={VARIABLE: '3.6'})[0].endswith('API version: 3.6\n')
+    etcd = t.dir / 'etcd'
+    for s in (t.server(binary=etcd, name='flag', args=['--compatibility-version=3.6']),
+              pinned(t.server(binary=etcd, name='variable'), '3.6'),
+              with_file(t.server(binary=etcd, name='file'), 'compatibility-version: 3.6\n')):
+        assert t.run([*s.command(), '--version'], env=s.env)[0].startswith('etcd Version: 3.6.')
+        wait_for_versions([s.start()], '3.6', '3.6')
+    assert CHOICES in refusal(pinned(s, ''))
 
 
 def test_pin_is_never_dropped_silently(t):

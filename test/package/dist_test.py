@@ -13,6 +13,7 @@ import tarfile
 import time
 
 from cairn_test import HANG_S, ROOT, Skip, free_port
+from image_files import image_files
 from overlay_root import Root
 
 BUILD_S = HANG_S * 15
@@ -116,6 +117,13 @@ def test_dist_and_image(t):
         built_programs[program] = (tree / program).read_bytes()
     parts = {c['name'] for c in json.loads((tree / 'sbom.cdx.json').read_text())['components']}
     assert {'glibc', 'openssl', 'libuv1', 'wslay', 'zlib'} <= parts, parts
+    assert all(f'  {path.name}\n' in sums for path in images), sums
+    texts = {str(path.relative_to(tree)) for path in tree.glob('licenses/*/*')}
+    assert {name.split('/')[1] for name in texts} == parts and 'licenses/glibc/LGPL-2.1' in texts, texts
+    with tarfile.open(one / f'{tree.name}.tar.gz') as archive:
+        assert {f'{tree.name}/{name}' for name in texts} <= set(archive.getnames())
+    for path in images:
+        assert {f'usr/share/doc/cairn/{name}' for name in texts} <= image_files(path).keys()
     run_image(t, images[0])
 
 

@@ -21,7 +21,8 @@ int compat_mode_pin(const char *(*lookup)(const char *name), const struct compat
 {
     const char *name = "CAIRN_COMPATIBILITY_VERSION";
     const char *text = lookup(name);
-    const struct compat_rules *pin = text == NULL ? NULL : compat_pin_find(text);
+    const struct compat_rules *pin =
+        text == NULL ? compat_pin_resolve(NULL) : compat_pin_find(text);
     if (text != NULL && pin == NULL) {
         buf_printf(error, "invalid value \"%s\" for %s; it must be one of 3.5|3.6|3.7", text, name);
         return ERR_INVALID;

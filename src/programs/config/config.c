@@ -646,7 +646,7 @@ static void build_driver(const struct config *c, struct driver_config *d)
         .no_strict_reconfig_check = !flag_bool(f, FLAG_ID_STRICT_RECONFIG_CHECK),
         .is_join = strcmp(flag_text(f, FLAG_ID_INITIAL_CLUSTER_STATE), "existing") == 0,
         .force_new_cluster = flag_bool(f, FLAG_ID_FORCE_NEW_CLUSTER),
-        .pin = compat_pin_find(flag_text(f, FLAG_ID_COMPATIBILITY_VERSION)),
+        .pin = compat_pin_resolve(flag_text(f, FLAG_ID_COMPATIBILITY_VERSION)),
         .discards_v2_data =
             strcmp(flag_text(f, FLAG_ID_V2_DEPRECATION), "write-only-skip-check") == 0,
         .no_initial_tick_advance = !flag_bool(f, FLAG_ID_INITIAL_ELECTION_TICK_ADVANCE),

@@ -7,6 +7,12 @@
 #include "bolt/bolt.h"
 #include "schema/schema.h"
 
+#define MARKER_PREFIX "cairn-built-in-pin="
+
+/* tools/image.py replaces "---" in the program's file with a version such as "3.5". The text must
+ * occur exactly once there. It is volatile so that the compiler does not assume its value. */
+static const volatile char marker[] = MARKER_PREFIX "---";
+
 const struct compat_rules *compat_pin_find(const char *text)
 {
     struct semver v;
@@ -16,6 +22,22 @@ const struct compat_rules *compat_pin_find(const char *text)
         return NULL;
     }
     return compat_rules(version);
+}
+
+static const struct compat_rules *built_in_pin(void)
+{
+    char text[sizeof("3.5")];
+    for (size_t i = 0; i < sizeof(text); i++) {
+        text[i] = marker[sizeof(MARKER_PREFIX) - 1 + i];
+    }
+    const struct compat_rules *pin = compat_pin_find(text);
+    ensure(pin != NULL || strcmp(text, "---") == 0);
+    return pin;
+}
+
+const struct compat_rules *compat_pin_resolve(const char *text)
+{
+    return text == NULL || text[0] == '\0' ? built_in_pin() : compat_pin_find(text);
 }
 
 bool compat_pin_allows(const struct compat_rules *pin, struct semver version)

@@ -17,6 +17,11 @@
 /* Returns the pin for exactly "3.5", "3.6" or "3.7", and NULL for any other text. */
 const struct compat_rules *compat_pin_find(const char *text);
 
+/* Returns the pin for the value of a setting. If `text` is NULL or empty, returns the built-in pin:
+ * the version that tools/image.py wrote into this program, or NULL in an ordinary build. Any other
+ * text gives the result of compat_pin_find. */
+const struct compat_rules *compat_pin_resolve(const char *text);
+
 /* Returns true if a member with `pin` may run on data of cluster version `version`. No pin and an
  * undecided version always pass. */
 bool compat_pin_allows(const struct compat_rules *pin, struct semver version);
