@@ -125,6 +125,9 @@ def test_built_in_pin_is_the_default(t):
         assert t.run([*s.command(), '--version'], env=s.env)[0].startswith('etcd Version: 3.6.')
         wait_for_versions([s.start()], '3.6', '3.6')
     assert CHOICES in refusal(pinned(s, ''))
+    t.server(binary=etcd, name='old', args=[f'--{k}={v}' for k, v in OLD_SETTINGS.items()]).start()
+    assert 'the v2 API is not supported' in refusal(t.server(binary=etcd, name='v2', args=['--enable-v2']))
+    assert 'the v2 proxy is not supported' in refusal(with_file(t.server(binary=etcd, name='proxy'), 'proxy: readonly\n'))
 
 
 def test_pin_is_never_dropped_silently(t):

@@ -58,7 +58,8 @@ void flag_removed_set(struct flags *f, size_t index, const char *text, enum flag
 /* Returns "" unless the setting was given and the member's pin has it. */
 static const char *value_of(const struct flags *f, enum removed_id id)
 {
-    const struct compat_rules *pin = compat_pin_find(flag_text(f, FLAG_ID_COMPATIBILITY_VERSION));
+    const struct compat_rules *pin =
+        compat_pin_resolve(flag_text(f, FLAG_ID_COMPATIBILITY_VERSION));
     bool is_known = pin != NULL && pin->compat_version <= removed_flags[id].last;
     return is_known && f->removed[id].text != NULL ? f->removed[id].text : "";
 }

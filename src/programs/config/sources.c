@@ -115,7 +115,7 @@ static bool takes_precedence(struct env_scan *w, enum flag_id id, const char *na
 {
     enum flag_source source = w->flags->values[id].source;
     if (source == FLAG_BY_FILE && id == FLAG_ID_COMPATIBILITY_VERSION) {
-        /* An image sets this variable. Either choice could upgrade the cluster unintentionally. */
+        /* Either choice could upgrade the cluster unintentionally. */
         if (!flag_texts_equal(id, flag_text(w->flags, id), value)) {
             buf_clear(w->error);
             buf_printf(w->error,
@@ -187,7 +187,7 @@ static int on_report(void *arg, const char *name, const char *value)
     return 0;
 }
 
-/* Other empty variables count as not set. This one would silently remove the pin of an image. */
+/* Other empty variables count as not set. This one could silently drop an intended pin. */
 static int reject_empty_pin(void *error, const char *name, const char *value)
 {
     enum flag_id id;
