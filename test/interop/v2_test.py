@@ -62,6 +62,9 @@ def check_directory(t, is_in_snapshot):
     for name, args in (('cairn', []), ('etcd', ['--force-new-cluster'])):
         expect_refusal(start_as(s, t.bin(name), [wal, *args], wait=False))
         assert fingerprint(s.data_dir) == before
+    _, err, rc = t.run([str(t.bin('etcdutl')), 'check', 'v2store', f'--data-dir={s.data_dir}', wal], ok=False,
+                       env={'CAIRN_COMPATIBILITY_VERSION': '3.5'})
+    assert rc == 1 and REFUSAL in err and fingerprint(s.data_dir) == before
     assert ('found in the raft snapshot' if is_in_snapshot else 'found in the WAL') in s.log()
     start_as(s, etcd, [wal, '--enable-v2'])
     assert len(v2(s, 'GET', 'dir')['node']['nodes']) == KEYS

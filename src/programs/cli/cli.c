@@ -54,9 +54,15 @@ void cli_path_text(const struct cli_ctx *ctx, size_t depth, struct buf *out)
 
 /* ---- command lookup ---- */
 
+static bool is_available(const struct cli_app *app, const struct cli_cmd *c)
+{
+    bool is_other_version = app->has_3_5_commands ? c->is_after_3_5 : c->is_3_5_only;
+    return !is_other_version && !(c->is_cairn_only && app->is_etcd);
+}
+
 static const struct cli_cmd *skip_unavailable(const struct cli_app *app, const struct cli_cmd *c)
 {
-    while (c != NULL && c->use != NULL && c->is_cairn_only && app->is_etcd) {
+    while (c != NULL && c->use != NULL && !is_available(app, c)) {
         c++;
     }
     return c == NULL || c->use == NULL ? NULL : c;

@@ -76,6 +76,8 @@ struct cli_cmd {
     enum cli_args args;
     bool is_hidden;        /* omitted from help */
     bool is_cairn_only;    /* does not exist under etcd's program names */
+    bool is_3_5_only;      /* exists only if the program has `has_3_5_commands` */
+    bool is_after_3_5;     /* does not exist then */
     bool is_etcd_example;  /* `example` is also shown under etcd's program names */
     bool is_without_flags; /* omit "[flags]" from the usage line */
     bool is_help;          /* the `help [command]` command, run by the parser */
@@ -108,8 +110,9 @@ struct cli_app {
      * and has few examples. */
     size_t help_width;
     bool is_etcd;              /* started under etcd's name (compat_mode.h) */
+    bool has_3_5_commands;     /* pinned to 3.5 (tool_rules.h) */
     bool is_help_usage_only;   /* etcdutl: help omits the description */
-    bool is_error_repeated;    /* etcdutl: the error is repeated after the usage */
+    bool is_error_repeated;    /* etcdutl, etcdctl 3.5: repeat the error after the usage */
     bool is_root_flags_hidden; /* etcdctl: only `options` lists the root's flags */
 };
 

@@ -64,7 +64,7 @@ void print_field_bare(struct buf *out, const char *name, const char *v)
 
 void print_field_id(struct printer *p, const char *name, uint64_t v, bool is_padded)
 {
-    if (!p->is_hex) {
+    if (!p->is_hex || p->rules.has_plain_fields) {
         if (is_padded) {
             print_field_i64(p->out, name, (int64_t)v); /* lease IDs are signed */
         } else {
@@ -84,7 +84,7 @@ void print_field_header(struct printer *p, const struct wire_header *h)
 {
     print_field_id(p, "ClusterID", h->cluster_id, false);
     print_field_id(p, "MemberID", h->member_id, false);
-    if (h->revision > 0) {
+    if (h->revision > 0 || p->rules.has_plain_fields) {
         print_field_i64(p->out, "Revision", h->revision);
     }
     print_field_u64(p->out, "RaftTerm", h->raft_term);

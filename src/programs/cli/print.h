@@ -19,6 +19,7 @@
 
 #include "base/buf.h"
 #include "base/err.h"
+#include "cli/tool_rules.h"
 #include "wire/auth.pb-c.h"
 #include "wire/cluster.pb-c.h"
 #include "wire/lease.pb-c.h"
@@ -30,6 +31,7 @@ enum print_format { PRINT_SIMPLE, PRINT_JSON, PRINT_FIELDS, PRINT_TABLE, PRINT_P
 
 struct printer {
     enum print_format format;
+    struct tool_rules rules; /* the etcd version whose output is printed */
     bool is_hex;
     bool is_value_only;  /* get --print-value-only */
     bool is_interactive; /* on a terminal under Cairn's names: use compact tables */

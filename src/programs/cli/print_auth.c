@@ -85,8 +85,9 @@ int print_user_list(struct printer *p, struct slice raw,
     return 0;
 }
 
-static void simple_permission(struct buf *out, const Authpb__Permission *perm)
+static void simple_permission(struct printer *p, const Authpb__Permission *perm)
 {
+    struct buf *out = p->out;
     struct slice key = wire_pb_slice(perm->key);
     struct slice end = wire_pb_slice(perm->range_end);
     struct buf prefix = BUF_INIT;
@@ -98,14 +99,18 @@ static void simple_permission(struct buf *out, const Authpb__Permission *perm)
     }
     buf_append_byte(out, '[');
     buf_append_slice(out, key);
-    if (slice_equal(end, slice_make("", 1))) {
+    bool is_open = slice_equal(end, slice_make("", 1));
+    if (is_open) {
         buf_append_cstr(out, ", <open ended>");
     } else {
         buf_append_cstr(out, ", ");
         buf_append_slice(out, end);
         buf_append_byte(out, ')');
     }
-    if (key.len > 0 && slice_equal(wire_prefix_end(key, buf_extend(&prefix, key.len)), end)) {
+    bool is_prefix = key.len > 0
+                         ? slice_equal(wire_prefix_end(key, buf_extend(&prefix, key.len)), end)
+                         : p->rules.has_plain_roles && is_open;
+    if (is_prefix) {
         buf_append_cstr(out, " (prefix ");
         buf_append_slice(out, key);
         buf_append_byte(out, ')');
@@ -114,17 +119,17 @@ static void simple_permission(struct buf *out, const Authpb__Permission *perm)
     buf_deinit(&prefix);
 }
 
-static void simple_permissions(struct buf *out, const Etcdserverpb__AuthRoleGetResponse *r,
+static void simple_permissions(struct printer *p, const Etcdserverpb__AuthRoleGetResponse *r,
                                bool is_all, int type)
 {
-    buf_append_cstr(out, type == PERM_READ ? "KV Read:\n" : "KV Write:\n");
+    buf_append_cstr(p->out, type == PERM_READ ? "KV Read:\n" : "KV Write:\n");
     if (is_all) {
-        buf_append_cstr(out, "\t[, <open ended>\n");
+        buf_append_cstr(p->out, "\t[, <open ended>\n");
     }
     for (size_t i = 0; i < r->n_perm; i++) {
         int has = (int)r->perm[i]->permtype;
         if (has == type || has == PERM_READWRITE) {
-            simple_permission(out, r->perm[i]);
+            simple_permission(p, r->perm[i]);
         }
     }
 }
@@ -155,10 +160,10 @@ int print_role_get(struct printer *p, struct slice raw, const char *role,
     case PRINT_TABLE: return ERR_UNSUPPORTED;
     case PRINT_SIMPLE: break;
     }
-    bool is_all = strcmp(role, "root") == 0 && r->n_perm == 0;
+    bool is_all = strcmp(role, "root") == 0 && r->n_perm == 0 && !p->rules.has_plain_roles;
     buf_printf(p->out, "Role %s\n", role);
-    simple_permissions(p->out, r, is_all, PERM_READ);
-    simple_permissions(p->out, r, is_all, PERM_WRITE);
+    simple_permissions(p, r, is_all, PERM_READ);
+    simple_permissions(p, r, is_all, PERM_WRITE);
     return 0;
 }
 

@@ -103,11 +103,42 @@ static void hex_members(struct buf *out, const Etcdserverpb__ResponseHeader *hea
     buf_append_cstr(out, "]}");
 }
 
+static void json_urls(struct buf *out, const char *name, char *const *urls, size_t count)
+{
+    buf_printf(out, ",\"%s\":", name);
+    for (size_t i = 0; i < count; i++) {
+        buf_append_byte(out, i > 0 ? ',' : '[');
+        json_put_go_string(out, slice_cstr(urls[i]));
+    }
+    buf_append_cstr(out, count > 0 ? "]" : "null");
+}
+
+/* Prints `member list --hex` as 3.5 and 3.6 do: with empty fields, and without isLearner. */
+static int old_hex_members(struct printer *p, const Etcdserverpb__MemberListResponse *r)
+{
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    header = r->header != NULL ? *r->header : header;
+    header.revision = 0;
+    buf_append_cstr(p->out, "{\"header\":");
+    hex_header(p->out, &header);
+    for (size_t i = 0; i < r->n_members; i++) {
+        const member *m = r->members[i];
+        buf_printf(p->out, "%s{\"ID\":\"%" PRIx64 "\",\"name\":", i > 0 ? "," : ",\"members\":[",
+                   m->id);
+        json_put_go_string(p->out, slice_cstr(m->name));
+        json_urls(p->out, "peerURLs", m->peerurls, m->n_peerurls);
+        json_urls(p->out, p->rules.hex_client_key, m->clienturls, m->n_clienturls);
+        buf_append_byte(p->out, '}');
+    }
+    buf_append_cstr(p->out, r->n_members > 0 ? "]}\n" : "}\n");
+    return 0;
+}
+
 static int json_members(struct printer *p, const ProtobufCMessage *m,
                         const Etcdserverpb__ResponseHeader *header, const member *added,
                         member *const *members, size_t count)
 {
-    if (p->is_hex) {
+    if (p->is_hex && p->rules.hex_client_key == NULL) {
         hex_members(p->out, header, added, members, count);
     } else {
         print_json_message(p->out, m);
@@ -124,7 +155,7 @@ static bool uses_table_format(const struct printer *p)
 static int table_or_simple(struct printer *p, struct print_table *t)
 {
     if (uses_table_format(p)) {
-        print_table_draw(t, p->out);
+        print_table_draw(p, t);
     } else {
         print_table_simple(t, p->out);
     }
@@ -138,7 +169,10 @@ int print_member_list(struct printer *p, struct slice raw,
     struct print_table t;
     switch (p->format) {
     case PRINT_PROTOBUF: return print_raw(p, raw);
-    case PRINT_JSON: return json_members(p, &r->base, r->header, NULL, r->members, r->n_members);
+    case PRINT_JSON:
+        return p->is_hex && p->rules.hex_client_key != NULL
+                   ? old_hex_members(p, r)
+                   : json_members(p, &r->base, r->header, NULL, r->members, r->n_members);
     case PRINT_FIELDS: fields_members(p, r); return 0;
     case PRINT_SIMPLE:
     case PRINT_TABLE: break;
@@ -184,7 +218,7 @@ int print_member_add(struct printer *p, struct slice raw, const Etcdserverpb__Me
         return ERR_MALFORMED;
     }
     buf_printf(p->out, "Member %16" PRIx64 " added%sto cluster %16" PRIx64 "\n\n", r->member->id,
-               r->member->islearner ? " as learner " : " ",
+               r->member->islearner && !p->rules.omits_learner_note ? " as learner " : " ",
                r->header == NULL ? 0 : r->header->cluster_id);
     print_member_settings(p->out, r, name, peer_urls);
     return 0;
@@ -208,6 +242,11 @@ int print_member_change(struct printer *p, struct slice raw, uint64_t id, const 
 }
 
 /* ---- endpoints ---- */
+
+static const char *json_empty_list(const struct printer *p)
+{
+    return p->rules.has_empty_json_lists ? "[]\n" : "null\n";
+}
 
 static void health_json(struct buf *out, const struct print_health *h)
 {
@@ -259,7 +298,7 @@ static void health_table(struct printer *p, const struct print_health *rows, siz
         log_duration(print_cell(&t, i, 2), rows[i].took_ns);
         buf_append_cstr(print_cell(&t, i, 3), rows[i].error);
     }
-    print_table_draw(&t, p->out);
+    print_table_draw(p, &t);
     print_table_deinit(&t);
 }
 
@@ -273,7 +312,7 @@ int print_endpoint_health(struct printer *p, const struct print_health *rows, si
         return 0;
     }
     if (p->format == PRINT_JSON && n == 0) {
-        buf_append_cstr(p->out, "null\n");
+        buf_append_cstr(p->out, json_empty_list(p));
         return 0;
     }
     for (size_t i = 0; i < n; i++) {
@@ -329,16 +368,48 @@ static void status_row(struct print_table *t, size_t i, const struct print_statu
     buf_append_cstr(print_cell(t, i, 15), d != NULL && d->enabled ? "true" : "false");
 }
 
+/* Prints the columns of etcdctl 3.5, which are a subset of those of status_row. */
+static int print_short_status(struct printer *p, struct print_table *full)
+{
+    static const size_t columns[] = {0, 1, 2, 4, 8, 9, 10, 11, 12, 13};
+    const char *headings[ARRAY_LEN(columns)];
+    struct print_table t;
+    print_table_init(&t, headings, ARRAY_LEN(columns), full->rows);
+    for (size_t c = 0; c < ARRAY_LEN(columns); c++) {
+        headings[c] = full->headings[columns[c]];
+        for (size_t row = 0; row < full->rows; row++) {
+            buf_append_slice(print_cell(&t, row, c), buf_slice(print_cell(full, row, columns[c])));
+        }
+    }
+    print_table_deinit(full);
+    return table_or_simple(p, &t);
+}
+
+static void status_json(struct printer *p, bool is_first, const struct print_status *row)
+{
+    Etcdserverpb__StatusResponse s = *row->resp;
+    if (p->rules.has_short_status) {
+        s.storageversion = NULL;
+        s.dbsizequota = 0;
+        s.downgradeinfo = NULL;
+    }
+    json_row(p->out, is_first, row->endpoint, "Status", &s.base);
+}
+
 static void status_fields(struct printer *p, const struct print_status *row)
 {
     const Etcdserverpb__StatusResponse *s = row->resp;
     const Etcdserverpb__DowngradeInfo *d = s->downgradeinfo;
     print_field_pb_header(p, s->header);
     print_field_quoted(p->out, "Version", slice_cstr(s->version));
-    print_field_quoted(p->out, "StorageVersion", slice_cstr(s->storageversion));
+    if (!p->rules.has_short_status) {
+        print_field_quoted(p->out, "StorageVersion", slice_cstr(s->storageversion));
+    }
     print_field_i64(p->out, "DBSize", s->dbsize);
-    print_field_i64(p->out, "DBSizeInUse", s->dbsizeinuse);
-    print_field_i64(p->out, "DBSizeQuota", s->dbsizequota);
+    if (!p->rules.has_short_status) {
+        print_field_i64(p->out, "DBSizeInUse", s->dbsizeinuse);
+        print_field_i64(p->out, "DBSizeQuota", s->dbsizequota);
+    }
     print_field_u64(p->out, "Leader", s->leader);
     print_field_bool(p->out, "IsLearner", s->islearner);
     print_field_u64(p->out, "RaftIndex", s->raftindex);
@@ -348,9 +419,11 @@ static void status_fields(struct printer *p, const struct print_status *row)
     join(p->out, s->errors, s->n_errors, " ");
     buf_append_cstr(p->out, "]\n");
     print_field_quoted(p->out, "Endpoint", slice_cstr(row->endpoint));
-    print_field_quoted(p->out, "DowngradeTargetVersion",
-                       slice_cstr(d == NULL ? "" : d->targetversion));
-    print_field_bool(p->out, "DowngradeEnabled", d != NULL && d->enabled);
+    if (!p->rules.has_short_status) {
+        print_field_quoted(p->out, "DowngradeTargetVersion",
+                           slice_cstr(d == NULL ? "" : d->targetversion));
+        print_field_bool(p->out, "DowngradeEnabled", d != NULL && d->enabled);
+    }
     buf_append_byte(p->out, '\n');
 }
 
@@ -410,12 +483,12 @@ int print_endpoint_status(struct printer *p, const struct print_status *rows, si
     if (p->format == PRINT_JSON || p->format == PRINT_FIELDS) {
         for (size_t i = 0; i < n; i++) {
             if (p->format == PRINT_JSON) {
-                json_row(p->out, i == 0, rows[i].endpoint, "Status", &rows[i].resp->base);
+                status_json(p, i == 0, &rows[i]);
             } else {
                 status_fields(p, &rows[i]);
             }
         }
-        buf_append_cstr(p->out, p->format != PRINT_JSON ? "" : n > 0 ? "]\n" : "null\n");
+        buf_append_cstr(p->out, p->format != PRINT_JSON ? "" : n > 0 ? "]\n" : json_empty_list(p));
         return 0;
     }
     if (uses_table_format(p) && p->is_interactive) {
@@ -425,12 +498,31 @@ int print_endpoint_status(struct printer *p, const struct print_status *rows, si
     for (size_t i = 0; i < n; i++) {
         status_row(&t, i, &rows[i]);
     }
-    return table_or_simple(p, &t);
+    return p->rules.has_short_status ? print_short_status(p, &t) : table_or_simple(p, &t);
+}
+
+static void hashkv_json(struct printer *p, bool is_first, const struct print_hashkv *row)
+{
+    Etcdserverpb__HashKVResponse h = *row->resp;
+    h.hash_revision = p->rules.has_short_status ? 0 : h.hash_revision;
+    json_row(p->out, is_first, row->endpoint, "HashKV", &h.base);
+}
+
+static void hashkv_fields(struct printer *p, const struct print_hashkv *row)
+{
+    print_field_pb_header(p, row->resp->header);
+    print_field_quoted(p->out, "Endpoint", slice_cstr(row->endpoint));
+    print_field_u64(p->out, "Hash", row->resp->hash);
+    if (!p->rules.has_short_status) {
+        print_field_i64(p->out, "HashRevision", row->resp->hash_revision);
+    }
+    buf_append_byte(p->out, '\n');
 }
 
 int print_endpoint_hashkv(struct printer *p, const struct print_hashkv *rows, size_t n)
 {
     static const char *const headings[] = {"ENDPOINT", "HASH", "HASH REVISION"};
+    bool has_revision = !p->rules.has_short_status;
     struct print_table t;
     if (p->format == PRINT_PROTOBUF) {
         return ERR_UNSUPPORTED;
@@ -438,23 +530,21 @@ int print_endpoint_hashkv(struct printer *p, const struct print_hashkv *rows, si
     if (p->format == PRINT_JSON || p->format == PRINT_FIELDS) {
         for (size_t i = 0; i < n; i++) {
             if (p->format == PRINT_JSON) {
-                json_row(p->out, i == 0, rows[i].endpoint, "HashKV", &rows[i].resp->base);
-                continue;
+                hashkv_json(p, i == 0, &rows[i]);
+            } else {
+                hashkv_fields(p, &rows[i]);
             }
-            print_field_pb_header(p, rows[i].resp->header);
-            print_field_quoted(p->out, "Endpoint", slice_cstr(rows[i].endpoint));
-            print_field_u64(p->out, "Hash", rows[i].resp->hash);
-            print_field_i64(p->out, "HashRevision", rows[i].resp->hash_revision);
-            buf_append_byte(p->out, '\n');
         }
-        buf_append_cstr(p->out, p->format != PRINT_JSON ? "" : n > 0 ? "]\n" : "null\n");
+        buf_append_cstr(p->out, p->format != PRINT_JSON ? "" : n > 0 ? "]\n" : json_empty_list(p));
         return 0;
     }
-    print_table_init(&t, headings, ARRAY_LEN(headings), n);
+    print_table_init(&t, headings, has_revision ? 3 : 2, n);
     for (size_t i = 0; i < n; i++) {
         buf_append_cstr(print_cell(&t, i, 0), rows[i].endpoint);
         buf_printf(print_cell(&t, i, 1), "%" PRIu32, rows[i].resp->hash);
-        buf_printf(print_cell(&t, i, 2), "%" PRId64, rows[i].resp->hash_revision);
+        if (has_revision) {
+            buf_printf(print_cell(&t, i, 2), "%" PRId64, rows[i].resp->hash_revision);
+        }
     }
     return table_or_simple(p, &t);
 }
@@ -496,7 +586,8 @@ int print_alarm(struct printer *p, struct slice raw, const Etcdserverpb__AlarmRe
             print_field_bare(p->out, "AlarmType", name);
             buf_append_byte(p->out, '\n');
         } else {
-            buf_printf(p->out, "memberID:%" PRIu64 " alarm:%s\n", a->memberid, name);
+            buf_printf(p->out, "memberID:%" PRIu64 " alarm:%s%s\n", a->memberid, name,
+                       p->rules.has_gogo_encoding ? " " : "");
         }
     }
     return 0;

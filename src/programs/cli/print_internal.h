@@ -51,8 +51,8 @@ void print_table_init(struct print_table *t, const char *const *headings, size_t
 void print_table_deinit(struct print_table *t);
 /* Returns the buffer of one cell. */
 struct buf *print_cell(struct print_table *t, size_t row, size_t column);
-/* Appends the table with headings and borders. */
-void print_table_draw(const struct print_table *t, struct buf *out);
+/* Prints the table with headings and borders. */
+void print_table_draw(struct printer *p, const struct print_table *t);
 /* Appends one line per row, such as "a, b, c", without headings. */
 void print_table_simple(const struct print_table *t, struct buf *out);
 

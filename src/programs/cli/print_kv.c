@@ -392,8 +392,10 @@ static void json_event(struct buf *out, const struct wire_event *e)
     buf_append_byte(out, '}');
 }
 
-static void json_watch(struct buf *out, const struct wire_watch_resp *r)
+static void json_watch(struct printer *p, const struct wire_watch_resp *r)
 {
+    struct buf *out = p->out;
+    bool is_old = p->rules.has_gogo_encoding;
     buf_append_cstr(out, "{\"Header\":");
     print_json_header(out, &r->header);
     buf_append_cstr(out, ",\"Events\":");
@@ -401,11 +403,13 @@ static void json_watch(struct buf *out, const struct wire_watch_resp *r)
         buf_append_byte(out, i > 0 ? ',' : '[');
         json_event(out, &r->events[i]);
     }
-    buf_append_cstr(out, r->event_count > 0 ? "]" : "null");
-    buf_printf(out, ",\"CompactRevision\":%" PRId64 ",\"Canceled\":%s,\"Created\":%s,",
+    buf_append_cstr(out, r->event_count > 0 ? "]" : is_old ? "[]" : "null");
+    buf_printf(out, ",\"CompactRevision\":%" PRId64 ",\"Canceled\":%s,\"Created\":%s",
                r->compact_revision, r->canceled ? "true" : "false", r->created ? "true" : "false");
-    buf_append_cstr(out, "\"CancelReason\":");
-    json_put_go_string(out, r->cancel_reason);
+    if (!is_old) {
+        buf_append_cstr(out, ",\"CancelReason\":");
+        json_put_go_string(out, r->cancel_reason);
+    }
     buf_append_cstr(out, "}\n");
 }
 
@@ -434,6 +438,6 @@ int print_watch(struct printer *p, const struct wire_watch_resp *r)
     case PRINT_TABLE: return ERR_UNSUPPORTED;
     case PRINT_JSON: break;
     }
-    json_watch(p->out, r);
+    json_watch(p, r);
     return 0;
 }

@@ -39,6 +39,12 @@ static const struct cli_flag cluster_flag[] = {
     FLAGS_END,
 };
 
+static const struct cli_flag defrag_flags[] = {
+    {"data-dir", 0, CLI_STRING, NULL, "data directory of a stopped member (only etcdctl 3.5)",
+     .is_hidden = true},
+    FLAGS_END,
+};
+
 static const struct cli_flag compaction_flags[] = {
     {"physical", 0, CLI_BOOL, NULL,
      "wait until the compacted revisions are removed from the database file"},
@@ -684,6 +690,7 @@ static const struct cli_cmd root_cmds[] = {
                 "  @ defrag --cluster",
      .group = "cluster",
      .persistent = cluster_flag,
+     .flags = defrag_flags,
      .run = ctl_run_defrag},
     {.use = "endpoint <subcommand>",
      .brief = "Check the health and status of members. See `@ endpoint --help`",
@@ -787,6 +794,7 @@ static const struct cli_cmd root_cmds[] = {
      .group = "utility",
      .run = ctl_run_completion,
      .args = CLI_ARGS_SHELL,
+     .is_after_3_5 = true,
      .is_without_flags = true},
     {.use = "downgrade <TARGET_VERSION>",
      .brief = "Downgrade the cluster version. See `@ downgrade --help`",

@@ -210,11 +210,16 @@ const struct ctl_call ctl_put = {
 static void del_wait(struct ctl *c)
 {
     if (c->fail.is_delayed_del) {
-        buf_append_slice(&c->err, buf_slice(&c->fail.preamble));
+        bool is_immediate = c->printer.rules.has_immediate_del;
+        buf_append_slice(&c->err,
+                         is_immediate
+                             ? SLICE_LIT("In etcd v3.6, the operation will be suspended for a few "
+                                         "seconds to provide the user time to verify range.\n")
+                             : buf_slice(&c->fail.preamble));
         buf_clear(&c->fail.preamble);
         c->fail.is_delayed_del = false;
         ctl_flush(c);
-        os_loop_run_for(c->env, DEL_WAIT_MS);
+        os_loop_run_for(c->env, is_immediate ? 0 : DEL_WAIT_MS);
     }
 }
 

@@ -6,6 +6,7 @@
 #include "ctl/call.h"
 #include "ctl/member_query.h"
 #include "cli/print_text.h"
+#include "utl/utl.h"
 
 /* ---- alarms ---- */
 
@@ -67,16 +68,29 @@ static int defrag_one(struct ctl *c, struct slice endpoint, bool *out_ok)
     *out_ok = ctl_rpc_pb(c, client, "/etcdserverpb.Maintenance/Defragment", 0, &req.base,
                          &etcdserverpb__defragment_response__descriptor, &resp.base, NULL) == 0;
     struct buf *to = *out_ok ? &c->out : &c->err;
-    buf_printf(to, "%s etcd member[%s]. took ",
+    buf_printf(to, "%s etcd member[%s]",
                *out_ok ? "Finished defragmenting" : "Failed to defragment", ctl_cstr(c, endpoint));
-    log_duration(to, (int64_t)(clock->ops->mono_ns(clock) - start));
+    if (!c->printer.rules.omits_defrag_time) {
+        buf_append_cstr(to, ". took ");
+        log_duration(to, (int64_t)(clock->ops->mono_ns(clock) - start));
+        buf_append_cstr(to, *out_ok ? "" : ".");
+    }
     if (!*out_ok) {
-        buf_printf(to, ". (%s)", buf_cstr(&c->fail.text));
+        buf_printf(to, " (%s)", buf_cstr(&c->fail.text));
     }
     buf_append_byte(to, '\n');
     ctl_flush(c);
     client_destroy(client);
     return 0;
+}
+
+/* Like etcdctl 3.5, waits for the file lock without a limit. */
+static int defrag_offline(struct ctl *c, struct slice data_dir)
+{
+    buf_append_cstr(&c->err, "Use `etcdutl defrag` instead. The --data-dir is going to be "
+                             "decomissioned in v3.6.\n\n");
+    ctl_flush(c);
+    return utl_defrag(c->env, ctl_cstr(c, data_dir), 0, &c->fail.text) == 0 ? 0 : CLI_RC_ERROR;
 }
 
 int ctl_run_defrag(struct cli_ctx *ctx)
@@ -85,6 +99,12 @@ int ctl_run_defrag(struct cli_ctx *ctx)
     struct slice *endpoints;
     size_t count;
     size_t failures = 0;
+    if (cli_is_changed(ctx, "data-dir") && !c->printer.rules.has_3_5_commands) {
+        return cli_fail(&c->fail, CLI_RC_ERROR, "unknown flag: --data-dir");
+    }
+    if (cli_text(ctx, "data-dir").len > 0) {
+        return defrag_offline(c, cli_text(ctx, "data-dir"));
+    }
     int rc = ctl_endpoints(c, &endpoints, &count);
     for (size_t i = 0; rc == 0 && i < count; i++) {
         bool is_ok = false;

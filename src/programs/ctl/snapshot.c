@@ -286,7 +286,10 @@ static int save_from_one(struct save *s)
 int ctl_run_snapshot_save(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
-    int rc = ctl_require_args(c, 1, "snapshot save expects one argument <filename>");
+    int rc = ctl_require_args(c, 1,
+                              c->printer.rules.has_plain_snapshots
+                                  ? "snapshot save expects one argument"
+                                  : "snapshot save expects one argument <filename>");
     rc = rc != 0 ? rc : ctl_load_settings(c);
     if (rc != 0) {
         return rc;
@@ -305,7 +308,7 @@ int ctl_run_snapshot_save(struct cli_ctx *ctx)
     }
     if (rc == 0) {
         buf_printf(&c->out, "Snapshot saved at %s\n", s.path);
-        if (s.version[0] != '\0') {
+        if (s.version[0] != '\0' && !c->printer.rules.has_plain_snapshots) {
             buf_printf(&c->out, "Server version %s\n", s.version);
         }
     }

@@ -68,9 +68,40 @@ static int run(struct ctl *c, struct cli_ctx *cli)
     return rc;
 }
 
+/* etcdctl 3.5 is a different program with ETCDCTL_API=2. Running its commands, such as `get`, with
+ * API v3 would silently use other data. */
+static int check_api_variable(const struct tool_rules *rules, struct buf *error)
+{
+    const char *api = os_getenv("ETCDCTL_API");
+    if (!rules->reads_api_variable || api == NULL || api[0] == '\0' || strcmp(api, "3") == 0) {
+        return 0;
+    }
+    buf_printf(error, "unsupported API version: %s. Unset ETCDCTL_API to use API v3.", api);
+    return ERR_UNSUPPORTED;
+}
+
+/* Returns false after it has printed the reason why no command can run. */
+static bool select_rules(bool is_etcd, struct tool_rules *out)
+{
+    struct buf error = BUF_INIT;
+    buf_append_cstr(&error, "Error: ");
+    int err = tool_rules_select(is_etcd, os_getenv, out, &error);
+    err = err != 0 ? err : check_api_variable(out, &error);
+    if (err != 0) {
+        buf_append_byte(&error, '\n');
+        (void)!os_write(OS_STDERR, buf_slice(&error));
+    }
+    buf_deinit(&error);
+    return err == 0;
+}
+
 static int run_cli(struct env *env, int argc, char **argv)
 {
     bool is_etcd = compat_mode_is_etcd(argc, argv);
+    struct tool_rules rules;
+    if (!select_rules(is_etcd, &rules)) {
+        return CLI_RC_ERROR;
+    }
     unsigned columns = 0, lines = 0;
     bool is_terminal = os_tty_size(OS_STDOUT, &columns, &lines);
     const struct cli_app app = {
@@ -84,6 +115,8 @@ static int run_cli(struct env *env, int argc, char **argv)
             "Use \"@ options\" for a list of global command-line options (applies to all "
             "commands).",
         .env_prefix = "ETCDCTL",
+        .has_3_5_commands = rules.has_3_5_commands,
+        .is_error_repeated = rules.repeats_usage_errors,
         .is_root_flags_hidden = true,
     };
     struct cli_ctx cli;
@@ -101,6 +134,7 @@ static int run_cli(struct env *env, int argc, char **argv)
     cli_init(&cli, &app);
     client_error_init(&c.error);
     cli_failure_init(&c.fail);
+    c.printer.rules = rules;
     c.printer.out = &c.out;
     c.printer.err = &c.err;
     cli.user = &c;

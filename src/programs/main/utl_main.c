@@ -59,7 +59,7 @@ static int run_cli(struct env *env, int argc, char **argv)
     bool is_etcd = compat_mode_is_etcd(argc, argv);
     unsigned columns = 0, lines = 0;
     bool is_terminal = os_tty_size(OS_STDOUT, &columns, &lines);
-    const struct cli_app app = {
+    struct cli_app app = {
         .name = is_etcd ? "etcdutl" : "cairnutl",
         .root = &utl_root,
         .is_etcd = is_etcd,
@@ -79,7 +79,11 @@ static int run_cli(struct env *env, int argc, char **argv)
     cli_init(&cli, &app);
     cli_failure_init(&u.fail);
     cli.user = &u;
-    if (cli_parse(&cli, args, count, &rc)) {
+    int err = tool_rules_select(is_etcd, os_getenv, &u.rules, &u.fail.text);
+    app.has_3_5_commands = u.rules.has_3_5_commands;
+    if (err != 0) {
+        rc = CLI_RC_ERROR;
+    } else if (cli_parse(&cli, args, count, &rc)) {
         (void)!os_write(OS_STDERR, buf_slice(&cli.err)); /* deprecation warnings */
         buf_clear(&cli.err);
         rc = cli_cmd_of(&cli)->run(&cli);

@@ -8,6 +8,7 @@
 #include "cli/commit.h"
 #include "cli/compat_mode.h"
 #include "cli/failure.h"
+#include "driver/v2_check.h"
 #include "env/data_dir.h"
 #include "utl/utl.h"
 #include "os/os.h"
@@ -27,7 +28,8 @@ static int printer_init(struct cli_ctx *ctx, struct printer *p)
 {
     struct utl *u = utl_of(ctx);
     bool is_interactive = !u->is_etcd_name && os_is_tty(OS_STDOUT);
-    *p = (struct printer){.out = &u->out,
+    *p = (struct printer){.rules = u->rules,
+                          .out = &u->out,
                           .err = &u->fail.preamble,
                           .is_interactive = is_interactive,
                           .is_default_format = is_interactive && !cli_is_changed(ctx, "write-out")};
@@ -78,12 +80,13 @@ int utl_run_snapshot_status(struct cli_ctx *ctx)
     if (utl_status(u->env, path, &st, &u->fail.text) != 0) {
         return CLI_RC_ERROR;
     }
-    return print_status(u, &p,
-                        print_db_status(&p, &(struct print_db_status){.hash = st.hash,
-                                                                      .revision = st.revision,
-                                                                      .total_key = st.total_key,
-                                                                      .total_size = st.total_size,
-                                                                      .version = st.version}));
+    bool is_plain = u->rules.has_plain_snapshots;
+    const struct print_db_status shown = {.hash = st.hash,
+                                          .revision = st.revision,
+                                          .total_key = is_plain ? st.total_pair : st.total_key,
+                                          .total_size = st.total_size,
+                                          .version = is_plain ? NULL : st.version};
+    return print_status(u, &p, print_db_status(&p, &shown));
 }
 
 int utl_run_snapshot_restore(struct cli_ctx *ctx)
@@ -149,6 +152,25 @@ int utl_run_hashkv(struct cli_ctx *ctx)
     return err != 0 ? CLI_RC_ERROR : print_status(u, &p, print_db_hashkv(&p, &h));
 }
 
+/* `check v2store` of etcdutl 3.5: runs the server's startup check for v2 data. That check passes
+ * unreadable files, so the directory is read first. */
+static int run_check_v2store(struct cli_ctx *ctx)
+{
+    struct utl *u = utl_of(ctx);
+    const struct driver_config config = {.env = u->env,
+                                         .data_dir = cli_cstr(ctx, cli_text(ctx, "data-dir")),
+                                         .wal_dir = cli_cstr(ctx, cli_text(ctx, "wal-dir"))};
+    const struct offline_member_dirs dirs = {u->env->disk, config.data_dir, config.wal_dir};
+    struct offline_member member;
+    int err = offline_member_open(&dirs, &member, &u->fail.text);
+    offline_member_close(&member);
+    if (err != 0 || v2_check_directory(&config, &u->fail.text) != 0) {
+        return CLI_RC_ERROR;
+    }
+    buf_append_cstr(&u->out, "No custom content found in both v2store and WAL records.\n");
+    return 0;
+}
+
 int utl_run_version(struct cli_ctx *ctx)
 {
     struct utl *u = utl_of(ctx);
@@ -181,6 +203,12 @@ static const struct cli_flag migrate_flags[] = {
      "etcd version that will open the data directory, such as 3.6 (minimum 3.5)",
      .is_required = true},
     {"force", 0, CLI_BOOL, NULL, "set the storage version even if the migration checks fail"},
+    {.name = NULL},
+};
+
+static const struct cli_flag v2store_flags[] = {
+    {"data-dir", 0, CLI_STRING, NULL, "data directory of a stopped member", .is_required = true},
+    {"wal-dir", 0, CLI_STRING, NULL, "WAL directory (default: inside the data directory)"},
     {.name = NULL},
 };
 
@@ -219,6 +247,14 @@ static const struct cli_cmd snapshot_cmds[] = {
     {.use = NULL},
 };
 
+static const struct cli_cmd check_cmds[] = {
+    {.use = "v2store",
+     .brief = "Check that a stopped member has no data of API v2",
+     .flags = v2store_flags,
+     .run = run_check_v2store},
+    {.use = NULL},
+};
+
 static const struct cli_cmd backup_cmds[] = {
 #define BACKUP_CMD(function, url_at, ...) {__VA_ARGS__, .run = function},
 #include "utl/backup_cmds.def"
@@ -252,6 +288,10 @@ static const struct cli_cmd root_cmds[] = {
      .flags = utl_recover_flags,
      .run = utl_run_recover,
      .is_cairn_only = true},
+    {.use = "check <subcommand>",
+     .brief = "Check a data directory",
+     .subs = check_cmds,
+     .is_3_5_only = true},
     {.use = "defrag",
      .brief = "Defragment the database of a stopped member to release unused disk space",
      .example = "@ defrag --data-dir /var/lib/cairn/default",
@@ -281,6 +321,7 @@ static const struct cli_cmd root_cmds[] = {
      .example = "@ completion bash > /etc/bash_completion.d/@",
      .run = utl_run_completion,
      .args = CLI_ARGS_SHELL,
+     .is_after_3_5 = true,
      .is_without_flags = true},
     {.use = "help [command]",
      .brief = "Help about any command",

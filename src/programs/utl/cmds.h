@@ -12,6 +12,7 @@
 
 #include "cli/cli.h"
 #include "cli/failure.h"
+#include "cli/tool_rules.h"
 #include "env/env.h"
 
 /* The state of one invocation. */
@@ -20,6 +21,7 @@ struct utl {
     struct env *env;
     struct buf out;
     struct cli_failure fail;
+    struct tool_rules rules;
     /* Invoked as etcdutl, so the output must be exactly etcd's. */
     bool is_etcd_name;
     bool is_quiet; /* print no "Error:" line */
