@@ -191,6 +191,22 @@ static void join_adopts_ids_and_version(void **state)
 }
 
 /* The first peer has not yet applied the addition of this member. */
+/* A pin is checked against this version, which no compatibility version represents. */
+static void join_reports_a_3_4_cluster(void **state)
+{
+    (void)state;
+    static const struct endpoint endpoints[] = {
+        {"http://h:2/members", 0xf00d, THREE},
+        {"http://h:2/version", 0, "{\"etcdserver\":\"3.4.23\",\"etcdcluster\":\"3.4.0\"}"},
+        {NULL, 0, NULL}};
+    struct fixture s = {.endpoints = endpoints};
+    assert_int_equal(run(&s, true, CLUSTER, "n1"), 0);
+    assert_int_equal(s.result.cluster_version.minor, 4);
+    assert_int_equal(s.result.compat_version, COMPAT_3_5);
+    join_result_deinit(&s.result);
+    fixture_deinit(&s);
+}
+
 static void stale_member_list_is_skipped(void **state)
 {
     (void)state;
@@ -297,6 +313,7 @@ int main(void)
         cmocka_unit_test(second_bootstrap_is_rejected),
         cmocka_unit_test(only_an_added_member_is_told_to_join),
         cmocka_unit_test(join_adopts_ids_and_version),
+        cmocka_unit_test(join_reports_a_3_4_cluster),
         cmocka_unit_test(stale_member_list_is_skipped),
         cmocka_unit_test(incompatible_joins_are_rejected),
         cmocka_unit_test(duplicate_peer_urls_are_rejected),
