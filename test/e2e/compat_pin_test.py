@@ -305,6 +305,7 @@ def test_settings_of_etcd_3_5(t):
     s.start().stop()
     s.args, s.env = [], {VARIABLE: '3.5', **{f'ETCD_{k.upper().replace("-", "_")}': v for k, v in OLD_SETTINGS.items()}}
     s.start().stop()
+    s.env |= {'ETCD_LOG_FORMAT': 'text', 'ETCD_DISCOVERY_TOKEN': 'abc'}  # which etcd 3.5 does not know
     s.env['ETCD_DISCOVERY'] = 'https://discovery.invalid/token'  # etcd ignores it once the member has data
     s.start().stop()
     for number, (setting, cause) in enumerate([('discovery: https://discovery.invalid/token', 'v2 discovery'),
@@ -320,6 +321,7 @@ def test_variables_of_deployment_scripts_are_ignored(t):
     s.env = {'ETCD_PKI_DIR': '/etc/ssl/etcd', 'ETCD_BACKUP_RETENTION': '7', 'ETCD_MEMORY_LIMIT': '512Mi', 'ETCD_BACKUP_KEEP': '7',
              'ETCD_BACKUP_INTERVAL': '24h', 'ETCD_COMPATIBILITY_VERSION': 'v3', 'CAIRN_MEMORY_LIMIT': str(1 << 30)}
     assert s.start().log().count('ignoring an environment variable with an invalid value') == 3
+    assert 'no backup expires' in s.log()
     s.stop()
     s.env = {'CAIRN_MEMORY_LIMIT': '512Mi'}
     assert 'CAIRN_MEMORY_LIMIT' in refusal(s)
@@ -355,3 +357,12 @@ def test_backup_restore_uses_the_pin(t):
     t.server(args=['--backup-to', url]).start().ctl('backup', 'wait')
     _, log, rc = t.run([t.bin('cairnutl'), 'backup', 'restore', url, '--name=default', '--data-dir=new'], env={VARIABLE: '3.6'}, ok=False)
     assert rc == 1 and 'pinned to 3.6' in log and not (t.dir / 'new').exists(), log
+
+
+def test_status_of_3_5_with_a_login_and_a_dead_endpoint(t):
+    s = t.server().start()
+    for command in ('user add root:p', 'user grant-role root root', 'auth enable'):
+        s.ctl(*command.split())
+    out, log, rc = t.run([t.bin('etcdctl'), '--user=root:p', '--dial-timeout=1s', f'--endpoints={s.url},127.0.0.1:{free_port()}',
+                          'endpoint', 'status'], env={VARIABLE: '3.5'}, ok=False)
+    assert rc == 1 and out.startswith(s.url) and 'Failed to get the status of endpoint' in log, (out, log, rc)

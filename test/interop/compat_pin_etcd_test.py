@@ -71,7 +71,7 @@ def test_directory_restored_without_the_pin(t, source, pin):
         assert c.ctl('get', 'a')[0] == 'a\n1\n'
         for m in c.members:
             m.kill()
-    assert 'the data directory' in refusal(pinned(m1, source))  # the exception ends with the first leader
+    assert 'the data directory' in refusal(pinned(m1, source))  # the exception ends when the leader sets a version
 
 
 @pytest.mark.ci
@@ -83,12 +83,30 @@ def test_one_wrong_pin_after_a_restore(t, source, wrong):
     s.ctl('snapshot', 'save', 'snapshot.db')
     c = Cluster(t, args=['--heartbeat-interval=20', '--election-timeout=200'])
     for m in c.members:
-        t.run([t.reference('3.7')['etcdutl'], 'snapshot', 'restore', 'snapshot.db', f'--data-dir={m.data_dir}', f'--name={m.name}',
-               f'--initial-cluster={c.initial_cluster()}', f'--initial-advertise-peer-urls={m.peer_url}'])
         pinned(m, wrong if m.name == 'm3' else source)
+        t.run([t.bin('etcdutl'), 'snapshot', 'restore', 'snapshot.db', f'--data-dir={m.data_dir}', f'--name={m.name}',
+               f'--initial-cluster={c.initial_cluster()}', f'--initial-advertise-peer-urls={m.peer_url}'], env=m.env)
     m3 = c.start().members[2]
     assert all(f'"etcdcluster":"{source}.0"' in m.get('/version')[1] for m in c.members)
     m3.stop()
-    assert 'the data directory' in refusal(m3)
     pinned(m3, source).start()
     wait_for_versions(c.wait().members, source, source)
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize('source, pin', [('3.5', '3.7'), ('3.6', '3.5')])
+def test_restart_while_a_restored_member_is_absent(t, source, pin):
+    s = pinned(t.server(), source).start()
+    wait_for_versions([s], source, source)
+    s.ctl('snapshot', 'save', 'snapshot.db')
+    c = Cluster(t, args=['--heartbeat-interval=20', '--election-timeout=200'])
+    for m in c.members:
+        t.run([t.bin('etcdutl'), 'snapshot', 'restore', 'snapshot.db', f'--data-dir={m.data_dir}', f'--name={m.name}',
+               f'--initial-cluster={c.initial_cluster()}', f'--initial-advertise-peer-urls={m.peer_url}'], env=pinned(m, pin).env)
+    m1, m2, m3 = c.members
+    c.wait([m1.start(), m2.start()]).ctl('put', 'a', '1', members=[m1])
+    wait_for_versions([m1, m2], pin, pin)
+    m2.stop()
+    c.wait([m1, m2.start()])
+    m3.start()
+    wait_for_versions(c.wait().members, pin, pin)

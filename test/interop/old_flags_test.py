@@ -2,7 +2,8 @@
 """Checks that a pinned member accepts every setting that the real etcd of that version accepts.
 
 The settings come from the real program's --help: each flag with its default, both boolean values, the values that its
-description quotes, and each feature gate. Each is tried as a flag and as a variable.
+description quotes, and each feature gate. Each is tried as a flag and as a variable. The variables of later flags get
+an invalid value, which the old program ignores.
 """
 import concurrent.futures
 import re
@@ -61,7 +62,10 @@ def starts(t, binary, version, name, value, is_variable):
 @pytest.mark.parametrize('version', ['3.5', '3.6'])
 def test_pinned_member_accepts_the_settings_of(t, version):
     etcd = t.reference(version)['etcd']
-    cases = [(*setting, is_variable) for setting in settings_of(t, etcd) for is_variable in (False, True)]
+    settings = settings_of(t, etcd)
+    later = {name for name, _ in settings_of(t, t.reference('3.7')['etcd'])} - {name for name, _ in settings}
+    cases = [(*setting, is_variable) for setting in settings for is_variable in (False, True)]
+    cases += [(name, 'invalid', True) for name in sorted(later)]
 
     def differs(case):
         return not starts(t, t.bin('etcd'), version, *case) and starts(t, etcd, version, *case)

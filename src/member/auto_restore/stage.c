@@ -309,8 +309,9 @@ static int reuse_check(struct auto_restore *ar, size_t from, const struct backup
 
 int auto_restore_pin_check(struct auto_restore *ar, const char *file)
 {
-    return compat_pin_check(ar->member->pin, compat_db_version_read(ar->env->disk, file).version,
-                            "the backup", ar->error);
+    return compat_pin_check_snapshot(ar->member->pin,
+                                     compat_db_version_read(ar->env->disk, file).version,
+                                     "the backup", ar->error);
 }
 
 /* ---- the download ---- */

@@ -47,7 +47,7 @@ struct core_config {
     struct compat_state *level;
     /* raise the compatibility version at startup, like an etcd whose binary was upgraded */
     bool auto_upgrade;
-    bool is_just_restored; /* no leader has added an entry since a restore */
+    bool has_inherited_version; /* the cluster version comes from a restored snapshot */
     uint64_t request_bytes_max;
     uint32_t txn_ops_max;
     int64_t quota_bytes; /* <= 0: no quota; CORE_SET_QUOTA changes it */

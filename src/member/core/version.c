@@ -103,7 +103,16 @@ static struct semver version_of(const struct core *c, uint64_t id,
     return (struct semver){0};
 }
 
-/* The lowest and highest version of all members. Both are none if any version is unknown. */
+/* Returns true if the cluster version still comes from the snapshot that was restored. */
+static bool is_inherited(const struct core *c)
+{
+    return c->config.has_inherited_version && !c->versions.has_changed;
+}
+
+/* The lowest and highest version of all members. Both are none if any version is unknown.
+ *
+ * After a restore, a majority of the voters suffices if this member's pin does not fit the inherited
+ * version. It could not restart after its next Raft snapshot, so it cannot wait for an absent member. */
 struct version_range {
     struct semver low;
     struct semver high;
@@ -112,13 +121,18 @@ struct version_range {
 static struct version_range
 version_range_of(const struct core *c, const struct core_member_version *versions, size_t count)
 {
+    const struct membership *ms = state_machine_members(c->machine);
+    struct semver cluster = apply_cluster_version(state_machine_applier(c->machine));
+    bool is_urgent = is_inherited(c) && !compat_pin_allows(c->config.level->pin, cluster);
     struct version_range all = {.low = {0}};
-    for (size_t i = 0; i < state_machine_members(c->machine)->count; i++) {
-        struct semver v =
-            version_of(c, state_machine_members(c->machine)->members[i].id, versions, count);
+    size_t known = 0, known_voters = 0;
+    for (size_t i = 0; i < ms->count; i++) {
+        struct semver v = version_of(c, ms->members[i].id, versions, count);
         if (semver_is_none(v)) {
-            return (struct version_range){.low = {0}};
+            continue;
         }
+        known++;
+        known_voters += !ms->members[i].is_learner;
         if (semver_is_none(all.low) || semver_compare(v, all.low) < 0) {
             all.low = v;
         }
@@ -127,7 +141,9 @@ version_range_of(const struct core *c, const struct core_member_version *version
         }
     }
     ensure(semver_compare(all.low, all.high) <= 0);
-    return all;
+    bool is_enough =
+        known == ms->count || (is_urgent && known_voters > membership_voter_count(ms) / 2);
+    return is_enough ? all : (struct version_range){.low = {0}};
 }
 
 static bool is_same_minor(struct semver a, struct semver b)
@@ -176,12 +192,6 @@ static bool is_held_at_3_4(const struct core *c, struct semver cluster, struct s
     struct semver oldest = compat_rules(COMPAT_3_5)->version;
     return !semver_is_undecided(cluster) && semver_compare(cluster, oldest) < 0 &&
            is_same_minor(low, oldest) && !c->config.auto_upgrade && !c->versions.may_leave_3_4;
-}
-
-/* Returns true if the cluster version still comes from the snapshot that was restored. */
-static bool is_inherited(const struct core *c)
-{
-    return c->config.is_just_restored && !c->versions.has_changed;
 }
 
 static struct semver decide(const struct core *c, const struct version_range *all)

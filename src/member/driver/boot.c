@@ -418,7 +418,7 @@ static int make_core(struct boot *b)
         .client_url_count = client_urls.count,
         .level = &d->compat,
         .auto_upgrade = dc->auto_upgrade,
-        .is_just_restored = pin_check_is_just_restored(&b->snap, &b->contents),
+        .has_inherited_version = pin_check_is_version_inherited(&b->snap, &b->contents),
         .request_bytes_max = dc->request_bytes_max,
         .txn_ops_max = dc->txn_ops_max,
         .quota_bytes = quota_of(d),

@@ -26,11 +26,21 @@ static struct semver version_after(const struct raft_entry *e, struct semver ver
     return version;
 }
 
-/* Term 1 never has a leader. It contains only the entries that add the first members. */
-bool pin_check_is_just_restored(const struct raft_snapshot_meta *snap,
-                                const struct wal_contents *contents)
+/* Term 1 never has a leader, so only a restore writes a snapshot in it. */
+bool pin_check_is_version_inherited(const struct raft_snapshot_meta *snap,
+                                    const struct wal_contents *contents)
 {
-    return snap->index > 0 && snap->term == 1 && contents->count == 0;
+    bool is_inherited = snap->index > 0 && snap->term == 1;
+    for (size_t i = 0; is_inherited && i < contents->count; i++) {
+        struct cluster_update u;
+        if (contents->entries[i].type == RAFT_ENTRY_NORMAL) {
+            cluster_update_from_entry(&contents->entries[i], &u);
+            is_inherited = u.kind != CLUSTER_UPDATE_VERSION ||
+                           contents->entries[i].index > contents->hard_state.commit;
+            cluster_update_deinit(&u);
+        }
+    }
+    return is_inherited;
 }
 
 /* After a crash, the latest version change may be only in the WAL. */
@@ -47,8 +57,7 @@ static struct semver version_after_replay(const struct wal_options *o, struct co
     struct semver version = db.version;
     wal_contents_init(&contents);
     (void)!wal_read_all(wal, &contents);
-    *out_is_restored =
-        db.consistent_index == snap.index && pin_check_is_just_restored(&snap, &contents);
+    *out_is_restored = pin_check_is_version_inherited(&snap, &contents);
     for (size_t i = 0; i < contents.count; i++) {
         const struct raft_entry *e = &contents.entries[i];
         struct semver next = e->index > db.consistent_index ? version_after(e, version) : version;

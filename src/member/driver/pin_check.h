@@ -9,13 +9,14 @@
 #include "driver/driver.h"
 #include "wal/wal.h"
 
-/* Returns true if a restore wrote the directory, and no leader has added an entry to it since.
- * `snap` is the WAL's newest snapshot, and `contents` is what follows it. */
-bool pin_check_is_just_restored(const struct raft_snapshot_meta *snap,
-                                const struct wal_contents *contents);
+/* Returns true if the cluster version still comes from a restored snapshot: no Raft snapshot was taken
+ * since, and no committed entry has set a version. `snap` is the WAL's newest snapshot, and `contents`
+ * is what follows it. */
+bool pin_check_is_version_inherited(const struct raft_snapshot_meta *snap,
+                                    const struct wal_contents *contents);
 
-/* Checks the cluster version in the database and in the WAL entries after it. A directory that
- * was just restored is checked like a snapshot. Only reads.
+/* Checks the cluster version in the database and in the WAL entries after it. An inherited version
+ * is checked like a snapshot's. Only reads.
  *
  * Returns ERR_VERSION, with the reason in `error`, if config->pin does not allow that version.
  * Otherwise returns 0, also for unreadable files: the start that follows reports those.

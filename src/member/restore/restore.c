@@ -42,7 +42,6 @@ struct restore {
     uint64_t cluster_id;
     uint64_t local_id;
     enum raftpb_encoding emission;
-    bool raises_version; /* the snapshot is too old for conf->pin */
 };
 
 /* ---- errors ---- */
@@ -114,8 +113,6 @@ static int check_pin(struct restore *r)
         return 0;
     }
     struct semver version = compat_db_version_read(conf->disk, conf->file).version;
-    r->raises_version =
-        !semver_is_undecided(version) && conf->pin->compat_version > compat_highest(version);
     return compat_pin_check_snapshot(conf->pin, version, "the snapshot", r->error);
 }
 
@@ -308,19 +305,6 @@ static int put_members(struct restore *r, struct bolt_tx *tx)
     return err == 0 ? 0 : fail_err(r, err, "cannot write the members");
 }
 
-/* Recreates the cluster bucket, which also drops an unfinished downgrade of the old cluster. */
-static int raise_version(struct restore *r, struct bolt_tx *tx)
-{
-    char text[SEMVER_TEXT_MAX];
-    semver_format(r->conf->pin->version, text);
-    log_warn("raising the restored cluster to the pinned compatibility version",
-             LOG_STR("cluster-version", text));
-    int err = bolt_bucket_delete(tx, NULL, slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_CLUSTER]));
-    err = err != 0 ? err : schema_tx_put_cluster_version(tx, r->conf->pin->version);
-    err = err != 0 ? err : schema_tx_put_storage_version(tx, r->conf->pin->version);
-    return err == 0 ? 0 : fail_err(r, err, "cannot raise the cluster version");
-}
-
 static int change_db(struct restore *r, struct bolt_tx *tx)
 {
     int err = emission_of(tx, &r->emission);
@@ -335,9 +319,6 @@ static int change_db(struct restore *r, struct bolt_tx *tx)
     }
     if (r->conf->bump_revision > 0) {
         err = bump_revision(r, tx);
-    }
-    if (err == 0 && r->raises_version) {
-        err = raise_version(r, tx);
     }
     err = err != 0 ? err : put_members(r, tx);
     if (err == 0) {

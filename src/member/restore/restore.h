@@ -32,7 +32,7 @@ struct restore_conf {
      * copied if it is on another file system. It may be gone after a failure. */
     bool moves_file;
     /* The compatibility version that must start on the directory (schema/compat_pin.h), or NULL. The
-     * snapshot must pass compat_pin_check_snapshot. One that is too old is raised to the pin. */
+     * snapshot must pass compat_pin_check_snapshot. */
     const struct compat_rules *pin;
 };
 

@@ -17,6 +17,7 @@ static const struct tool_rules table[COMPAT_LATEST + 1] = {
                     .has_immediate_del = true,
                     .has_plain_snapshots = true,
                     .repeats_usage_errors = true,
+                    .skips_failed_logins = true,
                     .reads_api_variable = true},
     [COMPAT_3_6] = {.has_ascii_tables = true,
                     .has_gogo_encoding = true,

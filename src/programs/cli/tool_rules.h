@@ -32,6 +32,7 @@ struct tool_rules {
     bool has_immediate_del;    /* `del` of a range does not wait without --range */
     bool has_plain_snapshots;  /* no storage version is printed; all entries count as keys */
     bool repeats_usage_errors; /* etcdctl prints the error again after the usage */
+    bool skips_failed_logins;  /* `endpoint status` and `hashkv` continue with the next endpoint */
     bool reads_api_variable;   /* ETCDCTL_API selects the API */
 };
 

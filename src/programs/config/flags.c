@@ -604,5 +604,9 @@ int flags_apply_variable(struct flags *f, const char *name, const char *value, s
     if (value[0] != 0 && (is_ignored_variable(name) || set_removed_variable(f, name, value))) {
         return 0;
     }
-    return find_variable(name, &n) ? set_from_variable(f, &n, name, value, error) : ERR_NOT_FOUND;
+    bool is_3_5 = f->is_etcd_name && f->syntax == compat_rules(COMPAT_3_5);
+    if (!find_variable(name, &n) || (is_3_5 && flag_is_after_3_5(n.name))) {
+        return ERR_NOT_FOUND;
+    }
+    return set_from_variable(f, &n, name, value, error);
 }

@@ -95,6 +95,7 @@ struct flags {
     /* The pin that is known before parsing, or NULL. It selects the etcd version whose flags and
      * variables are accepted. */
     const struct compat_rules *syntax;
+    bool is_etcd_name; /* with the syntax of 3.5: ignore the variables of later flags, as it does */
     struct flag_value removed[FLAG_REMOVED_COUNT]; /* `text` is NULL if it was not given */
     struct strv command_names; /* flag names used on the command line, without duplicates */
     struct strv unknown_keys;  /* ignored keys of the file, at most FLAG_UNKNOWN_KEYS_MAX */
@@ -193,6 +194,8 @@ void flags_deprecated_warn(const struct flags *f);
 
 /* Finds the index of a setting that the etcd version `pin` has and etcd 3.7 lacks. `pin` may be NULL. */
 bool flag_removed_find(const struct compat_rules *pin, const char *name, size_t len, size_t *out);
+/* Returns true for a flag of etcd 3.7 that etcd 3.5 lacks under this name. */
+bool flag_is_after_3_5(const char *name);
 /* Returns true if the removed setting takes a boolean. */
 bool flag_removed_is_bool(size_t index);
 /* Records the value of a removed setting. */

@@ -5,6 +5,8 @@
  * A member that is pinned to an older version replaces that version's binary, so it accepts them.
  * They have no effect. A value that asks for one of these features is an error, because ignoring it
  * would turn a proxy into a member, or form a cluster of one.
+ *
+ * Conversely, etcd 3.5 ignores the variables of the flags that later versions added.
  */
 #include <string.h>
 
@@ -31,6 +33,34 @@ static const struct {
     {"proxy-refresh-interval", COMPAT_3_5},
     {"proxy-write-timeout", COMPAT_3_5},
 };
+
+bool flag_is_after_3_5(const char *name)
+{
+    static const char *const names[] = {"bootstrap-defrag-threshold-megabytes",
+                                        "compact-hash-check-time",
+                                        "compaction-batch-limit",
+                                        "compaction-sleep-interval",
+                                        "corrupt-check-time",
+                                        "downgrade-check-time",
+                                        "enable-distributed-tracing",
+                                        "feature-gates",
+                                        "log-format",
+                                        "max-learners",
+                                        "memory-mlock",
+                                        "peer-skip-client-san-verification",
+                                        "snapshot-catchup-entries",
+                                        "warning-apply-duration",
+                                        "warning-unary-request-duration",
+                                        "watch-progress-notify-interval"};
+    bool is_later =
+        strncmp(name, "distributed-tracing-", 20) == 0 ||
+        (strncmp(name, "discovery-", 10) == 0 && strncmp(name, "discovery-srv", 13) != 0 &&
+         strcmp(name, "discovery-fallback") != 0);
+    for (size_t i = 0; !is_later && i < ARRAY_LEN(names); i++) {
+        is_later = strcmp(name, names[i]) == 0;
+    }
+    return is_later;
+}
 
 bool flag_removed_find(const struct compat_rules *pin, const char *name, size_t len, size_t *out)
 {

@@ -25,10 +25,11 @@ const char *config_file_path(const struct flags *f)
 
 struct env_scan {
     struct flags *flags;
-    bool has_file;         /* only Cairn's own settings are read */
-    struct strv names;     /* the ETCD_* and CAIRN_* variables, without duplicates */
-    struct strv unused;    /* unknown or empty */
-    struct strv conflicts; /* their flag is on the command line */
+    bool has_file;          /* only Cairn's own settings are read */
+    struct strv names;      /* the ETCD_* and CAIRN_* variables, without duplicates */
+    struct strv unused;     /* unknown or empty */
+    struct strv conflicts;  /* their flag is on the command line */
+    bool ignored_retention; /* ETCD_BACKUP_KEEP was invalid */
     struct buf *error;
 };
 
@@ -102,7 +103,12 @@ static int on_variable(void *arg, const char *name, const char *value)
     bool is_read = is_cairn_variable(name) ? value[0] != 0
                    : w->has_file           ? value[0] != 0 && is_extension_variable(name, &id)
                                            : strncmp(name, "ETCD_", 5) == 0;
-    if (is_read && !strv_contains(&w->names, name) && !is_unusable_alias(name, value)) {
+    if (!is_read || strv_contains(&w->names, name)) {
+        return 0;
+    }
+    if (is_unusable_alias(name, value)) {
+        w->ignored_retention = w->ignored_retention || strcmp(name, "ETCD_BACKUP_KEEP") == 0;
+    } else {
         strv_add(&w->names, slice_cstr(name));
     }
     return 0;
@@ -206,6 +212,11 @@ static int apply_variables(struct flags *f, bool has_file, struct buf *error)
     strv_sort(&w.names);
     for (size_t i = 0; i < w.names.count; i++) {
         apply_variable(&w, w.names.items[i]);
+    }
+    /* The value may be a typing error, and the default could delete what it was meant to keep. */
+    if (w.ignored_retention && !flag_is_given(f, FLAG_ID_BACKUP_RETENTION)) {
+        log_warn("no backup expires until the retention is corrected");
+        (void)!flag_set(f, FLAG_ID_BACKUP_RETENTION, "all", FLAG_BY_ENV, error);
     }
     (void)os_getenv_each(reject_empty_pin, error);
     (void)os_getenv_each(on_report, &w);

@@ -235,16 +235,18 @@ static int query_endpoint(struct ctl *c, struct slice endpoint, const char *meth
 {
     struct client *client;
     int rc = ctl_connect_to(c, &endpoint, 1, &client);
-    if (rc != 0) {
+    if (rc != 0 && !(rc == CLI_RC_BAD_CONNECTION && c->printer.rules.skips_failed_logins)) {
         return rc;
     }
-    *out_ok = ctl_rpc_pb(c, client, method, CTL_RETRYABLE, req, desc, resp, NULL) == 0;
+    *out_ok = rc == 0 && ctl_rpc_pb(c, client, method, CTL_RETRYABLE, req, desc, resp, NULL) == 0;
     if (!*out_ok) {
         buf_printf(&c->err, "Failed to get the %s of endpoint %s (%s)\n", what,
                    ctl_cstr(c, endpoint), buf_cstr(&c->fail.text));
         ctl_flush(c);
     }
-    client_destroy(client);
+    if (rc == 0) {
+        client_destroy(client);
+    }
     return 0;
 }
 

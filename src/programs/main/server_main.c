@@ -134,6 +134,7 @@ static int parse_command(struct program *p, int argc, char **argv)
         (strcmp(argv[1], "version") == 0 || strcmp(argv[1], "-v") == 0)) {
         return show_version(p);
     }
+    p->flags.is_etcd_name = p->is_etcd;
     /* An invalid pin is reported with the other variables. */
     (void)!compat_mode_pin(os_getenv, &p->flags.syntax, &p->error);
     buf_clear(&p->error);
