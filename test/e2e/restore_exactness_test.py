@@ -294,7 +294,9 @@ def forged_log(t, s, path, *args):
     shutil.copytree(path, t.dir / 'attacker')
     shutil.copytree(s.data_dir, t.dir / 'attacker.etcd')
     attacker = server(t, f'file://{t.dir}/attacker', *args, data_dir=t.dir / 'attacker.etcd').start()
-    put(attacker, 'forged')
+    revision = attacker.json('put', 'forged', 'value')['header']['revision']
+    # `backup wait` fails on a member that lacks the authentication key.
+    until('the forged record is stored', lambda: any(to >= revision for _, _, to in logs(t.dir / 'attacker')))
     attacker.stop()
     for file in (t.dir / 'attacker').glob('0001-*/log/*'):
         planted = path / file.relative_to(t.dir / 'attacker')
