@@ -63,10 +63,12 @@ static void write_null(void *arg, struct buf *out)
     buf_append_cstr(out, "null");
 }
 
-static void promote(void *arg, uint64_t id, struct slice token, struct peer_request *r)
+static void promote(void *arg, uint64_t id, struct slice token, bool is_from_member,
+                    struct peer_request *r)
 {
     (void)arg;
     (void)token;
+    (void)is_from_member;
     peer_request_fail(r, id == 1 ? ERR_RPC_MEMBER_NOT_FOUND : ERR_RPC_TIMEOUT);
 }
 
