@@ -61,6 +61,12 @@ static inline bool slice_has_prefix(struct slice s, struct slice prefix)
     return s.len >= prefix.len && (prefix.len == 0 || memcmp(s.data, prefix.data, prefix.len) == 0);
 }
 
+/* Returns true if the non-empty `text` occurs in `s`. */
+static inline bool slice_contains_cstr(struct slice s, const char *text)
+{
+    return s.len > 0 && memmem(s.data, s.len, text, strlen(text)) != NULL;
+}
+
 /* Returns `s` without its first `n` bytes. Requires n <= s.len. */
 static inline struct slice slice_skip(struct slice s, size_t n)
 {

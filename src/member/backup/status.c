@@ -178,9 +178,9 @@ static bool is_shared(enum backup_problem_id id)
            id == BACKUP_PROBLEM_DATA_DIFFERS;
 }
 
-static bool is_repeated(const struct backup_status *s, enum backup_problem_id id)
+bool backup_status_has_finding(const struct backup_status *s, enum backup_problem_id id)
 {
-    for (size_t i = 0; is_shared(id) && i < s->count; i++) {
+    for (size_t i = 0; i < s->count; i++) {
         if (s->findings[i].id == id) {
             return true;
         }
@@ -200,7 +200,8 @@ void backup_status_evaluate(const struct backup_report *reports, size_t count, b
     for (size_t i = 0; i < count; i++) {
         const struct backup_report *r = &reports[i];
         for (enum backup_problem_id id = 0; id < BACKUP_PROBLEM_COUNT; id++) {
-            if (backup_report_has(r, id) && !is_repeated(out, id)) {
+            if (backup_report_has(r, id) &&
+                !(is_shared(id) && backup_status_has_finding(out, id))) {
                 finding_add(out, id, is_shared(id) ? NULL : r);
             }
         }

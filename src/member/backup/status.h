@@ -152,6 +152,8 @@ struct backup_status {
  *           those members directly. */
 void backup_status_evaluate(const struct backup_report *reports, size_t count, bool is_final,
                             struct backup_status *out);
+/* Returns true if `s` has a finding for this problem. */
+bool backup_status_has_finding(const struct backup_status *s, enum backup_problem_id id);
 
 /* Appends one line without a newline: "m2: cannot use the backup repository: <reason>".
  * Control characters from other machines are replaced. */

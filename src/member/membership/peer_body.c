@@ -15,11 +15,6 @@ enum { HTTP_PRECONDITION = 412 };
 #define TEXT_FUTURE "mvcc: required revision is a future revision"
 #define TEXT_CLUSTER_ID "cluster ID mismatch"
 
-static bool body_has(struct slice body, const char *text)
-{
-    return body.data != NULL && memmem(body.data, body.len, text, strlen(text)) != NULL;
-}
-
 /* ---- /members ---- */
 
 void member_list_json(struct buf *out, const struct membership *ms)
@@ -220,16 +215,16 @@ static int hash_parse(struct slice json, struct member_hash *out)
 
 int member_hash_response_parse(unsigned status, struct slice body, struct member_hash *out)
 {
-    if (status == HTTP_BAD_REQUEST && body_has(body, TEXT_COMPACTED)) {
+    if (status == HTTP_BAD_REQUEST && slice_contains_cstr(body, TEXT_COMPACTED)) {
         return ERR_RPC_COMPACTED;
     }
-    if (status == HTTP_BAD_REQUEST && body_has(body, TEXT_FUTURE)) {
+    if (status == HTTP_BAD_REQUEST && slice_contains_cstr(body, TEXT_FUTURE)) {
         return ERR_RPC_FUTURE_REV;
     }
-    if (status == HTTP_BAD_REQUEST && body_has(body, MEMBER_HASH_NOT_COMPARABLE)) {
+    if (status == HTTP_BAD_REQUEST && slice_contains_cstr(body, MEMBER_HASH_NOT_COMPARABLE)) {
         return ERR_AGAIN;
     }
-    if (status == HTTP_PRECONDITION && body_has(body, TEXT_CLUSTER_ID)) {
+    if (status == HTTP_PRECONDITION && slice_contains_cstr(body, TEXT_CLUSTER_ID)) {
         return ERR_RPC_CLUSTER_ID_MISMATCH;
     }
     return status == HTTP_OK ? hash_parse(body, out) : ERR_MALFORMED;
@@ -243,10 +238,10 @@ int member_promote_response_parse(unsigned status, struct slice body, struct mem
     case HTTP_OK: return member_list_parse(body, out) == 0 ? 0 : ERR_AGAIN;
     case HTTP_NOT_FOUND: return ERR_RPC_MEMBER_NOT_FOUND;
     case HTTP_PRECONDITION:
-        if (body_has(body, err_text(ERR_RPC_LEARNER_NOT_READY))) {
+        if (slice_contains_cstr(body, err_text(ERR_RPC_LEARNER_NOT_READY))) {
             return ERR_RPC_LEARNER_NOT_READY;
         }
-        return body_has(body, TEXT_NOT_LEARNER) ? ERR_RPC_MEMBER_NOT_LEARNER : ERR_AGAIN;
+        return slice_contains_cstr(body, TEXT_NOT_LEARNER) ? ERR_RPC_MEMBER_NOT_LEARNER : ERR_AGAIN;
     default: return ERR_AGAIN;
     }
 }

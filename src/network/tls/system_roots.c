@@ -124,13 +124,12 @@ static bool load_file(struct loader *l, const char *path)
 /* Follows symbolic links. Reads only regular files, because a FIFO or a device could block. */
 static void load_entry(struct loader *l, const char *directory, const char *name)
 {
-    struct buf path = BUF_INIT;
+    char *path = env_path_join(directory, name);
     struct stat st;
-    buf_printf(&path, "%s/%s", directory, name);
-    if (stat(buf_cstr(&path), &st) == 0 && S_ISREG(st.st_mode)) {
-        (void)load_file(l, buf_cstr(&path));
+    if (stat(path, &st) == 0 && S_ISREG(st.st_mode)) {
+        (void)load_file(l, path);
     }
-    buf_deinit(&path);
+    mem_free(path);
 }
 
 static void load_directory(struct loader *l, const char *path)

@@ -229,16 +229,6 @@ static bool has_point_since(const struct backup_status *s, int64_t revision, uin
            o->lag_ms <= waited_ms;
 }
 
-static bool has_finding(const struct backup_status *s, enum backup_problem_id id)
-{
-    for (size_t i = 0; i < s->count; i++) {
-        if (s->findings[i].id == id) {
-            return true;
-        }
-    }
-    return false;
-}
-
 int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t max_ms)
 {
     struct ctl *c = b->c;
@@ -252,7 +242,7 @@ int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t max_ms)
         if (rc != 0) {
             return rc;
         }
-        if (has_finding(s, BACKUP_PROBLEM_KEY_MISSING)) {
+        if (backup_status_has_finding(s, BACKUP_PROBLEM_KEY_MISSING)) {
             return cli_fail(
                 &c->fail, CLI_RC_ERROR,
                 "the uploader has no authentication key, so a restore would reject its "

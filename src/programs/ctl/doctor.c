@@ -260,19 +260,14 @@ static const char *const quorum_steps[] = {
     "Compact the history",
 };
 
-static bool has_text(struct slice s, const char *text)
-{
-    return memmem(s.data, s.len, text, strlen(text)) != NULL;
-}
-
 /* A sentence that mentions the quorum already states its condition. */
 static bool needs_quorum(struct slice sentence)
 {
     bool has_step = false;
     for (size_t i = 0; i < ARRAY_LEN(quorum_steps); i++) {
-        has_step = has_step || has_text(sentence, quorum_steps[i]);
+        has_step = has_step || slice_contains_cstr(sentence, quorum_steps[i]);
     }
-    return has_step && !has_text(sentence, "quorum");
+    return has_step && !slice_contains_cstr(sentence, "quorum");
 }
 
 /* Writes the remedy to `out`, which must be empty. Without a quorum, it ends before the first

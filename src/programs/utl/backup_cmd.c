@@ -159,12 +159,15 @@ bool backup_cmd_has_auth_key_setting(struct cli_ctx *ctx)
 
 static void auth_key_find(struct backup_cmd *c, struct buf *out)
 {
-    buf_append_cstr(out,
-                    flag_or_setting(c->ctx, "backup-auth-key-file", "CAIRN_BACKUP_AUTH_KEY_FILE"));
-    if (!backup_cmd_has_auth_key_setting(c->ctx)) {
+    const char *files =
+        flag_or_setting(c->ctx, "backup-auth-key-file", "CAIRN_BACKUP_AUTH_KEY_FILE");
+    const char *dir = flag_or_setting(c->ctx, "pki-dir", "CAIRN_PKI_DIR");
+    if (files[0] != '\0') {
+        buf_append_cstr(out, files);
+    } else if (dir[0] != '\0') {
+        pki_key_find(c->env->disk, dir, out);
+    } else {
         member_key_find(c->env->disk, out);
-    } else if (out->len == 0) {
-        pki_key_find(c->env->disk, flag_or_setting(c->ctx, "pki-dir", "CAIRN_PKI_DIR"), out);
     }
 }
 
