@@ -150,7 +150,9 @@ def test_certificates_for_browsers_and_the_json_gateway(t):
     pki(t, 'issue', 'root', '--no-common-name', '--out=app')
     assert_needs_password(m, '--cert', 'app/root.crt', '--key', 'app/root.key')
     assert 'permission denied' in c.ctl('--cert=app/root.crt', '--key=app/root.key', 'get', 'a', ok=False)[1]
-    assert 'CommonName of client' in curl(m, '/v3/kv/range', {'key': 'YQ=='}, '--cert', 'pki/admin.pem')
+    # The member rejects this request before its body arrives, and then resets an HTTP/2 stream with NO_ERROR, as etcd does
+    # (RFC 9113 8.1). curl 7.88 reports that as a failure.
+    assert 'CommonName of client' in curl(m, '/v3/kv/range', {'key': 'YQ=='}, '--cert', 'pki/admin.pem', '--http1.1')
     for step in ('trust', 'switch'):
         c.ctl('pki', 'rotate-ca', step, '--wait=60s')
         m.install()
