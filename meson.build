@@ -44,9 +44,10 @@ layers = {
   'network': ['tls', 'http', 'grpc', 'net', 'objstore'],
   'consensus': ['raft', 'replica', 'wal', 'snap'],
   'store': ['bolt', 'backend', 'schema', 'lease', 'auth', 'mvcc'],
-  'member': ['usage', 'health', 'tracing', 'membership', 'restore', 'apply', 'state_machine', 'core', 'driver', 'peer',
-    'service', 'httpapi', 'backup', 'integrity', 'node', 'auto_restore'],
-  'programs': ['client', 'cli', 'config', 'server', 'proxy', 'utl', 'ctl', 'main'],
+  'member': ['usage', 'health', 'membership', 'apply', 'state_machine', 'core', 'driver', 'peer', 'service',
+    'httpapi', 'backup/restore', 'backup/repository', 'backup/recovery', 'backup/uploader', 'integrity', 'node',
+    'backup/auto_restore'],
+  'programs': ['client', 'cli', 'audit', 'tracing', 'config', 'certificates', 'server', 'proxy', 'utl', 'ctl', 'main'],
 }
 inc_paths = ['.', 'include']
 foreach layer, modules : layers

@@ -15,9 +15,9 @@
  */
 #include <inttypes.h>
 
-#include "backup/agent_internal.h"
-#include "backup/fetch.h"
-#include "backup/restored_cluster.h"
+#include "backup/uploader/agent_internal.h"
+#include "backup/recovery/fetch.h"
+#include "backup/recovery/restored_cluster.h"
 #include "schema/schema.h"
 #include "sim/bucket.h"
 #include "sim/run.h"

@@ -14,7 +14,7 @@
 #include <inttypes.h>
 
 #include "core/components.h"
-#include "backup/agent_internal.h"
+#include "backup/uploader/agent_internal.h"
 #include "sim/bucket.h"
 #include "sim/run.h"
 

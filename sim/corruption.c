@@ -21,6 +21,7 @@
 #include "bolt/bolt.h"
 #include "bolt/meta.h"
 #include "bolt/page.h"
+#include "bolt/whole_file.h"
 #include "core/components.h"
 #include "driver/driver.h"
 #include "core/internal.h"

@@ -13,6 +13,7 @@
  * The view is pinned only while the member is serving, because shutdown waits for readers.
  */
 #include "bolt/meta.h"
+#include "bolt/whole_file.h"
 #include "core/internal.h"
 #include "core/components.h"
 #include "mvcc/hash.h"

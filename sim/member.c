@@ -4,7 +4,7 @@
 #include "auth/auth.h"
 #include "auth/password.h"
 #include "core/components.h"
-#include "backup/agent_internal.h"
+#include "backup/uploader/agent_internal.h"
 #include "base/err.h"
 #include "base/thread_role.h"
 #include "core/internal.h"

@@ -10,12 +10,12 @@
  * The check works on copies of the disks in a separate simulated world, so it does not affect the
  * run.
  *
- * See driver/wal_replay.h and restore/offline_member.h.
+ * See driver/wal_replay.h and backup/restore/offline_member.h.
  */
 #include <inttypes.h>
 
 #include "driver/wal_replay.h"
-#include "restore/offline_member.h"
+#include "backup/restore/offline_member.h"
 #include "sim/disk.h"
 #include "sim/run.h"
 

@@ -12,7 +12,7 @@
 #include <inttypes.h>
 
 #include "bolt/bolt.h"
-#include "restore/restore.h"
+#include "backup/restore/restore.h"
 #include "schema/schema.h"
 #include "sim/bucket.h"
 #include "sim/disk.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The processes on a machine that lost its disk: the production automatic restore
- * (auto_restore/auto_restore.h), then a member of the restored cluster.
+ * (backup/auto_restore/auto_restore.h), then a member of the restored cluster.
  *
  * The restore blocks, so it runs as a task (sim/task.h). It cannot be interrupted. After a power
  * cut it runs to completion on the retired host, which has no access to disk, network or
@@ -11,7 +11,7 @@
 #ifndef SIM_RESTORE_PROCESS_H
 #define SIM_RESTORE_PROCESS_H
 
-#include "auto_restore/auto_restore.h"
+#include "backup/auto_restore/auto_restore.h"
 #include "sim/run.h"
 
 struct restore_process {

@@ -22,6 +22,7 @@
 
 #include "base/hash.h"
 #include "bolt/bolt.h"
+#include "bolt/whole_file.h"
 #include "core/components.h"
 #include "mvcc/hash.h"
 #include "sim/disk.h"

@@ -1,6 +1,6 @@
 # Builds the unit tests of each module (test/unit/<module>), the other test programs, and the fuzz targets.
 if get_option('tests')
-  foreach layer, modules : layers + {'': ['sim']}
+  foreach layer, modules : layers + {'': ['backup', 'sim']}
     foreach module : modules
       if fs.exists('unit' / module / 'meson.build')
         subdir('unit' / module)

@@ -81,7 +81,7 @@ def check_lengths(files):
 
 
 def check_readmes():
-    directories = [d for pattern in ['src/*', 'src/*/*'] for d in sorted(ROOT.glob(pattern)) if d.is_dir()]
+    directories = [d for pattern in ['src/*', 'src/*/*', 'src/*/*/*'] for d in sorted(ROOT.glob(pattern)) if d.is_dir()]
     return [f'{d.relative_to(ROOT)}: no README.md' for d in directories
             if any(d.iterdir()) and not (d / 'README.md').exists()]
 

@@ -14,10 +14,12 @@ LAYERS = {
     'network': {'tls': 2, 'http': 2, 'grpc': 3, 'net': 4, 'objstore': 5},
     'consensus': {'raft': 1, 'replica': 2, 'wal': 2, 'snap': 3},
     'store': {'bolt': 2, 'backend': 3, 'schema': 4, 'lease': 5, 'auth': 5, 'mvcc': 6},
-    'member': {'usage': 2, 'health': 2, 'tracing': 2, 'membership': 5, 'restore': 6, 'apply': 7, 'state_machine': 8,
-               'core': 9, 'driver': 10, 'peer': 10, 'service': 11, 'httpapi': 12, 'backup': 12, 'integrity': 12,
-               'node': 13, 'auto_restore': 14},
-    'programs': {'client': 5, 'cli': 5, 'config': 14, 'server': 15, 'proxy': 16, 'utl': 16, 'ctl': 17, 'main': 18},
+    'member': {'usage': 2, 'health': 2, 'membership': 5, 'apply': 7, 'state_machine': 8, 'core': 9, 'driver': 10,
+               'peer': 10, 'service': 11, 'httpapi': 12, 'integrity': 12, 'node': 13,
+               'backup/restore': 6, 'backup/repository': 7, 'backup/recovery': 12, 'backup/uploader': 12,
+               'backup/auto_restore': 14},
+    'programs': {'client': 5, 'cli': 5, 'audit': 12, 'tracing': 12, 'config': 14, 'certificates': 15, 'server': 16,
+                 'proxy': 17, 'utl': 16, 'ctl': 17, 'main': 18},
 }
 RANK = {module: rank for modules in LAYERS.values() for module, rank in modules.items()}
 LAYER_OF = {module: i for i, modules in enumerate(LAYERS.values()) for module in modules}
@@ -25,21 +27,25 @@ LAYER_OF = {module: i for i, modules in enumerate(LAYERS.values()) for module in
 ONLY = {'raft': {'base'}, 'replica': {'base', 'raft'}, 'base': set(), 'metrics': {'base'}, 'wire': {'base'}}
 # Modules that must not include the listed modules. The state machine receives an index, a term and bytes, and does not
 # depend on their source.
-NEVER = {'state_machine': {'replica', 'wal', 'snap', 'raft'}}
+NEVER = {'state_machine': {'replica', 'wal', 'snap', 'raft'},
+         # Recovery runs without a member.
+         'backup/recovery': {'apply', 'state_machine', 'core', 'driver', 'peer', 'service'}}
 VALUES = {'raft/types.h'}  # headers with plain value types, exempt from NEVER
 # Only these modules may include os. All others receive an env from their caller.
-OS_USERS = {'config', 'server', 'utl', 'ctl', 'main', 'os'}
+OS_USERS = {'audit', 'tracing', 'config', 'certificates', 'server', 'utl', 'ctl', 'main', 'os'}
 # Exceptions for single files: (file, included module).
 ALLOW = {('src/programs/client/api.c', 'os')}
 # Headers that only the .c files of the listed modules may include. A header would pass the access on to its users.
 RESTRICTED = {'core/components.h': {'core', 'driver'}}
 # The only headers of a module that other modules may include. These headers may not include the module's other ones.
 PUBLIC = {
-    'backup': {'agent.h', 'fetch.h', 'restored_cluster.h', 'status.h', 'types.h'},
-    'integrity': {'corruption_checker.h', 'db_resync.h', 'divergence_check.h', 'page_repair.h'},
+    'backup/recovery': {'fetch.h', 'restored_cluster.h'},
+    'backup/uploader': {'agent.h', 'status.h'},
+    'bolt': {'bolt.h', 'shrink.h', 'whole_file.h'},
+    'integrity': {'db_resync.h', 'divergence_check.h', 'hash_check_runner.h', 'page_repair.h'},
 }
 PART = re.compile(r'^    struct \w+ (\w+); +/\* (\w+\.c) \*/$', re.M)
-INCLUDE = re.compile(r'^\s*#\s*include\s+"([a-z0-9_]+)/')
+INCLUDE = re.compile(r'^\s*#\s*include\s+"([a-z0-9_/]+)/([^/"]+)"')
 
 
 def check_part_ownership(root):
@@ -63,17 +69,16 @@ def main():
     root = pathlib.Path(__file__).resolve().parent.parent
     bad = check_part_ownership(root)
     for path in sorted((root / 'src').rglob('*.[ch]')):
-        module = path.relative_to(root / 'src').parts[1]
+        module = '/'.join(path.relative_to(root / 'src').parts[1:-1])
         for number, line in enumerate(path.read_text().splitlines(), 1):
             m = INCLUDE.match(line)
             if not m or m.group(1) not in RANK:
                 continue
-            included = m.group(1)
+            included, name = m.groups()
             location = f'{path.relative_to(root)}:{number}'
             for header, users in RESTRICTED.items():
                 if f'"{header}"' in line and (module not in users or path.suffix != '.c'):
                     bad.append(f'{location}: only .c files of {sorted(users)} may include {header}')
-            name = line.split('"')[1].split('/')[1]
             if included in PUBLIC and name.endswith('.h') and name not in PUBLIC[included] and \
                     (module != included or path.name in PUBLIC[module]):
                 bad.append(f'{location}: {included}/{name} is private; public are {sorted(PUBLIC[included])}')

@@ -133,7 +133,7 @@ def test_every_finding_has_an_entry(t):
     tables = ''.join((ROOT / f'src/programs/ctl/doctor_{name}.c').read_text() for name in ('checks', 'migration'))
     checks = re.findall(r'\{"[\w-]+",\s+DOCTOR_\w+,\s+("\w+")?', tables)
     assert checks and all(checks), 'a check has no identifier'
-    problems = re.findall(r'^PROBLEM\(\w+,\s+"([\w-]+)"', (ROOT / 'src/member/backup/problems.def').read_text(), re.M)
+    problems = re.findall(r'^PROBLEM\(\w+,\s+"([\w-]+)"', (ROOT / 'src/member/backup/uploader/problems.def').read_text(), re.M)
     identifiers = {c.strip('"') for c in checks} | set(TABLE) | set(problems)
     entries = doctor_entries()
     assert identifiers == set(entries), f'no entry: {identifiers - set(entries)}; no finding: {set(entries) - identifiers}'

@@ -378,7 +378,7 @@ def test_everything_is_lost(t, setup):
 
 
 def test_every_backup_problem_is_documented(t):
-    names = re.findall(r'^PROBLEM\(\w+, "(.*?)"', (ROOT / 'src/member/backup/problems.def').read_text(), re.M)
+    names = re.findall(r'^PROBLEM\(\w+, "(.*?)"', (ROOT / 'src/member/backup/uploader/problems.def').read_text(), re.M)
     page = (DOCS / CONTINUOUS).read_text()
     missing = [name for name in names if f'`{name}`' not in page]
     assert names and not missing, missing

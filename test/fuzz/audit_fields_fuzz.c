@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "base/json.h"
-#include "server/audit_fields.h"
+#include "audit/fields.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -8,7 +8,7 @@
  */
 #include <openssl/pem.h>
 
-#include "backup/cms.h"
+#include "backup/repository/cms.h"
 #include "base/err.h"
 #include "base/hash.h"
 #include "certs.h"

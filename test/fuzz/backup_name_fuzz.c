@@ -3,7 +3,7 @@
  * Fuzzes the parsing of object names in a backup repository, and the restore plan built from them.
  * The first line is the recovery target, and each further line is a name.
  */
-#include "backup/restore_plan.h"
+#include "backup/repository/restore_plan.h"
 #include "base/err.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

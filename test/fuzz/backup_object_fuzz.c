@@ -5,7 +5,7 @@
  * An input that starts with 0xff is the uncompressed content. It gets a header and is compressed
  * here, so that it passes zstd.
  */
-#include "backup/change_log.h"
+#include "backup/repository/change_log.h"
 #include "base/err.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -3,7 +3,7 @@
  * Fuzzes the parsers of a timeline's origin object and of the repository's identity object. A
  * parsed origin must round-trip.
  */
-#include "backup/timeline_origin.h"
+#include "backup/repository/timeline_origin.h"
 #include "base/err.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

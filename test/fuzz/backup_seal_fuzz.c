@@ -5,8 +5,8 @@
  *
  * An input that starts with 0xff is a seal, which is inserted into a valid object here.
  */
-#include "backup/object_format.h"
-#include "backup/timeline.h"
+#include "backup/repository/object_format.h"
+#include "backup/repository/timeline.h"
 #include "base/err.h"
 
 #define NAME                                                                                       \

@@ -3,8 +3,8 @@
  * Fuzzes the backup state that another member sends (/cairn/backup). A decoded state must
  * round-trip.
  */
-#include "backup/status.h"
-#include "backup/uploader_election.h"
+#include "backup/uploader/status.h"
+#include "backup/uploader/uploader_election.h"
 #include "base/err.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "bolt/bolt.h"
+#include "bolt/whole_file.h"
 #include "sim/disk.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -1,9 +1,9 @@
 # libFuzzer targets (clang, -Dfuzz=true), one program per file. Run one with `make fuzz T=name SECS=n`.
 if get_option('fuzz')
   fuzz_targets = {
-    'audit_fields': [server_dep], 'auth_record': [auth_dep], 'auth_token': [auth_dep],
-    'backup_cms': [backup_dep, crypto_dep], 'backup_name': [backup_dep], 'backup_object': [backup_dep],
-    'backup_origin': [backup_dep], 'backup_seal': [backup_dep], 'backup_status': [backup_dep],
+    'audit_fields': [audit_dep], 'auth_record': [auth_dep], 'auth_token': [auth_dep],
+    'backup_cms': [backup_repository_dep, crypto_dep], 'backup_name': [backup_repository_dep], 'backup_object': [backup_repository_dep],
+    'backup_origin': [backup_repository_dep], 'backup_seal': [backup_repository_dep], 'backup_status': [backup_uploader_dep],
     'bolt_open': [bolt_dep, sim_dep], 'bolt_page': [bolt_dep],
     'ctl_config': [ctl_dep], 'ctl_doctor_etcd': [ctl_dep], 'ctl_txn': [ctl_pure_dep], 'ctl_watch': [ctl_pure_dep],
     'election_req': [service_dep, proto_dep], 'gateway_json': [httpapi_json_dep],

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/limits.h"
+#include "bolt/whole_file.h"
 #include "core/components.h"
 #include "snap/snap.h"
 

@@ -6,6 +6,7 @@
 
 #include "auth/password.h"
 #include "base/limits.h"
+#include "bolt/whole_file.h"
 #include "core/components.h"
 #include "lease/lessor.h"
 #include "wire/response.h"

@@ -2,6 +2,8 @@
 #include "base/log.h"
 
 #include <inttypes.h>
+#include <stdio.h>
+#include <time.h>
 
 #include "base/err.h"
 #include "base/json.h"
@@ -138,4 +140,13 @@ void log_fields_json(struct buf *out, const struct log_field *fields, size_t cou
         buf_append_byte(out, ':');
         field_value(out, &fields[i]);
     }
+}
+
+void log_format_time(int64_t wall_ns, char out[LOG_TIME_BYTES])
+{
+    time_t seconds = (time_t)(wall_ns / 1000000000);
+    struct tm tm;
+    gmtime_r(&seconds, &tm);
+    size_t len = strftime(out, LOG_TIME_BYTES, "%Y-%m-%dT%H:%M:%S", &tm);
+    (void)snprintf(out + len, LOG_TIME_BYTES - len, ".%06dZ", (int)(wall_ns / 1000 % 1000000));
 }

@@ -140,4 +140,8 @@ const char *log_level_name(enum log_level level);
 #define log_error(m, ...) log_at_(LOG_ERROR, NULL, m, ##__VA_ARGS__)
 #define log_raft_info(m, ...) log_at_(LOG_INFO, "raft", m, ##__VA_ARGS__)
 
+enum { LOG_TIME_BYTES = 40 };
+/* Formats a wall clock time as "2026-12-20T14:03:05.123456Z". */
+void log_format_time(int64_t wall_ns, char out[LOG_TIME_BYTES]);
+
 #endif

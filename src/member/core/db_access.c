@@ -5,6 +5,7 @@
  */
 #include "core/db_access.h"
 
+#include "bolt/whole_file.h"
 #include "core/components.h"
 
 /* ---- authentication and authorization ---- */

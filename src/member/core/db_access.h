@@ -12,6 +12,7 @@
 #ifndef CORE_DB_ACCESS_H
 #define CORE_DB_ACCESS_H
 
+#include "bolt/whole_file.h"
 #include "core/core.h"
 
 /* ---- authentication and authorization ---- */

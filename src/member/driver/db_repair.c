@@ -6,6 +6,7 @@
 #include "auth/auth.h"
 #include "base/log.h"
 #include "base/thread_role.h"
+#include "bolt/whole_file.h"
 #include "driver/driver.h"
 
 /* ---- comparing ---- */

@@ -6,6 +6,7 @@
 #define DRIVER_INTERNAL_H
 
 #include "base/rate_limiter.h"
+#include "bolt/whole_file.h"
 #include "driver/driver.h"
 #include "driver/latency_trace.h"
 #include "mvcc/watch.h"

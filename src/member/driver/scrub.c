@@ -21,6 +21,7 @@
 #include "base/bytes.h"
 #include "base/thread_role.h"
 #include "base/log.h"
+#include "bolt/whole_file.h"
 #include "driver/internal.h"
 #include "core/components.h"
 

@@ -11,6 +11,7 @@
 #include "base/array.h"
 #include "base/thread_role.h"
 #include "base/log.h"
+#include "bolt/whole_file.h"
 #include "core/db_access.h"
 #include "driver/resync_marker.h"
 #include "membership/record_body.h"

@@ -22,6 +22,7 @@
 #ifndef INTEGRITY_PAGE_REPAIR_H
 #define INTEGRITY_PAGE_REPAIR_H
 
+#include "bolt/whole_file.h"
 #include "driver/driver.h"
 #include "driver/resync_marker.h"
 #include "net/http_request.h"

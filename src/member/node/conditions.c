@@ -99,7 +99,7 @@ static void collect_peers(const struct node *n, struct condition_set *set)
     }
 }
 
-/* The backup has its own table of causes (backup/problems.def). The detail is the most severe
+/* The backup has its own table of causes (backup/uploader/problems.def). The detail is the most severe
  * one. */
 static void collect_backup(const struct node *n, struct condition_set *set)
 {

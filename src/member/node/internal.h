@@ -6,8 +6,8 @@
 #define NODE_INTERNAL_H
 
 #include "node/node.h"
-#include "backup/agent.h"
-#include "integrity/corruption_checker.h"
+#include "backup/uploader/agent.h"
+#include "integrity/hash_check_runner.h"
 #include "integrity/divergence_check.h"
 #include "integrity/page_repair.h"
 #include "net/http_request.h"
@@ -38,7 +38,7 @@ struct node {
     bool is_backup_ended;
     bool is_repair_ended;
     bool is_divergence_ended;
-    struct corruption_checker *checker;
+    struct hash_check_runner *checker;
     struct page_repair page_repair;
     struct divergence_check divergence;
 

@@ -1,4 +1,4 @@
-node_deps = [integrity_dep, backup_dep, httpapi_dep, service_dep, peer_dep, net_dep, grpc_dep, driver_dep,
+node_deps = [integrity_dep, backup_uploader_dep, httpapi_dep, service_dep, peer_dep, net_dep, grpc_dep, driver_dep,
   metrics_dep]
 node_lib = static_library('cairn_node',
   files('conditions.c', 'listen.c', 'node.c', 'peer_handlers.c', 'peers.c'),

@@ -33,7 +33,7 @@ static void serve(struct node *n)
     advance(n, NODE_SERVING);
     httpapi_start(n->httpapi);
     node_listeners_pause(n, false);
-    corruption_checker_start(n->checker);
+    hash_check_runner_start(n->checker);
     service_start(n->parts.service);
     for (size_t i = 0; i < n->config.client_urls.count + n->config.client_http_urls.count; i++) {
         log_info("ready to serve client requests");
@@ -70,7 +70,7 @@ static void on_ready(void *arg)
     struct node *n = arg;
     if (n->config.has_initial_corrupt_check) {
         advance(n, NODE_CHECKING);
-        corruption_checker_run_initial(n->checker, on_initial_check, n);
+        hash_check_runner_run_initial(n->checker, on_initial_check, n);
     } else {
         serve(n);
     }
@@ -177,7 +177,7 @@ static void on_fenced(void *arg)
     if (n->stage < NODE_DRAINING) {
         backup_agent_prepare_stop(n->parts.backup);
         node_listeners_pause(n, false);
-        corruption_checker_stop(n->checker);
+        hash_check_runner_stop(n->checker);
         /* etcd's Go client does not retry a rejected write elsewhere. Clients of a sole member
          * have no other endpoint, so they get the error, which explains the problem. */
         if (core_members(driver_core(n->parts.driver))->count != 1) {
@@ -221,7 +221,7 @@ static void on_clients_notified(void *arg)
 {
     struct node *n = arg;
     ensure(n->stage == NODE_DRAINING);
-    corruption_checker_stop(n->checker);
+    hash_check_runner_stop(n->checker);
     service_stop(n->parts.service);
     driver_stop(n->parts.driver);
     net_server_stop(n->parts.net, CLIENT_GRACE_MS, on_clients_closed, n);
@@ -270,14 +270,14 @@ static bool on_backup_status(void *arg, uint64_t requests, struct buf *out)
 
 static void make_checker(struct node *n)
 {
-    const struct corruption_checker_options o = {
+    const struct hash_check_runner_options o = {
         .driver = n->parts.driver,
         .peers = &n->peer_client,
         .request_timeout_ms = n->config.service.request_timeout_ms,
         .corrupt_check_ms = n->config.corrupt_check_ms,
         .compact_hash_check_ms = n->config.compact_hash_check_ms,
     };
-    n->checker = corruption_checker_create(&o);
+    n->checker = hash_check_runner_create(&o);
 }
 
 static void make_service(struct node *n)
@@ -452,7 +452,7 @@ void node_close(struct node *n)
     backup_agent_close(n->parts.backup);
     driver_close(n->parts.driver);
     auth_tokens_destroy(n->parts.tokens);
-    corruption_checker_destroy(n->checker);
+    hash_check_runner_destroy(n->checker);
     service_destroy(n->parts.service);
     metrics_destroy(n->parts.metrics);
     mem_free(n);

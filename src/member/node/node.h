@@ -31,7 +31,7 @@
 #define NODE_NODE_H
 
 #include "auth/token.h"
-#include "backup/types.h"
+#include "backup/repository/types.h"
 #include "driver/driver.h"
 #include "httpapi/httpapi.h"
 #include "base/strv.h"
@@ -115,7 +115,7 @@ struct node_config {
     uint64_t peer_read_ms; /* timeout of peer connections; at least 5 s */
     uint64_t peer_write_ms;
     bool has_initial_corrupt_check;
-    uint64_t corrupt_check_ms; /* see corruption_checker_options, also for the next field */
+    uint64_t corrupt_check_ms; /* see hash_check_runner_options, also for the next field */
     uint64_t compact_hash_check_ms;
     uint64_t divergence_pause_ms; /* between divergence checks; 0 = default */
     bool repairs_without_quorum;  /* waives R4 of integrity/corrupt_db_replace.h */

@@ -14,6 +14,7 @@
 #include "node/internal.h"
 #include "base/log.h"
 #include "bolt/bolt.h"
+#include "bolt/whole_file.h"
 #include "membership/peer_body.h"
 
 /* The header timeout is that of etcd's peer listeners. */

@@ -88,7 +88,7 @@ struct service_options {
      * 0 means that its last proposal was canceled before it reached Raft and will never be applied.
      * May be NULL. */
     void (*on_proposal)(void *arg, struct grpc_call *call, uint64_t id);
-    /* Returns the digests of the CAs in use (server/pki.h), or an empty slice. May be NULL. */
+    /* Returns the digests of the CAs in use (certificates/renewal.h), or an empty slice. May be NULL. */
     struct slice (*ca_digests)(void *arg);
     void *observer_arg; /* for on_range, on_proposal and ca_digests */
     /* Adds the member's active conditions to an empty set. May be NULL. */

@@ -26,6 +26,7 @@
 #include "base/hash.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "bolt/whole_file.h"
 #include "http/client_quota.h"
 #include "service/internal.h"
 

@@ -3,7 +3,7 @@
  * A minimal, strict DER reader. It accepts only definite lengths in their shortest form.
  *
  * The cursor is a slice that advances with each read. After a failed read, parsing should stop.
- * Certificates are parsed by OpenSSL; the only user is backup/cms.c.
+ * Certificates are parsed by OpenSSL; the only user is backup/repository/cms.c.
  *
  * Thread: any.
  */

@@ -14,17 +14,9 @@
 #include "base/strv.h"
 #include "os/log_sink.h"
 #include "config/flags.h"
+#include "tracing/span_exporter.h"
 
 enum { CONFIG_IP_MAX = 46 };
-
-/* The flags of distributed tracing. The strings are owned by the flags. */
-struct tracing_config {
-    bool is_enabled;
-    const char *address;
-    const char *service_name;
-    const char *instance_id;
-    uint32_t sampling_rate; /* per million */
-};
 
 struct server_config {
     struct node_config member; /* the server sets its events, arg and bounds */

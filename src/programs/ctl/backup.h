@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fetches a cluster's backup status (backup/status.h) for cairnctl's commands.
+ * Fetches a cluster's backup status (backup/uploader/status.h) for cairnctl's commands.
  *
  * One member returns the reports of all. Members that withhold their status from it (plain peer
  * URLs) are queried directly. If the first member runs etcd or has no --backup-to, the other
@@ -14,7 +14,7 @@
 #ifndef CTL_BACKUP_H
 #define CTL_BACKUP_H
 
-#include "backup/status.h"
+#include "backup/uploader/status.h"
 #include "ctl/ctl.h"
 #include "raft/types.h"
 

@@ -9,7 +9,7 @@
 #include "ctl/backup.h"
 #include "ctl/call.h"
 #include "ctl/kv_req.h"
-#include "ctl/pki.h"
+#include "ctl/pki_cmd.h"
 #include "ctl/watch_req.h"
 #include "utl/utl.h"
 #include "utl/cmds.h"

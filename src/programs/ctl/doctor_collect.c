@@ -120,7 +120,7 @@ static struct http_fetch http_get(struct ctl *c, struct doctor_probe *s, const c
 }
 
 /* A restoring machine fails gRPC calls with UNAVAILABLE, which the client retries until its
- * deadline. /readyz has the reason (auto_restore/handlers.c). */
+ * deadline. /readyz has the reason (backup/auto_restore/handlers.c). */
 static void detect_restore(struct ctl *c, struct doctor_probe *s)
 {
     struct slice prefix = SLICE_LIT("[-]restore failed: ");

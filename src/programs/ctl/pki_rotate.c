@@ -12,7 +12,7 @@
 #include <inttypes.h>
 
 #include "ctl/member_query.h"
-#include "ctl/pki.h"
+#include "ctl/pki_cmd.h"
 
 enum phase {
     PHASE_OLD,    /* trusts and signs with the old CA */

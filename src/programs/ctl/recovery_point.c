@@ -6,7 +6,7 @@
 
 #include <inttypes.h>
 
-#include "backup/fetch.h"
+#include "backup/recovery/fetch.h"
 #include "base/err.h"
 #include "base/error_text.h"
 #include "base/gocompat.h"

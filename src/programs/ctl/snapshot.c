@@ -13,6 +13,7 @@
 #include "base/gocompat.h"
 #include "base/log.h"
 #include "bolt/bolt.h"
+#include "bolt/whole_file.h"
 #include "ctl/endpoint_select.h"
 #include "utl/utl.h"
 #include "os/os.h"

@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "backup/fetch.h"
+#include "backup/recovery/fetch.h"
 #include "base/hex.h"
 #include "base/log.h"
 #include "env/data_dir.h"

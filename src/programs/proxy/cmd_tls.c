@@ -3,7 +3,7 @@
 
 #include "base/log.h"
 #include "os/os.h"
-#include "server/metrics_certificates.h"
+#include "certificates/expiry_metrics.h"
 #include "tls/cipher.h"
 #include "tls/selfcert.h"
 
@@ -207,7 +207,7 @@ void proxy_tls_collect(void *arg, struct metrics *m)
     /* CONTEXT_SELF uses the listener's certificate. */
     const struct certificate_role roles[] = {{"proxy-server", t->files.contexts[CONTEXT_CLIENTS]},
                                              {"proxy-client", t->files.contexts[CONTEXT_CLUSTER]}};
-    metrics_collect_certificates(m, roles, ARRAY_LEN(roles));
+    certificate_metrics_collect(m, roles, ARRAY_LEN(roles));
 }
 
 /* ---- lifecycle ---- */

@@ -4,7 +4,7 @@
  *
  * Errors: functions return PROXY_RC_ERROR after writing etcd's message to stderr or the log.
  * Ownership: the struct starts zeroed and outlives the proxy.
- * Thread: main. Certificate files are reloaded on the worker pool (server/tls.h).
+ * Thread: main. Certificate files are reloaded on the worker pool (certificates/server_tls.h).
  * See cli.md 1.11; test/e2e/proxy_test.py.
  */
 #ifndef PROXY_CMD_TLS_H
@@ -12,7 +12,7 @@
 
 #include "metrics/metrics.h"
 #include "proxy/cmd.h"
-#include "server/tls.h"
+#include "certificates/server_tls.h"
 
 struct proxy_tls {
     /* three contexts: listener, self-check client, cluster client */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Runs the automatic restore (auto_restore/auto_restore.h) with this process's flags.
+ * Runs the automatic restore (backup/auto_restore/auto_restore.h) with this process's flags.
  */
-#include "auto_restore/auto_restore.h"
+#include "backup/auto_restore/auto_restore.h"
 
 #include <string.h>
 

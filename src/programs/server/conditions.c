@@ -4,7 +4,7 @@
  * memory and the audit log. It runs on the main thread for every probe, so it only reads state.
  */
 #include "server/internal.h"
-#include "server/pki.h"
+#include "certificates/renewal.h"
 
 static void collect_tls(const struct server *s, struct condition_set *set)
 {
@@ -33,7 +33,7 @@ void server_conditions(void *arg, struct condition_set *set)
     const struct server *s = arg;
     collect_tls(s, set);
     if (s->config.tls != NULL && s->config.tls->pki != NULL) {
-        server_pki_conditions(s->config.tls->pki, set);
+        cert_renewal_conditions(s->config.tls->pki, set);
     }
     condition_raise_if(set, CONDITION_CLIENTS_PASS_AS_PEERS,
                        s->config.tls != NULL && s->config.tls->clients_pass_as_peers);

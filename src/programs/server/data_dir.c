@@ -8,7 +8,7 @@
 #include "base/log.h"
 #include "env/data_dir.h"
 #include "os/os.h"
-#include "restore/staging.h"
+#include "backup/restore/staging.h"
 #include "server/run.h"
 
 struct dir_contents {

@@ -6,15 +6,15 @@
 #define SERVER_INTERNAL_H
 
 #include "grpc/server.h"
-#include "backup/types.h"
+#include "backup/repository/types.h"
 #include "base/url.h"
 #include "metrics/grpc.h"
-#include "server/audit.h"
+#include "audit/audit.h"
 #include "server/memory.h"
 #include "server/server.h"
 #include "server/status_notify.h"
-#include "server/tls.h"
-#include "server/tracing.h"
+#include "certificates/server_tls.h"
+#include "tracing/tracer.h"
 
 enum {
     SERVER_METHODS_MAX = 128,
@@ -22,7 +22,6 @@ enum {
     SERVER_REQUEST_NAME_MAX = 64,
     SERVER_KNOWN_MAX = 64, /* members, and alarms, exported as metrics */
     SERVER_OPS_MAX = 32,   /* types of applied requests */
-    SERVER_TIME_BYTES = 40,
 };
 
 /* The resolver for driver_config and join_options. Its retry budget covers one startup. */
@@ -57,8 +56,8 @@ struct server_verifier {
 
 struct server {
     struct server_config config;
-    struct server_audit audit;
-    struct server_tracing *tracing; /* NULL: tracing is off */
+    struct audit audit;
+    struct tracer *tracing; /* NULL: tracing is off */
     struct node_events events;
     struct node *member;
     const struct node_parts *parts; /* the node's components */
@@ -105,8 +104,6 @@ void server_resolver_init(struct server_resolver *r, struct env *env);
 void server_metrics_init(struct server *s);
 /* Counts a new gRPC call and starts its audit record. A callback of node_events. */
 void server_call_started(void *arg, struct grpc_call *call, struct slice msg);
-/* Formats a wall clock time as "2026-12-20T14:03:05.123456Z". */
-void server_format_time(int64_t wall_ns, char out[SERVER_TIME_BYTES]);
 /* Logs a slow unary call, or any unary call at level debug. */
 void server_request_stats(struct server *s, const struct grpc_call *call, uint64_t duration_ns);
 /* Records a finished call in the metrics, the log and the audit log. A callback of node_events. */

@@ -6,14 +6,14 @@
 
 #include "apply/apply.h"
 #include "core/db_access.h"
-#include "backup/agent.h"
+#include "backup/uploader/agent.h"
 #include "base/limits.h"
 #include "lease/lessor.h"
 #include "mvcc/watch.h"
 #include "os/os.h"
 #include "config/flags.h"
 #include "server/internal.h"
-#include "server/metrics_certificates.h"
+#include "certificates/expiry_metrics.h"
 
 static void on_timing(void *arg, enum driver_timing timing, uint64_t ns)
 {
@@ -391,7 +391,7 @@ static void collect_tracing(const struct server *s, struct metrics *m)
     if (s->tracing == NULL) {
         return;
     }
-    const struct span_counts *c = span_exporter_counts(server_tracing_exporter(s->tracing));
+    const struct span_counts *c = span_exporter_counts(tracer_exporter(s->tracing));
     const uint64_t counts[] = {c->exported, c->dropped, c->failed};
     for (size_t i = 0; i < ARRAY_LEN(results); i++) {
         metric_set(metrics_with(m, METRIC_TRACING_SPANS_TOTAL, &results[i]), (double)counts[i]);
@@ -408,7 +408,7 @@ static void collect_certificates(const struct server *s, struct metrics *m)
     for (size_t i = 0; i < SERVER_TLS_CONTEXTS; i++) {
         roles[i] = (struct certificate_role){names[i], tls == NULL ? NULL : tls->contexts[i]};
     }
-    metrics_collect_certificates(m, roles, ARRAY_LEN(roles));
+    certificate_metrics_collect(m, roles, ARRAY_LEN(roles));
 }
 
 static void collect(void *arg, struct metrics *m)

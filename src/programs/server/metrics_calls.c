@@ -34,7 +34,7 @@ static struct metric_series *client_series(struct server *s, struct slice versio
 void server_call_started(void *arg, struct grpc_call *call, struct slice msg)
 {
     struct server *s = arg;
-    server_audit_begin(&s->audit, call, msg);
+    audit_begin(&s->audit, call, msg);
     struct slice version = grpc_call_metadata(call, "client-api-version");
     bool is_stream = grpc_call_method(call)->kind != GRPC_KIND_UNARY;
     version = version.len == 0 ? SLICE_LIT("unknown") : version;
@@ -98,5 +98,5 @@ void server_call_handled(void *arg, struct grpc_call *call, enum grpc_code code,
     }
     observe_request(s, grpc_call_method(call), &s->call_series[i], code == GRPC_OK, seconds);
     server_request_stats(s, call, duration_ns);
-    server_audit_end(s, call, code);
+    audit_end(&s->audit, call, code);
 }

@@ -18,15 +18,6 @@
 enum { TXN_COMPARE = 1, COMPARE_KEY = 3 };
 enum { SLOW_LINES_MAX = 20 }; /* per second */
 
-void server_format_time(int64_t wall_ns, char out[SERVER_TIME_BYTES])
-{
-    time_t seconds = (time_t)(wall_ns / 1000000000);
-    struct tm tm;
-    gmtime_r(&seconds, &tm);
-    size_t len = strftime(out, SERVER_TIME_BYTES, "%Y-%m-%dT%H:%M:%S", &tm);
-    (void)snprintf(out + len, SERVER_TIME_BYTES - len, ".%06dZ", (int)(wall_ns / 1000 % 1000000));
-}
-
 static void append_bytes(struct buf *out, const char *name, struct slice bytes)
 {
     buf_append_cstr(out, out->len > 0 ? " " : "");
@@ -128,10 +119,10 @@ void server_request_stats(struct server *s, const struct grpc_call *call, uint64
     }
     const struct grpc_summary *b = grpc_call_summary(call);
     struct buf content = BUF_INIT, path = BUF_INIT;
-    char when[SERVER_TIME_BYTES];
-    server_format_time(s->config.member.env->clock->ops->wall_ns(s->config.member.env->clock) -
-                           (int64_t)duration_ns,
-                       when);
+    char when[LOG_TIME_BYTES];
+    log_format_time(s->config.member.env->clock->ops->wall_ns(s->config.member.env->clock) -
+                        (int64_t)duration_ns,
+                    when);
     append_content(&content, m, b);
     buf_append_cstr(&path, "/");
     buf_append_cstr(&path, m->service);

@@ -13,7 +13,7 @@
 #include "server/startup_error.h"
 #include "config/redact.h"
 #include "server/join.h"
-#include "server/pki.h"
+#include "certificates/renewal.h"
 #include "server/discovery_v3.h"
 #include "wal/wal.h"
 
@@ -116,7 +116,7 @@ static int check_data_dir(struct server_run *r)
 
 static int open_pki(struct server_run *r)
 {
-    return server_pki_create(r->env, &r->config, &r->tls.pki, &r->error) == 0
+    return cert_renewal_create(r->env, &r->config, &r->tls.pki, &r->error) == 0
                ? SERVER_RUN_CONTINUE
                : start_failed(r, buf_cstr(&r->error));
 }

@@ -17,7 +17,7 @@
 #include "membership/join.h"
 #include "config/config.h"
 #include "server/server.h"
-#include "server/tls.h"
+#include "certificates/server_tls.h"
 
 enum {
     SERVER_RUN_CONTINUE = -1, /* a step succeeded; the other values are exit statuses */

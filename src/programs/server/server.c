@@ -6,8 +6,8 @@
 #include "os/os.h"
 #include "server/internal.h"
 #include "config/redact.h"
-#include "server/pki.h"
-#include "server/tls.h"
+#include "certificates/renewal.h"
+#include "certificates/server_tls.h"
 
 enum {
     FDS_RESERVED = 150, /* for the WAL, the database and outgoing connections, as in etcd */
@@ -64,7 +64,7 @@ static void on_ended(void *arg)
     server_verifier_stop(&s->verifier);
     status_notify_stop(&s->status);
     if (s->tracing != NULL) {
-        span_exporter_stop(server_tracing_exporter(s->tracing), on_tracing_stopped, s);
+        span_exporter_stop(tracer_exporter(s->tracing), on_tracing_stopped, s);
     } else {
         on_tracing_stopped(s);
     }
@@ -73,7 +73,7 @@ static void on_ended(void *arg)
 static void on_traced_call(void *arg, struct grpc_call *call, struct slice msg)
 {
     struct server *s = arg;
-    server_tracing_begin(s->tracing, call, msg);
+    tracer_begin(s->tracing, call, msg);
     server_call_started(s, call, msg);
 }
 
@@ -82,7 +82,7 @@ static void on_traced_call_handled(void *arg, struct grpc_call *call, enum grpc_
 {
     struct server *s = arg;
     server_call_handled(s, call, code, duration_ns);
-    server_tracing_end(s->tracing, call, code, duration_ns);
+    tracer_end(s->tracing, call, code, duration_ns);
 }
 
 static const struct node_events events = {
@@ -135,7 +135,13 @@ static void set_connection_limits(struct node_config *mc, uint64_t fds)
 static int open_audit(struct server *s, struct buf *error)
 {
     struct buf reason = BUF_INIT;
-    int err = server_audit_open(&s->audit, &s->config, &reason);
+    const struct audit_options o = {.env = s->config.member.env,
+                                    .member_name = s->config.member.driver.name,
+                                    .path = s->config.audit_log,
+                                    .has_reads = s->config.audit_reads,
+                                    .file_bytes_max = s->config.audit_bytes_max,
+                                    .files_max = s->config.audit_files_max};
+    int err = audit_open(&s->audit, &o, &reason);
     if (err != 0) {
         buf_printf(error, "--audit-log: %s", buf_cstr(&reason));
     }
@@ -143,10 +149,21 @@ static int open_audit(struct server *s, struct buf *error)
     return err;
 }
 
+static void on_range(void *arg, struct grpc_call *call, struct slice key, struct slice end,
+                     const char *rejection)
+{
+    audit_range(&((struct server *)arg)->audit, call, key, end, rejection);
+}
+
+static void on_proposal(void *arg, struct grpc_call *call, uint64_t id)
+{
+    audit_proposal(&((struct server *)arg)->audit, call, id);
+}
+
 static struct slice ca_digests(void *arg)
 {
     const struct server *s = arg;
-    return server_pki_digests(s->config.tls->pki);
+    return cert_renewal_digests(s->config.tls->pki);
 }
 
 static int open_member(struct server *s, struct buf *error)
@@ -163,8 +180,8 @@ static int open_member(struct server *s, struct buf *error)
     }
     mc.events = &s->events;
     mc.arg = s;
-    mc.service.on_range = server_audit_range;
-    mc.service.on_proposal = server_audit_proposal;
+    mc.service.on_range = on_range;
+    mc.service.on_proposal = on_proposal;
     if (s->config.tls != NULL && s->config.tls->pki != NULL) {
         mc.service.ca_digests = ca_digests;
     }
@@ -183,15 +200,20 @@ int server_create(const struct server_config *config, void (*on_end)(void *arg, 
     int err = open_audit(s, error);
     err = err != 0 ? err : open_member(s, error);
     if (err != 0) {
-        server_audit_close(s);
+        audit_close(&s->audit);
         mem_free(s);
         return err;
     }
     s->parts = node_parts(s->member);
     server_metrics_init(s);
-    server_audit_start(s);
+    audit_start(&s->audit, s->parts->driver, s->parts->service);
     if (config->tracing.is_enabled) {
-        s->tracing = server_tracing_create(&s->config, s->parts);
+        s->tracing = tracer_create(
+            &(struct tracer_options){.config = &s->config.tracing,
+                                     .env = config->member.env,
+                                     .driver = s->parts->driver,
+                                     .service = s->parts->service,
+                                     .has_stages_hook = config->is_metrics_extensive});
     }
     err = node_listen(s->member, error);
     if (err != 0) {
@@ -215,7 +237,7 @@ void server_stop(struct server *s)
 
 void server_reload(struct server *s)
 {
-    server_audit_reopen(&s->audit);
+    audit_reopen(&s->audit);
     if (s->tls_watch.tls != NULL) {
         server_tls_watch_trigger(&s->tls_watch);
     }
@@ -260,7 +282,7 @@ uint64_t server_member_id(const struct server *s)
 void server_destroy(struct server *s)
 {
     node_close(s->member);
-    server_tracing_destroy(s->tracing);
-    server_audit_close(s);
+    tracer_destroy(s->tracing);
+    audit_close(&s->audit);
     mem_free(s);
 }

@@ -10,8 +10,8 @@
  */
 #include <inttypes.h>
 
-#include "backup/fetch.h"
-#include "backup/restored_cluster.h"
+#include "backup/recovery/fetch.h"
+#include "backup/recovery/restored_cluster.h"
 #include "base/gocompat.h"
 #include "base/log.h"
 #include "utl/backup_cmd.h"
@@ -20,7 +20,7 @@
 #include "utl/utl.h"
 #include "utl/cmds.h"
 #include "os/os.h"
-#include "restore/target_dir.h"
+#include "backup/restore/target_dir.h"
 #include "wire/kv.h"
 
 /* Flags of all backup commands. */

@@ -15,7 +15,7 @@
 #ifndef UTL_BACKUP_CMD_H
 #define UTL_BACKUP_CMD_H
 
-#include "backup/fetch.h"
+#include "backup/recovery/fetch.h"
 #include "cli/cli.h"
 
 /* The flags of every command that reads a repository, under cairnctl and cairnutl. */

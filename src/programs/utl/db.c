@@ -8,6 +8,7 @@
 #include "base/error_text.h"
 #include "base/hash.h"
 #include "base/log.h"
+#include "bolt/whole_file.h"
 #include "utl/utl.h"
 #include "mvcc/hash.h"
 #include "os/os.h"

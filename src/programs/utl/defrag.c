@@ -12,6 +12,7 @@
 #include "base/error_text.h"
 #include "base/gocompat.h"
 #include "base/log.h"
+#include "bolt/whole_file.h"
 #include "env/data_dir.h"
 #include "utl/utl.h"
 #include "os/os.h"

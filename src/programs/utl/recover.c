@@ -20,7 +20,7 @@
 #include "driver/wal_replay.h"
 #include "membership/initial_cluster.h"
 #include "os/os.h"
-#include "restore/new_cluster.h"
+#include "backup/restore/new_cluster.h"
 
 enum {
     /* above any revision that a client can have seen; see

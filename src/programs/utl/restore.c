@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `snapshot restore`: maps its flags to the settings of restore/restore.h.
+ * `snapshot restore`: maps its flags to the settings of backup/restore/restore.h.
  */
-#include "backup/restored_cluster.h"
+#include "backup/repository/snapshot_fingerprints.h"
 #include "env/data_dir.h"
 #include "base/log.h"
 #include "bolt/bolt.h"
@@ -10,7 +10,7 @@
 #include "cli/failure.h"
 #include "utl/utl.h"
 #include "os/os.h"
-#include "restore/restore.h"
+#include "backup/restore/restore.h"
 #include "schema/schema.h"
 #include "wire/kv.h"
 

@@ -31,7 +31,7 @@
 #include "utl/tmpdir.h"
 #include "utl/cmds.h"
 #include "os/os.h"
-#include "restore/restore.h"
+#include "backup/restore/restore.h"
 
 #define NAME "copy"
 #define PEER_URL "http://127.0.0.1:1" /* never used, because there are no peers */

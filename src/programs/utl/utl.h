@@ -18,7 +18,7 @@
 #include "cli/cli.h"
 #include "cli/print.h"
 #include "env/env.h"
-#include "restore/offline_member.h"
+#include "backup/restore/offline_member.h"
 #include "schema/compat_version.h"
 
 /* The flags of `snapshot restore`. */

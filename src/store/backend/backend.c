@@ -8,6 +8,7 @@
 #include "base/failpoint.h"
 #include "base/thread_role.h"
 #include "base/limits.h"
+#include "bolt/whole_file.h"
 
 static int open_file(const struct backend_options *o, struct backend_file **out)
 {

@@ -39,6 +39,7 @@
 #define BACKEND_BACKEND_H
 
 #include "bolt/bolt.h"
+#include "bolt/whole_file.h"
 #include "env/env.h"
 
 enum { BACKEND_REV_BYTES = 17, BACKEND_TOMBSTONE_BYTES = 18 };

@@ -20,6 +20,7 @@
 #include "base/failpoint.h"
 #include "base/thread_role.h"
 #include "base/rate_limiter.h"
+#include "bolt/shrink.h"
 
 /* Returns the last mark at or below durable_index, or NULL if there is none or it is already in a
  * batch. */

@@ -18,6 +18,7 @@
 #include "backend/backend.h"
 #include "backend/write_buffer.h"
 #include "base/arena.h"
+#include "bolt/shrink.h"
 
 /* A reference-counted bolt file. The backend and each view hold one reference. */
 struct backend_file {

@@ -35,6 +35,7 @@
 #include "base/thread_role.h"
 #include "base/limits.h"
 #include "base/rate_limiter.h"
+#include "bolt/shrink.h"
 
 enum {
     BATCH_PAGES_MAX = 1024, /* pages moved per batch */

@@ -28,6 +28,8 @@
 #include "bolt/freelist.h"
 #include "bolt/meta.h"
 #include "bolt/page.h"
+#include "bolt/shrink.h"
+#include "bolt/whole_file.h"
 
 enum { BOLT_ERROR_TEXT_BYTES = 320 };
 

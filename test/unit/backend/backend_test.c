@@ -15,6 +15,7 @@
 #include "backend/write_buffer.h"
 #include "base/limits.h"
 #include "bolt/page.h"
+#include "bolt/whole_file.h"
 #include "sim/disk.h"
 
 static const char *const buckets[] = {"key", "meta", "users"};

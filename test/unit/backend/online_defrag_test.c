@@ -15,6 +15,8 @@
 #include "backend/backend.h"
 #include "base/limits.h"
 #include "base/rate_limiter.h"
+#include "bolt/shrink.h"
+#include "bolt/whole_file.h"
 #include "sim/disk.h"
 
 enum {

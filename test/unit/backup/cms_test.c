@@ -13,7 +13,7 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 
-#include "backup/cms.h"
+#include "backup/repository/cms.h"
 #include "base/err.h"
 #include "base/hash.h"
 #include "certs.h"

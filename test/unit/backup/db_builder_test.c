@@ -17,9 +17,9 @@
 
 #include <cmocka.h>
 
-#include "backup/db_builder.h"
-#include "backup/base_backup.h"
-#include "backup/change_log.h"
+#include "backup/recovery/db_builder.h"
+#include "backup/repository/base_backup.h"
+#include "backup/repository/change_log.h"
 #include "base/err.h"
 #include "base/prng.h"
 #include "lease/lessor.h"

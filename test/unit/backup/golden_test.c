@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <cmocka.h>
 
-#include "backup/restore_plan.h"
+#include "backup/repository/restore_plan.h"
 #include "test/lib/script.h"
 
 enum { OBJECTS_MAX = 64, PIECES = 2 };

@@ -1,31 +1,38 @@
+# One directory tests all modules of src/member/backup, because most tests write a backup and then restore it.
+backup_deps = [backup_uploader_dep, backup_recovery_dep]
 foreach name : ['object_name', 'time_marks', 'object_format', 'restore_plan', 'db_builder', 'retention', 'timeline_origin', 'status', 'uploader_election']
   test('backup_' + name, executable('backup_' + name + '_test', name + '_test.c',
-    include_directories: inc, dependencies: [backup_dep, sim_dep, cmocka_dep]),
+    include_directories: inc, dependencies: [backup_deps, sim_dep, cmocka_dep]),
     protocol: 'exitcode', suite: 'unit', timeout: 120)
 endforeach
 test('backup_uploader', executable('backup_uploader_test', 'uploader_test.c', '../../lib/member_fixture.c',
   include_directories: [inc, include_directories('../../lib')],
-  dependencies: [node_dep, bucket_dep, cmocka_dep]),
+  dependencies: [node_dep, backup_recovery_dep, bucket_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)
 test('backup_restored_cluster', executable('backup_restored_cluster_test', 'restored_cluster_test.c',
-  include_directories: inc, dependencies: [backup_dep, bucket_dep, cmocka_dep]), suite: 'unit', timeout: 120)
+  include_directories: inc, dependencies: [backup_deps, bucket_dep, cmocka_dep]), suite: 'unit', timeout: 120)
 test('backup_prune', executable('backup_prune_test', 'prune_test.c', '../objstore/bed.c',
-  include_directories: inc, dependencies: [backup_dep, bucket_dep, cmocka_dep]), suite: 'unit')
+  include_directories: inc, dependencies: [backup_deps, bucket_dep, cmocka_dep]), suite: 'unit')
 test('backup_cms', executable('backup_cms_test', 'cms_test.c', '../../lib/certs.c', '../../lib/memfs.c',
   include_directories: [inc, include_directories('../../lib')],
-  dependencies: [backup_dep, crypto_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit', timeout: 120)
+  dependencies: [backup_deps, crypto_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit', timeout: 120)
 test('backup_verify', executable('backup_verify_test', 'verify_test.c', '../../lib/member_fixture.c',
   include_directories: [inc, include_directories('../../lib')],
-  dependencies: [node_dep, bucket_dep, cmocka_dep]),
+  dependencies: [node_dep, backup_recovery_dep, bucket_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)
 test('backup_model', executable('backup_model_test', 'model_test.c', 'model_world.c', 'model_copy.c',
   '../../lib/member_fixture.c', '../../lib/certs.c', '../../lib/memfs.c',
   include_directories: [inc, include_directories('../../lib')],
-  dependencies: [node_dep, bucket_dep, crypto_dep, cmocka_dep]),
+  dependencies: [node_dep, backup_recovery_dep, bucket_dep, crypto_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)
 test('backup_seal', executable('backup_seal_test', 'seal_test.c', '../../lib/certs.c', '../../lib/memfs.c',
   include_directories: [inc, include_directories('../../lib')],
-  dependencies: [backup_dep, crypto_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit', timeout: 120)
+  dependencies: [backup_deps, crypto_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit', timeout: 120)
 test('backup_golden', executable('backup_golden_test', 'golden_test.c', '../../lib/script.c',
   c_args: '-DSOURCE_ROOT="' + meson.project_source_root() + '"',
-  include_directories: inc, dependencies: [backup_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit')
+  include_directories: inc, dependencies: [backup_deps, cmocka_dep]), protocol: 'exitcode', suite: 'unit')
+test('restore_new_cluster', executable('restore_new_cluster_test', 'new_cluster_test.c',
+  include_directories: inc, dependencies: [restore_dep, cmocka_dep]),
+  protocol: 'exitcode', suite: 'unit')
+test('restore_barrier', executable('restore_barrier_test', 'restore_barrier_test.c',
+  include_directories: inc, dependencies: [auto_restore_dep, cmocka_dep]), suite: 'unit', timeout: 120)

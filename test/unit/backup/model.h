@@ -16,9 +16,9 @@
 
 #include <cmocka.h>
 
-#include "backup/agent_internal.h"
-#include "backup/restored_cluster.h"
-#include "backup/fetch_internal.h"
+#include "backup/uploader/agent_internal.h"
+#include "backup/recovery/restored_cluster.h"
+#include "backup/recovery/fetch_internal.h"
 #include "base/prng.h"
 #include "certs.h"
 #include "member_fixture.h"

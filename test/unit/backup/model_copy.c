@@ -4,7 +4,7 @@
  */
 #include <stdio.h>
 
-#include "backup/change_log.h"
+#include "backup/repository/change_log.h"
 #include "base/array.h"
 #include "base/err.h"
 #include "model.h"

@@ -5,10 +5,10 @@
  */
 #include <stdio.h>
 
-#include "backup/internal.h"
+#include "backup/uploader/internal.h"
 #include "base/err.h"
 #include "model.h"
-#include "restore/restore.h"
+#include "backup/restore/restore.h"
 #include "schema/schema.h"
 
 enum { STEPS = 90, SETTLE_MS = 45000, PIECE_BYTES = 16384, HOUR_MS = 3600000 };

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 #include <zstd.h>
 
-#include "backup/object_format.h"
+#include "backup/repository/object_format.h"
 #include "base/err.h"
 #include "base/prng.h"
 

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "backup/object_name.h"
+#include "backup/repository/object_name.h"
 #include "objstore/objstore.h"
 
 #define TIMELINE "0001-9f2c41d07be6a855/"

@@ -7,9 +7,9 @@
  */
 #include <stdio.h>
 
-#include "backup/object_format.h"
-#include "backup/repo_probe.h"
-#include "backup/prune.h"
+#include "backup/repository/object_format.h"
+#include "backup/uploader/repo_probe.h"
+#include "backup/uploader/prune.h"
 #include "base/err.h"
 #include "sim/bucket.h"
 #include "test/unit/objstore/bed.h"

@@ -17,8 +17,8 @@
 
 #include <cmocka.h>
 
-#include "backup/timeline.h"
-#include "backup/restored_cluster.h"
+#include "backup/repository/timeline.h"
+#include "backup/recovery/restored_cluster.h"
 #include "base/err.h"
 
 static const struct backup_timeline timeline_name = {1, 7};

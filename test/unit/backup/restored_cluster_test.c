@@ -11,8 +11,8 @@
 
 #include <cmocka.h>
 
-#include "backup/restored_cluster.h"
-#include "backup/fetch_internal.h"
+#include "backup/recovery/restored_cluster.h"
+#include "backup/recovery/fetch_internal.h"
 #include "base/err.h"
 #include "base/prng.h"
 #include "sim/bucket.h"

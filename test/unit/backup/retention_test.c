@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "backup/retention.h"
+#include "backup/repository/retention.h"
 #include "base/err.h"
 #include "base/prng.h"
 

@@ -9,9 +9,9 @@
 
 #include <cmocka.h>
 
-#include "backup/cms.h"
-#include "backup/object_format.h"
-#include "backup/seal.h"
+#include "backup/repository/cms.h"
+#include "backup/repository/object_format.h"
+#include "backup/repository/seal.h"
 #include "base/err.h"
 #include "certs.h"
 

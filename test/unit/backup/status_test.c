@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
-#include "backup/status.h"
-#include "backup/uploader_election.h"
+#include "backup/uploader/status.h"
+#include "backup/uploader/uploader_election.h"
 #include "base/err.h"
 
 enum { MEMBERS = 3, DAY_S = 86400, NOW_S = 1766232000 };

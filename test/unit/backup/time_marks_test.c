@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-#include "backup/time_marks.h"
+#include "backup/repository/time_marks.h"
 #include "base/err.h"
 
 enum { OBJECTS_MAX = 8, REJECTED = 0 };

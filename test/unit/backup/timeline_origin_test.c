@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
-#include "backup/timeline_origin.h"
-#include "backup/restored_cluster.h"
+#include "backup/repository/timeline_origin.h"
+#include "backup/recovery/restored_cluster.h"
 #include "base/err.h"
 
 static void origin_round_trips_as_json(void **state)

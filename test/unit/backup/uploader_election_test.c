@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "backup/uploader_election.h"
+#include "backup/uploader/uploader_election.h"
 #include "base/err.h"
 #include "base/prng.h"
 

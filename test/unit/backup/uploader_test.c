@@ -15,8 +15,8 @@
 
 #include <cmocka.h>
 
-#include "backup/fetch.h"
-#include "backup/internal.h"
+#include "backup/recovery/fetch.h"
+#include "backup/uploader/internal.h"
 #include "base/err.h"
 #include "base/thread_role.h"
 #include "base/prng.h"
@@ -24,8 +24,9 @@
 #include "core/components.h"
 #include "env/data_dir.h"
 #include "schema/schema.h"
-#include "backup/agent_internal.h"
-#include "backup/fetch_internal.h"
+#include "backup/uploader/agent_internal.h"
+#include "backup/recovery/fetch_internal.h"
+#include "bolt/whole_file.h"
 #include "sim/bucket.h"
 
 enum { KEYS = 9, STATES_MAX = 4096, INTERVAL_MS = 4000, POINTS = 10 };

@@ -16,10 +16,10 @@
 
 #include <cmocka.h>
 
-#include "backup/agent_internal.h"
-#include "backup/fetch.h"
-#include "backup/fetch_internal.h"
-#include "backup/internal.h"
+#include "backup/uploader/agent_internal.h"
+#include "backup/recovery/fetch.h"
+#include "backup/recovery/fetch_internal.h"
+#include "backup/uploader/internal.h"
 #include "base/err.h"
 #include "base/prng.h"
 #include "member_fixture.h"

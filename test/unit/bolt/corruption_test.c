@@ -14,6 +14,7 @@
 
 #include "base/prng.h"
 #include "bolt/bolt.h"
+#include "bolt/whole_file.h"
 #include "sim/disk.h"
 
 enum { FLIPS = 1000 };

@@ -17,6 +17,8 @@
 #include "base/prng.h"
 #include "bolt/bolt.h"
 #include "bolt/internal.h"
+#include "bolt/shrink.h"
+#include "bolt/whole_file.h"
 #include "sim/disk.h"
 
 /* Opens the database, creating it unless `read_only`. `error` may be NULL. */

@@ -15,6 +15,8 @@
 
 #include "base/prng.h"
 #include "bolt/bolt.h"
+#include "bolt/shrink.h"
+#include "bolt/whole_file.h"
 #include "sim/disk.h"
 
 enum { KEYS = 400, BUCKETS = 3, STEPS = 6000, READERS_MAX = 4 };

@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "base/limits.h"
 #include "base/prng.h"
+#include "bolt/whole_file.h"
 #include "driver/resync_marker.h"
 
 enum { KEY_BYTES = 16 };

@@ -21,6 +21,7 @@
 #include "base/prng.h"
 #include "bolt/page.h"
 #include "bolt/walk.h"
+#include "bolt/whole_file.h"
 #include "sim/disk.h"
 #include "sim/sim.h"
 

@@ -1,0 +1,137 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The HTTP and gRPC handlers of a machine while it restores. Only members may read /cairn/restore
+ * (peer/access.h).
+ */
+#include <string.h>
+
+#include "backup/auto_restore/internal.h"
+#include "grpc/status.h"
+#include "membership/initial_cluster.h"
+
+enum { CONNECTIONS_MAX = 256 };
+
+static void respond(struct net_http_req *req, int status, const char *type, struct slice body)
+{
+    const struct net_http_header headers[] = {{"Content-Type", slice_cstr(type)}};
+    net_http_respond(req, status, headers, 1, body);
+}
+
+static void add_urls(struct strv *out, const struct strv *urls)
+{
+    for (size_t i = 0; i < urls->count; i++) {
+        strv_add(out, slice_cstr(urls->items[i]));
+    }
+}
+
+/* The members of --initial-cluster and, once the backup has been read, those of the backup. */
+static void member_urls(void *arg, struct strv *out)
+{
+    const struct auto_restore *ar = arg;
+    struct initial_cluster ic = {0};
+    struct buf ignored = BUF_INIT;
+    if (initial_cluster_parse(ar->member->initial_cluster, &ic, &ignored) == 0) {
+        for (size_t i = 0; i < ic.count; i++) {
+            add_urls(out, &ic.items[i].urls);
+        }
+    }
+    for (size_t i = 0; i < ar->peer_count; i++) {
+        add_urls(out, &ar->peers[i].urls);
+    }
+    initial_cluster_deinit(&ic);
+    buf_deinit(&ignored);
+}
+
+static void on_restore(void *arg, struct net_http_req *req)
+{
+    struct auto_restore *ar = arg;
+    struct buf out = BUF_INIT;
+    struct restore_barrier_status status = {.name = slice_cstr(ar->member->name)};
+    if (!peer_access_check(&ar->access, req)) {
+        return;
+    }
+    if (ar->is_staged) {
+        status = ar->staged;
+    }
+    status.objects_done = ar->objects_done;
+    status.objects_total = ar->objects_total;
+    restore_barrier_status_encode(&status, &out);
+    respond(req, 200, "text/plain; charset=utf-8", buf_slice(&out));
+    buf_deinit(&out);
+}
+
+static void on_live(void *arg, struct net_http_req *req)
+{
+    (void)arg;
+    respond(req, 200, "text/plain; charset=utf-8", SLICE_LIT("ok\n"));
+}
+
+static void on_ready(void *arg, struct net_http_req *req)
+{
+    struct auto_restore *ar = arg;
+    struct buf out = BUF_INIT;
+    buf_printf(&out, "[-]restore failed: %s\n", buf_cstr(&ar->status));
+    respond(req, 503, "text/plain; charset=utf-8", buf_slice(&out));
+    buf_deinit(&out);
+}
+
+static void on_health(void *arg, struct net_http_req *req)
+{
+    (void)arg;
+    respond(req, 503, "application/json",
+            SLICE_LIT("{\"health\":\"false\",\"reason\":\"RESTORING\"}"));
+}
+
+/* Fails every gRPC call with UNAVAILABLE, so that clients retry or use another endpoint. The
+ * message has the first reason for waiting; /readyz has all of them. */
+static void on_call(void *arg, struct grpc_error *e)
+{
+    struct auto_restore *ar = arg;
+    const char *status = buf_cstr(&ar->status);
+    grpc_error_set(e, GRPC_UNAVAILABLE, "cairn: this member is restoring from the backup: %.*s",
+                   (int)strcspn(status, ";"), status);
+}
+
+int auto_restore_listen(struct auto_restore *ar)
+{
+    ensure(ar->net == NULL && !ar->is_net_stopped); /* once per restore */
+    ar->grpc =
+        grpc_server_create(ar->env, &(struct grpc_server_options){.unknown_method_error = on_call,
+                                                                  .unknown_method_arg = ar});
+    const struct net_server_options o = {
+        .env = ar->env, .grpc = ar->grpc, .quota = {.connections_max = CONNECTIONS_MAX}};
+    const struct net_http_handler health_handlers[AUTO_RESTORE_HEALTH_HANDLERS] = {
+        {.prefix = "/livez", .buffers_body = true, .on_request = on_live, .arg = ar},
+        {.prefix = "/readyz", .buffers_body = true, .on_request = on_ready, .arg = ar},
+        {.prefix = "/health", .buffers_body = true, .on_request = on_health, .arg = ar}};
+    ar->peer_handler = (struct net_http_handler){
+        .prefix = "/cairn/restore", .buffers_body = true, .on_request = on_restore, .arg = ar};
+    peer_access_init(&ar->access, ar->env, ar->options.config->allows_insecure_extensions,
+                     member_urls, ar);
+    memcpy(ar->health_handlers, health_handlers, sizeof(health_handlers));
+    ar->net = net_server_create(&o);
+    return node_listen_early(ar->options.config, ar->net, &ar->peer_handler, ar->health_handlers,
+                             AUTO_RESTORE_HEALTH_HANDLERS, ar->error);
+}
+
+static void on_stopped(void *arg)
+{
+    struct auto_restore *ar = arg;
+    ensure(!ar->is_net_stopped);
+    ar->is_net_stopped = true;
+    auto_restore_wake(ar);
+}
+
+void auto_restore_stop_listening(struct auto_restore *ar)
+{
+    if (ar->net != NULL) {
+        net_server_stop(ar->net, 0, on_stopped, ar);
+        while (!ar->is_net_stopped) {
+            auto_restore_wait(ar);
+        }
+        net_server_destroy(ar->net);
+        grpc_server_destroy(ar->grpc);
+        ar->net = NULL;
+        auto_restore_pause(ar, 1); /* the listeners close in the next loop iteration */
+    }
+}

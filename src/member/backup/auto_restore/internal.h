@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The state of one automatic restore, shared by the files of this module.
+ */
+#ifndef BACKUP_AUTO_RESTORE_INTERNAL_H
+#define BACKUP_AUTO_RESTORE_INTERNAL_H
+
+#include "backup/auto_restore/auto_restore.h"
+#include "backup/auto_restore/restore_barrier.h"
+#include "net/http_request.h"
+#include "net/server.h"
+#include "peer/access.h"
+
+enum { AUTO_RESTORE_HEALTH_HANDLERS = 3 };
+
+/* Another machine, and the result of its last poll. */
+struct auto_restore_peer {
+    struct auto_restore *owner;
+    struct net_request_handle *request;
+    char *name;
+    struct strv urls;
+    bool is_excluded;
+    enum restore_barrier_peer_state state;
+    struct buf body; /* its /cairn/restore response; `status` borrows from it */
+    struct restore_barrier_status status;
+    struct restore_live_peer live;
+    struct buf added_settings; /* `live` borrows it */
+};
+
+struct auto_restore {
+    struct auto_restore_options options;
+    struct env *env;
+    const struct driver_config *member;
+    uint64_t flags_cluster_id; /* the IDs that a bootstrap would use; 0: the flags are invalid */
+    uint64_t flags_member_id;
+    bool had_data_dir; /* before this start */
+    struct buf *error; /* the reason for a failure */
+
+    /* The parsed --restore. */
+    enum restore_mode mode;
+    struct backup_target target;
+    uint32_t timeline;   /* from --restore; 0: the newest */
+    struct buf settings; /* all settings that the plan depends on */
+
+    /* The repositories. */
+    struct backup_fetch fetch;
+    struct backup_fetch destination; /* store is NULL unless a clone has --backup-to */
+    struct cms_key *key;             /* NULL: none, or not needed yet */
+    struct backup_timeline_info *timelines;
+    size_t timeline_count;
+    int64_t min_start_revision;                  /* above all timelines and reservations */
+    uint32_t destination_timeline;               /* highest number in the destination; 0: none */
+    bool is_writable;                            /* the write probe has succeeded */
+    struct backup_timeline_info end_at_download; /* at the start of the download */
+    struct backup_timeline_info last_end;        /* its current end, unchanged since last_end_ms */
+    uint64_t last_end_ms;
+    uint64_t listed_ms;
+
+    /* The staged member and its plan. */
+    bool is_staged;
+    struct buf plan;
+    struct restore_barrier_status staged; /* borrows from `plan` */
+
+    struct auto_restore_peer peers[BARRIER_MEMBERS_MAX];
+    size_t peer_count;
+    size_t requests_in_flight;
+
+    struct net_server *net; /* NULL: not listening */
+    /* has no services; lets HTTP/2 clients reach the health handlers */
+    struct grpc_server *grpc;
+    bool is_net_stopped;
+    struct net_http_handler peer_handler;
+    struct peer_access access;
+    struct net_http_handler health_handlers[AUTO_RESTORE_HEALTH_HANDLERS];
+    struct buf status; /* progress text for /readyz and gRPC errors */
+    uint64_t reported_ms;
+    uint64_t objects_done; /* download progress */
+    uint64_t objects_total;
+};
+
+/* Runs the loop until auto_restore_wake. May return earlier, so callers check their condition
+ * again. */
+static inline void auto_restore_wait(struct auto_restore *ar)
+{
+    ar->fetch.wait.run(ar->fetch.wait.arg);
+}
+
+/* Makes auto_restore_wait return. */
+static inline void auto_restore_wake(struct auto_restore *ar)
+{
+    ar->fetch.wait.stop(ar->fetch.wait.arg);
+}
+
+/* Runs the loop for `ms` milliseconds. */
+static inline void auto_restore_pause(struct auto_restore *ar, uint64_t ms)
+{
+    ar->fetch.wait.pause(ar->fetch.wait.arg, ms);
+}
+
+/* Returns the repository that holds the reservations, which is the one that the next restore will
+ * read. */
+static inline struct backup_fetch *auto_restore_reservation_repo(struct auto_restore *ar)
+{
+    return ar->destination.store != NULL ? &ar->destination : &ar->fetch;
+}
+
+/* stage.c */
+/* Lists the repositories, and updates timelines, min_start_revision and destination_timeline. */
+MUST_USE int auto_restore_list(struct auto_restore *ar, struct buf *error);
+/* Downloads the target, stages the member and sets is_staged. On failure nothing stays staged, and
+ * ar->error has the reason. */
+MUST_USE int auto_restore_stage(struct auto_restore *ar, struct backup_target target);
+/* Returns ERR_VERSION, with the reason in ar->error, if the member's pinned compatibility version
+ * cannot run on the database `file`. */
+MUST_USE int auto_restore_pin_check(struct auto_restore *ar, const char *file);
+/* Removes the staged directory, and the data directory if this start created it. */
+void auto_restore_discard(struct auto_restore *ar);
+
+/* poll_peers.c */
+/* Polls every machine that --initial-cluster or the plan names, and waits for all responses. */
+void auto_restore_poll_peers(struct auto_restore *ar);
+/* Returns a running peer in *out, preferring one that has this machine as a member. out->url is
+ * NULL if none is running. */
+void auto_restore_find_live_peer(const struct auto_restore *ar, struct restore_live_peer *out);
+/* Frees the results of the last poll. */
+void auto_restore_peers_free(struct auto_restore *ar);
+
+/* handlers.c */
+/* Opens the member's listeners with the handlers of a restore. Call auto_restore_stop_listening
+ * even on failure. */
+MUST_USE int auto_restore_listen(struct auto_restore *ar);
+/* Closes the listeners and waits until their ports are free. */
+void auto_restore_stop_listening(struct auto_restore *ar);
+
+#endif

@@ -1,0 +1,347 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "backup/auto_restore/restore_barrier.h"
+
+#include <inttypes.h>
+
+#include "base/err.h"
+#include "base/gocompat.h"
+#include "base/hex.h"
+#include "membership/join.h"
+
+/* ---- the startup decision ---- */
+
+static void disk_lost_describe(const struct restore_startup *s, struct buf *error)
+{
+    buf_printf(error,
+               "the cluster is still running (%s responds), but this machine has no data. Replace "
+               "this member instead of restoring: run `cairnctl member replace %s` against the "
+               "other members and follow its instructions. If the other members have lost quorum, "
+               "see docs/how-to/recover-from-quorum-loss.md",
+               s->live_peer.url, s->name);
+}
+
+/* A peer is running. Allows the start only if its cluster expects this machine to be empty. */
+static enum restore_action decide_with_live_peer(const struct restore_startup *s, struct buf *error)
+{
+    const struct restore_live_peer *l = &s->live_peer;
+    bool is_known = l->member_id != 0;
+    bool is_bootstrapping = is_known && !l->is_published && l->cluster_id == s->cluster_id;
+    if (s->is_existing && (!is_known || !l->is_started)) {
+        return RESTORE_ACTION_START; /* the join compares the member list with the flags */
+    }
+    if (!is_known || l->added_settings != NULL) {
+        join_describe_outsider(l->url, is_known ? l->added_settings : "", s->name, s->peer_urls,
+                               error);
+        return RESTORE_ACTION_EXIT;
+    }
+    if (is_bootstrapping && l->is_serving) {
+        return RESTORE_ACTION_START;
+    }
+    if (is_bootstrapping) {
+        buf_printf(error,
+                   "%s is starting a new, empty cluster, but this machine %s. To restore, stop "
+                   "that member, remove its data directory, and check its CAIRN_RESTORE and its "
+                   "repository. To create a new cluster, start once with CAIRN_RESTORE=none",
+                   l->url,
+                   s->mode == RESTORE_MODE_RESTORE ? "is set to restore a backup"
+                                                   : "does not see an empty backup repository");
+        return RESTORE_ACTION_EXIT;
+    }
+    disk_lost_describe(s, error);
+    return RESTORE_ACTION_EXIT;
+}
+
+/* An unmounted file system looks like an empty repository, so emptiness proves nothing. */
+static enum restore_action decide_without_backup(const struct restore_startup *s, struct buf *error)
+{
+    if (s->repo_state == RESTORE_REPO_UNUSABLE) {
+        buf_printf(error,
+                   "this machine has no data, and %s has no usable recovery point although it is "
+                   "not empty (it contains %s). Check the URL and the keys with `cairnutl backup "
+                   "ls`. To create a new cluster anyway, start once with CAIRN_RESTORE=none",
+                   s->repo_url, s->repo_detail);
+    } else if (s->mode == RESTORE_MODE_RESTORE) {
+        buf_printf(error,
+                   "this machine has no data and is set to restore a backup, but %s is empty. "
+                   "Check that the file system is mounted and the URL is correct. To create a new "
+                   "cluster, start once with CAIRN_RESTORE=refuse and without CAIRN_RESTORE_FROM",
+                   s->repo_url);
+    } else if (s->restoring_url != NULL) {
+        buf_printf(error,
+                   "%s is restoring this cluster from a backup, but on this machine %s is empty. "
+                   "Check that the file system is mounted, and set the same CAIRN_RESTORE here",
+                   s->restoring_url, s->repo_url);
+    } else {
+        return RESTORE_ACTION_START;
+    }
+    return RESTORE_ACTION_EXIT;
+}
+
+enum restore_action restore_startup_decide(const struct restore_startup *s, struct buf *error)
+{
+    if (s->mode == RESTORE_MODE_NONE) {
+        return RESTORE_ACTION_START;
+    }
+    if (s->live_peer.url != NULL) {
+        bool is_ordinary = s->mode == RESTORE_MODE_REFUSE && s->repo_state == RESTORE_REPO_EMPTY;
+        return is_ordinary ? RESTORE_ACTION_START : decide_with_live_peer(s, error);
+    }
+    const char *join_advice = s->is_existing ? RESTORE_JOIN_ADVICE ". " : "";
+    if (s->repo_state == RESTORE_REPO_UNREACHABLE) {
+        buf_printf(error,
+                   "this machine has no data, no other member responds, and the backup repository "
+                   "cannot be read: %s. %sFix access to the repository. To create a new cluster "
+                   "without this check, start once with CAIRN_RESTORE=none",
+                   s->repo_detail, join_advice);
+        return RESTORE_ACTION_EXIT;
+    }
+    if (s->repo_state != RESTORE_REPO_HAS_BACKUP) {
+        return decide_without_backup(s, error);
+    }
+    if (s->mode == RESTORE_MODE_REFUSE) {
+        buf_printf(
+            error,
+            "this machine has no data, no other member responds, and %s contains a backup "
+            "up to %s. %sIf any member still has its disk, start or recover that member instead. "
+            "To restore the backup, set CAIRN_RESTORE=latest on every machine. To create "
+            "a new cluster, set CAIRN_BACKUP_TO to a different repository",
+            s->repo_url, s->newest, join_advice);
+        return RESTORE_ACTION_EXIT;
+    }
+    return RESTORE_ACTION_RESTORE;
+}
+
+/* ---- the barrier ---- */
+
+static void peer_describe(const struct restore_barrier_peer *o, struct buf *error)
+{
+    buf_printf(error, "%s%s (%s): ", error->len > 0 ? "; " : "", o->name, o->url);
+}
+
+static void point_describe(const struct restore_barrier_plan *p, struct buf *error)
+{
+    char time[BACKUP_RFC3339_BYTES];
+    backup_time_rfc3339(p->time_s, time);
+    buf_printf(error, "revision %" PRId64 " (%s)", p->revision, time);
+}
+
+static bool is_same_point(const struct restore_barrier_plan *a,
+                          const struct restore_barrier_plan *b)
+{
+    return a->revision == b->revision && a->state_hash == b->state_hash &&
+           (a->state_hash != 0 || a->time_s == b->time_s);
+}
+
+static bool is_agreed(const struct restore_barrier *r, const struct restore_barrier_peer *o)
+{
+    return o->state == BARRIER_PEER_WAITING && o->plan.cluster_id == r->plan.cluster_id &&
+           is_same_point(&o->plan, &r->plan);
+}
+
+static void wait_describe(const struct restore_barrier *r, const struct restore_barrier_peer *o,
+                          struct buf *error)
+{
+    peer_describe(o, error);
+    if (o->state == BARRIER_PEER_UNREACHABLE) {
+        buf_printf(error,
+                   "no response; check the network and this address in --initial-cluster. If that "
+                   "machine is down but its disk survives, inspect the disk with `cairnutl "
+                   "recover` first, because it may be newer than the backup. Only if its data is "
+                   "permanently lost, set CAIRN_RESTORE_WITHOUT=%s on the others",
+                   o->name);
+    } else if (o->state == BARRIER_PEER_FORBIDDEN) {
+        buf_append_cstr(error, "cannot authenticate this machine as a member; with peer TLS, set "
+                               "ETCD_PEER_CLIENT_CERT_AUTH=true on all machines, otherwise set "
+                               "CAIRN_PEER_ALLOW_INSECURE_EXTENSIONS=true");
+    } else if (o->plan.cluster_id == 0) {
+        buf_printf(error, "still restoring, %" PRIu64 " of %" PRIu64 " objects", o->objects_done,
+                   o->objects_total);
+    } else if (!is_same_point(&o->plan, &r->plan)) {
+        buf_append_cstr(error, "is restoring ");
+        point_describe(&o->plan, error);
+        buf_append_cstr(error, ", but this machine is restoring ");
+        point_describe(&r->plan, error);
+        buf_append_cstr(error, "; set the same CAIRN_RESTORE on all machines");
+    } else {
+        buf_printf(error,
+                   "is restoring a cluster with the members %.*s, but this machine expects %.*s; "
+                   "set the same CAIRN_RESTORE_WITHOUT and ETCD_INITIAL_CLUSTER on all machines",
+                   (int)o->plan.members.len, (const char *)o->plan.members.data,
+                   (int)r->plan.members.len, (const char *)r->plan.members.data);
+    }
+}
+
+enum restore_barrier_decision restore_barrier_evaluate(const struct restore_barrier *r,
+                                                       struct buf *error)
+{
+    ensure(error->len == 0); /* its length decides between waiting and proceeding */
+    bool has_running_peer = false;
+    for (size_t i = 0; i < r->count; i++) {
+        const struct restore_barrier_peer *o = &r->peers[i];
+        if (o->state != BARRIER_PEER_RUNNING) {
+            continue;
+        }
+        if (o->plan.cluster_id != r->plan.cluster_id) {
+            buf_clear(error);
+            peer_describe(o, error);
+            buf_printf(error,
+                       "is running in cluster %" PRIx64
+                       ", which is not the restored cluster. Part of the old cluster has survived; "
+                       "see docs/how-to/disaster-recovery.md",
+                       o->plan.cluster_id);
+            return BARRIER_REFUSE;
+        }
+        if (o->has_seen_us_serve) {
+            buf_clear(error);
+            peer_describe(o, error);
+            buf_append_cstr(error, "has already seen this member run in the restored cluster. This "
+                                   "member lost its Raft state again and cannot rejoin with the "
+                                   "same ID. Replace it with `cairnctl member replace`");
+            return BARRIER_REFUSE;
+        }
+        has_running_peer = true;
+    }
+    if (has_running_peer) {
+        return BARRIER_PROCEED;
+    }
+    for (size_t i = 0; i < r->count; i++) {
+        if (!r->peers[i].is_excluded && !is_agreed(r, &r->peers[i])) {
+            wait_describe(r, &r->peers[i], error);
+        }
+    }
+    if (r->quiet_ms < r->quiet_min_ms) {
+        buf_printf(
+            error,
+            "%sthe old cluster may still be writing to the backup: waiting for another %" PRIu64
+            " s without new uploads",
+            error->len > 0 ? "; " : "", (r->quiet_min_ms - r->quiet_ms + 999) / 1000);
+    }
+    return error->len > 0 ? BARRIER_WAIT : BARRIER_PROCEED;
+}
+
+bool restore_barrier_is_outdated(const struct restore_barrier_plan *p,
+                                 const struct backup_timeline_info *end_at_download,
+                                 const struct backup_timeline_info *end)
+{
+    const struct backup_timeline_info planned = {.revision = p->revision, .time_s = p->time_s};
+    /* If a corrupt base backup was replaced by the previous one, the plan's time differs from the
+     * timeline's end. */
+    bool is_complete =
+        p->revision == end_at_download->revision && backup_timeline_same_end(end, end_at_download);
+    return !is_complete && !backup_timeline_same_end(end, &planned);
+}
+
+bool restore_barrier_is_split(const struct restore_barrier *r)
+{
+    bool differs = false;
+    for (size_t i = 0; i < r->count; i++) {
+        const struct restore_barrier_peer *o = &r->peers[i];
+        if (o->is_excluded) {
+            continue;
+        }
+        if (o->state != BARRIER_PEER_WAITING || o->plan.cluster_id == 0) {
+            return false;
+        }
+        differs = differs || !is_agreed(r, o);
+    }
+    return differs;
+}
+
+const struct restore_barrier_plan *restore_barrier_newer_plan(const struct restore_barrier *r)
+{
+    const struct restore_barrier_plan *newest = &r->plan;
+    for (size_t i = 0; i < r->count; i++) {
+        const struct restore_barrier_plan *p = &r->peers[i].plan;
+        bool is_newer = p->revision != newest->revision
+                            ? p->revision > newest->revision
+                            : p->time_s > newest->time_s && !is_same_point(p, &r->plan);
+        if (!r->peers[i].is_excluded && r->peers[i].state == BARRIER_PEER_WAITING && is_newer) {
+            newest = p;
+        }
+    }
+    return newest == &r->plan ? NULL : newest;
+}
+
+/* ---- the status document ---- */
+
+static void line_add(struct buf *out, const char *key, struct slice value)
+{
+    buf_printf(out, "%s ", key);
+    buf_append_slice(out, value);
+    buf_append_byte(out, '\n');
+}
+
+void restore_barrier_status_encode(const struct restore_barrier_status *p, struct buf *out)
+{
+    line_add(out, "name", p->name);
+    line_add(out, "asked", p->settings);
+    line_add(out, "members", p->plan.members);
+    buf_printf(out,
+               "life %" PRIu32 "\ncluster %" PRIx64 "\nrevision %" PRId64 "\ntime %" PRId64
+               "\ndone %" PRIu64 "\nof %" PRIu64 "\n",
+               p->timeline, p->plan.cluster_id, p->plan.revision, p->plan.time_s, p->objects_done,
+               p->objects_total);
+    buf_printf(out, "fence %" PRIu64 "\nattempt %" PRIu64 "\nstate %" PRIu64 "\n",
+               p->start_revision, p->attempt, p->plan.state_hash);
+}
+
+static int field_decode(struct restore_barrier_status *p, struct slice key, struct slice value)
+{
+    const struct {
+        const char *key;
+        struct slice *text;
+    } texts[] = {{"name", &p->name}, {"asked", &p->settings}, {"members", &p->plan.members}};
+    uint64_t timeline = p->timeline;
+    uint64_t revision = (uint64_t)p->plan.revision;
+    uint64_t time = (uint64_t)p->plan.time_s;
+    const struct {
+        const char *key;
+        uint64_t *number;
+        int bits;
+    } numbers[] = {{"life", &timeline, 16},       {"revision", &revision, 53},
+                   {"time", &time, 38},           {"done", &p->objects_done, 64},
+                   {"of", &p->objects_total, 64}, {"fence", &p->start_revision, 53},
+                   {"attempt", &p->attempt, 64},  {"state", &p->plan.state_hash, 64}};
+    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+        if (slice_equal_cstr(key, texts[i].key)) {
+            *texts[i].text = value;
+        }
+    }
+    int err = slice_equal_cstr(key, "cluster") ? hex_parse(value, &p->plan.cluster_id) : 0;
+    for (size_t i = 0; err == 0 && i < ARRAY_LEN(numbers); i++) {
+        if (slice_equal_cstr(key, numbers[i].key)) {
+            err = gocompat_parse_uint(value, 10, numbers[i].bits, numbers[i].number);
+        }
+    }
+    p->timeline = (uint32_t)timeline;
+    p->plan.revision = (int64_t)revision;
+    p->plan.time_s = (int64_t)time;
+    return err;
+}
+
+int restore_barrier_status_decode(struct slice text, struct restore_barrier_status *out)
+{
+    struct restore_barrier_status p = {0};
+    if (text.len > BARRIER_STATUS_BYTES_MAX) {
+        return ERR_MALFORMED;
+    }
+    while (text.len > 0) {
+        const uint8_t *end = memchr(text.data, '\n', text.len);
+        const uint8_t *space =
+            end == NULL ? NULL : memchr(text.data, ' ', (size_t)(end - text.data));
+        if (space == NULL) {
+            return ERR_MALFORMED;
+        }
+        struct slice key = slice_make(text.data, (size_t)(space - text.data));
+        struct slice value = slice_make(space + 1, (size_t)(end - space - 1));
+        if (field_decode(&p, key, value) != 0) {
+            return ERR_MALFORMED;
+        }
+        text = slice_skip(text, (size_t)(end - text.data) + 1);
+    }
+    if (p.name.len == 0) {
+        return ERR_MALFORMED;
+    }
+    *out = p;
+    return 0;
+}

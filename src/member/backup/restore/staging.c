@@ -1,0 +1,258 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Staging directory of an automatic restore. See staging.h. D is the data directory in the comments
+ * below.
+ */
+#include "backup/restore/staging.h"
+
+#include "base/strv.h"
+#include "env/data_dir.h"
+#include "snap/snap.h"
+#include "wal/wal.h"
+
+enum { DIR_MODE = 0700, FILE_MODE = 0600 };
+
+struct paths {
+    char *top;        /* D/member.new */
+    char *plan;       /* D/member.new/plan */
+    char *point;      /* D/member.new/point.db */
+    char *staged;     /* D/member.new/made */
+    char *new_member; /* D/member.new/made/member */
+    char *new_db;     /* .../snap/db */
+    char *new_wal;    /* .../wal */
+    char *member;     /* D/member */
+};
+
+static void paths_init(struct paths *p, const struct restore_staging *b)
+{
+    p->top = env_path_join(b->data_dir, RESTORE_STAGING_DIR);
+    p->plan = env_path_join(p->top, "plan");
+    p->point = env_path_join(p->top, "point.db");
+    p->staged = env_path_join(p->top, "made");
+    p->new_member = data_dir_path(p->staged, DATA_DIR_MEMBER);
+    p->new_db = data_dir_path(p->staged, DATA_DIR_DB);
+    p->new_wal = data_dir_path(p->staged, DATA_DIR_DEFAULT_WAL);
+    p->member = data_dir_path(b->data_dir, DATA_DIR_MEMBER);
+}
+
+static void paths_deinit(struct paths *p)
+{
+    char *all[] = {p->top,        p->plan,   p->point,   p->staged,
+                   p->new_member, p->new_db, p->new_wal, p->member};
+    for (size_t i = 0; i < ARRAY_LEN(all); i++) {
+        mem_free(all[i]);
+    }
+}
+
+static int fail(const struct restore_staging *b, struct buf *error, int err, const char *what,
+                const char *path)
+{
+    buf_printf(error, "cannot %s %s: ", what, path);
+    if (b->append_errno != NULL) {
+        b->append_errno(error);
+    } else {
+        buf_append_cstr(error, err_text(err));
+    }
+    return err;
+}
+
+/* ---- inspecting and clearing ---- */
+
+bool restore_staging_is_ready(const struct restore_staging *b, struct buf *plan)
+{
+    struct paths p;
+    paths_init(&p, b);
+    bool is_ready = env_exists(b->disk, p.new_db) && !snap_is_placeholder(b->disk, p.new_db) &&
+                    env_read_file(b->disk, p.plan, RESTORE_PLAN_BYTES_MAX, plan) == 0;
+    paths_deinit(&p);
+    return is_ready;
+}
+
+/* Rejects foreign files, because a user may have a directory of the same name. */
+static int check_entry_name(void *arg, const char *name)
+{
+    static const char *const known[] = {"plan", "point.db", "made"};
+    struct buf *error = arg;
+    for (size_t i = 0; i < ARRAY_LEN(known); i++) {
+        /* the prefix match also accepts plan.tmp */
+        if (strncmp(name, known[i], strlen(known[i])) == 0) {
+            return 0;
+        }
+    }
+    buf_printf(error,
+               "unexpected file %s in %s, the staging directory for restores. Move it elsewhere",
+               name, RESTORE_STAGING_DIR);
+    return ERR_EXISTS;
+}
+
+int restore_staging_clear(const struct restore_staging *b, struct buf *error)
+{
+    struct paths p;
+    struct env_disk *disk = b->disk;
+    paths_init(&p, b);
+    int err = 0;
+    if (env_exists(disk, p.top)) {
+        err = disk->ops->list(disk, p.top, check_entry_name, error);
+        if (err == 0) {
+            /* Remove the plan durably first (I1). */
+            err = env_remove_all(disk, p.plan);
+            err = err == 0 ? disk->ops->sync_dir(disk, p.top) : err;
+            err = err == 0 ? env_remove_all(disk, p.top) : err;
+            err = err == 0 ? 0 : fail(b, error, err, "remove", p.top);
+        }
+    }
+    paths_deinit(&p);
+    return err;
+}
+
+/* ---- building ---- */
+
+/* Removes `member` if it holds only empty directories. Fails for a mount point, which a rename
+ * cannot replace. */
+static int remove_empty_member_dir(const struct restore_staging *b, const char *member,
+                                   struct buf *error)
+{
+    struct env_disk *disk = b->disk;
+    static const char *const below[] = {"snap", "wal"};
+    for (size_t i = 0; i < ARRAY_LEN(below); i++) {
+        char *path = env_path_join(member, below[i]);
+        (void)disk->ops->rmdir(disk, path);
+        mem_free(path);
+    }
+    int err = disk->ops->rmdir(disk, member);
+    if (err == 0 || err == ERR_NOT_FOUND) {
+        return 0;
+    }
+    err = fail(b, error, err, "replace the directory", member);
+    buf_append_cstr(error,
+                    "; if it is a mount point, restore manually with `cairnutl backup restore`");
+    return err;
+}
+
+int restore_staging_begin(const struct restore_staging *b, char **out_file, struct buf *error)
+{
+    struct paths p;
+    int err = restore_staging_clear(b, error);
+    if (err != 0) {
+        return err;
+    }
+    paths_init(&p, b);
+    err = remove_empty_member_dir(b, p.member, error); /* fail before gigabytes are downloaded */
+    if (err == 0) {
+        err = env_mkdir_all(b->disk, p.top, DIR_MODE);
+        err = err == 0 ? 0 : fail(b, error, err, "create", p.top);
+    }
+    *out_file = err == 0 ? mem_strdup(p.point) : NULL;
+    paths_deinit(&p);
+    return err;
+}
+
+int restore_staging_build(const struct restore_staging *b, const struct restore_conf *conf,
+                          struct buf *error)
+{
+    struct restore_conf c = *conf;
+    char *staged_dir = restore_staging_data_dir(b);
+    c.disk = b->disk;
+    c.append_errno = b->append_errno;
+    c.data_dir = staged_dir;
+    c.wal_dir = "";
+    int err = restore_snapshot(&c, error);
+    if (err == 0) {
+        (void)b->disk->ops->unlink(b->disk, c.file);
+    }
+    mem_free(staged_dir);
+    return err;
+}
+
+char *restore_staging_data_dir(const struct restore_staging *b)
+{
+    return env_path_join(b->data_dir, RESTORE_STAGING_DIR "/made");
+}
+
+int restore_staging_write_plan(const struct restore_staging *b, struct slice plan,
+                               struct buf *error)
+{
+    ensure(plan.len <= RESTORE_PLAN_BYTES_MAX); /* a longer one could not be read back */
+    struct paths p;
+    paths_init(&p, b);
+    int err = env_write_file(b->disk, p.plan, plan, FILE_MODE);
+    err = err == 0 ? 0 : fail(b, error, err, "write", p.plan);
+    paths_deinit(&p);
+    return err;
+}
+
+/* ---- installing ---- */
+
+static int file_copy(struct env_disk *disk, const char *from, const char *to)
+{
+    struct env_file *in;
+    struct env_file *out;
+    int err = disk->ops->open(disk, from, ENV_OPEN_READ, 0, &in);
+    if (err != 0) {
+        return err;
+    }
+    err = disk->ops->open(disk, to,
+                          ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC | ENV_OPEN_BACKGROUND,
+                          FILE_MODE, &out);
+    if (err == 0) {
+        err = env_file_copy(in, out, NULL, NULL);
+        err = err == 0 ? out->ops->sync(out) : err;
+        out->ops->close(out);
+    }
+    in->ops->close(in);
+    return err;
+}
+
+static int wal_copy(const struct restore_staging *b, const char *name, const struct paths *p)
+{
+    struct buf tmp_name = BUF_INIT;
+    buf_printf(&tmp_name, "%s.tmp", name);
+    char *from = env_path_join(p->new_wal, name);
+    char *to = env_path_join(b->wal_dir, name);
+    char *tmp = env_path_join(b->wal_dir, buf_cstr(&tmp_name));
+    int err = file_copy(b->disk, from, tmp);
+    err = err == 0 ? b->disk->ops->rename(b->disk, tmp, to) : err;
+    err = err == 0 ? b->disk->ops->sync_dir(b->disk, b->wal_dir) : err;
+    mem_free(from);
+    mem_free(to);
+    mem_free(tmp);
+    buf_deinit(&tmp_name);
+    return err;
+}
+
+/* Moves the WAL to its own directory. The copy is durable before the staged WAL is removed, and the
+ * removal is synced so that a stale WAL cannot reappear. */
+static int wal_move(const struct restore_staging *b, const struct paths *p, struct buf *error)
+{
+    struct strv names = {0};
+    if (b->wal_dir[0] == '\0' || !env_exists(b->disk, p->new_wal)) {
+        return 0;
+    }
+    int err = env_mkdir_all(b->disk, b->wal_dir, DIR_MODE);
+    err = err == 0 ? env_list_names(b->disk, p->new_wal, &names) : err;
+    for (size_t i = 0; err == 0 && i < names.count; i++) {
+        err = wal_copy(b, names.items[i], p);
+    }
+    strv_deinit(&names);
+    err = err == 0 ? env_sync_parent(b->disk, b->wal_dir) : err;
+    err = err == 0 ? env_remove_all(b->disk, p->new_wal) : err;
+    err = err == 0 ? b->disk->ops->sync_dir(b->disk, p->new_member) : err;
+    return err == 0 ? 0 : fail(b, error, err, "write the WAL to", b->wal_dir);
+}
+
+int restore_staging_install(const struct restore_staging *b, struct buf *error)
+{
+    struct paths p;
+    struct env_disk *disk = b->disk;
+    paths_init(&p, b);
+    int err = wal_move(b, &p, error);
+    err = err != 0 ? err : remove_empty_member_dir(b, p.member, error);
+    if (err == 0) {
+        err = disk->ops->rename(disk, p.new_member, p.member);
+        err = err == 0 ? disk->ops->sync_dir(disk, p.staged) : err;
+        err = err == 0 ? env_sync_parent(disk, p.member) : err;
+        err = err == 0 ? 0 : fail(b, error, err, "move the restored data to", p.member);
+    }
+    paths_deinit(&p);
+    return err == 0 ? restore_staging_clear(b, error) : err;
+}

@@ -1,0 +1,524 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * `pki init`, `pki issue` and `pki export`. They never contact a cluster or replace a file.
+ */
+#include "ctl/pki_cmd.h"
+
+#include <stdarg.h>
+
+#include "backup/repository/types.h"
+
+enum {
+    NS_PER_S = 1000000000,
+    ADMIN_VALIDITY_S = 365 * 24 * 3600,
+    BACKUP_KEY_BYTES = 32,
+    PASSWORD_BYTES = 16,
+    NAME_BYTES_MAX = 64, /* ub-common-name of RFC 5280 */
+};
+
+/* Without ':', which PKI_MEMBER_NAME contains, and without '/', because NAME is a file name. */
+#define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_@"
+
+/* ---- shared with rotate-ca ---- */
+
+const char *ctl_pki_path(struct ctl *c, const char *fmt, ...)
+{
+    struct buf text = BUF_INIT;
+    va_list ap;
+    va_start(ap, fmt);
+    buf_vprintf(&text, fmt, ap);
+    va_end(ap);
+    const char *path = ctl_cstr(c, buf_slice(&text));
+    buf_deinit(&text);
+    return path;
+}
+
+const char *ctl_pki_dir(struct ctl *c)
+{
+    struct slice dir = cli_text(c->cli, "dir");
+    while (dir.len > 1 && dir.data[dir.len - 1] == '/') {
+        dir.len--;
+    }
+    return dir.len == 0 ? "." : ctl_cstr(c, dir);
+}
+
+int64_t ctl_pki_now_s(struct ctl *c)
+{
+    return c->env->clock->ops->wall_ns(c->env->clock) / NS_PER_S;
+}
+
+int ctl_pki_status(struct ctl *c, int err)
+{
+    c->fail.rc = err == 0 ? 0 : CLI_RC_ERROR;
+    return c->fail.rc;
+}
+
+static int file_status(struct ctl *c, const char *verb, const char *path, int err)
+{
+    return ctl_pki_status(
+        c, err == 0 ? 0 : pki_file_error(c->env->disk, verb, path, err, &c->fail.text));
+}
+
+int ctl_pki_validity(struct ctl *c, const char *name, int64_t *out_s)
+{
+    *out_s = cli_number(c->cli, name) / NS_PER_S;
+    return *out_s > 0 ? 0 : cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--%s must be at least 1s", name);
+}
+
+/* Creates a file durably. Fails if it exists, and leaves no file after another failure. */
+static int create_file(struct ctl *c, const char *path, struct slice content, uint32_t mode)
+{
+    struct env_disk *d = c->env->disk;
+    struct env_file *f;
+    int err = d->ops->open(d, path, ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL, mode, &f);
+    if (err == ERR_EXISTS) {
+        return cli_fail(&c->fail, CLI_RC_ERROR,
+                        "%s already exists and is never overwritten. Move it away, or choose "
+                        "another directory.",
+                        path);
+    }
+    if (err != 0) {
+        return file_status(c, "create", path, err);
+    }
+    err = f->ops->write_at(f, &content, 1, 0);
+    err = err != 0 ? err : f->ops->sync(f);
+    err = err != 0 ? err : env_sync_parent(d, path);
+    int rc = file_status(c, "write", path, err);
+    f->ops->close(f);
+    if (rc != 0) {
+        (void)d->ops->unlink(d, path);
+    }
+    return rc;
+}
+
+struct new_file {
+    const char *name;
+    struct slice content;
+    uint32_t mode;
+};
+
+/* Creates all of the files in `dir`, or none. Creates `dir` with `dir_mode` if it is missing. */
+static int create_files(struct ctl *c, const char *dir, uint32_t dir_mode,
+                        const struct new_file *files, size_t count)
+{
+    struct env_disk *d = c->env->disk;
+    size_t created = 0;
+    int rc = file_status(c, "create", dir, env_mkdir_all(d, dir, dir_mode));
+    while (rc == 0 && created < count) {
+        const struct new_file *f = &files[created];
+        rc = create_file(c, ctl_pki_path(c, "%s/%s", dir, f->name), f->content, f->mode);
+        created += rc == 0;
+    }
+    for (size_t i = 0; rc != 0 && i < created; i++) {
+        (void)d->ops->unlink(d, ctl_pki_path(c, "%s/%s", dir, files[i].name));
+    }
+    return rc;
+}
+
+static int create_pair(struct ctl *c, const char *dir, const char *name, const struct pki_pair *p)
+{
+    const struct new_file files[] = {{ctl_pki_path(c, "%s.key", name), buf_slice(&p->key), 0600},
+                                     {ctl_pki_path(c, "%s.crt", name), buf_slice(&p->cert), 0644}};
+    return create_files(c, dir, 0700, files, ARRAY_LEN(files));
+}
+
+int ctl_pki_write_ca(struct ctl *c, const char *dir, enum pki_side side, const struct pki_pair *ca)
+{
+    return create_pair(c, dir, pki_side_name(side), ca);
+}
+
+int ctl_pki_write_admin(struct ctl *c, const char *dir, const struct pki_pair *ca_text)
+{
+    const struct pki_request r = {.role = PKI_CLIENT,
+                                  .name = "root",
+                                  .now_s = ctl_pki_now_s(c),
+                                  .validity_s = ADMIN_VALIDITY_S};
+    const char *path = ctl_pki_path(c, "%s/" PKI_ADMIN_FILE, dir);
+    struct pki_ca *ca = NULL;
+    struct pki_pair pair = {0};
+    int err = pki_ca_create(ca_text, &ca, &c->fail.text);
+    err = err != 0 ? err : pki_issue(ca, &r, &pair, &c->fail.text);
+    err = err != 0 ? err : pki_pair_write(c->env->disk, path, &pair, &c->fail.text);
+    pki_pair_deinit(&pair);
+    pki_ca_destroy(ca);
+    return ctl_pki_status(c, err);
+}
+
+/* Appends `count` random bytes in hexadecimal. */
+static void append_random(struct ctl *c, size_t count, struct buf *out)
+{
+    for (size_t i = 0; i < count; i++) {
+        uint8_t byte;
+        c->env->rand->ops->fill(c->env->rand, &byte, 1);
+        buf_append_hex(out, slice_make(&byte, 1));
+    }
+}
+
+const char *ctl_pki_unique_path(struct ctl *c, const char *prefix)
+{
+    struct buf suffix = BUF_INIT;
+    append_random(c, 4, &suffix);
+    const char *path = ctl_pki_path(c, "%s-%s", prefix, buf_cstr(&suffix));
+    buf_deinit(&suffix);
+    return path;
+}
+
+int ctl_pki_create_dir(struct ctl *c, const char *path,
+                       int (*fill)(struct ctl *c, const char *dir, void *arg), void *arg)
+{
+    struct env_disk *d = c->env->disk;
+    if (env_exists(d, path)) {
+        return cli_fail(&c->fail, CLI_RC_ERROR,
+                        "%s already exists and is never overwritten. Choose another --dir.", path);
+    }
+    const char *tmp = ctl_pki_unique_path(c, ctl_pki_path(c, "%s.tmp", path));
+    int rc = file_status(c, "create", path, d->ops->mkdir(d, tmp, 0700));
+    if (rc == 0) {
+        rc = fill(c, tmp, arg);
+        /* This fails if another process has created the directory and a file in it meanwhile. */
+        rc = rc != 0 ? rc : file_status(c, "create", path, d->ops->rename(d, tmp, path));
+        rc = rc != 0 ? rc : file_status(c, "sync", path, env_sync_parent(d, path));
+        (void)env_remove_all(d, tmp);
+    }
+    return rc;
+}
+
+/* ---- init ---- */
+
+static int write_backup_keys(struct ctl *c, const char *dir, const char *member_dir)
+{
+    struct pki_pair secret = {0};
+    append_random(c, BACKUP_KEY_BYTES, &secret.key);
+    const char *dirs[] = {dir, member_dir};
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < ARRAY_LEN(dirs); i++) {
+        rc = create_file(c, ctl_pki_path(c, "%s/" PKI_BACKUP_KEY_FILE, dirs[i]),
+                         buf_slice(&secret.key), 0600);
+    }
+    pki_pair_deinit(&secret);
+    return rc;
+}
+
+static int fill_pki_dir(struct ctl *c, const char *dir, void *arg)
+{
+    const int64_t *validity_s = arg;
+    const char *member_dir = ctl_pki_path(c, "%s/" CTL_PKI_MEMBER_DIR, dir);
+    int rc = 0;
+    for (enum pki_side side = 0; rc == 0 && side < PKI_SIDES; side++) {
+        struct pki_pair ca = {0};
+        rc = ctl_pki_status(
+            c, pki_ca_generate(side, ctl_pki_now_s(c), *validity_s, &ca, &c->fail.text));
+        rc = rc != 0 ? rc : ctl_pki_write_ca(c, member_dir, side, &ca);
+        if (rc == 0 && side == PKI_CLIENT_CA) {
+            rc = ctl_pki_write_admin(c, dir, &ca);
+        }
+        pki_pair_deinit(&ca);
+    }
+    return rc != 0 ? rc : write_backup_keys(c, dir, member_dir);
+}
+
+static int run_init(struct cli_ctx *ctx)
+{
+    struct ctl *c = ctl_of(ctx);
+    const char *dir = ctl_pki_dir(c);
+    int64_t validity_s = 0;
+    int rc = ctl_require_args(c, 0, "pki init takes no arguments. Name the directory with --dir.");
+    rc = rc != 0 ? rc : ctl_pki_validity(c, "ca-validity", &validity_s);
+    rc = rc != 0 ? rc : ctl_pki_create_dir(c, dir, fill_pki_dir, &validity_s);
+    if (rc == 0) {
+        buf_printf(&c->out,
+                   "Created %s. Next steps:\n"
+                   "  1. Copy only %s/member to every member, and start it with --pki-dir.\n"
+                   "  2. Store %s/backup-auth.key outside the cluster. A restore needs it.\n"
+                   "  3. Connect as root with --cacert=%s/member/ca.crt --cert=%s/admin.pem "
+                   "--key=%s/admin.pem\n",
+                   dir, dir, dir, dir, dir, dir);
+    }
+    return rc;
+}
+
+/* ---- issue ---- */
+
+static int check_name(struct ctl *c, const char *name)
+{
+    size_t len = strlen(name);
+    if (len > 0 && len <= NAME_BYTES_MAX && strspn(name, NAME_CHARACTERS) == len) {
+        return 0;
+    }
+    return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
+                    "invalid name \"%s\". Use 1 to %d letters, digits and the characters . - _ @",
+                    name, NAME_BYTES_MAX);
+}
+
+static int write_pem(struct ctl *c, const char *ca_dir, const char *dir,
+                     const struct pki_request *r, const struct pki_pair *pair)
+{
+    int rc = create_pair(c, dir, r->name, pair);
+    if (rc == 0) {
+        buf_printf(&c->out,
+                   "Issued a certificate %s. Connect with:\n"
+                   "  --cacert=%s/ca.crt --cert=%s/%s.crt --key=%s/%s.key\n",
+                   r->is_anonymous ? "without a common name, so it is not a user"
+                                   : ctl_pki_path(c, "for the user %s", r->name),
+                   ca_dir, dir, r->name, dir, r->name);
+    }
+    return rc;
+}
+
+/* Also writes the certificate as PEM, because rotate-ca cannot read the encrypted file. */
+static int write_pkcs12(struct ctl *c, const char *dir, const char *name,
+                        const struct pki_pair *pair)
+{
+    struct buf password = BUF_INIT, der = BUF_INIT;
+    append_random(c, PASSWORD_BYTES, &password);
+    int rc =
+        ctl_pki_status(c, pki_pair_to_pkcs12(pair, name, buf_cstr(&password), &der, &c->fail.text));
+    const struct new_file files[] = {
+        {ctl_pki_path(c, "%s.p12", name), buf_slice(&der), 0600},
+        {ctl_pki_path(c, "%s.p12.crt", name), buf_slice(&pair->cert), 0644}};
+    rc = rc != 0 ? rc : create_files(c, dir, 0700, files, ARRAY_LEN(files));
+    if (rc == 0) {
+        buf_printf(
+            &c->out,
+            "Import %s/%s.p12 into the browser as a personal certificate. It is not a user.\n"
+            "The file's password is shown only once.\n"
+            "Password: %s\n",
+            dir, name, buf_cstr(&password));
+    }
+    buf_wipe(&password);
+    buf_deinit(&der);
+    return rc;
+}
+
+static int issue(struct ctl *c, const char *ca_dir, const char *out_dir,
+                 const struct pki_request *r)
+{
+    struct pki_ca *ca = NULL;
+    struct pki_pair pair = {0};
+    int err = pki_ca_read(c->env->disk, ca_dir, PKI_CLIENT_CA, &ca, &c->fail.text);
+    int rc = ctl_pki_status(c, err != 0 ? err : pki_issue(ca, r, &pair, &c->fail.text));
+    if (rc == 0) {
+        rc = cli_bool(c->cli, "browser") ? write_pkcs12(c, out_dir, r->name, &pair)
+                                         : write_pem(c, ca_dir, out_dir, r, &pair);
+    }
+    if (rc == 0 && pki_ca_expiry_s(ca) < r->now_s + r->validity_s) {
+        buf_append_cstr(&c->err, "Warning: the CA expires before --validity ends, and so does this "
+                                 "certificate. Rotate the CA.\n");
+    }
+    pki_pair_deinit(&pair);
+    pki_ca_destroy(ca);
+    return rc;
+}
+
+static int run_issue(struct cli_ctx *ctx)
+{
+    struct ctl *c = ctl_of(ctx);
+    const char *dir = ctl_pki_dir(c), *out_dir = ctl_cstr(c, cli_text(ctx, "out"));
+    const char *ca_dir = ctl_pki_path(c, "%s/" CTL_PKI_MEMBER_DIR, dir);
+    struct pki_request r = {.role = PKI_CLIENT,
+                            .name = ctl_cstr(c, ctx->args[0]),
+                            .is_anonymous =
+                                cli_bool(ctx, "browser") || cli_bool(ctx, "no-common-name"),
+                            .now_s = ctl_pki_now_s(c)};
+    if (env_exists(c->env->disk, ctl_pki_path(c, "%s/ca.key", dir))) {
+        ca_dir = dir; /* a member's directory, or kubeadm's */
+    }
+    if (out_dir[0] == '\0') {
+        /* Client keys do not belong in a directory that is copied to members. */
+        out_dir = ca_dir == dir ? "." : ctl_pki_path(c, "%s/" CTL_PKI_CLIENTS_DIR, dir);
+    }
+    int rc = check_name(c, r.name);
+    rc = rc != 0 ? rc : ctl_pki_validity(c, "validity", &r.validity_s);
+    return rc != 0 ? rc : issue(c, ca_dir, out_dir, &r);
+}
+
+/* ---- export ---- */
+
+struct export
+{
+    struct pki_ca *cas[PKI_SIDES];
+    struct pki_pair pairs[PKI_SIDES];
+    int64_t expiry_s; /* the earlier one of the two certificates */
+};
+
+/* etcd's JSON gateway connects to its own client port with the server certificate, so that one
+ * needs clientAuth too. It has no common name, and therefore is never a user. */
+static int issue_for_etcd(struct ctl *c, const char *dir, struct pki_request r, struct export *e)
+{
+    struct env_disk *d = c->env->disk;
+    struct buf *error = &c->fail.text;
+    int err = pki_ca_read(d, dir, PKI_CLIENT_CA, &e->cas[PKI_CLIENT_CA], error);
+    if (err == 0) {
+        bool is_shared = pki_ca_is_shared(d, dir, e->cas[PKI_CLIENT_CA]);
+        err = pki_ca_read(d, dir, is_shared ? PKI_CLIENT_CA : PKI_PEER_CA, &e->cas[PKI_PEER_CA],
+                          error);
+    }
+    e->expiry_s = r.now_s + r.validity_s;
+    for (enum pki_side side = 0; err == 0 && side < PKI_SIDES; side++) {
+        int64_t ca_expiry_s = pki_ca_expiry_s(e->cas[side]);
+        e->expiry_s = ca_expiry_s < e->expiry_s ? ca_expiry_s : e->expiry_s;
+        r.is_anonymous = side == PKI_CLIENT_CA;
+        err = pki_issue(e->cas[side], &r, &e->pairs[side], error);
+    }
+    return ctl_pki_status(c, err);
+}
+
+static int write_export(struct ctl *c, const char *dir, const struct export *e)
+{
+    const struct new_file files[] = {
+        {"ca.crt", pki_ca_bundle(e->cas[PKI_CLIENT_CA]), 0644},
+        {"member.crt", buf_slice(&e->pairs[PKI_CLIENT_CA].cert), 0644},
+        {"member.key", buf_slice(&e->pairs[PKI_CLIENT_CA].key), 0600},
+        {"peer-ca.crt", pki_ca_bundle(e->cas[PKI_PEER_CA]), 0644},
+        {"peer.crt", buf_slice(&e->pairs[PKI_PEER_CA].cert), 0644},
+        {"peer.key", buf_slice(&e->pairs[PKI_PEER_CA].key), 0600},
+    };
+    return create_files(c, dir, 0755, files, ARRAY_LEN(files));
+}
+
+static void print_export(struct ctl *c, const char *dir, const struct export *e)
+{
+    char expiry[BACKUP_RFC3339_BYTES];
+    backup_time_rfc3339(e->expiry_s, expiry);
+    buf_printf(&c->out,
+               "# The certificates expire at %s and are not renewed automatically.\n"
+               "# Make etcd's user the owner of the files, and use these settings:\n"
+               "ETCD_CERT_FILE=%s/member.crt\n"
+               "ETCD_KEY_FILE=%s/member.key\n"
+               "ETCD_TRUSTED_CA_FILE=%s/ca.crt\n"
+               "ETCD_CLIENT_CERT_AUTH=true\n"
+               "ETCD_PEER_CERT_FILE=%s/peer.crt\n"
+               "ETCD_PEER_KEY_FILE=%s/peer.key\n"
+               "ETCD_PEER_TRUSTED_CA_FILE=%s/peer-ca.crt\n"
+               "ETCD_PEER_CLIENT_CERT_AUTH=true\n",
+               expiry, dir, dir, dir, dir, dir, dir);
+    if (pki_ca_count(e->cas[PKI_CLIENT_CA]) > 1 || pki_ca_count(e->cas[PKI_PEER_CA]) > 1) {
+        buf_append_cstr(&c->err,
+                        "Warning: the files trust several CAs, as during a CA rotation. `cairnctl "
+                        "pki rotate-ca` cannot continue while a member runs etcd. If possible, "
+                        "finish the rotation first, and export again.\n");
+    }
+}
+
+static int run_export(struct cli_ctx *ctx)
+{
+    struct ctl *c = ctl_of(ctx);
+    const char *dir = ctl_cstr(c, ctx->args[0]), *hosts = ctl_cstr(c, cli_text(ctx, "hosts"));
+    if (dir[0] == '\0' || hosts[strspn(hosts, ",")] == '\0') {
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
+                        "pki export needs a directory, and --hosts with the hosts of the member's "
+                        "client and peer URLs");
+    }
+    struct pki_request r = {.role = PKI_PEER, .name = PKI_MEMBER_NAME, .now_s = ctl_pki_now_s(c)};
+    struct export e = {0};
+    int rc = ctl_pki_status(c, pki_hosts_add_list(&r.hosts, hosts, "hosts", &c->fail.text));
+    rc = rc != 0 ? rc : ctl_pki_validity(c, "validity", &r.validity_s);
+    rc = rc != 0 ? rc : issue_for_etcd(c, ctl_cstr(c, cli_text(ctx, "pki-dir")), r, &e);
+    rc = rc != 0 ? rc : write_export(c, dir, &e);
+    if (rc == 0) {
+        print_export(c, dir, &e);
+    }
+    for (size_t side = 0; side < PKI_SIDES; side++) {
+        pki_ca_destroy(e.cas[side]);
+        pki_pair_deinit(&e.pairs[side]);
+    }
+    strv_deinit(&r.hosts);
+    return rc;
+}
+
+/* ---- commands ---- */
+
+#define DIR_FLAG                                                                                   \
+    {                                                                                              \
+        "dir", 0, CLI_STRING, "pki", "the PKI directory"                                           \
+    }
+#define CA_VALIDITY_FLAG                                                                           \
+    {                                                                                              \
+        "ca-validity", 0, CLI_DURATION, "87600h", "lifetime of the new CAs"                        \
+    }
+
+static const struct cli_flag init_flags[] = {DIR_FLAG, CA_VALIDITY_FLAG, {.name = NULL}};
+
+static const struct cli_flag issue_flags[] = {
+    {"browser", 0, CLI_BOOL, NULL,
+     "write a PKCS#12 file for a browser, and print its password; implies --no-common-name"},
+    DIR_FLAG,
+    {"no-common-name", 0, CLI_BOOL, NULL,
+     "omit the common name, for a client of the JSON gateway that logs in with a password"},
+    {"out", 0, CLI_STRING, NULL, "directory for the two files, instead of clients in --dir"},
+    {"validity", 0, CLI_DURATION, "8760h", "lifetime of the certificate"},
+    {.name = NULL},
+};
+
+static const struct cli_flag export_flags[] = {
+    {"hosts", 0, CLI_STRING, NULL,
+     "IP addresses and DNS names of the member, comma-separated (required)"},
+    {"pki-dir", 0, CLI_STRING, "/etc/cairn/pki", "a member's --pki-dir, or pki/member"},
+    {"validity", 0, CLI_DURATION, "8760h", "lifetime of the certificates"},
+    {.name = NULL},
+};
+
+static const struct cli_flag rotate_flags[] = {
+    DIR_FLAG,
+    CA_VALIDITY_FLAG,
+    {"wait", 0, CLI_DURATION, "10s", "how long to wait for a member to load the previous step"},
+    {.name = NULL},
+};
+
+const struct cli_cmd ctl_pki_cmds[] = {
+    {.use = "init",
+     .brief = "Create the CAs, an admin certificate and the backup authentication key",
+     .detail = "Creates a directory with separate certificate authorities (CAs) for clients and "
+               "peers, a certificate for the user root, and the backup authentication key. The "
+               "directory must not exist.\n\n"
+               "Copy only its subdirectory member to the members, and pass that to --pki-dir.",
+     .example = "  @ pki init",
+     .flags = init_flags,
+     .run = run_init},
+    {.use = "issue <name>",
+     .brief = "Issue a client certificate",
+     .detail = "Writes NAME.crt and NAME.key, and never overwrites a file. With authentication "
+               "enabled, the name is the client's user.\n\n"
+               "The JSON gateway and the console then reject a certificate that has a common name, "
+               "as etcd does. "
+               "Use --no-common-name for an application, or --browser, which writes NAME.p12 and "
+               "its certificate NAME.p12.crt. "
+               "Such a client logs in with a password.\n\n"
+               "--dir may also be a member's --pki-dir, such as kubeadm's. The files are then "
+               "written to the current directory by default.",
+     .example = "  @ pki issue kube-apiserver\n\n"
+                "  # A certificate for one day\n"
+                "  @ pki issue alice --validity=24h --out=alice\n\n"
+                "  # A certificate for the console\n"
+                "  @ pki issue alice --browser",
+     .flags = issue_flags,
+     .args = CLI_ARGS_ONE,
+     .run = run_issue},
+    {.use = "export <directory>",
+     .brief = "Write a member's certificates as files, for a return to etcd",
+     .detail =
+         "Issues certificates for --hosts and the loopback addresses. Writes ca.crt, member.crt, "
+         "member.key, "
+         "peer-ca.crt, peer.crt and peer.key to the directory, and prints etcd's settings for "
+         "them. "
+         "It never writes a CA key, and never overwrites a file.\n\n"
+         "peer.crt has the common name cairn:member. member.crt has none, so it is not a user. "
+         "The certificates are not renewed automatically.",
+     .example = "  @ pki export /etc/etcd/pki --hosts=10.0.0.1",
+     .flags = export_flags,
+     .args = CLI_ARGS_ONE,
+     .run = run_export},
+    {.use = "rotate-ca [trust|switch|retire|finish|cancel]",
+     .brief = "Replace both CAs without downtime, in four steps",
+     .detail = "Runs one step of a CA rotation in --dir, and prints what to do next. Without an "
+               "argument, it only prints the next step.\n\n"
+               "trust adds new CAs, switch signs with them, retire removes the old CAs, and finish "
+               "verifies the result. After each of the first three, copy the subdirectory member "
+               "to every member. Before switch, cancel removes the new CAs again.\n\n"
+               "A step fails unless every member is reachable and uses the files of the previous "
+               "step. If a step is interrupted, run it again.",
+     .example = "  @ pki rotate-ca trust",
+     .flags = rotate_flags,
+     .run = ctl_run_pki_rotate_ca},
+    {.use = NULL},
+};
