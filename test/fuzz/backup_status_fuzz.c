@@ -17,22 +17,26 @@ static void fuzz_status(struct slice in)
     struct buf again = BUF_INIT;
     size_t count = 1;
     int64_t revision;
+    struct arena arena;
+    arena_init(&arena, 0);
     if (backup_report_decode(in, &reports[0]) == 0 ||
-        backup_status_decode(in, reports, ARRAY_LEN(reports), &count, &revision) == 0) {
+        backup_status_decode(in, &arena, reports, ARRAY_LEN(reports), &count, &revision) == 0) {
         backup_status_evaluate(reports, count, true, &status);
         ensure(status.uploader != NULL || status.severity == BACKUP_CRITICAL);
         backup_status_encode(&status, &again);
     }
     buf_deinit(&again);
+    arena_deinit(&arena);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct backup_member_state states[2];
+    struct backup_report first, second;
     struct buf again = BUF_INIT;
-    if (backup_member_state_decode(slice_make(data, size), &states[0]) == 0) {
-        backup_member_state_encode(&states[0], &again);
-        int err = backup_member_state_decode(buf_slice(&again), &states[1]);
+    if (backup_report_decode(slice_make(data, size), &first) == 0) {
+        backup_member_state_encode(&first.state, &again);
+        int err = backup_report_decode(buf_slice(&again), &second);
+        const struct backup_member_state states[2] = {first.state, second.state};
         ensure(err == 0 && states[1].member_id == states[0].member_id);
         ensure(states[1].revision == states[0].revision && states[1].lag_ms == states[0].lag_ms);
         size_t uploader = backup_elect_uploader(states, 2);

@@ -5,6 +5,7 @@
  * A decoded change must round-trip, and applying it must either fail or give a consistent
  * configuration.
  */
+#include "../lib/raft_conf_change.h"
 #include "raft/confchange.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -4,6 +4,7 @@
 #include "base/bytes.h"
 #include "base/prng.h"
 #include "membership/member.h"
+#include "raft/raftpb.h"
 
 static void drain(void *arg);
 
@@ -422,7 +423,7 @@ int peer_node_propose(struct peer_node *n, struct slice data)
 int peer_node_propose_conf(struct peer_node *n, const struct raft_conf_change *cc)
 {
     struct buf data = BUF_INIT;
-    raft_conf_change_v1_encode(cc, &data);
+    raftpb_conf_change_encode(&data, cc, RAFTPB_ZEROS);
     struct rcbuf *owner = rcbuf_from(buf_slice(&data));
     struct raft_entry e = {
         .type = RAFT_ENTRY_CONF_CHANGE, .data = rcbuf_slice(owner), .owner = owner};

@@ -8,6 +8,8 @@
 #include "base/bytes.h"
 #include "base/prng.h"
 #include "raft/internal.h"
+#include "raft/raftpb.h"
+#include "raft_conf_change.h"
 #include "test/lib/raft_store.h"
 
 enum {
@@ -624,7 +626,7 @@ static void bootstrap(struct cluster *c, struct member *m)
     for (uint64_t i = 0; i < VOTERS_AT_START; i++) {
         struct raft_conf_change cc = {0, RAFT_CONF_ADD_NODE, i + 1, SLICE_NULL};
         buf_init(&b[i]);
-        raft_conf_change_v1_encode(&cc, &b[i]);
+        raftpb_conf_change_encode(&b[i], &cc, RAFTPB_ZEROS);
         e[i] = (struct raft_entry){.type = RAFT_ENTRY_CONF_CHANGE,
                                    .owner = rcbuf_from(buf_slice(&b[i]))};
         e[i].data = rcbuf_slice(e[i].owner);

@@ -4,6 +4,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "raft/raftpb.h"
+#include "raft_conf_change.h"
 #include "test/lib/raft_node.h"
 
 struct interaction {
@@ -718,7 +720,7 @@ static void cmd_propose_conf(struct interaction *env, const struct script_cmd *c
     if (v1 != NULL && is_true(v1)) {
         struct raft_conf_change one = {.type = cc.changes[0].type,
                                        .node_id = cc.changes[0].node_id};
-        raft_conf_change_v1_encode(&one, &data);
+        raftpb_conf_change_encode(&data, &one, RAFTPB_ZEROS);
     } else {
         if (transition != NULL && strcmp(transition, "explicit") == 0) {
             cc.transition = RAFT_TRANSITION_JOINT_EXPLICIT;

@@ -18,6 +18,7 @@ struct pb_unpacker {
     struct arena *arena;
     size_t budget;
     unsigned depth;
+    bool borrows_bytes;
 };
 
 static int merge_message(struct pb_unpacker *u, struct slice in, ProtobufCMessage *m);
@@ -94,6 +95,10 @@ static int store_string(struct pb_unpacker *u, struct slice s, char **dst)
 
 static int store_bytes(struct pb_unpacker *u, struct slice s, ProtobufCBinaryData *dst)
 {
+    if (u->borrows_bytes) {
+        *dst = wire_pb_bytes(s);
+        return 0;
+    }
     if (s.len == 0) {
         *dst = (ProtobufCBinaryData){0, NULL};
         return 0;
@@ -249,10 +254,9 @@ static int merge_message(struct pb_unpacker *u, struct slice in, ProtobufCMessag
     return err != 0 ? err : s.err;
 }
 
-int wire_pb_unpack(const ProtobufCMessageDescriptor *desc, struct slice in, struct arena *a,
-                   ProtobufCMessage *out)
+static int unpack(struct pb_unpacker u, const ProtobufCMessageDescriptor *desc, struct slice in,
+                  ProtobufCMessage *out)
 {
-    struct pb_unpacker u = {.arena = a, .budget = WIRE_PB_ARENA_MAX};
     ProtobufCMessage *m;
     int err = alloc_within_budget(&u, desc->sizeof_message, &m);
     if (err == 0) {
@@ -263,6 +267,33 @@ int wire_pb_unpack(const ProtobufCMessageDescriptor *desc, struct slice in, stru
         memcpy(out, m, desc->sizeof_message);
     }
     return err;
+}
+
+int wire_pb_unpack(const ProtobufCMessageDescriptor *desc, struct slice in, struct arena *a,
+                   ProtobufCMessage *out)
+{
+    return unpack((struct pb_unpacker){.arena = a, .budget = WIRE_PB_ARENA_MAX}, desc, in, out);
+}
+
+int wire_pb_unpack_borrowed(const ProtobufCMessageDescriptor *desc, struct slice in,
+                            struct arena *a, ProtobufCMessage *out)
+{
+    const struct pb_unpacker u = {.arena = a, .budget = WIRE_PB_ARENA_MAX, .borrows_bytes = true};
+    return unpack(u, desc, in, out);
+}
+
+char *wire_pb_string(struct arena *a, struct slice text)
+{
+    char *copy = arena_strndup(a, text.data, text.len);
+    for (size_t i = 0, n; i < text.len; i += n) {
+        uint32_t rune;
+        n = utf8_decode(text.data + i, text.len - i, &rune);
+        if (n == 0 || rune == 0) {
+            copy[i] = '?';
+            n = 1;
+        }
+    }
+    return copy;
 }
 
 size_t wire_pb_size(const ProtobufCMessage *m)

@@ -34,6 +34,13 @@ enum { WIRE_PB_ARENA_MAX = 64 << 20 };
 MUST_USE int wire_pb_unpack(const ProtobufCMessageDescriptor *desc, struct slice in,
                             struct arena *a, ProtobufCMessage *out);
 
+/* Like wire_pb_unpack, but `bytes` fields point into `in`. */
+MUST_USE int wire_pb_unpack_borrowed(const ProtobufCMessageDescriptor *desc, struct slice in,
+                                     struct arena *a, ProtobufCMessage *out);
+
+/* Copies `text` into `a` for a `string` field. Each NUL or byte of invalid UTF-8 becomes '?', because
+ * a decoder would reject the whole message. */
+char *wire_pb_string(struct arena *a, struct slice text);
 /* Returns the encoded size of `m`. */
 size_t wire_pb_size(const ProtobufCMessage *m);
 /* Appends the encoding of `m` to `out`. */

@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Encodes and decodes the payload of conf change entries (raftpb.ConfChange and ConfChangeV2).
+ * Decodes the payload of conf change entries (raftpb.ConfChange and ConfChangeV2).
  *
  * These are the only payloads that raft reads: a leader must know whether a proposed change is
- * empty, which means leaving a joint configuration. Encoders write every scalar, including zeros,
- * as etcd 3.5 and 3.6 do (peer-protocol 3.2). Decoders skip unknown fields.
+ * empty, which means leaving a joint configuration. Unknown fields are skipped.
  */
-#include "base/bytes.h"
 #include "base/wire_scan.h"
 #include "raft/raft.h"
 
@@ -112,40 +110,4 @@ int raft_conf_change_decode(enum raft_entry_type type, struct slice data,
         *out_cc = cc;
     }
     return rv;
-}
-
-static void put_varint(struct buf *out, uint8_t key, uint64_t v)
-{
-    buf_append_byte(out, key);
-    buf_append_varint(out, v);
-}
-
-static void put_context(struct buf *out, uint8_t key, struct slice context)
-{
-    if (context.data != NULL) {
-        put_varint(out, key, context.len);
-        buf_append_slice(out, context);
-    }
-}
-
-void raft_conf_change_v1_encode(const struct raft_conf_change *cc, struct buf *out)
-{
-    ensure(cc->type <= RAFT_CONF_ADD_LEARNER);
-    put_varint(out, 0x08, cc->id);
-    put_varint(out, 0x10, (uint64_t)cc->type);
-    put_varint(out, 0x18, cc->node_id);
-    put_context(out, 0x22, cc->context);
-}
-
-void raft_conf_change_v2_encode(const struct raft_conf_change_v2 *cc, struct buf *out)
-{
-    ensure(cc->count <= RAFT_MEMBERS_MAX);
-    put_varint(out, 0x08, (uint64_t)cc->transition);
-    for (uint32_t i = 0; i < cc->count; i++) {
-        const struct raft_conf_single *s = &cc->changes[i];
-        put_varint(out, 0x12, 2 + varint_len((uint64_t)s->type) + varint_len(s->node_id));
-        put_varint(out, 0x08, (uint64_t)s->type);
-        put_varint(out, 0x10, s->node_id);
-    }
-    put_context(out, 0x1a, cc->context);
 }

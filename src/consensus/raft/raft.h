@@ -268,10 +268,6 @@ MUST_USE int raft_conf_change_decode(enum raft_entry_type type, struct slice dat
 /* Decodes a RAFT_ENTRY_CONF_CHANGE payload, including its request ID. Returns 0 or
  * ERR_MALFORMED. */
 MUST_USE int raft_conf_change_v1_decode(struct slice data, struct raft_conf_change *out_cc);
-/* Appends `cc` to `out` as a raftpb.ConfChange. */
-void raft_conf_change_v1_encode(const struct raft_conf_change *cc, struct buf *out);
-/* Appends `cc` to `out` as a raftpb.ConfChangeV2. */
-void raft_conf_change_v2_encode(const struct raft_conf_change_v2 *cc, struct buf *out);
 
 /* Returns the first index that is not compacted. */
 raft_index raft_log_first_index(const struct raft *r);

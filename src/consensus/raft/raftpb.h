@@ -75,28 +75,9 @@ MUST_USE int raftpb_snapshot_decode(struct slice in, struct raftpb_snapshot *out
 
 /* ---- ConfChange ---- */
 
-/* Encodes a raftpb.ConfChange. */
+/* Encodes a raftpb.ConfChange. raft_conf_change_v1_decode (raft/raft.h) decodes it. */
 void raftpb_conf_change_encode(struct buf *out, const struct raft_conf_change *cc,
                                enum raftpb_encoding encoding);
-/* Decodes a raftpb.ConfChange. */
-MUST_USE int raftpb_conf_change_decode(struct slice in, struct raft_conf_change *out);
-
-enum { RAFTPB_CHANGES_MAX = RAFT_MEMBERS_MAX };
-
-/* etcd never writes a ConfChangeV2. It is decoded so that a log from another program can be
- * rejected with a clear error. */
-struct raftpb_conf_change_v2 {
-    uint32_t transition;
-    uint32_t count;
-    struct {
-        enum raft_conf_change_type type;
-        uint64_t node_id;
-    } changes[RAFTPB_CHANGES_MAX];
-    struct slice context;
-};
-
-/* Decodes a raftpb.ConfChangeV2. */
-MUST_USE int raftpb_conf_change_v2_decode(struct slice in, struct raftpb_conf_change_v2 *out);
 
 /* ---- walpb.Snapshot and Metadata ---- */
 

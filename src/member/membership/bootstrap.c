@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "membership/bootstrap.h"
 
+#include "raft/raft.h"
+
 static void push_change(struct member_bootstrap *b, const struct raft_conf_change *cc,
                         struct raft_entry_id at, enum raftpb_encoding emission);
 
@@ -102,7 +104,7 @@ static int set_apply_entry(struct id_set *s, const struct raft_entry *e)
     if (e->type != RAFT_ENTRY_CONF_CHANGE) {
         return 0;
     }
-    int err = raftpb_conf_change_decode(e->data, &cc);
+    int err = raft_conf_change_v1_decode(e->data, &cc);
     if (err != 0) {
         return err;
     }

@@ -5,6 +5,7 @@
 
 #include "base/error_text.h"
 #include "membership/cluster_update.h"
+#include "raft/raft.h"
 #include "raft/raftpb.h"
 
 struct replay {
@@ -200,7 +201,7 @@ static int replay_entry(struct replay *r, const struct raft_entry *e)
     if (e->type != RAFT_ENTRY_CONF_CHANGE) {
         return replay_update(r, e);
     }
-    if (raftpb_conf_change_decode(e->data, &cc) != 0 || replay_conf_change(r, &cc) != 0) {
+    if (raft_conf_change_v1_decode(e->data, &cc) != 0 || replay_conf_change(r, &cc) != 0) {
         return error_append(r->error, ERR_MISMATCH,
                             "the membership change in log entry %" PRIu64 " is malformed",
                             e->index);

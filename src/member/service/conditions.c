@@ -1,16 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cairnpb.Health, a Cairn extension that lists this member's active conditions for `cairnctl
- * doctor`.
- *
- * The response carries the texts, so an older cairnctl also prints conditions that were added
- * later.
- *
- *     Status {} -> {1: repeated Condition, 2: CA digests, 3: member ID, 4: Unix seconds}
- *     Condition = {1: name, 2: enum condition_severity, 3: summary, 4: detail,
- *                  5: action, 6: is cluster-wide}
- *
- * Only a member with --pki-dir sends fields 2 to 4, for `cairnctl pki rotate-ca` and `doctor`.
+ * cairnpb.Health, a Cairn extension that lists this member's active conditions. See
+ * api/conditions.proto.
  */
 #include "service/internal.h"
 

@@ -3,8 +3,9 @@
  * v3lockpb.Lock and v3electionpb.Election (client-api 2.7): the method table, Unlock, Proclaim,
  * Resign and Leader. Lock and Campaign are in lock.c, and Observe is in election_observe.c.
  */
-#include "service/election_req.h"
 #include "service/session.h"
+#include "wire/pb.h"
+#include "wire/v3electionpb.pb-c.h"
 
 static void respond_header(struct session *session, const struct session_result *result)
 {
@@ -80,29 +81,31 @@ static const struct session_ops resign_ops = {.on_result = on_update_result};
 
 static void update_start(struct grpc_call *call, const struct session_ops *ops)
 {
+    V3electionpb__ProclaimRequest r; /* a ResignRequest is the same without the value */
     struct slice msg;
-    struct leader_req r;
     struct session *session = session_begin(call, ops, &msg);
     if (session == NULL) {
         return;
     }
-    int err = leader_req_decode(msg, &r);
+    struct arena a;
+    arena_init(&a, SESSION_ARENA_BYTES);
+    int err =
+        wire_pb_unpack_borrowed(&v3electionpb__proclaim_request__descriptor, msg, &a, &r.base);
     if (err != 0) {
         session_malformed(session, err);
-        return;
-    }
-    if (!r.has_leader) {
+    } else if (r.leader == NULL) {
         session_fail_text(session, "\"leader\" field must be provided");
-        return;
+    } else {
+        buf_append_slice(&session->key, wire_pb_slice(r.leader->key));
+        session->value = wire_pb_slice(r.value);
+        session->lease = r.leader->lease;
+        session->rev = r.leader->rev;
+        session->step = STEP_GRANT;
+        if (!session_grant(session)) {
+            update_leader_key(session);
+        }
     }
-    buf_append_slice(&session->key, r.key);
-    session->value = r.value;
-    session->lease = r.lease;
-    session->rev = r.rev;
-    session->step = STEP_GRANT;
-    if (!session_grant(session)) {
-        update_leader_key(session);
-    }
+    arena_deinit(&a);
 }
 
 static void proclaim_on_message(struct grpc_call *call, struct slice msg)
@@ -143,9 +146,8 @@ static const struct session_ops leader_ops = {.on_result = on_leader_result};
 
 static void leader_on_message(struct grpc_call *call, struct slice msg)
 {
-    struct campaign_req r;
     (void)msg;
-    struct session *session = session_begin_named(call, &leader_ops, &r);
+    struct session *session = session_begin_named(call, &leader_ops);
     if (session == NULL) {
         return;
     }

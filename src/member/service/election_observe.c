@@ -9,7 +9,6 @@
  *
  * As in etcd, an error ends the stream with status OK.
  */
-#include "service/election_req.h"
 #include "service/session.h"
 #include "wire/watch.h"
 
@@ -139,9 +138,8 @@ static const struct session_ops observe_ops = {
 
 void observe_on_message(struct grpc_call *call, struct slice msg)
 {
-    struct campaign_req r;
     (void)msg;
-    struct session *session = session_begin_named(call, &observe_ops, &r);
+    struct session *session = session_begin_named(call, &observe_ops);
     if (session == NULL) {
         return;
     }

@@ -12,7 +12,6 @@
  */
 #include <inttypes.h>
 
-#include "service/election_req.h"
 #include "service/session.h"
 
 enum lock_step {
@@ -262,13 +261,11 @@ static const struct session_ops campaign_ops = {
 
 static void start(struct grpc_call *call, const struct session_ops *ops)
 {
-    struct campaign_req r;
-    struct session *session = session_begin_named(call, ops, &r);
+    struct session *session = session_begin_named(call, ops);
     if (session == NULL) {
         return;
     }
-    session->value = is_lock(session) ? SLICE_LIT("") : r.value;
-    session->lease = r.lease;
+    session->value = is_lock(session) ? SLICE_LIT("") : session->value;
     session->step = STEP_GRANT;
     if (!session_grant(session)) {
         acquire(session);

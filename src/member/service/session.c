@@ -2,6 +2,8 @@
 #include "service/session.h"
 
 #include "base/limits.h"
+#include "wire/pb.h"
+#include "wire/v3electionpb.pb-c.h"
 
 enum { OPERAND_CREATE_REVISION = 5 }; /* field number in Compare */
 
@@ -48,19 +50,27 @@ struct session *session_begin(struct grpc_call *call, const struct session_ops *
     return session;
 }
 
-struct session *session_begin_named(struct grpc_call *call, const struct session_ops *ops,
-                                    struct campaign_req *out)
+struct session *session_begin_named(struct grpc_call *call, const struct session_ops *ops)
 {
+    /* The fields of LockRequest and LeaderRequest are the first ones of CampaignRequest. */
+    V3electionpb__CampaignRequest r;
     struct slice msg;
     struct session *session = session_begin(call, ops, &msg);
-    int err = session == NULL ? 0 : campaign_req_decode(msg, out);
+    if (session == NULL) {
+        return NULL;
+    }
+    struct arena a;
+    arena_init(&a, SESSION_ARENA_BYTES);
+    int err =
+        wire_pb_unpack_borrowed(&v3electionpb__campaign_request__descriptor, msg, &a, &r.base);
+    arena_deinit(&a);
     if (err != 0) {
         session_malformed(session, err);
         return NULL;
     }
-    if (session != NULL) {
-        session->name = out->name;
-    }
+    session->name = wire_pb_slice(r.name);
+    session->lease = r.lease;
+    session->value = wire_pb_slice(r.value);
     return session;
 }
 

@@ -24,11 +24,13 @@
 #define SERVICE_SESSION_H
 
 #include "mvcc/watch.h"
-#include "service/election_req.h"
 #include "service/internal.h"
 #include "wire/response.h"
 
-enum { SESSION_TTL_S = 60 }; /* TTL of a lease that the server grants for the caller */
+enum {
+    SESSION_TTL_S = 60,        /* TTL of a lease that the server grants for the caller */
+    SESSION_ARENA_BYTES = 512, /* holds a decoded request, whose bytes are borrowed */
+};
 
 struct session;
 
@@ -83,9 +85,9 @@ struct session {
  * NULL after rejecting the call. */
 struct session *session_begin(struct grpc_call *call, const struct session_ops *ops,
                               struct slice *msg);
-/* Like session_begin, but also decodes the request into *out and sets the session's name. */
-struct session *session_begin_named(struct grpc_call *call, const struct session_ops *ops,
-                                    struct campaign_req *out);
+/* Like session_begin, but also sets the session's name, lease and value from a LockRequest,
+ * CampaignRequest or LeaderRequest. */
+struct session *session_begin_named(struct grpc_call *call, const struct session_ops *ops);
 /* Frees the session after the call's last response. No operation may be in flight. */
 void session_end(struct session *session);
 /* on_cancel of the methods that use a session. */

@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * cairnpb.Upgrade, a Cairn extension that reports and raises this member's compatibility version
- * (architecture.md, Compatibility version). `cairnctl upgrade finish` uses it.
- *
- *     Status {}                  -> State
- *     Raise  {1: target, "3.7"}  -> State
- *     State = {1: version, 2: highest supported, 3: cluster version}    each like "3.6"
- *
- * The highest supported version of a pinned member is its pin.
+ * (architecture.md, Compatibility version). See api/upgrade.proto.
  *
  * A raised member reports the new version, as if its binary had been replaced. The leader raises
  * the cluster version once all members report it. Raise persists nothing: a member that restarts

@@ -433,6 +433,13 @@ int ctl_bad_reply(struct ctl *c, int err)
                     err_text(err));
 }
 
+int ctl_unpack(struct ctl *c, const ProtobufCMessageDescriptor *desc, struct slice msg,
+               ProtobufCMessage *out)
+{
+    int err = wire_pb_unpack(desc, msg, &c->cli->arena, out);
+    return err == 0 ? 0 : ctl_bad_reply(c, err);
+}
+
 int ctl_rpc_pb(struct ctl *c, struct client *client, const char *method, unsigned flags,
                const ProtobufCMessage *req, const ProtobufCMessageDescriptor *desc,
                ProtobufCMessage *resp, struct buf *raw)
@@ -442,10 +449,7 @@ int ctl_rpc_pb(struct ctl *c, struct client *client, const char *method, unsigne
     struct buf *to = raw != NULL ? raw : &reply;
     wire_pb_append(&body, req);
     int rc = ctl_rpc(c, client, method, flags, buf_slice(&body), to);
-    if (rc == 0) {
-        int err = wire_pb_unpack(desc, buf_slice(to), &c->cli->arena, resp);
-        rc = err == 0 ? 0 : ctl_bad_reply(c, err);
-    }
+    rc = rc != 0 ? rc : ctl_unpack(c, desc, buf_slice(to), resp);
     buf_deinit(&body);
     buf_deinit(&reply);
     return rc;

@@ -14,6 +14,7 @@
 #include "metrics/parse.h"
 #include "net/http_request.h"
 #include "objstore/http.h"
+#include "wire/conditions.pb-c.h"
 
 enum {
     PROBE_TIMEOUT_MS = 2000,
@@ -277,50 +278,42 @@ static void metrics_facts(struct slice metrics, double now_s, struct doctor_memb
     }
 }
 
-/* ---- conditions (service/conditions.c) ---- */
+/* ---- conditions (api/conditions.proto) ---- */
 
-static int condition_decode(struct ctl *c, struct slice msg, struct doctor_check *out)
+static struct doctor_check check_of(struct ctl *c, const Cairnpb__Condition *m)
 {
-    const char *texts[6] = {"", "", "", "", "", ""};
-    uint64_t numbers[7] = {0};
-    struct wire_scan s;
-    for (wire_scan_init(&s, msg); wire_scan_next(&s);) {
-        if (s.type == WIRE_LEN && s.field < ARRAY_LEN(texts)) {
-            texts[s.field] = ctl_cstr(c, s.bytes);
-        } else if (s.type == WIRE_VARINT && s.field < ARRAY_LEN(numbers)) {
-            numbers[s.field] = s.number;
-        }
-    }
     struct buf what = BUF_INIT;
-    buf_printf(&what, "%s%s%s", texts[3], texts[4][0] != '\0' ? ": " : "", texts[4]);
-    *out = (struct doctor_check){
-        .name = texts[1],
-        .identifier = texts[1],
+    buf_printf(&what, "%s%s%s", m->summary, m->detail.len > 0 ? ": " : "",
+               ctl_cstr(c, wire_pb_slice(m->detail)));
+    const struct doctor_check check = {
+        .name = m->name,
+        .identifier = m->name,
         .severity =
-            numbers[2] < DOCTOR_CRITICAL ? (enum doctor_severity)numbers[2] : DOCTOR_CRITICAL,
+            m->severity < DOCTOR_CRITICAL ? (enum doctor_severity)m->severity : DOCTOR_CRITICAL,
         .message = arena_copy_text(c, &what),
-        .remedy = texts[5],
+        .remedy = m->action,
         .is_verbatim = true,
-        .is_cluster_wide = numbers[6] != 0,
+        .is_cluster_wide = m->is_cluster_wide,
     };
     buf_deinit(&what);
-    return s.err;
+    return check;
 }
 
 static int conditions_decode(struct ctl *c, struct slice msg, struct doctor_member *m)
 {
-    struct doctor_check *all = arena_alloc(&c->cli->arena, DOCTOR_FINDINGS_MAX * sizeof(*all));
-    struct wire_scan s;
-    int err = 0;
-    m->conditions = all;
-    for (wire_scan_init(&s, msg); err == 0 && wire_scan_next(&s);) {
-        if (s.type == WIRE_LEN && s.field == 1 && m->condition_count < DOCTOR_FINDINGS_MAX) {
-            err = condition_decode(c, s.bytes, &all[m->condition_count++]);
-        } else if (s.type == WIRE_LEN && s.field == 2) {
-            m->ca_digests = arena_copy(c, s.bytes);
-        }
+    Cairnpb__HealthStatusResponse r;
+    int err =
+        wire_pb_unpack(&cairnpb__health_status_response__descriptor, msg, &c->cli->arena, &r.base);
+    if (err != 0) {
+        return err;
     }
-    return err != 0 ? err : s.err;
+    struct doctor_check *all = arena_alloc(&c->cli->arena, DOCTOR_FINDINGS_MAX * sizeof(*all));
+    for (size_t i = 0; i < r.n_conditions && i < DOCTOR_FINDINGS_MAX; i++) {
+        all[m->condition_count++] = check_of(c, r.conditions[i]);
+    }
+    m->conditions = all;
+    m->ca_digests = wire_pb_slice(r.ca_digests);
+    return 0;
 }
 
 /* etcd and Cairn 0.2.0 do not implement the method. */

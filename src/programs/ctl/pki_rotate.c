@@ -13,6 +13,7 @@
 
 #include "ctl/member_query.h"
 #include "ctl/pki_cmd.h"
+#include "wire/conditions.pb-c.h"
 
 enum phase {
     PHASE_OLD,    /* trusts and signs with the old CA */
@@ -233,50 +234,28 @@ static int apply(struct rotation *r, enum phase step)
 
 /* ---- readiness ---- */
 
-/* A member's response to cairnpb.Health/Status. */
-struct report {
-    uint64_t id; /* 0 without --pki-dir */
-    struct slice digests;
-    uint32_t now_s;       /* its wall clock */
-    struct slice blocker; /* the name of a condition that forbids a step */
-};
-
-static void note_condition(struct slice condition, struct report *out)
+/* Returns the name of a condition that forbids a step, or NULL. */
+static const char *find_blocker(const Cairnpb__HealthStatusResponse *report)
 {
     static const char *const blockers[] = {"no_leader", "peer_unreachable", "certificate_expired"};
-    struct wire_scan s;
-    for (wire_scan_init(&s, condition); wire_scan_next(&s);) {
-        for (size_t i = 0; s.field == 1 && s.type == WIRE_LEN && i < ARRAY_LEN(blockers); i++) {
-            out->blocker = slice_equal_cstr(s.bytes, blockers[i]) ? s.bytes : out->blocker;
+    const char *blocker = NULL;
+    for (size_t i = 0; i < report->n_conditions; i++) {
+        for (size_t j = 0; j < ARRAY_LEN(blockers); j++) {
+            blocker = strcmp(report->conditions[i]->name, blockers[j]) == 0 ? blockers[j] : blocker;
         }
     }
-}
-
-static int report_decode(struct ctl *c, struct slice msg, struct report *out)
-{
-    struct wire_scan s;
-    for (wire_scan_init(&s, msg); wire_scan_next(&s);) {
-        if (s.field == 1 && s.type == WIRE_LEN) {
-            note_condition(s.bytes, out);
-        } else if (s.field == 2 && s.type == WIRE_LEN) {
-            out->digests = s.bytes;
-        } else if (s.field == 3 && s.type == WIRE_VARINT) {
-            out->id = s.number;
-        } else if (s.field == 4 && s.type == WIRE_VARINT) {
-            out->now_s = (uint32_t)s.number;
-        }
-    }
-    return s.err != 0 ? ctl_bad_reply(c, s.err) : 0;
+    return blocker;
 }
 
 /* Returns NULL if the member is ready for `step`, or else the end of a sentence about it. */
-static const char *judge(const struct rotation *r, const struct report *report, enum phase step)
+static const char *judge(const struct rotation *r, const Cairnpb__HealthStatusResponse *report,
+                         enum phase step)
 {
-    if (report->digests.len != PKI_SIDES * SHA256_BYTES) {
+    if (report->ca_digests.len != PKI_SIDES * SHA256_BYTES) {
         return "cannot load its --pki-dir. Run `cairnctl doctor` for the reason.";
     }
     for (enum pki_side side = 0; side < PKI_SIDES; side++) {
-        enum phase p = phase_of(r, side, report->digests.data + side * SHA256_BYTES);
+        enum phase p = phase_of(r, side, report->ca_digests.data + side * SHA256_BYTES);
         if (p == PHASE_FINISH || p + 1 < step || p > step) {
             return ctl_pki_path(r->c,
                                 "does not use the current %s.crt and %s.key. Copy the files in %s "
@@ -284,10 +263,11 @@ static const char *judge(const struct rotation *r, const struct report *report, 
                                 pki_side_name(side), pki_side_name(side), r->member_dir);
         }
     }
-    return report->blocker.len == 0
+    const char *blocker = find_blocker(report);
+    return blocker == NULL
                ? NULL
-               : ctl_pki_path(r->c, "reports %.*s. Run `cairnctl doctor`, and fix that first.",
-                              (int)report->blocker.len, (const char *)report->blocker.data);
+               : ctl_pki_path(r->c, "reports %s. Run `cairnctl doctor`, and fix that first.",
+                              blocker);
 }
 
 /* Fails unless a member whose clock shows `now_s` can sign with the new CAs. */
@@ -318,26 +298,26 @@ static int poll_member(const struct rotation *r, const Etcdserverpb__Member *m, 
     struct ctl *c = r->c;
     struct client *client;
     struct buf reply = BUF_INIT;
-    struct report report = {0};
+    Cairnpb__HealthStatusResponse report = CAIRNPB__HEALTH_STATUS_RESPONSE__INIT;
     int rc = ctl_connect_member(c, m, &client);
     if (rc == 0) {
         rc = ctl_rpc(c, client, "/cairnpb.Health/Status", CTL_RETRYABLE, SLICE_NULL, &reply);
         client_destroy(client);
     }
-    rc = rc != 0 ? rc : report_decode(c, buf_slice(&reply), &report);
+    rc = rc != 0 ? rc : ctl_unpack(c, report.base.descriptor, buf_slice(&reply), &report.base);
     if (rc != 0 && c->error.code != GRPC_UNIMPLEMENTED) {
         rc = ctl_fail_member(c, m,
                              ctl_pki_path(c, "cannot be checked, so nothing was changed: %s",
                                           buf_cstr(&c->fail.text)));
-    } else if (report.id == 0) {
+    } else if (report.member_id == 0) {
         buf_clear(&c->advice); /* for etcd, it is about the backup commands */
         rc = ctl_fail_member(c, m, "does not use --pki-dir, so its CAs cannot be checked.");
-    } else if (report.id != m->id) {
+    } else if (report.member_id != m->id) {
         rc = ctl_fail_member(c, m, "cannot be checked: another member answers at its client URL.");
     } else {
         /* An interrupted switch cannot be canceled, so it must be able to finish. */
         bool is_reversible = step <= PHASE_SWITCH && r->highest < PHASE_SWITCH;
-        rc = is_reversible ? check_new_cas(r, m, report.now_s) : 0;
+        rc = is_reversible ? check_new_cas(r, m, (uint32_t)report.now_s) : 0;
         *out_problem = judge(r, &report, step);
     }
     buf_deinit(&reply);

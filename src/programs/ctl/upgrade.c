@@ -10,6 +10,7 @@
 #include <inttypes.h>
 
 #include "ctl/member_query.h"
+#include "wire/upgrade.pb-c.h"
 
 enum { UPGRADE_WAIT_MS = 60000, UPGRADE_POLL_MS = 250 };
 
@@ -43,22 +44,14 @@ static struct semver minor_of(struct slice text)
     return v;
 }
 
-/* Decodes State{1: version, 2: highest, 3: cluster version}. */
 int ctl_versions_decode(struct ctl *c, struct slice msg, struct ctl_versions *out)
 {
-    struct wire_scan s;
-    *out = (struct ctl_versions){0};
-    for (wire_scan_init(&s, msg); wire_scan_next(&s);) {
-        if (s.type == WIRE_LEN && s.field == 1) {
-            out->version = minor_of(s.bytes);
-        } else if (s.type == WIRE_LEN && s.field == 2) {
-            out->highest = minor_of(s.bytes);
-        } else if (s.type == WIRE_LEN && s.field == 3) {
-            out->cluster = minor_of(s.bytes);
-        }
-    }
-    bool is_bad = s.err != 0 || semver_is_none(out->version) || semver_is_none(out->cluster);
-    return is_bad ? ctl_bad_reply(c, ERR_MALFORMED) : 0;
+    Cairnpb__UpgradeState m = CAIRNPB__UPGRADE_STATE__INIT;
+    int rc = ctl_unpack(c, m.base.descriptor, msg, &m.base);
+    *out = (struct ctl_versions){minor_of(slice_cstr(m.version)), minor_of(slice_cstr(m.highest)),
+                                 minor_of(slice_cstr(m.cluster_version))};
+    bool is_incomplete = semver_is_none(out->version) || semver_is_none(out->cluster);
+    return rc == 0 && is_incomplete ? ctl_bad_reply(c, ERR_MALFORMED) : rc;
 }
 
 static int read_versions(struct ctl *c, struct slice msg, struct upgrade_member *m)

@@ -51,17 +51,20 @@ static void expect(const char *want, enum backup_severity severity)
     struct buf wire = BUF_INIT, got = BUF_INIT;
     size_t count;
     int64_t revision;
+    struct arena arena;
+    arena_init(&arena, 0);
     backup_status_evaluate(reports, MEMBERS, false, &s);
     describe(&s, &got);
     assert_string_equal(buf_cstr(&got), want);
     backup_status_encode(&s, &wire);
-    assert_int_equal(backup_status_decode(buf_slice(&wire), decoded, MEMBERS, &count, &revision),
-                     0);
+    assert_int_equal(
+        backup_status_decode(buf_slice(&wire), &arena, decoded, MEMBERS, &count, &revision), 0);
     backup_status_evaluate(decoded, count, false, &s);
     buf_clear(&got);
     describe(&s, &got);
     assert_string_equal(buf_cstr(&got), want);
     assert_int_equal(s.severity, severity);
+    arena_deinit(&arena);
     buf_deinit(&wire);
     buf_deinit(&got);
     make_healthy();
@@ -151,7 +154,8 @@ static void reports_of_other_versions_are_decoded(void **state)
     assert_string_equal(buf_cstr(&text), "m1: cannot use the backup repository: a [2Jb");
     buf_clear(&b);
     backup_report_encode(&reports[0], &b);
-    b.data[b.len - strlen("s..a\033[2Jb")] = 'X'; /* the problem's name is now "no-accesX" */
+    ((char *)memmem(b.data, b.len, "no-access", 9))[8] =
+        'X'; /* the problem's name is now "no-accesX" */
     assert_int_equal(backup_report_decode(buf_slice(&b), &r), 0);
     assert_true(r.problems == UINT64_C(1) << BACKUP_PROBLEM_UNKNOWN);
     assert_int_equal(backup_report_decode(slice_make(b.data, b.len - 1), &r), ERR_MALFORMED);
@@ -159,9 +163,34 @@ static void reports_of_other_versions_are_decoded(void **state)
     buf_deinit(&text);
 }
 
+/* A detail is cut at a byte limit, which can split a character. */
+static void status_survives_invalid_utf8(void **state)
+{
+    (void)state;
+    struct backup_status s;
+    struct backup_report decoded[MEMBERS];
+    struct buf wire = BUF_INIT;
+    struct arena arena;
+    size_t count;
+    int64_t revision;
+    arena_init(&arena, 0);
+    make_healthy();
+    reports[0].url = SLICE_LIT("file:///\xff");
+    backup_report_add(&reports[0], BACKUP_PROBLEM_NO_ACCESS, SLICE_LIT("caf\xc3"));
+    backup_status_evaluate(reports, MEMBERS, false, &s);
+    backup_status_encode(&s, &wire);
+    assert_int_equal(
+        backup_status_decode(buf_slice(&wire), &arena, decoded, MEMBERS, &count, &revision), 0);
+    assert_true(slice_equal(decoded[0].url, reports[0].url));
+    assert_true(slice_equal_cstr(decoded[0].details[BACKUP_PROBLEM_NO_ACCESS], "caf\xc3"));
+    buf_deinit(&wire);
+    arena_deinit(&arena);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(status_survives_invalid_utf8),
         cmocka_unit_test(uploader_problems_become_findings),
         cmocka_unit_test(the_lag_comes_from_the_other_members),
         cmocka_unit_test(member_problems_become_findings),

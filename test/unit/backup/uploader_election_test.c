@@ -122,8 +122,10 @@ static void member_state_round_trips(void **state)
                                           3,
                                           512};
     backup_member_state_encode(&w, &b);
-    assert_true(b.len <= BACKUP_MEMBER_STATE_BYTES_MAX);
-    assert_int_equal(backup_member_state_decode(buf_slice(&b), &got), 0);
+    assert_true(b.len <= 512); /* the limit of version 0.2.0 */
+    struct backup_report report;
+    assert_int_equal(backup_report_decode(buf_slice(&b), &report), 0);
+    got = report.state;
     assert_true(got.member_id == w.member_id && got.repo_id == 7 && got.is_eligible);
     assert_true(!got.is_failing && got.is_uploading && got.is_leader && got.timeline == 9);
     assert_true(got.revision == 100 && got.history_rev == 99 && got.point_s == 1766);
@@ -131,10 +133,8 @@ static void member_state_round_trips(void **state)
     assert_true(got.verification.revision == 90 && got.verification.time_s == 1700 &&
                 got.verification.outcome == BACKUP_INTACT);
     assert_true(got.pieces == 3 && got.pieces_total == 512);
-    assert_int_equal(backup_member_state_decode(slice_make(b.data, b.len - 1), &got),
-                     ERR_MALFORMED);
-    assert_int_equal(backup_member_state_decode(SLICE_NULL, &got),
-                     ERR_MALFORMED); /* no member ID */
+    assert_int_equal(backup_report_decode(slice_make(b.data, b.len - 1), &report), ERR_MALFORMED);
+    assert_int_equal(backup_report_decode(SLICE_NULL, &report), ERR_MALFORMED); /* no member ID */
     buf_deinit(&b);
 }
 

@@ -11,6 +11,7 @@
 
 #include "membership/bootstrap.h"
 #include "membership/initial_cluster.h"
+#include "raft/raft.h"
 
 static struct membership members(const char *text, const char *token)
 {
@@ -34,7 +35,7 @@ static void single_member_entry_matches_etcd(void **state)
                 b.entries[0].type == RAFT_ENTRY_CONF_CHANGE);
     assert_int_equal(b.entries[0].data.len, 0x5d);
     struct raft_conf_change cc;
-    assert_int_equal(raftpb_conf_change_decode(b.entries[0].data, &cc), 0);
+    assert_int_equal(raft_conf_change_v1_decode(b.entries[0].data, &cc), 0);
     assert_true(cc.id == 0 && cc.type == RAFT_CONF_ADD_NODE && cc.node_id == ms.members[0].id);
     assert_true(slice_equal_cstr(cc.context, "{\"id\":9989940685970519503,\"peerURLs\":[\"http://"
                                              "127.0.0.1:21042\"],\"name\":\"n1\"}"));
@@ -53,7 +54,7 @@ static void restore_adds_all_three_members(void **state)
     assert_int_equal(b.count, 3);
     for (size_t i = 0; i < 3; i++) {
         struct raft_conf_change cc;
-        assert_int_equal(raftpb_conf_change_decode(b.entries[i].data, &cc), 0);
+        assert_int_equal(raft_conf_change_v1_decode(b.entries[i].data, &cc), 0);
         assert_true(cc.node_id == ms.members[i].id && b.entries[i].index == i + 1);
         assert_int_equal(b.entries[i].data.data[0], 0x10); /* the ID field is omitted */
     }
@@ -89,7 +90,7 @@ static void force_new_cluster_removes_others(void **state)
     static const uint64_t want[] = {5, 7};
     for (size_t i = 0; i < 2; i++) {
         struct raft_conf_change cc;
-        assert_int_equal(raftpb_conf_change_decode(b.entries[i].data, &cc), 0);
+        assert_int_equal(raft_conf_change_v1_decode(b.entries[i].data, &cc), 0);
         assert_true(cc.type == RAFT_CONF_REMOVE_NODE && cc.node_id == want[i]);
         assert_true(b.entries[i].index == 13 + i && b.entries[i].term == 4);
     }
@@ -98,7 +99,7 @@ static void force_new_cluster_removes_others(void **state)
     assert_int_equal(member_bootstrap_force_new(&conf, log, 3, 2, 4, 12, RAFTPB_ZEROS, &b), 0);
     assert_int_equal(b.count, 4);
     struct raft_conf_change cc;
-    assert_int_equal(raftpb_conf_change_decode(b.entries[0].data, &cc), 0);
+    assert_int_equal(raft_conf_change_v1_decode(b.entries[0].data, &cc), 0);
     assert_true(cc.type == RAFT_CONF_ADD_NODE && cc.node_id == 2);
     assert_true(
         slice_equal_cstr(cc.context, "{\"id\":2,\"peerURLs\":[\"http://localhost:2380\"]}"));

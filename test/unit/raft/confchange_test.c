@@ -8,8 +8,10 @@
 #include <stdlib.h>
 #include <cmocka.h>
 
+#include "../../lib/raft_conf_change.h"
 #include "base/prng.h"
 #include "raft/confchange.h"
+#include "raft/raftpb.h"
 
 enum { IDS = 9, CASES = 4000, CHANGES_MAX = 6 };
 
@@ -217,7 +219,7 @@ static void test_v1_codec_matches_etcd(void **state)
     struct raft_conf_change_v2 v2;
     struct buf b = BUF_INIT;
     (void)state;
-    raft_conf_change_v1_encode(&cc, &b);
+    raftpb_conf_change_encode(&b, &cc, RAFTPB_ZEROS);
     assert_int_equal(b.len, sizeof(bytes));
     assert_memory_equal(b.data, bytes, sizeof(bytes));
     assert_int_equal(raft_conf_change_v1_decode(buf_slice(&b), &decoded), 0);

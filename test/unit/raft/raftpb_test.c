@@ -13,6 +13,7 @@
 #include "base/err.h"
 #include "base/prng.h"
 #include "hex.h"
+#include "raft/raft.h"
 #include "raft/raftpb.h"
 
 static void expect_bytes(struct buf *got, const char *want_hex)
@@ -120,7 +121,7 @@ static void matches_spec_examples(void **state)
         .type = RAFT_CONF_ADD_NODE, .node_id = id, .context = SLICE_LIT("{}")};
     struct raft_conf_change decoded;
     raftpb_conf_change_encode(&b, &cc, RAFTPB_ZEROS);
-    assert_int_equal(raftpb_conf_change_decode(buf_slice(&b), &decoded), 0);
+    assert_int_equal(raft_conf_change_v1_decode(buf_slice(&b), &decoded), 0);
     assert_true(decoded.node_id == id && decoded.type == RAFT_CONF_ADD_NODE &&
                 decoded.context.len == 2);
     expect_bytes(&b, "0800 1000 18cfebfad3ffc3d9d18a01 22027b7d");
@@ -163,15 +164,6 @@ static void decodes_snapshot_and_conf_change_v2(void **state)
     assert_int_equal(raftpb_snapshot_decode(buf_slice(&b), &s), 0);
     assert_true(slice_equal_cstr(s.data, "json"));
     assert_memory_equal(&s.meta, &m, sizeof(m));
-    buf_deinit(&b);
-    struct raftpb_conf_change_v2 v2;
-    b = hex("0802 1204 0801 1005 1204 0803 1006 1a0178");
-    assert_int_equal(raftpb_conf_change_v2_decode(buf_slice(&b), &v2), 0);
-    assert_int_equal(v2.transition, 2);
-    assert_int_equal(v2.count, 2);
-    assert_true(v2.changes[0].type == RAFT_CONF_REMOVE_NODE && v2.changes[0].node_id == 5);
-    assert_true(v2.changes[1].type == RAFT_CONF_ADD_LEARNER && v2.changes[1].node_id == 6);
-    assert_true(slice_equal_cstr(v2.context, "x"));
     buf_deinit(&b);
 }
 

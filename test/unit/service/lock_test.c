@@ -13,7 +13,6 @@
 #include <cmocka.h>
 
 #include "fixture.h"
-#include "service/election_req.h"
 #include "wire/response.h"
 
 #define LOCK "/v3lockpb.Lock/"
@@ -264,24 +263,6 @@ static void missing_fields_are_rejected(void **state)
     assert_true(fake_is_idle());
 }
 
-static void requests_are_decoded(void **state)
-{
-    (void)state;
-    struct campaign_req c = {.lease = 7};
-    struct leader_req l = {.rev = 7};
-    assert_int_equal(campaign_req_decode(SLICE_LIT("\x0a\x01n\x10\x02\x1a\x01v\x20\x01"), &c), 0);
-    assert_true(slice_equal_cstr(c.name, "n") && c.lease == 2 && slice_equal_cstr(c.value, "v"));
-    assert_int_equal(campaign_req_decode(SLICE_LIT("\x0a\x02n"), &c), ERR_TRUNCATED);
-    assert_int_equal(c.lease, 2);
-    /* A LeaderKey that is split over two fields is merged. */
-    assert_int_equal(
-        leader_req_decode(SLICE_LIT("\x0a\x04\x12\x02n/\x0a\x04\x18\x05\x20\x06\x12\x01v"), &l), 0);
-    assert_true(l.has_leader && slice_equal_cstr(l.key, "n/") && l.rev == 5 && l.lease == 6);
-    assert_true(slice_equal_cstr(l.value, "v"));
-    assert_int_not_equal(leader_req_decode(SLICE_LIT("\x0a\x02\x12\x05"), &l), 0);
-    assert_int_equal(l.rev, 5);
-}
-
 #define TEST(fn)                                                                                   \
     cmocka_unit_test_setup_teardown(fn, service_fixture_setup, service_fixture_teardown)
 
@@ -300,7 +281,7 @@ int main(void)
         TEST(cancel_during_the_txn_deletes_only_a_new_key),
         TEST(a_campaign_with_another_value_proclaims),
         TEST(missing_fields_are_rejected),
-        cmocka_unit_test(requests_are_decoded),
+
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

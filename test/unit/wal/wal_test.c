@@ -14,6 +14,7 @@
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "base/prng.h"
+#include "raft/raft.h"
 #include "wal_fixture.h"
 
 /* The linker wraps malloc, realloc and calloc (meson.build) so that allocations can be counted. */
@@ -141,7 +142,7 @@ static void reads_spec_example(void **state)
                 f.contents.metadata.cluster_id == SPEC_IDS.cluster_id);
     assert_true(f.contents.hard_state.commit == 1 && f.contents.hard_state.term == 1);
     struct raft_conf_change cc;
-    assert_int_equal(raftpb_conf_change_decode(f.contents.entries[0].data, &cc), 0);
+    assert_int_equal(raft_conf_change_v1_decode(f.contents.entries[0].data, &cc), 0);
     assert_true(slice_equal_cstr(cc.context, SPEC_JSON));
     assert_int_equal(wal_fixture_recover(&f, 1, 1), 0);
     assert_int_equal(f.contents.count, 0);

@@ -1,4 +1,4 @@
-backup_uploader_deps = [backup_repository_dep, service_dep, driver_dep, net_dep, metrics_dep]
+backup_uploader_deps = [backup_repository_dep, service_dep, driver_dep, net_dep, metrics_dep, proto_dep]
 backup_uploader_lib = static_library('cairn_backup_uploader',
   files('agent.c', 'agent_election.c', 'agent_status.c', 'observer.c', 'presence_check.c', 'presence_check_results.c',
     'prune.c', 'quorum_check.c', 'repo_probe.c', 'status.c', 'status_wire.c', 'uploader.c', 'uploader_base.c',

@@ -17,6 +17,7 @@
 #define BACKUP_UPLOADER_STATUS_H
 
 #include "backup/repository/types.h"
+#include "base/arena.h"
 
 enum { BACKUP_DETAIL_BYTES = 512, BACKUP_REPORT_BYTES_MAX = 32768, BACKUP_FINDINGS_MAX = 128 };
 /* The status is green only while the lag is at most this many upload intervals. */
@@ -120,7 +121,9 @@ static inline bool backup_report_has(const struct backup_report *r, enum backup_
     return (r->problems >> id & 1) != 0;
 }
 
-/* Appends the report as a protobuf message. */
+/* Appends the state as a cairnpb.BackupMemberState, which is all that 0.2.0 accepts from a peer. */
+void backup_member_state_encode(const struct backup_member_state *w, struct buf *out);
+/* Appends the report as a cairnpb.BackupReport. */
 void backup_report_encode(const struct backup_report *r, struct buf *out);
 /* Decodes a report, or the plain election state of 0.2.0.  *out borrows from `in`.
  * Returns 0 or ERR_MALFORMED. */
@@ -161,10 +164,10 @@ void backup_finding_text(const struct backup_finding *f, struct buf *out);
 
 /* Appends cairnpb.BackupStatusResponse, without the cluster's revision. */
 void backup_status_encode(const struct backup_status *s, struct buf *out);
-/* Decodes up to `max` reports (at least one) from that message, also from the 0.2.0 form.  They
- * borrow from `in`.  *out_revision is the cluster's revision, or 0. Returns ERR_MALFORMED if the
+/* Decodes up to `max` reports (at least one) from that message, also from the 0.2.0 form.  Their
+ * texts are allocated in `a`.  *out_revision is the cluster's revision, or 0. Returns ERR_MALFORMED if the
  * message is invalid or has more than `max` reports. */
-MUST_USE int backup_status_decode(struct slice in, struct backup_report *out, size_t max,
-                                  size_t *out_count, int64_t *out_revision);
+MUST_USE int backup_status_decode(struct slice in, struct arena *a, struct backup_report *out,
+                                  size_t max, size_t *out_count, int64_t *out_revision);
 
 #endif

@@ -1,106 +1,167 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Encodes and decodes reports and the backup status as protobuf messages (api/backup.proto).
+ * Converts member states, reports and the backup status to and from api/backup.proto.
  */
 #include "backup/uploader/status.h"
-#include "backup/uploader/uploader_election.h"
 
+#include "backup/repository/object_name.h"
 #include "base/err.h"
-#include "wire/kv.h"
-
-/* A report is the election state as a sub-message, under a field number that 0.2.0 never used. */
-enum report_field {
-    R_STATE = 32,
-    R_NAME,
-    R_URL,
-    R_INTERVAL,
-    R_ACCESS_AGE,
-    R_BASE,
-    R_PROBLEM,
-    R_LOCATION,
-    R_OLDEST,
-    R_TIMELINE, /* of the observation */
-    R_REVISION,
-    R_TIME,
-    R_LAG,
-    R_IS_CONFIRMED,
-    R_IS_LATE,
-    R_ERROR,
-    R_NEEDS_DISTRUST,
-    R_COUNT,
-};
-enum problem_field { P_NAME = 1, P_DETAIL };
-enum finding_field { F_PROBLEM = 1, F_SEVERITY, F_TEXT, F_ADVICE };
-enum status_field {
-    S_URL = 1,
-    S_TIMELINE,
-    S_REVISION,
-    S_POINT,
-    S_LAG,
-    S_UPLOADER,
-    S_IS_FAILING,
-    S_CLUSTER_REVISION,
-    S_CHECK_REVISION,
-    S_CHECK_TIME,
-    S_CHECK_FOUND,
-    S_PIECES,
-    S_PIECES_TOTAL,
-    S_REPORT,
-    S_FINDING,
-    S_BASE,
-    S_OLDEST,
-};
+#include "wire/backup.pb-c.h"
+#include "wire/pb.h"
 
 enum { INTERVAL_MAX_MS = 86400000 };
+
+static bool is_revision(int64_t revision)
+{
+    return revision >= 0 && revision <= BACKUP_REV_MAX;
+}
+
+/* Callers convert times to milliseconds. */
+static bool is_time(int64_t time_s)
+{
+    return time_s >= 0 && time_s <= INT64_MAX / 1000;
+}
+
+/* ---- member states ---- */
+
+static Cairnpb__BackupMemberState state_to_pb(const struct backup_member_state *w)
+{
+    return (Cairnpb__BackupMemberState){
+        .base = PROTOBUF_C_MESSAGE_INIT(&cairnpb__backup_member_state__descriptor),
+        .member_id = w->member_id,
+        .repo_id = w->repo_id,
+        .is_eligible = w->is_eligible,
+        .is_failing = w->is_failing,
+        .is_uploading = w->is_uploading,
+        .is_leader = w->is_leader,
+        .timeline = w->timeline,
+        .revision = w->revision,
+        .history_rev = w->history_rev,
+        .point_s = w->point_s,
+        .lag_ms = w->lag_ms,
+        .has_point = w->has_point,
+        .verified_revision = w->verification.revision,
+        .verified_s = w->verification.time_s,
+        .verified_result = w->verification.outcome,
+        .pieces = w->pieces,
+        .pieces_total = w->pieces_total,
+        .timeline_id = w->timeline_id,
+        .timeline_revision = w->timeline_revision,
+        .auth_key_id = w->auth_key_id,
+        .recipients_id = w->recipients_id,
+    };
+}
+
+static int state_from_pb(const Cairnpb__BackupMemberState *m, struct backup_member_state *out)
+{
+    if (m->member_id == 0 || m->timeline > BACKUP_TIMELINES_MAX || !is_revision(m->revision) ||
+        m->history_rev < 0 || !is_time(m->point_s) || !is_revision(m->verified_revision) ||
+        !is_time(m->verified_s) || m->verified_result > BACKUP_INTACT ||
+        m->pieces_total > BACKUP_PIECES_MAX || m->pieces > m->pieces_total ||
+        !is_revision(m->timeline_revision)) {
+        return ERR_MALFORMED;
+    }
+    *out = (struct backup_member_state){
+        .member_id = m->member_id,
+        .repo_id = m->repo_id,
+        .is_eligible = m->is_eligible,
+        .is_failing = m->is_failing,
+        .is_uploading = m->is_uploading,
+        .is_leader = m->is_leader,
+        .timeline = (uint32_t)m->timeline,
+        .revision = m->revision,
+        .history_rev = m->history_rev,
+        .point_s = m->point_s,
+        .lag_ms = m->lag_ms,
+        .has_point = m->has_point,
+        .verification = {m->verified_revision, m->verified_s,
+                         (enum backup_verify_outcome)m->verified_result},
+        .pieces = (uint32_t)m->pieces,
+        .pieces_total = (uint32_t)m->pieces_total,
+        .timeline_id = m->timeline_id,
+        .timeline_revision = m->timeline_revision,
+        .auth_key_id = m->auth_key_id,
+        .recipients_id = m->recipients_id,
+    };
+    return 0;
+}
+
+void backup_member_state_encode(const struct backup_member_state *w, struct buf *out)
+{
+    const Cairnpb__BackupMemberState m = state_to_pb(w);
+    wire_pb_append(out, &m.base);
+}
 
 /* ---- reports ---- */
 
 void backup_report_encode(const struct backup_report *r, struct buf *out)
 {
-    size_t start = out->len;
-    backup_member_state_encode(&r->state, out);
-    wire_close_message(out, start, R_STATE);
-    wire_append_bytes(out, R_NAME, r->name);
-    wire_append_bytes(out, R_URL, r->url);
-    wire_append_bytes(out, R_LOCATION, r->location);
-    wire_append_u64(out, R_INTERVAL, r->interval_ms);
-    wire_append_u64(out, R_ACCESS_AGE, r->access_age_ms);
-    wire_append_u64(out, R_BASE, (uint64_t)r->base_s);
-    wire_append_u64(out, R_OLDEST, (uint64_t)r->oldest_s);
-    wire_append_u64(out, R_TIMELINE, r->observed.timeline);
-    wire_append_u64(out, R_REVISION, (uint64_t)r->observed.revision);
-    wire_append_u64(out, R_TIME, (uint64_t)r->observed.time_s);
-    wire_append_u64(out, R_LAG, r->observed.lag_ms);
-    wire_append_u64(out, R_IS_CONFIRMED, r->observed.is_confirmed);
-    wire_append_u64(out, R_IS_LATE, r->observed.is_late);
-    wire_append_bytes(out, R_ERROR, r->observed.error);
-    wire_append_u64(out, R_NEEDS_DISTRUST, r->needs_distrust);
+    Cairnpb__BackupMemberState state = state_to_pb(&r->state);
+    Cairnpb__BackupProblem problems[BACKUP_PROBLEM_COUNT], *list[BACKUP_PROBLEM_COUNT];
+    Cairnpb__BackupReport m = {
+        .base = PROTOBUF_C_MESSAGE_INIT(&cairnpb__backup_report__descriptor),
+        .state = &state,
+        .name = wire_pb_bytes(r->name),
+        .url = wire_pb_bytes(r->url),
+        .interval_ms = r->interval_ms,
+        .access_age_ms = r->access_age_ms,
+        .base_s = r->base_s,
+        .problems = list,
+        .location = wire_pb_bytes(r->location),
+        .oldest_s = r->oldest_s,
+        .timeline = r->observed.timeline,
+        .revision = r->observed.revision,
+        .time_s = r->observed.time_s,
+        .lag_ms = r->observed.lag_ms,
+        .is_confirmed = r->observed.is_confirmed,
+        .is_late = r->observed.is_late,
+        .error = wire_pb_bytes(r->observed.error),
+        .needs_distrust = r->needs_distrust,
+    };
     for (enum backup_problem_id id = 0; id < BACKUP_PROBLEM_COUNT; id++) {
         if (backup_report_has(r, id)) {
-            start = out->len;
-            wire_append_bytes(out, P_NAME, slice_cstr(backup_problems[id].name));
-            wire_append_bytes(out, P_DETAIL, r->details[id]);
-            wire_close_message(out, start, R_PROBLEM);
+            cairnpb__backup_problem__init(&problems[id]);
+            problems[id].name = wire_pb_bytes(slice_cstr(backup_problems[id].name));
+            problems[id].detail = wire_pb_bytes(r->details[id]);
+            list[m.n_problems++] = &problems[id];
         }
     }
+    wire_pb_append(out, &m.base);
 }
 
-static int problem_decode(struct slice in, struct backup_report *r)
+static void problem_add(struct backup_report *r, const Cairnpb__BackupProblem *m)
 {
-    struct slice name = SLICE_NULL, detail = SLICE_NULL;
-    struct wire_scan s;
-    for (wire_scan_init(&s, in); wire_scan_next(&s);) {
-        name = s.type == WIRE_LEN && s.field == P_NAME ? s.bytes : name;
-        detail = s.type == WIRE_LEN && s.field == P_DETAIL ? s.bytes : detail;
-    }
     for (enum backup_problem_id id = 0; id < BACKUP_PROBLEM_COUNT; id++) {
-        if (slice_equal_cstr(name, backup_problems[id].name)) {
-            backup_report_add(r, id, detail);
-            return s.err;
+        if (slice_equal_cstr(wire_pb_slice(m->name), backup_problems[id].name)) {
+            backup_report_add(r, id, wire_pb_slice(m->detail));
+            return;
         }
     }
-    backup_report_add(r, BACKUP_PROBLEM_UNKNOWN, name);
-    return s.err;
+    backup_report_add(r, BACKUP_PROBLEM_UNKNOWN, wire_pb_slice(m->name));
+}
+
+static int report_from_pb(const Cairnpb__BackupReport *m, struct backup_report *out)
+{
+    if (m->interval_ms > INTERVAL_MAX_MS || !is_time(m->base_s) || !is_time(m->oldest_s) ||
+        !is_time(m->time_s) || m->timeline > BACKUP_TIMELINES_MAX || !is_revision(m->revision)) {
+        return ERR_MALFORMED;
+    }
+    *out = (struct backup_report){
+        .observed = {(uint32_t)m->timeline, m->revision, m->time_s, m->lag_ms, m->is_confirmed,
+                     m->is_late, wire_pb_slice(m->error)},
+        .needs_distrust = m->needs_distrust,
+        .name = wire_pb_slice(m->name),
+        .url = wire_pb_slice(m->url),
+        .location = wire_pb_slice(m->location),
+        .interval_ms = m->interval_ms,
+        .access_age_ms = m->access_age_ms,
+        .base_s = m->base_s,
+        .oldest_s = m->oldest_s,
+    };
+    for (size_t i = 0; i < m->n_problems; i++) {
+        problem_add(out, m->problems[i]);
+    }
+    return state_from_pb(m->state, &out->state);
 }
 
 /* Version 0.2.0 observes nothing, so the uploader's own report stands in for an observation. */
@@ -110,61 +171,39 @@ static struct backup_observation old_observation(const struct backup_member_stat
                                        w->has_point};
 }
 
-/* Version 0.2.0 has one flag for all failures, and no reason. */
-static void old_report_complete(struct backup_report *r)
+/* Version 0.2.0 sends only its state, which has one flag for all failures and no reason. */
+static int old_report_decode(struct slice in, struct arena *a, struct backup_report *out)
 {
-    const struct backup_member_state *w = &r->state;
+    Cairnpb__BackupMemberState m;
+    const struct backup_member_state *w = &out->state;
+    int err = wire_pb_unpack(&cairnpb__backup_member_state__descriptor, in, a, &m.base);
+    err = err != 0 ? err : state_from_pb(&m, &out->state);
     if (w->is_uploading) {
-        r->observed = old_observation(w);
+        out->observed = old_observation(w);
     }
     if (w->is_failing) {
-        backup_report_add(
-            r, w->is_uploading ? BACKUP_PROBLEM_LOG_FAILING : BACKUP_PROBLEM_NO_ACCESS, SLICE_NULL);
+        backup_report_add(out,
+                          w->is_uploading ? BACKUP_PROBLEM_LOG_FAILING : BACKUP_PROBLEM_NO_ACCESS,
+                          SLICE_NULL);
     }
-}
-
-static int numbers_decode(const uint64_t n[R_COUNT], struct backup_report *r)
-{
-    r->interval_ms = n[R_INTERVAL];
-    r->needs_distrust = n[R_NEEDS_DISTRUST] != 0;
-    r->access_age_ms = n[R_ACCESS_AGE];
-    r->base_s = (int64_t)n[R_BASE];
-    r->oldest_s = (int64_t)n[R_OLDEST];
-    r->observed = (struct backup_observation){
-        (uint32_t)n[R_TIMELINE], (int64_t)n[R_REVISION], (int64_t)n[R_TIME], n[R_LAG],
-        n[R_IS_CONFIRMED] != 0,  n[R_IS_LATE] != 0,      r->observed.error};
-    bool is_valid = n[R_INTERVAL] <= INTERVAL_MAX_MS && n[R_BASE] <= INT64_MAX / 1000 &&
-                    n[R_OLDEST] <= INT64_MAX / 1000 && n[R_TIME] <= INT64_MAX / 1000 &&
-                    n[R_TIMELINE] <= BACKUP_TIMELINES_MAX &&
-                    n[R_REVISION] <= (uint64_t)BACKUP_REV_MAX;
-    return is_valid ? 0 : ERR_MALFORMED;
+    return err;
 }
 
 int backup_report_decode(struct slice in, struct backup_report *out)
 {
+    Cairnpb__BackupReport m;
     struct backup_report r = {0};
-    uint64_t n[R_COUNT] = {0};
-    struct slice state = in;
-    struct wire_scan s;
-    int err = in.len > BACKUP_REPORT_BYTES_MAX ? ERR_MALFORMED : 0;
-    for (wire_scan_init(&s, in); err == 0 && wire_scan_next(&s);) {
-        if (s.type == WIRE_LEN) {
-            state = s.field == R_STATE ? s.bytes : state;
-            r.name = s.field == R_NAME ? s.bytes : r.name;
-            r.url = s.field == R_URL ? s.bytes : r.url;
-            r.location = s.field == R_LOCATION ? s.bytes : r.location;
-            r.observed.error = s.field == R_ERROR ? s.bytes : r.observed.error;
-            err = s.field == R_PROBLEM ? problem_decode(s.bytes, &r) : 0;
-        } else if (s.type == WIRE_VARINT && s.field < R_COUNT) {
-            n[s.field] = s.number;
-        }
+    struct arena a;
+    arena_init(&a, 0);
+    int err = in.len > BACKUP_REPORT_BYTES_MAX
+                  ? ERR_TOO_LARGE
+                  : wire_pb_unpack_borrowed(&cairnpb__backup_report__descriptor, in, &a, &m.base);
+    if (err == 0) {
+        err = m.state != NULL ? report_from_pb(&m, &r) : old_report_decode(in, &a, &r);
     }
-    if (err != 0 || s.err != 0 || backup_member_state_decode(state, &r.state) != 0 ||
-        numbers_decode(n, &r) != 0) {
+    arena_deinit(&a);
+    if (err != 0) {
         return ERR_MALFORMED;
-    }
-    if (state.data == in.data) {
-        old_report_complete(&r);
     }
     *out = r;
     return 0;
@@ -172,100 +211,103 @@ int backup_report_decode(struct slice in, struct backup_report *out)
 
 /* ---- the status ---- */
 
-static void finding_encode(const struct backup_finding *f, struct buf *out)
+static Cairnpb__BackupFinding *finding_to_pb(struct arena *a, const struct backup_finding *f)
 {
     const struct backup_problem *p = &backup_problems[f->id];
-    size_t start = out->len;
-    wire_append_bytes(out, F_PROBLEM, slice_cstr(p->name));
-    wire_append_bytes(out, F_SEVERITY, slice_cstr(backup_severity_name(p->severity)));
-    size_t text = out->len;
-    backup_finding_text(f, out);
-    wire_close_message(out, text, F_TEXT);
-    wire_append_bytes(out, F_ADVICE, slice_cstr(p->advice));
-    wire_close_message(out, start, S_FINDING);
+    Cairnpb__BackupFinding *m = arena_alloc(a, sizeof(*m));
+    struct buf text = BUF_INIT;
+    backup_finding_text(f, &text);
+    cairnpb__backup_finding__init(m);
+    m->problem = wire_pb_string(a, slice_cstr(p->name));
+    m->severity = wire_pb_string(a, slice_cstr(backup_severity_name(p->severity)));
+    m->text = wire_pb_string(a, buf_slice(&text));
+    m->advice = wire_pb_string(a, slice_cstr(p->advice));
+    buf_deinit(&text);
+    return m;
 }
 
 void backup_status_encode(const struct backup_status *s, struct buf *out)
 {
     const struct backup_report *r = s->uploader != NULL ? s->uploader : &s->reports[0];
-    const struct backup_member_state *w = &r->state;
-    wire_append_bytes(out, S_URL, s->reports[0].url);
-    wire_append_u64(out, S_TIMELINE, s->observer->observed.timeline);
-    wire_append_u64(out, S_REVISION, (uint64_t)s->observer->observed.revision);
-    wire_append_u64(out, S_POINT, (uint64_t)s->observer->observed.time_s);
-    wire_append_u64(out, S_LAG, s->observer->observed.lag_ms);
-    wire_append_bytes(out, S_UPLOADER, s->uploader != NULL ? r->name : SLICE_NULL);
-    wire_append_u64(out, S_IS_FAILING, w->is_failing || !w->has_point);
-    wire_append_u64(out, S_CHECK_REVISION, (uint64_t)w->verification.revision);
-    wire_append_u64(out, S_CHECK_TIME, (uint64_t)w->verification.time_s);
-    wire_append_u64(out, S_CHECK_FOUND, w->verification.outcome);
-    wire_append_u64(out, S_PIECES, w->pieces);
-    wire_append_u64(out, S_PIECES_TOTAL, w->pieces_total);
-    for (size_t i = 0; i < s->report_count; i++) {
-        size_t start = out->len;
-        backup_report_encode(&s->reports[i], out);
-        wire_close_message(out, start, S_REPORT);
+    const struct backup_observation *observed = &s->observer->observed;
+    struct buf report = BUF_INIT;
+    struct arena a;
+    arena_init(&a, 0);
+    Cairnpb__BackupStatusResponse m = {
+        .base = PROTOBUF_C_MESSAGE_INIT(&cairnpb__backup_status_response__descriptor),
+        .repository = wire_pb_string(&a, s->reports[0].url),
+        .timeline = observed->timeline,
+        .revision = observed->revision,
+        .point_s = observed->time_s,
+        .lag_ms = observed->lag_ms,
+        .uploader = wire_pb_string(&a, s->uploader != NULL ? r->name : SLICE_NULL),
+        .is_failing = r->state.is_failing || !r->state.has_point,
+        .verified_revision = r->state.verification.revision,
+        .verified_s = r->state.verification.time_s,
+        .verified_result = r->state.verification.outcome,
+        .pieces = r->state.pieces,
+        .pieces_of = r->state.pieces_total,
+        .reports = arena_alloc(&a, s->report_count * sizeof(*m.reports)),
+        .findings = arena_alloc(&a, s->count * sizeof(*m.findings)),
+        .base_s = r->base_s,
+        .oldest_s = r->oldest_s,
+    };
+    for (; m.n_reports < s->report_count; m.n_reports++) {
+        buf_clear(&report);
+        backup_report_encode(&s->reports[m.n_reports], &report);
+        m.reports[m.n_reports] =
+            wire_pb_bytes(slice_make(arena_strndup(&a, report.data, report.len), report.len));
     }
-    for (size_t i = 0; i < s->count; i++) {
-        finding_encode(&s->findings[i], out);
+    for (; m.n_findings < s->count; m.n_findings++) {
+        m.findings[m.n_findings] = finding_to_pb(&a, &s->findings[m.n_findings]);
     }
-    wire_append_u64(out, S_BASE, (uint64_t)r->base_s);
-    wire_append_u64(out, S_OLDEST, (uint64_t)r->oldest_s);
+    wire_pb_append(out, &m.base);
+    buf_deinit(&report);
+    arena_deinit(&a);
 }
 
 /* A 0.2.0 member sends only a summary of the uploader's state. */
-static int old_status_decode(const uint64_t n[S_REPORT], struct slice url, struct slice uploader,
-                             struct backup_report *out)
+static int old_status_decode(const Cairnpb__BackupStatusResponse *m, struct backup_report *out)
 {
-    if (n[S_REVISION] > (uint64_t)BACKUP_REV_MAX || n[S_POINT] > INT64_MAX / 1000 ||
-        n[S_CHECK_TIME] > INT64_MAX / 1000 || n[S_CHECK_FOUND] > BACKUP_INTACT) {
+    if (!is_revision(m->revision) || !is_time(m->point_s) || !is_time(m->verified_s) ||
+        m->verified_result > BACKUP_INTACT) {
         return ERR_MALFORMED;
     }
     *out = (struct backup_report){
         .state = {.member_id = 1,
-                  .is_uploading = uploader.len > 0,
-                  .timeline = (uint32_t)n[S_TIMELINE],
-                  .revision = (int64_t)n[S_REVISION],
-                  .point_s = (int64_t)n[S_POINT],
-                  .lag_ms = n[S_LAG],
-                  .has_point = n[S_IS_FAILING] == 0,
-                  .verification = {(int64_t)n[S_CHECK_REVISION], (int64_t)n[S_CHECK_TIME],
-                                   (enum backup_verify_outcome)n[S_CHECK_FOUND]},
-                  .pieces = (uint32_t)n[S_PIECES],
-                  .pieces_total = (uint32_t)n[S_PIECES_TOTAL]},
-        .name = uploader,
-        .url = url,
+                  .is_uploading = m->uploader[0] != '\0',
+                  .timeline = (uint32_t)m->timeline,
+                  .revision = m->revision,
+                  .point_s = m->point_s,
+                  .lag_ms = m->lag_ms,
+                  .has_point = !m->is_failing,
+                  .verification = {m->verified_revision, m->verified_s,
+                                   (enum backup_verify_outcome)m->verified_result},
+                  .pieces = (uint32_t)m->pieces,
+                  .pieces_total = (uint32_t)m->pieces_of},
+        .name = slice_cstr(m->uploader),
+        .url = slice_cstr(m->repository),
     };
     out->observed = old_observation(&out->state);
     return 0;
 }
 
-int backup_status_decode(struct slice in, struct backup_report *out, size_t max, size_t *out_count,
-                         int64_t *out_revision)
+int backup_status_decode(struct slice in, struct arena *a, struct backup_report *out, size_t max,
+                         size_t *out_count, int64_t *out_revision)
 {
-    uint64_t n[S_REPORT] = {0};
-    struct slice url = SLICE_NULL, uploader = SLICE_NULL;
-    struct wire_scan s;
-    size_t count = 0;
-    int err = 0;
+    Cairnpb__BackupStatusResponse m;
     ensure(max > 0);
-    for (wire_scan_init(&s, in); err == 0 && wire_scan_next(&s);) {
-        if (s.type == WIRE_VARINT && s.field < S_REPORT) {
-            n[s.field] = s.number;
-        } else if (s.type == WIRE_LEN && s.field == S_REPORT) {
-            err = count < max ? backup_report_decode(s.bytes, &out[count++]) : ERR_MALFORMED;
-        } else if (s.type == WIRE_LEN) {
-            url = s.field == S_URL ? s.bytes : url;
-            uploader = s.field == S_UPLOADER ? s.bytes : uploader;
-        }
-    }
-    if (err == 0 && count == 0) {
-        err = old_status_decode(n, url, uploader, &out[count++]);
-    }
-    if (err != 0 || s.err != 0) {
+    if (wire_pb_unpack(&cairnpb__backup_status_response__descriptor, in, a, &m.base) != 0 ||
+        m.n_reports > max) {
         return ERR_MALFORMED;
     }
-    *out_count = count;
-    *out_revision = (int64_t)n[S_CLUSTER_REVISION];
-    return 0;
+    int err = m.n_reports == 0 ? old_status_decode(&m, &out[0]) : 0;
+    for (size_t i = 0; err == 0 && i < m.n_reports; i++) {
+        err = backup_report_decode(wire_pb_slice(m.reports[i]), &out[i]);
+    }
+    if (err == 0) {
+        *out_count = m.n_reports == 0 ? 1 : m.n_reports;
+        *out_revision = m.cluster_revision;
+    }
+    return err;
 }

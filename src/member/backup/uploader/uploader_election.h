@@ -21,16 +21,7 @@
 #ifndef BACKUP_UPLOADER_UPLOADER_ELECTION_H
 #define BACKUP_UPLOADER_UPLOADER_ELECTION_H
 
-#include "backup/repository/object_name.h"
 #include "backup/uploader/status.h"
-
-enum { BACKUP_MEMBER_STATE_BYTES_MAX = 512 };
-
-/* Appends the state as a protobuf message. */
-void backup_member_state_encode(const struct backup_member_state *w, struct buf *out);
-/* Decodes a state. Returns ERR_MALFORMED if it is invalid, has a value out of range or exceeds
- * BACKUP_MEMBER_STATE_BYTES_MAX. */
-MUST_USE int backup_member_state_decode(struct slice in, struct backup_member_state *out);
 
 /* Returns the index of the member that should upload, or `count` if none is eligible. */
 size_t backup_elect_uploader(const struct backup_member_state *states, size_t count);
