@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """make check: reports functions that are never called, and libraries that are linked but never included.
 
-A function that is declared in a header under src/ must be referenced outside its declaration and definition; a test
-counts as a caller. Each library in a meson.build must have one of its headers included.
+A function that is declared in a header under src/ must be referenced in src/ outside its declaration and definition.
+A test counts as a caller only for an invariant check and for the functions in FOR_TESTS.
+Each library in a meson.build must have one of its headers included.
 
 usage: tools/unused.py
 """
@@ -21,6 +22,11 @@ HEADERS = {
     'http_parser': 'http_parser.h', 'resolv': 'resolv.h', 'threads': 'pthread.h', 'm': 'math.h',
     'wslay': 'wslay/',
 }
+# Functions without which a test could not observe or set up private state.
+FOR_TESTS = {'auth_tokens_count', 'client_quota_table_used', 'err_name', 'json_route_at', 'json_route_count',
+             'lessor_next_expiry_ms', 'mvcc_restore', 'prng_chance', 'raft_log_entries', 'raft_log_term', 'tcpproxy_count'}
+INVARIANT_CHECK = re.compile(r'_check(_records)?$')
+PASTED = re.compile(r'print_(auth_status|role_list|user_list)')  # ctl/call.h calls print_##name
 COMMENT = re.compile(r'/\*.*?\*/|//[^\n]*', re.S)
 DECLARED = re.compile(r'^(?!static|typedef|#|extern "C"|return|else)[A-Za-z][\w \t*]*?[ *](\w+)\([^;{]*\)\s*'
                       r'(?:PRINTF_LIKE\([^)]*\)\s*)?;', re.M)
@@ -31,14 +37,22 @@ def code(path):
 
 
 def functions(texts):
-    words = collections.Counter()
+    in_src, everywhere = collections.Counter(), collections.Counter()
     declared = {}
     for path, text in texts.items():
-        words.update(re.findall(r'\b[A-Za-z_]\w*\b', text))
+        words = re.findall(r'\b[A-Za-z_]\w*\b', text)
+        everywhere.update(words)
+        in_src.update(words if path.startswith('src/') else ())
         if path.startswith('src/') and path.endswith('.h'):
             for m in DECLARED.finditer(text):
                 declared.setdefault(m[1], path)
-    return [f'{path}: {name} is never called' for name, path in declared.items() if words[name] <= 2]
+    bad = []
+    for name, path in declared.items():
+        if everywhere[name] <= 2:
+            bad.append(f'{path}: {name} is never called')
+        elif in_src[name] <= 2 and not (name in FOR_TESTS or INVARIANT_CHECK.search(name) or PASTED.fullmatch(name)):
+            bad.append(f'{path}: only tests call {name}: delete it, or move it to the test')
+    return bad
 
 
 def libraries(texts):

@@ -28,11 +28,15 @@ static void walk(struct bolt_tx *tx, struct bolt_bucket *bucket, int depth)
     bolt_cursor_release(&c);
 }
 
-static int discard(void *arg, struct slice chunk)
+static void copy(struct bolt_tx *tx)
 {
-    (void)arg;
-    (void)chunk;
-    return 0;
+    static uint8_t chunk[1 << 16];
+    uint64_t size = bolt_tx_size_bytes(tx);
+    for (uint64_t off = 0; off < size; off += sizeof(chunk)) {
+        if (bolt_copy_read(tx, off, chunk, (size_t)u64_min(size - off, sizeof(chunk))) != 0) {
+            return;
+        }
+    }
 }
 
 static void read_all(struct bolt_db *db)
@@ -43,7 +47,7 @@ static void read_all(struct bolt_db *db)
     }
     (void)!bolt_check(tx, NULL, NULL);
     walk(tx, NULL, 0);
-    (void)!bolt_tx_write_to(tx, discard, NULL);
+    copy(tx);
     bolt_tx_rollback(tx);
 }
 

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "ctl/txn.h"
+#include "lines.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -16,7 +17,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct slice line;
     struct arena a;
     arena_init(&a, 0);
-    while (ctl_txn_next_line(&in, &line)) {
+    while (next_line(&in, &line)) {
         struct cli_failure fail;
         struct wire_compare compare;
         struct wire_op op;

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "ctl/watch_req.h"
+#include "lines.h"
 
 enum { EXPANSION_MAX = 3 }; /* an invalid UTF-8 byte becomes U+FFFD */
 
@@ -39,7 +40,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct slice line;
     struct ctl_watch_env none = {0};
     struct ctl_watch_env given = {SLICE_LIT("k"), SLICE_LIT("l")};
-    while (ctl_txn_next_line(&in, &line)) {
+    while (next_line(&in, &line)) {
         read_line(line, &none);
         read_line(line, &given);
     }

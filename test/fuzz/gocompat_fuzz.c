@@ -18,15 +18,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void check_quote(struct slice in)
 {
     struct buf quoted = BUF_INIT, decoded = BUF_INIT;
-    size_t len;
     gocompat_quote(&quoted, in);
-    ensure(gocompat_quoted_prefix(buf_slice(&quoted), &len) == 0 && len == quoted.len);
     ensure(gocompat_unquote(buf_slice(&quoted), &decoded) == 0);
     ensure(slice_equal(buf_slice(&decoded), in));
     buf_clear(&decoded);
     int err = gocompat_unquote(in, &decoded);
     ensure(err == 0 || decoded.len == 0);
-    ensure(err != 0 || (gocompat_quoted_prefix(in, &len) == 0 && len == in.len));
     buf_deinit(&quoted);
     buf_deinit(&decoded);
 }

@@ -811,8 +811,7 @@ static bool handle_event(struct interaction *env, const struct script_cmd *cmd)
              &(struct raft_event){.type = RAFT_EV_TRANSFER_LEADER,
                                   .member = strtoull(script_value(cmd, "to"), NULL, 10)});
     } else if (is(cmd, "set-randomized-election-timeout")) {
-        raft_set_election_timeout(n->raft,
-                                  (uint32_t)strtoul(script_value(cmd, "timeout"), NULL, 10));
+        n->raft->election_timeout = (uint32_t)strtoul(script_value(cmd, "timeout"), NULL, 10);
     } else if (is(cmd, "read-index")) {
         cmd_read_index(env, cmd);
     } else if (is(cmd, "crash")) {

@@ -53,9 +53,6 @@ bool gocompat_scheme_is(struct slice scheme, const char *name);
 void gocompat_quote(struct buf *out, struct slice s);
 /* strconv.IsPrint. */
 bool gocompat_is_print(uint32_t rune);
-/* strconv.QuotedPrefix: finds the length of the string, raw string or character literal at the
- * start of `s`. */
-MUST_USE int gocompat_quoted_prefix(struct slice s, size_t *out_len);
 /* strconv.Unquote. `s` must be exactly one "...", `...` or '.' literal. Appends its value to
  * `out`. */
 MUST_USE int gocompat_unquote(struct slice s, struct buf *out);

@@ -192,7 +192,7 @@ static int parse_raw(struct slice s, struct buf *out, size_t *len)
         return ERR_MALFORMED;
     }
     *len = (size_t)(end - s.data) + 1;
-    for (size_t i = 1; out != NULL && i < *len - 1; i++) {
+    for (size_t i = 1; i < *len - 1; i++) {
         if (s.data[i] != '\r') {
             buf_append_byte(out, s.data[i]);
         }
@@ -200,8 +200,7 @@ static int parse_raw(struct slice s, struct buf *out, size_t *len)
     return 0;
 }
 
-/* Parses the literal at the start of `s`. Appends its value unless `out` is NULL, and sets *len to
- * its length. */
+/* Parses the literal at the start of `s`. Appends its value, and sets *len to its length. */
 static int parse_literal(struct slice s, struct buf *out, size_t *len)
 {
     struct slice rest = s;
@@ -219,20 +218,13 @@ static int parse_literal(struct slice s, struct buf *out, size_t *len)
         if (err != 0 || (quote == '\'' && count == 1)) {
             return ERR_MALFORMED;
         }
-        if (out != NULL) {
-            append_unquoted(out, &c);
-        }
+        append_unquoted(out, &c);
     }
     if (rest.len == 0) { /* unterminated; Go accepts an empty '' too */
         return ERR_MALFORMED;
     }
     *len = s.len - rest.len + 1;
     return 0;
-}
-
-int gocompat_quoted_prefix(struct slice s, size_t *out_len)
-{
-    return parse_literal(s, NULL, out_len);
 }
 
 int gocompat_unquote(struct slice s, struct buf *out)

@@ -181,11 +181,6 @@ int os_mlockall(void)
     return mlockall(MCL_CURRENT | MCL_FUTURE) == 0 ? 0 : os_fail();
 }
 
-uint32_t os_umask(uint32_t mask)
-{
-    return (uint32_t)umask((mode_t)mask);
-}
-
 void os_command_line(struct buf *out)
 {
     char text[PROC_CMDLINE_BYTES];
@@ -219,13 +214,6 @@ char *os_getcwd(void)
 {
     char path[PATH_MAX];
     return mem_strdup(getcwd(path, sizeof(path)) == NULL ? "." : path);
-}
-
-char *os_self_path(void)
-{
-    char path[PATH_MAX];
-    ssize_t n = readlink("/proc/self/exe", path, sizeof(path));
-    return n <= 0 ? NULL : mem_strndup(path, (size_t)n);
 }
 
 /* ---- environment ---- */

@@ -41,8 +41,6 @@ enum { OS_SLICE_SHORT_NS = 100000, OS_SLICE_DEFAULT = 0, OS_NICE_MAX = 19 };
 /* Requests a time slice for this thread. Has no effect before Linux 6.12 or if the kernel rejects
  * it. A thread at the lowest priority (os_lower_priority) keeps the default. */
 void os_thread_slice_set(uint64_t ns);
-/* Returns this thread's time slice in nanoseconds, or 0 if unknown. */
-uint64_t os_thread_slice(void);
 
 /* Starts a named thread with all signals blocked, so that the main thread receives them. */
 MUST_USE int os_pthread_create(pthread_t *out, const char *name, void *(*run)(void *arg),

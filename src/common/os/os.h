@@ -154,8 +154,6 @@ uint64_t os_fd_limit_get(void);
 uint64_t os_fd_limit_raise(void);
 /* Locks all current and future memory of the process in RAM. */
 MUST_USE int os_mlockall(void);
-/* Sets the umask and returns the previous one. */
-uint32_t os_umask(uint32_t mask);
 /* Returns the process ID. */
 uint32_t os_pid(void);
 /* Appends the program's arguments, each followed by a NUL. Appends nothing if they are unknown. */
@@ -192,9 +190,6 @@ MUST_USE int os_disk_free(const char *path, uint64_t *out_bytes);
 void os_hostname(char *out, size_t cap);
 /* Returns the working directory, or "." if it is unknown. The caller frees the result. */
 char *os_getcwd(void);
-/* Returns the path of the running executable, or NULL if it is unknown. The caller frees the
- * result. */
-char *os_self_path(void);
 /* Returns the value of an environment variable, or NULL. */
 const char *os_getenv(const char *name);
 /* Calls `fn` for each environment variable, in order. A nonzero result stops the iteration and is
@@ -308,10 +303,6 @@ struct os_exit {
     bool has_core;
 };
 
-/* Runs argv[0], searching PATH, and waits for it to exit. `env_extra` is NULL or a NULL-terminated
- * array of "K=V" strings that override the environment. The child reads /dev/null and inherits
- * stdout and stderr. */
-MUST_USE int os_spawn_wait(char *const argv[], const char *const env_extra[], struct os_exit *out);
 /* Like os_spawn_wait, but does not wait. Call os_child_try_wait on each SIGCHLD. */
 MUST_USE int os_spawn(char *const argv[], const char *const env_extra[], int *out_pid);
 /* Blocks until the child exits, and reaps it. */

@@ -36,12 +36,6 @@ void os_thread_slice_set(uint64_t ns)
     }
 }
 
-uint64_t os_thread_slice(void)
-{
-    struct sched_attr_v0 s = {.size = sizeof(s)};
-    return syscall(SYS_sched_getattr, 0, &s, sizeof(s), 0) == 0 ? s.slice_ns : 0;
-}
-
 void os_lower_priority(void)
 {
     /* Each step is best effort. */

@@ -236,13 +236,6 @@ void os_exit_text(const struct os_exit *e, struct buf *out)
                e->has_core ? " (core dumped)" : "");
 }
 
-int os_spawn_wait(char *const argv[], const char *const env_extra[], struct os_exit *out)
-{
-    int pid = -1;
-    int err = os_spawn(argv, env_extra, &pid);
-    return err != 0 ? err : os_child_wait(pid, out);
-}
-
 void os_child_kill(int pid, int signo)
 {
     if (pid > 0) {

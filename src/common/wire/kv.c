@@ -168,7 +168,6 @@ static int compaction_req_merge(struct slice in, struct wire_compaction_req *r)
     }
 
 WIRE_DECODE_DEFINE(wire_kv_decode, struct wire_kv, wire_kv_merge)
-WIRE_DECODE_DEFINE(wire_header_decode, struct wire_header, wire_header_merge)
 WIRE_DECODE_DEFINE(wire_range_req_decode, struct wire_range_req, wire_range_req_merge)
 WIRE_DECODE_DEFINE(wire_put_req_decode, struct wire_put_req, wire_put_req_merge)
 WIRE_DECODE_DEFINE(wire_delete_req_decode, struct wire_delete_req, wire_delete_req_merge)

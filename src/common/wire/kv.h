@@ -195,8 +195,6 @@ struct wire_header {
 size_t wire_header_size(const struct wire_header *h);
 /* Encodes a ResponseHeader into exactly wire_header_size bytes at `out`. */
 void wire_header_encode(const struct wire_header *h, uint8_t *out);
-/* Decodes a ResponseHeader. */
-MUST_USE int wire_header_decode(struct slice in, struct wire_header *out);
 
 /* Appends a ResponseHeader as field 1, with which every response that has a header starts. */
 void wire_append_header(struct buf *out, const struct wire_header *h);

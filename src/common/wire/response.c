@@ -216,24 +216,6 @@ int wire_txn_resp_decode(struct slice in, struct arena *a, struct wire_txn_resp 
     return err;
 }
 
-int wire_compaction_resp_decode(struct slice in, struct wire_compaction_resp *out)
-{
-    struct wire_compaction_resp r = {0};
-    struct wire_scan s;
-    int err = 0;
-    wire_scan_init(&s, in);
-    while (err == 0 && wire_scan_next(&s)) {
-        if (s.field == RESP_HEADER) {
-            err = read_header(&s, &r.has_header, &r.header);
-        }
-    }
-    err = err != 0 ? err : s.err;
-    if (err == 0) {
-        *out = r;
-    }
-    return err;
-}
-
 void wire_append_kv(struct buf *out, uint32_t field, const struct wire_kv *kv)
 {
     if (kv != NULL) {

@@ -61,11 +61,6 @@ struct wire_txn_resp {
     size_t response_count;
 };
 
-struct wire_compaction_resp {
-    bool has_header;
-    struct wire_header header;
-};
-
 /* Decodes a RangeResponse. */
 MUST_USE int wire_range_resp_decode(struct slice in, struct arena *a, struct wire_range_resp *out);
 /* Decodes the RangeResponse inside a RangeStreamResponse (etcd 3.7). */
@@ -78,8 +73,6 @@ MUST_USE int wire_delete_resp_decode(struct slice in, struct arena *a,
                                      struct wire_delete_resp *out);
 /* Decodes a TxnResponse, including nested transactions. */
 MUST_USE int wire_txn_resp_decode(struct slice in, struct arena *a, struct wire_txn_resp *out);
-/* Decodes a CompactionResponse. */
-MUST_USE int wire_compaction_resp_decode(struct slice in, struct wire_compaction_resp *out);
 
 /* Appends an encoded RangeResponse. */
 void wire_range_resp_encode(struct buf *out, const struct wire_range_resp *r);

@@ -75,12 +75,6 @@ bool raft_message_is_transfer_vote(const struct raft_message *m)
            memcmp(m->context.bytes, transfer_context, TRANSFER_CONTEXT_BYTES) == 0;
 }
 
-void raft_set_election_timeout(struct raft *r, uint32_t ticks)
-{
-    ensure(ticks > 0);
-    r->election_timeout = ticks;
-}
-
 /* A conf change takes effect when it is applied. Campaigning with a committed but unapplied one
  * could use a configuration that is two changes old, whose majority need not overlap the current
  * one (thesis 4.1). */

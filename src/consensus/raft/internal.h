@@ -96,8 +96,6 @@ int raft_on_timeout_now(struct raft *r, const struct raft_message *m);
 bool raft_is_promotable(const struct raft *r);
 /* Returns true if the vote request `m` is part of a leadership transfer. */
 bool raft_message_is_transfer_vote(const struct raft_message *m);
-/* Overrides the randomized election timeout. For golden scripts. */
-void raft_set_election_timeout(struct raft *r, uint32_t ticks);
 
 /* ---- follower.c ---- */
 /* Handles MsgApp. */

@@ -52,15 +52,6 @@ size_t raftpb_entry_head(const struct raft_entry *e, enum raftpb_encoding encodi
     return n;
 }
 
-void raftpb_entry_encode(struct buf *out, const struct raft_entry *e, enum raftpb_encoding encoding)
-{
-    uint8_t head[RAFTPB_ENTRY_HEAD_MAX];
-    ensure(e->data.len == 0 || e->data.data != NULL);
-    size_t n = raftpb_entry_head(e, encoding, head);
-    buf_append(out, head, n);
-    buf_append_slice(out, e->data);
-}
-
 int raftpb_entry_decode(struct slice in, struct raft_entry *out)
 {
     struct wire_scan s;

@@ -34,9 +34,6 @@ enum { RAFTPB_ENTRY_HEAD_MAX = 40 };
  * of bytes written. */
 size_t raftpb_entry_head(const struct raft_entry *e, enum raftpb_encoding encoding,
                          uint8_t out[RAFTPB_ENTRY_HEAD_MAX]);
-/* Encodes a raftpb.Entry. */
-void raftpb_entry_encode(struct buf *out, const struct raft_entry *e,
-                         enum raftpb_encoding encoding);
 /* Decodes a raftpb.Entry. `out->data` points into `in`, and `out->owner` is NULL. */
 MUST_USE int raftpb_entry_decode(struct slice in, struct raft_entry *out);
 

@@ -361,8 +361,6 @@ static int publish(struct wal *w, struct wal_name name)
     w->prealloc_path = NULL;
     w->tail_is_zeroed = w->zero_segments;
     w->is_dirty = false;
-    w->needs_sync = false;
-    w->sync_count++;
     log_info("created a new WAL segment", LOG_STR("path", path));
     mem_free(path);
     return 0;

@@ -4,11 +4,9 @@
  *
  * `mode` selects what is allowed: READ and REPLAY decode, and APPEND writes. `offset` covers the
  * records written to the file, whether synced or not. `crc` and `last_index` also cover buffered
- * records. `is_dirty` means that a power failure could lose something, and `needs_sync` that this
- * includes entries, a term or a vote.
+ * records. `is_dirty` means that a power failure could lose something.
  *
  * Invariants, in addition to I1-I4 of wal.h:
- * - needs_sync implies is_dirty.
  * - A preallocated segment has a path, and none exists while a preallocation is in flight.
  *
  * Thread: WAL thread. A preallocation job has its own copy of every field that may change.
@@ -53,7 +51,6 @@ struct wal {
     uint32_t crc;
     struct buf write_buf; /* encoded records that are not written yet; reused */
     bool is_dirty;
-    bool needs_sync;
     bool wants_sync_mark; /* nothing was buffered since the last fdatasync */
     struct {
         uint64_t offset;
@@ -72,7 +69,6 @@ struct wal {
     bool is_out_of_space; /* implies is_short_of_space */
 
     uint64_t bytes_written;
-    uint64_t sync_count;
     struct buf error; /* see wal_error */
 };
 

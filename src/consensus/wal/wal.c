@@ -180,7 +180,6 @@ int wal_append(struct wal *w, const struct raft_entry *entries, size_t count,
         put_hard_state(w, hs);
     }
     w->is_dirty = w->is_dirty || w->write_buf.len > 0;
-    w->needs_sync = w->needs_sync || count > 0;
     return w->write_buf.len > WRITE_BUF_FLUSH_BYTES ? wal_write(w) : 0;
 }
 
@@ -218,9 +217,6 @@ static void put_hard_state(struct wal *w, const struct raft_hard_state *hs)
         n += varint_put(bytes + n, fields[i]);
     }
     wal_record_put(&w->write_buf, WAL_RECORD_STATE, slice_make(bytes, n), SLICE_NULL, &w->crc);
-    if (hs->term != w->hard_state.term || hs->vote != w->hard_state.vote) {
-        w->needs_sync = true;
-    }
     w->hard_state = *hs;
 }
 
@@ -261,16 +257,8 @@ int wal_sync(struct wal *w)
         }
         w->wants_sync_mark = w->marks_syncs;
     }
-    w->sync_count++;
     w->is_dirty = false;
-    w->needs_sync = false;
     return 0;
-}
-
-bool wal_needs_sync(const struct wal *w)
-{
-    ensure(w->is_dirty || !w->needs_sync || w->failed != 0);
-    return w->needs_sync;
 }
 
 void wal_put_snapshot(struct wal *w, const struct raft_snapshot_meta *snap)
@@ -349,30 +337,14 @@ void wal_error(const struct wal *w, struct buf *error)
     }
 }
 
-uint64_t wal_offset(const struct wal *w)
-{
-    ensure(w->offset % 8 == 0);
-    return w->offset;
-}
-
 uint64_t wal_seq(const struct wal *w)
 {
     return wal_tail(w)->name.seq;
 }
 
-size_t wal_segment_count(const struct wal *w)
-{
-    return w->segment_count;
-}
-
 uint64_t wal_bytes_written(const struct wal *w)
 {
     return w->bytes_written;
-}
-
-uint64_t wal_sync_count(const struct wal *w)
-{
-    return w->sync_count;
 }
 
 void wal_check(const struct wal *w)
@@ -389,6 +361,5 @@ void wal_check(const struct wal *w)
     ensure(w->offset % 8 == 0);
     ensure(w->write_buf.len == 0 || w->is_dirty);
     ensure(w->metadata.len > 0);
-    ensure(w->is_dirty || !w->needs_sync);
     ensure((w->prealloc_file == NULL) == (w->prealloc_path == NULL) || w->prealloc_in_flight);
 }

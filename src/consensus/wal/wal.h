@@ -132,9 +132,6 @@ MUST_USE int wal_write(struct wal *w);
 MUST_USE int wal_touch(struct wal *w);
 /* Calls wal_write(), then fdatasync if anything was written since the last sync. */
 MUST_USE int wal_sync(struct wal *w);
-/* Returns true if entries, a term or a vote are not synced yet. A change of the commit index alone
- * needs no sync (storage-formats 3.6). */
-bool wal_needs_sync(const struct wal *w);
 /* Writes and syncs a snapshot record. Raises the saved commit index to `snap->index` if it is
  * lower, but only if a hard state with a term of at least `snap->term` was saved before.
  * `snap->conf` must have a voter unless the index is 0. The backend and the `.snap` file must
@@ -230,16 +227,10 @@ MUST_USE int wal_snapshot_fill_term(const struct wal_options *opts,
 
 /* Appends the message for the last failure, if there was one. `error` may be NULL. */
 void wal_error(const struct wal *w, struct buf *error);
-/* Returns the end offset of the last record written to the active segment. */
-uint64_t wal_offset(const struct wal *w);
 /* Returns the sequence number of the active segment. */
 uint64_t wal_seq(const struct wal *w);
-/* Returns the number of open segments. */
-size_t wal_segment_count(const struct wal *w);
 /* Returns the record bytes written since the WAL was opened. */
 uint64_t wal_bytes_written(const struct wal *w);
-/* Returns the number of syncs since the WAL was opened. */
-uint64_t wal_sync_count(const struct wal *w);
 /* Asserts the invariants that can be checked in memory. */
 void wal_check(const struct wal *w);
 

@@ -14,6 +14,7 @@
 #include "base/limits.h"
 #include "base/list.h"
 #include "base/trim.h"
+#include "base/version.h"
 #include "grpc/deadline.h"
 #include "grpc/frame.h"
 #include "http/h2.h"
@@ -559,7 +560,8 @@ int grpc_client_create(struct env *env, struct pool *pool, const struct grpc_cli
     }
     grpc_deadlines_init(&c->deadlines, env, deadline_due, c);
     c->authority = mem_strdup(opts->authority);
-    c->user_agent = mem_strdup(opts->user_agent != NULL ? opts->user_agent : "cairn/0.1");
+    c->user_agent =
+        mem_strdup(opts->user_agent != NULL ? opts->user_agent : "cairn/" VERSION_CAIRN);
     *out = c;
     return 0;
 }

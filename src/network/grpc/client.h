@@ -56,7 +56,7 @@ struct grpc_client_call_options {
 
 struct grpc_client_options {
     const char *authority;     /* copied */
-    const char *user_agent;    /* copied; NULL: "cairn/0.1" */
+    const char *user_agent;    /* copied; NULL: "cairn/VERSION" */
     bool is_tls;               /* :scheme https */
     size_t recv_bytes_max;     /* per message; 0: 2^31-1, as in etcd's client */
     size_t send_bytes_max;     /* per message; 0: 2^31-1 (etcd's client uses 2 MiB) */

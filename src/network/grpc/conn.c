@@ -279,11 +279,6 @@ bool grpc_conn_is_done(const struct grpc_conn *c)
     return h2_session_is_done(c->h2);
 }
 
-size_t grpc_conn_partial_bytes(const struct grpc_conn *c)
-{
-    return c->partial_bytes;
-}
-
 uint64_t grpc_conn_last_call_ms(const struct grpc_conn *c)
 {
     return c->last_call_ms;

@@ -94,8 +94,6 @@ MUST_USE int grpc_conn_resume(struct grpc_conn *c);
 MUST_USE int grpc_conn_send(struct grpc_conn *c, struct http_out *out, size_t max);
 /* Returns whether the session has ended and the connection can be closed. */
 bool grpc_conn_is_done(const struct grpc_conn *c);
-/* Returns the bytes buffered for incomplete messages, which count against LIMIT_CONN_IN_BYTES. */
-size_t grpc_conn_partial_bytes(const struct grpc_conn *c);
 /* Returns whether the client wants to connect to a withdrawn server, as grpc/client.h does. */
 bool grpc_conn_accepts_withdrawn(const struct grpc_conn *c);
 /* Returns the number of open streams. */

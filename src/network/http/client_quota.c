@@ -291,12 +291,6 @@ void client_quota_table_destroy(struct client_quota_table *s)
     mem_free(s);
 }
 
-const struct client_quota_limits *client_quota_table_limits(const struct client_quota_table *s,
-                                                            enum client_quota_kind kind)
-{
-    return &s->limits[kind];
-}
-
 uint64_t client_quota_table_used(const struct client_quota_table *s, enum client_quota_kind kind)
 {
     return s->used[kind];

@@ -86,9 +86,6 @@ struct client_quota {
 struct client_quota_table *client_quota_table_create(const struct client_quota_options *opts);
 /* Frees the table, which may be NULL. All connections must have left. */
 void client_quota_table_destroy(struct client_quota_table *s);
-/* Returns the limits for one kind of resource. */
-const struct client_quota_limits *client_quota_table_limits(const struct client_quota_table *s,
-                                                            enum client_quota_kind kind);
 /* Returns the total usage of all connections. */
 uint64_t client_quota_table_used(const struct client_quota_table *s, enum client_quota_kind kind);
 

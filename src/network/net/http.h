@@ -132,9 +132,6 @@ void net_http_body_resume(struct net_http_req *req);
 bool net_http_upgrade(struct net_http_req *req, const struct net_http_header *headers,
                       size_t count);
 
-/* Replaces the contents of `out` with the first percent-decoded value of the parameter `name`.
- * Returns false if it is absent. */
-bool net_http_query_get(struct slice query, const char *name, struct buf *out);
 /* Decodes the first parameter of *query and advances *query past it. Skips parameters with a
  * semicolon or an invalid escape, as Go does. Returns false at the end. */
 bool net_http_query_next(struct slice *query, struct buf *out_name, struct buf *out_value);

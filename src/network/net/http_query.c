@@ -47,20 +47,3 @@ bool net_http_query_next(struct slice *query, struct buf *out_name, struct buf *
     }
     return false;
 }
-
-bool net_http_query_get(struct slice query, const char *name, struct buf *out)
-{
-    struct buf n = BUF_INIT;
-    struct buf v = BUF_INIT;
-    bool found = false;
-    while (!found && net_http_query_next(&query, &n, &v)) {
-        found = slice_equal_cstr(buf_slice(&n), name);
-    }
-    if (found) {
-        buf_clear(out);
-        buf_append_slice(out, buf_slice(&v));
-    }
-    buf_deinit(&n);
-    buf_deinit(&v);
-    return found;
-}

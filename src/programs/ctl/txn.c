@@ -12,18 +12,6 @@ static int fail_line(struct cli_failure *f, const char *what, struct slice line)
     return CLI_RC_INVALID_INPUT;
 }
 
-bool ctl_txn_next_line(struct slice *in, struct slice *out_line)
-{
-    const uint8_t *end = in->len == 0 ? NULL : memchr(in->data, '\n', in->len);
-    if (end == NULL) {
-        return false;
-    }
-    size_t n = (size_t)(end - in->data);
-    *out_line = gocompat_trim(slice_make(in->data, n));
-    *in = slice_skip(*in, n + 1);
-    return true;
-}
-
 /* ---- words ---- */
 
 static bool is_word_blank(uint8_t c)

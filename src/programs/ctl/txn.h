@@ -30,7 +30,4 @@ MUST_USE int ctl_txn_compare(struct slice line, struct arena *a, struct wire_com
 MUST_USE int ctl_txn_op(struct slice line, struct arena *a, struct wire_op *out,
                         struct cli_failure *fail);
 
-/* Removes the next line from *in and returns it trimmed. Returns false if no newline is left. */
-bool ctl_txn_next_line(struct slice *in, struct slice *out_line);
-
 #endif

@@ -309,11 +309,6 @@ bool backend_compaction_must_wait(const struct backend *b)
            t->leaf_bytes - t->leaf_bytes_dropped >= b->defrag.leaf_bytes_max;
 }
 
-size_t backend_buffer_bytes(const struct backend *b)
-{
-    return b->write_buffer.bytes;
-}
-
 bool backend_is_dirty(const struct backend *b)
 {
     const struct seq_ring *marks = &b->write_buffer.marks;

@@ -138,8 +138,6 @@ bool backend_is_full(const struct backend *b);
 bool backend_compaction_must_wait(const struct backend *b);
 /* Releases part of the page cache. Called under memory pressure. */
 void backend_shrink_cache(struct backend *b);
-/* Returns the bytes in use in the write buffer's slabs. */
-size_t backend_buffer_bytes(const struct backend *b);
 /* Returns the number of changes made since opening, sealed or not. The changes before position p
  * are durable once backend_committed_position() >= p. */
 uint64_t backend_position(const struct backend *b);

@@ -115,7 +115,7 @@ struct bolt_options {
      * The items cannot be trusted until bolt_db_open has returned 0. Ignored with read_only. May be
      * NULL. */
     const struct bolt_item_visitor *items;
-    /* The bucket for which commits maintain a bolt_rolling_checksum. Must equal items->bucket if
+    /* The bucket for which commits maintain a rolling checksum. Must equal items->bucket if
      * both are set. If NULL, commits discard the stored checksum. */
     const char *record_bucket;
     /* Always find the free pages at open. Otherwise this may be deferred
@@ -196,8 +196,6 @@ struct bolt_corruption bolt_db_corruption(const struct bolt_db *db);
 uint64_t bolt_db_in_use_bytes(struct bolt_db *db);
 /* Returns the page size in bytes. */
 uint32_t bolt_db_page_size(const struct bolt_db *db);
-/* Returns the error that permanently disabled writing, or 0. */
-int bolt_db_failed(struct bolt_db *db);
 /* Appends the last error message, "path: page 7 (offset 28672): cause", or nothing if there was
  * none. */
 void bolt_db_error(struct bolt_db *db, struct buf *error);
@@ -210,25 +208,10 @@ struct bolt_index_ref {
     int64_t rev;
 };
 
-/* Count and checksum of all records of a bucket. `sum` adds up a hash of each record, so files with
- * the same records have the same sum, whatever their layout or write order. */
-struct bolt_rolling_checksum {
-    bool is_known;
-    uint64_t count;
-    uint64_t sum;
-};
-
-/* Adds a record to the checksum. */
-void bolt_rolling_checksum_add(struct bolt_rolling_checksum *r, struct slice key,
-                               struct slice value);
-/* Removes a record that was added before. */
-void bolt_rolling_checksum_remove(struct bolt_rolling_checksum *r, struct slice key,
-                                  struct slice value);
-
 /* ---- transactions ---- */
 
 /* Begins a transaction. For a write tx, returns ERR_BUSY if another is open, ERR_ACCESS if the db
- * is read-only, or the error of bolt_db_failed. */
+ * is read-only, or the error that disabled writing. */
 MUST_USE int bolt_tx_begin(struct bolt_db *db, bool is_writable, struct bolt_tx **out);
 /* Commits and ends the tx, whatever the result. The txid advances even if nothing changed. A read
  * error leaves the file unchanged. A full disk returns ERR_NO_SPACE and disables writing. */
@@ -245,13 +228,9 @@ void bolt_tx_abort_commit(struct bolt_tx *tx);
 MUST_USE int bolt_tx_commit_twice(struct bolt_tx *tx);
 /* Ends a read tx, or discards a write tx. */
 void bolt_tx_rollback(struct bolt_tx *tx);
-/* Returns the txid of the state that the tx reads or will commit. */
-uint64_t bolt_tx_id(const struct bolt_tx *tx);
 /* Returns the index file reference of the tx's state. In a write tx, it is empty until
  * bolt_tx_index_set. */
 struct bolt_index_ref bolt_tx_index(const struct bolt_tx *tx);
-/* Returns the rolling checksum of the record bucket, including this tx's changes. */
-struct bolt_rolling_checksum bolt_tx_rolling_checksum(const struct bolt_tx *tx);
 /* Sets the index file reference of a write tx. A tx that does not call this clears the reference,
  * so a writer that is unaware of the index invalidates it. */
 void bolt_tx_index_set(struct bolt_tx *tx, const struct bolt_index_ref *index);
@@ -323,10 +302,6 @@ MUST_USE int bolt_bucket_delete_key(struct bolt_bucket *b, struct slice key);
 /* Makes this tx fill the bucket's pages completely instead of half, with leaves of up to 16 KiB.
  * Meant for large buckets whose keys arrive in order (etcd's `key`, copies). */
 void bolt_bucket_pack(struct bolt_bucket *b);
-/* Returns the bucket's sequence number (bbolt's Bucket.Sequence). */
-uint64_t bolt_bucket_sequence(const struct bolt_bucket *b);
-/* Sets the bucket's sequence number in a write tx. */
-MUST_USE int bolt_bucket_sequence_set(struct bolt_bucket *b, uint64_t sequence);
 
 /* ---- cursors ---- */
 
@@ -369,8 +344,6 @@ MUST_USE int bolt_cursor_last(struct bolt_cursor *c, struct bolt_item *out);
 MUST_USE int bolt_cursor_seek(struct bolt_cursor *c, struct slice key, struct bolt_item *out);
 /* Moves a positioned cursor to the next item. */
 MUST_USE int bolt_cursor_next(struct bolt_cursor *c, struct bolt_item *out);
-/* Moves a positioned cursor to the previous item. */
-MUST_USE int bolt_cursor_prev(struct bolt_cursor *c, struct bolt_item *out);
 
 struct bolt_leaf {
     /* exclusive upper bound of its keys; empty for the last leaf; valid until the cursor is

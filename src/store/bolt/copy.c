@@ -70,24 +70,6 @@ int bolt_copy_read_verified(struct bolt_tx *tx, struct bolt_scrub *progress, uin
     return err == ERR_END ? 0 : err;
 }
 
-int bolt_tx_write_to(struct bolt_tx *tx, int (*write)(void *arg, struct slice chunk), void *arg)
-{
-    uint64_t size = bolt_tx_size_bytes(tx);
-    uint8_t *chunk = mem_alloc(COPY_CHUNK_BYTES);
-    int err = 0;
-    assert_thread(THREAD_WORKER | THREAD_BACKEND | THREAD_WAL);
-    for (uint64_t off = 0; err == 0 && off < size;) {
-        size_t n = size - off < COPY_CHUNK_BYTES ? (size_t)(size - off) : (size_t)COPY_CHUNK_BYTES;
-        err = bolt_copy_read(tx, off, chunk, n);
-        if (err == 0) {
-            err = write(arg, slice_make(chunk, n));
-        }
-        off += n;
-    }
-    mem_free(chunk);
-    return err;
-}
-
 /* ---- compacting copy ---- */
 
 struct compact {

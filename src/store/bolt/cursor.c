@@ -348,48 +348,6 @@ int bolt_cursor_next(struct bolt_cursor *c, struct bolt_item *out)
     return finish_move(c, &path, path_next_leaf(c, &path), out);
 }
 
-/* Moves the path to the previous element. */
-static int path_step_back(const struct bolt_cursor *c, struct cursor_path *path)
-{
-    ensure(path_at_leaf(path));
-    if (path_last(path)->index > 0) {
-        path_last(path)->index--;
-        return 0;
-    }
-    return path_prev_leaf(c, path);
-}
-
-static int prev_stale(struct bolt_cursor *c, struct bolt_item *out)
-{
-    struct cursor_path path;
-    int err = path_seek(c, &path, c->key);
-    if (err == ERR_END) {
-        path_release(&path);
-        return bolt_cursor_last(c, out);
-    }
-    if (err == 0) {
-        err = path_step_back(c, &path);
-    }
-    return finish_move(c, &path, err, out);
-}
-
-int bolt_cursor_prev(struct bolt_cursor *c, struct bolt_item *out)
-{
-    ensure(c->depth > 0);
-    if (is_stale(c)) {
-        return prev_stale(c, out);
-    }
-    struct bolt_cursor_level *l = &c->levels[c->depth - 1];
-    if (l->index > 0) {
-        l->index--;
-        fill_item(c, out);
-        return 0;
-    }
-    struct cursor_path path;
-    path_copy(c, &path);
-    return finish_move(c, &path, path_prev_leaf(c, &path), out);
-}
-
 size_t bolt_cursor_leaves(struct bolt_cursor *c, struct slice key, struct bolt_leaf *out,
                           size_t max)
 {

@@ -65,14 +65,6 @@ void bolt_db_error(struct bolt_db *db, struct buf *error)
     (void)pthread_mutex_unlock(&db->mutex);
 }
 
-int bolt_db_failed(struct bolt_db *db)
-{
-    (void)pthread_mutex_lock(&db->mutex);
-    int err = db->failed;
-    (void)pthread_mutex_unlock(&db->mutex);
-    return err;
-}
-
 /* ---- creating ---- */
 
 /* Builds an empty database (storage-formats 1.2): two meta pages, an empty freelist and an empty

@@ -177,4 +177,9 @@ MUST_USE int tx_write_out(struct bolt_tx *tx);
  * valid. */
 void tx_truncate(struct bolt_tx *tx);
 
+/* Returns the bucket's sequence number (bbolt's Bucket.Sequence). */
+uint64_t bolt_bucket_sequence(const struct bolt_bucket *b);
+/* Sets the bucket's sequence number in a write tx. */
+MUST_USE int bolt_bucket_sequence_set(struct bolt_bucket *b, uint64_t sequence);
+
 #endif

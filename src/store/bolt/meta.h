@@ -38,6 +38,21 @@ enum {
 #define META_NO_FREELIST UINT64_MAX
 #define META_TXID_MAX (UINT64_MAX / 2) /* txids only increase and must not wrap */
 
+/* Count and checksum of all records of a bucket. `sum` adds up a hash of each record, so files with
+ * the same records have the same sum, whatever their layout or write order. */
+struct bolt_rolling_checksum {
+    bool is_known;
+    uint64_t count;
+    uint64_t sum;
+};
+
+/* Adds a record to the checksum. */
+void bolt_rolling_checksum_add(struct bolt_rolling_checksum *r, struct slice key,
+                               struct slice value);
+/* Removes a record that was added before. */
+void bolt_rolling_checksum_remove(struct bolt_rolling_checksum *r, struct slice key,
+                                  struct slice value);
+
 struct free_count {
     bool is_known;
     uint64_t pages;

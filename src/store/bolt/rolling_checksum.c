@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "bolt/bolt.h"
+#include "bolt/meta.h"
 
 /* Mixes both CRCs with MurmurHash3's finalizer, so that each output bit depends on all input
  * bits. */

@@ -274,11 +274,6 @@ int bolt_tx_commit_twice(struct bolt_tx *tx)
     return err == 0 ? bolt_tx_commit(tx) : err;
 }
 
-uint64_t bolt_tx_id(const struct bolt_tx *tx)
-{
-    return tx->meta.txid;
-}
-
 struct bolt_index_ref bolt_tx_index(const struct bolt_tx *tx)
 {
     return tx->meta.ext.index;
@@ -288,11 +283,6 @@ void bolt_tx_index_set(struct bolt_tx *tx, const struct bolt_index_ref *index)
 {
     ensure(tx->is_writable);
     tx->meta.ext.index = *index;
-}
-
-struct bolt_rolling_checksum bolt_tx_rolling_checksum(const struct bolt_tx *tx)
-{
-    return tx->meta.ext.records;
 }
 
 uint64_t bolt_tx_size_bytes(const struct bolt_tx *tx)

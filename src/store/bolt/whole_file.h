@@ -85,10 +85,6 @@ MUST_USE int bolt_copy_read(struct bolt_tx *tx, uint64_t off, void *dst, size_t 
  * Thread: worker pool. */
 MUST_USE int bolt_copy_read_verified(struct bolt_tx *tx, struct bolt_scrub *progress, uint64_t off,
                                      void *dst, size_t len);
-/* Passes the whole copy (see bolt_copy_read) to `write` in chunks. Stops at the first non-zero
- * result of `write` and returns it. Blocks, so it must not run on the main thread (asserted). */
-MUST_USE int bolt_tx_write_to(struct bolt_tx *tx, int (*write)(void *arg, struct slice chunk),
-                              void *arg);
 
 /* Key and value bytes after which bolt_compact_to commits. */
 #define BOLT_COMPACT_BYTES (16u << 20)

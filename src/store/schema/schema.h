@@ -176,10 +176,6 @@ void schema_put_storage_version(struct backend *b, struct semver v);
 void schema_delete_storage_version(struct backend *b);
 /* Applies a SET or DELETE step from compat_storage_next(). */
 void schema_storage_step(struct backend *b, const struct compat_storage_step *step);
-/* Records that a compaction at main revision `rev` was requested. */
-void schema_put_scheduled_compact(struct backend *b, int64_t rev);
-/* Records that the compaction at main revision `rev` has finished. */
-void schema_put_finished_compact(struct backend *b, int64_t rev);
 /* Writes cluster/clusterVersion. */
 void schema_put_cluster_version(struct backend *b, struct semver v);
 /* Writes cluster/downgrade. */
@@ -188,10 +184,6 @@ void schema_put_downgrade(struct backend *b, const struct schema_downgrade *d);
 void schema_put_alarm(struct backend *b, struct schema_alarm a);
 /* Deletes the alarm with this member and type. */
 void schema_delete_alarm(struct backend *b, struct schema_alarm a);
-/* Stores a lease, whose ID must not be 0. */
-void schema_put_lease(struct backend *b, const struct schema_lease *l);
-/* Deletes a lease. `id` must not be 0. */
-void schema_delete_lease(struct backend *b, int64_t id);
 /* Writes auth/authEnabled. */
 void schema_put_auth_enabled(struct backend *b, bool enabled);
 /* Writes auth/authRevision, which must be positive. */

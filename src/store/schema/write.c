@@ -73,18 +73,6 @@ void schema_storage_step(struct backend *b, const struct compat_storage_step *st
     }
 }
 
-void schema_put_scheduled_compact(struct backend *b, int64_t rev)
-{
-    uint8_t bytes[BACKEND_TOMBSTONE_BYTES];
-    backend_put(b, SCHEMA_META, slice_cstr(SCHEMA_META_SCHEDULED_COMPACT), rev_slice(rev, bytes));
-}
-
-void schema_put_finished_compact(struct backend *b, int64_t rev)
-{
-    uint8_t bytes[BACKEND_TOMBSTONE_BYTES];
-    backend_put(b, SCHEMA_META, slice_cstr(SCHEMA_META_FINISHED_COMPACT), rev_slice(rev, bytes));
-}
-
 void schema_put_cluster_version(struct backend *b, struct semver v)
 {
     char text[SEMVER_TEXT_MAX];
@@ -116,23 +104,6 @@ void schema_delete_alarm(struct backend *b, struct schema_alarm a)
     schema_alarm_encode(&key, a);
     backend_delete(b, SCHEMA_ALARM, buf_slice(&key));
     buf_deinit(&key);
-}
-
-void schema_put_lease(struct backend *b, const struct schema_lease *l)
-{
-    uint8_t key[8];
-    struct buf value = BUF_INIT;
-    ensure(l->id != 0);
-    schema_lease_encode(&value, l);
-    backend_put(b, SCHEMA_LEASE, be64((uint64_t)l->id, key), buf_slice(&value));
-    buf_deinit(&value);
-}
-
-void schema_delete_lease(struct backend *b, int64_t id)
-{
-    uint8_t key[8];
-    ensure(id != 0);
-    backend_delete(b, SCHEMA_LEASE, be64((uint64_t)id, key));
 }
 
 void schema_put_auth_enabled(struct backend *b, bool enabled)

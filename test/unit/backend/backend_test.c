@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "backend/backend.h"
+#include "backend/internal.h"
 #include "backend/write_buffer.h"
 #include "base/limits.h"
 #include "bolt/page.h"
@@ -116,7 +117,7 @@ static void reads_from_write_buffer_and_file(void **state)
     backend_seal(f->b, 5, 1, 100);
     assert_int_equal(commit(f, 5, 100), 0);
     assert_int_equal(backend_committed_index(f->b), 5);
-    assert_int_equal(backend_buffer_bytes(f->b), 0);
+    assert_int_equal(f->b->write_buffer.bytes, 0);
     expect(f, 2, "two");
     expect(f, 3, "three");
     expect(f, 4, NULL);
@@ -183,7 +184,7 @@ static void commit_stops_at_the_durable_index(void **state)
     assert_int_equal(f->last_index, 11);
     assert_int_equal(backend_committed_index(f->b), 11);
     expect(f, 4, "c"); /* still in the write buffer */
-    assert_true(backend_buffer_bytes(f->b) > 0);
+    assert_true(f->b->write_buffer.bytes > 0);
     assert_int_equal(commit(f, 12, 1), 0);
     expect(f, 4, "c");
 }
@@ -343,10 +344,10 @@ static void write_buffer_fills_by_bytes(void **state)
         assert_true(i < 100);
         memset(backend_record_add(f->b, rev(i), 1 << 20), 'x', 1 << 20);
     }
-    assert_true(backend_buffer_bytes(f->b) >= LIMIT_WRITE_BUFFER_BYTES);
+    assert_true(f->b->write_buffer.bytes >= LIMIT_WRITE_BUFFER_BYTES);
     backend_seal(f->b, 1, 1, 1);
     assert_int_equal(commit(f, 1, 1), 0);
-    assert_int_equal(backend_buffer_bytes(f->b), 0);
+    assert_int_equal(f->b->write_buffer.bytes, 0);
 }
 
 /* Changes must become committable as soon as their own index is durable, however many empty
@@ -362,7 +363,7 @@ static void empty_segments_do_not_delay_changes(void **state)
     }
     assert_int_equal(commit(f, 10, 1000), 0);
     assert_int_equal(f->last_index, 10);
-    assert_int_equal(backend_buffer_bytes(f->b), 0);
+    assert_int_equal(f->b->write_buffer.bytes, 0);
     assert_int_equal(commit(f, 28, 1000), ERR_AGAIN);
     assert_int_equal(commit(f, 29, 1000), 0);
     assert_int_equal(f->last_index, 29);

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "backend/backend.h"
+#include "backend/internal.h"
 #include "base/limits.h"
 #include "base/rate_limiter.h"
 #include "bolt/shrink.h"
@@ -137,7 +138,7 @@ static void expect_remaining(struct fixture *f, struct backend_view *v, int64_t 
             backend_record_release(&r);
         }
     }
-    assert_true(backend_buffer_bytes(f->b) == 0);
+    assert_true(f->b->write_buffer.bytes == 0);
 }
 
 static void expect_newest(struct fixture *f, int64_t from, int64_t count)

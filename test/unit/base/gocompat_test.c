@@ -136,17 +136,6 @@ static int run_unquote(char **fields, struct slice in, struct buf *out)
     return gocompat_unquote(in, out);
 }
 
-static int run_prefix(char **fields, struct slice in, struct buf *out)
-{
-    size_t len;
-    int err = gocompat_quoted_prefix(in, &len);
-    (void)fields;
-    if (err == 0) {
-        buf_append(out, in.data, len);
-    }
-    return err;
-}
-
 static int run_size(char **fields, struct slice in, struct buf *out)
 {
     (void)in;
@@ -186,9 +175,8 @@ static const struct {
     {"bool", run_bool, true, true},        {"dur", run_dur, true, true},
     {"quote", run_quote, false, true},     {"json", run_json, false, true},
     {"b64", run_b64, false, true},         {"b64d", run_b64d, false, true},
-    {"unquote", run_unquote, false, true}, {"prefix", run_prefix, false, true},
-    {"size", run_size, false, false},      {"float", run_float, false, false},
-    {"jfloat", run_jfloat, false, false},
+    {"unquote", run_unquote, false, true}, {"size", run_size, false, false},
+    {"float", run_float, false, false},    {"jfloat", run_jfloat, false, false},
 };
 
 static bool check(size_t f, char **fields, int count)

@@ -7,6 +7,7 @@
 
 #include "bolt/walk.h"
 #include "base/arena.h"
+#include "bolt/internal.h"
 
 enum { PAGE = 4096, KEYS = 900, ROUNDS = 6, FLIPS = 1000 };
 
@@ -463,7 +464,7 @@ static void corrupt_leaves_are_repaired_from_a_peer(void **state)
 static struct bolt_rolling_checksum records(struct bolt_db *db)
 {
     struct bolt_tx *tx = fixture_begin(db, false);
-    struct bolt_rolling_checksum r = bolt_tx_rolling_checksum(tx);
+    struct bolt_rolling_checksum r = tx->meta.ext.records;
     bolt_tx_rollback(tx);
     return r;
 }

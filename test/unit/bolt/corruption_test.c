@@ -14,6 +14,7 @@
 
 #include "base/prng.h"
 #include "bolt/bolt.h"
+#include "bolt/internal.h"
 #include "bolt/whole_file.h"
 #include "sim/disk.h"
 
@@ -169,7 +170,7 @@ static void write_error_is_permanent(void **state)
         if (err != 0) {
             assert_int_equal(err, ERR_IO);
             assert_int_equal(fill(db, 0, 10), ERR_IO);
-            assert_int_equal(bolt_db_failed(db), ERR_IO);
+            assert_int_equal(db->failed, ERR_IO);
             walk_all(db);
         }
         bolt_db_close(db);
@@ -192,7 +193,7 @@ static void read_error_is_transient(void **state)
             walk_all(db);
             (void)!fill(db, 0, 50);
             sim_disk_faults_clear(d);
-            assert_int_equal(bolt_db_failed(db), 0);
+            assert_int_equal(db->failed, 0);
             assert_int_equal(fill(db, 0, 50), 0);
             bolt_db_close(db);
         }
@@ -233,8 +234,8 @@ static void copy_has_two_metas(void **state)
     size_t size = (size_t)bolt_tx_size_bytes(tx);
     uint8_t *copy = mem_alloc(size);
     assert_int_equal(bolt_copy_read(tx, 0, copy, size), 0);
-    assert_int_equal(copy[64], bolt_tx_id(tx));            /* meta 0: T */
-    assert_int_equal(copy[4096 + 64], bolt_tx_id(tx) - 1); /* meta 1: T - 1 */
+    assert_int_equal(copy[64], tx->meta.txid);            /* meta 0: T */
+    assert_int_equal(copy[4096 + 64], tx->meta.txid - 1); /* meta 1: T - 1 */
     struct env_disk *e = sim_disk_env(d);
     assert_int_equal(env_write_file(e, "copy", slice_make(copy, size), 0600), 0);
     bolt_tx_rollback(tx);

@@ -218,11 +218,8 @@ static void compare(struct bolt_tx *tx, const struct model *state)
         }
         assert_int_equal(err, ERR_END);
         assert_int_equal(count, live);
-        for (err = bolt_cursor_last(&c, &item); err == 0; err = bolt_cursor_prev(&c, &item)) {
-            count--;
-        }
-        assert_int_equal(err, ERR_END);
-        assert_int_equal(count, 0);
+        assert_int_equal(bolt_cursor_last(&c, &item), live > 0 ? 0 : ERR_END);
+        assert_true(live == 0 || slice_equal(item.key, buf_slice(&last)));
         bolt_cursor_release(&c);
         buf_deinit(&last);
     }

@@ -374,19 +374,12 @@ static void cursor_survives_changes(void **state)
                 want = next_existing(exists, NUMBERS, -1);
                 expect_item(bolt_cursor_last(&c, &item), &item, want);
                 break;
-            case 6:
+            default:
                 if (at < 0) {
                     continue;
                 }
                 want = next_existing(exists, at, 1);
                 expect_item(bolt_cursor_next(&c, &item), &item, want);
-                break;
-            default:
-                if (at < 0) {
-                    continue;
-                }
-                want = next_existing(exists, at, -1);
-                expect_item(bolt_cursor_prev(&c, &item), &item, want);
                 break;
             }
             /* ERR_END does not move the cursor */

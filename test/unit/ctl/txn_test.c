@@ -177,18 +177,6 @@ static void parses_requests(void **state)
     arena_deinit(&a);
 }
 
-static void splits_lines(void **state)
-{
-    (void)state;
-    struct slice in = slice_cstr(" a \n\t\nb");
-    struct slice line;
-    assert_true(ctl_txn_next_line(&in, &line));
-    assert_true(slice_equal_cstr(line, "a"));
-    assert_true(ctl_txn_next_line(&in, &line));
-    assert_int_equal(line.len, 0);
-    assert_false(ctl_txn_next_line(&in, &line)); /* no newline: end of input */
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -197,7 +185,6 @@ int main(void)
         cmocka_unit_test(splits_words),
         cmocka_unit_test(rejects_invalid_requests),
         cmocka_unit_test(parses_requests),
-        cmocka_unit_test(splits_lines),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

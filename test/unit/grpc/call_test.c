@@ -14,7 +14,9 @@
 #include <cmocka.h>
 
 #include "base/limits.h"
+#include "base/version.h"
 #include "bed.h"
+#include "grpc/internal.h"
 
 /* ---- unary ---- */
 
@@ -42,7 +44,7 @@ static void echoes_any_size_and_fragmentation(void **state)
                 assert_true(slice_equal(buf_slice(&r[n].got), slice_make(big, sizes[i])));
                 buf_deinit(&r[n].got);
             }
-            assert_int_equal(grpc_conn_partial_bytes(b.conn), 0);
+            assert_int_equal(b.conn->partial_bytes, 0);
             assert_int_equal(grpc_server_stats(b.server)->response_bytes_queued, 0);
             assert_int_equal(grpc_server_stats(b.server)->streams_open, 0);
             assert_int_equal(stats_of(&b, "Echo")->started, 1);
@@ -130,7 +132,7 @@ static void metadata_reaches_the_service(void **state)
     } rows[] = {{"token", SLICE_LIT("t.1")},
                 {"raw-bin", SLICE_LIT("\x00\xff\x01")},
                 {"absent", SLICE_LIT("(none)")},
-                {"user-agent", SLICE_LIT("cairn/0.1")}};
+                {"user-agent", SLICE_LIT("cairn/" VERSION_CAIRN)}};
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         memset(&r, 0, sizeof(r));
         struct grpc_client_call_options o = {.path = "/t.S/Meta",

@@ -15,6 +15,7 @@
 
 #include "base/limits.h"
 #include "bed.h"
+#include "grpc/internal.h"
 
 /* ---- streams ---- */
 
@@ -270,7 +271,7 @@ static void many_large_requests_share_the_budget(void **state)
         unary(&b, "/t.S/Echo", slice_make(big, LEN), &r[i]);
     }
     while (client_to_server(&b) + server_to_client(&b) > 0) {
-        peak = grpc_conn_partial_bytes(b.conn) > peak ? grpc_conn_partial_bytes(b.conn) : peak;
+        peak = b.conn->partial_bytes > peak ? b.conn->partial_bytes : peak;
     }
     /* The held bytes count buffer capacity, which doubles on growth, so they are at most twice the
      * data. */
@@ -280,7 +281,7 @@ static void many_large_requests_share_the_budget(void **state)
         assert_int_equal(r[i].got.len, LEN);
         buf_deinit(&r[i].got);
     }
-    assert_int_equal(grpc_conn_partial_bytes(b.conn), 0);
+    assert_int_equal(b.conn->partial_bytes, 0);
     bed_free(&b);
 }
 
@@ -345,11 +346,11 @@ static void incomplete_request_times_out(void **state)
     settle(&b);
     (void)unary(&b, "/t.S/Echo", slice_make(big, sizeof(big)), &half);
     (void)client_to_server(&b); /* sends one flow-control window */
-    assert_true(grpc_conn_partial_bytes(b.conn) > 0);
+    assert_true(b.conn->partial_bytes > 0);
     fake_env_advance(b.f, LIMIT_REQUEST_STALL_MS - SWEEP_MS);
-    assert_true(grpc_conn_partial_bytes(b.conn) > 0);
+    assert_true(b.conn->partial_bytes > 0);
     fake_env_advance(b.f, 2 * SWEEP_MS);
-    assert_int_equal(grpc_conn_partial_bytes(b.conn), 0);
+    assert_int_equal(b.conn->partial_bytes, 0);
     settle(&b);
     expect(&silent, GRPC_DEADLINE_EXCEEDED, "grpc: timed out waiting for the rest of the request");
     expect(&half, GRPC_DEADLINE_EXCEEDED, "grpc: timed out waiting for the rest of the request");
@@ -383,7 +384,7 @@ static void send_slow_request(size_t piece, enum grpc_code code, const char *tex
     for (size_t at = 0, n = HEAD; at < all.len; at += n, n = piece) {
         n = n < all.len - at ? n : all.len - at;
         assert_int_equal(grpc_conn_recv(b.conn, slice_make(all.data + at, n)), 0);
-        if (at > 0 && grpc_conn_partial_bytes(b.conn) == 0) {
+        if (at > 0 && b.conn->partial_bytes == 0) {
             break;
         }
         fake_env_advance(b.f, LIMIT_REQUEST_STALL_MS - SWEEP_MS - 1);

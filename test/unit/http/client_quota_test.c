@@ -166,7 +166,6 @@ static void options_raise_the_limits(void **state)
                      CLIENT_QUOTA_OK);
     assert_false(client_quota_is_exhausted(&c, CLIENT_QUOTA_PARTIAL_BYTES));
     client_quota_leave(&c);
-    assert_int_equal(client_quota_table_limits(s, CLIENT_QUOTA_CONNS)->global, 1000);
     client_quota_table_destroy(s);
 }
 

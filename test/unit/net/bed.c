@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "bed.h"
+#include "test/lib/http_query.h"
 
 /* ---- toy cipher ---- */
 
@@ -163,7 +164,7 @@ static void h_hello(void *arg, struct net_http_req *req)
     static const struct net_http_header h[] = {{"Content-Type", SLICE_LIT("text/plain")}};
     char text[200];
     struct buf v = BUF_INIT;
-    bool has = net_http_query_get(net_http_query(req), "q", &v);
+    bool has = http_query_get(net_http_query(req), "q", &v);
     int n = snprintf(text, sizeof(text), "%.*s q=%s body=%.*s", (int)net_http_method(req).len,
                      (const char *)net_http_method(req).data, has ? buf_cstr(&v) : "-",
                      (int)net_http_body(req).len, (const char *)net_http_body(req).data);

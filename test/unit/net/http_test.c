@@ -14,6 +14,7 @@
 
 #include "base/limits.h"
 #include "bed.h"
+#include "test/lib/http_query.h"
 
 /* ---- HTTP/1 ---- */
 
@@ -350,13 +351,13 @@ static void parses_query_strings(void **state)
     (void)state;
     struct buf v = BUF_INIT;
     struct slice q = SLICE_LIT("a=1&b=%41+c&&bad=%zz&exclude=X&exclude=Y&flag&x;y=1");
-    assert_true(net_http_query_get(q, "b", &v));
+    assert_true(http_query_get(q, "b", &v));
     assert_string_equal(buf_cstr(&v), "A c");
-    assert_true(net_http_query_get(q, "flag", &v));
+    assert_true(http_query_get(q, "flag", &v));
     assert_string_equal(buf_cstr(&v), "");
-    assert_false(net_http_query_get(q, "bad", &v));
-    assert_false(net_http_query_get(q, "y", &v));
-    assert_false(net_http_query_get(SLICE_NULL, "y", &v));
+    assert_false(http_query_get(q, "bad", &v));
+    assert_false(http_query_get(q, "y", &v));
+    assert_false(http_query_get(SLICE_NULL, "y", &v));
     struct buf n = BUF_INIT;
     size_t count = 0;
     while (net_http_query_next(&q, &n, &v)) {

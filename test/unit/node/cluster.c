@@ -6,6 +6,7 @@
 #include "core/components.h"
 #include "node/node.h"
 #include "auth/password.h"
+#include "backend/internal.h"
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/limits.h"
@@ -203,7 +204,7 @@ static bool is_settled(void *arg)
         }
         struct core *core = node_core(n);
         if (!node_serves(n) || core_rev(core) != c->rev ||
-            backend_buffer_bytes(core_backend(core)) > 0) {
+            core_backend(core)->write_buffer.bytes > 0) {
             return false;
         }
     }

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "objstore/sigv4.h"
+#include "test/lib/http_query.h"
 
 enum { SKEW_MAX_S = 900, HEADERS_MAX = 16 };
 
@@ -161,9 +162,9 @@ static void handle_list(struct fake_s3 *f, struct pending_request *v, struct sli
         mem_free(v);
         return;
     }
-    ensure(net_http_query_get(query, "prefix", &prefix) && prefix.len >= 5);
-    bool directories = net_http_query_get(query, "delimiter", &delimiter);
-    if (net_http_query_get(query, "start-after", &after)) {
+    ensure(http_query_get(query, "prefix", &prefix) && prefix.len >= 5);
+    bool directories = http_query_get(query, "delimiter", &delimiter);
+    if (http_query_get(query, "start-after", &after)) {
         buf_consume(&after, 5);
     }
     buf_consume(&prefix, 5); /* "prod/" */
@@ -240,11 +241,10 @@ static bool handle_credentials(struct fake_s3 *f, struct net_http_req *req)
         is_authorized = slice_equal_cstr(net_http_header(req, "Authorization"), f->identity_token);
         issue_credentials(f, "json", &body);
     } else if (slice_equal_cstr(method, "POST")) {
-        is_authorized =
-            net_http_query_get(net_http_body(req), "WebIdentityToken", &identity_token) &&
-            slice_equal_cstr(buf_slice(&identity_token), f->identity_token) &&
-            net_http_query_get(net_http_body(req), "RoleArn", &role) &&
-            slice_equal_cstr(buf_slice(&role), "arn:aws:iam::1:role/b");
+        is_authorized = http_query_get(net_http_body(req), "WebIdentityToken", &identity_token) &&
+                        slice_equal_cstr(buf_slice(&identity_token), f->identity_token) &&
+                        http_query_get(net_http_body(req), "RoleArn", &role) &&
+                        slice_equal_cstr(buf_slice(&role), "arn:aws:iam::1:role/b");
         issue_credentials(f, "xml", &body);
     }
     bool is_handled = body.len > 0;

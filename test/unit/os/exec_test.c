@@ -11,6 +11,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -18,6 +19,13 @@
 #include "test/unit/os/tests.h"
 
 enum { JOBS = 2000 };
+
+/* Returns the calling thread's time slice from the kernel's struct sched_attr, or 0. */
+static uint64_t thread_slice_ns(void)
+{
+    uint64_t attr[6] = {0};
+    return syscall(SYS_sched_getattr, 0, attr, sizeof(attr), 0) == 0 ? attr[3] : 0;
+}
 
 static struct env *env;
 
@@ -104,7 +112,7 @@ static uint64_t slices[ENV_THREAD_COUNT];
 static void slice_run(struct env_job *job)
 {
     struct counted_job *j = container_of(job, struct counted_job, job);
-    slices[j->number] = os_thread_slice();
+    slices[j->number] = thread_slice_ns();
 }
 
 /* Threads that wake for every write get a short scheduler time slice, so they do not wait for the
@@ -112,7 +120,7 @@ static void slice_run(struct env_job *job)
 static void main_and_wal_threads_have_short_time_slices(void **state)
 {
     (void)state;
-    uint64_t own = os_thread_slice();
+    uint64_t own = thread_slice_ns();
     if (own != OS_SLICE_SHORT_NS) {
         print_message(
             "skipped: no scheduler time slices here (Linux before 6.12, or idle priority)\n");

@@ -43,16 +43,12 @@ static void limits_and_names_are_plausible(void **state)
     char name[256];
     os_hostname(name, sizeof(name));
     assert_true(name[0] != 0);
-    char *cwd = os_getcwd(), *self = os_self_path();
+    char *cwd = os_getcwd();
     assert_int_equal(cwd[0], '/');
-    assert_non_null(strstr(self, "os_test"));
     mem_free(cwd);
-    mem_free(self);
     assert_true(os_cpu_count() >= 1);
     assert_true(os_memory_available() > 1 << 20 && os_memory_available() < UINT64_C(1) << 50);
     assert_int_equal(os_pid(), getpid());
-    uint32_t old = os_umask(027);
-    assert_int_equal(os_umask(old), 027);
     char host[64];
     int err = os_default_host(host, sizeof(host));
     assert_true(err == 0 || err == ERR_NOT_FOUND);
@@ -255,6 +251,13 @@ static void a_closed_reader_is_an_error_not_a_signal(void **state)
     os_env_destroy(env);
 }
 
+static int spawn_and_wait(char *const argv[], const char *const env_extra[], struct os_exit *out)
+{
+    int pid = -1;
+    int err = os_spawn(argv, env_extra, &pid);
+    return err != 0 ? err : os_child_wait(pid, out);
+}
+
 static void spawns_child_processes(void **state)
 {
     (void)state;
@@ -263,15 +266,15 @@ static void spawns_child_processes(void **state)
     char *const ok[] = {"sh", "-c", "test \"$X\" = 1 && ! read -r x && exit 7", NULL};
     const char *const extra[] = {"X=1", NULL};
     setenv("X", "2", 1);
-    assert_int_equal(os_spawn_wait(ok, extra, &end), 0);
+    assert_int_equal(spawn_and_wait(ok, extra, &end), 0);
     assert_int_equal(end.code, 7);
     os_exit_text(&end, &text);
     assert_string_equal(buf_cstr(&text), "exit status 7");
-    assert_int_equal(os_spawn_wait(ok, NULL, &end), 0);
+    assert_int_equal(spawn_and_wait(ok, NULL, &end), 0);
     assert_int_equal(end.code, 1);
     unsetenv("X");
     char *const none[] = {"/no/such/program", NULL};
-    assert_int_equal(os_spawn_wait(none, NULL, &end), ERR_NOT_FOUND);
+    assert_int_equal(spawn_and_wait(none, NULL, &end), ERR_NOT_FOUND);
     char *const sleeper[] = {"sleep", "100", NULL};
     int pid = 0;
     assert_int_equal(os_spawn(sleeper, NULL, &pid), 0);

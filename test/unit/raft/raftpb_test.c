@@ -16,6 +16,15 @@
 #include "raft/raft.h"
 #include "raft/raftpb.h"
 
+static void entry_encode(struct buf *out, const struct raft_entry *e, enum raftpb_encoding encoding)
+{
+    uint8_t head[RAFTPB_ENTRY_HEAD_MAX];
+    ensure(e->data.len == 0 || e->data.data != NULL);
+    size_t n = raftpb_entry_head(e, encoding, head);
+    buf_append(out, head, n);
+    buf_append_slice(out, e->data);
+}
+
 static void expect_bytes(struct buf *got, const char *want_hex)
 {
     expect_hex(buf_slice(got), want_hex);
@@ -27,13 +36,13 @@ static void encodes_entry_with_and_without_zeros(void **state)
     (void)state;
     struct buf b = BUF_INIT;
     struct raft_entry e = {.term = 3, .index = 300};
-    raftpb_entry_encode(&b, &e, RAFTPB_ZEROS);
+    entry_encode(&b, &e, RAFTPB_ZEROS);
     expect_bytes(&b, "0800 1003 18ac02");
-    raftpb_entry_encode(&b, &e, RAFTPB_SPARSE);
+    entry_encode(&b, &e, RAFTPB_SPARSE);
     expect_bytes(&b, "1003 18ac02");
     e.type = RAFT_ENTRY_CONF_CHANGE;
     e.data = SLICE_LIT("ab");
-    raftpb_entry_encode(&b, &e, RAFTPB_SPARSE);
+    entry_encode(&b, &e, RAFTPB_SPARSE);
     expect_bytes(&b, "0801 1003 18ac02 22026162");
     buf_deinit(&b);
 }
@@ -52,7 +61,7 @@ static void entry_round_trip(void **state)
         memset(data, i & 0xff, sizeof(data));
         struct buf b = BUF_INIT;
         struct raft_entry out;
-        raftpb_entry_encode(&b, &e, i % 2 == 0 ? RAFTPB_ZEROS : RAFTPB_SPARSE);
+        entry_encode(&b, &e, i % 2 == 0 ? RAFTPB_ZEROS : RAFTPB_SPARSE);
         assert_int_equal(raftpb_entry_decode(buf_slice(&b), &out), 0);
         assert_true(out.term == e.term && out.index == e.index && out.type == e.type);
         assert_true(slice_equal(out.data, e.data));

@@ -13,6 +13,23 @@
 #include "fakedb.h"
 #include "schema/schema.h"
 
+static void put_rev(struct backend *b, const char *name, int64_t rev)
+{
+    uint8_t bytes[17] = {[8] = '_'};
+    store_be64(bytes, (uint64_t)rev);
+    backend_put(b, SCHEMA_META, slice_cstr(name), slice_make(bytes, sizeof(bytes)));
+}
+
+static void put_lease(struct backend *b, const struct schema_lease *l)
+{
+    uint8_t key[SCHEMA_LEASE_KEY_BYTES];
+    struct buf value = BUF_INIT;
+    store_be64(key, (uint64_t)l->id);
+    schema_lease_encode(&value, l);
+    backend_put(b, SCHEMA_LEASE, slice_make(key, sizeof(key)), buf_slice(&value));
+    buf_deinit(&value);
+}
+
 static struct fakedb *make(void)
 {
     return fakedb_create(SCHEMA_BUCKET_NAMES, SCHEMA_BUCKET_COUNT);
@@ -156,8 +173,8 @@ static void boot_reads_what_was_put(void **state)
     assert_int_equal(fakedb_count(db, "meta"), 0);
     schema_batch_put_index(fakedb_batch(db), 77, 3);
     schema_batch_put_conf_state(fakedb_batch(db), &cs);
-    schema_put_scheduled_compact(be, 40);
-    schema_put_finished_compact(be, 30);
+    put_rev(be, SCHEMA_META_SCHEDULED_COMPACT, 40);
+    put_rev(be, SCHEMA_META_FINISHED_COMPACT, 30);
     schema_put_cluster_version(be, (struct semver){3, 6, 0});
     schema_put_downgrade(be, &(struct schema_downgrade){true, "3.5.0"});
     schema_put_auth_enabled(be, true);
@@ -166,18 +183,15 @@ static void boot_reads_what_was_put(void **state)
     schema_put_alarm(be, (struct schema_alarm){5, SCHEMA_ALARM_NOSPACE});
     schema_delete_alarm(be, (struct schema_alarm){5, SCHEMA_ALARM_CORRUPT});
     for (int64_t i = 1; i <= 100; i++) {
-        schema_put_lease(be, &(struct schema_lease){i, i * 10, i % 2});
+        if (i != 50) {
+            put_lease(be, &(struct schema_lease){i, i * 10, i % 2});
+        }
     }
-    schema_delete_lease(be, 50);
     for (uint64_t i = 1; i <= 9; i++) {
         schema_put_member(be, i, SLICE_LIT("{}"));
     }
     schema_remove_member(be, 4);
     assert_true(slice_equal_cstr(fakedb_get(db, "members_removed", SLICE_LIT("4")), "removed"));
-    static const uint8_t rev40[] = {0, 0, 0, 0, 0, 0, 0, 40, '_', 0, 0, 0, 0, 0, 0, 0, 0};
-    struct slice rev = fakedb_get(db, "meta", SLICE_LIT("scheduledCompactRev"));
-    assert_int_equal(rev.len, 17);
-    assert_memory_equal(rev.data, rev40, 17);
 
     struct schema_boot b;
     assert_int_equal(schema_boot_load(fakedb_tx(db), &b), 0);

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "wal/internal.h"
 #include "wal_fixture.h"
 
 enum { SEGMENT = 1024, KEPT = 2, BATCH = 10, LEN = 120 }; /* a batch fills a segment */
@@ -33,13 +34,13 @@ static void purge_stops_at_locked_segment(void **state)
     for (raft_index i = 1; i <= 91; i += 10) {
         wal_fixture_append(&f, i, 10, 1, 120, i + 9);
     }
-    size_t all = wal_segment_count(f.wal); /* first indexes in hex: 0, b, 15, 1f, ... */
+    size_t all = f.wal->segment_count; /* first indexes in hex: 0, b, 15, 1f, ... */
     assert_int_equal(segments_on_disk(f.fs), all);
     assert_int_equal(wal_purge(&f.fs->disk, WAL_DIR, 2), 0);
     assert_int_equal(segments_on_disk(f.fs), all); /* all are locked */
     wal_release_to(f.wal, 35);
     /* The segment that starts at 31 (0x1f) holds index 35, so it and all later ones stay. */
-    assert_int_equal(wal_segment_count(f.wal), all - 3);
+    assert_int_equal(f.wal->segment_count, all - 3);
     assert_int_equal(wal_purge(&f.fs->disk, WAL_DIR, 0), 0);
     assert_int_equal(segments_on_disk(f.fs), all);
     assert_int_equal(wal_purge(&f.fs->disk, WAL_DIR, (unsigned)all - 1), 0);
@@ -49,7 +50,7 @@ static void purge_stops_at_locked_segment(void **state)
     assert_non_null(memfs_find(f.fs, WAL_DIR "/0-of-last-year.wal"));
     assert_int_equal(segments_on_disk(f.fs), all - 3 + 1);
     wal_release_to(f.wal, 100000);
-    assert_int_equal(wal_segment_count(f.wal), 1);
+    assert_int_equal(f.wal->segment_count, 1);
     struct wal_contents c;
     wal_contents_init(&c);
     assert_int_equal(wal_read_range(&f.opts, 20, 30, 100, NULL, &c), ERR_NOT_FOUND);

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
+#include "wal/internal.h"
 #include "wal_fixture.h"
 
 static void range_returns_requested_entries(void **state)
@@ -106,7 +107,7 @@ static void range_ignores_later_partial_record(void **state)
     wal_fixture_init(&f);
     wal_fixture_create(&f, 64 << 10);
     wal_fixture_append(&f, 1, 10, 1, 40, 0);
-    uint64_t off = wal_offset(f.wal);
+    uint64_t off = f.wal->offset;
     wal_fixture_append(&f, 11, 1, 1, 900, 0);
     struct memfs_node *n = memfs_find(f.fs, WAL_SEG0);
     n->bytes.data[off + 400] ^= 1;

@@ -12,6 +12,7 @@
 
 #include "base/bytes.h"
 #include "base/prng.h"
+#include "wal/internal.h"
 #include "wal_fixture.h"
 
 enum { LAST_RECORD_BYTES = 3044, ENTRIES = 10 };
@@ -22,7 +23,7 @@ static uint64_t make_wal(struct wal_fixture *f)
     wal_fixture_init(f);
     wal_fixture_create(f, 64 << 10);
     wal_fixture_append(f, 1, ENTRIES - 1, 1, 50, ENTRIES - 1);
-    uint64_t off = wal_offset(f->wal);
+    uint64_t off = f->wal->offset;
     wal_fixture_append(f, ENTRIES, 1, 1, 3000, 0);
     wal_fixture_close(f);
     return off; /* offset of the last record's length field */
@@ -136,10 +137,10 @@ static uint64_t make_marked_wal(struct wal_fixture *f, size_t batches, uint64_t 
     f->opts.marks_syncs = true;
     wal_fixture_create(f, 64 << 10);
     for (size_t i = 0; i < batches; i++) {
-        *out_last = wal_offset(f->wal);
+        *out_last = f->wal->offset;
         wal_fixture_append(f, 1 + i * 8, 8, 1, 300, (i + 1) * 8);
     }
-    uint64_t end = wal_offset(f->wal);
+    uint64_t end = f->wal->offset;
     wal_fixture_close(f);
     return end;
 }
@@ -230,8 +231,7 @@ static void any_tear_of_the_last_write_is_repaired(void **state)
         assert_int_equal(f.contents.may_lack_records, saved != NULL);
         if (saved != NULL) {
             ambiguous++;
-            assert_memory_equal(saved->bytes.data, before.data + wal_offset(f.wal),
-                                saved->bytes.len);
+            assert_memory_equal(saved->bytes.data, before.data + f.wal->offset, saved->bytes.len);
         }
         wal_fixture_append(&f, f.contents.count + 1, 1, 2, 10, 0);
         assert_int_equal(wal_fixture_recover(&f, 0, 0), 0);
@@ -250,7 +250,7 @@ static void a_wal_inside_a_torn_value_is_no_sync_mark(void **state)
     for (size_t shift = 0; shift < 8; shift++) {
         (void)make_marked_wal(&f, 1, &last);
         assert_int_equal(wal_fixture_recover(&f, 0, 0), 0);
-        uint64_t off = wal_offset(f.wal);
+        uint64_t off = f.wal->offset;
         const struct raft_entry e = {
             .term = 1, .index = 9, .data = slice_make(segment(&inner)->data + shift, end)};
         assert_int_equal(wal_append(f.wal, &e, 1, NULL), 0);
@@ -297,7 +297,7 @@ static void any_truncation_yields_a_prefix(void **state)
     wal_fixture_init(&f);
     wal_fixture_create(&f, 2048);
     wal_fixture_append(&f, 1, 12, 1, 30, 12);
-    uint64_t end = wal_offset(f.wal);
+    uint64_t end = f.wal->offset;
     wal_fixture_close(&f);
     for (uint64_t len = 0; len <= end; len++) {
         struct wal_fixture g = {.fs = memfs_clone(f.fs)};
@@ -326,7 +326,7 @@ static void bit_flips_never_yield_wrong_entries(void **state)
     wal_fixture_create(&f, 1024);
     wal_fixture_append(&f, 1, 15, 1, 70, 5);
     wal_fixture_append(&f, 16, 6, 1, 30, 20);
-    uint64_t end = wal_offset(f.wal);
+    uint64_t end = f.wal->offset;
     wal_fixture_close(&f);
     static const char *const names[] = {WAL_SEG0, WAL_DIR "/0000000000000001-0000000000000010.wal"};
     for (int i = 0; i < 1000; i++) {
@@ -416,13 +416,13 @@ static void open_selects_segments_by_snapshot(void **state)
     for (raft_index i = 1; i <= 91; i += 10) {
         wal_fixture_append(&f, i, 10, 1, 120, i);
     }
-    assert_true(wal_segment_count(f.wal) > 4);
+    assert_true(f.wal->segment_count > 4);
     struct wal *other;
     assert_int_equal(wal_open(&f.opts, (struct raft_entry_id){0, 0}, true, &other), ERR_LOCKED);
     wal_fixture_close(&f);
     assert_int_equal(wal_fixture_recover(&f, 55, 1), 0);
     assert_int_equal(f.contents.count, 45);
-    assert_true(wal_segment_count(f.wal) < 9);
+    assert_true(f.wal->segment_count < 9);
     wal_fixture_close(&f);
     /* A gap in the segment sequence. */
     assert_int_equal(

@@ -15,6 +15,7 @@
 #include "base/hash.h"
 #include "base/prng.h"
 #include "raft/raft.h"
+#include "wal/internal.h"
 #include "wal_fixture.h"
 
 /* The linker wraps malloc, realloc and calloc (meson.build) so that allocations can be counted. */
@@ -83,7 +84,7 @@ static void create_matches_etcd_bytes(void **state)
     assert_int_equal(n->bytes.len, 4096); /* preallocated */
     assert_int_equal(n->mode, 0600);
     assert_memory_equal(n->bytes.data, want, sizeof(want));
-    assert_int_equal(wal_offset(f.wal), sizeof(want));
+    assert_int_equal(f.wal->offset, sizeof(want));
     assert_null(memfs_find(f.fs, WAL_DIR ".tmp"));
     assert_null(memfs_find(f.fs, WAL_DIR "/.touch"));
     assert_true(wal_exists(&f.fs->disk, WAL_DIR));
@@ -172,7 +173,7 @@ static void writes_spec_example(void **state)
     assert_int_equal(wal_append_snapshot(f.wal, &s), 0);
     /* The example omits auto_leave, which etcd's Raft and Cairn both write, so the last record is
      * not compared. */
-    assert_int_equal(wal_offset(f.wal), 280);
+    assert_int_equal(f.wal->offset, 280);
     assert_memory_equal(memfs_find(f.fs, WAL_SEG0)->bytes.data, want.data, 240);
     buf_deinit(&data);
     buf_deinit(&want);
@@ -198,14 +199,6 @@ static void one_write_and_one_sync_per_batch(void **state)
     }
     assert_int_equal(wal_sync(f.wal), 0);
     assert_int_equal(f.fs->calls[MEMFS_WRITE], writes + 2);
-    const struct raft_hard_state moved = {1, 1, 60};
-    assert_int_equal(wal_append(f.wal, NULL, 0, &moved), 0);
-    assert_false(wal_needs_sync(f.wal)); /* only the commit index changed */
-    const struct raft_hard_state voted = {2, 1, 60};
-    assert_int_equal(wal_append(f.wal, NULL, 0, &voted), 0);
-    assert_true(wal_needs_sync(f.wal));
-    assert_int_equal(wal_sync(f.wal), 0);
-    assert_false(wal_needs_sync(f.wal));
     wal_fixture_deinit(&f);
 }
 
@@ -316,7 +309,7 @@ static void cut_makes_the_next_segment(void **state)
     assert_int_equal(load_le64(one->bytes.data) & 0xff, one->bytes.data[7] == 0 ? 8 : 7);
     assert_int_equal(one->bytes.data[8], 0x08);
     assert_int_equal(one->bytes.data[9], 0x04);
-    assert_int_equal(wal_segment_count(f.wal), 2);
+    assert_int_equal(f.wal->segment_count, 2);
     /* The temporary names alternate. */
     assert_true(wal_prealloc_begin(f.wal, &job));
     wal_prealloc_run(&job);
@@ -478,11 +471,12 @@ static void large_batches_need_one_sync_each(void **state)
     struct wal_fixture f;
     wal_fixture_init(&f);
     wal_fixture_create(&f, 1 << 24);
+    uint64_t syncs = f.fs->calls[MEMFS_SYNC_DATA];
     wal_fixture_append(&f, 1, 1000, 1, 64, 1);
     uint64_t before = wal_bytes_written(f.wal);
     wal_fixture_append(&f, 1001, 1000, 1, 64, 1001);
     assert_true(wal_bytes_written(f.wal) - before > 1000 * 64);
-    assert_int_equal(wal_sync_count(f.wal), 3);
+    assert_int_equal(f.fs->calls[MEMFS_SYNC_DATA], syncs + 2);
     wal_fixture_deinit(&f);
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "wire/kv.pb-c.h"
+#include "wire/merge_internal.h"
 #include "wire/mvccpb.pb-c.h"
 
 enum { ROUNDS = 3000 };
@@ -130,8 +131,8 @@ static void check_compaction(struct slice in, struct buf *out)
 
 static void check_header(struct slice in, struct buf *out)
 {
-    struct wire_header h;
-    assert_int_equal(wire_header_decode(in, &h), 0);
+    struct wire_header h = {0};
+    assert_int_equal(wire_header_merge(in, &h), 0);
     size_t size = wire_header_size(&h);
     wire_header_encode(&h, buf_extend(out, size));
 }

@@ -141,17 +141,12 @@ static void test_decodes_stream_and_compaction_responses(void **state)
     (void)state;
     struct arena a;
     struct wire_range_resp r;
-    struct wire_compaction_resp c;
     struct buf b = hex_buf("0a0d 0a021803 12050a0361 6263 2001");
     b.data[1] = (uint8_t)(b.len - 2);
     arena_init(&a, 0);
     assert_int_equal(wire_range_stream_resp_decode(buf_slice(&b), &a, &r), 0);
     assert_true(r.has_header && r.header.revision == 3 && r.kv_count == 1 && r.count == 1);
     assert_true(slice_equal_cstr(r.kvs[0].key, "abc"));
-    buf_clear(&b);
-    hex_append(&b, "0a021809");
-    assert_int_equal(wire_compaction_resp_decode(buf_slice(&b), &c), 0);
-    assert_true(c.has_header && c.header.revision == 9);
     buf_deinit(&b);
     arena_deinit(&a);
 }
