@@ -11,27 +11,10 @@
 #include "base/err.h"
 #include "base/gocompat.h"
 
-enum node_kind { NODE_SCALAR, NODE_SEQUENCE, NODE_MAPPING, NODE_ALIAS };
-
-/* A YAML node as written, with aliases not yet expanded. */
-struct node {
-    enum node_kind kind;
-    struct slice text;      /* a scalar's value, or an alias's anchor name */
-    const char *tag;        /* "": none */
-    bool is_plain;          /* a scalar without quotes or tag */
-    bool is_flow;           /* a mapping in braces */
-    size_t line;            /* counted from 1 */
-    bool is_expanding;      /* an alias that is being expanded; detects cycles */
-    const struct node *ref; /* an alias's target */
-    struct node *first;     /* children; keys and values alternate in a mapping */
-    struct node *last;
-    struct node *next;
-    struct node *prev;
-};
-
 struct anchor {
-    struct slice name;
-    const struct node *node;
+    const char *name;
+    const struct yaml_value *value; /* NULL until the value is complete */
+    size_t expanded_count;          /* values in it, with its aliases expanded */
 };
 
 struct reader {
@@ -39,13 +22,14 @@ struct reader {
     bool may_hold_secret;
     struct arena *arena;
     struct buf *error;
+    /* The first value that cannot be converted. Reading continues, because the Go library parses the
+     * whole document first and so reports a later syntax error instead. */
+    struct buf rejection;
     yaml_parser_t parser;
     struct anchor anchors[YAML_VALUE_ANCHORS_MAX];
     size_t anchor_count;
-    size_t node_count;
-    size_t value_count;
-    size_t aliased_count; /* values produced by alias expansion */
-    size_t alias_depth;
+    size_t written_count; /* values in the text */
+    size_t aliased_count; /* further values that the aliases stand for */
 };
 
 PRINTF_LIKE(2, 3)
@@ -59,18 +43,27 @@ static int fail(const struct reader *r, const char *fmt, ...)
     return ERR_INVALID;
 }
 
-/* Returns what a message may show of `text`, which comes from the node `n`. */
-static const char *printable(const struct reader *r, const struct node *n, const char *text)
+PRINTF_LIKE(2, 3)
+static void reject(struct reader *r, const char *fmt, ...)
+{
+    va_list ap;
+    if (r->rejection.len == 0) {
+        va_start(ap, fmt);
+        buf_vprintf(&r->rejection, fmt, ap);
+        va_end(ap);
+    }
+}
+
+/* Returns what a message may show of `text`, which comes from the event `e`. */
+static const char *printable(const struct reader *r, const yaml_event_t *e, const char *text)
 {
     if (!r->may_hold_secret) {
         return text;
     }
     char mark[sizeof("[redacted, line 18446744073709551615]")];
-    (void)snprintf(mark, sizeof(mark), "[redacted, line %zu]", n->line);
+    (void)snprintf(mark, sizeof(mark), "[redacted, line %zu]", e->start_mark.line + 1);
     return arena_strndup(r->arena, mark, strlen(mark));
 }
-
-/* ---- events to nodes ---- */
 
 /* Reports line numbers as the Go library does: 0 is omitted, and scanner errors add 1. */
 static int syntax_error(const struct reader *r)
@@ -94,125 +87,6 @@ static int next_event(struct reader *r, yaml_event_t *out)
 static struct slice copy_text(struct reader *r, const void *text, size_t len)
 {
     return slice_make((const uint8_t *)arena_strndup(r->arena, text, len), len);
-}
-
-static int set_anchor(struct reader *r, const yaml_char_t *name, const struct node *n)
-{
-    if (name == NULL) {
-        return 0;
-    }
-    if (r->anchor_count == YAML_VALUE_ANCHORS_MAX) {
-        return fail(r, "yaml: more than %d anchors", YAML_VALUE_ANCHORS_MAX);
-    }
-    r->anchors[r->anchor_count++] =
-        (struct anchor){copy_text(r, name, strlen((const char *)name)), n};
-    return 0;
-}
-
-static int find_anchor(struct reader *r, const yaml_char_t *name, struct node *n)
-{
-    n->text = copy_text(r, name, strlen((const char *)name));
-    for (size_t i = r->anchor_count; i > 0; i--) { /* the latest anchor with the name wins */
-        if (slice_equal(r->anchors[i - 1].name, n->text)) {
-            n->ref = r->anchors[i - 1].node;
-            return 0;
-        }
-    }
-    return fail(r, "yaml: unknown anchor '%s' referenced", printable(r, n, (const char *)name));
-}
-
-static int read_node(struct reader *r, const yaml_event_t *e, size_t depth, struct node **out);
-
-/* Reads nodes up to the end event of the sequence or mapping. */
-static int read_children(struct reader *r, struct node *n, yaml_event_type_t end, size_t depth)
-{
-    for (;;) {
-        yaml_event_t e;
-        struct node *child = NULL;
-        int err = next_event(r, &e);
-        if (err != 0) {
-            return err;
-        }
-        bool is_end = e.type == end;
-        err = is_end ? 0 : read_node(r, &e, depth + 1, &child);
-        yaml_event_delete(&e);
-        if (err != 0 || is_end) {
-            return err;
-        }
-        child->prev = n->last;
-        *(n->last == NULL ? &n->first : &n->last->next) = child;
-        n->last = child;
-    }
-}
-
-static const char *copy_tag(struct reader *r, const yaml_char_t *tag)
-{
-    return tag == NULL ? "" : arena_strndup(r->arena, tag, strlen((const char *)tag));
-}
-
-static int read_node(struct reader *r, const yaml_event_t *e, size_t depth, struct node **out)
-{
-    struct node *n = *out = arena_zalloc(r->arena, sizeof(*n));
-    if (depth > YAML_VALUE_DEPTH_MAX) {
-        return fail(r, "yaml: exceeded max depth of %d", YAML_VALUE_DEPTH_MAX);
-    }
-    if (++r->node_count > YAML_VALUE_NODES_MAX) {
-        return fail(r, "yaml: more than %d values", YAML_VALUE_NODES_MAX);
-    }
-    int err;
-    n->line = e->start_mark.line + 1;
-    if (e->type == YAML_ALIAS_EVENT) {
-        n->kind = NODE_ALIAS;
-        return find_anchor(r, e->data.alias.anchor, n);
-    }
-    if (e->type == YAML_SEQUENCE_START_EVENT) {
-        n->kind = NODE_SEQUENCE;
-        err = set_anchor(r, e->data.sequence_start.anchor, n);
-        return err != 0 ? err : read_children(r, n, YAML_SEQUENCE_END_EVENT, depth);
-    }
-    if (e->type == YAML_MAPPING_START_EVENT) {
-        n->kind = NODE_MAPPING;
-        n->is_flow = e->data.mapping_start.style == YAML_FLOW_MAPPING_STYLE;
-        err = set_anchor(r, e->data.mapping_start.anchor, n);
-        return err != 0 ? err : read_children(r, n, YAML_MAPPING_END_EVENT, depth);
-    }
-    ensure(e->type == YAML_SCALAR_EVENT);
-    n->kind = NODE_SCALAR;
-    n->text = copy_text(r, e->data.scalar.value, e->data.scalar.length);
-    n->tag = copy_tag(r, e->data.scalar.tag);
-    n->is_plain = e->data.scalar.plain_implicit != 0;
-    return set_anchor(r, e->data.scalar.anchor, n);
-}
-
-/* Reads the first document. Sets *out to NULL if there is none. */
-static int read_document(struct reader *r, struct node **out)
-{
-    int err = 0;
-    *out = NULL;
-    for (bool is_done = false; err == 0 && !is_done;) {
-        yaml_event_t e;
-        err = next_event(r, &e);
-        if (err != 0) {
-            break;
-        }
-        is_done = e.type == YAML_DOCUMENT_END_EVENT || e.type == YAML_STREAM_END_EVENT;
-        if (!is_done && e.type != YAML_STREAM_START_EVENT && e.type != YAML_DOCUMENT_START_EVENT) {
-            err = read_node(r, &e, 0, out);
-        }
-        yaml_event_delete(&e);
-    }
-    return err;
-}
-
-static int expect_stream_end(struct reader *r)
-{
-    yaml_event_t e;
-    int err = next_event(r, &e);
-    if (err == 0) {
-        err = e.type == YAML_STREAM_END_EVENT ? 0 : fail(r, "yaml: more than one document");
-        yaml_event_delete(&e);
-    }
-    return err;
 }
 
 /* ---- YAML 1.1 scalars ---- */
@@ -359,32 +233,33 @@ static enum yaml_value_kind tag_kind(const char *tag)
     return YAML_VALUE_STRING;
 }
 
-static int convert_scalar(struct reader *r, const struct node *n, struct yaml_value *out)
+static void convert_scalar(struct reader *r, const yaml_event_t *e, struct yaml_value *out)
 {
-    bool has_tag = n->tag[0] != 0;
-    enum yaml_value_kind tagged_kind = tag_kind(n->tag);
+    const char *tag = e->data.scalar.tag == NULL ? "" : (const char *)e->data.scalar.tag;
+    struct slice written = slice_make(e->data.scalar.value, e->data.scalar.length);
+    bool has_tag = tag[0] != 0;
+    enum yaml_value_kind tagged_kind = tag_kind(tag);
     struct buf text = BUF_INIT;
-    int err = 0;
     out->kind = YAML_VALUE_STRING;
-    if (has_tag ? tagged_kind != YAML_VALUE_STRING : n->is_plain) {
-        out->kind = plain_kind(n->text, &text);
-    } else if (strcmp(n->tag, "tag:yaml.org,2002:binary") == 0 &&
-               base64_decode(&text, n->text, BASE64_STD, NULL) != 0) {
-        err = fail(r, "yaml: !!binary value contains invalid base64 data");
+    if (has_tag ? tagged_kind != YAML_VALUE_STRING : e->data.scalar.plain_implicit != 0) {
+        out->kind = plain_kind(written, &text);
+    } else if (strcmp(tag, "tag:yaml.org,2002:binary") == 0 &&
+               base64_decode(&text, written, BASE64_STD, NULL) != 0) {
+        reject(r, "yaml: !!binary value contains invalid base64 data");
     }
-    if (err == 0 && has_tag && tagged_kind == YAML_VALUE_FLOAT && out->kind == YAML_VALUE_INT) {
+    if (tagged_kind == YAML_VALUE_FLOAT && out->kind == YAML_VALUE_INT) {
         out->kind = YAML_VALUE_FLOAT;
     }
-    if (err == 0 && has_tag && tagged_kind != out->kind) {
-        err = fail(r, "yaml: cannot decode %s `%s` as a %s", short_tag(out->kind),
-                   printable(r, n, (const char *)n->text.data), short_tag(tagged_kind));
+    if (has_tag && tagged_kind != out->kind) {
+        reject(r, "yaml: cannot decode %s `%s` as a %s", short_tag(out->kind),
+               printable(r, e, (const char *)written.data), short_tag(tagged_kind));
     }
-    out->text = text.len > 0 ? copy_text(r, text.data, text.len) : n->text;
+    out->text =
+        text.len > 0 ? copy_text(r, text.data, text.len) : copy_text(r, written.data, written.len);
     buf_deinit(&text);
-    return err;
 }
 
-/* ---- nodes to values ---- */
+/* ---- objects and arrays ---- */
 
 struct object {
     struct yaml_value **items;
@@ -405,8 +280,6 @@ static void append_item(struct reader *r, struct object *o, struct yaml_value *v
     v->order = o->count;
     o->items[o->count++] = v;
 }
-
-static int convert_node(struct reader *r, struct node *n, size_t depth, struct yaml_value **out);
 
 /* Formats a value like Go's %#v. */
 static void append_go_syntax(struct buf *out, const struct yaml_value *v)
@@ -437,130 +310,58 @@ static void append_go_syntax(struct buf *out, const struct yaml_value *v)
 }
 
 /* JSON keys are strings. Other scalars are converted; null, arrays and objects are rejected. */
-static int check_key(const struct reader *r, const struct node *n, const struct yaml_value *key,
-                     const struct yaml_value *value)
+static void check_key(struct reader *r, const yaml_event_t *e, const struct yaml_value *key,
+                      const struct yaml_value *value)
 {
     struct buf text = BUF_INIT;
-    int err = 0;
     if (key->kind == YAML_VALUE_ARRAY || key->kind == YAML_VALUE_OBJECT) {
         append_go_syntax(&text, key);
-        err = fail(r, "yaml: invalid map key: %s", printable(r, n, buf_cstr(&text)));
+        reject(r, "yaml: invalid map key: %s", printable(r, e, buf_cstr(&text)));
     } else if (key->kind == YAML_VALUE_NULL) {
         append_go_syntax(&text, value);
-        err = fail(r, "unsupported map key of type: %%!s(<nil>), key: <nil>, value: %s",
-                   printable(r, n, buf_cstr(&text)));
+        reject(r, "unsupported map key of type: %%!s(<nil>), key: <nil>, value: %s",
+               printable(r, e, buf_cstr(&text)));
     }
     buf_deinit(&text);
-    return err;
 }
 
-static int convert_pairs(struct reader *r, const struct node *map, size_t depth,
-                         struct object *out);
-
-static bool is_merge(const struct node *key)
+static bool is_merge(const yaml_event_t *key)
 {
-    return key->kind == NODE_SCALAR && slice_equal_cstr(key->text, "<<") &&
-           (key->is_plain || strcmp(key->tag, "tag:yaml.org,2002:merge") == 0);
+    if (key->type != YAML_SCALAR_EVENT ||
+        !slice_equal_cstr(slice_make(key->data.scalar.value, key->data.scalar.length), "<<")) {
+        return false;
+    }
+    const char *tag = (const char *)key->data.scalar.tag;
+    return key->data.scalar.plain_implicit != 0 ||
+           (tag != NULL && strcmp(tag, "tag:yaml.org,2002:merge") == 0);
 }
 
-/* Counts a value against the limits, because nested aliases expand exponentially (billion
- * laughs). */
-static int count_value(struct reader *r, size_t depth)
+/* Adds the members of an object, or of the objects in a sequence, of which the first one wins. */
+static void merge(struct reader *r, const struct yaml_value *v, bool is_sequence,
+                  struct object *out)
 {
-    r->value_count++;
-    r->aliased_count += r->alias_depth > 0;
-    bool is_bomb = r->aliased_count > 100 && r->value_count > 1000 &&
-                   r->aliased_count * 100 > r->value_count * 99;
-    if (is_bomb || r->value_count > YAML_VALUE_EXPANDED_MAX) {
-        return fail(r, "yaml: document contains excessive aliasing");
+    for (size_t i = is_sequence ? v->count : 1; i > 0; i--) {
+        const struct yaml_value *map = is_sequence ? v->items[i - 1] : v;
+        if (map->kind != YAML_VALUE_OBJECT) {
+            reject(r, "yaml: map merge requires map or sequence of maps as the value");
+            return;
+        }
+        for (size_t j = 0; j < map->count; j++) {
+            struct yaml_value *member = arena_alloc(r->arena, sizeof(*member));
+            *member = *map->items[j];
+            append_item(r, out, member);
+        }
     }
-    return depth > YAML_VALUE_DEPTH_MAX
-               ? fail(r, "yaml: exceeded max depth of %d", YAML_VALUE_DEPTH_MAX)
-               : 0;
-}
-
-static int alias_open(struct reader *r, struct node *n)
-{
-    if (n->is_expanding) {
-        return fail(r, "yaml: anchor '%s' value contains itself",
-                    printable(r, n, (const char *)n->text.data));
-    }
-    n->is_expanding = true;
-    r->alias_depth++;
-    return 0;
-}
-
-static void alias_close(struct reader *r, struct node *n)
-{
-    n->is_expanding = false;
-    r->alias_depth--;
-}
-
-/* Merges one mapping, or an alias of one, into `out`. */
-static int merge_one(struct reader *r, struct node *n, size_t depth, struct object *out)
-{
-    const struct node *map = n->kind == NODE_ALIAS ? n->ref : n;
-    if (map->kind != NODE_MAPPING) {
-        return fail(r, "yaml: map merge requires map or sequence of maps as the value");
-    }
-    int err = count_value(r, depth);
-    if (err != 0 || n->kind != NODE_ALIAS) {
-        return err != 0 ? err : convert_pairs(r, map, depth + 1, out);
-    }
-    err = alias_open(r, n);
-    if (err == 0) {
-        err = convert_pairs(r, map, depth + 1, out);
-        alias_close(r, n);
-    }
-    return err;
-}
-
-static int merge(struct reader *r, struct node *n, size_t depth, struct object *out)
-{
-    if (n->kind != NODE_SEQUENCE) {
-        return merge_one(r, n, depth, out);
-    }
-    int err = 0;
-    /* in reverse, so that the first one wins */
-    for (struct node *i = n->last; err == 0 && i != NULL; i = i->prev) {
-        err = merge_one(r, i, depth, out);
-    }
-    return err;
 }
 
 /* Returns false for a key that may be a misparsed value, as in {password:x} or {password: x,y}. */
-static bool is_ordinary_key(const struct node *map, const struct yaml_value *member)
+static bool is_ordinary_key(const yaml_event_t *map, const struct yaml_value *member)
 {
     static const char characters[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_";
+    bool is_flow = map->data.mapping_start.style == YAML_FLOW_MAPPING_STYLE;
     return strspn((const char *)member->key.data, characters) == member->key.len &&
-           !(map->is_flow && member->kind == YAML_VALUE_NULL);
-}
-
-static int convert_pairs(struct reader *r, const struct node *map, size_t depth, struct object *out)
-{
-    int err = 0;
-    for (struct node *k = map->first; err == 0 && k != NULL; k = k->next->next) {
-        struct yaml_value *key, *value;
-        if (is_merge(k)) {
-            err = merge(r, k->next, depth, out);
-            continue;
-        }
-        err = convert_node(r, k, depth, &key);
-        if (err == 0) {
-            err = convert_node(r, k->next, depth, &value);
-        }
-        if (err == 0) {
-            err = check_key(r, k, key, value);
-        }
-        if (err == 0) {
-            const char *name = (const char *)key->text.data;
-            value->key = key->text;
-            value->printable_key = is_ordinary_key(map, value) ? name : printable(r, k, name);
-            append_item(r, out, value);
-        }
-    }
-    return err;
+           !(is_flow && member->kind == YAML_VALUE_NULL);
 }
 
 static int compare(const void *a, const void *b)
@@ -591,50 +392,170 @@ static const struct yaml_value *finish_object(struct object *o)
     return dropped;
 }
 
-static int convert_alias(struct reader *r, struct node *n, size_t depth, struct yaml_value **out)
+/* ---- events to values ---- */
+
+static int read_value(struct reader *r, const yaml_event_t *e, size_t depth,
+                      struct yaml_value **out);
+
+/* Reads the value after `key`, which began with the event `at`, and adds the pair to `out`. */
+static int read_member(struct reader *r, const yaml_event_t *map, const yaml_event_t *at,
+                       const struct yaml_value *key, size_t depth, struct object *out)
 {
-    int err = alias_open(r, n);
-    if (err == 0) {
-        /* The cast is safe: conversion creates new values and modifies only is_expanding of alias
-         * nodes. */
-        err = convert_node(r, (struct node *)(uintptr_t)n->ref, depth + 1, out);
-        alias_close(r, n);
+    yaml_event_t e;
+    struct yaml_value *value;
+    int err = next_event(r, &e);
+    if (err != 0) {
+        return err;
+    }
+    err = read_value(r, &e, depth, &value);
+    bool is_sequence = e.type == YAML_SEQUENCE_START_EVENT;
+    yaml_event_delete(&e);
+    if (err != 0 || r->rejection.len > 0) {
+        return err;
+    }
+    if (is_merge(at)) {
+        merge(r, value, is_sequence, out);
+        return 0;
+    }
+    check_key(r, at, key, value);
+    if (r->rejection.len == 0) {
+        const char *name = (const char *)key->text.data;
+        value->key = key->text;
+        value->printable_key = is_ordinary_key(map, value) ? name : printable(r, at, name);
+        append_item(r, out, value);
+    }
+    return 0;
+}
+
+/* Reads the sequence or mapping that the event `start` began. */
+static int read_children(struct reader *r, const yaml_event_t *start, size_t depth,
+                         struct yaml_value *v)
+{
+    struct object o = {0};
+    v->kind = start->type == YAML_MAPPING_START_EVENT ? YAML_VALUE_OBJECT : YAML_VALUE_ARRAY;
+    for (bool is_end = false; !is_end;) {
+        yaml_event_t e;
+        struct yaml_value *child = NULL;
+        int err = next_event(r, &e);
+        if (err != 0) {
+            return err;
+        }
+        is_end = e.type == YAML_MAPPING_END_EVENT || e.type == YAML_SEQUENCE_END_EVENT;
+        err = is_end ? 0 : read_value(r, &e, depth + 1, &child);
+        if (err == 0 && !is_end && v->kind == YAML_VALUE_OBJECT) {
+            err = read_member(r, start, &e, child, depth + 1, &o);
+        } else if (err == 0 && !is_end) {
+            append_item(r, &o, child);
+        }
+        yaml_event_delete(&e);
+        if (err != 0) {
+            return err;
+        }
+    }
+    const struct yaml_value *dropped = v->kind == YAML_VALUE_OBJECT ? finish_object(&o) : NULL;
+    if (r->is_strict && dropped != NULL) {
+        reject(r, "yaml: key \"%s\" is repeated", dropped->printable_key);
+    }
+    for (size_t i = 0; i < o.count; i++) {
+        v->height = o.items[i]->height >= v->height ? o.items[i]->height + 1 : v->height;
+    }
+    v->items = (const struct yaml_value **)o.items;
+    v->count = o.count;
+    return 0;
+}
+
+/* An alias shares the children of its anchor. They still count against the limits, because nested
+ * aliases grow exponentially for code that walks the result (billion laughs). */
+static int read_alias(struct reader *r, const yaml_event_t *e, size_t depth, struct yaml_value *v)
+{
+    const char *name = (const char *)e->data.alias.anchor;
+    size_t i = r->anchor_count; /* the latest anchor with the name wins */
+    while (i > 0 && strcmp(r->anchors[i - 1].name, name) != 0) {
+        i--;
+    }
+    if (i == 0) {
+        return fail(r, "yaml: unknown anchor '%s' referenced", printable(r, e, name));
+    }
+    const struct anchor *a = &r->anchors[i - 1];
+    size_t aliased = r->aliased_count + a->expanded_count, total = r->written_count + aliased;
+    if (a->value == NULL) {
+        reject(r, "yaml: anchor '%s' value contains itself", printable(r, e, name));
+    } else if ((total > 1000 && aliased * 100 > total * 99) || total > YAML_VALUE_EXPANDED_MAX) {
+        reject(r, "yaml: document contains excessive aliasing");
+    } else if (depth + a->value->height > YAML_VALUE_DEPTH_MAX) {
+        reject(r, "yaml: exceeded max depth of %d", YAML_VALUE_DEPTH_MAX);
+    } else {
+        *v = *a->value;
+        r->aliased_count = aliased;
+    }
+    return 0;
+}
+
+/* Reads the value that begins with `e`. */
+static int read_value(struct reader *r, const yaml_event_t *e, size_t depth,
+                      struct yaml_value **out)
+{
+    struct yaml_value *v = *out = arena_zalloc(r->arena, sizeof(*v));
+    size_t count_before = r->written_count + r->aliased_count;
+    if (depth > YAML_VALUE_DEPTH_MAX) {
+        return fail(r, "yaml: exceeded max depth of %d", YAML_VALUE_DEPTH_MAX);
+    }
+    if (++r->written_count > YAML_VALUE_NODES_MAX) {
+        return fail(r, "yaml: more than %d values", YAML_VALUE_NODES_MAX);
+    }
+    if (e->type == YAML_ALIAS_EVENT) {
+        return read_alias(r, e, depth, v);
+    }
+    const char *name =
+        (const char *)(e->type == YAML_SCALAR_EVENT          ? e->data.scalar.anchor
+                       : e->type == YAML_MAPPING_START_EVENT ? e->data.mapping_start.anchor
+                                                             : e->data.sequence_start.anchor);
+    struct anchor unnamed, *anchor = &unnamed;
+    if (name != NULL && r->anchor_count == YAML_VALUE_ANCHORS_MAX) {
+        return fail(r, "yaml: more than %d anchors", YAML_VALUE_ANCHORS_MAX);
+    }
+    if (name != NULL) {
+        anchor = &r->anchors[r->anchor_count++];
+        anchor->name = arena_strndup(r->arena, name, strlen(name));
+    }
+    int err = 0;
+    if (e->type == YAML_SCALAR_EVENT) {
+        convert_scalar(r, e, v);
+    } else {
+        err = read_children(r, e, depth, v);
+    }
+    anchor->value = v;
+    anchor->expanded_count = r->written_count + r->aliased_count - count_before;
+    return err;
+}
+
+/* Reads the first document. Leaves *out unchanged if there is none. */
+static int read_document(struct reader *r, struct yaml_value **out)
+{
+    int err = 0;
+    for (bool is_done = false; err == 0 && !is_done;) {
+        yaml_event_t e;
+        err = next_event(r, &e);
+        if (err != 0) {
+            break;
+        }
+        is_done = e.type == YAML_DOCUMENT_END_EVENT || e.type == YAML_STREAM_END_EVENT;
+        if (!is_done && e.type != YAML_STREAM_START_EVENT && e.type != YAML_DOCUMENT_START_EVENT) {
+            err = read_value(r, &e, 0, out);
+        }
+        yaml_event_delete(&e);
     }
     return err;
 }
 
-static int convert_node(struct reader *r, struct node *n, size_t depth, struct yaml_value **out)
+static int expect_stream_end(struct reader *r)
 {
-    struct object o = {0};
-    int err = count_value(r, depth);
-    if (err != 0) {
-        return err;
+    yaml_event_t e;
+    int err = next_event(r, &e);
+    if (err == 0) {
+        err = e.type == YAML_STREAM_END_EVENT ? 0 : fail(r, "yaml: more than one document");
+        yaml_event_delete(&e);
     }
-    if (n->kind == NODE_ALIAS) {
-        return convert_alias(r, n, depth, out);
-    }
-    struct yaml_value *v = *out = arena_zalloc(r->arena, sizeof(*v));
-    if (n->kind == NODE_SCALAR) {
-        return convert_scalar(r, n, v);
-    }
-    if (n->kind == NODE_MAPPING) {
-        err = convert_pairs(r, n, depth + 1, &o);
-        const struct yaml_value *dropped = finish_object(&o);
-        if (err == 0 && r->is_strict && dropped != NULL) {
-            err = fail(r, "yaml: key \"%s\" is repeated", dropped->printable_key);
-        }
-    }
-    for (struct node *i = n->first; err == 0 && n->kind == NODE_SEQUENCE && i != NULL;
-         i = i->next) {
-        struct yaml_value *item;
-        err = convert_node(r, i, depth + 1, &item);
-        if (err == 0) {
-            append_item(r, &o, item);
-        }
-    }
-    v->kind = n->kind == NODE_MAPPING ? YAML_VALUE_OBJECT : YAML_VALUE_ARRAY;
-    v->items = (const struct yaml_value **)o.items;
-    v->count = o.count;
     return err;
 }
 
@@ -664,8 +585,7 @@ static int parse(struct arena *a, struct slice content, bool is_strict,
 {
     static const struct yaml_value null = {.kind = YAML_VALUE_NULL};
     struct reader *r = arena_zalloc(a, sizeof(*r));
-    struct node *root;
-    struct yaml_value *value;
+    struct yaml_value *root = NULL;
     r->is_strict = is_strict;
     r->may_hold_secret = is_strict || mentions_secret(a, content);
     r->arena = a;
@@ -680,13 +600,14 @@ static int parse(struct arena *a, struct slice content, bool is_strict,
     if (err == 0 && root != NULL && is_strict) {
         err = expect_stream_end(r);
     }
-    if (err == 0 && root != NULL) {
-        err = convert_node(r, root, 0, &value);
-        if (err == 0) {
-            err = check_numbers(r, value);
-            *out = value;
-        }
+    if (err == 0 && r->rejection.len > 0) {
+        err = fail(r, "%s", buf_cstr(&r->rejection));
     }
+    if (err == 0 && root != NULL) {
+        err = check_numbers(r, root);
+        *out = root;
+    }
+    buf_deinit(&r->rejection);
     yaml_parser_delete(&r->parser);
     return err;
 }

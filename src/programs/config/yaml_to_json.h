@@ -2,10 +2,13 @@
  *
  * Parses a YAML or JSON configuration file into a tree of JSON values, as etcd's YAML library does.
  *
- * libyaml's events become nodes, and the nodes become values. Anchors, merge keys (<<), tags and
+ * Anchors, merge keys (<<), tags and
  * the plain scalars of YAML 1.1 (yes, off, ~, 0x10) are resolved with the precedence of
  * go.yaml.in/yaml/v2: a merge overrides the keys before it, and later keys override the merge. Only
  * the first document is read.
+ *
+ * The values are built from libyaml's events. Its document loader would give other results than etcd:
+ * it cannot tell `!!str 010` from `010`, rejects a reused anchor name, and does not name an unknown one.
  *
  * etcd's messages quote the offending text, which may be an unquoted password. If the file may hold a
  * secret, "[redacted, line N]" replaces that text.
@@ -44,6 +47,7 @@ struct yaml_value {
     struct slice key;          /* set for a member of an object */
     const char *printable_key; /* for messages: `key`, unless that may be a part of a secret */
     size_t order;              /* position among the members of its object */
+    size_t height;             /* levels of values below this one */
     /* of an array, or of an object (sorted by key, without duplicates) */
     const struct yaml_value **items;
     size_t count;
