@@ -274,7 +274,8 @@ static void *send_request(void *arg, const struct service_peer_request *sq,
     *q = (struct service_call){.on_reply = on_reply, .user = user};
     struct net_request pq = {
         .env = n->config.env,
-        .pool = sq->is_idempotent ? n->pool : NULL,
+        .pool = n->pool,
+        .is_idempotent = sq->is_idempotent,
         .tls = n->config.peer_dial_tls,
         .urls = sq->urls,
         .method = sq->method,

@@ -6,8 +6,7 @@
  * 6.2). The URLs are tried in order, each for at most url_timeout_ms, until one returns an
  * acceptable status. The response body is limited to LIMIT_HTTP_RESPONSE_BYTES.
  *
- * If a pooled connection turns out to be closed before the response begins, the request is repeated
- * once on a new connection to the same URL. Use a pool only for idempotent requests.
+ * Each attempt is one exchange (net/http_exchange.h), which uses the pool only if it is idempotent.
  *
  * Thread: the event loop of `env`.
  */
@@ -32,7 +31,7 @@ struct net_response {
     int status;
     uint64_t cluster_id; /* X-Etcd-Cluster-Id; 0: absent or invalid */
     struct slice body;   /* valid during the callback */
-    struct slice date;   /* Date header, or empty; valid during the callback */
+    int64_t date_s;      /* Date header in Unix seconds; 0: absent */
     size_t url_index;    /* the URL that responded */
 };
 
@@ -42,6 +41,7 @@ struct net_request {
     const struct net_tls_factory *tls;
     const struct strv *urls;  /* copied */
     const char *method;       /* static string: "GET" or "POST" */
+    bool is_idempotent;       /* for POST: the peer may receive the request twice */
     const char *path;         /* copied */
     struct slice body;        /* copied */
     const char *content_type; /* static string; NULL: none */

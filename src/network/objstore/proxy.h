@@ -13,7 +13,14 @@
 #ifndef OBJSTORE_PROXY_H
 #define OBJSTORE_PROXY_H
 
+#include "net/http_client.h"
 #include "objstore/objstore.h"
+
+enum {
+    OBJSTORE_IDLE_MAX = 32, /* idle connections to one server */
+    /* After this idle time, a middlebox may have silently dropped the connection. */
+    OBJSTORE_IDLE_MS = 15000,
+};
 
 struct objstore_proxy {
     char *addr;          /* "host:port"; NULL: connect directly */
@@ -25,6 +32,20 @@ struct objstore_proxy {
  * initialized. */
 MUST_USE int objstore_proxy_select(const struct objstore_options *o, const char *addr, bool is_tls,
                                    struct objstore_proxy *out, struct buf *error);
+/* Returns the options for a connection through `p` to `addr`, with `host` as the Host header. `tls`
+ * is NULL for plaintext. The result borrows all arguments. */
+static inline struct net_http_client_options objstore_proxy_route(const struct objstore_proxy *p,
+                                                                  struct env *env, const char *addr,
+                                                                  const char *host,
+                                                                  const struct net_tls_factory *tls)
+{
+    return (struct net_http_client_options){.env = env,
+                                            .addr = addr,
+                                            .host = host,
+                                            .tls = tls,
+                                            .proxy_addr = p->addr,
+                                            .proxy_authorization = p->authorization};
+}
 /* Frees the strings and resets *p to a direct connection. */
 void objstore_proxy_deinit(struct objstore_proxy *p);
 

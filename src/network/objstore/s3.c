@@ -35,7 +35,7 @@ static void store_maybe_free(struct s3_store *s)
     if (!s->is_closed || s->jobs > 0) {
         return;
     }
-    objstore_http_destroy(s->http);
+    net_conn_pool_destroy(s->pool);
     tls_context_unref(s->base.tls);
     s3_credential_chain_destroy(s->credential_chain);
     s3_endpoint_deinit(&s->endpoint);
@@ -50,8 +50,7 @@ static void store_maybe_free(struct s3_store *s)
 static void call_free(struct s3_call *call)
 {
     call->store->calls--;
-    objstore_http_cancel(&call->http);
-    objstore_http_request_deinit(&call->http);
+    net_exchange_deinit(&call->http);
     objstore_call_deinit(&call->result);
     s3_credential_waiter_cancel(&call->waiter);
     buf_wipe(&call->identity_token);
@@ -96,7 +95,7 @@ static void on_timeout(struct objstore_pending *p)
 
 /* ---- request ---- */
 
-static void on_response(struct objstore_http_request *req, int err);
+static void on_response(struct net_exchange *req, int err);
 
 static void call_send(struct s3_call *call)
 {
@@ -107,7 +106,11 @@ static void call_send(struct s3_call *call)
                                   ? LIMIT_OBJECT_BYTES
                                   : LIMIT_OBJECT_LIST_BYTES;
     call->http.on_end = on_response;
-    int err = objstore_http_send(s->http, &call->http);
+    call->http.server = objstore_proxy_route(&s->proxy, s->env, s->endpoint.addr, s->endpoint.host,
+                                             s->endpoint.is_tls ? &s->tls_profile.factory : NULL);
+    call->http.pool = s->pool;
+    call->http.header_name = "x-amz-bucket-region";
+    int err = net_exchange_send(&call->http);
     if (err != 0) {
         s3_fail_unreachable(call, err);
         call_end(call);
@@ -163,7 +166,7 @@ static void put_mode_adopt(struct s3_store *s, const struct s3_call *call)
 /* Returns false if the page had no new valid names and the next one must be requested. */
 static bool process_list_page(struct s3_call *call)
 {
-    struct slice xml = call->http.response == NULL ? SLICE_NULL : rcbuf_slice(call->http.response);
+    struct slice xml = net_exchange_body(&call->http);
     const char *problem = "too many consecutive pages have no new name of this repository";
     if (s3_xml_parse_list(xml, &call->page, &call->result) != 0) {
         problem = call->page.problem;
@@ -182,7 +185,7 @@ static bool process_list_page(struct s3_call *call)
     return true;
 }
 
-static void on_response(struct objstore_http_request *req, int err)
+static void on_response(struct net_exchange *req, int err)
 {
     struct s3_call *call = container_of(req, struct s3_call, http);
     struct s3_error e;
@@ -202,7 +205,7 @@ static void on_response(struct objstore_http_request *req, int err)
             return;
         }
     } else {
-        s3_xml_parse_error(req->response == NULL ? SLICE_NULL : rcbuf_slice(req->response), &e);
+        s3_xml_parse_error(net_exchange_body(req), &e);
         bool is_name_free = call->is_checking_existence && req->status == 404;
         call->is_checking_existence = call->is_checking_existence && !is_name_free;
         if (is_name_free || call_prepare_retry(call, &e)) {
@@ -393,8 +396,7 @@ static int store_init(struct s3_store *s, const struct objstore_options *o,
     s->env = o->env;
     s->base = (struct objstore){.ops = &s3_ops, .url = p->url, .location = p->location};
     s->credential_chain = s3_credential_chain_create(o, config, p->url, p->region);
-    s->http = objstore_http_create(o->env, p->addr, p->host,
-                                   p->is_tls ? &s->tls_profile.factory : NULL, &s->proxy);
+    s->pool = net_conn_pool_create(o->env, OBJSTORE_IDLE_MAX, OBJSTORE_IDLE_MS);
     if (config->error.len == 0) {
         (void)!objstore_proxy_select(o, p->addr, p->is_tls, &s->proxy, &config->error);
     }

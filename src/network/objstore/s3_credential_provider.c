@@ -10,9 +10,10 @@
 #include <stdio.h>
 #include <strings.h>
 
-#include "objstore/http.h"
+#include "net/http_exchange.h"
 #include "base/gocompat.h"
 #include "objstore/internal.h"
+#include "objstore/proxy.h"
 #include "objstore/s3_xml.h"
 #include "objstore/s3_endpoint.h"
 #include "objstore/sigv4.h"
@@ -38,14 +39,15 @@ struct s3_credential_provider {
     char *session;
     struct objstore_proxy proxy; /* only for STS; the other addresses are link-local */
     bool allows_imds_v1;
-    struct objstore_http *http;
+    struct net_conn_pool *pool;
+    const struct net_tls_factory *tls; /* NULL: plaintext */
     struct s3_credentials credentials;
     struct list waiters;
     /* State of the running refresh. */
     enum step step;
     bool is_refreshing;
     struct env_timer timer;
-    struct objstore_http_request request;
+    struct net_exchange request;
     struct h1_header headers[HEADERS_MAX];
     struct buf target;
     struct buf body;
@@ -170,7 +172,7 @@ static void on_timeout(struct env_timer *t)
 {
     struct s3_credential_provider *p = container_of(t, struct s3_credential_provider, timer);
     char error[128];
-    objstore_http_cancel(&p->request);
+    net_exchange_cancel(&p->request);
     /* The response to the token request has a hop limit of 1, so it may not reach a container. */
     if (p->step == STEP_TOKEN && p->allows_imds_v1) {
         request_role(p);
@@ -182,7 +184,7 @@ static void on_timeout(struct env_timer *t)
 
 /* ---- requests ---- */
 
-static void on_end(struct objstore_http_request *req, int err);
+static void on_end(struct net_exchange *req, int err);
 
 static void send(struct s3_credential_provider *p, const char *method, const char *header,
                  struct slice value)
@@ -197,7 +199,9 @@ static void send(struct s3_credential_provider *p, const char *method, const cha
     p->request.body = buf_slice(&p->body);
     p->request.response_max = RESPONSE_BYTES_MAX;
     p->request.on_end = on_end;
-    int err = objstore_http_send(p->http, &p->request);
+    p->request.server = objstore_proxy_route(&p->proxy, p->env, p->addr, p->host, p->tls);
+    p->request.pool = p->pool;
+    int err = net_exchange_send(&p->request);
     if (err != 0) {
         notify_waiters(p, err_text(err));
     }
@@ -250,10 +254,10 @@ static void process_credentials(struct s3_credential_provider *p, struct slice t
     notify_waiters(p, err == 0 ? NULL : "the response contains no credentials");
 }
 
-static void on_end(struct objstore_http_request *req, int err)
+static void on_end(struct net_exchange *req, int err)
 {
     struct s3_credential_provider *p = container_of(req, struct s3_credential_provider, request);
-    struct slice text = req->response == NULL ? SLICE_NULL : rcbuf_slice(req->response);
+    struct slice text = net_exchange_body(req);
     char error[192];
     bool lacks_v2 = err == 0 && (req->status == 403 || req->status == 404 || req->status == 405);
     if (p->step == STEP_TOKEN && lacks_v2 && p->allows_imds_v1) {
@@ -335,7 +339,7 @@ struct s3_credential_provider *s3_credential_provider_create(const struct objsto
         s3_credential_provider_destroy(p);
         return NULL;
     }
-    p->http = objstore_http_create(p->env, p->addr, p->host, NULL, &p->proxy);
+    p->pool = net_conn_pool_create(p->env, OBJSTORE_IDLE_MAX, OBJSTORE_IDLE_MS);
     return p;
 }
 
@@ -346,11 +350,8 @@ void s3_credential_provider_destroy(struct s3_credential_provider *p)
     }
     ensure(list_is_empty(&p->waiters));
     p->env->exec->ops->timer_stop(p->env->exec, &p->timer);
-    objstore_http_cancel(&p->request);
-    objstore_http_request_deinit(&p->request);
-    if (p->http != NULL) {
-        objstore_http_destroy(p->http);
-    }
+    net_exchange_deinit(&p->request);
+    net_conn_pool_destroy(p->pool);
     objstore_proxy_deinit(&p->proxy);
     s3_credentials_deinit(&p->credentials);
     buf_deinit(&p->target);
@@ -372,8 +373,7 @@ bool s3_credential_provider_needs_tls(const struct s3_credential_provider *p)
 void s3_credential_provider_set_tls(struct s3_credential_provider *p,
                                     const struct net_tls_factory *tls)
 {
-    objstore_http_destroy(p->http);
-    p->http = objstore_http_create(p->env, p->addr, p->host, p->is_tls ? tls : NULL, &p->proxy);
+    p->tls = p->is_tls ? tls : NULL;
 }
 
 const char *s3_credential_provider_token_file(const struct s3_credential_provider *p)

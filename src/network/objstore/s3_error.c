@@ -81,12 +81,12 @@ void s3_fail_unreachable(struct s3_call *call, int err)
 void s3_fail_rejected(struct s3_call *call, const struct s3_error *e)
 {
     const struct s3_store *s = call->store;
-    const struct objstore_http_request *req = &call->http;
-    if (req->region[0] != '\0' && strcmp(req->region, s->endpoint.region) != 0) {
+    const struct net_exchange *req = &call->http;
+    if (req->header[0] != '\0' && strcmp(req->header, s->endpoint.region) != 0) {
         (void)objstore_result_fail(
             &call->result, ERR_ACCESS,
             "%s: the bucket is in region %s, not %s; set region=%s in the URL", s->base.url,
-            req->region, s->endpoint.region, req->region);
+            req->header, s->endpoint.region, req->header);
         return;
     }
     /* A listing has no key. Its caller must not take the error for an empty repository. */

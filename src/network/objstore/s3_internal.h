@@ -5,13 +5,14 @@
 #ifndef OBJSTORE_S3_INTERNAL_H
 #define OBJSTORE_S3_INTERNAL_H
 
-#include "objstore/http.h"
+#include "net/http_exchange.h"
 #include "objstore/internal.h"
 #include "objstore/s3_xml.h"
 #include "objstore/s3_credential_chain.h"
 #include "objstore/s3_endpoint.h"
 #include "objstore/sigv4.h"
 #include "net/tls_profile.h"
+#include "objstore/proxy.h"
 
 enum { S3_TRIES = 6, S3_HEADERS_MAX = 8, S3_LIST_PAGES_MAX = 1000, S3_PUT_FALLBACK_MS = 3600000 };
 
@@ -30,7 +31,7 @@ struct s3_store {
     struct s3_endpoint endpoint;
     struct s3_credential_chain *credential_chain;
     struct net_tls_profile tls_profile;
-    struct objstore_http *http;
+    struct net_conn_pool *pool;
     size_t jobs;                /* calls on the backup thread */
     size_t calls;               /* allocated calls, including abandoned ones */
     int64_t skew_s;             /* server clock minus ours; set after a skew error */
@@ -76,7 +77,7 @@ struct s3_call {
     struct s3_list_page page;
     unsigned pages; /* list: pages that added no entry */
     struct s3_request request;
-    struct objstore_http_request http;
+    struct net_exchange http;
     struct objstore_call result;
 };
 

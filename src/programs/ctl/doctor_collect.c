@@ -13,7 +13,6 @@
 #include "ctl/peer_port.h"
 #include "metrics/parse.h"
 #include "net/http_request.h"
-#include "objstore/http.h"
 #include "wire/conditions.pb-c.h"
 
 enum {
@@ -70,7 +69,7 @@ static void on_http_response(void *arg, const struct net_response *response)
     if (response->err == 0) {
         f->status = response->status;
         f->body = arena_copy(f->c, response->body);
-        f->date_s = http_date_parse(response->date);
+        f->date_s = response->date_s;
     }
     f->is_done = true;
     f->c->runner.stop(f->c->runner.arg);

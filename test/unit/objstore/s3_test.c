@@ -3,7 +3,8 @@
  * Tests of the S3 object store over the simulated network, against a fake server that verifies
  * every signature.
  */
-#include "objstore/http.h"
+#include "net/http_exchange.h"
+#include "objstore/proxy.h"
 #include "test/unit/objstore/bed.h"
 #include "test/unit/objstore/fake_s3.h"
 
@@ -243,7 +244,7 @@ static void idle_connection_is_not_reused(void **state)
     unsigned conns = (unsigned)net_server_stats(fake->server)->conns_accepted;
     assert_int_equal(bed_put(bed, "b", "x"), 0);
     assert_int_equal(net_server_stats(fake->server)->conns_accepted, conns);
-    sim_advance_ms(sim, OBJSTORE_HTTP_IDLE_MS);
+    sim_advance_ms(sim, OBJSTORE_IDLE_MS);
     assert_int_equal(bed_put(bed, "c", "x"), 0);
     assert_int_equal(net_server_stats(fake->server)->conns_accepted, conns + 1);
 }

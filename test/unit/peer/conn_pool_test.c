@@ -17,6 +17,7 @@
 enum { MANY = LIMIT_HTTP_IDLE_CONNS + 2 };
 
 struct outcome {
+    bool must_not_repeat; /* input */
     int err, status;
     unsigned count;
 };
@@ -38,6 +39,7 @@ static struct net_request_handle *request_start(struct peer_fixture *b, struct n
                             .pool = pool,
                             .urls = &urls,
                             .method = "POST",
+                            .is_idempotent = !g->must_not_repeat,
                             .path = "/leases",
                             .body = SLICE_LIT("x"),
                             .url_timeout_ms = 1000,
@@ -153,6 +155,23 @@ static void closed_connection_is_retried_once(void **state)
     net_conn_pool_destroy(pool);
 }
 
+static void other_requests_are_sent_at_most_once(void **state)
+{
+    struct peer_fixture *b = *state;
+    struct outcome g = {.must_not_repeat = true};
+    struct net_conn_pool *pool = peer_pool_create(b);
+    exchange(b, pool, 0, OK);
+    (void)request_start(b, pool, &g);
+    sim_advance_ms(b->sim, 20);
+    assert_int_equal(requests_in(&b->accepted[0]), 1); /* the pooled connection could be stale */
+    assert_int_equal(requests_in(&b->accepted[1]), 1);
+    raw_close(&b->accepted[1]);
+    sim_advance_ms(b->sim, 20);
+    assert_true(g.count == 1 && g.err != 0);
+    assert_int_equal(b->accepted_count, 2);
+    net_conn_pool_destroy(pool);
+}
+
 static void pool_size_is_limited(void **state)
 {
     struct peer_fixture *b = *state;
@@ -185,6 +204,7 @@ int main(void)
         CASE(no_reuse_without_a_pool),
         CASE(unusable_connection_is_not_pooled),
         CASE(closed_connection_is_retried_once),
+        CASE(other_requests_are_sent_at_most_once),
         CASE(pool_size_is_limited),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
